@@ -136,6 +136,7 @@ export class Background {
     this.#picker = new WorkPicker({
       ...{ snapshots, options, open, rewrites, quarantine: this.#quarantine },
       bytesMax: () => this.#compactionBytesMax(),
+      isLow: () => space.isLow,
     });
     this.#quarantine.recall(tree.versions.current);
     const found = (error: LsmError) => void this.quarantine(error);

@@ -373,6 +373,8 @@ function assemble(base: Base, writers: Writers, { state, memtables, report }: Re
     onRoom,
     onDegraded: (error) => patientWrites.refuse(error),
   });
+  // Deletes that were not worth a rewrite are, once the disk is nearly full.
+  events.subscribe(({ type }) => type === 'space' && background.poke());
   health.onFailure((error) => {
     logs.abandon(error);
     patientWrites.refuse(error);

@@ -132,6 +132,36 @@ it('a flush with some deletes rewrites no more than it has to (each rewrote the 
 });
 
 describe('space comes back', () => {
+  it('after a few large values were deleted among many small ones, once the disk is nearly full (it stayed full)', async () => {
+    const machine = new Machine();
+    const totalBytes = 2 ** 32;
+    machine.disk.diskSpace = { freeBytes: totalBytes, totalBytes };
+    const engine = await machine.open({
+      ...OPTIONS,
+      level1SizeBytes: 2 ** 24,
+      codec: 'none',
+      spaceReserveBytes: 2 ** 22,
+    });
+    const isLarge = (i: number): boolean => i % 1000 === 0;
+    for (let i = 0; i < 20_000; i++)
+      await engine.put(key(i), Buffer.alloc(isLarge(i) ? 50_000 : 20), { durability: 'memory' });
+    await engine.settled();
+    await engine.compactRange();
+    for (let i = 0; i < 20_000; i++) if (isLarge(i)) await engine.delete(key(i));
+    await engine.flush();
+    await engine.settled();
+    // Less than the reserve, and more than the half of it that a compaction leaves free.
+    machine.disk.diskSpace = { freeBytes: 3 * 2 ** 20, totalBytes };
+    // Only a look finds out, and there is one after so many bytes.
+    for (let i = 0; i < 10; i++) await engine.put(key(1), Buffer.alloc(2 ** 20)).catch(() => undefined);
+    await engine.delete(key(1));
+    await engine.flush();
+    await engine.settled();
+    expect(engine.stats().space.isLow).toBe(true);
+    expect(tableBytes(engine)).toBeLessThan(1_000_000);
+    await engine.close();
+  });
+
   it.each(['by itself', 'by compactRange'])(
     '%s after a snapshot kept overwritten values (they stayed for ever)',
     async (how) => {

@@ -4,7 +4,8 @@
  *   excision   a table whose every entry is hidden by the range deletes of one newer table goes, unread
  *   rewrite    a table of level 1 and deeper with many deletes, or with range deletes, meets what it hides in the level
  *              below, again and again; on the deepest level the deletes themselves go. Level 0 likewise, as a whole.
- *              Where they hide too little of what would be rewritten with them, deletes gather in their level
+ *              Where they hide too little of what would be rewritten with them, deletes gather in their level,
+ *              unless the disk is nearly full
  *
  * Snapshots that still see what is hidden hold all of that back until they are released, so that nothing is rewritten
  * in vain.
@@ -31,6 +32,8 @@ export interface GarbageContext {
   readonly snapshots: readonly number[];
   readonly options: PickerOptions;
   readonly quarantine: Quarantine;
+  /** The disk is nearly full: any room counts, whatever it costs. */
+  readonly isLow: boolean;
   readonly rangeDeletesOf: (table: TableMeta) => FragmentList | undefined;
 }
 
@@ -133,11 +136,17 @@ interface RangeDeleteTable {
 }
 
 /** The next rewrite, `undefined` when there is none that would free anything. */
-export function pickRewrite({ version, snapshots, options, quarantine }: GarbageContext): CompactionPlan | undefined {
+export function pickRewrite({
+  version,
+  snapshots,
+  options,
+  quarantine,
+  isLow,
+}: GarbageContext): CompactionPlan | undefined {
   const level0 = quarantine.movable(version, 0);
   if (isGarbage(level0) && level0.every((table) => isOld(table, snapshots))) {
     const plan = planOf(version, { level: 0, upper: level0, outputLevel: 1 }, options, quarantine);
-    if (isWorthIt(plan)) return withCuts(plan);
+    if (isLow || isWorthIt(plan)) return withCuts(plan);
   }
   for (let level = 1; level < LEVELS; level++) {
     for (const table of quarantine.movable(version, level)) {
@@ -145,7 +154,7 @@ export function pickRewrite({ version, snapshots, options, quarantine }: Garbage
       const isDeepest = isBottommost(version, level, userKeyOf(table.smallest), userKeyOf(table.largest));
       const outputLevel = isDeepest ? level : level + 1;
       const plan = planOf(version, { level, upper: [table], outputLevel }, options, quarantine);
-      if (isWorthIt(plan)) return withCuts(plan);
+      if (isLow || isWorthIt(plan)) return withCuts(plan);
     }
   }
   return undefined;

@@ -35,6 +35,8 @@ export interface WorkPickerDependencies {
   readonly rewrites: Rewrites;
   /** What the outputs of a compaction may take. */
   readonly bytesMax: () => number;
+  /** The disk is nearly full. */
+  readonly isLow: () => boolean;
 }
 
 export class WorkPicker {
@@ -42,6 +44,7 @@ export class WorkPicker {
   readonly #hidden = new HiddenTables();
   #idleVersion: Version | undefined;
   #idleSnapshot: number | undefined;
+  #wasLow = false;
 
   constructor(dependencies: WorkPickerDependencies) {
     this.#dependencies = dependencies;
@@ -55,13 +58,16 @@ export class WorkPicker {
   pick(state: EngineState): TableWork | undefined {
     const { version } = state;
     const { snapshots, options, quarantine, rewrites, bytesMax } = this.#dependencies;
-    if (this.#idleVersion === version && this.#idleSnapshot === snapshots.oldest) return undefined;
+    const isLow = this.#dependencies.isLow();
+    const isAsBefore = this.#idleSnapshot === snapshots.oldest && this.#wasLow === isLow;
+    if (this.#idleVersion === version && isAsBefore) return undefined;
     const edit = quarantine.unrecorded(version);
     if (edit !== undefined) return { type: 'edit', edit, installed: () => {} };
     const context: GarbageContext = {
       version,
       options,
       quarantine,
+      isLow,
       snapshots: snapshots.sequences(),
       rangeDeletesOf: (table) => this.#rangeDeletesOf(table),
     };
@@ -75,6 +81,7 @@ export class WorkPicker {
     if (plan !== undefined) return { type: 'compact', plan };
     this.#idleVersion = version;
     this.#idleSnapshot = snapshots.oldest;
+    this.#wasLow = isLow;
     return undefined;
   }
 

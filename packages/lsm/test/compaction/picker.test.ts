@@ -124,6 +124,7 @@ describe('with range deletes in hundreds of tables, a pick', () => {
     const picker = new WorkPicker({
       ...{ snapshots: new SnapshotList(), options: { ...OPTIONS, level1SizeBytes: 1e9 }, open },
       ...{ quarantine: new Quarantine(), rewrites: new Rewrites(), bytesMax: () => Number.POSITIVE_INFINITY },
+      isLow: () => false,
     });
     const pick = (version: Version): TableWork | undefined => {
       for (;;) {
