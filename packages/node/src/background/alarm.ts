@@ -1,6 +1,6 @@
 /**
- * One timer for all machines. `at` asks for a ring at that time or soon after; every time asked for gets its ring, and an
- * earlier one does not take its place: machines ask once and rely on it.
+ * One timer for all machines. `at` asks for the alarm to ring at that time or soon after. It rings for every requested
+ * time, and an earlier request does not replace a later one: machines ask once and rely on it.
  *
  * Invariants: the timer is set for the earliest time asked for; after `stop` none is, whatever is still asked.
  */
@@ -15,7 +15,7 @@ export class Alarm {
   #handle: TimerHandle | undefined;
   #stopped = false;
 
-  /** `ring` is told when it was due: much later means that this process stood still. */
+  /** `ring` gets the time at which it was due. If that is long past, this process was paused. */
   constructor(clock: Clock, timers: Timers, ring: (dueMs: number) => void) {
     this.#clock = clock;
     this.#timers = timers;
@@ -36,7 +36,7 @@ export class Alarm {
     return this.#times.at(-1) ?? Infinity;
   }
 
-  /** For good. */
+  /** Stops the alarm permanently. */
   stop(): void {
     this.#stopped = true;
     this.#times.length = 0;
@@ -55,7 +55,7 @@ export class Alarm {
     this.#handle = undefined;
   }
 
-  /** Armed again before it rings, so that nothing is lost to a ring that throws; a timer that was early rings nobody. */
+  /** Re-arms before ringing, so that nothing is lost if `ring` throws. A timer that fires early does not ring. */
   #fired(): void {
     this.#handle = undefined;
     const now = this.#clock.monotonicMs();

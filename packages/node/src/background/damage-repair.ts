@@ -1,11 +1,12 @@
 /**
- * Finds data that cannot be read, and heals them (FAULTS E12, C16). Whoever meets the damage reports it to the engine; besides, all tables are read
- * through from time to time, since what nobody asks for is damaged unseen.
+ * Finds and repairs unreadable data (FAULTS E12, C16). Any reader that hits damage reports it to the engine. All tables
+ * are also scrubbed periodically, to find damage in data that nobody reads.
  *
  *   damage ─► the engine finds which keys cannot be read ─► their slots are missing copies, durably ─► it writes the table anew without them
  *          ─► what it holds of them is added up again ─► the copies are filled from the others like any that are not whole
  *
- * What older data of the lost ranges comes to light by that is merged like any other; no read sees it before the copy is whole.
+ * Older data of the lost ranges may reappear. It is merged like any other, and no read sees it before the copy is
+ * whole.
  *
  * Where no other node has the data nothing is healed: the table stays as it is, since somebody may know how to save it. The log and this
  * node's health say which slots are damaged, for as long as they are.
@@ -24,9 +25,12 @@ const FIRST_SCRUB_MS = 2000;
 const SCRUB_EVERY_MS = 24 * 3600 * 1000;
 const SCRUB_BYTES_PER_SECOND = 16 * 1024 * 1024;
 const TRY_AGAIN_MS = 5000;
-/** So long a node may go on that has lost its directory while it ran. */
+/** The longest that a node keeps running after its directory has disappeared. */
 const DIRECTORY_LOOK_MS = 1000;
-/** Damage that is healed at once is told for so long all the same: who looks every few seconds is to hear that a disk begins to fail. */
+/**
+ * Damage that is repaired at once is still reported for this long, so that a monitor that polls every few seconds
+ * learns that a disk is failing.
+ */
 const MENDED_MS = 15_000;
 /** Where the name begins in an engine key (docs/formats.md "Keys"). */
 const NAME_AT = 9;
@@ -41,7 +45,10 @@ export interface DamageRepairDependencies {
   readonly hasOtherCopies: () => boolean;
   /** What `health` says has changed, or copies are not whole any more and can be filled now. */
   readonly changed: () => void;
-  /** What the node knows of itself may be among what was lost: all of that into the batch; `done` once the rest is durable. */
+  /**
+   * Called when the node's own state may be lost. Puts all of it into the batch, and calls `done` once the rest is
+   * durable.
+   */
   readonly saveSelf: (batch: WriteBatch, done: (error?: Error) => void) => void;
 }
 
@@ -54,14 +61,14 @@ export class DamageRepair {
   /** What was lost here since all copies were whole. */
   #healing: readonly SlotRun[] = [];
   #placesFound = 0;
-  /** Of what was found before the copies were filled last. */
+  /** The number of damaged places found before the copies were last filled. */
   #placesHealed = 0;
   #isMending = false;
   #isStopped = false;
   #scrub: TimerHandle | undefined;
   #look: TimerHandle | undefined;
   #again: TimerHandle | undefined;
-  /** Until it rings, it is told that something was mended. */
+  /** Health reports MENDED until this timer fires. */
   #untold: TimerHandle | undefined;
 
   constructor(dependencies: DamageRepairDependencies) {
@@ -72,7 +79,7 @@ export class DamageRepair {
   start(): void {
     const { engine } = this.#deps;
     engine.events.subscribe((event) => {
-      // What is damaged for good may be deleted, or emptied.
+      // Permanently damaged data may since have been deleted or flushed.
       const isPerhapsGone = event.type === 'excision' && this.#lost.length > 0;
       if (event.type !== 'corruption' && !isPerhapsGone) return;
       this.#isMoreFound = true;
@@ -83,7 +90,7 @@ export class DamageRepair {
     this.#lookAtDirectory();
   }
 
-  /** The files that are open would take writes, and be gone with the process. */
+  /** Checks that the directory still exists. If not, open files would accept writes that vanish with the process. */
   #lookAtDirectory(): void {
     this.#deps.engine.checkDirectory();
     this.#look = this.#deps.runtime.timers.set(DIRECTORY_LOOK_MS, () => this.#lookAtDirectory());
@@ -101,12 +108,12 @@ export class DamageRepair {
     return { placesFound: this.#placesFound, placesHealed: this.#isAllHealed ? this.#placesFound : this.#placesHealed };
   }
 
-  /** The engine's directory was refused, and has been taken over without so many places. */
+  /** Notes that the engine's directory was refused and then salvaged, except for `damagedPlaces` places. */
   tookOver(damagedPlaces: number): void {
     this.#placesFound += damagedPlaces;
   }
 
-  /** `undefined`: this node has no data that are damaged for good, nor had it any a moment ago. */
+  /** `undefined` if this node has no permanently damaged data, and has not repaired any recently. */
   health(): string | undefined {
     if (this.#lost.length > 0) return damagedHealth(this.#lost.map(slotsOf));
     return this.#untold === undefined ? undefined : MENDED;
@@ -131,7 +138,7 @@ export class DamageRepair {
     });
   }
 
-  /** Where other nodes have the data, what is damaged goes; else it is only found out what that is. */
+  /** If other nodes have the data, removes the damaged ranges. Otherwise only finds out which they are. */
   async #mend(): Promise<void> {
     const { engine, runtime, changed, counting, hasOtherCopies } = this.#deps;
     this.#isMoreFound = false;
@@ -175,7 +182,7 @@ export class DamageRepair {
     this.#deps.runtime.log('error', 'data-damaged', todo === undefined ? place : { ...place, todo });
   }
 
-  /** Before the damaged table goes: the slots are not taken for whole by any later start either. */
+  /** Runs before the damaged table is removed, so that no later start treats these slots as whole. */
   #note(ranges: readonly LostRange[]): Promise<void> {
     const { copies, counting, dots, engine, saveSelf } = this.#deps;
     const slots = new Set<number>();
@@ -187,11 +194,11 @@ export class DamageRepair {
     const isSelfLost = slots.delete(SLOT_MAX + 1);
     // What the node keeps about itself is in no slot.
     this.#healing = [...this.healing, ...ranges.map(slotsOf).filter(({ from }) => from <= SLOT_MAX)];
-    // At once, for whoever looks meanwhile; and again below, where what was compared since counts no more.
+    // Mark the copies now, for readers in the meantime, and again below, to discard comparisons made since.
     copies.lost(slots);
-    // What is kept about each slot lies in the node's own area, all of it together.
+    // The sums of all slots are stored together in the node-local area.
     counting.recount(isSelfLost ? ALL_SLOTS : slots);
-    // Older tenures may come to light, under which nothing must be written again.
+    // Older tenures may reappear, and must never be used again.
     const batch = new WriteBatch().useReserve();
     for (const slot of slots) dots.forget(slot, batch);
     return new Promise((resolve, reject) => {
@@ -249,7 +256,7 @@ function slotsOf({ gte, lte }: LostRange): SlotRun {
   return { from: slotOfKey(gte), to: slotOfKey(lte) };
 }
 
-/** The client's key, or the name of what is kept about a slot: what stands in front of it is the slot, which is told besides. */
+/** The client's key, or the name of a slot's entry. The slot in front of it is reported separately. */
 function nameOf(key: Uint8Array): string {
   return Buffer.from(key.subarray(NAME_AT))
     .toString('latin1')

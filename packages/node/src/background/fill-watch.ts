@@ -1,6 +1,6 @@
 /**
- * Tells of copies that are being filled, as long as there are any: the log when it begins and ends, and everybody else by this
- * node's health, which travels with the gossip (docs/protocol.md "Health"). What such a health looks like is known here alone.
+ * Reports on copies that are being filled: in the log when filling begins and ends, and to other nodes through this
+ * node's health, which travels with gossip (docs/protocol.md "Health"). Only this file knows the format of that health.
  *
  *   FILLING 34% 40s   copies here lack data: another node must not be stopped. The seconds are left out while none can be told
  *   FILLING 34% 40s damaged 12-14   since data in these slots were damaged
@@ -10,7 +10,7 @@ import type { Copies } from '../placement/copies.ts';
 import type { Runtime, TimerHandle } from '../runtime/runtime.ts';
 
 const LOOK_EVERY_MS = 500;
-/** Before both what is left is a guess: copies become whole in bursts. */
+/** No time is estimated before both limits are reached, because copies become whole in bursts. */
 const ESTIMATE_AFTER_MS = 2000;
 const ESTIMATE_AFTER_SHARE = 0.1;
 
@@ -29,10 +29,10 @@ export class FillWatch {
   #beganMs: number | undefined;
   #shareAtBegin = 0;
   #missingAtBegin = 0;
-  /** When the first copies became whole, about: until then others were waited for. */
+  /** Roughly when the first copies became whole. Before that, the node was waiting for others. */
   #movedFromMs = 0;
   #receivedAtBegin = 0;
-  /** The log has its beginning. */
+  /** The start of the filling has been logged. */
   #isTold = false;
   #isStopped = false;
 
@@ -89,18 +89,18 @@ export class FillWatch {
     if (left > 0) this.#timer = runtime.timers.set(LOOK_EVERY_MS, () => this.#look());
   }
 
-  /** Not before others turn out to hold something that is missing here: in a new cluster nobody does, and there is nothing to be careful of. */
+  /** Logs nothing until another node has sent missing data. In a new cluster none does, and no warning is needed. */
   #tell(missing: number, elapsedMs: number): void {
     const { log } = this.#deps.runtime;
     if (!this.#isTold && this.#deps.received() === this.#receivedAtBegin) return;
     if (!this.#isTold)
       log('warn', 'fill-began', {
         slots: this.#missingAtBegin,
-        // A quick one is over by now.
+        // A quick fill is already over.
         ...(missing > 0 && { advice: 'do not stop another node before fill-ended' }),
       });
     this.#isTold = true;
-    // As loud as the beginning: who saw that waits for this.
+    // Same log level as the start: whoever saw that line waits for this one.
     if (missing === 0) log('warn', 'fill-ended', { seconds: Math.round(elapsedMs / 100) / 10 });
   }
 }
@@ -120,7 +120,7 @@ export function takesWrites(health = ''): boolean {
   return !NOT_WRITING.includes(health);
 }
 
-/** Runs that a health names; of a disk that is damaged all over the log has the rest. */
+/** The most runs that a health lists. If a disk has more damage, the log has the rest. */
 const DAMAGED_RUNS_MAX = 8;
 
 export interface SlotRun {
@@ -146,9 +146,9 @@ export interface ToldProgress {
 
 export interface ToldHealth {
   readonly word: string;
-  /** Of FILLING. */
+  /** Set for FILLING. */
   readonly filling: ToldProgress | null;
-  /** Of DAMAGED, and of FILLING after damage: runs of slots. */
+  /** The runs of damaged slots. Set for DAMAGED, and for FILLING after damage. */
   readonly damagedSlots: string | null;
 }
 

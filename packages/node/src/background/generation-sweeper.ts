@@ -1,7 +1,7 @@
 /**
- * Drops in the background what is of older generations than the present one: records, hints and leaves of databases that were
- * emptied. Nobody waits for it: such data is not read, not taken and not sent any more. In a slot all older generations of a database
- * are one run of keys, whatever family they are of.
+ * Drops the data of older generations in the background: records, hints and leaves of databases that were emptied.
+ * Nothing waits for this, because such data is no longer read, accepted or sent. Within a slot, all older generations
+ * of a database form one range of keys, across all families.
  *
  *   a generation rises, or the node starts ─► some slots at a time: deletes, or a range delete ─► a pass that found none ─► marked
  *
@@ -11,11 +11,11 @@
  * and after a crash a pass is begun again. When each database in use is marked with its present generation, nothing is due. The marks
  * are also kept in memory: whether something is due can be asked of a node whose engine has failed or is closed.
  *
- * Tenures. An actor that says "(A, c)" of a record must hold all that A issued for it up to c, and dropping data ends tenures
- * elsewhere for that reason. Here it need not: the claim is about one record, a record is known by its address, and an address
- * has the generation in it. No record of an older generation is coordinated, merged or read again at this node, for generations
- * never fall and are durable before they count; so there is nobody left for whom A would have to hold anything. The dots of the
- * new generation's records were issued later, under counters that no old context covers.
+ * Tenures: an actor that says "(A, c)" of a record must hold all that A issued for it up to c. That is why dropping
+ * data ends tenures elsewhere. Here it need not. The claim is about one record, a record is identified by its address,
+ * and the address contains the generation. This node never again coordinates, merges or reads a record of an older
+ * generation, because generations never fall and are durable before they take effect. So nobody needs A to hold those
+ * records. The dots of the new generation's records were issued later, with counters that no old context covers.
  */
 import { Buffer } from 'node:buffer';
 import { type Engine, WriteBatch } from '@kvd/lsm';
@@ -27,16 +27,16 @@ import type { DatabasesInUse } from '../shard/databases-in-use.ts';
 import type { Generations } from '../shard/known-address.ts';
 import type { RecordKeeper } from '../shard/record-keeper.ts';
 
-/** With so many deletes a step ends: about a millisecond of work. */
+/** A step ends after this many deletes: about a millisecond of work. */
 const DELETES_PER_STEP = 128;
 /** The engine rewrites each table that has a range delete. So a slot gets one only where it has more keys than this, or larger values. */
 const KEYS_ONE_BY_ONE = 64;
 const BYTES_ONE_BY_ONE = 64 * 1024;
 const LOOKS_PER_STEP = 1024;
-/** One look passes over so many slots with nothing in them. */
+/** One look skips up to this many empty slots. */
 const SLOTS_PER_LOOK = 32;
 const PAUSE_MS = 5;
-/** After an engine that was too busy, or could not read. */
+/** The pause after the engine was too busy, or could not read. */
 const PAUSE_AFTER_ERROR_MS = 1000;
 const MARKS = localKey(FAMILY.nodeState, Buffer.from('swept/'));
 /** Slot, database, generation: what the keys of one place begin with. */
@@ -117,7 +117,7 @@ export class GenerationSweeper {
 
   /** Moves the pass on by a step. */
   #removalsOf(pass: Pass): WriteBatch {
-    // What is kept of it takes some bytes, and gives back all others.
+    // Use the reserve: the deletes take a few bytes, and free many more.
     const batch = new WriteBatch().useReserve();
     const { database, generation } = pass;
     for (let looks = 0; pass.slot <= SLOT_MAX && batch.count < DELETES_PER_STEP; looks++) {
@@ -136,7 +136,7 @@ export class GenerationSweeper {
     return batch;
   }
 
-  /** All keys from the first one on, which is there. */
+  /** Deletes all keys from `first`, which exists, up to `end`. */
   #remove(first: Buffer, end: Buffer, batch: WriteBatch): void {
     batch.savepoint();
     using cursor = this.#deps.engine.cursor({ gte: first, lt: end });
@@ -151,7 +151,7 @@ export class GenerationSweeper {
     }
   }
 
-  /** The next key that is there, before the slot. What was dropped is passed over one by one, so that no look may go far. */
+  /** The next existing key before the slot. Deleted keys are skipped one by one, so each look must be short. */
   #nextKey(from: Buffer, beforeSlot: number): Buffer | undefined {
     using cursor = this.#deps.engine.cursor({ gte: from, lt: slotPrefix(Math.min(beforeSlot, SLOT_MAX + 1)) });
     return cursor.next() ? Buffer.from(cursor.key) : undefined;
@@ -180,7 +180,7 @@ export class GenerationSweeper {
     return true;
   }
 
-  /** Begun again later: what was removed is found no more. */
+  /** The pass restarts later, and does not find again what it has already removed. */
   #failed(): void {
     this.counters.errors++;
     this.#pass = undefined;

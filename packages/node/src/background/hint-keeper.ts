@@ -1,8 +1,9 @@
 /**
- * Keeps hints for owners that have not acknowledged a write. One that the engine has no room for is put in again until it has:
- * without it the owner would wait for anti-entropy, and nobody would know that it lacks the write.
+ * Keeps hints for owners that have not acknowledged a write. If the engine has no room for a hint, it is retried until
+ * there is. Without the hint, the owner would wait for anti-entropy, and nobody would know that it lacks the write.
  *
- * When a link breaks, there may be one for each write of the last seconds: each turn of the event loop keeps as many as it has time for.
+ * When a link breaks, each write of the last seconds may need a hint. Each turn of the event loop stores as many as it
+ * has time for.
  *
  * Invariants: a hint is counted as lost only when the node stops, the engine has failed, or WAITING_BYTES_MAX wait for room already. They
  * go in the order in which they came, so that a small one does not starve the rest.
@@ -10,14 +11,14 @@
 import type { TurnBudget } from '../runtime/turn-budget.ts';
 import type { Replica } from '../shard/replica.ts';
 
-/** After a refusal for want of room; a flush takes about as long. */
+/** The delay after the engine had no room. A flush takes about this long. */
 const RETRY_MS = 50;
-/** Addresses and records that wait; of more, the newest are lost. */
+/** The most bytes of addresses and records that may wait. Beyond that, the newest hints are lost. */
 const WAITING_BYTES_MAX = 64 * 1024 * 1024;
 const HINT_OVERHEAD_BYTES = 128;
-/** Of those that do not wait any more, so many stay in the line until they are taken out of it together. */
+/** This many finished hints stay in the queue before they are removed together. */
 const KEPT_MAX = 1024;
-/** What the engine says when it took nothing and will take it later: once a memtable is flushed, or the disk has room again. */
+/** The engine's errors that mean "try later": after a memtable is flushed, or when the disk has room again. */
 const LATER: ReadonlySet<unknown> = new Set(['LSM_BUSY', 'LSM_NO_SPACE']);
 
 interface Waiting {
@@ -37,7 +38,7 @@ export interface HintKeeperDependencies {
 
 export class HintKeeper {
   readonly #deps: HintKeeperDependencies;
-  /** From `#first` on. */
+  /** The waiting hints, from index `#first` on. */
   #waiting: Waiting[] = [];
   #first = 0;
   #waitingBytes = 0;
@@ -82,7 +83,7 @@ export class HintKeeper {
     this.#waitingBytes = 0;
   }
 
-  /** As many as this turn has time for, and one at least. */
+  /** Stores as many hints as this turn has time for, and at least one. */
   #goOn(): void {
     while (this.waiting > 0 && this.#retryAt === Infinity) {
       const hint = this.#waiting[this.#first++] as Waiting;
@@ -128,7 +129,7 @@ export class HintKeeper {
 
   #wait(hint: Waiting): void {
     const bytes = bytesOf(hint);
-    // One alone may be larger: the siblings of two sides of a partition.
+    // A single hint may exceed the limit, for example with the siblings from both sides of a partition.
     const isTooMuch = this.waiting > 0 && this.#waitingBytes + bytes > WAITING_BYTES_MAX;
     // There may be room for it in the engine.
     if (isTooMuch && this.#retryAt === Infinity) return this.#try(hint);

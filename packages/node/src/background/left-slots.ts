@@ -93,7 +93,7 @@ export class LeftSlots {
 
   #drop(slots: readonly number[], done: (isBusy: boolean) => void): void {
     const { engine, copies, databases, generations, keeper, dots, hints } = this.#deps;
-    // Room comes of it: a member whose disk is full is to be able to leave.
+    // Use the reserve: this frees space, and a member with a full disk must be able to leave.
     const batch = new WriteBatch().useReserve();
     const failed = (): void => {
       for (const slot of slots) {
@@ -129,14 +129,14 @@ export class LeftSlots {
     });
   }
 
-  /** The ring is to be without this node. */
+  /** Whether the change under way removes this node from the ring. */
   get #isLeaving(): boolean {
     const { near, self } = this.#deps.placement;
     const { change } = near;
     return change !== undefined && change.state !== 'staged' && !change.members.some(({ id }) => id === self);
   }
 
-  /** For whom hints are kept that are to go to an owner of today. */
+  /** A target whose hints must go to a current owner instead, and the slots of those hints. */
   #misplaced(): { readonly target: string; readonly slots: readonly number[] } | undefined {
     const { hints, placement, copies } = this.#deps;
     // Until all slots are dropped, an owner has the record already, or is about to fetch it.
@@ -171,7 +171,7 @@ export class LeftSlots {
     });
   }
 
-  /** One after the other. Where this node has become an owner itself, it has not merged yet what it kept for another. */
+  /** Hands the hints over one by one. If this node has become an owner itself, it has not merged these hints yet. */
   #giveToOwners(hints: readonly Hint[], next: number, done: (isDone: boolean) => void): void {
     const { placement, replica } = this.#deps;
     const hint = hints[next];
@@ -182,7 +182,7 @@ export class LeftSlots {
       else this.#giveToOwners(hints, next + 1, done);
     };
     const [owner] = placement.near.row(slot);
-    // One that could not be read has no bytes.
+    // An unreadable hint has no bytes.
     if (owner === undefined || hint.record.length === 0) given();
     else if (placement.holds(slot)) replica.merge([hint], given);
     else replica.keepHint(owner, hint.address, hint.record, given);

@@ -1,11 +1,11 @@
 /**
- * Brings all members to the latest ring, and takes a change of the members on. What comes next @kvd/ring says (change.ts); a majority decides
- * on it (ring-decision.ts); here the members learn it, and tell how far they are.
+ * Brings all members to the latest ring, and drives membership changes. @kvd/ring computes the next ring (change.ts),
+ * and a majority decides on it (ring-decision.ts). Here the members learn the ring and report their progress.
  *
  *   an operator, or the next step ─► propose ─► decided ─► placement ─► told to the others ─► their reports ─► the next step …
  *
- * The first member that can be reached takes the change on. When it is lost the next one does, from where the ring says that it is. Two that
- * both believe to be first do no harm: one next ring is decided.
+ * The first reachable member drives the change. If it is lost, the next one continues from the state in the ring. It is
+ * harmless if two members both believe that they are first: only one next ring is decided.
  */
 import { isDeepStrictEqual } from 'node:util';
 import {
@@ -31,30 +31,30 @@ import type { Runtime } from '../runtime/runtime.ts';
 import type { NodeConfig } from '../settings/config.ts';
 import type { LeftSlots } from './left-slots.ts';
 
-/** Slots that are filled at the same time. More: fewer rings, and more left half done when a member is lost. */
+/** The number of slots filled at the same time. More means fewer rings, but more half-done work if a member is lost. */
 const SLOTS_AT_ONCE = 2048;
-/** While a change is under way the members are asked so often how far they are. */
+/** How often members are asked for their progress during a change. */
 const LOOK_EVERY_MS = 100;
-/** Else only whether one of them has another disk, and must be named to vote. */
+/** Without a change, members are only asked whether they have a new disk, which a ring must name before they vote. */
 const IDLE_LOOK_EVERY_MS = 5000;
 /** A new node needs a moment to hear from all others; then it may vote by itself. */
 const NAMED_AFTER_MS = 8000;
 /** A newcomer calls all members when it starts, and they call it back: after this time each can write to it. */
 const SETTLED_MS = 1000;
-/** So long after the last ring somebody takes up a decision that was not told to the end. */
+/** This long after the last ring, a member resumes a decision that was not announced to everyone. */
 const UNFINISHED_MS = 2000;
-/** Slots that are ready wait so long for the others of their step: with each new ring whatever is being fetched is begun anew. */
+/** How long ready slots wait for the other slots of their step. Each new ring restarts all running fetches. */
 const STEP_WAIT_MS = 3000;
 /** A member is told of the same ring again after this. */
 const TELL_AGAIN_MS = 500;
 /** After this time a write for another data centre has come there, or there is a hint for it (datacenters/remote-writes.ts). */
 const ON_THEIR_WAY_MS = 6000;
 const SLOTS = 16_384;
-/** What an operator asks for is tried again, where another ring was decided first. */
+/** How long an operator's change is retried when another ring was decided first. */
 const CHANGE_MS = 4000;
 const RETRY_MS = 50;
 const ADOPT_AGAIN_MS = 500;
-/** Too few members agreed, or could be asked. */
+/** The delay after too few members agreed, or could be asked. */
 const RETRY_FAILED_MS = 500;
 
 export interface RingChangesDependencies extends BackgroundDependencies {
@@ -74,18 +74,18 @@ export interface RingChangesDependencies extends BackgroundDependencies {
   readonly addressOf: (member: string) => MemberAddress | undefined;
 }
 
-/** How far a member says that it is. */
+/** A member's report of its progress. */
 type Report = Omit<RingReplyMessage, 'kind' | 'stream' | 'ring'>;
 
 /** A change of the ring that somebody waits for. */
 interface Wanted {
-  /** Throws what speaks against it. */
+  /** Throws if the change is not possible. */
   readonly make: (ring: Ring) => Ring;
   readonly untilMs: Millis;
   readonly done: (error?: Error) => void;
 }
 
-/** Who asked, and by which ring. */
+/** A member's request, with the epoch of its ring. */
 interface Question {
   readonly from: string;
   readonly stream: number;
@@ -97,13 +97,13 @@ export class RingChanges {
   readonly #deps: RingChangesDependencies;
   readonly #decision: RingDecision;
   readonly #reports = new Map<string, Report>();
-  /** Of the latest ring that some member goes by. */
+  /** The epoch of the latest ring that any member uses. */
   #latestEpoch = 0;
   /** By member: when its first report came since it can be reached. */
   readonly #presentSinceMs = new Map<string, Millis>();
   /** By member: the epoch that it was told of last, when, and whether with the ring. */
   readonly #told = new Map<string, { readonly epoch: number; readonly atMs: Millis; readonly withRing: boolean }>();
-  /** Answered once this node goes by the ring that came with them. */
+  /** Questions that are answered once this node uses the ring that came with them. */
   #questions: Question[] = [];
   #wanted: Wanted[] = [];
   #waitsFor: readonly string[] = [];
@@ -115,7 +115,7 @@ export class RingChanges {
   #adopting: { readonly epoch: number; readonly ring: Uint8Array; readonly done: () => void } | undefined;
   #decided: Uint8Array = new Uint8Array();
   #adoptAtMs: Millis = 0;
-  /** By member: since when it has said that it may not vote with its directory, without having been away since. */
+  /** For each member, since when it has reported without interruption that it may not vote with its directory. */
   readonly #votelessSinceMs = new Map<string, Millis>();
   /** Something was heard since the next step was looked for. */
   #isNews = false;
@@ -144,13 +144,16 @@ export class RingChanges {
     return this.#waitsFor;
   }
 
-  /** Has the ring replaced by what `make` makes of it, whatever it is by then. `done` once this node goes by that. */
+  /**
+   * Replaces the ring with the result of `make`, applied to whichever ring is current by then. Calls `done` once this
+   * node uses the result.
+   */
   change(make: (ring: Ring) => Ring, now: Millis, done: (error?: Error) => void): void {
     this.#wanted.push({ make, untilMs: now + CHANGE_MS, done });
     this.#proceed(now);
   }
 
-  /** Members are asked once more how far they are, and whether they may vote: what they said before does not count any more. */
+  /** Asks the members again for their progress and whether they may vote. Their earlier reports are discarded. */
   askAnew(now: Millis): void {
     this.#reports.clear();
     this.#lookAtMs = now;
@@ -162,7 +165,7 @@ export class RingChanges {
     return this.#latestEpoch > this.#deps.parts.placement.ring.epoch;
   }
 
-  /** As far as this node knows: who has not said that it may not vote does. */
+  /** Whether the member may vote, as far as this node knows. True unless it has reported otherwise. */
   mayVote(member: string): boolean {
     const { votes, placement, self } = this.#deps.parts;
     return member === self ? votes.mayVote(placement.ring) : this.#reports.get(member)?.mayVote !== false;
@@ -205,7 +208,7 @@ export class RingChanges {
     this.#decision.unreachable(node, now);
   }
 
-  /** This node goes by another ring. */
+  /** Called when this node has adopted a new ring. */
   ringChanged({ before, after: ring }: RingChanged, now: Millis): void {
     const { self, runtime } = this.#deps.parts;
     const came = ring.datacenters.size - before.datacenters.size;
@@ -220,7 +223,7 @@ export class RingChanges {
     for (const question of questions) if (question.epoch <= ring.epoch) this.#answer(question);
     const told = new Set([...before.members, ...ring.members].map(({ id }) => id));
     const adopting = this.#adopting;
-    // Whoever proposed it tells it, also as its last deed in the cluster.
+    // The proposer announces the ring, even if that is its last act in the cluster.
     if (adopting !== undefined || this.#isFirst()) for (const id of told) if (id !== self) this.teach(id, now);
     if (adopting !== undefined && adopting.epoch <= ring.epoch) {
       this.#adopting = undefined;
@@ -236,7 +239,7 @@ export class RingChanges {
     this.#deps.out.wakeAt(this.#adoptAtMs);
   }
 
-  /** A ring that this version cannot read is one of a later version: this node stays with the one that it has. */
+  /** An unreadable ring comes from a later version of kvd. This node then keeps its current ring. */
   #adopt(bytes: Uint8Array): void {
     const { placement, runtime } = this.#deps.parts;
     try {
@@ -261,7 +264,7 @@ export class RingChanges {
 
   tick(now: Millis): void {
     this.#decision.tick(now);
-    // The disk may have refused it, and nobody else need know it yet.
+    // Retry: the disk may have refused the ring, and perhaps no other node knows it yet.
     if (this.#adopting !== undefined && now >= this.#adoptAtMs) {
       this.#adoptLater(now);
       this.#adopt(this.#adopting.ring);
@@ -314,7 +317,7 @@ export class RingChanges {
     this.#proceed(now);
   }
 
-  /** How far this node is itself. */
+  /** This node's own progress report. */
   #report(): Report {
     const { placement, copies, currentSlots, votes, leftSlots, self } = this.#deps.parts;
     const { ring } = placement;
@@ -342,12 +345,14 @@ export class RingChanges {
     };
   }
 
-  /** Nothing is on its way that was written before all gave it to the other data centres. */
+  /**
+   * Whether no write is still in flight from before all members began to send their writes to the other data centres.
+   */
   #haveArrived(): boolean {
     return this.#deps.parts.runtime.clock.monotonicMs() - this.#changedAtMs >= ON_THEIR_WAY_MS;
   }
 
-  /** Who takes a change on, as far as this node can see. */
+  /** The member that drives a change, as far as this node can see. */
   #first(): string | undefined {
     const { placement, self } = this.#deps.parts;
     const first = placement.ring.members.find(
@@ -395,7 +400,7 @@ export class RingChanges {
     }
   }
 
-  /** What an operator wants. */
+  /** Proposes a change that an operator has asked for. */
   #grant(wanted: Wanted, now: Millis): void {
     const end = (error: Error | undefined): void => {
       this.#wanted = this.#wanted.filter((each) => each !== wanted);
@@ -419,7 +424,7 @@ export class RingChanges {
     const { ring } = this.#deps.parts.placement;
     const news = this.#news(ring, now);
     if (news.size > 0) return this.#propose(noteNews(ring, news), now);
-    // Accepted by some, and its proposer was lost before all heard of it.
+    // Some members accepted this ring, and its proposer was lost before all had heard of it.
     const { unfinished } = this.#decision;
     if (unfinished !== undefined && now - this.#changedAtMs >= UNFINISHED_MS)
       return this.#proposeBytes(unfinished, now);
@@ -445,7 +450,10 @@ export class RingChanges {
     return news;
   }
 
-  /** Of members that have moved. An address that another member has, or may still have, waits until that one is heard elsewhere. */
+  /**
+   * The new addresses of members that have moved. An address that another member has, or may still have, waits until
+   * that member is heard at another one.
+   */
   #newAddresses({ members }: Ring): readonly (readonly [string, MemberNews])[] {
     const present = members.map((member) => ({ member, at: this.#deps.addressOf(member.id) ?? member }));
     const isTaken = (id: string, { host, peerPort }: MemberAddress): boolean =>
@@ -455,7 +463,7 @@ export class RingChanges {
       .map(({ member, at: { host, port, peerPort } }) => [member.id, { host, port, peerPort }] as const);
   }
 
-  /** Of members that have another disk than when they last voted. */
+  /** The directory numbers of members whose disk has changed since they last voted. */
   #newDirectories(ring: Ring, now: Millis): ReadonlyMap<string, number> {
     const renamed = new Map<string, number>();
     const { self } = this.#deps.parts;
@@ -466,13 +474,17 @@ export class RingChanges {
       }
       const sinceMs = this.#votelessSinceMs.get(id) ?? now;
       this.#votelessSinceMs.set(id, sinceMs);
-      // At once where it is sure: the next disk may be replaced as soon as all is well, and the cluster must not run out of votes.
+      // Do not wait if it is certain: the next disk may be replaced as soon as all is well, and the cluster must not
+      // run out of voters.
       if (hasForgotten || now - sinceMs >= NAMED_AFTER_MS) renamed.set(id, directory);
     }
     return renamed;
   }
 
-  /** They have said so for long, and so this node would have heard of whatever was decided before. Only the first member listens to that. */
+  /**
+   * Whether these members have reported their lost votes for so long that this node would have heard of any earlier
+   * decision. Only the first member tracks this.
+   */
   #isCalm(forgetful: readonly string[], now: Millis): boolean {
     return forgetful.every((id) => now - (this.#votelessSinceMs.get(id) ?? now) >= NAMED_AFTER_MS);
   }
@@ -494,7 +506,7 @@ export class RingChanges {
     };
   }
 
-  /** `done` with a problem when another ring was decided, or none; else once this node goes by the new one. */
+  /** Calls `done` with a problem if another ring or none was decided; otherwise once this node uses the new ring. */
   #propose(next: Ring, now: Millis, done?: (problem: string | undefined) => void): void {
     this.#proposeBytes(next.encode(), now, done);
   }

@@ -1,6 +1,6 @@
 /**
- * Up to which time deletes can be forgotten here: joins what this node does (comparisons, hints, ring changes) to `Stability` of
- * @kvd/replication, which says what all members have done.
+ * Tracks the time up to which this node can forget deletes. It connects this node's activity (comparisons, hints, ring
+ * changes) to `Stability` in @kvd/replication, which knows what all members have done.
  *
  *   node-local area   `stable` → three u64 little-endian: the latest time that this node has said or heard, what was stable, and before which time
  *                   what is held may be an old copy
@@ -31,7 +31,7 @@ export interface StableTimeDependencies {
   readonly clock: AgreedClock;
   readonly placement: Placement;
   readonly copies: Copies;
-  /** What was written or deleted since is kept in any case. */
+  /** Writes and deletes younger than this are always kept. */
   readonly graceMs: number;
   readonly onOldDirectory: () => void;
 }
@@ -62,12 +62,12 @@ export class StableTime {
     return this.#stability.stable;
   }
 
-  /** What is held from before may have been deleted since; 0: nothing is. */
+  /** Data held from before this time may have been deleted since; 0 if there is no such data. */
   get old(): HybridTime {
     return this.#stability.old;
   }
 
-  /** All members know that this is stable: nobody sends what was over before, nor asks for it. */
+  /** The time that all members know to be stable. No node sends or asks for records that ended before it. */
   get known(): HybridTime {
     return this.#stability.known;
   }
@@ -84,7 +84,7 @@ export class StableTime {
     this.#stability.heard(from, told);
   }
 
-  /** `keeping`: for whom anything is kept here. To be called again and again. */
+  /** `keeping` lists the nodes for which anything is kept here. Call this regularly. */
   advance(nowMs: number, keeping: () => readonly string[], shared: readonly SharedSlots[]): void {
     if (nowMs < this.#nextLookMs) return;
     this.#nextLookMs = nowMs + LOOK_EVERY_MS;

@@ -1,5 +1,5 @@
 /**
- * Takes from the disk what is over.
+ * Removes expired and deleted data from the disk.
  *
  *   an expired value   is hidden from the moment that it is due. Then its bytes go; its dot, deadline and checksum stay, so that replicas which
  *                      strip at different times still agree
@@ -8,13 +8,13 @@
  *
  *   each half second: what the indexes say is due ─► some records at a time, one batch for each step ─► until none is left
  *
- * The old state with its bytes is still in some table then, and the engine sees no reason to rewrite that: the new one is no delete. So
- * once the bytes taken are a good part of all tables, these are compacted.
+ * The old state with its bytes is then still in some table. The engine sees no reason to rewrite that table, because
+ * the new state is not a delete. So the tables are compacted once the stripped bytes are a large share of them.
  *
  *   node-local area   `stripped` → u32 little-endian: KiB that were taken from values and may still be in tables
  *
- * What is due is told by the time that readers go by, and after that has jumped ahead by the one before: it may jump back
- * (peers/agreed-clock.ts). So nothing is stripped that a reader is still shown, or may be shown again.
+ * Expiry uses the same time as readers. After that time has jumped ahead, expiry uses the time from before the jump,
+ * because it may jump back (peers/agreed-clock.ts). So nothing is stripped that a reader still sees, or may see again.
  */
 import { Buffer } from 'node:buffer';
 import { type Engine, LsmError, WriteBatch } from '@kvd/lsm';
@@ -31,26 +31,29 @@ const LOOK_EVERY_MS = 500;
 const RECORDS_PER_STEP = 32;
 /** Parts of collections that one step looks at. */
 const PARTS_PER_STEP = 128;
-/** To come to another collection takes as long as to look at so many parts. */
+/** Moving to another collection costs as much as looking at this many parts. */
 const PARTS_PER_COLLECTION = 8;
 const BYTES_PER_STEP = 1024 * 1024;
 const PAUSE_MS = 2;
-/** Records that could not be read are tried again after this time, and after so many of them nothing else is before. */
+/** Unreadable records are retried after this time. With UNREAD_MAX of them, their index is paused until then. */
 const READ_AGAIN_MS = 30_000;
 const UNREAD_MAX = 256;
 
-/** Tables are compacted when one byte of so many was taken, but not for less than this, nor more often. */
+/**
+ * Tables are compacted once one in this many bytes was stripped. The next two constants set the minimum amount and
+ * interval.
+ */
 const TABLE_BYTES_PER_STRIPPED = 4;
 const RECLAIMED_KIB_MIN = 4096;
 const RECLAIM_EVERY_MS = 30_000;
 const STRIPPED = localKey(FAMILY.nodeState, Buffer.from('stripped'));
 
-/** One of the kinds of work that there are. */
+/** One kind of work, with its own index. */
 interface Kind {
   readonly index: ExpiryIndex;
   /** Entries up to then are due. */
   readonly until: number;
-  /** Answers how many bytes it has taken for the entry. */
+  /** Processes the entry and returns the bytes freed. */
   readonly take: (batch: WriteBatch, entry: DueRecord) => number;
 }
 
@@ -64,11 +67,11 @@ export interface ExpiryDependencies {
   readonly clock: Clock;
   readonly timers: Timers;
   readonly index: ExpiryIndex;
-  /** Of records that are over. */
+  /** The index of records that have nothing left to read or to expire. */
   readonly over: ExpiryIndex;
-  /** Of collections with parts that were removed with it. */
+  /** The index of deleted collections whose parts are still stored. */
   readonly gone: ExpiryIndex;
-  /** What was over before can be forgotten. */
+  /** The stable time. Records that ended before it can be forgotten. */
   readonly stable: () => HybridTime;
   readonly keeper: RecordKeeper;
   readonly databases: DatabasesInUse;
@@ -78,8 +81,8 @@ export interface ExpiryDependencies {
 
 export class Expiry {
   /**
-   * Records that were dealt with, of them those that went whole, bytes that were taken from them, compactions to give their room back,
-   * steps that failed.
+   * Counts the records processed, those of them that were dropped entirely, the bytes freed, the compactions run to
+   * reclaim space, and the failed steps.
    */
   readonly counters = { records: 0, forgotten: 0, bytes: 0, compactions: 0, errors: 0 };
   readonly #deps: ExpiryDependencies;
@@ -88,7 +91,7 @@ export class Expiry {
   #strippedKib = 0;
   #restUntilMs = 0;
   #isReclaiming = false;
-  /** By index, entries whose records could not be read: others are dealt with before. */
+  /** For each index, the entries whose records were unreadable. Other entries are processed first. */
   readonly #unread = new Map<ExpiryIndex, Set<string>>();
   #readAgainMs = 0;
   /** How often a kind of work has been looked for. */
@@ -106,7 +109,7 @@ export class Expiry {
     try {
       this.#strippedKib = this.#deps.engine.getSync(STRIPPED)?.readUInt32LE(0) ?? 0;
     } catch {
-      // It is damaged. Without it, room is given back later; that must not keep the node from starting.
+      // The stored count is damaged. That only delays reclaiming space, and must not stop the node from starting.
     }
     this.#next.after(LOOK_EVERY_MS);
   }
@@ -133,7 +136,7 @@ export class Expiry {
     );
     const kib = Math.ceil((this.counters.bytes - bytesBefore) / 1024);
     batch.merge(STRIPPED, kibBytes(kib));
-    // Room comes of it: on a nearly full disk it must go on.
+    // This frees space, so it must continue on a nearly full disk.
     batch.countAsDeletes();
     this.#deps.engine.commit(batch, 'os', (error) => {
       if (error !== undefined) return this.#failed(done);
@@ -186,7 +189,7 @@ export class Expiry {
     );
   }
 
-  /** Of the first database that has any, from the one on whose turn it is. */
+  /** The due entries of the first database that has any, starting with the database whose turn it is. */
   #due({ index, until }: Kind, turn: number): readonly DueRecord[] {
     if (this.#deps.clock.monotonicMs() >= this.#readAgainMs) this.#unread.clear();
     const unread = this.#unread.get(index);
@@ -202,7 +205,7 @@ export class Expiry {
     return [];
   }
 
-  /** Answers how many were dealt with. */
+  /** Returns the number of entries processed. */
   #take(work: Work, batch: WriteBatch): number {
     let bytes = 0;
     let done = 0;
@@ -216,7 +219,7 @@ export class Expiry {
     return done;
   }
 
-  /** A record that cannot be read does not hold up those behind it. One that is damaged has an entry again once it is mended. */
+  /** An unreadable record does not block later ones. A damaged record gets a new entry once it is repaired. */
   #taken(kind: Kind, batch: WriteBatch, entry: DueRecord): number {
     try {
       return kind.take(batch, entry);

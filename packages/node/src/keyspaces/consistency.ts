@@ -3,8 +3,8 @@
  *
  *   request (KVD.WITH)  over  connection (KVD.SESSION)  over  prefix  over  default keyspace  over  the node's configuration
  *
- * What is inherited fits itself to what is set above it: where only N is set, R and W are no more than it. What is set above must
- * make sense with all the rest, or is refused.
+ * Inherited values adapt to what is set above them: if only N is set, R and W are capped at N. Values that are set
+ * explicitly must be consistent with all the rest, or they are refused.
  */
 import { Buffer } from 'node:buffer';
 import { type Consistency, checkConsistency, type KeyspaceSettings, type KeyspaceTable } from '@kvd/replication';
@@ -15,7 +15,7 @@ import { NodeError } from '../errors.ts';
 export type ConsistencyOverrides = { -readonly [Field in keyof Consistency]?: Consistency[Field] };
 
 export interface ConsistencyLimits {
-  /** In which the request is answered; absent: there are none. */
+  /** The data centre in which the request is answered; absent if the cluster has none. */
   readonly datacenter?: string | undefined;
   /** Owners that each slot has: the length of its row. */
   readonly owners: number;
@@ -29,14 +29,17 @@ export interface ConsistencyLimits {
 
 const COUNTS = ['n', 'r', 'w', 'pr', 'pw', 'dw'] as const;
 
-/** For a slot that has fewer owners yet. Whoever asks for a number of copies by name is not given less. */
+/**
+ * Caps the counts for a slot that does not have all its owners yet. A request that explicitly asks for a number of
+ * copies is not given fewer.
+ */
 export function fitted(consistency: Consistency, owners: number): Consistency {
   if (consistency.n <= owners) return consistency;
   const fit = COUNTS.map((name) => [name, Math.min(consistency[name], owners)]);
   return { ...consistency, ...(Object.fromEntries(fit) as Pick<Consistency, (typeof COUNTS)[number]>) };
 }
 
-/** `inherited` with what is set over it; or why that makes no sense, in the words for a client. */
+/** `inherited` with the overrides applied; or, if the result is invalid, an error text for the client. */
 export function consistencyOver(
   inherited: Consistency,
   overrides: ConsistencyOverrides,
@@ -65,12 +68,17 @@ export function consistencyIn(settings: KeyspaceSettings, datacenter = ''): Cons
   return n === undefined ? consistency : { ...consistency, n };
 }
 
-/** The configuration with what is set for the keyspace; always makes sense, since both are inherited from here on. */
+/**
+ * The configuration with the keyspace's settings applied. Always valid, because from here on both count as inherited.
+ */
 export function inheritedBy(configured: Consistency, settings: KeyspaceSettings, datacenter?: string): Consistency {
   return { ...configured, ...consistencyIn(settings, datacenter) };
 }
 
-/** The table that was made of another, unless some of what is set in it makes no sense with what it inherits. Throws NODE_BAD_KEYSPACE. */
+/**
+ * Returns `made`, the table derived from `before`. Throws NODE_BAD_KEYSPACE if any of its settings conflicts with what
+ * it inherits.
+ */
 export function checkedTable(
   made: KeyspaceTable,
   before: KeyspaceTable,
@@ -87,7 +95,7 @@ export function checkedTable(
   return made;
 }
 
-/** The change may be of what another prefix inherits. */
+/** Names the keyspace in the error, because a change may break another prefix that inherits from it. */
 function withPlace(problem: string, prefix: Uint8Array): string {
   const place = prefix.length === 0 ? 'the default keyspace' : `prefix '${Buffer.from(prefix).toString('latin1')}'`;
   return `${problem.replace(/^kvd: /, '')} (${place})`;

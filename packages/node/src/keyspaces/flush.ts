@@ -5,9 +5,9 @@
  *   ask all members what they know ─► all have answered ─► one generation more, here ─► given to all ─► all hold it durably: ok
  *                                  └► not all: refused, nothing was done                             └► not all: indeterminate
  *
- * Why all are needed: a member that has not heard would go on acknowledging writes into the old generation, which would then
- * be dropped. Why they are asked first: a write that was acknowledged before this FLUSH may be in a generation of which this
- * node has not heard yet, and the new one must be above that.
+ * All members are needed because one that has not heard would keep acknowledging writes in the old generation, which
+ * would then be dropped. They are asked first because a write acknowledged before this FLUSH may be in a generation
+ * that this node has not heard of yet, and the new generation must be above that one.
  */
 import type { KeyspaceSpread, SpreadResult } from './spread.ts';
 
@@ -53,7 +53,7 @@ function raised({ missing, holders }: SpreadResult): FlushOutcome {
   };
 }
 
-/** Nothing has left this node, but its log may hold it: the next start would find it there. */
+/** Nothing was sent to other nodes, but the flush may be in this node's log, where the next start would find it. */
 function notStored(error: Error): FlushOutcome {
   return {
     status: 'indeterminate',

@@ -22,10 +22,12 @@ import { NodeError } from '../errors.ts';
 
 const TABLE_KEY = localKey(FAMILY.nodeState, Buffer.from('keyspaces', 'latin1'));
 
-/** A table made of the present one; the same table when there is nothing to change. May throw: nothing is changed then. */
+/**
+ * Derives a table from the current one; returns the same table if nothing changes. If it throws, nothing is changed.
+ */
 export type TableChange = (table: KeyspaceTable, stamp: KeyspaceStamp) => KeyspaceTable;
 
-/** Once what was asked for is durable here, with the table that has it; or why it is not. */
+/** Called with the new table once the change is durable here, or with the error. */
 export type ChangeDone = (error: Error | undefined, table: KeyspaceTable) => void;
 
 export interface KeyspaceRegistryDependencies {
@@ -79,7 +81,7 @@ export class KeyspaceRegistry {
     this.#generationListeners.push(listener);
   }
 
-  /** Called with each new table, as above. */
+  /** Called with each new table, at the same moment as the listeners of `onGeneration`. */
   onTable(listener: (table: KeyspaceTable) => void): void {
     this.#tableListeners.push(listener);
   }
@@ -97,7 +99,7 @@ export class KeyspaceRegistry {
     this.change((table) => table.merge(other), done);
   }
 
-  /** The table once more: what was stored of it may be lost. */
+  /** Writes the table again, because the stored one may be lost. */
   saveAgain(done: (error?: Error) => void): void {
     this.#isUnsaved = true;
     this.change((table) => table, done);
@@ -107,7 +109,7 @@ export class KeyspaceRegistry {
     while (!this.#isCommitting && this.#queue.length > 0) {
       const queue = this.#queue;
       this.#queue = [];
-      // Who is answered within it may ask for the next change.
+      // A callback that runs inside `#applied` may ask for the next change.
       this.#isCommitting = true;
       const { table, taken } = this.#applied(queue);
       this.#isCommitting = false;
@@ -116,7 +118,7 @@ export class KeyspaceRegistry {
     }
   }
 
-  /** What the changes make of the table. Those that cannot be made are answered, and left out. */
+  /** Applies the changes to the table. A change that fails is answered with its error and left out. */
   #applied(queue: readonly Queued[]): { readonly table: KeyspaceTable; readonly taken: readonly Queued[] } {
     let table = this.#table;
     const taken = queue.filter(({ change, done }) => {

@@ -30,7 +30,7 @@ export interface KeyspaceSpreadDependencies {
   readonly others: () => readonly string[];
   readonly nextStream: () => number;
   readonly now: () => Millis;
-  /** Runs an event of its own: what the engine answers. */
+  /** Runs an engine callback as a separate event. */
   readonly run: (event: () => void) => void;
 }
 
@@ -47,7 +47,7 @@ export type SpreadDone = (error: Error | undefined, result: SpreadResult) => voi
 
 interface Push {
   readonly table: KeyspaceTable;
-  /** Whose answers are awaited, as long as they can be reached. */
+  /** The members whose answers are awaited, as long as they are reachable. */
   readonly members: readonly string[];
   readonly holders: Set<string>;
   readonly refused: Set<string>;
@@ -60,7 +60,7 @@ export class KeyspaceSpread {
   readonly #deps: KeyspaceSpreadDependencies;
   /** By stream: changes of this node, and tables sent to one member, that have not been answered. */
   readonly #pushes = new Map<number, Push>();
-  /** By member: what it was sent last without a change's asking, and when. */
+  /** For each member, the table last sent to it outside of a change, and when. */
   readonly #offered = new Map<string, { readonly digest: string; readonly atMs: Millis }>();
 
   constructor(dependencies: KeyspaceSpreadDependencies) {
@@ -68,8 +68,8 @@ export class KeyspaceSpread {
   }
 
   /**
-   * Makes a change here and brings it to all members that can be reached. `done` once they hold it, or after `timeoutMs`; with
-   * an error when it could not be made here: then it is nowhere.
+   * Makes a change here and sends it to all reachable members. Calls `done` once they hold it, or after `timeoutMs`. An
+   * error means that the change could not be made here, and then no node has it.
    */
   change(change: TableChange, timeoutMs: number, done: SpreadDone): void {
     const untilMs = this.#deps.now() + timeoutMs;
@@ -95,7 +95,7 @@ export class KeyspaceSpread {
     if (keyspaces !== this.#deps.registry.table.digest()) this.exchangeWith(from);
   }
 
-  /** It may have missed something, or know something. */
+  /** A member that has just connected may have missed a change, or may know a newer one. */
   connected(node: string): void {
     this.#offered.delete(node);
     if (this.#deps.registry.table !== KeyspaceTable.EMPTY) this.exchangeWith(node);
@@ -153,7 +153,10 @@ export class KeyspaceSpread {
     });
   }
 
-  /** What a member knows besides is taken in before it counts: whoever asks all members then knows what they know. */
+  /**
+   * Merges the member's table before counting its reply, so that a caller who asks all members knows all that they
+   * know.
+   */
   #answered(from: string, { stream, status, table: bytes }: KeyspacesReplyMessage): void {
     const { registry, run } = this.#deps;
     const theirs = bytes === undefined ? undefined : decoded(bytes);

@@ -1,12 +1,15 @@
-/** Nodes that ask to be taken into the cluster: `kvd start --join`. Each tells every member of itself, again and again, until it is one. */
+/**
+ * Nodes that ask to join the cluster (`kvd start --join`). Each announces itself to every member, repeatedly, until it
+ * is a member.
+ */
 import { isDatacenterName, isZoneName, type Member } from '@kvd/ring';
 import type { Clock } from '../runtime/runtime.ts';
 
-/** Who has not asked for so long has gone. */
+/** An applicant that has not asked for this long counts as gone. */
 const FORGOTTEN_MS = 10_000;
 const APPLICANTS_MAX = 1000;
 
-/** As a member of the ring, but for the number that it will be given. With its directory named it can vote from its first moment on. */
+/** Like a ring member, but without a member number yet. It names its directory, so it can vote from the start. */
 export type Applicant = Omit<Member, 'number' | 'isLost'>;
 
 const NAME = /^[A-Za-z0-9._-]{1,32}$/;
@@ -14,13 +17,16 @@ const HOST = /^\S{1,255}$/;
 
 export interface Application {
   readonly applicant: Applicant;
-  /** Should there be a member of its name with another address, it says that it is that one. */
+  /** If a member has the same name and another address, the applicant claims to be that member. */
   readonly hasMoved: boolean;
-  /** It was told to begin as one of the members. Should it be none, it does not wait to become one. */
+  /** The applicant was started as one of the members. If it is not one, it does not wait to join. */
   readonly isMember: boolean;
 }
 
-/** What came from a client: undefined where it is no application. Numbers out of range are refused once it is to be a member. */
+/**
+ * Parses a client's text; undefined if it is not an application. Out-of-range numbers are refused later, when the
+ * applicant is to become a member.
+ */
 export function parseApplication(text: string): Application | undefined {
   let given: unknown;
   try {
@@ -55,7 +61,7 @@ export class Applicants {
   readonly #clock: Clock;
   readonly #known = new Map<string, { readonly applicant: Applicant; readonly atMs: number }>();
 
-  /** Who asked this node, and does not any more. One that it has never heard may ask the others. */
+  /** Applicants that have stopped asking this node. One that this node has never heard may be asking other members. */
   readonly #gone = new Set<string>();
 
   constructor(clock: Clock) {

@@ -1,12 +1,12 @@
 /**
- * What copies here are given by other data centres. It counts where all copies that this data centre had of a slot are lost: none of them can say then what was
- * written, and one elsewhere can.
+ * Tracks what other data centres have given to the copies here. This matters when all of this data centre's copies of a
+ * slot are lost: then only a copy elsewhere knows what was written.
  */
 import { areCounterparts } from './shared-slots.ts';
 import type { Placement } from './placement.ts';
 
 const SLOTS = 16_384;
-/** One for each other data centre; of more than that, the others are not waited for. */
+/** One bit for each other data centre. Any beyond this number are not waited for. */
 const BITS = 31;
 
 export interface CopiesAfarDependencies {
@@ -22,7 +22,7 @@ export class CopiesAfar {
   #names: readonly string[];
   /** Per slot the data centres that have given all that they hold. */
   readonly #merged = new Uint32Array(SLOTS);
-  /** Those that may hold something. */
+  /** A bit for each data centre that may hold data. */
   #awaited = 0;
 
   constructor(dependencies: CopiesAfarDependencies) {
@@ -36,7 +36,7 @@ export class CopiesAfar {
     return this.#names.length > 0;
   }
 
-  /** Finds out anew which of them may hold something. */
+  /** Checks again which data centres may hold data. */
   look(): void {
     this.#awaited = 0;
     this.#names.forEach((name, i) => {
@@ -51,12 +51,15 @@ export class CopiesAfar {
     this.look();
   }
 
-  /** What has been given for the slots counts no more. */
+  /** Forgets which data centres have given their data for the slots. */
   forget(fromSlot: number, toSlot = fromSlot): void {
     this.#merged.fill(0, fromSlot, toSlot + 1);
   }
 
-  /** A number for the data centre of a node that speaks for it: it is whole, or nobody there is. 0: it does not, or is near. */
+  /**
+   * The bit of the peer's data centre, if the peer speaks for it: the peer is whole, or no node there is. Otherwise 0,
+   * and also for a peer in this data centre.
+   */
   voiceOf(peer: string, isWhole: boolean): number {
     const { ring } = this.#deps.placement;
     const at = this.#names.findIndex((name) => ring.datacenters.get(name)?.member(peer) !== undefined);
@@ -67,7 +70,7 @@ export class CopiesAfar {
     this.#merged[slot] = (this.#merged[slot] as number) | voice;
   }
 
-  /** All that may hold something of the slot have given it. */
+  /** Whether all data centres that may hold data of the slot have given it. */
   hasAll(slot: number): boolean {
     return (this.#awaited & ~(this.#merged[slot] as number)) === 0;
   }

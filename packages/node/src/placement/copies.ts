@@ -45,7 +45,10 @@ export function noteLoss(engine: Engine, loss: Loss, batch: WriteBatch): void {
   if (loss !== 'nothing') batch.put(KEY, encodeStates(statesAfter(engine, loss)));
 }
 
-/** Of data that were taken over from a directory of which the ring is not known to be the latest: what is of slots of others goes once they have it. */
+/**
+ * Marks all slots as left, for data taken over from a directory whose ring may be outdated. Data of other nodes' slots
+ * is dropped once they have it.
+ */
 export function noteTakenOver(batch: WriteBatch): WriteBatch {
   return batch.put(KEY, encodeStates(new Uint8Array(SLOTS).fill(LEFT)));
 }
@@ -58,9 +61,9 @@ function statesAfter(engine: Engine, loss: Loss): Uint8Array {
 export interface CopiesDependencies {
   readonly engine: Engine;
   readonly placement: Placement;
-  /** Of the start; it may not be on disk yet. */
+  /** The loss caused by this start. It may not be on disk yet. */
   readonly loss: Loss;
-  /** The slot's leaf may tell of records that were lost: what is found equal by it is not. */
+  /** Whether the slot's leaf may include lost records. If so, equal leaves do not prove equal data. */
   readonly isUncounted: (slot: number) => boolean;
   /** The owner has been away for so long that it is not waited for. */
   readonly isGone: (node: string) => boolean;
@@ -71,13 +74,13 @@ export interface CopiesDependencies {
   readonly afar: Omit<CopiesAfarDependencies, 'placement'>;
 }
 
-/** How far the copies that were not whole have come. Those of slots that only come to this node are not among them. */
+/** The progress of the copies that are not whole. Slots that are only moving to this node are not counted. */
 export interface FillProgress {
   /** Copies of slots that are not whole. */
   readonly left: number;
-  /** Of them those that are missing. */
+  /** How many of those are missing. */
   readonly missing: number;
-  /** From 0 to 1, of what was missing when it began. */
+  /** The filled fraction of what was missing at the start, from 0 to 1. */
   readonly share: number;
 }
 
@@ -85,21 +88,21 @@ export class Copies implements Filling {
   readonly #deps: CopiesDependencies;
   readonly #self: string;
   #states: Uint8Array;
-  /** Of the ring that is being written. */
+  /** The ring change that is being written. */
   #change: RingChanged | undefined;
   /** Per slot a bit for each holder that was merged since the copy was not whole; there are at most 32. */
   readonly #merged = new Uint32Array(SLOTS);
   /** Slots for which one of those that were merged was whole itself. */
   readonly #fromWhole = new Uint8Array(SLOTS);
   readonly #afar: CopiesAfar;
-  /** Of the slots that this node owns. */
+  /** The number of owned slots whose copy is not whole. */
   #left = 0;
   #missing = 0;
-  /** Of the slots that it is to own. */
+  /** The number of slots that this node will own and whose copy is not whole yet. */
   #coming = 0;
   /** Slots that are others' now. */
   #leaving = 0;
-  /** Of them those that one of their owners has whole: which one. */
+  /** Left slots that an owner now has in full, and that owner's name. */
   readonly #handedOver = new Map<number, string>();
   /** Missing copies for which no owner has been merged yet, and how many there were when that began. */
   #untouched = 0;
@@ -114,7 +117,7 @@ export class Copies implements Filling {
     this.#afar = new CopiesAfar({ ...afar, placement });
     this.#states = statesAfter(dependencies.engine, dependencies.loss);
     for (const { from, to } of placement.near.runs()) {
-      // What nobody else holds cannot be compared with anybody, and what this node does not hold is no copy.
+      // A slot that no other node holds cannot be compared, and a slot that this node does not hold is not a copy.
       const isHeld = this.#holds(from);
       for (let slot = from; slot <= to; slot++) {
         const isLeft = this.#states[slot] === LEFT;
@@ -127,18 +130,18 @@ export class Copies implements Filling {
     this.#begun = this.#missing;
   }
 
-  /** What follows from a ring for the copies here, before it counts. */
+  /** Writes the copy states that follow from a new ring, before the ring takes effect. */
   prepare(change: RingChanged, batch: WriteBatch): () => void {
     this.#change = change;
     this.save(batch);
     return () => {
       this.#change = undefined;
-      // What was stored meanwhile was of that ring, too.
+      // States stored in the meantime also assumed the new ring.
       this.#save('os');
     };
   }
 
-  /** The ring counts that was prepared for. */
+  /** Called when the prepared ring takes effect. */
   ringChanged(change: RingChanged): void {
     const { runs, before, after } = change;
     this.#states = this.#statesBy(change);
@@ -153,7 +156,7 @@ export class Copies implements Filling {
       const isHeld = this.#holds(from);
       for (let slot = from; slot <= to; slot++) {
         this.#handedOver.delete(slot);
-        // Nobody is left to compare with. Who has left the slot brings what is lacked here (`LEFT_SLOTS`).
+        // No node is left to compare with. Nodes that have left the slot bring what is missing here (`LEFT_SLOTS`).
         if (isHeld && !this.#isElsewhere(slot)) this.#states[slot] = WHOLE;
       }
     }
@@ -161,7 +164,7 @@ export class Copies implements Filling {
     this.#begun = Math.max(this.#begun, this.#missing);
   }
 
-  /** As they will be once the ring counts. */
+  /** The states as they will be once the ring takes effect. */
   #statesBy({ runs, before, after }: RingChanged): Uint8Array {
     const states = Uint8Array.from(this.#states);
     for (const { from, to } of runs) {
@@ -211,7 +214,7 @@ export class Copies implements Filling {
     }
   }
 
-  /** Slots of which what is held here can be dropped, at most so many. */
+  /** Up to `count` slots whose local data can be dropped. */
   toDrop(count: number): readonly number[] {
     const slots: number[] = [];
     for (const slot of this.#handedOver.keys()) {
@@ -221,12 +224,12 @@ export class Copies implements Filling {
     return slots;
   }
 
-  /** The link to the owner went: it may come back with another disk. */
+  /** Called when the link to the owner is lost: it may come back with another disk. */
   lostTouch(owner: string): void {
     for (const [slot, peer] of this.#handedOver) if (peer === owner) this.#handedOver.delete(slot);
   }
 
-  /** Nothing is held of these slots any more, once the batch is taken. Answers what is to be called then. */
+  /** Records in the batch that these slots are dropped. Returns a function to call once the batch is accepted. */
   drop(slots: readonly number[], batch: WriteBatch): () => void {
     const states = this.#statesToStore();
     for (const slot of slots) if (states[slot] === LEFT) states[slot] = WHOLE;
@@ -240,7 +243,7 @@ export class Copies implements Filling {
     };
   }
 
-  /** All copies from the first slot to the last. */
+  /** Whether all copies from `fromSlot` to `toSlot`, inclusive, are whole. */
   areWhole(fromSlot: number, toSlot = fromSlot): boolean {
     if (this.#left + this.#coming === 0) return true;
     return this.#all(fromSlot, toSlot, (slot) => this.#states[slot] === WHOLE);
@@ -266,7 +269,7 @@ export class Copies implements Filling {
     const position = this.#holders(slot).indexOf(peer);
     if (position >= 0 && ((this.#merged[slot] as number) & (1 << position)) === 0) return true;
     if (this.#afar.hasAll(slot) || !this.#isLostHere(slot)) return false;
-    // A near one may have been given all by now.
+    // A peer in this data centre may have been filled by now.
     return position >= 0 ? this.isWhole(peer) : this.#afar.isToAsk(peer, slot);
   }
 
@@ -297,7 +300,7 @@ export class Copies implements Filling {
 
   /** All that the peer held of these slots has been merged here. */
   agreed(peer: string, fromSlot: number, toSlot: number): void {
-    // Nothing is left to be filled, as in all rounds but the first ones: this is asked of every slot in each of them.
+    // This runs for every slot in every round, and after the first rounds there is nothing left to fill.
     if (this.#left + this.#coming + this.#leaving === 0) return;
     const isWhole = !this.#deps.isFilling(peer);
     const voice = this.#afar.voiceOf(peer, isWhole);
@@ -311,7 +314,10 @@ export class Copies implements Filling {
     this.#saveWhole();
   }
 
-  /** Finds copies that waited for another data centre of which nobody has heard. To be called again and again while some are not whole. */
+  /**
+   * Rechecks copies that waited for a data centre that nobody has heard of. Call it regularly while some copies are not
+   * whole.
+   */
   settle(): void {
     if (!this.#afar.isAny || this.#missing + this.#coming === 0) return;
     this.#afar.look();
@@ -324,7 +330,7 @@ export class Copies implements Filling {
     if (this.#unsaved >= SAVE_SLOTS || isLast) this.#save('os');
   }
 
-  /** Data of these slots could not be read: the copies are to be filled again. `done` once that will not be forgotten. */
+  /** Marks slots with unreadable data to be filled again. Calls `done` once that is durable. */
   lost(slots: Iterable<number>, done: (error?: Error) => void = () => {}): void {
     let isNews = false;
     for (const slot of slots) {
@@ -335,12 +341,12 @@ export class Copies implements Filling {
     else done();
   }
 
-  /** What is known of all copies, once more: what was stored may be lost. */
+  /** Writes all copy states again, because the stored ones may be lost. */
   save(batch: WriteBatch): void {
     batch.put(KEY, encodeStates(this.#statesToStore()));
   }
 
-  /** The ring that is being written is on disk before whatever is written now. */
+  /** Uses the ring that is being written, because it reaches the disk before anything written now. */
   #statesToStore(): Uint8Array {
     return this.#change === undefined ? Uint8Array.from(this.#states) : this.#statesBy(this.#change);
   }
@@ -377,7 +383,7 @@ export class Copies implements Filling {
     this.#judge(slot);
   }
 
-  /** Whole, once all that was waited for has been merged. */
+  /** Marks the copy as whole once all awaited holders have been merged. */
   #judge(slot: number): void {
     const needed = this.#others(slot);
     if (((this.#merged[slot] as number) & needed) !== needed) return;
@@ -395,7 +401,7 @@ export class Copies implements Filling {
     this.#unsaved++;
   }
 
-  /** What this data centre held of the slot cannot be had here: no copy is whole, and none can be waited for. */
+  /** Whether this data centre has lost the slot's data: no copy is whole, and there is none to wait for. */
   #isLostHere(slot: number): boolean {
     if (!this.#afar.isAny || this.#fromWhole[slot] === 1) return false;
     const merged = this.#merged[slot] as number;
@@ -426,11 +432,11 @@ export class Copies implements Filling {
     return this.#holders(slot).includes(this.#self);
   }
 
-  /** A bit for each holder but this node, and those that are gone for good. */
+  /** A bit for each holder, except this node and members that are lost for good. */
   #others(slot: number): number {
     const { near: ring } = this.#deps.placement;
     const holders = ring.holders(slot);
-    // Those of a whole run of slots are the same.
+    // All slots of a run have the same holders.
     if (this.#latest.ring === ring && this.#latest.holders === holders) return this.#latest.others;
     let others = 0;
     holders.forEach((id, position) => {
@@ -445,7 +451,7 @@ export class Copies implements Filling {
     return this.#others(slot) !== 0 || (this.#afar.isAny && this.#states[slot] === MISSING);
   }
 
-  /** Slots that became whole and are not noted as such are only filled once more. */
+  /** If a slot became whole and that is not saved, it is only filled once more. */
   #save(durability: 'os' | 'sync', done: (error?: Error) => void = () => {}): void {
     this.#unsaved = 0;
     const batch = new WriteBatch().useReserve();
@@ -459,7 +465,7 @@ function loadStates(engine: Engine): Uint8Array {
   const stored = engine.getSync(KEY);
   if (stored === undefined) return states;
   const isKnown = stored[0] === FORMAT && (stored.length - 1) % RUN_BYTES === 0;
-  // What cannot be read says nothing of any copy.
+  // Unreadable states say nothing about any copy.
   if (!isKnown) return states.fill(MISSING);
   for (let at = 1; at < stored.length; at += RUN_BYTES) {
     states.fill(stored[at + 4] as number, stored.readUInt16BE(at), stored.readUInt16BE(at + 2) + 1);

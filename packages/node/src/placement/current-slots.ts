@@ -1,15 +1,16 @@
 /**
- * Of which slots this node's own copy is current: no write that was acknowledged elsewhere can be missing here, so that what
- * builds on a record may build on the copy alone. docs/decisions/0010.
+ * Tracks the slots for which this node's copy is current: it lacks no write that was acknowledged elsewhere, so a write
+ * may build on the local copy alone. See docs/decisions/0010.
  *
- * A write passes this node by only where its coordinator cannot reach this node, or gets no answer in time. Then a hint is kept
- * for it somewhere, or the coordinator was lost before that; and other owners may hold the write. So a slot is current while
+ * A write misses this node only if its coordinator cannot reach this node, or gets no answer in time. Then a hint for
+ * it is kept somewhere, unless the coordinator was lost first; and other owners may hold the write. So a slot is
+ * current while
  * - every member near it (its owners, and as many fallbacks) is linked in both directions: else it may act alone;
  * - no linked member keeps hints for an owner of the slot, or has not said yet that it keeps none;
  * - every other owner was compared with, in an exchange that began after the last of these had come true again.
  *
- * Nothing here takes a fact as given because it was true before: a link that was lost, even for a moment, starts all three
- * again. While all is well the question costs one look at a few numbers.
+ * No condition is assumed to still hold: a lost link, even for a moment, resets all three. While all is well, the check
+ * only reads a few numbers.
  */
 import { preferenceList, type Ring } from '@kvd/ring';
 import type { RingChanged } from './placement.ts';
@@ -17,14 +18,14 @@ import type { RingChanged } from './placement.ts';
 const SLOTS = 16_384;
 const NOBODY: ReadonlySet<string> = new Set();
 
-/** To: this node has dialled; from: the peer has. Each sends its requests on its own. */
+/** `to`: this node has dialled; `from`: the peer has. Each node sends its requests on the link that it dialled. */
 export type LinkDirection = 'to' | 'from';
 
 interface Peer {
   readonly id: string;
   to: boolean;
   from: boolean;
-  /** Whom it keeps hints for, as it said since it was linked; undefined: it has not said. */
+  /** The nodes that the peer keeps hints for, as reported since it was linked; undefined if it has not reported. */
   keeping: ReadonlySet<string> | undefined;
   /** It was away, and what may have been written without this node has not been asked for. */
   wasAway: boolean;
@@ -43,9 +44,9 @@ export class CurrentSlots {
   readonly #movedMs = new Float64Array(SLOTS).fill(-Infinity);
   /** By slot, when a write was last sent here and not taken. */
   readonly #missedMs = new Map<number, number>();
-  /** Those that are not linked, have not reported, or keep hints for anybody. */
+  /** Peers that are not linked, have not reported, or keep any hints. */
   #troubled: readonly Peer[] = [];
-  /** The latest such time of all peers. */
+  /** The latest `upsetMs` of all peers. */
   #upsetMs = -Infinity;
 
   constructor(ring: Ring, self: string) {
@@ -58,8 +59,8 @@ export class CurrentSlots {
   }
 
   /**
-   * What is known of owners stays known. Where this node has been an owner, it has what is written to a new one as well: that one has
-   * its data from the others, and takes the same writes.
+   * Keeps what is known about the owners. If this node was already an owner, it also has whatever a new owner has: the
+   * new owner gets its data from the others, and takes the same writes.
    */
   ringChanged({ before, after, runs }: RingChanged, nowMs: number): void {
     const [agreedMs, width] = [this.#agreedMs, this.#width];
@@ -117,8 +118,8 @@ export class CurrentSlots {
   }
 
   /**
-   * The peer keeps hints for these. True: it was away before, or has brought another owner what it kept for it, so the other
-   * owners may hold what this node lacks: a comparison with them is due.
+   * Notes the nodes for which the peer keeps hints. Returns true if the peer was away, or has delivered hints to
+   * another owner. The other owners may then hold what this node lacks, so a comparison is due.
    */
   reported(id: string, keeping: readonly string[], nowMs: number): boolean {
     const peer = this.#peers.get(id);
@@ -132,8 +133,8 @@ export class CurrentSlots {
   }
 
   /**
-   * This node stood still for so long that others may have acted without it, as if they had all been away: what they have sent here meanwhile
-   * may be read later than what they are asked now.
+   * Called after a pause so long that other nodes may have acted without this one. All peers count as having been away:
+   * what they sent meanwhile may be read later than their answers to new requests.
    */
   stoodStill(): void {
     for (const peer of this.#peers.values()) {
@@ -168,8 +169,8 @@ export class CurrentSlots {
   }
 
   /**
-   * Who may hold an acknowledged write of the slot that this node lacks, of those that can be reached: owners that were not
-   * compared with since, and members that keep hints or have not said.
+   * The reachable nodes that may hold an acknowledged write of the slot that this node lacks: owners that have not been
+   * compared recently enough, and members that keep hints or have not reported.
    */
   suspects(slot: number): string[] {
     const row = this.#owners(slot);
@@ -189,8 +190,7 @@ export class CurrentSlots {
   }
 
   /**
-   * Of two exchanges the one that began later says more, whichever ends first; one that began before a miss says nothing of
-   * it.
+   * Keeps the exchange that began later, whichever ends first. An exchange that began before a missed write is ignored.
    */
   #agree(slot: number, position: number, sinceMs: number): void {
     if (this.#missedMs.size > 0 && sinceMs <= (this.#missedMs.get(slot) ?? -Infinity)) return;
@@ -198,7 +198,10 @@ export class CurrentSlots {
     if ((this.#agreedMs[at] as number) < sinceMs) this.#agreedMs[at] = sinceMs;
   }
 
-  /** Who may hold an acknowledged write of the slot alone. Whoever is still being filled has what it holds from them. */
+  /**
+   * The nodes that may be the only holder of an acknowledged write. A node that is still being filled gets its data
+   * from them.
+   */
   #owners(slot: number): readonly string[] {
     const { row, move } = this.#ring.run(slot);
     return move?.phase === 'leaving' ? this.#ring.holders(slot) : row;
@@ -209,14 +212,14 @@ export class CurrentSlots {
     return this.#troubled.some((peer) => (isLinked(peer) ? keepsFor(peer, row) : this.#isNear(slot, row, peer.id)));
   }
 
-  /** What it kept for another owner than this node is there now. */
+  /** Whether the peer has delivered its hints to an owner other than this node. */
   #hasBrought({ keeping }: Peer, still: readonly string[]): boolean {
     if (keeping === undefined) return false;
     for (const id of keeping) if (id !== this.#self && !still.includes(id)) return true;
     return false;
   }
 
-  /** It may come to coordinate writes of the slot: an owner, or one of as many fallbacks. */
+  /** Whether the node may coordinate writes of the slot: it is an owner, or one of the same number of fallbacks. */
   #isNear(slot: number, row: readonly string[], id: string): boolean {
     return row.includes(id) || this.#nearFallbacks(slot, row).includes(id);
   }
@@ -241,7 +244,7 @@ export class CurrentSlots {
     return earliest;
   }
 
-  /** Of one who does not own the slot nothing is to be compared. */
+  /** Infinity for a node that does not own the slot: there is nothing to compare. */
   #agreedWith(slot: number, row: readonly string[], id: string): number {
     const position = row.indexOf(id);
     return position < 0 ? Infinity : (this.#agreedMs[slot * this.#width + position] as number);
@@ -276,7 +279,10 @@ function isLinked(peer: Peer): boolean {
   return peer.to && peer.from;
 }
 
-/** Hints for any owner: one for this node is a write that it lacks, one for another may be the only copy of one. */
+/**
+ * Whether the peer may keep hints for any owner. A hint for this node is a write that it lacks; a hint for another
+ * owner may be the only copy of a write.
+ */
 function keepsFor({ keeping }: Peer, row: readonly string[]): boolean {
   return keeping === undefined || row.some((owner) => keeping.has(owner));
 }

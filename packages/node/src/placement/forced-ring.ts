@@ -1,10 +1,11 @@
 /**
- * Members that go on alone, where the others are gone for good and those who are left cannot agree on a ring without them: `kvctl cluster force`.
+ * `kvctl cluster force`: lets the remaining members continue alone, when the others are gone for good and too few are
+ * left to agree on a ring without them.
  *
  *   force(generation, ring) ─► all who can be reached ─► each: ring and generation in one batch ─► connections anew, to that generation alone
  *
- * Members of different generations refuse each other (peers/handshake.ts). So should the others still run somewhere, they neither bring the ring that they have decided
- * meanwhile, nor take over this one, in which they are no members.
+ * Members of different generations refuse each other (peers/handshake.ts). So if the others still run somewhere, they
+ * neither bring a ring that they have decided meanwhile, nor adopt this one, in which they are not members.
  */
 import type { WriteBatch } from '@kvd/lsm';
 import type { ForceMessage, Millis } from '@kvd/replication';
@@ -13,11 +14,11 @@ import type { Random, Timers } from '../runtime/runtime.ts';
 import { type Identity, saveIdentity } from './identity.ts';
 import type { Placement, RingChanged } from './placement.ts';
 
-/** Of two sides that are both forced, each gets a number of its own: below these bits it is chance. */
+/** The low bits of a generation are random, so that two sides that are both forced get different numbers. */
 const CHANCE = 2 ** 20;
-/** Whoever was heard of since is not gone. */
+/** A member that was heard within this time is not gone. */
 const SILENT_MS = 15_000;
-/** So long the message has to come to the others. */
+/** The time allowed for the message to reach the other members. */
 const TELL_MS = 500;
 
 export interface ForcedRingDependencies {
@@ -25,7 +26,7 @@ export interface ForcedRingDependencies {
   readonly placement: Placement;
   readonly random: Random;
   readonly timers: Timers;
-  /** This node is of that generation: nobody of another one can be reached from now on. */
+  /** Called when this node enters the generation. Nodes of other generations are unreachable from now on. */
   readonly began: (generation: number) => void;
 }
 
@@ -38,18 +39,18 @@ export interface Presence {
   readonly mayVote: (id: string) => boolean;
 }
 
-/** What it would mean. */
+/** What forcing the ring would do. */
 export interface ForcedPlan {
   readonly staying: readonly string[];
   readonly lost: readonly string[];
-  /** Slots of which none who stays has a copy: their keys are gone. */
+  /** The number of slots of which no remaining member has a copy. Their keys are lost. */
   readonly slotsLost: number;
 }
 
 export class ForcedRing {
   readonly #deps: ForcedRingDependencies;
   #identity: Identity;
-  /** Is to count, and may be on its way to the disk. */
+  /** The generation that is about to take effect. It may be on its way to the disk. */
   #next: { readonly generation: number; readonly epoch: number } | undefined;
 
   constructor(dependencies: ForcedRingDependencies) {
@@ -57,12 +58,12 @@ export class ForcedRing {
     this.#identity = dependencies.identity;
   }
 
-  /** As it is on disk. */
+  /** The identity as it is on disk. */
   get identity(): Identity {
     return this.#identity;
   }
 
-  /** Throws what speaks against it. */
+  /** Throws if the ring must not be forced. */
   plan({ reachable, silentMs, mayVote }: Presence): ForcedPlan {
     const { self, ring } = this.#deps.placement;
     const ids = ring.members.map(({ id }) => id);
@@ -101,12 +102,12 @@ export class ForcedRing {
     this.#deps.placement.adopt(ring);
   }
 
-  /** In the batch that makes the ring count. */
+  /** Saves the new generation in the batch that stores the ring. */
   prepare({ after }: RingChanged, batch: WriteBatch): void {
     if (after.epoch === this.#next?.epoch) saveIdentity(this.#nextIdentity(this.#next.generation), batch);
   }
 
-  /** To be told before all others: nobody of the generation before is to hear of the ring. */
+  /** Call this before all other listeners: no node of the previous generation may hear of the ring. */
   ringChanged({ after }: RingChanged): void {
     if (after.epoch !== this.#next?.epoch) return;
     const { generation } = this.#next;

@@ -1,8 +1,9 @@
 /**
- * The latest incarnation of each other member that this node has heard of, and the life that ran as it, kept in the node-local area: after a
- * restart of all, a member whose directory is an old copy is told so all the same (FAULTS E20). docs/formats.md "Node-local area".
+ * The latest incarnation of each other member that this node has heard of, and its life. They are kept in the
+ * node-local area, so that a member whose directory is an old copy is told so even after all nodes restart (FAULTS
+ * E20). See docs/formats.md "Node-local area".
  *
- * Written when a member boots, not with each heartbeat. What is lost of it in a crash is a warning less, nothing else.
+ * Written when a member boots, not with each heartbeat. Losing an entry in a crash only loses that warning.
  */
 import { Buffer } from 'node:buffer';
 import { type Engine, WriteBatch } from '@kvd/lsm';
@@ -38,7 +39,7 @@ export class KnownIncarnations {
     }
   }
 
-  /** 0: of that member nothing is known. */
+  /** The member's incarnation; 0 if it is unknown. */
   of(member: string): number {
     return this.#known.get(member)?.incarnation ?? 0;
   }

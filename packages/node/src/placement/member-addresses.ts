@@ -10,8 +10,8 @@ import { advertisedAddress, type NodeConfig } from '../settings/config.ts';
 type Given = Pick<Required<NodeConfig>, 'id' | 'advertise' | 'initialMembers'>;
 
 /**
- * By the ring. With `advertise` this node is found there, and the others where `initialMembers` says, if it does: all may have moved at once, and
- * then nobody finds another one by the ring.
+ * The members' addresses, from the ring. With `advertise`, this node's address is that one, and the others' come from
+ * `initialMembers` if listed there: all members may have moved at once, and then the ring's addresses are useless.
  */
 export function whereabouts(ring: Ring, given: Given): readonly MemberAddress[] {
   if (given.advertise === '') return ring.members;
@@ -21,7 +21,10 @@ export function whereabouts(ring: Ring, given: Given): readonly MemberAddress[] 
   return ring.members.map((member) => told.get(member.id) ?? member);
 }
 
-/** The member that is at the address which this node says to have now, as far as the ring and `initialMembers` tell. The others cannot find both there. */
+/**
+ * The other member, if any, that the ring or `initialMembers` places at this node's advertised address. Peers cannot
+ * reach both there.
+ */
 export function whoIsThere(ring: Ring, given: Given): string | undefined {
   const members = given.advertise === '' ? [] : whereabouts(ring, given);
   const self = members.find(({ id }) => id === given.id);
@@ -29,8 +32,8 @@ export function whoIsThere(ring: Ring, given: Given): string | undefined {
 }
 
 /**
- * The ring's members, where they have said last that they are. What this node was told may be older than its ring, or newer: they are looked for at
- * both.
+ * The ring's members at the addresses that they last announced. An announcement may be older or newer than the ring, so
+ * both addresses are tried.
  */
 export function presentAddresses(
   members: readonly MemberAddress[],

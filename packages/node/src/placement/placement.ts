@@ -1,10 +1,11 @@
 /**
- * The ring that this node goes by, and how it comes to the next one. Nobody else keeps a ring: who needs it asks here, each time.
+ * The ring that this node uses, and how it adopts the next one. No other module keeps a ring: each asks here every
+ * time.
  *
  *   a later ring ─► who keeps something for each slot says what follows from it ─► one batch, synced ─► the ring ─► listeners
  *
- * Invariants: the epoch never falls, in any life of this node. A ring counts only once it is durable here together with all that follows from
- * it. So whoever was told that this node goes by a ring can rely on it after any crash.
+ * Invariants: the epoch never falls, in any life of this node. A ring takes effect only once it is durable here, with
+ * all that follows from it. So a peer that was told that this node uses a ring can rely on that after any crash.
  */
 import { Buffer } from 'node:buffer';
 import { type Engine, WriteBatch } from '@kvd/lsm';
@@ -12,7 +13,7 @@ import { datacenterOf, FAMILY, localKey } from '@kvd/replication';
 import { type ChangedRun, changedRuns, type Ring } from '@kvd/ring';
 
 export const RING_KEY = localKey(FAMILY.nodeState, Buffer.from('ring'));
-/** There once a ring has given this node's name to another one: from that ring alone the next start could not tell. */
+/** Exists once a ring has given this node's name to another node. The next start could not tell from the ring alone. */
 const REPLACED_KEY = localKey(FAMILY.nodeState, Buffer.from('replaced'));
 const SLOTS = 16_384;
 
@@ -23,14 +24,17 @@ export interface RingChanged {
   readonly runs: readonly ChangedRun[];
 }
 
-/** The same for the data centre of this node, which alone owns what is kept here. Where members name none, it is the change itself. */
+/**
+ * Adds the change for this node's data centre, the only one that owns data kept here. If members name no data centre,
+ * `near` is the change itself.
+ */
 export interface PlacementChanged extends RingChanged {
   readonly near: RingChanged;
 }
 
 /**
- * Says what follows from a ring for what is kept here, in the batch that makes the ring count. Answers what is to be called when the batch is
- * not taken.
+ * Puts the local changes that follow from a ring into the batch that stores the ring. Returns a function to call if the
+ * batch is refused.
  */
 export type Preparer = (change: PlacementChanged, batch: WriteBatch) => () => void;
 
@@ -42,7 +46,7 @@ export interface PlacementDependencies {
   readonly isGuessed?: boolean;
 }
 
-/** The directory is that of a node whose name another one has now. */
+/** Whether the directory belongs to a node whose name another node now has. */
 export function isReplaced(engine: Engine): boolean {
   return engine.getSync(REPLACED_KEY) !== undefined;
 }
@@ -50,7 +54,9 @@ export function isReplaced(engine: Engine): boolean {
 export class Placement {
   readonly self: string;
   readonly #engine: Engine;
-  /** Of this node, for ever: another node of its name has another number. Undefined: it has yet to be heard of. */
+  /**
+   * This node's permanent member number; another node with its name has another number. Undefined until it is known.
+   */
   #number: number | undefined;
   #isReplaced: boolean;
   #ring: Ring;
@@ -64,7 +70,7 @@ export class Placement {
   readonly #listeners: ((change: PlacementChanged) => void)[] = [];
   /** The latest ring that has been heard of, while an earlier one is being written. */
   #next: Ring | undefined;
-  /** It counts as soon as it is on disk. */
+  /** The ring that is being written. It takes effect as soon as it is on disk. */
   #writing: Ring | undefined;
 
   constructor({ engine, self, ring, isGuessed = false }: PlacementDependencies) {
@@ -74,7 +80,7 @@ export class Placement {
     this.#isReplaced = isReplaced(engine);
     this.#ring = ring;
     this.#near = ring.near(self);
-    // Of the rings before nothing is known any more: whoever goes by one of them is told of this one.
+    // Nothing is known about earlier rings, so any node that uses one is told of this ring.
     this.#since.fill(ring.epoch);
     this.#latest = ring.epoch;
     this.#copiesMin = shortestRow(this.#near);
@@ -91,19 +97,19 @@ export class Placement {
     return this.#near;
   }
 
-  /** That of this node; undefined: members name none. */
+  /** This node's data centre; undefined if members name none. */
   get datacenter(): string | undefined {
     return this.#near === this.#ring ? undefined : this.#near.members[0]?.datacenter;
   }
 
-  /** So many owners has every slot. Fewer than the ring's replicas while the cluster grows to as many members. */
+  /** Every slot has at least this many owners. It is below the ring's replicas while the cluster grows to that size. */
   get copiesMin(): number {
     return this.#copiesMin;
   }
 
   /**
-   * The ring has this node no more, or another one of its name. Who leaves gives back all that it keeps before; so one that still has something
-   * was given up, and what was deleted meanwhile may be forgotten.
+   * Whether the ring no longer has this node, or has another node with its name. A leaving node hands over all its data
+   * first. So a node that is out and still has data was given up, and deletes made meanwhile may be forgotten.
    */
   get isOut(): boolean {
     return this.#isReplaced || this.ring.member(this.self) === undefined;
@@ -114,7 +120,7 @@ export class Placement {
     return this.#near.holders(slot).includes(this.self);
   }
 
-  /** Another node keeps what is written there, or another data centre. */
+  /** Whether the target, a node or another data centre, stores writes to the slot. */
   isHolder(slot: number, target: string): boolean {
     const datacenter = datacenterOf(target);
     return datacenter === undefined
@@ -128,7 +134,7 @@ export class Placement {
     return member !== undefined && this.#near.member(member.id) === undefined;
   }
 
-  /** Who goes by the ring of that epoch takes others for the slot's owners. */
+  /** Whether the slot's owners have changed since the ring of that epoch. */
   isOutdated(slot: number, epoch: number): boolean {
     return epoch < (this.#since[slot] as number);
   }
@@ -139,7 +145,7 @@ export class Placement {
     return false;
   }
 
-  /** This node is the slot's first owner, and nobody takes another one for that. */
+  /** Whether this node is the slot's first owner, in both rows if the slot is moving. */
   isFirst(slot: number): boolean {
     const { row, move } = this.#near.run(slot);
     return row[0] === this.self && (move === undefined || move.row[0] === this.self);
@@ -149,17 +155,17 @@ export class Placement {
     this.#preparers.push(preparer);
   }
 
-  /** Told once a ring counts, in the order in which they were added. */
+  /** Listeners are called once a ring takes effect, in the order in which they were added. */
   onChange(listener: (change: PlacementChanged) => void): void {
     this.#listeners.push(listener);
   }
 
-  /** The ring once more: what was stored may be lost. */
+  /** Writes the ring again, because the stored one may be lost. */
   save(batch: WriteBatch): void {
     batch.put(RING_KEY, (this.#writing ?? this.#ring).encode());
   }
 
-  /** Goes by the ring as soon as it is durable; one that is no later than the present one changes nothing. */
+  /** Uses the ring as soon as it is durable. A ring that is not later than the current one is ignored. */
   adopt(ring: Ring): void {
     if (ring.epoch <= Math.max(this.#ring.epoch, this.#next?.epoch ?? 0)) return;
     this.#next = ring;
@@ -175,7 +181,7 @@ export class Placement {
     const isReplaced = this.#number !== undefined && number !== this.#number;
     if (isReplaced) batch.put(REPLACED_KEY, Buffer.alloc(0));
     const undo: (() => void)[] = [];
-    // It is told again: members compare their epochs with each gossip.
+    // After a failure the ring will arrive again: members compare their epochs with each gossip.
     const failed = (): void => {
       this.#next = undefined;
       for (const each of undo) each();
@@ -200,7 +206,7 @@ export class Placement {
 
   #changeTo(after: Ring): PlacementChanged {
     const whole = { before: this.#ring, after, runs: changedRuns(this.#ring, after) };
-    // Whoever has left is in none any more.
+    // A node that has left the ring is in no data centre.
     const near = {
       before: this.#near,
       after: after.near(after.member(this.self) === undefined ? this.#peer(after) : this.self),

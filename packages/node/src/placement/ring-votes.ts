@@ -1,8 +1,9 @@
 /**
  * What this node has voted for, kept in the node-local area (docs/formats.md "Node-local area"), and whether it may vote.
  *
- * A node that has lost its disk could vote a second time, for something else. So its directory has a number, and a ring names the directories
- * with which its members vote. Who joins brings the number along. The first rings name none: then the directory must be the node's first one.
+ * A node that has lost its disk could vote a second time, for something else. So its directory has a number, and a ring
+ * names the directories with which its members vote. A joining node brings its number. The first rings name no
+ * directories: then the directory must be the node's first one.
  */
 import { Buffer } from 'node:buffer';
 import { type Engine, WriteBatch } from '@kvd/lsm';
@@ -15,7 +16,7 @@ const VOTES_KEY = localKey(FAMILY.nodeState, Buffer.from('votes'));
 export const DIRECTORY_KEY = localKey(FAMILY.nodeState, Buffer.from('directory'));
 const DIRECTORY_BYTES = 9;
 
-/** Of the data directory, as a voter on rings. */
+/** The data directory's identity for votes on rings. */
 export interface Directory {
   /** 1 to 2^53 - 1. */
   readonly number: number;
@@ -34,7 +35,9 @@ export function saveDirectory({ number, standing }: Directory, batch: WriteBatch
   batch.put(DIRECTORY_KEY, bytes);
 }
 
-/** Directories of version 0.1 have none yet. `named`: by the ring, before there was a directory. */
+/**
+ * Version 0.1 directories have no number yet. `named` is the number that the ring gave before the directory existed.
+ */
 export function loadDirectory(engine: Engine, random: Random, named?: number): Directory {
   const stored = engine.getSync(DIRECTORY_KEY);
   if (stored === undefined && named !== undefined) return { number: named, standing: 'later' };
@@ -70,19 +73,22 @@ export class RingVotes {
 
   mayVote(ring: Ring): boolean {
     const named = ring.member(this.#self)?.directory;
-    // There is nobody who could have been told of another vote.
+    // In a single-node ring, no other node could have been told of a different vote.
     if (ring.members.length === 1) return ring.members[0]?.id === this.#self;
     return named === undefined ? this.#directory.standing === 'first' : named === this.#directory.number;
   }
 
-  /** What was voted with an earlier directory is lost: this node votes no more before a ring names the present one. */
+  /**
+   * Whether votes made with an earlier directory are lost. This node then does not vote until a ring names the current
+   * directory.
+   */
   hasForgotten(ring: Ring): boolean {
     const named = ring.member(this.#self)?.directory;
     if (ring.members.length === 1) return false;
     return named === undefined ? this.#directory.standing === 'later' : named !== this.#directory.number;
   }
 
-  /** By its ring this node is the whole cluster. It may be the first member of one that has grown, back with a new disk. */
+  /** Whether this node is alone in its ring, but may be the first member of a larger cluster, back with a new disk. */
   mayHaveForgottenOthers(ring: Ring): boolean {
     return ring.members.length === 1 && this.#directory.standing === 'open';
   }

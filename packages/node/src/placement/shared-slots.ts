@@ -3,8 +3,9 @@ import type { SharedSlots } from '@kvd/replication';
 import type { Ring } from '@kvd/ring';
 
 /**
- * By runs: slot by slot it is felt at a start. Within a data centre every holder compares with every other one; with each other data centre, the first owner here
- * compares with the first one there, the second with the second, and so on (`areCounterparts`).
+ * Works by runs, because going slot by slot would slow the start. Within a data centre, every holder compares with
+ * every other. Between data centres, the first owner here compares with the first there, the second with the second,
+ * and so on (`areCounterparts`).
  */
 export function sharedSlots(ring: Ring, self: string): SharedSlots[] {
   const shared = new Map<string, [number, number][]>();
@@ -18,14 +19,14 @@ export function sharedSlots(ring: Ring, self: string): SharedSlots[] {
   return listOf(shared, ring.replicas);
 }
 
-/** How often all must have been compared, one after the other, before what one owner holds is sure to have come to all. */
+/** How many full comparisons in a row guarantee that one owner's data has reached all owners. */
 export function comparisonsNeeded({ datacenters }: Ring): number {
   return datacenters.size > 1 ? 2 : 1;
 }
 
 function addCounterparts(ring: Ring, self: string, shared: Map<string, [number, number][]>): void {
   const near = ring.near(self);
-  // One that comes is compared with once all members give it what they write: what it has by then, it may rely on.
+  // A new data centre is compared only once all members send it their writes. It can then rely on what it has.
   const there = [...ring.datacenters].flatMap(([name, each]) => (ring.standings.get(name) === 'coming' ? [] : each));
   const others = there.includes(near) ? there.filter((each) => each !== near) : [];
   for (const { from, to } of ring.runs()) {
@@ -51,8 +52,8 @@ export function areCounterparts(
 }
 
 /**
- * Of slots that were this node's and are others' now: whom to ask whether they have all that is left of them here. Compared under group
- * 0, in which an owner answers for all that is its own.
+ * For slots that this node no longer owns: the owners to ask whether they have all that is left here. These are
+ * compared under group 0, in which an owner answers for all its slots.
  */
 export function leftSlots(ring: Ring, runs: Iterable<readonly [from: number, to: number]>): SharedSlots[] {
   const shared = new Map<string, [number, number][]>();
@@ -66,7 +67,7 @@ export function leftSlots(ring: Ring, runs: Iterable<readonly [from: number, to:
   return listOf(shared, 0);
 }
 
-/** All that this node answers reads for. */
+/** The runs of slots for which this node answers reads. */
 export function ownSlots(ring: Ring, self: string): readonly [number, number][] {
   const own = new Map<string, [number, number][]>();
   for (const { from, to, row } of ring.runs()) if (row.includes(self)) extend(own, self, from, to);

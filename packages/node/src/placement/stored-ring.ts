@@ -11,7 +11,7 @@ import { isLoopback } from '../runtime/loopback.ts';
 import type { MemberRefusal } from '../peers/membership-check.ts';
 import { REFUSAL } from '../peers/hello.ts';
 
-/** What a node was given, of all that a ring says too. */
+/** The node's configured values that a ring also contains. */
 export interface GivenPlace {
   readonly id: string;
   readonly host: string;
@@ -45,9 +45,9 @@ export function refuseOtherPlaceThanGiven(ring: Ring, given: GivenPlace): void {
 }
 
 /**
- * Throws NodeError NODE_BAD_CONFIG when the stored ring has this node elsewhere or, while it is the first one, when
- * `members`, the parsed `--initial-members`, are not those that it was made of. A node that has moved says so: a copy of its directory that is
- * started on another port, to look at it, must not take its place.
+ * Throws NodeError NODE_BAD_CONFIG if the stored ring has this node elsewhere. While it is the first ring, also throws
+ * if it was not made from `members`, the parsed `--initial-members`. A node that has moved must say so: a copy of its
+ * directory that is started on another port for inspection must not take its place.
  */
 export function refuseOtherConfigThanStored(ring: Ring, given: GivenPlace, members: readonly Member[]): void {
   const stored = `the data in ${given.dataDirectory}`;
@@ -64,7 +64,10 @@ export function refuseOtherConfigThanStored(ring: Ring, given: GivenPlace, membe
   throw misfit(what, 'give --initial-members as before, or another --data');
 }
 
-/** The members of a data centre that is given up leave through another one. After the first ring an operator may have named another zone: that one counts. */
+/**
+ * Drops the settings that need not match. Members of a data centre that is given up leave through another one. After
+ * the first ring, an operator may have set another zone, and that zone counts.
+ */
 function asFarAsItMatters({ change, epoch }: Ring, given: GivenPlace): GivenPlace {
   const isLeaving = change?.members.some(({ id }) => id === given.id) === false;
   if (isLeaving) return { ...given, datacenter: '', zone: '' };
@@ -93,7 +96,7 @@ function misfit(what: string, advice: string): NodeError {
   return new NodeError('NODE_BAD_CONFIG', `${what}: ${advice}`, { advice });
 }
 
-/** Both as a flag with its value. */
+/** Both values are written as a flag with its value. */
 interface Difference {
   readonly inRing: string;
   readonly now: string;
@@ -114,7 +117,8 @@ function placeDifference(member: Member | undefined, given: GivenPlace): Differe
     if (member.port !== given.port) return differs('--port', member.port, given.port);
     if (member.peerPort !== given.peerPort) return differs('--peer-port', member.peerPort, given.peerPort);
     const isElsewhere = isAddress(member.host) && isLoopback(given.host) && member.host !== given.host;
-    // Other addresses to listen on may well lead to the ring's: 0.0.0.0, one behind a translation, what a name stands for.
+    // Other listen addresses may still lead to the ring's: 0.0.0.0, an address behind NAT, or what a host name resolves
+    // to.
     if (isElsewhere && given.host !== 'localhost') return differs('--host', member.host, given.host);
   }
   if (given.datacenter !== '' && given.datacenter !== member.datacenter) {
@@ -142,7 +146,7 @@ function isAddress(host: string): boolean {
   return host.includes(':') || /^\d+(?:\.\d+){3}$/.test(host);
 }
 
-/** As on a command line; what is as it is by default is left out. */
+/** Formats the members as on a command line, leaving out default values. */
 function textOf(members: readonly Member[]): string {
   return members
     .map(({ id, host, port, peerPort, weight, datacenter, zone = '' }) => {

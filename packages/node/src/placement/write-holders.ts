@@ -1,4 +1,4 @@
-/** Who is to hold a write, by one ring. */
+/** The nodes that must hold a write, according to one ring. */
 import { preferenceList, type Ring } from '@kvd/ring';
 
 export interface WriteHolders {
@@ -6,11 +6,11 @@ export interface WriteHolders {
   readonly row: readonly string[];
   /** Rows in each of which the quorum must be met. Absent: `row` is the only one, and as long as was asked. */
   readonly rows?: readonly (readonly string[])[];
-  /** Who may stand in for them, nearest first. */
+  /** The nodes that may stand in for the owners, nearest first. */
   readonly fallbacks: readonly string[];
 }
 
-/** For `n` copies. Where the cluster has only now become large enough for as many, some rows are still shorter. */
+/** The holders for `n` copies. If the cluster has only just grown to that size, some rows are still shorter. */
 export function writeHolders(ring: Ring, slot: number, n: number): WriteHolders {
   const { owners, fallbacks } = preferenceList(ring, slot, n);
   const { move } = ring.run(slot);

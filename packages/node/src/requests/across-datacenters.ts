@@ -1,10 +1,10 @@
 /**
- * Requests that more than this node's data centre must answer, and the way of all writes to the others.
+ * Handles requests that other data centres must answer too, and sends all writes to the other data centres.
  *
  *   write   read what the others hold, where it builds on that ─► coordinate here ─► spread ─► as many as are asked for hold it
  *   read    ask the others as a client there would ─► merge ─► strict: give it to those that are behind
  *
- * All else stays in its data centre: a request whose scope is `local` asks nothing here, and waits for nobody there.
+ * Everything else stays in its data centre: a request with scope `local` neither asks nor waits for another one.
  */
 import {
   type Answer,
@@ -30,7 +30,7 @@ import {
 } from '@kvd/replication';
 import type { Ring } from '@kvd/ring';
 
-/** A silent node of another data centre gets a second one beside it after this share of the request's time. */
+/** If a node of another data centre is silent for this share of the request's time, a second node is asked too. */
 const PATIENCE = 0.25;
 
 export interface AcrossDatacentersDependencies
@@ -64,7 +64,7 @@ interface Question {
 /** Another data centre, as seen from here. */
 export interface RemoteDatacenter {
   readonly name: string;
-  /** For so long none of its nodes could be reached; undefined: some can be. */
+  /** How long all its nodes have been unreachable; undefined if one is reachable. */
   readonly awayMs: Millis | undefined;
   /** Writes that are on their way to it. Others wait as hints. */
   readonly onTheirWay: number;
@@ -96,7 +96,7 @@ export class AcrossDatacenters {
   readonly #byStream = new Map<number, Question>();
   /** By the stream of the coordinator. */
   readonly #awaited = new Map<number, Awaited>();
-  /** By data centre, when somebody there could last be reached. */
+  /** For each data centre, when one of its nodes was last reachable. */
   readonly #seenMs = new Map<string, Millis>();
   readonly #startedMs: Millis;
 
@@ -115,7 +115,7 @@ export class AcrossDatacenters {
     return ring().member(self)?.datacenter ?? '';
   }
 
-  /** The others. */
+  /** The names of the other data centres. */
   get others(): readonly string[] {
     const { datacenters } = this.#deps.ring();
     if (datacenters.size < 2) return NONE;
@@ -131,7 +131,7 @@ export class AcrossDatacenters {
     return tally.verdict() !== 'met';
   }
 
-  /** Those of which nobody can be reached: a write leaves a hint for each of them. */
+  /** The data centres with no reachable node. A write leaves a hint for each of them. */
   get absent(): readonly string[] {
     const { others } = this;
     return others.length === 0 ? others : others.filter((name) => !this.isReachable(name));
@@ -155,7 +155,7 @@ export class AcrossDatacenters {
     }));
   }
 
-  /** Whom to give what belongs to the data centre, of whichever slots. */
+  /** The node that receives data for the data centre, for any slot. */
   gatewayOf(datacenter: string, slot: number): string | undefined {
     return this.#gateways(datacenter, slot)[0];
   }
@@ -174,7 +174,10 @@ export class AcrossDatacenters {
     return new DatacenterTally(scopeOf(consistency) === 'each' ? 'each' : 'all', copies, quorums[kind]);
   }
 
-  /** Before a write is coordinated here. `go` is given what other data centres hold of the record, or why the write is not made. */
+  /**
+   * Runs before a write is coordinated here. `go` gets the records that other data centres hold, or the reason why the
+   * write fails.
+   */
   prepare(write: WriteAcross, go: (seen: readonly Uint8Array[], problem?: WriteOutcome) => void): void {
     const { stream, consistency, operation, header, address } = write;
     const possible = this.#tallyFor('write', consistency, address);
@@ -196,7 +199,8 @@ export class AcrossDatacenters {
       this.#awaited.set(stream, awaited);
       go(seen);
     };
-    // Commands are run on what the owners here hold: of a collection the far side could show its record alone, and not the parts.
+    // Commands run on what the local owners hold: another data centre could return only a collection's record, not its
+    // parts.
     if (!buildsOnHeld(operation) || operation.type === 'commands' || tally.verdict() === 'met') return begin(NONE);
     const seen: Uint8Array[] = [];
     let isOver = false;
@@ -213,7 +217,10 @@ export class AcrossDatacenters {
     });
   }
 
-  /** The state of a record that this node has coordinated a write of. `hinted`: data centres for which the batch of the write has a hint. */
+  /**
+   * Sends the result of a write coordinated here to the other data centres. `hinted` lists those for which the write's
+   * batch has a hint.
+   */
   spread(stream: number, address: Uint8Array, record: Uint8Array, hinted: readonly string[]): void {
     const { others } = this;
     if (others.length === 0) return;
@@ -238,7 +245,7 @@ export class AcrossDatacenters {
   settle(stream: number, outcome: WriteOutcome, tell: (outcome: WriteOutcome) => void): void {
     const awaited = this.#awaited.get(stream);
     if (awaited === undefined) return tell(outcome);
-    // Of what was not written nothing is held anywhere.
+    // If nothing was written, there is nothing to wait for.
     if (outcome.status !== 'ok' || !awaited.isSpread) {
       this.#awaited.delete(stream);
       return tell(outcome);
@@ -282,7 +289,7 @@ export class AcrossDatacenters {
       }
       const { record: merged } = mergeAnswers(answers, here, request.rule);
       const isShort = isBehind(merged, includes);
-      // One that has not answered yet may have what the reader has seen.
+      // A data centre that has not answered yet may have what the reader has seen.
       if (isShort && open > 0) return;
       isOver = true;
       if (isShort) return done(BEHIND);
@@ -354,7 +361,7 @@ export class AcrossDatacenters {
     }
   }
 
-  /** The next of those there that have not been asked. */
+  /** Asks the next node of that data centre that has not been asked yet. */
   #ask(question: Question, now: Millis): void {
     const { datacenter, message, header, asked, untilMs } = question;
     const to = this.#gateways(datacenter, slotOfAddress(message.address)).find((node) => !asked.has(node));
@@ -378,7 +385,7 @@ export class AcrossDatacenters {
     this.#answered(question, reply);
   }
 
-  /** It will not answer: another one there may. */
+  /** Called when the node will not answer. Another node of its data centre may. */
   #lose(question: Question, node: string, now: Millis): void {
     const stream = question.asked.get(node);
     if (stream === undefined || !this.#byStream.delete(stream)) return;

@@ -23,7 +23,7 @@ export type BackgroundNeeds = HandoffDependencies &
   Pick<AntiEntropyDependencies, 'reach'> & {
     readonly now: () => number;
     readonly bypassed: BypassedOwners;
-    /** The member has told another address. */
+    /** Called when the member has announced a new address. */
     readonly moved: (member: string) => void;
   };
 
@@ -31,7 +31,7 @@ export interface BackgroundMachines {
   readonly membership: Membership;
   readonly handoff: HintedHandoff;
   readonly antiEntropy: AntiEntropy;
-  /** To be called with the others. */
+  /** Call this whenever the machines are called. */
   readonly settle: (now: number) => void;
 }
 
@@ -40,10 +40,10 @@ export function backgroundMachines(parts: NodeParts, needs: BackgroundNeeds): Ba
   const shared = sharedSlotsOf(parts);
   const keeping = () => [...new Set([...needs.store.hintTargets(), ...needs.bypassed.targets(needs.now())])];
   const keepingForNodes = () => keeping().filter((target) => datacenterOf(target) === undefined);
-  // A node alone hears nobody: none can vouch for its directory.
+  // A single node hears from no peer, so no peer can vouch for its directory.
   const unheard = new Set(placement.ring.members.map(({ id }) => id).filter((id) => id !== self));
   const members = whereabouts(placement.ring, config);
-  // Where others reach it: it may listen on 0.0.0.0.
+  // Use the address at which others reach this node: it may listen on 0.0.0.0.
   const { host, port, peerPort } = members.find(({ id }) => id === self) ?? config;
   const membership = new Membership({
     ...needs,
@@ -56,7 +56,7 @@ export function backgroundMachines(parts: NodeParts, needs: BackgroundNeeds): Ba
       if (id === self) return;
       if (before !== undefined && !isSameAddress(member, before)) needs.moved(id);
       parts.incarnations.note(id, { incarnation, life });
-      // While it was being filled it let nobody compare with it.
+      // While the member was being filled, it refused anti-entropy.
       if (isFillingBy(before?.health) && !isFillingBy(health)) antiEntropy.memberReturned(id, needs.now());
       if (takesWrites(before?.health) || !takesWrites(health)) return;
       handoff.takesWritesAgain(id, needs.now());
@@ -66,7 +66,7 @@ export function backgroundMachines(parts: NodeParts, needs: BackgroundNeeds): Ba
     keeping: keepingForNodes,
     onKeeping: (from, keeping, now) => {
       unheard.delete(from);
-      // Who is no member any more is not waited for.
+      // Do not wait for nodes that are no longer members.
       for (const id of unheard) if (placement.ring.member(id) === undefined) unheard.delete(id);
       if (unheard.size === 0) parts.onAllHeard();
       if (!currentSlots.reported(from, keeping, now)) return;
@@ -100,7 +100,7 @@ export function backgroundMachines(parts: NodeParts, needs: BackgroundNeeds): Ba
   return { membership, handoff, antiEntropy, settle: (now) => stable.advance(now, keeping, shared()) };
 }
 
-/** A page of records takes some 10 ms to be made and merged: so many fill the time until an answer comes. */
+/** Building and merging a page of records takes about 10 ms. Enough lanes are used to fill one round trip. */
 const PAGE_MS = 10;
 const LANES_MAX = 12;
 
@@ -108,7 +108,7 @@ function lanesFor(roundTripMs = 0): number {
   return Math.max(1, Math.min(LANES_MAX, Math.ceil(roundTripMs / PAGE_MS)));
 }
 
-/** What is to be compared with whom: slots that are shared, and what is left here of others'. */
+/** The slots to compare with each peer: shared slots, and left copies of slots that others now own. */
 function sharedSlotsOf({ placement, copies }: NodeParts): () => readonly SharedSlots[] {
   let of: Ring | undefined;
   let shared: readonly SharedSlots[] = [];

@@ -3,7 +3,7 @@
  * the durability asked for. What WAIT and WAITAOF answer is therefore true, and copies that were missing are made on the way.
  *
  * Invariants: each owner is counted once; `done` is called once, as soon as enough hold it, all have answered, or time is over.
- * Who refuses or is lost is asked again each half second: it may come back in time.
+ * An owner that refuses or is disconnected is asked again every half second: it may come back in time.
  */
 import type { Durability, Millis, ReplicateReplyMessage, RequestHeader, Sender, Wakeups } from '@kvd/replication';
 
@@ -14,7 +14,7 @@ export interface CountRequest {
   readonly record: Uint8Array;
   readonly owners: readonly string[];
   readonly durability: Durability;
-  /** Enough, when `isEnough` says so of those that hold it. */
+  /** Whether these holders are enough. */
   readonly isEnough: (holders: ReadonlySet<string>) => boolean;
   readonly timeoutMs: number;
 }

@@ -87,7 +87,7 @@ import { FORWARD_AGE_MAX_MS, type RoutedWrite, WriteRouter } from './write-route
 
 // How this node ends requests that it does not run: certainly nothing happened.
 
-/** Before anything was asked of the replica: another node may do it. */
+/** The write fails before the replica is asked, so another node may run it. */
 const ENGINE_FAILED: WriteOutcome = {
   status: 'failed',
   reason: 'engine',
@@ -121,9 +121,12 @@ const NOT_ACROSS: WriteOutcome = {
   detail:
     'ERR kvd: what collections hold is told by the owners in one data centre, and so are pops, and EXEC behind WATCH; ask with the preset local-quorum',
 };
-/** So long the members have to say whether they may vote. */
+/** How long the members have to say whether they may vote. */
 const VOTERS_TELL_MS = 500;
-/** A later one finds it up to date. Longer than that no write may wait: its client may have had it run elsewhere. */
+/**
+ * How long a write waits for its collection to be brought up to date; a later write will find it so. No write may wait
+ * longer, because its client may have had it run elsewhere.
+ */
 const WHOLE_WITHIN_MS = 900;
 const NOT_WHOLE: WriteOutcome = {
   status: 'failed',
@@ -152,14 +155,14 @@ const STOPPING = { status: 'failed', reason: 'stopping', detail: 'the node is st
 /** Requests are remembered this long after they began: longer than any of them may take. */
 const REMEMBER_MS = 60_000;
 
-/** In so long a connection is made again, between nodes that can reach each other. */
+/** Nodes that can reach each other reconnect within this time. */
 const COMING_MS = 400;
 const COMING_LOOK_MS = 10;
 
-/** Turns of the event loop. */
+/** The most turns of the event loop by which a tick is postponed. */
 const TICKS_PUT_OFF_MAX = 200;
 
-/** Requests that wait until this node goes by their sender's ring; of more, the oldest are dropped. */
+/** The most requests that wait for this node to learn their sender's ring. Beyond that, the oldest are dropped. */
 const AHEAD_MAX = 16_384;
 
 interface AheadOfRing {
@@ -195,11 +198,11 @@ export class Driver {
   readonly #memory = new RequestMemory(REMEMBER_MS);
   /** Writes that this node coordinates and has not answered. */
   #coordinating = 0;
-  /** By slot, the requests in them, each of which may be an addition with an id of its own. */
+  /** For each slot, the number of unanswered requests. Each may be an addition with its own id. */
   readonly #unanswered = new Uint32Array(SLOT_COUNT);
   readonly #unread = new UnreadAnswers();
   readonly #events = new EventQueue();
-  /** Members that have not spoken since they were linked last: it may be another life, with another disk. */
+  /** Members not heard from since they last connected. They may have restarted with another disk. */
   readonly #unheard = new Set<string>();
   readonly #settle: (now: number) => void;
   readonly #watch: PeerWatch;
@@ -208,7 +211,7 @@ export class Driver {
   readonly #bypassed = new BypassedOwners();
   #stopped = false;
   #isLeaving = false;
-  /** Since it stood still last. */
+  /** When this node last resumed after a pause. */
   #awakeSinceMs = -Infinity;
   /** When each member has made its connection to this node. */
   readonly #calledAtMs = new Map<string, number>();
@@ -359,19 +362,24 @@ export class Driver {
     return node === this.#parts.self ? !this.#stopped && !this.#parts.failed() : this.#parts.transport.reachable(node);
   }
 
-  /** It has been away for so long that its copies are not waited for; at once if nobody has ever heard of it. */
+  /**
+   * Whether the node has been away so long that its copies are not waited for. True at once if it was never heard of.
+   */
   isGone(node: string): boolean {
     if (this.reachable(node)) return false;
     return this.membership.member(node)?.state === 'dead' || this.#parts.incarnations.of(node) === 0;
   }
 
-  /** Its copies lack data, or it has not said yet. */
+  /** Whether the node's copies lack data, or it has not reported its health yet. */
   isFilling(node: string): boolean {
     const health = this.healthOf(node);
     return health === '' || isFillingBy(health);
   }
 
-  /** Who may coordinate a write, in that order: an owner that lacks data would have to ask the others each time. */
+  /**
+   * The nodes that may coordinate a write, best first. An owner that lacks data comes after the other owners, because
+   * it would have to ask them each time.
+   */
   coordinators({ owners, fallbacks }: PreferenceList, mode: Consistency['mode']): readonly string[] {
     const isFilling = (node: string): boolean => this.#saysItIsFilling(node);
     const able = owners.some(isFilling)
@@ -381,8 +389,8 @@ export class Driver {
   }
 
   /**
-   * Who may keep a write for its owners. Members on their way out do so only where an owner cannot be reached: under a load that is too much for the
-   * owners they would never get rid of what they keep, and never leave.
+   * The nodes that may keep a write for its owners. Leaving members do so only if an owner is unreachable. Otherwise,
+   * with overloaded owners, they could never hand off their hints and would never leave.
    */
   #standIns(owners: readonly string[], fallbacks: readonly string[]): readonly string[] {
     const { change } = this.#parts.placement.near;
@@ -391,7 +399,7 @@ export class Driver {
     return fallbacks.filter((node) => change.members.some(({ id }) => id === node));
   }
 
-  /** Where a core is away that owns the slot, another one of its machine may stand in: no other copy is there. */
+  /** If a core that owns the slot is away, another core of its machine may stand in, as no other copy is there. */
   fallbacksOf({ owners, fallbacks }: PreferenceList): readonly string[] {
     const { cores } = this.#parts.placement.near;
     if (cores.size === 0) return fallbacks;
@@ -414,8 +422,9 @@ export class Driver {
   }
 
   /**
-   * Some node of the data centre may have data: it is there, it has been heard of, or it has yet to be called. While this node's own data centre is new that is certain,
-   * though nobody there was ever heard: the ring came through a port for clients, and ports for peers may still be closed.
+   * Whether some node of the data centre may have data: it is reachable, has been heard of, or has not been dialled
+   * yet. While this node's own data centre is new, that is certain even if no node there was ever heard: the ring came
+   * through a client port, and the peer ports may still be closed.
    */
   mayHold(datacenter: string): boolean {
     const { placement, incarnations, transport } = this.#parts;
@@ -439,7 +448,7 @@ export class Driver {
     return isOld || this.#unheard.has(node) ? '' : (member?.health ?? '');
   }
 
-  /** Copies here are not whole any more. */
+  /** Called when local copies are no longer whole. */
   fill(): void {
     this.#events.run(() => this.antiEntropy.fill(this.now()));
   }
@@ -448,7 +457,7 @@ export class Driver {
     return this.#parts.runtime.clock.monotonicMs();
   }
 
-  /** `keyspaceVersion`: of the settings that the request is made with. */
+  /** `keyspaceVersion` is the version of the settings that the request uses. */
   header(remainingMs: number, keyspace = 0, keyspaceVersion = 0, requests = 1): RequestHeader {
     return this.#headers.next(remainingMs, keyspace, keyspaceVersion, requests);
   }
@@ -461,7 +470,7 @@ export class Driver {
     this.#events.run(() => this.across.read(request, (near) => this.#readHere(near)));
   }
 
-  /** Of the owners in this data centre. */
+  /** Reads from the owners in this data centre. */
   #readHere(request: Omit<ReadRequest, 'stream'>): void {
     const stream = this.#streams.next(STREAM_READ);
     const { consistency, address } = request;
@@ -470,7 +479,7 @@ export class Driver {
     this.#events.run(() => this.reads.start({ ...request, rows, stream }, this.now()));
   }
 
-  /** A page of keys, of R owners. */
+  /** Reads a page of keys from R owners. */
   scan(request: DatabaseScan, done: (outcome: ScanOutcome) => void): void {
     if (this.#stopped) return done(STOPPING);
     this.#events.run(() => this.scans.start(request, this.now(), done));
@@ -491,7 +500,7 @@ export class Driver {
   /** Routes a write to its coordinator. */
   write(write: Omit<RoutedWrite, 'stream'>): void {
     const refusal = this.#refusal();
-    // Within the call, the next write of a pipeline would be refused within that call, and so on.
+    // Answer asynchronously: otherwise each refusal would start the pipeline's next write, and recurse.
     if (refusal !== undefined) return this.#events.run(() => write.done(refusal));
     if (restsOnHeld(write.operation) && this.#isFirstOwnerComing(write)) return this.#writeOnceItIsThere(write);
     this.#route(write);
@@ -503,8 +512,8 @@ export class Driver {
   }
 
   /**
-   * The first owner is not connected, and only for the moment: this node stood still, or that one has just called. It goes on coordinating for others,
-   * and a second coordinator beside it would not see what it writes.
+   * Whether the first owner is only briefly disconnected: this node was paused, or that owner has just dialled in. It
+   * still coordinates for other nodes, and a second coordinator would not see its writes.
    */
   #isFirstOwnerComing({ candidates: [first] }: Omit<RoutedWrite, 'stream'>): boolean {
     if (first === undefined || this.reachable(first)) return false;
@@ -555,7 +564,7 @@ export class Driver {
     this.#doing('');
   }
 
-  /** The sender goes by a later ring: it is learned first, within the same request. */
+  /** The sender has a later ring. The request waits until this node has learned it. */
   #waitForRing(epoch: number, run: () => void): void {
     if (this.#ahead.length === AHEAD_MAX) this.#ahead.shift();
     this.#ahead.push({ epoch, run });
@@ -567,7 +576,10 @@ export class Driver {
     this.#events.run(() => this.changes.change(make, this.now(), done));
   }
 
-  /** Goes on with those who can be reached, alone. `done` is told what that means, or what speaks against it. `isMeant`: else it is only said. */
+  /**
+   * Forces a ring of only the reachable members. `done` gets the plan, or the reason against it. If `isMeant` is false,
+   * this is a dry run.
+   */
   forceRing(isMeant: boolean, done: (told: ForcedPlan | Error) => void): void {
     if (this.#stopped) return done(new Error(STOPPING.detail));
     this.#events.run(() => this.changes.askAnew(this.now()));
@@ -594,7 +606,7 @@ export class Driver {
     return plan;
   }
 
-  /** This node goes by another ring. */
+  /** Called when this node has adopted a new ring. */
   ringChanged(change: PlacementChanged): void {
     if (this.#stopped) return;
     this.#events.run(() => {
@@ -627,7 +639,7 @@ export class Driver {
     });
   }
 
-  /** The connection on which the node's own requests come is there, or has gone. */
+  /** Called when the connection that carries the node's requests opens or closes. */
   calledBy(node: string, isThere: boolean): void {
     if (isThere) this.#calledAtMs.set(node, this.now());
     else this.#calledAtMs.delete(node);
@@ -657,13 +669,16 @@ export class Driver {
     });
   }
 
-  /** Another one than this node's. */
+  /** The node's data centre; undefined if it is the same as this node's. */
   #datacenterOf(node: string): string | undefined {
     const { ring, near } = this.#parts.placement;
     return near.member(node) === undefined ? ring.member(node)?.datacenter : undefined;
   }
 
-  /** What has come is looked at first: nobody is called silent whose answer waits here. A flood does not put it off for ever. */
+  /**
+   * Incoming messages are handled first, so that no peer counts as silent while its answer waits here. A flood of
+   * messages postpones the tick only up to a limit.
+   */
   tick(): void {
     if (this.#stopped) return;
     if (this.#parts.transport.isBehind && this.#ticksPutOff < TICKS_PUT_OFF_MAX) {
@@ -692,7 +707,7 @@ export class Driver {
       this.keyspaces.tick(now);
       this.whole.tick(now);
       this.changes.tick(now);
-      // After what the coordinator here has just decided has reached the router: it knows more than "no answer".
+      // Tick the router after it has received the local coordinator's latest outcomes: they say more than "no answer".
       this.#events.run(() => this.router.tick(now));
     });
     this.#doing('');
@@ -750,13 +765,13 @@ export class Driver {
     if (datacenter !== undefined) this.handoff.receive(hintTargetOf(datacenter), reply, now);
   }
 
-  /** False: it will not arrive. */
+  /** Returns false if the message will not arrive. */
   #sendOn(to: string, message: Message): boolean {
     const isGrouped = message.kind === 'replicate' && this.groups.takes(message);
     return isGrouped ? this.groups.add(to, message, this.now()) : this.#parts.transport.send(to, message);
   }
 
-  /** At the end of the turn, with all that it brings up. */
+  /** Flushes at the end of the turn, together with everything else that the turn produces. */
   #flushSoon(): void {
     if (this.#isFlushAsked) return;
     this.#isFlushAsked = true;
@@ -844,7 +859,7 @@ export class Driver {
     return message.counted === undefined ? replica.scan(message) : replica.countKeys(message, message.counted);
   }
 
-  /** A strict reader is shown only what has come to the disk. */
+  /** A strict reader sees only what has reached the disk. */
   #fetched(from: string, { stream, header, addresses, durability }: FetchMessage): void {
     const found = this.#parts.replica.fetch(addresses, header.ringEpoch);
     const reply = { kind: 'fetch-reply', stream, ...found } as const;
@@ -864,7 +879,9 @@ export class Driver {
     this.#shown(from, { kind: 'replicate-reply', stream: message.stream, status, reason, refused });
   }
 
-  /** A member that is in another generation of a database is told of this node's, and asked for its own. */
+  /**
+   * Sends the reply. If the member is in another generation of a database, the two nodes exchange their generations.
+   */
   #shown(to: string, reply: Message & { readonly reason: string }): void {
     this.#send(to, reply);
     if (to === this.#parts.self) return;
@@ -872,7 +889,9 @@ export class Driver {
     else if (reply.reason === 'epoch') this.changes.teach(to, this.now());
   }
 
-  /** States from another data centre: each is run like a write of a client here, but that nothing new is written. */
+  /**
+   * Takes states from another data centre. Each runs like a local client's write, except that nothing new is written.
+   */
   #takeFromAfar(from: string, { stream, items }: ReplicateMessage, mode: Consistency['mode']): void {
     const refused = new Map<number, string>();
     const answer = (): void => {
@@ -883,7 +902,7 @@ export class Driver {
     };
     let records: readonly (ReplicaItem & { readonly item: number })[];
     try {
-      // What was written as one there comes record by record here.
+      // A bundle from the other data centre is merged record by record here.
       records = items.flatMap((bundle, item) => itemsOf(bundle).map((each) => ({ ...each, item })));
     } catch {
       for (const item of items.keys()) refused.set(item, 'corrupt');
@@ -906,7 +925,9 @@ export class Driver {
     go();
   }
 
-  /** `done` once a quorum of the owners in this data centre holds all of the state. Sloppy: others may stand in for them. */
+  /**
+   * Calls `done` once a quorum of this data centre's owners holds the whole state. In sloppy mode, fallbacks count too.
+   */
   #merge({ address, record }: ReplicaItem, mode: Consistency['mode'], done: (outcome: WriteOutcome) => void): void {
     const { placement, keyspaces } = this.#parts;
     if (!isAddress(address)) return done(NOT_UNDERSTOOD);
@@ -925,7 +946,7 @@ export class Driver {
     return Math.min(n, placement.ring.datacenters.get(datacenter)?.copies ?? 0);
   }
 
-  /** More than half of the owners that the key has in this data centre. */
+  /** A consistency that needs a majority of the key's owners in this data centre. */
   #quorumHere(address: Uint8Array, mode: Consistency['mode']): Consistency {
     const { placement, keyspaces, config } = this.#parts;
     const { settings } = keyspaces.table.settingsOf(decodeAddress(address).key);
@@ -961,12 +982,12 @@ export class Driver {
   }
 
   /**
-   * This node was paused, or the link was: by now another node may have run the write, and its client written again. Or one of the
-   * two does not know the time.
+   * Whether a forwarded write is too old to run. If this node or the link was paused, another node may have run the
+   * write by now, and its client may have written again. Also true if either node does not know the time.
    */
   #isStale(sentAt: number): boolean {
     const { clock, stable } = this.#parts;
-    // No message bears a time before what is stable, however far the clocks were set back.
+    // No message has a time before the stable time, however far the clocks were set back.
     const ageMs = Math.max(clock.wallMs(), wallMsOf(stable.now)) - wallMsOf(sentAt);
     return !clock.isKnown || ageMs > FORWARD_AGE_MAX_MS || ageMs < -CLOCKS_APART_MS;
   }
@@ -1038,12 +1059,15 @@ export class Driver {
     );
   }
 
-  /** With the time that is left. A write that is made later than that may take the place of what its client has written since. */
+  /** The header with the remaining time. A write that runs after that time could replace the client's later writes. */
   #afterWait(header: RequestHeader, begunMs: number): RequestHeader {
     return { ...header, remainingMs: Math.max(0, Math.floor(header.remainingMs - (this.now() - begunMs))) };
   }
 
-  /** Goes by what is so now: other data centres may have been waited for. `seen`: what they hold of the record. */
+  /**
+   * Uses the current state, because the write may have waited for other data centres. `seen` is what they hold of the
+   * record.
+   */
   #beginWrite(
     write: WriteToRun,
     stream: number,
@@ -1052,7 +1076,7 @@ export class Driver {
   ): void {
     const { placement, self, currentSlots } = this.#parts;
     const { address, consistency, operation, header } = write;
-    // What another data centre has made is not late here, whoever has written since.
+    // A write from another data centre is never late here, whoever has written since.
     const sending = operation.type === 'merge' ? undefined : write.sending;
     const slot = slotOfAddress(address);
     const { near: ring } = placement;
@@ -1063,11 +1087,12 @@ export class Driver {
     }
     const ofCommands = operation.type === 'commands' ? operation : undefined;
     if (ofCommands !== undefined && !isOwner) return done(NO_OWNER);
-    // It could not even keep what it has to fetch for them.
+    // A read-only node could not even store the records that it must fetch for the commands.
     if (ofCommands?.isReadOnly === false && this.healthOf(self) === 'READ_ONLY') return done(NO_ROOM);
     const now = this.now();
     this.#noticeStandstill(now, this.#alarm.dueMs);
-    // A register that reads its last write (STRICT) needs the read each time, and so do a write that may have been run before and what only reads.
+    // A strict write always needs the pre-read, so that a register reads its last write. So do read-only commands, and
+    // a write that may have been run before.
     const isApart = this.#isApart(slot);
     const isMute = !this.#parts.copies.answer(slot);
     const isQuorumRead = ofCommands?.isReadOnly === true && (consistency.r > 1 || isMute);
@@ -1106,20 +1131,20 @@ export class Driver {
       this.writes.start({ ...known, suspects: currentSlots.suspects(slot), isInDoubt, isMute }, this.now());
     };
     const toCompare = looked?.collections.filter((each) => isApart || this.whole.isBehind(each)) ?? [];
-    // A node without room cannot keep what the others have: one that can will answer.
+    // A node with a full disk cannot store what the others have. Another node will answer.
     if (toCompare.length > 0 && this.healthOf(self) === 'READ_ONLY') return done(NO_ROOM);
     if (toCompare.length === 0) start();
     else this.#makeWhole(toCompare, request, (isPartial) => start(isPartial, this.#afterWait(request.header, now)));
     if (isBehind && this.healthOf(self) !== 'READ_ONLY') this.whole.catchUp(address);
   }
 
-  /** Others may write in the slot without this node, or have done so. */
+  /** Whether other nodes may write to the slot without this node, or have done so. */
   #isApart(slot: number): boolean {
     const { placement, currentSlots, copies } = this.#parts;
     return !placement.isFirst(slot) || !currentSlots.isCurrent(slot) || copies.isMissing(slot);
   }
 
-  /** The client wants to hear of all data centres, and the commands tell what one of them has. */
+  /** Whether the client asks for an answer from all data centres, while the commands answer from only one. */
   #answersFromHere(operation: CommandsOperation, consistency: Consistency, address: Uint8Array): boolean {
     if (operation.isReadOnly) return this.across.crosses('read', consistency, address);
     if (!this.across.crosses('write', consistency, address)) return false;
@@ -1133,7 +1158,7 @@ export class Driver {
     return owners < r && owners + fallbacks.filter((node) => this.reachable(node)).length >= r;
   }
 
-  /** Before commands look at collections that others may have written to without this node. */
+  /** Brings collections up to date before commands read them: other nodes may have written to them without this one. */
   #makeWhole(
     collections: readonly Uint8Array[],
     { address: asked, consistency: wanted, operation, isQuorumRead, done }: WriteRequest,
@@ -1152,7 +1177,7 @@ export class Driver {
         const isWrite = operation.type === 'commands' && !operation.isReadOnly;
         const mayLack = consistency.mode === 'sloppy' && (isWrite || !isQuorumRead);
         const isEnough = least >= consistency.r || (least > 0 && mayLack);
-        // So many hold together all that W have acknowledged.
+        // Any N - W + 1 whole copies together hold every write that W nodes have acknowledged.
         if (isEnough && !isLate) go(leastWhole < consistency.n - consistency.w + 1);
         else done(NOT_WHOLE);
       });
@@ -1187,7 +1212,7 @@ export class Driver {
     this.changes.teach(from, this.now());
   }
 
-  /** The replica may answer within the call; the coordinator is told once it is at rest. */
+  /** The replica may call back synchronously, so the coordinator is told through the event queue. */
   #runHere(stream: number, request: CoordinateRequest): void {
     const { writes, traces } = this;
     const { address, operation } = request;
@@ -1199,7 +1224,7 @@ export class Driver {
     const hintFor =
       isFromAfar || absent.length === 0 ? request.hintFor : [...request.hintFor, ...absent.map(hintTargetOf)];
     if (!traces.isIdle) traces.operation(stream, hintFor);
-    // All that came is spread, also where this node holds it already: the others may not.
+    // Replicate the whole incoming state, even if this node already holds it: the other owners may not.
     const merged = isFromAfar ? { seen: [...request.seen, operation.record], strict: true } : undefined;
     const counted = { ...request, hintFor, unanswered, ...merged };
     this.#parts.replica.coordinate(counted, {
@@ -1221,23 +1246,23 @@ export class Driver {
   }
 }
 
-/** Each request is remembered by its id in the counter. */
+/** Whether the write may add to a counter, which remembers each request by its id. */
 function mayAdd(operation: WriteOperation): boolean {
   const { type } = operation;
   return type === 'add' || type === 'add-float' || type === 'sequence' || idsIn(operation) > 1;
 }
 
-/** Ids by which counters may have to remember the write. Several INCR of a pipeline are one addition. */
+/** The number of ids by which counters may have to remember the write. Several pipelined INCRs are one addition. */
 function idsIn(operation: WriteOperation): number {
   if (operation.type === 'commands') return operation.isReadOnly ? 1 : Math.min(operation.commands.length, IDS_MAX);
   if (operation.type !== 'sequence' || operation.operations.every(({ type }) => type === 'add')) return 1;
   return operation.operations.length;
 }
 
-/** In the words of a replica. */
+/** Translates the outcome into a replica's reason for refusing. */
 function reasonAfar(outcome: WriteOutcome & { readonly status: 'failed' | 'indeterminate' }): string {
   if (outcome === OTHER_GENERATION || outcome.reason === 'outdated') return 'generation';
   if (outcome === NOT_UNDERSTOOD) return 'corrupt';
-  // It may be the fault of this record alone: others are to be tried without it.
+  // This record alone may be at fault, so the others should be retried without it.
   return outcome.reason === 'engine' ? 'failed' : outcome.reason;
 }

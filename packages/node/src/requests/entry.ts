@@ -2,8 +2,8 @@
  * Requests as they enter the node, from the command layer: a key becomes an address, settings become a consistency, and the
  * driver does the rest. Implements NodeServices, for the keys of one database.
  *
- * An address has the generation that its database is in when the request is made; what is refused since a member is in
- * another one, or goes by another ring, with nothing done, is made again.
+ * An address carries its database's generation at the time of the request. A request is retried if a member refused it,
+ * with nothing done, because that member has another generation or another ring.
  */
 import { Buffer } from 'node:buffer';
 import {
@@ -47,8 +47,8 @@ import type { Copies, CopiesRequest, KeysHeld, NodeServices, NodeStats, RequestO
 
 const NO_SUBKEY = Buffer.alloc(0);
 /**
- * One read in so many asks all N replicas, so that what is read is repaired even where R is small. One that is explained is none
- * of them: it shows what a read does, the same each time.
+ * One in this many reads asks all N replicas, so that read repair happens even with a small R. A KVD.EXPLAIN read never
+ * does, so that it shows the same behaviour each time.
  */
 const REPAIR_ONE_IN = 16;
 const CONTEXT_KEY_LABEL = Buffer.from('kvd context tokens 1');
@@ -63,11 +63,11 @@ export class Entry implements NodeServices {
   readonly #driver: Driver;
   readonly #stats: () => NodeStats;
   readonly database: number;
-  /** Those of all databases that were asked for, by number. */
+  /** The entries of all databases used so far, by number. */
   readonly #all: Entry[];
   #contextKey: Uint8Array | undefined;
 
-  /** Of database 0; those of the others come from `inDatabase`. */
+  /** Creates the entry of database 0. Use `inDatabase` for the others. */
   constructor(
     parts: NodeParts,
     driver: Driver,
@@ -264,7 +264,7 @@ export class Entry implements NodeServices {
     const slot = slotOf(key);
     const address = this.#addressOf(slot, key);
     const owners = preferenceList(this.#parts.placement.near, slot, consistency.n);
-    // Who keeps a write for an owner has that alone, and not the collection.
+    // Commands need an owner: a fallback holds only its hints, not the whole collection.
     const mode = operation.type === 'commands' ? 'strict' : consistency.mode;
     if (tries === 1) this.hot.note(this.database, slot, key);
     if (options?.madeIn !== undefined) options.madeIn.generation = this.generation();
@@ -281,7 +281,7 @@ export class Entry implements NodeServices {
     });
   }
 
-  /** From the cluster's id: a token of another cluster is none of ours. */
+  /** Derived from the cluster id, so that tokens of another cluster are invalid here. */
   contextKey(): Uint8Array {
     this.#contextKey ??= this.runtime.mac(this.#parts.clusterId, CONTEXT_KEY_LABEL);
     return this.#contextKey;
@@ -291,7 +291,9 @@ export class Entry implements NodeServices {
     this.#driver.traces.end(trace);
   }
 
-  /** A place in an older generation is before all of a newer one: the slot is begun again. */
+  /**
+   * A position in an older generation sorts before everything in a newer one, so the slot is scanned from its start.
+   */
   scan(request: ScanRequest, done: (outcome: ScanOutcome) => void, tries = 1): void {
     this.#driver.scan({ ...request, database: this.database, generation: this.generation() }, (outcome) => {
       if (!isToBeMadeAgain(outcome, tries)) return done(outcome);
@@ -307,7 +309,7 @@ export class Entry implements NodeServices {
     try {
       return { ...keeper.keys(this.database, runs, replica.nowMs()), slots, progress: counting.progress };
     } catch {
-      // Damage where the numbers are kept: health and log tell of it.
+      // The stored counts are damaged. Health and the log report that.
       return { keys: 0, expiring: 0, slots, progress: 0 };
     }
   }
@@ -350,7 +352,7 @@ export class Entry implements NodeServices {
     return replica.read(this.#addressOf(slot, key)) ?? (copies.isMissing(slot) ? null : undefined);
   }
 
-  /** The waits double. Meanwhile the members tell each other what they know. */
+  /** Retries with a delay that doubles each time. Meanwhile the members exchange what they know. */
   #onceTold(tries: number, make: () => void): void {
     this.runtime.timers.set(FIRST_WAIT_MS * 2 ** (tries - 1), make);
   }
@@ -374,19 +376,19 @@ export class Entry implements NodeServices {
   }
 }
 
-/** Each has an id of its own. */
+/** The number of requests in the operation. Each has its own id. */
 function requestsIn(operation: WriteOperation): number {
   if (operation.type === 'commands') return operation.commands.length;
   return operation.type === 'sequence' ? operation.operations.length : 1;
 }
 
-/** The waits are 635 ms in all. The members tell each other within a round trip and a sync. */
+/** The delays add up to 635 ms. Members update each other within one round trip and one sync. */
 const FIRST_WAIT_MS = 5;
 const TRIES_MAX = 8;
 
 /**
- * It met a member in another generation of the database, or with another ring, and certainly changed nothing. Made again, it goes by what this node
- * knows by then.
+ * Whether the request met a member with another database generation or ring, and certainly changed nothing. The retry
+ * uses what this node knows by then.
  */
 function isToBeMadeAgain(outcome: { readonly status: string; readonly reason?: string }, tries: number): boolean {
   return outcome.status === 'failed' && outcome.reason === 'outdated' && tries < TRIES_MAX;

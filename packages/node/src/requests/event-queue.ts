@@ -1,12 +1,12 @@
 /**
- * Events one after the other: what is asked for while one runs waits until it has ended, so that no machine is entered twice.
- * An event that throws takes those that wait with it: the node is broken then, and its process ends.
+ * Runs events one at a time. An event queued during another waits until that one ends, so no machine is re-entered. If
+ * an event throws, the waiting events are dropped: the node is broken, and its process ends.
  */
 export class EventQueue {
   readonly #waiting: (() => void)[] = [];
   #running = false;
 
-  /** Runs the event and what it leaves behind, or leaves it to the one that is running. */
+  /** Runs the event and any that it queues. If another event is running, only queues it. */
   run(event: () => void): void {
     this.#waiting.push(event);
     if (this.#running) return;

@@ -6,7 +6,7 @@ import { mapOf, type RespValue } from '../resp/value.ts';
 import type { NodeServices } from './services.ts';
 import type { ExplainedRequest } from './traced-services.ts';
 
-/** A step, and the node that tells of it. */
+/** A step, and the node that reported it. */
 interface ToldStep extends TraceStep {
   readonly by: string;
 }
@@ -16,7 +16,7 @@ interface ReplicaPart {
   state: string;
   role: string;
   context: Uint8Array | undefined;
-  /** Undefined while it has not told what it holds: a replica that only stored a write does not. */
+  /** Undefined until the replica reports what it holds. A replica that only stored a write does not report that. */
   values: number | undefined;
   us: number | undefined;
   note: string;
@@ -75,7 +75,7 @@ function outcomeOf({ kind, outcome, consistency }: ExplainedRequest): readonly (
       ['degraded', outcome.degraded ? 1 : 0],
     ];
   }
-  // A collection is read at an owner, which has asked others before.
+  // A collection is read at an owner, which has asked the other owners first.
   if (kind === 'read') return [['outcome', 'ok']];
   return [
     ['outcome', 'ok'],
@@ -107,7 +107,7 @@ function newPart(role: string): ReplicaPart {
 }
 
 function noteStep(part: ReplicaPart, step: ToldStep): void {
-  // That a hint is kept for it, or that it is repaired, says nothing new of what it has answered.
+  // A hint or a repair does not replace the replica's earlier answer.
   if (step.word !== 'hint' && step.word !== 'repaired') part.state = step.word;
   else part.state = part.state === 'not asked' ? step.word : `${part.state}, ${step.word}`;
   part.us = step.atUs;

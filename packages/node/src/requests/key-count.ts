@@ -18,7 +18,7 @@ import {
 } from '@kvd/replication';
 import type { Ring } from '@kvd/ring';
 
-/** An owner that is silent for so long is passed over for the next one. */
+/** If an owner is silent for this long, the next one is asked. */
 const PATIENCE_MS = 500;
 const NOTHING = Buffer.alloc(0);
 

@@ -4,9 +4,10 @@
  *
  *   SET a 1 ─► GET a, GET a (side by side) ─► SET a 2         SET b 1 (at once)
  *
- * Writes that are `streamed` need not wait for each other: whoever runs them keeps their order (requests/pipelined-writes.ts). It is
- * enough that the earlier one has begun. One that is answered before those before it (a refused one writes nothing) counts as under way
- * until they are: who waits for the last waits for all.
+ * `streamed` writes need not wait for each other to finish, because their runner keeps their order
+ * (requests/pipelined-writes.ts). It is enough that the earlier one has begun. A write that is answered before earlier
+ * ones (a refused write, for example) counts as running until they are answered too. So waiting for the last write
+ * waits for all.
  *
  * Keys are told apart by a 32-bit hash: two that share it only wait needlessly.
  */
@@ -16,11 +17,11 @@ export interface Ordered {
   /** Hashes of its keys, each once; empty: it waits for nothing and nothing for it. */
   keyHashes: readonly number[];
   writes: boolean;
-  /** Of one key: its write is made before `begun` is called for it. */
+  /** The command has one key, and its write is issued before `begun` is called for it. */
   streamed: boolean;
   hasBegun: boolean;
   hasEnded: boolean;
-  /** The streamed commands right before and behind it, while they are there and the earlier one is under way. */
+  /** The previous and the next streamed command, while they exist and the earlier of the two is running. */
   before: Ordered | undefined;
   behind: Ordered | undefined;
   /** Later streamed commands that wait for this one to begin. */
@@ -38,7 +39,7 @@ interface KeyUse {
   readonly readers: Set<Ordered>;
 }
 
-/** Uses kept for the next keys: a command costs no new set. */
+/** The most KeyUse objects kept for reuse, so that a command allocates no new set. */
 const SPARE_MAX = 64;
 
 export class KeyOrder {
@@ -87,7 +88,7 @@ export class KeyOrder {
     for (const follower of followers ?? []) if (--follower.waitsFor === 0) start(follower);
   }
 
-  /** The command runs. */
+  /** Called when the command starts to run. */
   begun(command: Ordered, start: (command: Ordered) => void): void {
     command.hasBegun = true;
     const { nexts } = command;

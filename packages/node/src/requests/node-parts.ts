@@ -30,7 +30,7 @@ export interface LookedAt {
   readonly records: readonly Uint8Array[];
   /** Keys that have to be up to date: all of them, where the commands look at a collection as a whole, else none. */
   readonly collections: readonly Uint8Array[];
-  /** Some of them give their client what they take away. */
+  /** Whether any of the commands returns what it removes. */
   readonly isTaking: boolean;
 }
 
@@ -69,7 +69,7 @@ export interface NodeParts {
   readonly onAllHeard: () => void;
   readonly transport: Transport;
   readonly clusterId: Buffer;
-  /** Slots in which hints for the node may be kept here. */
+  /** The number of slots that may have hints for the node. */
   readonly hintSlots: (target: string) => number;
   /** The engine takes no more writes. */
   readonly failed: () => boolean;

@@ -1,6 +1,6 @@
 /**
- * What links that come and go, hints, and standing still mean for this node's own copies: it tells CurrentSlots, asks peers what
- * they keep, and tells those for whom something is kept here. docs/decisions/0010.
+ * Reacts to events that affect this node's own copies: links going up or down, hints, and pauses. It informs
+ * CurrentSlots, asks peers which hints they keep, and notifies the targets of hints kept here. See docs/decisions/0010.
  */
 import {
   datacenterOf,
@@ -17,8 +17,8 @@ import type { Copies } from '../placement/copies.ts';
 import type { CurrentSlots } from '../placement/current-slots.ts';
 
 /**
- * So late a timer means that nothing ran here. One is always due within BEAT_MS, so that no standstill goes unnoticed that is as long as the
- * patience of an entry node with a coordinator (write-router.ts).
+ * A timer that is this late means that the process was paused. A timer is always due within BEAT_MS, so every pause as
+ * long as an entry node's patience with a coordinator is noticed (write-router.ts).
  */
 const STANDSTILL_MS = 500;
 const BEAT_MS = 250;
@@ -38,7 +38,7 @@ export class PeerWatch {
   readonly #deps: PeerWatchDependencies;
   readonly #hints: HintKeeper;
   #nextBeatMs = 0;
-  /** When a standstill was looked for last: something ran here then. */
+  /** The time of the last check for a pause. The process was running then. */
   #lookedMs = -Infinity;
 
   constructor(
@@ -83,7 +83,10 @@ export class PeerWatch {
     this.#copies.lostTouch(node);
   }
 
-  /** The connection on which the node's own requests come is there, or has gone: without it, it acts without this node. */
+  /**
+   * Called when the connection that carries the node's requests opens or closes. Without it, that node acts without
+   * this one.
+   */
   calledBy(node: string, isThere: boolean, now: number): void {
     const { membership, reachable } = this.#deps;
     if (!isThere) return this.#currentSlots.lost(node, 'from', now);
@@ -91,7 +94,7 @@ export class PeerWatch {
     if (reachable(node)) membership.reachable(node);
   }
 
-  /** What another node sent was taken, but for some items. */
+  /** Called when another node's items were stored, except the refused ones. */
   replicated({ items, hintFor }: ReplicateMessage, refused: readonly RefusedItem[], now: number): void {
     if (hintFor !== undefined && refused.length < items.length) this.kept(hintFor, now);
     for (const { item } of refused) {
@@ -100,7 +103,10 @@ export class PeerWatch {
     }
   }
 
-  /** A hint is kept here. The node is told, if it can be: it lacks a write that others may have acknowledged. */
+  /**
+   * Called when a hint is stored. Tells the target, if reachable, that it lacks a write that others may have
+   * acknowledged.
+   */
   kept(target: string, now: number): void {
     const { reachable, membership, handoff } = this.#deps;
     if (target === this.#self || !reachable(target)) return;
@@ -109,8 +115,8 @@ export class PeerWatch {
   }
 
   /**
-   * True: nothing ran here since a timer was due, and writes that were meant for this node may have been given to others. Where others were served
-   * meanwhile, the timer is late because there is much to do.
+   * Returns true if nothing has run since a timer was due, so writes meant for this node may have gone to others. If
+   * other work ran meanwhile, the timer is late only because of load.
    */
   noticeStandstill(now: number, dueMs: number): boolean {
     const sinceMs = Math.max(dueMs, this.#lookedMs);

@@ -4,7 +4,8 @@
  *
  *   INCR a ─► under way        INCR a, INCR a, INCR a: one write        SET a 1: the next
  *
- * Invariants: of one key at most one write is under way; each is answered once, in order. Once the client has gone, what waits is not begun.
+ * Invariants: at most one write per key is under way; each is answered once, in order. Once the client has gone,
+ * waiting writes are not started.
  */
 import { Buffer } from 'node:buffer';
 import {
@@ -20,19 +21,25 @@ import {
 import { PIPELINED } from '../shard/replica-contract.ts';
 import { keyHash } from './key-order.ts';
 
-/** So many run within the 5 ms that a turn may take. */
+/** The most writes in one group. This many run within the 5 ms that a turn may take. */
 const TOGETHER_MAX = 500;
 const TOGETHER_BYTES_MAX = 1024 * 1024;
-/** Of additions with deadlines among them: each is run by itself. */
+/** The limit for a group that mixes additions and deadlines, because each of them is run separately. */
 const WITH_DEADLINES_MAX = 64;
-/** Of commands on collections: most write no more records than they have words. */
+/** The most words in a group of collection commands. Most commands write no more records than they have words. */
 const TOGETHER_WORDS_MAX = 1000;
-/** Some write more than that: `LPOP q 100` has three words. Their coordinator refuses them where they are too many for one turn. */
+/**
+ * Marks a group as pipelined. Some commands write more records than they have words (`LPOP q 100`), so the coordinator
+ * refuses a group that is too large for one turn.
+ */
 const MARK = [Buffer.from(PIPELINED)];
 
 type Done = (outcome: WriteOutcome) => void;
 
-/** Begun later, it could replace what the client has written over another connection since. */
+/**
+ * The outcome of a waiting write whose client has gone. Run later, it could replace what the client has since written
+ * over another connection.
+ */
 export const CLIENT_GONE = {
   status: 'failed',
   reason: 'late',
@@ -45,7 +52,7 @@ export interface PipelinedWrite {
   readonly key: Uint8Array;
   readonly operation: WriteOperation;
   readonly consistency: Consistency;
-  /** Something is asked of this very write: it goes alone. */
+  /** The request has options for this write only, so it is sent alone. */
   readonly isAlone: boolean;
   /** Makes the write, or one that stands for several. */
   readonly make: (operation: WriteOperation, done: Done) => void;
@@ -53,12 +60,12 @@ export interface PipelinedWrite {
 }
 
 export class PipelinedWrites {
-  /** What waits behind the write that is under way, by the hash of its key: others of the same hash wait in vain. */
+  /** The writes that wait behind the one under way, by key hash. A hash collision only causes a needless wait. */
   readonly #waiting = new Map<number, PipelinedWrite[]>();
   #isClientGone = false;
 
   write(write: PipelinedWrite): void {
-    // A part of a long command, of which others were under way.
+    // This can be a later part of a long command whose earlier parts were already under way.
     if (this.#isClientGone) return write.done(CLIENT_GONE);
     const hash = keyHash(write.key);
     const waiting = this.#waiting.get(hash);
@@ -81,7 +88,7 @@ export class PipelinedWrites {
     }
     first.make(joined(writes.map(({ operation }) => operation)), (outcome) => {
       if (outcome.status === 'failed' && (outcome.reason === 'limit' || outcome.reason === 'rejected')) {
-        // Together they were too much, or cannot be one write, and nothing has happened: each is run for itself.
+        // The group was too large or cannot be one write, and nothing has happened. Run each write separately.
         this.#waiting.get(hash)?.unshift(...writes.map((write) => ({ ...write, isAlone: true })));
         if (this.#isClientGone) this.drop();
         this.#next(hash);
@@ -111,7 +118,7 @@ export class PipelinedWrites {
   }
 }
 
-/** How many at the head may leave as one. */
+/** How many of the first writes can be sent as one. */
 function countTogether(writes: readonly PipelinedWrite[]): number {
   const first = writes[0];
   if (first === undefined) return 0;
@@ -134,7 +141,7 @@ function countTogether(writes: readonly PipelinedWrite[]): number {
   return count;
 }
 
-/** A deadline goes with what is written to a string, and with what is added to it. */
+/** Whether two writes can be in one group. A deadline can join both writes to a string and additions to it. */
 function areAlike(left: WriteOperation, right: WriteOperation): boolean {
   if (left.type === 'commands') return right.type === 'commands' && left.protocol === right.protocol;
   if (right.type === 'commands') return false;
@@ -153,7 +160,7 @@ function countIn(operation: WriteOperation): number {
   return operation.type === 'commands' ? operation.commands.length : 1;
 }
 
-/** What builds on all that is held; one that its client has named must be found by its own id. */
+/** Only writes that build on all that is held can join. A write with a client's request token must keep its own id. */
 function mayJoin(operation: WriteOperation): boolean {
   if (operation.type === 'commands') return operation.watched.length === 0;
   if ('supersedes' in operation) return operation.supersedes === 'held';

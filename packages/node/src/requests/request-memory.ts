@@ -15,7 +15,7 @@ import type { Secrets } from '../runtime/runtime.ts';
 import type { NodeParts } from './node-parts.ts';
 
 const REMEMBERED_MAX = 200_000;
-/** A longer value that an outcome brings (of GETDEL, say) is not kept: thousands of them would be the memory of the node. */
+/** A longer value in an outcome (from GETDEL, say) is not kept: thousands of them would fill the node's memory. */
 const VALUE_BYTES_MAX = 256;
 
 const NOT_KEPT: WriteOutcome = {
@@ -28,20 +28,23 @@ interface Remembered {
   readonly key: string;
   readonly until: number;
   /**
-   * The message that answered, a byte a character: a string takes a fifth of the objects, and is no view that would keep all of the
-   * memory that it is a part of.
+   * The encoded reply, one character per byte. A string needs a fifth of the objects and, unlike a view, does not keep
+   * a larger buffer alive.
    */
   answer: string | undefined;
 }
 
 const ANSWER_TYPE = messageType({ kind: 'forward-reply', stream: 0, outcome: NOT_KEPT });
 
-/** Of those that are forgotten, so many stay in the line until they are taken out of it together. */
+/** This many expired requests stay in the queue before they are removed together. */
 const FORGOTTEN_MAX = 4096;
 
 export class RequestMemory {
   readonly #requests = new Map<string, Remembered>();
-  /** In order of expiry, from `#next` on. A map from which the oldest are deleted looks at each of them again, at every look for the oldest. */
+  /**
+   * The requests in expiry order, from `#next` on. A Map would be slow here: each search for its oldest entry skips all
+   * deleted entries again.
+   */
   #line: Remembered[] = [];
   #next = 0;
   readonly #keepMs: number;
@@ -67,7 +70,7 @@ export class RequestMemory {
     if (known !== undefined) known.answer = encoded(outcome);
   }
 
-  /** It was not run. */
+  /** Forgets a request that was not run. */
   forget(id: RequestId): void {
     this.#requests.delete(keyOf(id));
   }
@@ -75,7 +78,7 @@ export class RequestMemory {
   #expire(now: number): void {
     for (let request = this.#line[this.#next]; request !== undefined; request = this.#line[++this.#next]) {
       if (request.until > now && this.#requests.size <= REMEMBERED_MAX) break;
-      // Else it was not run, and was begun again since.
+      // The entry differs if the request was not run and has been started again since.
       if (this.#requests.get(request.key) === request) this.#requests.delete(request.key);
     }
     if (this.#next < FORGOTTEN_MAX) return;
@@ -97,9 +100,9 @@ function decoded(answer: string): WriteOutcome {
 }
 
 /**
- * Where a process begins to number its requests: anywhere below 2^48. A node whose disk was replaced runs with incarnation 1
- * again until others tell it; numbered from 1, its requests would be taken for those of its earlier life, and be answered with
- * their outcomes, undone.
+ * A random first request number below 2^48. A node whose disk was replaced runs with incarnation 1 again until others
+ * correct it. If it numbered its requests from 1, they would be mistaken for those of its earlier life, and be answered
+ * with the old outcomes without being run.
  */
 export function firstRequestNumber(secrets: Secrets): number {
   const bytes = Buffer.alloc(6);
@@ -121,7 +124,10 @@ export class RequestHeaders {
     this.#nextRequest = firstRequestNumber(parts.runtime.secrets);
   }
 
-  /** `keyspaceVersion`: of the settings that the request is made with. `requests`: so many numbers are its own, from the id's on. */
+  /**
+   * `keyspaceVersion` is the version of the settings that the request uses. `requests` is how many request numbers it
+   * reserves, starting at its id.
+   */
   next(remainingMs: number, keyspace: number, keyspaceVersion: number, requests: number): RequestHeader {
     const n = this.#nextRequest;
     this.#nextRequest += requests;

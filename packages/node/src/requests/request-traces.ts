@@ -14,7 +14,7 @@ import {
   type TraceWord,
 } from '@kvd/replication';
 
-/** A request of many replicas and retries is told so far. */
+/** The most steps recorded for a request with many replicas and retries. */
 const STEPS_MAX = 200;
 /** Traces that are open at once; more are not kept. */
 const TRACES_MAX = 256;
@@ -54,7 +54,7 @@ export class Trace {
   }
 }
 
-/** A record that cannot be decoded was refused by whoever got it: its content is not told. */
+/** A record that cannot be decoded was refused by its receiver, and its content is not shown. */
 function contentOf(record: Uint8Array | undefined): Pick<TraceStep, 'context' | 'siblings'> {
   if (record === undefined) return { context: undefined, siblings: 0 };
   try {
@@ -83,7 +83,7 @@ export class RequestTraces {
     this.#self = self;
   }
 
-  /** Nothing is traced: nothing needs to be told here. */
+  /** Whether nothing is being traced, so callers need not report anything. */
   get isIdle(): boolean {
     return this.#open.size === 0;
   }

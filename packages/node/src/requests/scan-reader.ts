@@ -25,7 +25,7 @@ import { decodeAddress, isOutdated, KEY_TYPES, slotOfAddress } from '@kvd/replic
 import type { Ring } from '@kvd/ring';
 
 const SLOT_MAX = 16_383;
-/** An owner that is silent for so long is passed over for another one. */
+/** If an owner is silent for this long, another one is asked. */
 const PATIENCE_MS = 500;
 const NOTHING = Buffer.alloc(0);
 
@@ -34,7 +34,7 @@ export interface ScannedKey {
   readonly address: Uint8Array;
   readonly state: 'live' | 'dead' | 'differs';
   readonly expires: boolean;
-  /** Of a key that is `live`. */
+  /** The type, if the key is `live`. */
   readonly type: KeyType;
 }
 
@@ -80,9 +80,9 @@ interface Page {
   readonly candidates: readonly string[];
   /** Nodes that refused or were lost. */
   readonly excluded: ReadonlySet<string>;
-  /** One of them is in another generation of the database, or goes by another ring. */
+  /** One of the excluded nodes has another generation of the database, or another ring. */
   readonly isOutdated: boolean;
-  /** The node that refused last since its data there are damaged, or ''. */
+  /** The last node that refused because its data is damaged, or ''. */
   readonly damagedAt: string;
   readonly asked: Map<string, Millis>;
   readonly pages: Map<string, ScanReplyMessage>;
@@ -105,7 +105,7 @@ export class ScanReader {
     this.#begin({ request, untilMs, excluded: new Set(), isOutdated: false, damagedAt: '', done }, now);
   }
 
-  /** The range is as far as the owners that are asked first own everything. */
+  /** The page covers only the slots that all of the first-choice owners own. */
   #begin(start: StartOfPage, now: Millis): void {
     const { consistency, place, toSlot: last = SLOT_MAX } = start.request;
     const wanted = Math.max(1, consistency.r, consistency.pr);
@@ -160,7 +160,7 @@ export class ScanReader {
     return row.includes(self) ? [self, ...row.filter((node) => node !== self)] : row;
   }
 
-  /** How far as many owners are needed. While a cluster grows, some slots have fewer than others. */
+  /** The last slot up to which the same number of owners is needed. While a cluster grows, some slots have fewer. */
   #alikeRange(wanted: number, from: number, toAtMost: number): number {
     const ring = this.#deps.ring();
     const needed = Math.min(wanted, ring.row(from).length);
@@ -168,7 +168,7 @@ export class ScanReader {
     return Math.min(toAtMost, (next?.from ?? SLOT_MAX + 1) - 1);
   }
 
-  /** How far the nodes own everything. */
+  /** The last slot up to which all the nodes own every slot. */
   #commonRange(nodes: readonly string[], from: number, toAtMost: number): number {
     let to = from - 1;
     for (const run of this.#deps.ring().runs()) {
@@ -179,7 +179,7 @@ export class ScanReader {
     return Math.min(Math.max(to, from), toAtMost);
   }
 
-  /** As many as are missing, counting those that are late as missing. */
+  /** Asks as many owners as there are answers missing. A late answer counts as missing. */
   #ask(stream: number, page: Page, now: Millis): void {
     const { out, header } = this.#deps;
     const waiting = [...page.asked].filter(([node, at]) => !page.pages.has(node) && now - at < PATIENCE_MS).length;
@@ -196,7 +196,10 @@ export class ScanReader {
     }
   }
 
-  /** The range was cut for the first choice; another owner may have less of it, and then the late ones are waited for. */
+  /**
+   * The range was chosen for the first-choice owners. If another owner has only a part of it, the late owners are
+   * waited for instead.
+   */
   #owns(node: string, { request, toSlot }: Page): boolean {
     return this.#commonRange([node], request.place.slot, toSlot) === toSlot;
   }

@@ -35,13 +35,13 @@ import type { ScanOutcome, ScanRequest } from './scan-reader.ts';
 
 /** Options that only few requests need. */
 export interface RequestOptions {
-  /** Notes what is done for the request; of a forwarded write the coordinator's part comes with its reply. */
+  /** Records the request's steps. For a forwarded write, the coordinator's steps come with its reply. */
   readonly trace?: Trace;
   /** A read answers only with a record that has seen all of it, or fails. */
   readonly includes?: VersionVector;
-  /** Of the connection: its writes to one key take effect in their order, and leave together where they can. */
+  /** The connection's pipeline: its writes to one key take effect in order, and are sent together if possible. */
   readonly pipeline?: PipelinedWrites;
-  /** Is told in which generation of the database the request was made at last. */
+  /** Receives the database generation of the request's last attempt. */
   readonly madeIn?: { generation: number };
   /** The node that has to coordinate it, and no other. */
   readonly at?: string;
@@ -62,7 +62,7 @@ export interface NodeStats {
   /** Requests, repairs, hints, exchanges: flat counters, for INFO and later metrics. */
   readonly counters: Readonly<Record<string, number>>;
   readonly hintsPending: Readonly<Record<string, number>>;
-  /** The others than this node's; empty where there are none. */
+  /** The other data centres; empty if there are none. */
   readonly datacenters: readonly RemoteDatacenter[];
 }
 
@@ -73,7 +73,7 @@ export interface CopiesRequest {
   readonly context: Uint8Array;
   readonly durability: Durability;
   readonly consistency: Consistency;
-  /** Enough; those of the nodes that hold it, this node among them or not. */
+  /** Whether these copies are enough. */
   readonly isEnough: (copies: Copies) => boolean;
   readonly timeoutMs: number;
 }
@@ -90,7 +90,7 @@ export interface KeysHeld {
   readonly expiring: number;
   /** Slots that this node owns. */
   readonly slots: number;
-  /** Below 1 the numbers are an estimate: the keys of a directory of version 0.1 are being counted, and so many are. */
+  /** The counted fraction of a version 0.1 directory's keys. Below 1, the numbers are estimates. */
   readonly progress: number;
 }
 
@@ -113,21 +113,21 @@ export interface NodeServices {
   livesFromMs(): number;
   /** A mark in time, later than all that this node has seen. */
   mark(): HybridTime;
-  /** All that was written before the mark is on all owners: a delete among it may be forgotten by now. */
+  /** Whether all writes before the mark are on all owners. Deletes among them may be forgotten by now. */
   isStable(mark: HybridTime): boolean;
-  /** Most members' clocks have agreed on it. False: this node may go by a wrong clock. */
+  /** Whether most members' clocks have agreed on the time. If not, this node may be using a wrong clock. */
   isTimeAgreed(): boolean;
   ring(): Ring;
   /** Nodes that ask to be taken in. */
   readonly applicants: Applicants;
   /**
-   * Has the ring replaced by what `make` makes of it, at all members; a majority must agree. `done` once this node goes by the new one, or
-   * with the reason why there is none.
+   * Replaces the ring with the result of `make`, at all members; a majority must agree. Calls `done` once this node
+   * uses the new ring, or with the reason for the failure.
    */
   changeRing(make: (ring: Ring) => Ring, done: (error?: Error) => void): void;
   /**
-   * Goes on without the members that cannot be reached, where the others cannot agree on that: they are none any more. `done` is told what it means, or what
-   * speaks against it. `isMeant`: else it is only said.
+   * Removes the unreachable members when the rest cannot agree on that. `done` gets the plan, or the reason against it.
+   * If `isMeant` is false, this is a dry run.
    */
   forceRing(isMeant: boolean, done: (told: ForcedPlan | Error) => void): void;
   /** Members for which the change under way waits. */
@@ -137,15 +137,15 @@ export interface NodeServices {
   reachable(id: string): boolean;
   /** Why that node and this one do not talk to each other; undefined when neither has refused. */
   refusal(id: string): string | undefined;
-  /** How far the node's wall clock is ahead of the time that all go by; undefined while it cannot be asked. */
+  /** How far the node's wall clock is ahead of the agreed time; undefined while the node cannot be asked. */
   clockAheadMs(id: string): number | undefined;
   stats(): NodeStats;
   /**
-   * The settings of the key's keyspace with overrides; an error text (Redis style, without prefix) when they make no sense. Without
-   * a key: of the default keyspace.
+   * The settings of the key's keyspace with overrides; an error text (Redis style, without prefix) if they are invalid.
+   * Without a key, uses the default keyspace.
    */
   consistency(overrides: ConsistencyOverrides, key?: Uint8Array): Consistency | string;
-  /** The same object as long as nothing is set anew. Without a key: the default keyspace. */
+  /** Returns the same object until the settings change. Without a key: the default keyspace. */
   keyspaceOf(key?: Uint8Array): Keyspace;
   keyspaces(): KeyspaceTable;
   /** Changes what is set for keyspaces, here and at all members that can be reached. */
@@ -161,7 +161,7 @@ export interface NodeServices {
   ): void;
   /** A page of keys of the whole cluster, as R owners of them hold it. */
   scan(request: ScanRequest, done: (outcome: ScanOutcome) => void): void;
-  /** Keys of the database that this node holds; a number that is kept, so that anybody may ask at any time. */
+  /** The number of the database's keys that this node holds. The count is maintained, so it is cheap to call. */
   keysHeld(): KeysHeld;
   /** Keys of the database in the whole cluster, as the first owner of each slot counts them. */
   countKeys(done: (outcome: KeyCountOutcome) => void): void;
@@ -169,7 +169,7 @@ export interface NodeServices {
   countCopies(copies: CopiesRequest, done: (copies: Copies) => void): void;
   /** Nothing more is noted in the trace. Whoever gave one to a request must call this. */
   endTrace(trace: Trace): void;
-  /** Under which context tokens are sealed: the same at every node of the cluster. */
+  /** The key that seals context tokens. It is the same at every node of the cluster. */
   contextKey(): Uint8Array;
   /** The record in this node's own store, encoded: no peer, no repair, no hints. `null`: there is none, and this copy is being filled. */
   readLocal(key: Uint8Array): Uint8Array | undefined | null;
@@ -183,7 +183,7 @@ export interface NodeServices {
   flush(databases: readonly number[], done: (outcome: FlushOutcome) => void): void;
 }
 
-/** The services with other ways to read and write, and what else is `over` them. `services` itself is not changed. */
+/** A view of `services` with `read`, `write` and any other members of `over` replaced. `services` is not changed. */
 export function wrappedServices(
   services: NodeServices,
   over: Pick<NodeServices, 'read' | 'write'> & Partial<NodeServices>,

@@ -10,7 +10,7 @@ import type { WriteRouter } from './write-router.ts';
 export const STREAM_WRITE = 0;
 export const STREAM_READ = 1;
 export const STREAM_FORWARD = 2;
-/** Writes that share a message to another owner. Their replies are of another kind than those to what is forwarded. */
+/** Writes that share a message to another owner. Their replies differ in kind from replies to forwarded writes. */
 export const STREAM_GROUP = 2;
 export const STREAM_BACKGROUND = 3;
 
@@ -34,7 +34,7 @@ export function streamKind(stream: number): StreamKind {
   return (stream & 3) as StreamKind;
 }
 
-/** Who may have asked. */
+/** The machines that may have sent a request. */
 export interface Askers {
   readonly writes: Pick<WriteCoordinator, 'undelivered'>;
   readonly reads: Pick<ReadCoordinator, 'undelivered'>;
@@ -44,10 +44,10 @@ export interface Askers {
 }
 
 /**
- * A request that the transport did not take, since as much waits for that peer already as may: what sent it is told at once, for
- * this request alone. It then turns to another node or keeps a hint, and does not wait for a reply that cannot come. Messages
- * that nobody waits for (gossip, repairs) and those that are sent again anyhow (handoff, exchanges) are nobody's loss. Must be called
- * when no machine is being run: it enters one.
+ * Tells the sender at once that the transport refused one request because the peer's queue is full. The sender then
+ * tries another node or keeps a hint, and does not wait for a reply. Nobody is told about messages that need no reply
+ * (gossip, repairs) or are resent anyway (handoff, exchanges). This enters a machine, so call it only while no machine
+ * is running.
  */
 export function tellUndelivered(askers: Askers, to: string, message: Message, now: number): void {
   const { kind, stream } = message;

@@ -1,26 +1,26 @@
 /**
- * Answers to additions that their askers may not have read. A node that stands still has them waiting; when it wakes it may take the coordinator for
- * silent, and have the addition run elsewhere. It counts once as long as both remember its id (replication crdt/delta.ts), so a counter is told how
- * many came since.
+ * Tracks answers to additions that the entry node may not have read. A paused node has such answers waiting. When it
+ * resumes, it may think that the coordinator is silent, and have the addition run elsewhere. The addition counts once
+ * as long as both nodes remember its id (replication crdt/delta.ts), so a counter is told how many ids have come since.
  */
 import { SLOT_COUNT } from '@kvd/ring';
 
-/** More ids than that no counter remembers. */
+/** The most ids that a counter remembers. */
 export const IDS_MAX = 1024;
 
 interface Unread {
-  /** Ids in writes of the slot that had been begun before it, or a few more. */
+  /** The number of ids in the slot's writes that began before this one, or a few more. */
   readonly at: number;
-  /** Its asker gives up then. */
+  /** When the asker gives up. */
   readonly untilMs: number;
 }
 
 export class UnreadAnswers {
   readonly #begun = new Uint32Array(SLOT_COUNT);
-  /** By asker and slot, the first one since the asker was heard last. */
+  /** By asker and slot, the first answer since the asker was last heard. */
   readonly #first = new Map<string, Map<number, Unread>>();
 
-  /** A write by so many ids: a pipeline or a transaction may add many times. */
+  /** Notes a write with `ids` ids: a pipeline or a transaction may add many times. */
   begins(slot: number, ids: number): void {
     this.#begun[slot] = (this.#begun[slot] as number) + ids;
   }

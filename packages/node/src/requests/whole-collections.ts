@@ -1,14 +1,16 @@
 /**
- * A command that looks at a whole collection is run on what its coordinator holds. Where others may have written to the key without that node (it is not
- * the slot's first owner, or has been away) what they hold is fetched before: what differs, by pages of names and hashes, as anti-entropy does.
+ * A command that reads a whole collection runs on its coordinator's copy. Other nodes may have written to the key
+ * without that node, if it is not the slot's first owner or has been away. Then the differences are fetched first, by
+ * pages of names and hashes, as in anti-entropy.
  *
  *   owners that can be reached ─► exchange-keys, page by page ─► merged here ─► the command is run
  *
- * Of a large collection the leaves of the slot are compared before each page. Where they are equal, so is all that lies in the slot, and no more pages
- * are needed: most often the other owner has just been given what differed.
+ * For a large collection, the slot's leaves are compared before each page. If they are equal, the whole slot is equal
+ * and no more pages are needed. Usually the other owner has just received what differed.
  *
- * From then on the copy is known to be up to date, until a record of the key comes from elsewhere: this node runs all commands on it. What a coordinator
- * reads before each of them (replication context-read.ts) would show if others did, too.
+ * After that the copy is known to be up to date until a record of the key comes from elsewhere, because this node runs
+ * all commands on it. If other nodes ran some too, the pre-read before each command would show it (replication
+ * context-read.ts).
  */
 import { Buffer } from 'node:buffer';
 import {
@@ -25,21 +27,21 @@ import type { Ring } from '@kvd/ring';
 
 /** Less than 5 ms of work on either side. */
 const KEYS_PER_PAGE = 500;
-/** So many are compared at once, without a look at the leaves. */
+/** Up to this many records are compared directly, without checking the leaves. */
 const SMALL = 16;
-/** Who answers nothing for so long is not waited for any more. */
+/** A node that is silent for this long is no longer waited for. */
 const PATIENCE_MS = 10_000;
-/** A request waits no longer. The comparison goes on, and a later request finds it done. */
+/** The longest that a request waits. The comparison continues, and a later request finds it done. */
 const WAIT_MS = 1000;
-/** Whoever has been compared with enough nodes by then does not wait for those that are silent. */
+/** After this time, a request stops waiting for silent nodes if enough others have been compared. */
 const SILENT_MS = 100;
-/** Of more keys, those before are compared when anti-entropy comes to them. */
+/** The most keys marked as behind. Beyond that, the earlier ones are left to anti-entropy. */
 const BEHIND_MAX = 10_000;
-/** While so many keys are compared, none is begun for which nobody waits. */
+/** While this many comparisons run, no new one starts unless a request waits for it. */
 const UNAWAITED_MAX = 16;
-/** Of more keys, those before are compared again when a command looks at them. */
+/** The most keys known to be up to date. Beyond that, the earlier ones are compared again when a command reads them. */
 const KNOWN_MAX = 10_000;
-/** Behind all parts of a key, before the next key. */
+/** A suffix that sorts after all parts of a key, and before the next key. */
 const BEHIND = Buffer.from([0xff]);
 const NOTHING = Buffer.alloc(0);
 
@@ -59,10 +61,10 @@ export interface WholeCollectionsDependencies {
   readonly probe: (name: string) => void;
 }
 
-/** Of nodes that hold nothing of the key that is not held here, this one among them. */
+/** Counts the nodes, including this one, whose data for the key is all held here. */
 interface Compared {
   readonly nodes: number;
-  /** Those whose copies lack nothing that they were ever given. */
+  /** How many of them have a whole copy. */
   readonly whole: number;
 }
 
@@ -72,17 +74,17 @@ const NOT_YET: Compared = { nodes: 0, whole: 0 };
 type Done = (compared: Compared) => void;
 
 interface Waiting {
-  /** So many nodes serve. */
+  /** The number of compared nodes that this request needs. */
   readonly enough: number;
   readonly done: Done;
   readonly untilMs: Millis;
 }
 
 interface Place {
-  /** Of the question that is on its way. */
+  /** The stream of the request in flight. */
   stream: number;
   after: Uint8Array;
-  /** How far the question goes that is on its way. */
+  /** The end of the range that the request in flight covers. */
   until: Uint8Array;
   /** The leaf of the slot differed a moment ago: a page is next. */
   differs: boolean;
@@ -92,18 +94,18 @@ interface Job {
   readonly address: Buffer;
   readonly name: string;
   readonly begunMs: Millis;
-  /** When another node has last told something. */
+  /** When another node last replied. */
   heardMs: Millis;
   waiting: Waiting[];
   /** Nodes that were compared to the end. */
   readonly by: Set<string>;
-  /** The copy lacked data when this began. Where it has lost them since, all is compared once more. */
+  /** The local copy lacked data when the job began. If it has lost data since then, everything is compared again. */
   readonly wasDamaged: boolean;
   /** Others have written to the key since. */
   isOutdated: boolean;
   /** Records that were fetched for it are being merged here. */
   merging: number;
-  /** By node, how far it has been compared with. */
+  /** For each node, how far the comparison has got. */
   readonly open: Map<string, Place>;
   compared: Compared;
 }
@@ -122,8 +124,8 @@ export class WholeCollections {
   }
 
   /**
-   * Calls back once the copy of the key's collection is up to date, as far as others can be reached; or after a second, with NOT_YET. `address`: of the
-   * key.
+   * Calls back once the copy of the collection is up to date with the reachable owners, or after a second with NOT_YET.
+   * `address` is the key's address.
    */
   ensure(address: Uint8Array, enough: number, done: Done): void {
     const name = nameOf(address);
@@ -139,7 +141,10 @@ export class WholeCollections {
     this.#passSilent(running);
   }
 
-  /** Of the owners that can be reached. One that was silent for long is asked again; one that is being filled refuses, and is asked once it is whole. */
+  /**
+   * Whether all reachable owners were compared. One that was silent for long is asked again. One that is being filled
+   * refuses, and is asked once it is whole.
+   */
   #wereAllAsked(address: Uint8Array, by: ReadonlySet<string>): boolean {
     const { owners, self, reachable, isFilling } = this.#deps;
     const slot = slotOfAddress(address);
@@ -193,7 +198,10 @@ export class WholeCollections {
     return this.#behind.size > 0 && this.#behind.has(nameOf(address));
   }
 
-  /** Compares the copy of a key that is behind, and nobody waits for it: commands on parts of it ask the other owners each time until then. */
+  /**
+   * Starts a background comparison of a key that is behind. Until it ends, each command on its parts asks the other
+   * owners.
+   */
   catchUp(address: Uint8Array): void {
     if (this.#jobs.size < UNAWAITED_MAX && this.isBehind(address) && !this.#jobs.has(nameOf(address)))
       this.#begin(address, []);
@@ -208,12 +216,12 @@ export class WholeCollections {
     if (job?.merging === 0) job.isOutdated = true;
   }
 
-  /** The ring or the links between nodes are others now. */
+  /** Called when the ring or the links between nodes have changed. */
   forget(): void {
     this.#known.clear();
   }
 
-  /** False: it is no answer to a question of this one. */
+  /** Returns false if the reply does not belong to a request of this class. */
   receive(from: string, reply: ExchangeKeysReplyMessage | ExchangeLeavesReplyMessage): boolean {
     const asked = this.#byStream.get(reply.stream);
     if (asked === undefined || asked.node !== from) return false;
@@ -246,7 +254,7 @@ export class WholeCollections {
     return true;
   }
 
-  /** It holds nothing of the key that is not held here. */
+  /** Notes that all of the node's data for the key is now held here. */
   #isCompared(job: Job, node: string): void {
     job.open.delete(node);
     job.by.add(node);
@@ -273,7 +281,7 @@ export class WholeCollections {
     }
   }
 
-  /** Answers those who need no more than has been compared, where the others have been silent for a while. */
+  /** Answers the requests that have enough compared nodes, once the other nodes have been silent for a while. */
   #passSilent(job: Job): void {
     if (job.isOutdated || this.#hasLostData(job) || this.#deps.now() < job.begunMs + SILENT_MS) return;
     const { compared, waiting } = job;
@@ -327,7 +335,7 @@ export class WholeCollections {
     if (job.open.size > 0 || this.#jobs.get(job.name) !== job) return;
     this.#jobs.delete(job.name);
     const { waiting } = job;
-    // Each is called once, whatever still comes for this job.
+    // Each callback is called once, whatever still arrives for this job.
     job.waiting = [];
     if (this.#hasLostData(job)) return this.#begin(job.address, waiting);
     if (this.#known.size >= KNOWN_MAX) this.#known.clear();

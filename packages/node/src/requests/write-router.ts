@@ -30,9 +30,15 @@ import {
 /** A silent coordinator is given up for the next one after this share of the request's time. */
 const PATIENCE = 0.25;
 const PATIENCE_MAX_MS = 1000;
-/** Commands that write may change thousands of records: a second coordinator would do it once more, and both have to be compared then. */
+/**
+ * The patience with commands that write. They may change thousands of records; a second coordinator would repeat that
+ * work, and the two results would have to be compared.
+ */
 const PATIENCE_WITH_COMMANDS_MS = 1500;
-/** So often a write is sent anew when its coordinator says that others have written since; then it is run as a repeated one. */
+/**
+ * How often a write is resent when its coordinator says that others have written since. After that it is run as a
+ * repeated write.
+ */
 const LATE_MAX = 3;
 /** A coordinator whose engine has no room is asked again after this time: it is writing out what it has taken. */
 const BUSY_MS = 25;
@@ -75,7 +81,7 @@ interface Routed {
   doubtful: boolean;
   /** The node that was asked last while certainly nobody had run the write. */
   unwarned: string;
-  /** Another one has answered: it knew that somebody else may have run the write. */
+  /** Another node has answered, and it knew that the write may have been run elsewhere. */
   isMarked: boolean;
   /** When the write was first given to a node that may have run it. */
   since: HybridTime;
@@ -83,7 +89,10 @@ interface Routed {
   lateCount: number;
   /** The answer that the client will be given, once no node may run the request any more. */
   answer: WriteOutcome | undefined;
-  /** The first coordinator that could not reach enough nodes: what the client is told when no other one can either. */
+  /**
+   * The first failure of a coordinator that could not reach enough nodes. The client gets it if no other coordinator
+   * can either.
+   */
   shortage: WriteOutcome | undefined;
 }
 
@@ -148,7 +157,7 @@ export class WriteRouter {
     for (const routed of [...this.#routed.values()]) {
       if (!close(routed, node)) continue;
       routed.doubtful = true;
-      // It may have done what another one found no reason for.
+      // The lost node may have applied the write, although another node found nothing to do.
       if (certainty(routed.answer) === NOTHING_DONE) routed.answer = unknown(`the connection to ${node} was lost`);
       if (routed.answer !== undefined || routed.at !== node) this.#settle(routed, now);
       else this.#reroute(routed, now);
@@ -184,12 +193,15 @@ export class WriteRouter {
     else this.#finish(routed, outcome);
   }
 
-  /** Others go on at the busy coordinator: a second one beside it would not see what they write. Not for ever. */
+  /**
+   * Whether to wait for the busy coordinator, for a limited time. Other writes continue there, and a second coordinator
+   * would not see them.
+   */
   #isToWaitFor({ write, deadline }: Routed, now: number): boolean {
     return restsOnHeld(write.operation) && deadline - now > write.header.remainingMs / 2;
   }
 
-  /** Certainly nobody has run the write: the same node may, as one that is sent now. */
+  /** No node has run the write, so the same node may get it again, as a newly sent write. */
   #sendAnew(routed: Routed, node: string, now: number): void {
     routed.lateCount++;
     routed.tried = without(routed.tried, node);
@@ -272,10 +284,13 @@ export class WriteRouter {
     }
   }
 
-  /** With the answer that there is; without one nobody knows. Nor where one found nothing to do, and another may still find something. */
+  /**
+   * Ends with the known answer. The outcome is indeterminate if there is none, or if one node found nothing to do and
+   * another may still apply the write.
+   */
   #end(routed: Routed, detail: string): void {
     const { answer, open } = routed;
-    // The node that was lost may come back with an addition that nobody knows to be there twice.
+    // The lost node may come back with an addition that no node knows to be a duplicate.
     const mayAddAgain = routed.doubtful && !routed.isMarked && isAddition(routed.write.operation);
     const isKnown = answer !== undefined && !mayAddAgain && (open.length === 0 || certainty(answer) !== NOTHING_DONE);
     this.#finish(routed, isKnown ? answer : unknown(detail));
@@ -310,7 +325,7 @@ function unknown(detail: string): WriteOutcome {
 
 const NOTHING_DONE = 1;
 
-/** Of the answers of two coordinators that have run one write the higher is the client's. */
+/** Ranks outcomes. If two coordinators have run one write, the client gets the outcome with the higher rank. */
 function certainty(outcome: WriteOutcome | undefined): number {
   if (outcome === undefined) return 0;
   if (outcome.status !== 'ok') return 2;
@@ -322,7 +337,10 @@ function mayHaveRun({ doubtful, open }: Routed): boolean {
   return doubtful || open.length > 0;
 }
 
-/** A counter must remember for long that the request may be in the sum of another coordinator, too. */
+/**
+ * Marks an addition as repeated: the counter must remember for a long time that the request may also be in another
+ * coordinator's sum.
+ */
 function repeated(operation: WriteOperation): WriteOperation {
   return isAddition(operation) ? { ...operation, repeated: true } : operation;
 }
@@ -335,12 +353,15 @@ function isBusy(outcome: WriteOutcome | undefined): boolean {
   return outcome?.status === 'failed' && outcome.reason === 'busy';
 }
 
-/** What only reads does no harm where it is run again, or late. */
+/** Read-only commands are harmless when they run twice, or late. */
 function isRead(operation: WriteOperation): boolean {
   return operation.type === 'commands' && operation.isReadOnly;
 }
 
-/** Nothing happened at that node, and another one may do what it would not, or reach whom it cannot. */
+/**
+ * Failures after which another node is tried: nothing happened, and another node may accept the write or reach more
+ * peers.
+ */
 const GOES_ELSEWHERE: ReadonlySet<string> = new Set([
   'refused',
   'engine',

@@ -1,12 +1,13 @@
 /**
- * Makes a directory ready for the numbers that the write path keeps (slot-sums.ts, expiry-index.ts). One of version 0.1 has none: its
- * leaves are moved to their place before the node serves anybody, its keys are counted in the background, some at a time.
+ * Prepares a directory for the counts that the write path keeps (slot-sums.ts, expiry-index.ts). A version 0.1
+ * directory has no counts. Its leaves are moved before the node serves requests, and its keys are counted in the
+ * background, in small steps.
  *
  *   node-local area   `counted` → the engine key up to which records are counted, itself included; empty: all are
  *
  * A step counts some records and moves the frontier in one batch, so that each record is counted once, whenever the node stops.
  *
- * Where data were lost to damage, the numbers still have what is gone. Those slots are counted anew:
+ * After data was lost to damage, the counts still include the lost records. Those slots are recounted:
  *
  *   node-local area   `recount` → one bit for each slot that is yet to be counted anew; absent: none is
  */
@@ -31,9 +32,9 @@ import type { SlotSums } from './slot-sums.ts';
 const COUNTED = localKey(FAMILY.nodeState, Buffer.from('counted'));
 const RECOUNT = localKey(FAMILY.nodeState, Buffer.from('recount'));
 const ALL = Buffer.alloc(0);
-/** Before the first key that a slot can have. */
+/** Sorts before the first key that a slot can have. */
 const NOTHING_YET = Buffer.from([0]);
-/** Where the family stands in an engine key. */
+/** The offset of the family byte in an engine key. */
 const FAMILY_AT = 8;
 /** Work of one step: one or two milliseconds. */
 const ENTRIES_PER_STEP = 256;
@@ -57,7 +58,7 @@ export interface CountWalkDependencies {
 
 export class CountWalk {
   readonly #deps: CountWalkDependencies;
-  /** Slots to be counted anew. */
+  /** Slots that must be recounted. */
   readonly #again = new Set<number>();
   readonly #next: NextStep;
   #isHeld = false;
@@ -67,7 +68,7 @@ export class CountWalk {
     this.#next = new NextStep(dependencies.timers, () => this.#goOn());
   }
 
-  /** Reads the numbers that are kept. Before the node reads or writes any record. */
+  /** Loads the stored counts. Call it before the node reads or writes any record. */
   async load(): Promise<void> {
     const { engine, sums, keeper, timers, group } = this.#deps;
     let counted = engine.getSync(COUNTED);
@@ -85,8 +86,8 @@ export class CountWalk {
   }
 
   /**
-   * Records of these slots were lost with data that are damaged, and the damage has been taken away. To be called before the next thing is
-   * written durably that relies on it.
+   * Schedules a recount of slots that lost records when damaged data was removed. Call it before the next durable write
+   * that relies on the recount.
    */
   recount(slots: Iterable<number>): void {
     for (const slot of slots) this.#again.add(slot);
@@ -94,26 +95,26 @@ export class CountWalk {
     this.wake();
   }
 
-  /** While damaged tables are taken away nothing is counted: parts of them can still be read, and are gone a moment later. */
+  /** Pauses counting while damaged tables are removed: parts of them are still readable, but will soon be gone. */
   set isHeld(isHeld: boolean) {
     this.#isHeld = isHeld;
     if (!isHeld) this.wake();
   }
 
-  /** The slot's sums may still tell of what was lost. */
+  /** Whether the slot's sums may still include lost records. */
   isDue(slot: number): boolean {
     return this.#again.has(slot);
   }
 
   /**
-   * Counts the slot at once, if it is due and can be done: the order of its sorted sets is kept with the numbers, and a command is about to go by it. To be
-   * called while nothing is being written.
+   * Recounts the slot now, if that is due and possible. The order of its sorted sets is kept with the counts, and a
+   * command is about to use it. Call it only while nothing is being written.
    */
   countNow(slot: number): void {
     if (this.#again.has(slot) && !this.#isHeld) this.#countAgain([slot]);
   }
 
-  /** How much of the data the numbers are right for: 1 is all. */
+  /** The fraction of the data that is counted correctly, from 0 to 1. */
   get progress(): number {
     return Math.min(this.#deps.keeper.progress, 1 - this.#again.size / (SLOT_MAX + 1));
   }
@@ -124,7 +125,7 @@ export class CountWalk {
     if (isDue && !this.#next.isDue) this.#next.after(PAUSE_MS);
   }
 
-  /** Where it is, once more: what was stored may be lost. */
+  /** Writes the frontier again, because the stored one may be lost. */
   save(batch: WriteBatch): void {
     batch.put(COUNTED, this.#deps.keeper.frontier ?? ALL);
   }
@@ -139,7 +140,7 @@ export class CountWalk {
     else this.#step();
   }
 
-  /** Each slot in one go: nothing is written to it meanwhile. As many of those that are due as a step has time for. */
+  /** Recounts as many due slots as fit in one step. Each slot is counted in one go, so no write can interleave. */
   #countAgain(due: Iterable<number>): void {
     const { engine, keeper, hints } = this.#deps;
     const batch = new WriteBatch();
@@ -152,9 +153,9 @@ export class CountWalk {
       if (!this.#next.isDue) this.#next.after(PAUSE_AFTER_ERROR_MS);
     };
     try {
-      // One for all slots of the step: to open one costs more than to count a slot.
+      // All slots of the step share one cursor: opening a cursor costs more than counting a slot.
       using cursor = engine.cursor({ lt: slotPrefix(LOCAL_SLOT) });
-      // Slots from `from` on, before `next`, hold nothing: most do in a small directory, and are not looked into one by one.
+      // The slots in [from, next) are empty and are not searched. In a small directory most slots are empty.
       let [from, next] = [0, 0];
       for (const slot of due) {
         slots.push(slot);
@@ -198,7 +199,7 @@ export class CountWalk {
     engine.commit(batch, 'os', (error) => (error === undefined ? this.wake() : failed()));
   }
 
-  /** Answers where the frontier is then. */
+  /** Returns the new frontier. */
   #count(frontier: Buffer, batch: WriteBatch, slots: Set<number>): Buffer | undefined {
     const { engine, keeper, generations } = this.#deps;
     using cursor = engine.cursor({ gt: frontier, lt: slotPrefix(LOCAL_SLOT) });
@@ -219,7 +220,7 @@ export class CountWalk {
   }
 }
 
-/** There are records, and no numbers yet: all slots are counted anew after the start. */
+/** For a directory with records but no counts: makes the next start recount all slots. */
 export function countAnew(batch: WriteBatch): WriteBatch {
   return batch.put(COUNTED, ALL).put(RECOUNT, Buffer.alloc((SLOT_MAX + 1) / 8, 0xff));
 }
@@ -229,7 +230,7 @@ function hasData(engine: Engine): boolean {
   return firstSlotInUse(cursor, 0) <= SLOT_MAX;
 }
 
-/** From the given slot on. */
+/** The first slot with data at or after `slot`. */
 function firstSlotInUse(cursor: Cursor, slot: number): number {
   cursor.seek(slotPrefix(slot));
   return cursor.next() ? cursor.key.readUInt16BE(0) : SLOT_MAX + 1;

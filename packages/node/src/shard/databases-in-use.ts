@@ -1,6 +1,6 @@
 /**
- * Databases in which this node keeps, or has kept, anything: records or hints. Whatever looks through a slot looks at these
- * alone, so that databases which nobody selects cost nothing.
+ * The databases in which this node keeps, or has kept, records or hints. Scans of a slot look only at these, so unused
+ * databases cost nothing.
  *
  *   node-local area   `database/`, database u16 → nothing
  *
@@ -35,7 +35,7 @@ export class DatabasesInUse {
     return this.#list;
   }
 
-  /** Something will be kept in the database by this batch. */
+  /** Notes that this batch stores something in the database. */
   use(database: number, batch: WriteBatch): void {
     if ((this.#marked & (1 << database)) !== 0) return;
     const isNew = !this.#list.includes(database);
@@ -44,12 +44,12 @@ export class DatabasesInUse {
     if (isNew) this.#onUse();
   }
 
-  /** A batch was not taken, and a mark may have been in it: they are all put again. */
+  /** Called when a batch was refused. It may have held a mark, so all marks will be written again. */
   unsaved(): void {
     this.#marked = 1;
   }
 
-  /** All marks once more: what was stored may be lost. */
+  /** Writes all marks again, because the stored ones may be lost. */
   save(batch: WriteBatch): void {
     for (const database of this.#list) if (database !== 0) batch.put(markOf(database), NOTHING);
   }

@@ -2,8 +2,8 @@
  * Dots and hybrid times for the writes that this node coordinates.
  *
  * - A counter is given out only from a block that was leased durably (CounterLease); so is hybrid time.
- * - A tenure that was found in the directory is not written under before `vouched`: the directory may be an old copy, from before
- *   other dots of it (FAULTS E20). A slot that is written to before that gets a new one.
+ * - A tenure found in the directory is not used before `vouched`: the directory may be an old copy that lacks later
+ *   dots of that tenure (FAULTS E20). A slot that is written before then gets a new tenure.
  * - An actor is a tenure of one slot (TenureTable). A change of tenure goes into the batch of what it comes with: the first
  *   dot of a new one, the merge or the drop that ended one. If that write is lost in a crash, so is the tenure, and the doubt
  *   about the log's tail begins a new era, so that it is never used again.
@@ -43,9 +43,9 @@ export interface DotIssuerDependencies {
   readonly secrets: Secrets;
   readonly memberNumber: number;
   readonly era: number;
-  /** The member writes the slot's records without asking anybody here. Absent: none does. */
+  /** Whether the member writes the slot's records without asking any node here. If absent, no member does. */
   readonly isElsewhere?: (memberNumber: number) => boolean;
-  /** What was written before may be forgotten: nothing is written with an earlier time. */
+  /** The stable time. Older writes may be forgotten, so no write gets an earlier time. */
   readonly stable?: () => HybridTime;
   /** @default that of CounterLease */
   readonly leaseCounters?: number;
@@ -58,7 +58,7 @@ export interface Stamp {
   readonly hybridTime: number;
 }
 
-/** A write needs more dots than are leased. It can be run again from its beginning behind `leaseMore`. */
+/** A write needs more dots than are leased. It can be run again from the start after `leaseMore`. */
 export class LeaseUsedUp extends Error {}
 
 export class DotIssuer {
@@ -75,7 +75,7 @@ export class DotIssuer {
   readonly #lease: CounterLease;
   /** Slots whose tenure may have changed in a batch that was not taken. */
   readonly #unsaved = new Set<number>();
-  /** Slots whose tenure was minted since the start; undefined: those of the directory are good, too. */
+  /** Slots whose tenure was minted since the start; undefined once the stored tenures may be used too. */
   #minted: Set<number> | undefined = new Set();
   #extending = false;
   #waiting: ((error?: Error) => void)[] = [];
@@ -103,13 +103,13 @@ export class DotIssuer {
     const wallTime = hybridTimeOf(wallMs);
     const isDue = this.#lease.isDue(wallTime);
     const isCovered = this.#lease.covers(now + MARGIN);
-    // It waits before the extension begins: that may fail within the call, and then answers whoever waits.
+    // Queue the callback first: the extension may fail synchronously, and then it answers the queued callbacks.
     if (!isCovered) this.#waiting.push(callback);
     if (isDue || !isCovered) this.#extend(now, wallTime);
     if (isCovered) callback();
   }
 
-  /** A new lease: what was stored of the old one may be lost. */
+  /** Takes a new lease, because the stored one may be lost. */
   renewLease(done: (error?: Error) => void): void {
     this.#waiting.push(done);
     const wallMs = this.#clock.wallMs();
@@ -123,16 +123,16 @@ export class DotIssuer {
   }
 
   /**
-   * Every member that could know that this directory is an old copy has been heard, and none does. Without other members that
-   * holds at once.
+   * Called once every member that could know that this directory is an old copy has been heard, and none says so. A
+   * node without other members is vouched for at once.
    */
   vouched(): void {
     this.#minted = undefined;
   }
 
   /**
-   * The slot's next dot, with a time later than `after`: that moves the write alone, not the clock. Only within the callback of
-   * `whenReady`. A new tenure goes into the batch.
+   * Issues the slot's next dot, with a time later than `after`. `after` moves only this write's time, not the clock.
+   * Call it only inside the callback of `whenReady`. A new tenure goes into the batch.
    */
   issue(slot: number, batch: WriteBatch, after = 0): Stamp {
     this.#load(slot);
@@ -151,14 +151,14 @@ export class DotIssuer {
   }
 
   /**
-   * What is stored of the slot's tenures may be lost, and an older state of them come to light: the slot has none until its next dot,
-   * whatever is found. In the batch.
+   * Ends the slot's tenure, in the batch, whatever is stored: the stored state may be lost, and an older one may
+   * reappear. The slot has no tenure until its next dot.
    */
   forget(slot: number, batch: WriteBatch): void {
     try {
       this.#load(slot);
     } catch {
-      // It is among what was lost.
+      // The stored tenure is part of the lost data.
     }
     this.#tenures.retire(slot, 'drop');
     this.#save(slot, batch);
@@ -173,7 +173,8 @@ export class DotIssuer {
   }
 
   /**
-   * Slots that this node begins or ceases to hold: what it has written there lies elsewhere from now on, in hints or in records. In the batch.
+   * Ends, in the batch, the tenures of slots that this node starts or stops holding. Its writes to those slots are kept
+   * in another place from now on: in hints instead of records, or the reverse.
    */
   prepare(runs: readonly ChangedRun[], self: string, batch: WriteBatch): () => void {
     const ended: number[] = [];
@@ -187,7 +188,7 @@ export class DotIssuer {
     };
   }
 
-  /** Looks for own writes that this node has forgotten in a state that came in, before it is merged. True: there were some. */
+  /** Checks an incoming state, before the merge, for this node's own writes that it has lost. True if there are any. */
   observe(slot: number, incoming: VersionVector, held: VersionVector | undefined, batch: WriteBatch): boolean {
     this.#load(slot);
     const evidence = { incoming, held, issuedUpTo: this.#lease.issuedUpTo };
@@ -210,15 +211,16 @@ export class DotIssuer {
     return latest;
   }
 
-  /** Some actor of the context is, or was, this node. */
+  /** Whether any actor of the context is, or was, this node. */
   isNamedIn(context: VersionVector): boolean {
     for (let i = 0; i < context.size; i++) if (memberNumberOf(context.actorAt(i)) === this.#memberNumber) return true;
     return false;
   }
 
   /**
-   * What a client says that it has seen: a dot of the present tenure that was issued and is not held here has been lost, and the
-   * tenure ends (basho/riak_kv#1643). Less than `observe` believes: a client's word retires no other actor.
+   * Checks a client's context. If it has an issued dot of the current tenure that is not held here, that write was
+   * lost, and the tenure ends (basho/riak_kv#1643). Unlike `observe`, this retires no other actor: clients are trusted
+   * less.
    */
   observeClient(slot: number, seen: VersionVector, held: VersionVector | undefined, batch: WriteBatch): void {
     this.#load(slot);
@@ -246,7 +248,7 @@ export class DotIssuer {
     if (this.#unsaved.has(slot)) this.#save(slot, batch);
   }
 
-  /** One that cannot be read fails the operation at hand; the next mints a new tenure, which is always right. */
+  /** An unreadable tenure fails the current operation. The next operation mints a new tenure, which is always safe. */
   #load(slot: number): void {
     if (this.#loaded.has(slot)) return;
     this.#loaded.add(slot);

@@ -39,9 +39,9 @@ export interface DescribedEntry {
   /** The client's key, or the name of a slot's or of the node's own entry. */
   readonly key: Buffer;
   readonly subkey: Buffer | undefined;
-  /** Of a hint: whom it waits for. */
+  /** For a hint: the node that it is kept for. */
   readonly target: string | undefined;
-  /** Of a record or of a hint with a record in it. */
+  /** The values of a record, or of a hint that contains a record. */
   readonly values: readonly DescribedValue[] | undefined;
 }
 
@@ -49,7 +49,10 @@ const FAMILY_AT = 8;
 /** The id before a hint's record. */
 const HINT_ID_BYTES = 8;
 
-/** Undefined when the key is none of a node's. Throws REPLICATION_BAD_RECORD, REPLICATION_BAD_ADDRESS on damaged ones. */
+/**
+ * Returns undefined if the key is not a node's key. Throws REPLICATION_BAD_RECORD or REPLICATION_BAD_ADDRESS for a
+ * damaged entry.
+ */
 export function describeEntry(key: Buffer, value: Buffer): DescribedEntry | undefined {
   if (key.length <= FAMILY_AT) return undefined;
   const number = key[FAMILY_AT] as number;

@@ -1,12 +1,12 @@
 /**
- * Which records expiry next has work with, in the order of time, so that nobody has to look for them.
+ * An index of records by their next expiry time, so that expiry does not have to scan for them.
  *
  *   node-local area   `due/`, database u16, generation u32, when u64, slot u16, rest of the address → 1: the key ends then; 0: bytes alone
  *                     `over/`, the same, when as hybrid time → 0
  *
- * Each record that will expire has one entry under `due/`, written and removed in the batch of the record itself. An entry that has been dealt
- * with is removed: of a record without one nothing is left to expire. Then, or when its value was deleted, it has one under `over/`: the record
- * itself can go.
+ * Each record that will expire has one entry under `due/`, written and removed in the same batch as the record. Expiry
+ * removes the entry once it has processed it, so a record without an entry has nothing left to expire. After that, or
+ * after its value was deleted, the record has an entry under `over/`: the record itself can be dropped.
  */
 import { Buffer } from 'node:buffer';
 import type { Engine, WriteBatch } from '@kvd/lsm';
@@ -21,14 +21,14 @@ const ENDS_BYTES = Buffer.from([0]);
 export interface DueRecord {
   readonly address: Uint8Array;
   readonly atMs: number;
-  /** GET finds nothing from then on. */
+  /** Whether GET finds nothing from `atMs` on. */
   readonly endsKey: boolean;
 }
 
 export interface ExpiryIndexDependencies {
   readonly engine: Engine;
   readonly generations: Generations;
-  /** Of the entries: 'due/' or 'over/'. */
+  /** The prefix of the entries: 'due/' or 'over/'. */
   readonly name: string;
 }
 
@@ -36,8 +36,8 @@ export class ExpiryIndex {
   readonly #deps: ExpiryIndexDependencies;
   readonly #name: Buffer;
   /**
-   * By database: no entry is below this. What was dealt with lies there, deleted and perhaps not compacted yet; it would be passed over
-   * again at each look.
+   * For each database, a key below which there is no entry. Processed entries lie below it, deleted but perhaps not
+   * compacted yet. Without the floor, every scan would have to skip them again.
    */
   readonly #floors = new Map<number, Buffer>();
 
@@ -68,7 +68,7 @@ export class ExpiryIndex {
     const prefix = this.#prefixOf(database, this.#deps.generations.generationOf(database));
     const end = timeKey(prefix, nowMs + 1);
     const floor = this.#floors.get(database) ?? prefix;
-    // This node's time has gone back since.
+    // This node's time has gone back since the floor was set.
     if (Buffer.compare(floor, end) >= 0) return found;
     using cursor = this.#deps.engine.cursor({ gte: floor, lt: end });
     while (found.length < limit && cursor.next()) {
@@ -79,12 +79,12 @@ export class ExpiryIndex {
     return found;
   }
 
-  /** The database has another generation, whose entries lie elsewhere. */
+  /** Called when the database has a new generation, whose entries have another prefix. */
   raised(database: number): void {
     this.#floors.delete(database);
   }
 
-  /** Those of older generations go by the batch. */
+  /** Deletes the entries of older generations, in the batch. */
   drop(database: number, olderThan: number, batch: WriteBatch): void {
     batch.deleteRange(this.#prefixOf(database, 0), this.#prefixOf(database, olderThan));
   }

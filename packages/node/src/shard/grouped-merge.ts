@@ -1,25 +1,29 @@
 /**
- * Many states in few batches of the engine, so that they share its work and one sync. Two states of one record are never in the same
- * batch: the second one is merged with what is held. An item that is refused leaves nothing behind, and the others go in without it.
+ * Merges many states in few engine batches, so that they share the engine's work and one sync. Two states of one record
+ * are never in the same batch: the second is merged with what is stored. A refused item leaves nothing behind, and the
+ * other items are stored without it.
  */
 import { Buffer } from 'node:buffer';
 import type { Durability, Engine, WriteBatch } from '@kvd/lsm';
 import { isBundle, itemsOf, type RefusedItem, type ReplicaItem, slotOfAddress } from '@kvd/replication';
 import type { TurnBudget } from '../runtime/turn-budget.ts';
 
-/** After so many the turn's budget is looked at. */
+/** The turn's budget is checked after this many items. */
 const ITEMS_PER_BATCH = 64;
-/** Far below a quarter of a memtable, from which on a batch gets a log and a table of its own. */
+/** Far below a quarter of a memtable, the size at which a batch gets its own log and table. */
 const BATCH_BYTES = 64 * 1024;
 
 export interface GroupedMergeDependencies {
   readonly engine: Engine;
-  /** Is used between two events only. */
+  /** A shared batch, used only between two events. */
   readonly batch: WriteBatch;
   readonly budget: Pick<TurnBudget, 'isSpent' | 'later'>;
-  /** Puts the merge of what is held and the item into the batch. Answers why not, or ''; what it throws means damage. */
+  /**
+   * Merges the item with the stored record, into the batch. Returns the reason for a refusal, or ''. An exception means
+   * damage.
+   */
   readonly put: (batch: WriteBatch, item: ReplicaItem) => string;
-  /** What was put for an item of this slot is not in the engine. */
+  /** Called when the changes for an item of this slot did not reach the engine. */
   readonly undo: (slot: number) => void;
 }
 
@@ -30,7 +34,7 @@ export class GroupedMerge {
   readonly #done: (refused: readonly RefusedItem[]) => void;
   readonly #refused: RefusedItem[] = [];
   #next = 0;
-  /** As in the pages that fill a copy, or where there is one: no record occurs twice. */
+  /** If true, no record occurs twice. True for the pages that fill a copy, and for a single item. */
   readonly #areAscending: boolean;
   /** Batches that are not answered yet, and the loop itself. */
   #open = 1;
@@ -53,7 +57,10 @@ export class GroupedMerge {
       );
   }
 
-  /** As much in a turn as the turn has room for: clients are served between. `done` is called once all is as durable as asked. */
+  /**
+   * Merges as much per turn as the budget allows; clients are served between turns. Calls `done` once everything is as
+   * durable as asked.
+   */
   run(): void {
     const { budget } = this.#deps;
     while (this.#next < this.#items.length) {
@@ -63,10 +70,11 @@ export class GroupedMerge {
     this.#close();
   }
 
-  /** One batch: up to its bound, to a record that is in it already, or to an item that is refused. */
+  /** Commits one batch. It ends at its size limit, at a record that it already contains, or at a refused item. */
   #commitNext(): void {
     const first = this.#next;
-    // Refused, it would be missing here, and the client might be told that its write failed: of a node that is only behind with its flushes.
+    // Wait for room: a refused write would be missing here, and the client might be told that it failed, only because
+    // this node is behind with its flushes.
     const batch = this.#deps.batch.clear().waitForRoom();
     const names = new Set<string>();
     let refusal = '';
@@ -85,7 +93,7 @@ export class GroupedMerge {
     }
     if (refusal !== '') batch.rollback();
     if (this.#next > first) this.#commit(batch, first, this.#next);
-    // Only now: what is known of its slot in memory is read anew, with what has just been committed.
+    // Refuse only after the commit: the slot's in-memory state is read again, and must include this batch.
     if (refusal !== '') this.#refuse(this.#next++, refusal);
   }
 
@@ -115,7 +123,7 @@ export class GroupedMerge {
   }
 }
 
-/** Of all records that the item stands for. What is no bundle is found out when it is put. */
+/** The addresses of all records in the item. A malformed bundle is detected later, when it is put. */
 function namesOf(item: ReplicaItem): readonly string[] {
   try {
     return itemsOf(item).map(({ address }) => Buffer.prototype.latin1Slice.call(address));

@@ -1,8 +1,8 @@
 /**
- * What this node holds of a record, as an owner in its own family, as anybody else in hints.
+ * Reads what this node holds of a record: from the records family if it is an owner, otherwise from hints.
  *
- * Invariant: what cannot be read is never taken for absent, and ends the tenure of its slot: this node may no longer hold all
- * that it issued in it.
+ * Invariant: an unreadable record is never treated as absent. It ends the tenure of its slot, because this node may no
+ * longer hold all that it issued in that tenure.
  */
 import { type Engine, WriteBatch } from '@kvd/lsm';
 import {
@@ -26,7 +26,7 @@ export interface HeldRecordsDependencies {
   readonly hints: HintStore;
   readonly copies: Copies;
   readonly rules: RecordRules;
-  /** Is told what reads throw. */
+  /** Called with each error that a read throws. */
   readonly unreadable: (error: unknown) => void;
 }
 

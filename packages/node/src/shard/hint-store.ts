@@ -7,7 +7,7 @@
  * A marker per (target, slot) in the node-local area says where hints may be, so that a start need not look through every
  * slot. It is written with every hint and removed when a scan finds none.
  *
- * A hint of an older generation of its database is none: it is not shown, and goes when the generation is swept.
+ * A hint of an older generation of its database is ignored, and is deleted when that generation is swept.
  */
 import { Buffer } from 'node:buffer';
 import { type Cursor, type Engine, WriteBatch } from '@kvd/lsm';
@@ -33,16 +33,16 @@ const ID_BYTES = 8;
 const EMPTY = Buffer.alloc(0);
 const MARKERS = localKey(FAMILY.nodeState, Buffer.from('hinted/'));
 
-/** One call of `take` passes over so many hints for other targets: a few milliseconds. */
+/** One call of `take` skips at most this many hints for other targets, which takes a few milliseconds. */
 const PASSED_MAX = 500;
-/** A range without any hint takes as long as so many of them. */
+/** Scanning an empty range costs as much as skipping this many hints. */
 const EMPTY_RANGE = 8;
-/** Keys that a search remembers. With more the slot is searched anew. */
+/** The most keys that a search remembers. With more, the slot is searched again. */
 const FOUND_MAX = 1024;
 
 /**
- * How far a slot has been searched for the hints of one target. Another target that has been away for hours may have any number of hints between them. These are
- * passed over once, a part in each turn, and not again for each bunch.
+ * How far a slot has been searched for one target's hints. Another target that has been away for hours may have any
+ * number of hints in between. Those are skipped only once, some in each turn, and not again for each batch.
  */
 interface Search {
   /** Keys of the target's hints up to `upTo`, as latin1, and their ids. Some may have been removed since. */
@@ -90,12 +90,15 @@ export class HintStore {
     return [...this.#slots.keys()].sort();
   }
 
-  /** All markers once more: what was stored may be lost. */
+  /** Writes all markers again, because the stored ones may be lost. */
   save(batch: WriteBatch): void {
     for (const [target, slots] of this.#slots) for (const slot of slots.keys()) batch.put(marker(target, slot), EMPTY);
   }
 
-  /** With damaged data removals are lost, too: hints that had been delivered may be there again, and are not marked any more. `cursor`: over all slots. */
+  /**
+   * Restores the slot's markers after damage. Deletions may be lost too, so delivered hints may reappear without a
+   * marker. `cursor` ranges over all slots.
+   */
   markAgain(slot: number, batch: WriteBatch, cursor: Cursor): void {
     for (const keyspace of this.#deps.databases.list) {
       const place = { slot, keyspace, generation: this.#deps.generations.generationOf(keyspace) };
@@ -109,17 +112,17 @@ export class HintStore {
     }
   }
 
-  /** Slots in which hints for the target may be. */
+  /** The number of slots that may have hints for the target. */
   slotsOf(target: string): number {
     return this.#slots.get(target)?.size ?? 0;
   }
 
-  /** The same, one by one. */
+  /** The slots that may have hints for the target. */
   slotsWith(target: string): readonly number[] {
     return [...(this.#slots.get(target)?.keys() ?? [])];
   }
 
-  /** The slot's records are dropped with the batch: so are the hints that rely on them. */
+  /** Deletes the slot's hints by reference, in the batch that drops the records they refer to. */
   dropReferences(slot: number, batch: WriteBatch): void {
     if (!this.#anyIn(slot)) return;
     for (const keyspace of this.#deps.databases.list) {
@@ -154,7 +157,7 @@ export class HintStore {
   /** States kept here of one record, for whichever target. */
   records(address: Uint8Array): Buffer[] {
     const found: Buffer[] = [];
-    // Asked of every record that is not this node's own: mostly there is no hint near it, and nothing to look for.
+    // This runs for every record that this node does not own. Usually the slot has no hints, so skip the scan.
     if (!this.#anyIn(slotOfAddress(address))) return found;
     this.#scan(hintPrefix(address), (_key, value) => {
       if (value.length > ID_BYTES) found.push(value.subarray(ID_BYTES));
@@ -164,8 +167,9 @@ export class HintStore {
   }
 
   /**
-   * Hints for the target within the limits, of all slots or of some. `held` gives the record of a hint by reference: it counts as
-   * what is sent does. Where there is none any more, the hint goes. A call that is not complete has looked at a part; the next one goes on from there.
+   * Lists the target's hints within the limits, from all slots or from `slots`. `held` returns the record of a hint by
+   * reference, which counts towards the limits like any record sent. If that record is gone, the hint is deleted. An
+   * incomplete call has searched only a part; the next call continues from there.
    */
   take(
     target: string,
@@ -199,7 +203,7 @@ export class HintStore {
     return { hints: taken, complete: left > 0 };
   }
 
-  /** Puts the removal of those hints that are still what was delivered into the batch; answers the slots concerned. */
+  /** Removes, in the batch, the hints that have not changed since their delivery. Returns their slots. */
   remove(batch: WriteBatch, hints: readonly Hint[]): Set<number> {
     const slots = new Set<number>();
     for (const hint of hints) {
@@ -213,8 +217,9 @@ export class HintStore {
   }
 
   /**
-   * Gives `each` the hints for the target until it answers false. Those aside are not read again. Passes over at most `left` hints for other targets. Answers how
-   * many of these are left to the next slot; 0 or less: the search ends here for this turn.
+   * Calls `each` with the target's hints until it returns false. Hints in `aside` are not read again. Skips at most
+   * `left` hints for other targets. Returns how much of `left` remains for the next slot; 0 or less ends the search for
+   * this turn.
    */
   #search(slot: number, left: number, { target, aside, each }: Asked): number {
     const { databases, generations } = this.#deps;
@@ -251,7 +256,7 @@ export class HintStore {
     return left;
   }
 
-  /** False when `each` has ended it. */
+  /** Returns false if `each` stopped the scan. */
   #scan(prefix: Buffer, each: (key: Buffer, value: Buffer) => boolean): boolean {
     const cursor = this.#engine.cursor({ gte: prefix, lt: prefixEnd(prefix) });
     try {
@@ -267,7 +272,7 @@ export class HintStore {
     return false;
   }
 
-  /** `key` and `id`: of the hint that is put there. Without them any number of hints may be new. */
+  /** `key` and `id` identify the new hint. Without them, any number of hints may be new. */
   #note(target: string, slot: number, key: Buffer = EMPTY, id: number = 0): void {
     const slots = this.#slots.get(target) ?? new Map<number, Search | undefined>();
     this.#slots.set(target, slots);
@@ -278,7 +283,7 @@ export class HintStore {
     else slots.set(slot, undefined);
   }
 
-  /** No hint was found under a marker. */
+  /** Removes a marker under which no hint was found. */
   #forget(target: string, slot: number, batch: WriteBatch): void {
     const slots = this.#slots.get(target);
     slots?.delete(slot);

@@ -1,10 +1,10 @@
 /**
- * Addresses from elsewhere, checked before they become keys of the engine: one that is no record's could otherwise name the
- * node's own area, or what no listing of its slot shows and its leaf counts all the same.
+ * Checks addresses from other nodes before they become engine keys. An invalid address could otherwise name the
+ * node-local area, or a record that counts in its slot's leaf but appears in no listing of the slot.
  *
- * A record belongs to one generation of its database. What is of an older one was dropped by a FLUSH that its sender has not
- * heard of, and must not come back; what is of a newer one would stand beside what this node still takes for the present.
- * Both are refused, and the two nodes compare what they know of the generations.
+ * A record belongs to one generation of its database. A record of an older generation was dropped by a FLUSH that its
+ * sender has not heard of, and must not come back. A record of a newer generation would be stored beside the generation
+ * that this node still considers current. Both are refused, and the two nodes compare their generations.
  */
 import { DATABASES, databaseOfAddress, generationOfAddress, isRecordAddress } from '@kvd/replication';
 
@@ -21,12 +21,12 @@ export function addressProblem(address: Uint8Array, generations: Generations): A
   return isCurrent(address, generations) ? '' : 'generation';
 }
 
-/** Whether it is the address of a record of one of the databases there are, in whatever generation. */
+/** Whether this is a valid record address in an existing database, in any generation. */
 export function isAddress(address: Uint8Array): boolean {
   return isRecordAddress(address) && databaseOfAddress(address) < DATABASES;
 }
 
-/** Of an address that is one. */
+/** Whether the address is in its database's current generation. The address must be valid. */
 export function isCurrent(address: Uint8Array, generations: Generations): boolean {
   return generationOfAddress(address) === generations.generationOf(databaseOfAddress(address));
 }

@@ -56,11 +56,14 @@ export interface LocalReplicaStoreDependencies {
   readonly seed: number;
   readonly databases: DatabasesInUse;
   readonly generations: Generations;
-  /** What was over before is forgotten: it is told to nobody. */
+  /** The stable time. Records that ended before it are forgotten, and are not sent to any node. */
   readonly stable: () => HybridTime;
-  /** What is kept here for others from before that was deleted since, or they have it: the directory was an old copy. 0: it is none. */
+  /**
+   * Set if the directory was an old copy, otherwise 0. Data from before this time that is kept here for other nodes has
+   * since been deleted, or they already have it.
+   */
   readonly old: () => HybridTime;
-  /** Is told what reads throw. */
+  /** Called with each error that a read throws. */
   readonly unreadable: (error: unknown) => void;
 }
 
@@ -81,8 +84,9 @@ export class LocalReplicaStore implements ReplicaStore {
   }
 
   /**
-   * What is held beside the items, and was written before that was stable on all owners, was deleted and is forgotten. So is what an item has not
-   * seen: it was replaced, and the names of its writers have gone from the item's context.
+   * Drops local records that were written before the stable time and are not among the items: they were deleted and
+   * forgotten. Also drops such records if their item has not seen them: they were replaced, and their actors have been
+   * pruned from the item's context.
    */
   #dropLeftOvers(items: readonly ReplicaItem[], spans: readonly SlotSpan[], done: (error?: Error) => void): void {
     const { databases, generations, engine, keeper, stable } = this.#deps;
@@ -120,7 +124,7 @@ export class LocalReplicaStore implements ReplicaStore {
     engine.commit(batch, 'sync', (error) => (error === undefined ? done() : failed(error)));
   }
 
-  /** What is of another generation is not held, nor is what all have forgotten. */
+  /** Returns undefined for a record of another generation, and for one that all nodes have forgotten. */
   read(address: Uint8Array): Uint8Array | undefined {
     const held = isCurrent(address, this.#deps.generations) ? this.#deps.replica.read(address) : undefined;
     return held === undefined || this.#isForgotten(held) ? undefined : held;
@@ -134,7 +138,7 @@ export class LocalReplicaStore implements ReplicaStore {
     return this.#read(() => this.#deps.sums.sum(fromSlot, toSlot));
   }
 
-  /** All databases, each in its present generation: by number, which is the order of addresses. */
+  /** Lists the current generation of every database, by database number, which is also the order of addresses. */
   list(slot: number, range: ListRange): SlotListing {
     return this.#read(() => this.#list(slot, range));
   }
@@ -159,7 +163,7 @@ export class LocalReplicaStore implements ReplicaStore {
     return { keys, complete: true };
   }
 
-  /** False when there is more than fits. `old`: without what was written before. */
+  /** Returns false if not all keys fit. Records written before `old` are left out. */
   #listPlace(prefix: Buffer, range: ListRange, old: HybridTime, keys: { address: Buffer; hash: Hash128 }[]): boolean {
     const bounds = boundsIn(prefix, range);
     if (bounds === undefined) return true;
@@ -177,7 +181,7 @@ export class LocalReplicaStore implements ReplicaStore {
     }
   }
 
-  /** All databases, each in its present generation, as `list` has them. */
+  /** Reads the current generation of every database, in the same order as `list`. */
   readRecords(slot: number, range: RecordRange): RecordPage {
     return this.#read(() => this.#records(slot, range));
   }
@@ -215,7 +219,7 @@ export class LocalReplicaStore implements ReplicaStore {
     return this.#deps.hints.targets();
   }
 
-  /** Of all slots, or of some. */
+  /** The target's hints, from all slots or only from `slots`. */
   hints(target: string, limits: HintLimits, slots?: readonly number[]): HintListing {
     if (this.#deps.placement.isOut) return { hints: [], complete: true };
     const listing = this.#deps.hints.take(target, limits, (address) => this.#heldOrNothing(address), slots);
@@ -226,7 +230,7 @@ export class LocalReplicaStore implements ReplicaStore {
     return { ...listing, hints: listing.hints.filter((hint) => !delivered.includes(hint)) };
   }
 
-  /** A node that is not an owner drops data by this: its tenure of those slots ends. */
+  /** On a node that is not an owner this drops data, so its tenure of those slots ends. */
   removeHints(hints: readonly Hint[], done: (error?: Error) => void): void {
     const batch = new WriteBatch().useReserve();
     const end = (error: Error | undefined): void => {
@@ -244,7 +248,7 @@ export class LocalReplicaStore implements ReplicaStore {
     this.#deps.engine.commit(batch, 'os', end);
   }
 
-  /** A record that cannot be read goes as no bytes at all: its target refuses that, and the hints behind it go on. */
+  /** An unreadable record is sent as empty bytes. The target refuses it, and the later hints are still delivered. */
   #heldOrNothing(address: Uint8Array): Uint8Array | undefined {
     try {
       return this.#deps.replica.read(address);
@@ -258,7 +262,7 @@ function isFromBefore(time: HybridTime, record: Uint8Array): boolean {
   return newestTimeOf(decodeTrustedRecord(record)) < time;
 }
 
-/** The part of the range that lies in one family of one place; `undefined`: none does. */
+/** The part of the range that lies under the prefix (one family of one place); `undefined` if there is none. */
 function boundsIn(prefix: Buffer, { after, until }: Partial<ListRange>): RangeOptions | undefined {
   const end = prefixEnd(prefix) as Buffer;
   const from = after === undefined || after.length === 0 ? undefined : storageKey(after, FAMILY.records);

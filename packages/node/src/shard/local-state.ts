@@ -5,16 +5,16 @@
  * - The identity is written once, with the first ring, in one synced batch; a directory of another node, or of another
  *   cluster, is refused at every later start. The ring is never computed again from `--initial-members`; a configuration that
  *   does not fit it is refused before anything is written.
- * - The incarnation goes up, durably, at every start before anything is said to anybody. Where the disk has no room for that the
- *   node starts all the same, to be read: it writes nothing then, so no two starts can have issued the same. Its first write, once
- *   there is room, is the incarnation. If it ends before, the next start of the directory meets others who know that incarnation. It sees by the life
- *   of it that nothing was written, and so that nothing is lost.
+ * - Every start raises the incarnation, durably, before the node sends anything. If the disk is too full for that, the
+ *   node still starts, for reads. It writes nothing then, so two starts can never issue the same thing. Its first
+ *   write, once there is room, is the incarnation. If it ends before that, the next start meets peers that already know
+ *   this incarnation. The incarnation's `life` shows that nothing was written, and so that nothing is lost.
  * - Tenures are stored with an era. It ends when the node may no longer hold all that it has issued: what was stored under an
  *   older era is not taken up again. Era 0: a new one must begin at the next start.
- * - The directory has a number, a random one. It gets another when anything may be lost of what this node has voted for: then the others
- *   first have to name it in a ring (docs/decisions/0022).
- * - Whatever makes a copy less than whole is noted with it (placement/copies.ts): neither a start that is refused nor a clean
- *   restart makes anybody forget it.
+ * - The directory has a random number. It gets a new one when any of this node's votes may be lost. The other nodes
+ *   must then name the new number in a ring first (docs/decisions/0022).
+ * - Anything that makes a copy less than whole is recorded with the copy (placement/copies.ts), so it survives both a
+ *   refused start and a clean restart.
  */
 import { Buffer } from 'node:buffer';
 import { type Engine, WriteBatch } from '@kvd/lsm';
@@ -47,7 +47,7 @@ export interface LocalState {
   readonly incarnation: number;
   /** See MemberDigest. */
   readonly life: number;
-  /** What the directory held before this start. */
+  /** A hash of what the directory held before this start. */
   readonly mark: number;
   readonly tenureEra: number;
   /** What this start does to the copies of slots here. */
@@ -59,7 +59,7 @@ interface Boot {
   readonly incarnation: number;
   /** 0: the next start begins a new one. */
   readonly tenureEra: number;
-  /** Written by 0.1 alone, for all copies: they are doubtful. */
+  /** Written only by version 0.1. Means that all copies are doubtful. */
   readonly doubt?: boolean;
 }
 
@@ -75,7 +75,7 @@ export interface FirstStart {
 /** What others know of this node, and its directory does not. */
 export interface Outgrown {
   readonly incarnation: number;
-  /** The directory is an old copy. Else an earlier start on the full disk has had that incarnation. */
+  /** True if the directory is an old copy. False if an earlier start on a full disk used that incarnation. */
   readonly isOld: boolean;
 }
 
@@ -102,7 +102,7 @@ export async function openLocalState(
   const stored = engine.getSync(IDENTITY_KEY);
   const firstStart = stored === undefined;
   const mark = firstStart ? 0 : markOf(engine);
-  // The engine says so only once: the clean close after a start that is refused below would hide it.
+  // The engine reports this only once: if the start is refused below, the clean close would hide it.
   if (tailDoubt && !firstStart && engine.state !== 'full')
     await endEra(engine, loadBoot(engine).incarnation, 'doubtful');
   const begun: FirstStart = firstStart
@@ -134,7 +134,7 @@ export async function openLocalState(
   return { identity, ring, incarnation, life: newLife(mark, isIdle, random), mark, tenureEra, loss, directory };
 }
 
-/** The lower half of a life: a start that could write nothing bears the mark of what it found, and no other does. */
+/** The range of the lower half of a life. It equals the directory's mark exactly if the start could not write. */
 const MARKS = 0x1_0000;
 
 function markOf(engine: Engine): number {
@@ -149,18 +149,18 @@ function newLife(mark: number, isIdle: boolean, random: Random): number {
   return drawn - (drawn % MARKS) + lower;
 }
 
-/** That start of the same directory could write nothing: who follows it has lost nothing. */
+/** Whether the start with this life, on the same directory, could not write. If so, later starts have lost nothing. */
 export function hasWrittenNothing(life: number, mark: number): boolean {
   return mark !== 0 && life % MARKS === mark;
 }
 
-/** All of it once more but the ring: what was stored may be lost. */
+/** Writes the state again, except the ring, because the stored state may be lost. */
 export function saveLocalState({ identity, incarnation, tenureEra }: LocalState, batch: WriteBatch): void {
   saveIdentity(identity, batch);
   batch.put(BOOT_KEY, encodeBoot({ incarnation, tenureEra }));
 }
 
-/** In the turn in which the engine takes writes again: whatever is written later is not on disk without it. */
+/** Commits the batch in the turn in which the engine takes writes again, so no later write is on disk without it. */
 function writeOnceThereIsRoom(engine: Engine, batch: WriteBatch): void {
   const stop = engine.events.subscribe(({ type }) => {
     if (type !== 'resumption') return;
@@ -170,17 +170,17 @@ function writeOnceThereIsRoom(engine: Engine, batch: WriteBatch): void {
 }
 
 /**
- * Others know `known` as this node's incarnation, a later one than its own: its directory is an old copy, a new one, or has a
- * twin. The next start takes a later incarnation and a new era, and fills its copies from the others. Done once durable. `isNew`: the directory
- * was begun by this process, so that no vote is lost.
+ * Called when other nodes know a later incarnation (`known`) of this node than it does: its directory is an old copy,
+ * is new, or has a duplicate. The next start takes a later incarnation and a new era, and fills its copies from the
+ * others. Resolves once durable. `isNew`: this process created the directory, so no vote is lost.
  */
 export function outgrow(engine: Engine, known: number, isNew = false): Promise<void> {
   return endEra(engine, known, 'missing', new WriteBatch(), isNew);
 }
 
 /**
- * The engine holds what could be saved of a damaged one: its next start is that of an emptied directory, in an identity that is kept
- * if all of it was saved. Done once durable, the batch with it.
+ * For an engine that was salvaged from a damaged one: its next start behaves like that of an emptied directory. The
+ * identity is kept if all of it was saved. Resolves once this and the batch are durable.
  */
 export function beginAsEmptied(engine: Engine, batch: WriteBatch): Promise<void> {
   const isKept = [IDENTITY_KEY, RING_KEY].every((each) => engine.getSync(each) !== undefined);
@@ -223,7 +223,7 @@ function encodeBoot({ incarnation, tenureEra }: Boot): Buffer {
   return bytes;
 }
 
-/** Without it an incarnation, and with it hint ids and tenures, could be had twice. */
+/** Throws if the state is unreadable: an incarnation, and so hint ids and tenures, could otherwise be used twice. */
 function loadBoot(engine: Engine): Boot {
   const bytes = engine.getSync(BOOT_KEY);
   if (bytes?.length !== BOOT_BYTES || bytes[0] !== FORMAT) throw badState('the incarnation cannot be read');

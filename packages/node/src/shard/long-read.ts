@@ -1,21 +1,21 @@
 /**
- * A reply with many parts of a collection. It is made in pieces, each as its client has taken those before, so that it needs little memory and
- * others are served between. The parts are those of the moment in which it was begun.
+ * A reply with many parts of a collection. It is built in pieces, each after the client has taken the previous ones, so
+ * it needs little memory and other clients are served in between. It shows the parts as they were when it began.
  *
- * A reply begins with the number of what follows. What fits into the first piece is counted as it is told. Of more all are counted first,
- * unless their number is known.
+ * A reply starts with its number of items. Items that fit in the first piece are counted as they are encoded. A longer
+ * reply counts all items first, unless their number is known.
  */
 import { Buffer } from 'node:buffer';
 import { RespWriter, type RespProtocol } from '../resp/encoder.ts';
 import { mapOf, type RespValue, setOf } from '../resp/value.ts';
 import type { Collection, Part } from './transaction.ts';
 
-/** Of a smaller collection all are told at once. */
+/** A collection with fewer parts than this is returned in one piece. */
 const LONG = 1024;
 const ITEMS_AT_ONCE = 64;
 const PIECE_BYTES = 256 * 1024;
 
-/** `pairs`: arrays of two in RESP3, in RESP2 one array of all. `one`: what is told of the only item. */
+/** `pairs`: arrays of two in RESP3, one flat array in RESP2. `one`: the value of the only item. */
 type Shape = 'array' | 'set' | 'map' | 'pairs' | 'one';
 
 export interface Piece {
@@ -25,18 +25,21 @@ export interface Piece {
 
 export interface LongReadOptions<Item> {
   readonly shape: Shape;
-  /** The items: as many each time that it is called in one turn. Undefined: some work was done, and there is nothing to tell of it. */
+  /**
+   * Returns the items; calls in the same turn yield the same number. An undefined item means that some work was done
+   * without a result.
+   */
   readonly items: () => Iterable<Item | undefined>;
-  /** What is told of each: of maps and pairs two values. */
+  /** The reply values for one item: two for maps and pairs. */
   readonly tell: (item: Item) => readonly RespValue[];
-  /** How many there are, where that is certain. */
+  /** The number of items, if it is known for certain. */
   readonly count?: number | undefined;
 }
 
 export class LongRead<Item = Part> {
   readonly #options: LongReadOptions<Item>;
   readonly #items: Iterator<Item | undefined>;
-  /** Those that are yet to be counted. */
+  /** The items that are not counted yet. */
   readonly #uncounted: Iterator<Item | undefined> | undefined;
   readonly #writer = new RespWriter();
   #count: number | undefined;
@@ -51,7 +54,10 @@ export class LongRead<Item = Part> {
     if (options.count === undefined) this.#uncounted = begun(options.items());
   }
 
-  /** The next piece, or undefined: some work was done for it, and it is to be called again. Throws what the engine throws, and is closed then. */
+  /**
+   * Returns the next piece, or undefined if it is not ready yet and the caller must call again. If the engine throws,
+   * closes the read and rethrows.
+   */
   goOn(protocol: RespProtocol): Piece | undefined {
     try {
       return this.#goOn(protocol);
@@ -109,13 +115,13 @@ export class LongRead<Item = Part> {
     return { bytes: Buffer.concat([Buffer.from(`${sign}${count}\r\n`), bytes]), isLast };
   }
 
-  /** Lets go of what it reads. To be called where it is not read to its end. */
+  /** Releases the iterators. Call it if the reply is not read to its end. */
   close(): void {
     this.#items.return?.();
     this.#uncounted?.return?.();
   }
 
-  /** One by one, for a command that makes something else of them. */
+  /** Yields the values one by one, for a command that processes them further. */
   *all(): Generator<RespValue> {
     try {
       for (let next = this.#items.next(); !next.done; next = this.#items.next())
@@ -126,7 +132,7 @@ export class LongRead<Item = Part> {
   }
 }
 
-/** What is read is fixed with the first item: so it is fetched now. */
+/** Fetches the first item now, because that fixes the state that is read. */
 export function begun<Item>(items: Iterable<Item>): Iterator<Item> {
   const iterator = items[Symbol.iterator]();
   let first: IteratorResult<Item> | undefined = iterator.next();
@@ -140,7 +146,7 @@ export function begun<Item>(items: Iterable<Item>): Iterator<Item> {
   };
 }
 
-/** What a command answers that may tell of many parts of the collection: at once where it is small. */
+/** The reply of a command that may return many parts: a plain value if it is small, otherwise a LongRead. */
 export function inSlices<Item>(collection: Collection, options: LongReadOptions<Item>): RespValue | LongRead<Item> {
   const isLong = collection.size >= LONG || (options.count ?? 0) >= LONG;
   if (collection.mayBeLong && isLong) return new LongRead(options);

@@ -1,12 +1,12 @@
 /**
- * Members of a sorted set in the order of their scores, kept in order while a transaction changes them: those that it has looked at. What is kept of the
- * others lies in the engine in this order already (part-ledger.ts, family `scores`).
+ * Keeps the sorted-set members that a transaction has looked at in score order while it changes them. The other members
+ * are already stored in this order in the engine (part-ledger.ts, family `scores`).
  */
 import { Buffer } from 'node:buffer';
 import type { PartRange } from './transaction.ts';
 
 const NOTHING = Buffer.alloc(0);
-/** Of more changes than this all are sorted anew. */
+/** With more changes than this, all members are sorted again. */
 const ONE_BY_ONE_MAX = 64;
 
 export interface RankedMember {
@@ -24,12 +24,12 @@ export class MemberRanks<Changed> {
     this.#changed = [...changed];
   }
 
-  /** It may have another score now, or be no member any more. */
+  /** Notes a member whose score may have changed, or that may have been removed. */
   note(changed: Changed): void {
     this.#changed.push(changed);
   }
 
-  /** Brings in what was noted. `place` answers undefined for what is no member of a sorted set. */
+  /** Applies the noted changes. `place` returns undefined for a part that is not a member of a sorted set. */
   update(place: (changed: Changed) => RankedMember | undefined): void {
     const isMuch = this.#changed.length > ONE_BY_ONE_MAX;
     for (const each of this.#changed) {
@@ -49,7 +49,7 @@ export class MemberRanks<Changed> {
     this.#orders.sort(Buffer.compare);
   }
 
-  /** It was looked at, be it a member or not. */
+  /** Whether the transaction has looked at this name, member or not. */
   has(member: Uint8Array): boolean {
     return this.#orderOf.has(nameOf(member));
   }
@@ -60,7 +60,7 @@ export class MemberRanks<Changed> {
   }
 }
 
-/** Where the bytes stand among items that are sorted by theirs, or would stand. */
+/** Binary search: the index at which `wanted` is, or would be inserted. */
 export function placeIn(sorted: readonly Uint8Array[], wanted: Uint8Array): number;
 export function placeIn<Item>(sorted: readonly Item[], wanted: Uint8Array, bytesOf: (item: Item) => Uint8Array): number;
 export function placeIn(

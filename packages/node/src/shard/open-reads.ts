@@ -1,16 +1,16 @@
 /**
- * Long replies of which a piece has been given: their clients come back for the next one. A node that died with its client does not; then the
- * read is given up, and lets go of the data that it holds on to.
+ * Long replies that are partly sent and wait for their client to ask for the next piece. If the client's node died, no
+ * request comes; the read is then abandoned and releases its data.
  */
 import type { Clock, TimerHandle, Timers } from '../runtime/runtime.ts';
 import type { UnfinishedCommands } from './replica-contract.ts';
 
-/** Longer than a client that takes anything needs for a piece. */
+/** Longer than any client that is still reading needs for one piece. */
 const FORGOTTEN_MS = 300_000;
 const READS_MAX = 4096;
 
 export interface OpenRead extends UnfinishedCommands {
-  /** Lets go of what it reads. */
+  /** Releases the data that the read holds. */
   close(): void;
 }
 
@@ -27,7 +27,7 @@ export class OpenReads {
     this.#clock = clock;
   }
 
-  /** The name under which `take` gives it back. The oldest one is given up where there are too many. */
+  /** Stores the read and returns its name for `take`. Abandons the oldest read if there are too many. */
   put(read: OpenRead): string {
     const name = String(++this.#last);
     this.#reads.set(name, { read, atMs: this.#clock.monotonicMs() });
@@ -37,7 +37,7 @@ export class OpenReads {
     return name;
   }
 
-  /** Undefined: it was given up. */
+  /** Returns undefined if the read was abandoned. */
   take(name: string): OpenRead | undefined {
     const open = this.#reads.get(name);
     this.#reads.delete(name);

@@ -1,14 +1,14 @@
 /**
- * What this node knows of the parts of each collection without looking at them: how many there are, and which of those that it still keeps are gone.
- * It is this node's own affair: replicas agree on records alone, and each comes to the same numbers by itself.
+ * A summary of each collection's parts that needs no scan: how many there are, and which stored ones are removed. It is
+ * local to this node: replicas agree only on records, and each computes the same numbers by itself.
  *
  *   family `parts`, address of the key   → live + 1 u32 (0: to be counted) | stored u32 | flags u8 | length of seen u32 | seen | removed
  *   family `scores`, address of the key, score u64, member   → dot of the value: the members of a sorted set in their order
  *
- * A collection is deleted by its mark alone, however many parts it has: from then on `removed` covers them, and they are shown to nobody. The
- * background takes them away, some at a time (background/tombstones-and-expiry.ts).
+ * Deleting a collection changes only its mark, however many parts it has. From then on `removed` covers the parts, and
+ * readers do not see them. A background task deletes them in small steps (background/tombstones-and-expiry.ts).
  *
- * All that is known of a key is read once and then kept in memory; a batch that was not taken makes it be read anew (`forget`).
+ * A key's summary is read once and then cached. After a refused batch it is read again (`forget`).
  */
 import { Buffer } from 'node:buffer';
 import type { Engine, WriteBatch } from '@kvd/lsm';
@@ -38,13 +38,16 @@ import { PartOrder } from './part-order.ts';
 import { PartSearch } from './part-search.ts';
 
 const ORDERS_MAX = 64;
-/** A command that searches comes back with each turn, or is sent again soon. */
+/** How long an unused search is kept. Its command continues in every turn, or is soon sent again. */
 const SEARCH_MS = 10_000;
-/** More than a command may change. */
+/** The most matches that a search keeps: more than one command may change. */
 const FOUND_MAX = 65_536;
-/** Keys that are remembered; more are read again. */
+/** The most keys that are cached; others are read again. */
 const KEYS_MAX = 8192;
-/** Names of parts are kept while there are at least so many records for each: else it takes less time to read all records. */
+/**
+ * Names of parts are kept only while there are at least this many records per name. Otherwise reading all records is
+ * faster.
+ */
 const RECORDS_PER_NAME = 16;
 const NAMES_MAX = 16_384;
 /** Records that one turn looks at for names: about a millisecond of work. */
@@ -52,55 +55,59 @@ const LOOKED_AT_ONCE = 1024;
 export const SCORED = KEY_TYPES.indexOf('zset');
 const LISTED = KEY_TYPES.indexOf('list');
 const SCORE_BYTES = 8;
-/** Of an actor, in characters. */
+/** The length of an actor, in characters. */
 const ACTOR_LENGTH = 10;
 const HEAD_BYTES = 13;
 const MAY_EXPIRE = 1;
 const MAY_COUNT = 2;
-/** Of entries in the index `gone`: all that is to be taken away is due at once, whatever a clock says. */
+/** The due time of entries in the `gone` index: they are due at once, whatever the clock says. */
 export const AT_ONCE = 1;
 
 export interface KnownParts {
   /** Parts that a reader is shown; undefined: they are to be counted. */
   live: number | undefined;
-  /** Records of parts, of deleted ones too. */
+  /** The number of part records, including deleted parts. */
   stored: number;
   /** Dots under which their values were written. */
   seen: VersionVector;
-  /** What was written under these is gone. */
+  /** Parts written under these dots are removed. */
   removed: VersionVector;
-  /** A part has had a deadline: what has expired is counted until expiry comes to it. */
+  /** Some part has had a deadline. An expired part is counted until expiry processes it. */
   mayExpire: boolean;
   /** A part has been a counter. */
   mayCount: boolean;
   /** Writes that two coordinators may have run. Not stored. */
   reruns: Reruns;
-  /** What the first runs have written is yet to be taken away, and is counted. Not stored. */
+  /** Parts written by first runs may still be stored and counted. Not stored. */
   mayHaveFirstRuns?: boolean;
-  /** No part that is there has a name before this one. Not stored. */
+  /** No live part has a name before this one. Not stored. */
   first?: Buffer | undefined;
-  /** No part that is there has a name behind this one. Not stored. */
+  /** No live part has a name after this one. Not stored. */
   last?: Buffer | undefined;
   /** Not stored. */
   names?: PartNames | undefined;
-  /** Of so many stored parts too many may be there for their names to be kept, though few are: expired counters are not counted. Not stored. */
+  /**
+   * The value of `stored` when there were too many names to keep. That can happen with few live parts, because expired
+   * counters do not count as live. Not stored.
+   */
   tooManyOf?: number;
-  /** Somebody has asked since it was read, or since there was no room for another one. Not stored. */
+  /** The entry was used since it was loaded, or since the last eviction round. Not stored. */
   isUsed?: boolean;
 }
 
 /**
- * Which parts of a collection may be there. Kept where nearly all its records are tombstones, which stay for ten minutes or more: readers need not pass
- * them. A name too many does no harm, since readers judge each record; a missing one would hide its part.
+ * The names of the parts that may be live. Kept when nearly all records of a collection are tombstones, which stay for
+ * ten minutes or more, so that readers can skip them. An extra name is harmless, because readers check each record. A
+ * missing name would hide its part.
  */
 interface PartNames {
-  /** Each behind the number of its type, a byte a character. */
+  /** Each name is prefixed with the number of its type; one character per byte. */
   readonly sorted: string[];
-  /** Records behind this one are yet to be looked at; undefined: all were. */
+  /** Records after this one are not scanned yet; undefined when all are. */
   lookedUpTo: Buffer | undefined;
 }
 
-/** One part, as far as it counts. */
+/** The state of one part that matters for counting. */
 export interface PartState {
   readonly record: DottedRecord | undefined;
   /** It has a value that has not expired. */
@@ -119,23 +126,26 @@ export type OrderKind = 'names' | 'scores';
 export class PartLedger {
   readonly #deps: PartLedgerDependencies;
   readonly #known = new Map<string, KnownParts>();
-  /** Of large collections that were asked for parts by their place. */
+  /** The orders of large collections whose parts were requested by position. */
   readonly #orders = new Map<string, PartOrder>();
-  /** Those that go on in later turns, by the key of their list. */
+  /** Searches that continue in later turns, by the key of their list. */
   readonly #searches = new Map<string, readonly PartSearch[]>();
-  /** Of keys of whose parts many are changed by one batch: written once. Undefined: each change is written by itself. */
+  /** Summaries to write once for a batch that changes many parts. If undefined, each change is written separately. */
   #gathered: Map<string, { readonly keyAddress: Uint8Array; readonly known: KnownParts }> | undefined;
 
   constructor(dependencies: PartLedgerDependencies) {
     this.#deps = dependencies;
   }
 
-  /** `keyAddress`: of the key. Throws what the engine throws. */
+  /** The summary of the collection under the key. Throws what the engine throws. */
   of(keyAddress: Uint8Array): Readonly<KnownParts> {
     return this.#of(keyAddress);
   }
 
-  /** Parts that were removed with their collection are still stored: without the record of its key, the next one would show them. */
+  /**
+   * Whether the key's record must stay because removed parts are still stored. Without it, the next collection under
+   * the key would show them.
+   */
   needsKey(keyAddress: Uint8Array, record: DottedRecord): boolean {
     return isOfCollection(record) && this.#of(keyAddress).stored > 0;
   }
@@ -162,19 +172,19 @@ export class PartLedger {
     return { live: 0, stored: 0, seen: VersionVector.EMPTY, removed, mayExpire: false, mayCount: false, reruns };
   }
 
-  /** Found by who has passed all that are gone before it, or behind it: the next one begins there. */
+  /** Notes the first or last live part, found by skipping removed parts. The next reader starts there. */
   endsAt(keyAddress: Uint8Array, end: 'first' | 'last', name: Buffer): void {
     this.#of(keyAddress)[end] = name;
   }
 
   /**
-   * Looks through the next records for the names of the parts that are there. True: the caller is to come again in a later turn. False: the names are known,
-   * or are too many to be kept.
+   * Scans the next records for the names of live parts. Returns true if the caller must call again in a later turn, and
+   * false if the names are known or are too many to keep.
    */
   findNames(keyAddress: Uint8Array): boolean {
     const known = this.#of(keyAddress);
     const { live, stored, removed, tooManyOf = 0 } = known;
-    // At most half of what may be kept: else a few more parts would make the search begin anew.
+    // Start only below half the limit. Otherwise a few more parts would restart the search.
     const isWorthIt = live !== undefined && live * 2 < Math.min(NAMES_MAX, stored / RECORDS_PER_NAME);
     const isNews = stored > tooManyOf * 2 || stored < tooManyOf / 2;
     if (known.names === undefined && isWorthIt && isNews) known.names = { sorted: [], lookedUpTo: Buffer.alloc(0) };
@@ -194,7 +204,7 @@ export class PartLedger {
     return known.names !== undefined;
   }
 
-  /** All its parts are about to be told of once more. Nobody knows which of them are yet to be taken away. */
+  /** Resets the summary before all parts are reported again. It is unknown which of them must still be swept. */
   countAnew(batch: WriteBatch, keyAddress: Uint8Array): void {
     const known = this.#withoutParts(keyAddress);
     this.#remember(nameOf(keyAddress), known);
@@ -205,21 +215,21 @@ export class PartLedger {
     for (const [oldest, each] of this.#known) {
       if (this.#known.size < KEYS_MAX) break;
       this.#known.delete(oldest);
-      // What was found out about parts takes long to find again: who is in use is kept for another round.
+      // A summary is expensive to rebuild, so one that is in use is kept for another round.
       if (each.isUsed) this.#known.set(oldest, each);
       each.isUsed = false;
     }
     this.#known.set(name, known);
   }
 
-  /** To be counted up by who asks for the first time. */
+  /** The order of the parts. The first caller has to count them. */
   orderOf(keyAddress: Uint8Array, kind: OrderKind): PartOrder {
     const name = `${kind}${nameOf(keyAddress)}`;
     const known = this.#orders.get(name);
     if (known !== undefined) return known;
     for (const [oldest, { isAwaited }] of this.#orders) {
       if (this.#orders.size < ORDERS_MAX) break;
-      // Many that are counted at the same time would drop each other for ever.
+      // Keep awaited orders: many that are counted at the same time would evict each other forever.
       if (!isAwaited) this.#orders.delete(oldest);
     }
     const order = new PartOrder();
@@ -227,7 +237,10 @@ export class PartLedger {
     return order;
   }
 
-  /** A command on the key does not wait any more until all its parts are counted, or looked through. Another one that does says so with its next turn. */
+  /**
+   * Called when a command stops waiting for the key's parts to be counted or searched. Any other waiting command
+   * registers again in its next turn.
+   */
   endWait(keyAddress: Uint8Array): void {
     this.#searches.delete(nameOf(keyAddress));
     for (const kind of ['names', 'scores']) {
@@ -236,7 +249,7 @@ export class PartLedger {
     }
   }
 
-  /** Goes on where the last command has stopped that looked for the same. */
+  /** Continues the last search for the same value, or starts a new one. */
   searchOf(keyAddress: Uint8Array, wanted: Buffer, isReverse: boolean, nowMs: number): PartSearch {
     const name = nameOf(keyAddress);
     const known = this.#searches.get(name) ?? [];
@@ -251,7 +264,7 @@ export class PartLedger {
     return search;
   }
 
-  /** Its command has done what it was for. */
+  /** Drops a search whose command has finished. */
   endSearch(keyAddress: Uint8Array, search: PartSearch): void {
     const name = nameOf(keyAddress);
     this.#keepSearches(name, this.#searches.get(name) ?? [], (each) => each !== search);
@@ -263,7 +276,7 @@ export class PartLedger {
     else if (kept.length < all.length) this.#searches.set(key, kept);
   }
 
-  /** Searches of its list are told of the part as it is now. */
+  /** Reports the part's new state to the searches of its list. */
   #tellSearches(keyAddress: Uint8Array, name: Uint8Array, shown: DottedRecord | undefined, reruns: Reruns): void {
     const key = nameOf(keyAddress);
     const searches = this.#searches.get(key);
@@ -285,7 +298,7 @@ export class PartLedger {
     if (this.#orders.size > 0) this.#orders.get(`${kind}${nameOf(keyAddress)}`)?.changed(name, by);
   }
 
-  /** The record of a key that is, was or becomes a collection has another state. */
+  /** Called when the record changes of a key that is, was or becomes a collection. */
   keyChanged(batch: WriteBatch, keyAddress: Uint8Array, before: DottedRecord | undefined, after: DottedRecord): void {
     if (!isOfCollection(after) && (before === undefined || !isOfCollection(before))) return;
     const known = this.#of(keyAddress);
@@ -331,7 +344,7 @@ export class PartLedger {
     if (isLive !== wasLive) this.#reorder(keyAddress, 'names', Buffer.from(name), isLive ? 1 : -1);
     if (this.#searches.size > 0 && address[keyAddress.length] === LISTED)
       this.#tellSearches(keyAddress, address.subarray(keyAddress.length), shown, known.reruns);
-    // It may have been there before, and hidden: then the ends were found without it.
+    // The part may have existed before but been hidden, so the ends were found without it.
     if (isLive && known.first !== undefined && Buffer.compare(name, known.first) < 0) known.first = Buffer.from(name);
     if (isLive && known.last !== undefined && Buffer.compare(name, known.last) > 0) known.last = Buffer.from(name);
     known.stored += Number(after.record !== undefined) - Number(before.record !== undefined);
@@ -341,7 +354,7 @@ export class PartLedger {
       if (isOfCounter(value)) known.mayCount = true;
     }
     if (known.names !== undefined) {
-      // Both are missing where the part is not counted yet, and may be there.
+      // Both records are undefined if the part is not counted yet; it may still exist.
       if (before.record === undefined && after.record === undefined) known.names = undefined;
       else setName(known, address.subarray(keyAddress.length), mayBeShown(after.record, known.removed));
     }
@@ -350,8 +363,8 @@ export class PartLedger {
   }
 
   /**
-   * The member's place in the order of scores. What was removed with its set has one until it is taken away, also where a part of the score was: it has
-   * the place that all that was `held` gave it.
+   * Updates the member's position in the score order. A member removed with its set keeps its entry until it is swept,
+   * even if only a part of its score was removed. That entry is at the score of the whole `held` record.
    */
   #rank(
     batch: WriteBatch,
@@ -389,7 +402,7 @@ export class PartLedger {
     else batch.delete(storageKey(keyAddress, FAMILY.parts));
   }
 
-  /** From now on what is to be kept waits for `write`. */
+  /** Buffers the following changes until `write`. */
   gather(): void {
     this.#gathered = new Map();
   }
@@ -402,7 +415,7 @@ export class PartLedger {
       for (const { keyAddress, known } of gathered?.values() ?? []) this.#save(batch, keyAddress, known);
   }
 
-  /** All parts that are gone were taken away, and the others were counted. */
+  /** Called when all removed parts have been deleted and the others counted. */
   swept(batch: WriteBatch, keyAddress: Uint8Array, live: number | undefined): void {
     this.#deps.gone.remove(batch, keyAddress, AT_ONCE);
     const known = this.#of(keyAddress);
@@ -414,7 +427,7 @@ export class PartLedger {
     this.#save(batch, keyAddress, known);
   }
 
-  /** A batch that changed something in the slot was not taken, or all of it was dropped. */
+  /** Drops the cache after a batch that changed the slot was refused, or the whole slot was dropped. */
   forget(slot: number): void {
     this.#orders.clear();
     this.#searches.clear();
@@ -423,12 +436,12 @@ export class PartLedger {
     }
   }
 
-  /** What is kept about older generations goes by the batch. */
+  /** Deletes the entries of older generations, in the batch. */
   drop(database: number, olderThan: number, batch: WriteBatch): void {
     this.#deps.gone.drop(database, olderThan, batch);
   }
 
-  /** The database has another generation: what was known speaks of keys that are no more. */
+  /** Called when the database has a new generation: the cached summaries are of keys that no longer exist. */
   raised(database: number): void {
     this.#deps.gone.raised(database);
     this.#orders.clear();
@@ -439,35 +452,35 @@ export class PartLedger {
   }
 }
 
-/** Of the record of a key: whether it is a collection, or was one. */
+/** Whether the key with this record is, or was, a collection. */
 export function isOfCollection({ values, removed }: DottedRecord): boolean {
   return removed !== undefined || values.some(({ collection }) => collection === 'mark');
 }
 
-/** Of the record of a key: it has been a collection, and nothing has been written in its place. */
+/** Whether the key with this record has been a collection, and nothing has overwritten it. */
 export function hasMark(record: DottedRecord | undefined): boolean {
   return record?.values.some(({ collection }) => collection === 'mark') === true;
 }
 
-/** Of a value of a part: what was added to a counter, or what a later write tells of it. */
+/** Whether a part's value is an addition to a counter, or a later write that refers to additions. */
 export function isOfCounter({ delta, extensions }: DottedValue): boolean {
   return delta || (extensions !== undefined && tellOfAdditions(extensions));
 }
 
-/** Under which dots parts were written that are gone: all that the key has seen, where it is no collection any more. */
+/** The dots of the removed parts. If the key is no longer a collection, this is all that the key has seen. */
 export function removedIn({ context, values, removed = VersionVector.EMPTY }: DottedRecord): VersionVector {
   const isThere = values.some(({ collection, bytes }) => collection === 'mark' && bytes !== undefined);
   return isThere ? removed : removed.join(context);
 }
 
-/** What readers are shown of the part, at least until expiry comes to it. */
+/** What readers see of the part, at least until expiry processes it. */
 function shownOf({ record, isLive }: PartState, removed: VersionVector): DottedRecord | undefined {
   const shown = record && partShown(record, removed);
   if (shown === record) return isLive ? record : undefined;
   return shown !== undefined && shownUntilMs(shown) > 0 ? shown : undefined;
 }
 
-/** Names of the parts that may be there, from one to before another, as in `PartNames`. Undefined: all records are to be read. */
+/** The names in [from, until) of parts that may be live, as in `PartNames`. Undefined if all records must be read. */
 export function namesWithin(
   { names }: Readonly<KnownParts>,
   from: Buffer,
@@ -477,13 +490,13 @@ export function namesWithin(
   return names.sorted.slice(placeIn(names.sorted, from, bytesOf), until && placeIn(names.sorted, until, bytesOf));
 }
 
-/** Whether readers may ever be shown something of the part as it is, whatever their clock says and whoever else has run its write. */
+/** Whether a reader could ever see any of this record, whatever its clock says and whoever ran its write again. */
 function mayBeShown(record: DottedRecord | undefined, removed: VersionVector): boolean {
   const left = record && partShown(record, removed);
   return left?.values.some(({ bytes }) => bytes !== undefined) === true;
 }
 
-/** Where the names have become too many, none are kept. */
+/** Adds or removes a name. If there are too many names, drops them all. */
 function setName(known: KnownParts, name: Uint8Array, isThere: boolean): void {
   const { sorted } = known.names as PartNames;
   const at = placeIn(sorted, name, bytesOf);
@@ -500,17 +513,17 @@ function scoredValue(record: DottedRecord): { readonly score: number; readonly d
   return value && { score: scoreOf(value.bytes), dot: value.dot };
 }
 
-/** From decimal text, or an infinity. */
+/** Parses decimal text or an infinity. */
 export function scoreOf(bytes: Uint8Array): number {
   const text = Buffer.prototype.latin1Slice.call(bytes);
   if (text === 'inf') return Infinity;
   return text === '-inf' ? -Infinity : Number(text);
 }
 
-/** In the order of numbers: the sign turned, and all else of negative ones. */
+/** Encodes a score so that bytes sort like numbers: flips the sign bit, and all other bits of a negative score. */
 export function scoreBytes(score: number): Buffer {
   const bytes = Buffer.allocUnsafe(SCORE_BYTES);
-  // There is one zero.
+  // Treat -0 as 0.
   bytes.writeDoubleBE(score === 0 ? 0 : score);
   if ((bytes[0] as number) >= 0x80) for (let i = 0; i < SCORE_BYTES; i++) bytes[i] = ~(bytes[i] as number);
   else bytes[0] = (bytes[0] as number) | 0x80;
@@ -524,7 +537,7 @@ function scoreFrom(key: Buffer, at: number): number {
   return bytes.readDoubleBE();
 }
 
-/** As members are ordered: by score, then by name. */
+/** A member's sort key: its score, then its name. */
 export function orderOfScore(score: number, member: Uint8Array): Buffer {
   return Buffer.concat([scoreBytes(score), member]);
 }
@@ -549,7 +562,7 @@ function encodeDot({ actor, counter }: Dot): Buffer {
   return Buffer.from(`${actor}${counter}`, 'latin1');
 }
 
-/** Of a value of the family `scores`. */
+/** Decodes the dot from a value of the family `scores`. */
 export function dotOf(value: Uint8Array): Dot {
   const text = Buffer.prototype.latin1Slice.call(value);
   return { actor: text.slice(0, ACTOR_LENGTH) as Actor, counter: Number(text.slice(ACTOR_LENGTH)) };

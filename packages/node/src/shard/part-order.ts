@@ -1,17 +1,18 @@
 /**
- * Where the parts of a large collection stand, so that the hundred-thousandth of them is found without passing all before it: blocks of some fifty parts,
- * and how many are in each. It is kept in memory, made when it is first asked for, and kept right by the write path from then on.
+ * A position index for a large collection, so that part 100,000 is found without scanning all parts before it. It holds
+ * blocks of about fifty parts, and the count of each. It lives in memory, is built on first use, and is then updated by
+ * the write path.
  *
- * Parts that are yet to be counted are a block, too: all of them at first, and later those of a block that has grown too large. Who asks for a place
- * counts them first, some at a time.
+ * Uncounted parts form a block too: at first all parts, later those of a block that has grown too large. A caller that
+ * asks for a position counts them first, in small steps.
  */
 import { Buffer } from 'node:buffer';
 
 /** Parts of a block when it is made. */
 const BLOCK = 64;
-/** A block with more is counted anew, and cut. */
+/** A larger block is recounted and split. */
 const BLOCK_MAX = 4 * BLOCK;
-/** Instead of a number: changes in the block are not followed. */
+/** The count of a block whose changes are not tracked. */
 const UNCOUNTED = Infinity;
 
 interface Block {
@@ -25,7 +26,7 @@ export class PartOrder {
   isAwaited = false;
   #isCounted = false;
   #blocks: Block[] = [{ from: Buffer.alloc(0), count: UNCOUNTED }];
-  /** No part stands behind it, but for those that are yet to be counted. */
+  /** No counted part comes after this name. */
   #end: Buffer | undefined;
 
   /** For a transaction, whose changes are not written yet. */
@@ -42,11 +43,11 @@ export class PartOrder {
     if (this.#isCounted) return undefined;
     const at = this.#firstUncounted();
     const { from } = this.#blocks[at] as Block;
-    // From the start there is a shorter way past what was taken from a list.
+    // A scan without a lower bound has a faster way past the elements popped from a list.
     return { from: from.length === 0 ? undefined : from, until: this.#blocks[at + 1]?.from };
   }
 
-  /** The first of those parts, in order. None: all have been told. */
+  /** Takes the first names of the uncounted range, in order. An empty array means that the range is done. */
   count(names: readonly Buffer[]): void {
     const blocks: Block[] = [];
     for (let i = 0; i < names.length; i += BLOCK) {
@@ -68,11 +69,11 @@ export class PartOrder {
     return this.#end === undefined || Buffer.compare(name, this.#end) > 0;
   }
 
-  /** There is one more, or one less. */
+  /** Notes that a part was added (1) or removed (-1). */
   changed(name: Buffer, by: 1 | -1): void {
     const at = this.#blockOf(name);
     const block = this.#blocks[Math.max(0, at)];
-    // What had expired when the others were counted is taken away later: it may stand before them all.
+    // A part that had expired before the count is removed later, and may come before all blocks.
     if (at < 0 ? by < 0 : block?.count === UNCOUNTED) return;
     const isLast = this.#isBehindAll(name);
     if (by > 0 && isLast) this.#end = Buffer.from(name);
@@ -101,19 +102,19 @@ export class PartOrder {
     return low - 1;
   }
 
-  /** From which name on, and how many to pass from there, to come to the part at that place. */
+  /** The name to start at, and the number of parts to skip from there, to reach the given position. */
   find(place: number): { readonly from: Buffer; readonly pass: number } | undefined {
     let left = place;
     for (const { from, count } of this.#blocks) {
       if (left < count) return { from, pass: left };
       left -= count;
     }
-    // What has expired was not counted, and may be there again.
+    // Expired parts were not counted, and may be live again.
     const last = this.#blocks.at(-1);
     return last && { from: last.from, pass: left + last.count };
   }
 
-  /** Where the block begins in which the name is, and how many parts stand before that. */
+  /** The start of the block that contains the name, and the number of parts before that block. */
   before(name: Buffer): { readonly from: Buffer; readonly count: number } | undefined {
     const at = this.#blockOf(name);
     if (at < 0) return undefined;

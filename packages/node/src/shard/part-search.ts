@@ -1,6 +1,7 @@
 /**
- * Looks for the elements of a list that have one value, some in each turn. The write path tells of each change behind it (part-ledger.ts): so the names that
- * are found are right at any time for all that was looked at, and a command that finishes the search can change what it has found.
+ * Searches a list for the elements with one value, some in each turn. The write path reports every change to the range
+ * already searched (part-ledger.ts). So the matches are always correct for that range, and the command that finishes
+ * the search can change them.
  */
 import { Buffer } from 'node:buffer';
 import { placeIn } from './member-ranks.ts';
@@ -9,7 +10,7 @@ export class PartSearch {
   readonly wanted: Buffer;
   /** From the last element to the first. */
   readonly isReverse: boolean;
-  /** When a command has last gone on with it. */
+  /** When a command last continued this search. */
   usedAtMs = 0;
   /** The element that was looked at last. */
   lookedUpTo: Buffer | undefined;
@@ -25,18 +26,18 @@ export class PartSearch {
     return this.#found.length;
   }
 
-  /** The first of them, in the order of the search. */
+  /** The first matches, in search order. */
   first(most: number): readonly Buffer[] {
     return this.isReverse ? this.#found.slice(-most).reverse() : this.#found.slice(0, most);
   }
 
-  /** The next element. */
+  /** Checks the next element. */
   look(name: Buffer, value: Uint8Array): void {
     this.lookedUpTo = name;
     if (this.wanted.equals(value)) this.changed(name, value);
   }
 
-  /** An element has another value now; undefined: it is gone. What is yet to be looked at makes no difference. */
+  /** Notes an element's new value; undefined if it was removed. Elements that are not searched yet are ignored. */
   changed(name: Uint8Array, value: Uint8Array | undefined): void {
     if (this.lookedUpTo === undefined) return;
     const order = Buffer.compare(name, this.lookedUpTo);

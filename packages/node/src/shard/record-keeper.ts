@@ -1,12 +1,13 @@
 /**
- * Puts records into batches, together with all that is kept about them: the sums of their slot (leaf, number of keys), and the entry of
- * the expiry index. Whoever stores a record does it here, so that the numbers are exact whatever happens.
+ * Puts records into batches, together with their bookkeeping: the sums of their slot (leaf, number of keys) and the
+ * entry in the expiry index. Every record is stored through this class, so the counts are always exact.
  *
- * A record counts as a key while GET finds a value in it, and until expiry has dealt with it. Of most records the stored bytes tell
- * whether it has: they were stripped. A counter keeps its parts; it counts while it has an entry in the expiry index.
+ * A record counts as a key while GET finds a value in it, and until expiry has processed it. For most records the
+ * stored bytes show this: expiry strips them. A counter keeps its parts, so it counts while it has an entry in the
+ * expiry index.
  *
- * A directory of version 0.1 has neither counts nor index. They are made by a walk over all records (count-walk.ts), which is at the
- * `frontier`: what lies behind it is not counted yet, and no write there counts anything.
+ * A version 0.1 directory has neither counts nor index. A walk over all records builds them (count-walk.ts). Records
+ * after its `frontier` are not counted yet, and writes to them change no counts.
  */
 import { Buffer } from 'node:buffer';
 import type { Cursor, Engine, WriteBatch } from '@kvd/lsm';
@@ -50,25 +51,25 @@ import type { Generations } from './known-address.ts';
 import type { PartLedger, PartState } from './part-ledger.ts';
 import type { KeyCount, SlotSums } from './slot-sums.ts';
 
-/** Expired keys that are left out of a count although their bytes are still there; beyond, they count until expiry comes to them. */
+/** The most expired but still stored keys that a count leaves out. Any more count until expiry processes them. */
 const DUE_MAX = 1000;
 
-/** What one record adds to what is kept. */
+/** What one record contributes to the sums and indexes. */
 interface Share {
   readonly hash: Hash128;
   /** 0 or 1. */
   readonly keys: number;
   readonly expiring: number;
-  /** Of the record's entry in the expiry index; undefined: it has none. */
+  /** The time of the record's entry in the expiry index; undefined if it has none. */
   readonly dueMs: number | undefined;
   readonly endsKey: boolean;
-  /** Nothing of it is left to be read, nor to expire: since when. */
+  /** The time since which the record has nothing left to read or to expire. */
   readonly overSince: HybridTime | undefined;
-  /** Undefined: there is none, or it is not counted yet. */
+  /** Undefined if there is no record, or it is not counted yet. */
   readonly record: DottedRecord | undefined;
 }
 
-/** Exactly as decoded from their bytes, or encoded in them. */
+/** Records that are already decoded. They must match their bytes exactly. */
 export interface KnownRecords {
   readonly before: DottedRecord | undefined;
   readonly state: DottedRecord | undefined;
@@ -80,19 +81,21 @@ export interface RecordKeeperDependencies {
   readonly engine: Engine;
   readonly sums: SlotSums;
   readonly expiry: ExpiryIndex;
-  /** Of records that are over. */
+  /** The index of records that have nothing left to read or to expire. */
   readonly over: ExpiryIndex;
   readonly databases: DatabasesInUse;
   readonly generations: Generations;
   readonly parts: PartLedger;
-  /** Of record hashes. */
+  /** The seed of record hashes. */
   readonly seed: number;
 }
 
 export class RecordKeeper {
   /** The storage key up to which records are counted, itself included; undefined: all are. */
   frontier: Buffer | undefined;
-  /** By key, how far the parts of its collection have been looked through, and for which removal. `isAgain`: for another one at first. */
+  /**
+   * By key: how far its parts have been swept, and for which removal. `isAgain`: the sweep began for another removal.
+   */
   readonly #sweptTo = new Map<string, { readonly key: Buffer; readonly removal: string; readonly isAgain: boolean }>();
   readonly #deps: RecordKeeperDependencies;
 
@@ -101,8 +104,8 @@ export class RecordKeeper {
   }
 
   /**
-   * The record's new state; `before`: what is held now, undefined when nothing is. The address must be of the present generation. `known`: what
-   * these bytes say, as far as somebody has decoded them already.
+   * Stores the record's new state. `before` is the stored state, or undefined. The address must be in the current
+   * generation. `known` holds whichever of the two the caller has already decoded.
    */
   put(
     batch: WriteBatch,
@@ -123,8 +126,8 @@ export class RecordKeeper {
   }
 
   /**
-   * Whatever `work` puts goes into the batch together: what is kept about its slot and its collections is written once, not with each record. What it
-   * throws leaves that unwritten.
+   * Runs `work`, and writes the slot sums and collection summaries that it changes once, not with each record. If
+   * `work` throws, they are not written.
    */
   together<Result>(batch: WriteBatch, work: () => Result): Result {
     const { sums, parts } = this.#deps;
@@ -141,15 +144,16 @@ export class RecordKeeper {
     }
   }
 
-  /** Counts a record that lies behind the frontier. Its hash is in the leaf already. */
+  /** Counts a record that lies after the frontier. Its hash is already in the leaf. */
   count(batch: WriteBatch, address: Uint8Array, held: Uint8Array): void {
     const record = hashedRecord(this.#deps.seed, address, held);
     this.#move(batch, address, uncounted(record), shareOf(record));
   }
 
   /**
-   * Makes the sums of a slot, and its entries in the expiry index, anew from the records that can be found there: others were lost with
-   * damaged data, and are still in the sums. Answers how many there are. `cursor`: over all slots; undefined: it is known that there are none.
+   * Rebuilds a slot's sums and expiry entries from the records that remain after damage; the old sums still include the
+   * lost records. Returns the number of records. `cursor` ranges over all slots; it is undefined if the slot is known
+   * to be empty.
    */
   recount(batch: WriteBatch, slot: number, cursor: Cursor | undefined): number {
     const { databases, generations, sums, expiry, over, seed, parts } = this.#deps;
@@ -189,7 +193,7 @@ export class RecordKeeper {
     return records;
   }
 
-  /** What is known of collections in the slot speaks of records that may be gone. `cursor`: over all slots. */
+  /** Drops the slot's collection summaries, which may describe lost records. `cursor` ranges over all slots. */
   forgetParts(batch: WriteBatch, slot: number, cursor: Cursor): void {
     const { databases, generations, parts } = this.#deps;
     parts.forget(slot);
@@ -205,7 +209,7 @@ export class RecordKeeper {
     return this.frontier === undefined || Buffer.compare(key, this.frontier) <= 0;
   }
 
-  /** Takes the bytes from what has expired, of a record whose entry says that it was due at `atMs`. Answers how many bytes. */
+  /** Strips the expired values from a record whose index entry was due at `atMs`. Returns the bytes freed. */
   expire(batch: WriteBatch, { address, atMs }: DueRecord, nowMs: number): number {
     const { engine, expiry, seed } = this.#deps;
     const key = storageKey(address, FAMILY.records);
@@ -228,7 +232,7 @@ export class RecordKeeper {
     return held.length - state.length;
   }
 
-  /** Drops a record that is over since that time. Answers how many bytes. */
+  /** Drops a record that has been over since `atMs`. Returns the bytes freed. */
   forgetOver(batch: WriteBatch, { address, atMs }: DueRecord): number {
     const { engine, over, seed } = this.#deps;
     const key = storageKey(address, FAMILY.records);
@@ -239,7 +243,7 @@ export class RecordKeeper {
       return 0;
     }
     if (!isPart(address)) {
-      // Without the key's record they would be there again with the next one.
+      // Without the key's record, the parts would reappear in the next collection under this key.
       if (this.#deps.parts.of(address).stored > 0) throw new Error('parts of the collection are yet to be taken away');
       this.#deps.parts.keyDropped(address);
     }
@@ -249,8 +253,8 @@ export class RecordKeeper {
   }
 
   /**
-   * Takes away parts that were removed with their collection, and looks at `partsMax` of its parts at most. Answers at how many, and how many bytes it
-   * has taken. `entry`: of the key, in the index of such keys.
+   * Deletes parts that were removed with their collection. Looks at no more than `partsMax` parts. Returns the number
+   * of parts looked at and the bytes freed. The second argument is the key's entry in the `gone` index.
    */
   sweep(
     batch: WriteBatch,
@@ -263,7 +267,7 @@ export class RecordKeeper {
     const prefix = storageKey(address, FAMILY.records);
     const removal = `${Buffer.from(removed.encode()).toString('latin1')} ${[...reruns.keys()].join()}`;
     const before = this.#sweptTo.get(name);
-    // What was removed since the last step may lie before its end: then all are looked at again, but only once the others were.
+    // Parts removed since the last step may lie before its end. Then sweep all again, after this pass is done.
     const isAgain = before !== undefined && (before.isAgain || before.removal !== removal);
     let [looks, bytes, shown] = [0, 0, 0];
     using cursor = engine.cursor({ gt: before?.key ?? prefix, lt: prefixEnd(prefix) });
@@ -283,14 +287,14 @@ export class RecordKeeper {
       this.#sweptTo.set(name, { key: Buffer.from(cursor.key), removal, isAgain });
       return { bytes, parts: looks };
     }
-    // Counted in one go or not at all: others may have come and gone between two steps.
+    // The count is valid only if one step saw all parts: parts may come and go between two steps.
     const isWhole = !this.#sweptTo.delete(name);
     if (isAgain) return { bytes, parts: looks };
     parts.swept(batch, address, isWhole || live !== undefined ? shown : this.#countShown(address, removed, reruns));
     return { bytes, parts: looks };
   }
 
-  /** The engine still has what the batch of this step takes away. */
+  /** Counts the visible parts. The engine still holds those that this step's batch deletes. */
   #countShown(address: Uint8Array, removed: VersionVector, reruns: Reruns): number {
     const prefix = storageKey(address, FAMILY.records);
     using cursor = this.#deps.engine.cursor({ gt: prefix, lt: prefixEnd(prefix) });
@@ -319,8 +323,8 @@ export class RecordKeeper {
   }
 
   /**
-   * Keys that GET finds here at this time, of one database in runs of slots. While not all is counted, as many as the part that is
-   * lets expect.
+   * The number of keys that GET finds here now, in one database and the given runs of slots. While counting is
+   * incomplete, it is extrapolated from the counted part.
    */
   keys(database: number, runs: readonly SlotsOfRun[], nowMs: number): KeyCount {
     const { sums, expiry } = this.#deps;
@@ -344,7 +348,7 @@ export class RecordKeeper {
     return progress === 1 ? { keys, expiring } : { keys: expected(keys), expiring: expected(expiring) };
   }
 
-  /** The batch that changed something in the slot was refused: what the engine holds counts. */
+  /** Called when a batch that changed the slot was refused: the slot's state is read from the engine again. */
   forget(slot: number): void {
     for (const name of this.#sweptTo.keys()) {
       if (slotOfAddress(Buffer.from(name, 'latin1')) === slot) this.#sweptTo.delete(name);
@@ -354,7 +358,7 @@ export class RecordKeeper {
     this.#deps.databases.unsaved();
   }
 
-  /** The database has another generation, of which nothing is held yet. */
+  /** Called when the database has a new generation, which is still empty. */
   raised(database: number): void {
     this.#deps.parts.raised(database);
     this.#deps.sums.raised(database);
@@ -362,7 +366,7 @@ export class RecordKeeper {
     this.#deps.over.raised(database);
   }
 
-  /** What is kept about older generations goes by the batch. */
+  /** Deletes the bookkeeping of older generations, in the batch. */
   drop(database: number, olderThan: number, batch: WriteBatch): void {
     this.#deps.sums.drop(database, olderThan, batch);
     this.#deps.expiry.drop(database, olderThan, batch);
@@ -378,7 +382,7 @@ export class RecordKeeper {
 
   #move(batch: WriteBatch, address: Uint8Array, before: Share | undefined, after: Share): void {
     const { sums, expiry, over, parts } = this.#deps;
-    // A part counts in its collection alone.
+    // A part counts only in its collection, not as a key.
     const ofPart = isPart(address);
     if (ofPart) parts.partChanged(batch, address, stateOf(before), stateOf(after));
     const change = {
@@ -399,7 +403,7 @@ export class RecordKeeper {
   }
 }
 
-/** Readers are shown something of the part, at least until expiry comes to it. */
+/** Whether readers see any of the part, at least until expiry processes it. */
 function isShown(part: DottedRecord, removed: VersionVector): boolean {
   const shown = partShown(part, removed);
   return shown !== undefined && shownUntilMs(shown) > 0;
@@ -414,17 +418,17 @@ function shareOf({ hash, record }: HashedRecord): Share {
   return { hash, keys, expiring, dueMs, endsKey: keys > 0 && dueMs === untilMs, overSince, record };
 }
 
-/** As its collection counts it. */
+/** The state of a part, as its collection counts it. */
 function stateOf(share: Share | undefined): PartState {
   return { record: share?.record, isLive: share !== undefined && share.keys > 0 };
 }
 
-/** Of a record with which expiry has dealt. */
+/** The share of a record that expiry has processed. */
 function shareOfOver(held: HashedRecord): Share {
   return { ...uncounted(held), overSince: endOf(held.record), record: held.record };
 }
 
-/** Of a record that is in the leaf alone. */
+/** The share of a record that counts only in the leaf. */
 function uncounted({ hash }: Pick<HashedRecord, 'hash'>): Share {
   return {
     hash,

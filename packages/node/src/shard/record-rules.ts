@@ -35,15 +35,15 @@ export class RecordRules {
     this.#rules = rules;
   }
 
-  /** What both have seen, by the rule; the other where there is but one. The left record itself when that is the result. */
+  /** Merges two records by the rule; `base` may be absent. Returns `base` itself if that is the result. */
   merge(address: Uint8Array, base: DottedRecord | undefined, other: DottedRecord): DottedRecord {
     if (base === undefined) return this.reduce(address, other);
     return this.reduce(address, mergeRecords(base, other));
   }
 
   /**
-   * The merge's bytes, without those of values that have expired; `mine` undefined: those of what came, as the rule leaves them. `bytes`: of
-   * `theirs`.
+   * Returns the encoded merge, with expired values stripped. If `mine` is undefined, only applies the rule to `theirs`.
+   * `bytes` is the encoding of `theirs`.
    */
   mergeBytes(
     address: Uint8Array,
@@ -51,7 +51,8 @@ export class RecordRules {
     theirs: DottedRecord,
     { bytes, nowMs }: { readonly bytes: Uint8Array; readonly nowMs: number },
   ): Uint8Array {
-    // What came is mostly all that there is, and then it is stored as it is: a merge gives back its left side, if that is the result.
+    // `theirs` usually contains `mine`, and is then stored as it is: a merge returns its left side if that is the
+    // result.
     const joined = mine === undefined ? theirs : mergeRecords(theirs, mine);
     // What was stripped here must not come back with each copy that another replica has not stripped yet.
     const merged = stripExpired(this.reduce(address, joined), nowMs);
@@ -66,8 +67,8 @@ export class RecordRules {
   }
 
   /**
-   * The operation as it is to be run on the base. By `lww` a context that a client gives speaks only of what the base has seen: of
-   * the rest this node does not know how late it is, and must not claim that the write is later.
+   * Adapts the operation to the base. Under `lww`, a client's context is cut down to what the base has seen. This node
+   * does not know the times of the other writes, and must not claim that the new write is later.
    */
   fitted(address: Uint8Array, operation: WriteOperation, base: DottedRecord | undefined): WriteOperation {
     if (!('supersedes' in operation) || typeof operation.supersedes === 'string') return operation;

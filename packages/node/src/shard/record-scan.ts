@@ -1,8 +1,10 @@
 /**
- * Pages of the records of one database that this node holds in a range of slots, in the order of addresses: what it answers to `scan`. Deleted
- * and expired records are in them too, since who merges the pages of several owners must tell "deleted" from "never seen".
+ * Answers `scan`: pages of this node's records of one database in a range of slots, in address order. Deleted and
+ * expired records are included, because the node that merges the pages of several owners must tell "deleted" from
+ * "never seen".
  *
- * One call does bounded work: so many records, so many bytes read, so many slots passed over. It says how far it came.
+ * One call does bounded work: it limits the records returned, the bytes read and the slots skipped. It reports how far
+ * it got.
  */
 import { Buffer } from 'node:buffer';
 import type { Engine } from '@kvd/lsm';
@@ -28,7 +30,7 @@ import type { TurnBudget } from '../runtime/turn-budget.ts';
 
 export interface ScanRange {
   readonly database: number;
-  /** The database's present one. */
+  /** The database's current generation. */
   readonly generation: number;
   readonly fromSlot: number;
   readonly toSlot: number;
@@ -43,17 +45,18 @@ export interface ScanPage {
   readonly covered: Uint8Array;
 }
 
-/** Whatever is asked for, one page has no more records. */
+/** The most records in one page, whatever the request asks for. */
 export const PAGE_RECORDS_MAX = 1000;
-/** A page ends with the record that goes beyond it. */
+/** A page ends with the record that exceeds this size. */
 const PAGE_BYTES_MAX = 1024 * 1024;
 /**
- * What was dropped by a FLUSH is passed over one by one until it is compacted: a cursor goes no further than this many slots, and the
- * next one twice as far, so that none takes much longer than those before it. Each may have to read a value of megabytes beyond its end.
- * A page has as many slots at least, however little is left of the turn: who asks page after page is to get on.
+ * Records dropped by a FLUSH are skipped one by one until they are compacted. So the first cursor covers only this many
+ * slots, and each next one goes twice as far: none takes much longer than those before it. Each cursor may have to read
+ * a value of megabytes beyond its end. A page covers at least this many slots, even if the turn is spent, so that a
+ * paging caller always makes progress.
  */
 const SLOTS_OF_FIRST_CURSOR = 64;
-/** Slots in which there was something else than records, or nothing. */
+/** The most slots without records that one page skips. */
 const EMPTY_SLOTS_MAX = 4096;
 /** Slot, keyspace, generation; then the family byte. */
 const PLACE_BYTES = 8;
@@ -61,7 +64,7 @@ const NOTHING = Buffer.alloc(0);
 
 export interface RecordScanDependencies {
   readonly engine: Engine;
-  /** Of record hashes. */
+  /** The seed of record hashes. */
   readonly seed: number;
   /** A page ends when the turn is spent. */
   readonly budget?: Pick<TurnBudget, 'isSpent'>;
@@ -69,7 +72,7 @@ export interface RecordScanDependencies {
 
 interface PageInWork {
   readonly records: ScannedRecord[];
-  /** That were read. */
+  /** The bytes read so far. */
   bytes: number;
   /** Slots without records. */
   passed: number;
@@ -91,7 +94,10 @@ export function scanRecords(dependencies: RecordScanDependencies, range: ScanRan
   }
 }
 
-/** The page's next records, of slots before `end`. Answers how far it came when it is full; undefined: the slots are done. */
+/**
+ * Adds the records of the slots before `end` to the page. If the page fills up, returns how far it got; returns
+ * undefined if the slots are done.
+ */
 function scanSlots(
   { engine, seed }: RecordScanDependencies,
   range: ScanRange,
@@ -115,7 +121,7 @@ function scanSlots(
       }
       const address = addressOfStorageKey(key, FAMILY.records);
       if (isPart(address)) {
-        // A collection may have a million of them.
+        // Skip the parts: a collection may have a million of them.
         cursor.seek(prefixEnd(storageKey(keyAddressOf(address), FAMILY.records)) as Buffer);
         continue;
       }
@@ -139,7 +145,7 @@ function scanned(seed: number, address: Buffer, bytes: Uint8Array, nowMs: number
   return { address, hash: recordHash(seed, address, bytes), live: value !== undefined, expires, type };
 }
 
-/** At or before the first key that can be in the range; behind `after`, which may be a record of megabytes. */
+/** A key at or before the first key of the range, but past `after`, whose record may be megabytes long. */
 function firstKey(range: ScanRange): Buffer {
   const { fromSlot, after } = range;
   const start = recordsOf(fromSlot, range);
@@ -156,12 +162,12 @@ function isAtOrBefore(key: Buffer, after: Uint8Array): boolean {
   return Buffer.compare(addressOfStorageKey(key, FAMILY.records), after) <= 0;
 }
 
-/** A record of the slot, in the database and generation that are asked for. */
+/** Whether the key is a record of the slot, in the requested database and generation. */
 function isWithin(key: Buffer, start: Buffer): boolean {
   return key.length > start.length && key.compare(start, 0, start.length, 0, start.length) === 0;
 }
 
-/** The records of the slot, in the database and generation that are asked for, begin with this. */
+/** The key prefix of the slot's records in the requested database and generation. */
 function recordsOf(slot: number, { database, generation }: ScanRange): Buffer {
   return familyPrefix({ slot, keyspace: database, generation }, FAMILY.records);
 }

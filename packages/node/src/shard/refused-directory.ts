@@ -1,16 +1,19 @@
 /**
- * An engine directory that is refused because of damage, at a node whose data others hold too. The node does not wait for an operator:
+ * Recovers from an engine directory that is refused because of damage. If other nodes hold the data too, the node does
+ * not wait for an operator:
  *
  *   refused ─► the directory is moved aside, to `engine.refused-<milliseconds since 1970>`, and stays there
  *           ─► what can be read of it is written into a new engine: records, hints, and who this node is
  *           ─► all copies are missing, as with an emptied directory, and are filled from the others
  *
- * Records and hints are states that can be merged with any others, however old: where newer ones were lost, others have them. What else the
- * node kept is about data that may be gone, so it is made anew: tenures, the numbers of keys, what is known of the copies.
+ * Records and hints can be merged with any other state, however old they are; other nodes have the newer ones that were
+ * lost. Everything else describes data that may be gone, so it is rebuilt: tenures, key counts and the state of the
+ * copies.
  *
  * An empty file beside it, `engine.refused-<milliseconds since 1970>.unfinished`, says that this is not done yet: the next start begins with it.
  *
- * Of a node that alone has its data, what cannot be read is lost by it: no start does it there, an operator does (`kvd db repair`).
+ * If no other node has the data, whatever is unreadable is lost by this procedure. There it never runs at a start; an
+ * operator runs it (`kvd db repair`).
  */
 import { Buffer } from 'node:buffer';
 import {
@@ -36,7 +39,7 @@ import type { Random } from '../runtime/runtime.ts';
 const PREFIX = 'engine.refused-';
 const UNFINISHED = '.unfinished';
 
-/** Where the family stands in an engine key. */
+/** The offset of the family byte in an engine key. */
 const FAMILY_AT = 8;
 /** What the node knows of itself and of others, whatever data it holds. */
 const KEPT = ['identity', 'ring', 'boot', 'keyspaces', 'lease', 'member/'].map((name) =>
@@ -54,7 +57,7 @@ export function unfinishedRefusal({ fileSystem, path }: DataDirectory): string |
   return mark?.slice(0, -UNFINISHED.length);
 }
 
-/** None where there is no such directory, or it cannot be read: the engine has the words for that. */
+/** Returns nothing if the directory is missing or unreadable: the engine reports those errors. */
 function namesIn(fileSystem: FileSystem, directory: string): readonly string[] {
   try {
     return fileSystem.readdir(directory);
@@ -72,9 +75,9 @@ export function refuse({ fileSystem, path }: DataDirectory, wallMs: number): str
 }
 
 /**
- * Moves the engine's directory aside, if that is not done yet, and fills the engine that `open` makes in its place. Where the disk has failed to read
- * something, all is done once more as long as `mayPass` fulfils with true: it may read it in a moment. `refuseStopped` is called for each entry, and
- * throws where the node is to stop.
+ * Moves the engine's directory aside, unless that is already done, and fills the new engine that `open` creates. After
+ * a disk read error, which may be transient, it starts over as long as `mayPass` resolves to true. `refuseStopped` is
+ * called for each entry, and throws if the node must stop.
  */
 export async function takeOver(
   name: string,
@@ -91,13 +94,13 @@ export async function takeOver(
     fileSystem.syncDirectory(path);
   }
   const fill = async (): Promise<{ readonly engine: Engine; readonly report: SalvageReport }> => {
-    // What an earlier try has left.
+    // Remove what an earlier attempt left behind.
     fileSystem.mkdir(place);
     removeFiles(fileSystem, place);
     const made = await open();
     const take = taking(made, refuseStopped);
     const report = await salvageInto(made, aside, take, { fileSystem, random, mergeOperatorName }).catch((error) => {
-      // What it threw comes back as an error of reading.
+      // An exception from `refuseStopped` comes back as a read error, so throw it again.
       refuseStopped();
       throw error;
     });
@@ -129,7 +132,7 @@ export async function salvageNode(path: string, wallMs: number): Promise<Salvage
   const directory = { fileSystem: new NodeFileSystem(), path };
   const place = `${path}/engine`;
   await inspect(place).catch((error: unknown) => {
-    // What is damaged, or cannot be read at all, is what this is for.
+    // Damaged or unreadable data is expected: that is what salvage is for.
     const isExpected = error instanceof LsmError && ['LSM_CORRUPTION', 'LSM_IO'].includes(error.code);
     if (!isExpected) throw error;
   });
@@ -143,7 +146,7 @@ export async function salvageNode(path: string, wallMs: number): Promise<Salvage
 
 function taking(engine: Engine, refuseStopped: () => void): (key: Buffer, value: Buffer, batch: WriteBatch) => void {
   const databases = new DatabasesInUse();
-  // Their ids are less than any that this node gives from now on, or has given.
+  // The ids of salvaged hints are lower than any that this node has issued or will issue.
   const hints = new HintStore({ engine, databases, generations: { generationOf: () => 0 }, firstId: 0 });
   return (key, value, batch) => {
     refuseStopped();

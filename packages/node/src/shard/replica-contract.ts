@@ -1,4 +1,4 @@
-/** What the local replica is made of, and what it tells who asks it: of a write that it coordinates, and why it refuses. */
+/** The local replica's dependencies, its callbacks for a write that it coordinates, and its reasons for refusing. */
 import { Buffer } from 'node:buffer';
 import { type Engine, LsmError } from '@kvd/lsm';
 import {
@@ -24,23 +24,23 @@ import type { RecordKeeper } from './record-keeper.ts';
 import type { RecordRules } from './record-rules.ts';
 import type { Transaction } from './transaction.ts';
 
-/** Commands that only read, and have much to tell. */
+/** Read-only commands with a long reply. */
 export interface UnfinishedCommands {
-  /** The next slice. Their replies once all is told. */
+  /** Runs the next slice. Returns the replies once they are complete. */
   goOn(): readonly SequenceResult[] | undefined;
 }
 
 export interface ReplicaDependencies {
   readonly engine: Engine;
   readonly placement: Placement;
-  /** The time that all go by. */
+  /** The cluster's agreed time. */
   readonly clock: AgreedClock;
   readonly dots: DotIssuer;
   readonly hints: HintStore;
   readonly copies: Copies;
-  /** Records of the slot were lost with damaged data, and what is kept about it is yet to be counted anew. */
+  /** Whether the slot lost records to damage and has not been recounted yet. */
   readonly isUncounted: (slot: number) => boolean;
-  /** Ends that, where it can be done at once. */
+  /** Recounts such a slot, if that is possible right now. */
   readonly countNow: (slot: number) => void;
   readonly keeper: RecordKeeper;
   readonly databases: DatabasesInUse;
@@ -56,10 +56,10 @@ export interface ReplicaDependencies {
   readonly budget: Pick<TurnBudget, 'isSpent' | 'later'>;
   /** Seed of record hashes, from the cluster id. */
   readonly seed: number;
-  /** Nobody has to know any more what was over before: background/stable-time.ts. */
+  /** The stable time: records that ended before it may be forgotten (background/stable-time.ts). */
   readonly stable: () => HybridTime;
   readonly probe: (name: string) => void;
-  /** Is told what reads throw: background/damage-repair.ts heals damage. */
+  /** Called with each error that a read throws, so that background/damage-repair.ts can repair the damage. */
   readonly unreadable: (error: unknown) => void;
   /**
    * Bytes that a value may grow to.
@@ -73,7 +73,7 @@ export interface ReplicaDependencies {
   readonly changesMax?: number;
 }
 
-/** `failed`; or `unchanged`; or `merged`, and after it `stored`. */
+/** The replica calls `failed`, or `unchanged`, or `merged` and then `stored`. */
 export interface CoordinateCallbacks {
   merged(state: Uint8Array, context: Uint8Array, result: OperationResult): void;
   /** There was nothing to write, and nothing that other nodes were seen to hold is new here. */
@@ -85,8 +85,9 @@ export interface CoordinateCallbacks {
 const NOTHING = Buffer.alloc(0);
 
 /**
- * Between nodes alone: the last command of an operation that stands for several of a pipeline (requests/pipelined-writes.ts). They may change fewer records
- * than a transaction; where they would change more, they are refused, and each is sent for itself.
+ * Used only between nodes: the last command of an operation that combines several commands of a pipeline
+ * (requests/pipelined-writes.ts). Such an operation may change fewer records than a transaction. If it would change
+ * more, it is refused, and each command is sent separately.
  */
 export const PIPELINED = 'pipelined';
 
@@ -105,7 +106,7 @@ export function refusedScan(reason: string): Omit<ScanReplyMessage, 'kind' | 'st
   return { status: 'refused', reason, doubt: true, records: [], covered: NOTHING };
 }
 
-/** What the client asked for cannot be; nothing is wrong here. */
+/** Errors caused by the client's request, not by a fault of this node. */
 const SIBLINGS: ReadonlySet<string> = new Set(['REPLICATION_TOO_MANY_SIBLINGS', 'REPLICATION_SIBLINGS_TOO_LARGE']);
 
 /** The write would have left too many siblings, or too large ones. */
@@ -113,13 +114,13 @@ export function isAboutSiblings(error: unknown): boolean {
   return error instanceof ReplicationError && SIBLINGS.has(error.code);
 }
 
-/** The client's own doing: nothing is wrong here. Of anything else it is not known what it has changed. */
+/** 'limit' if the client's request caused the error. For any other error it is unknown what has changed. */
 export function reasonOfError(error: unknown): FailureReason {
   const isBadContext = error instanceof ReplicationError && error.code === 'REPLICATION_BAD_CONTEXT';
   return isBadContext || isAboutSiblings(error) ? 'limit' : 'engine';
 }
 
-/** For the client of a write that could not read what is held of the key. */
+/** The error text for a write that could not read the key's stored record. */
 export function detailOfError(error: unknown): string {
   const { message } = error as Error;
   return isDamage(error) ? `the data of this key are damaged at this node: ${message}` : message;

@@ -85,9 +85,12 @@ import {
   type UnfinishedCommands,
 } from './replica-contract.ts';
 
-/** All of them run in one turn of the event loop, and everybody else waits for its end. */
+/**
+ * The most records that a group of pipelined writes may change. The group runs in one turn of the event loop and blocks
+ * all other work.
+ */
 const PIPELINED_CHANGES_MAX = 1000;
-/** And so many parts are gone through: one command alone goes through more in slices. */
+/** The most parts that a group of pipelined writes may visit. A single command can visit more, in slices. */
 const PIPELINED_PASSED_MAX = 5000;
 
 const NOTHING = Buffer.alloc(0);
@@ -105,7 +108,7 @@ const LATE: Ran = {
 };
 
 const NO_KEY: OperationResult = { applied: false, value: undefined };
-/** Parts of a collection. */
+/** DEL checks whether a collection is empty only if it has at most this many stored parts. */
 const LOOKED_THROUGH_MAX = 1024;
 
 export class Replica {
@@ -121,11 +124,14 @@ export class Replica {
     /** Writes that were refused since they would have left too many siblings, or too large ones. */
     siblingsRefused: 0,
   };
-  /** Is told of each key whose record others have changed here. */
+  /** Called for each key whose local record was changed by another node. */
   onForeign: (address: Uint8Array) => void = () => {};
-  /** Is told of each key of which others know more than this node, or may: a command has seen it, or a part of its collection came late. */
+  /**
+   * Called for each key of which other nodes know, or may know, more than this one: a command noticed it, or a part of
+   * the collection arrived late.
+   */
   onBehind: (address: Uint8Array) => void = () => {};
-  /** Is told of a hint for a target that the ring does not have there any more: it was late. */
+  /** Called for a late hint whose target no longer holds the slot. */
   onMisplacedHint: () => void = () => {};
   /** Whether others may write in the slot without this node. */
   isApart: (slot: number) => boolean = () => false;
@@ -133,11 +139,11 @@ export class Replica {
   readonly #engine: Engine;
   readonly #own: HeldRecords;
   readonly #batch = new WriteBatch();
-  /** Of the item that was merged last. */
+  /** Whether the item that was merged last was overtaken: see `isOvertaken`. */
   #isOvertaken = false;
-  /** What comes was written before: a hint, or a repair. Of what was written as one there may be more to come. */
+  /** The incoming item is an earlier write: a hint or a repair. More records of the same bundle may follow. */
   #isLateNews = false;
-  /** Per slot the latest time of a value that another node has coordinated, of those that have come here. */
+  /** For each slot, the latest time of any value received here that another node coordinated. */
   readonly #othersWroteAt = new Float64Array(SLOT_MAX + 1);
 
   constructor(dependencies: ReplicaDependencies) {
@@ -164,8 +170,8 @@ export class Replica {
   }
 
   /**
-   * The write has waited here, since the ring of that epoch. What is held may have been enough for it to build on then, and not be now. Its client may
-   * have given it up, and written again. `error`: why there are no dots for it.
+   * Runs a write that has waited here since the ring of `epoch`. The local copy may have been a sufficient base then,
+   * but not now. The client may have given up and written again. `error` says why no dots are available.
    */
   #coordinateLater(
     error: Error | undefined,
@@ -176,7 +182,7 @@ export class Replica {
     const slot = slotOfAddress(request.address);
     const mayLack = (request.isApart === false && this.isApart(slot)) || this.#deps.placement.isOutdated(slot, epoch);
     const { operation } = request;
-    // A read that is late does no harm, and who asks next has less to count.
+    // A late read is harmless, and leaves less to count for the next request.
     const isRead = operation.type === 'commands' && operation.isReadOnly;
     if (error !== undefined) this.#refuse(request, callbacks, reasonOfRefusal(error), error.message);
     else if (!isRead && this.#deps.clock.monotonicMs() >= request.deadline) {
@@ -187,7 +193,7 @@ export class Replica {
     } else this.#coordinateNow(request, callbacks);
   }
 
-  /** Commands may have waited until the parts of a collection were counted. What nobody waits for may be forgotten. */
+  /** Fails the write. Its commands may have waited for parts to be counted; that count may now be dropped. */
   #refuse(
     { address, operation }: CoordinateRequest,
     callbacks: CoordinateCallbacks,
@@ -199,15 +205,15 @@ export class Replica {
   }
 
   /**
-   * Merges what another node sends. `done` once all of it is as durable as asked, with the items that were refused, and the reason of one
-   * of them ('': none was). Those that were stored and OVERTAKEN are told as well.
+   * Merges what another node sends. Calls `done` once all of it is as durable as asked, with the refused items and the
+   * reason for one of them ('' if none was refused). Items that were stored but OVERTAKEN are reported too.
    */
   replicate(message: ReplicateMessage, done: (reason: string, refused: readonly RefusedItem[]) => void): void {
     const { purpose, hintFor, header } = message;
     const put = (batch: WriteBatch, { address, record }: ReplicaItem): string => {
       const problem = addressProblem(address, this.#deps.generations);
       if (problem !== '') return problem;
-      // What is stored here would count for a quorum of owners that are not these.
+      // The sender's ring is outdated: storing the write here would count towards a quorum of the wrong owners.
       const isOutdated =
         purpose === 'write' && this.#deps.placement.isOutdated(slotOfAddress(address), header.ringEpoch);
       if (isOutdated) return 'epoch';
@@ -234,8 +240,8 @@ export class Replica {
   }
 
   /**
-   * Records for a reading coordinator: from the row's store, or from hints when this node is a fallback. `ringEpoch`: of the ring by
-   * which it asks; absent: it goes by this node's.
+   * Returns records to a read coordinator: from the store, or from hints if this node is a fallback. `ringEpoch` is the
+   * epoch of the coordinator's ring; if absent, this node's ring applies.
    */
   fetch(
     addresses: readonly Uint8Array[],
@@ -250,7 +256,7 @@ export class Replica {
       if (placement.isOutdated(slot, ringEpoch)) return refusedFetch('epoch');
       const owner = placement.near.isOwner(slot, placement.self);
       const holder = placement.holds(slot);
-      // An owner to be, or of a step ago, answers like any fallback: with what it has.
+      // A future or previous owner answers like any fallback: with what it has.
       if (owner && !copies.answer(slot)) return refusedFetch('filling');
       const records = addresses.map((address) => this.#own.held(address, holder));
       if (!holder && records.some((record) => record !== undefined)) this.#deps.probe('read-from-hints');
@@ -267,7 +273,7 @@ export class Replica {
     }
   }
 
-  /** The first problem of any of them, counted. */
+  /** Returns and counts the first problem with any of the addresses. */
   #problemOf(addresses: readonly Uint8Array[]): string {
     for (const address of addresses) {
       const problem = addressProblem(address, this.#deps.generations);
@@ -365,7 +371,7 @@ export class Replica {
 
   /** Keeps a hint for an owner that has not acknowledged. */
   keepHint(target: string, address: Uint8Array, record: Uint8Array, done: (error?: Error) => void): void {
-    // What was written before a FLUSH that this node has heard of meanwhile is owed to nobody.
+    // No hint is needed for a write from before a FLUSH that this node has since heard of.
     if (!isCurrent(address, this.#deps.generations)) return done();
     const batch = this.#batch.clear();
     try {
@@ -392,7 +398,7 @@ export class Replica {
       return;
     }
     if (request.isLacking === false && this.#deps.copies.isMissing(slot)) {
-      // What is gone would be taken for deleted, and the delete given to those who still have it.
+      // Lost data would look deleted, and the delete would spread to the nodes that still have it.
       const detail = 'data of the key were damaged while the request was on its way; try again';
       this.#refuse(request, callbacks, 'outdated', detail);
       return;
@@ -443,7 +449,7 @@ export class Replica {
     const context =
       now === undefined ? VersionVector.EMPTY.encode() : encodeSeen(seenByWriter(request.operation, base, now));
     if (isHolder && base !== undefined && record !== undefined && this.#endsCounters(request.address, base, record)) {
-      // Whether it may be run again is settled.
+      // It is already decided whether the write may be run again.
       const { sending: _, ...once } = request;
       const items = this.#transactionOf(once, batch).replace(request.address, record);
       return { state: this.#putChanges(batch, request, items), context, result };
@@ -454,7 +460,7 @@ export class Replica {
     return { state, context, result };
   }
 
-  /** A collection whose last part has expired is no key any more: what is about strings finds nothing there. */
+  /** A collection whose last part has expired no longer exists: string operations find no key there. */
   #withoutEmptied(
     request: CoordinateRequest,
     base: DottedRecord | undefined,
@@ -467,12 +473,12 @@ export class Replica {
     return 'record' in emptied ? (emptied.record ?? base) : base;
   }
 
-  /** DEL takes the record of such a collection away, and tells that there was no key. */
+  /** Whether DEL hits an emptied collection. It then removes the record, and replies that there was no key. */
   #findsNoKey(request: CoordinateRequest, found: DottedRecord | undefined, batch: WriteBatch): boolean {
     const { address, operation, isPartial, sending } = request;
     if (!isDel(operation) || !hasMark(found) || isPartial !== false || sending?.repeated === true) return false;
     const { mayExpire, stored } = this.#deps.parts.of(address);
-    // To look for a part that is left would take too long in a large one.
+    // In a large collection, looking for a remaining part would take too long.
     if (!mayExpire || stored > LOOKED_THROUGH_MAX) return false;
     return this.#transactionOf(request, batch).hasNoParts(Buffer.from(address));
   }
@@ -511,7 +517,7 @@ export class Replica {
     const { commands } = this.#deps;
     const transaction = this.#transactionOf(request, batch);
     const mayWrite = !operation.isReadOnly || request.strict === true;
-    // With the record of a key from others its parts there would seem to be known here, too.
+    // If a key's record from other nodes were stored here, its parts would wrongly seem to be known here too.
     let results: readonly SequenceResult[] | UnfinishedCommands | undefined;
     let items: readonly Changed[] = [];
     try {
@@ -533,7 +539,7 @@ export class Replica {
     return { state: this.#putChanges(batch, request, items), context, result };
   }
 
-  /** Answers what the other owners are to have of it; undefined: nothing was changed. */
+  /** Returns the state to send to the other owners; undefined if nothing changed. */
   #putChanges(batch: WriteBatch, request: CoordinateRequest, items: readonly Changed[]): Buffer | undefined {
     const { keeper } = this.#deps;
     const putAll = (): void => {
@@ -550,12 +556,12 @@ export class Replica {
     return items.length === 1 && first.address.equals(request.address) ? first.record : encodeBundle(items);
   }
 
-  /** A collection is deleted, and may have counters. */
+  /** Whether the change deletes a collection that may contain counters. */
   #endsCounters(address: Uint8Array, before: DottedRecord, after: DottedRecord): boolean {
     return hasMark(before) && !hasMark(after) && this.#deps.parts.of(address).mayCount;
   }
 
-  /** As much in a turn as the turn has room for. */
+  /** Builds a long reply, as much per turn as the budget allows. */
   #tellLater(
     { unfinished, context }: { readonly unfinished: UnfinishedCommands; readonly context: Buffer },
     callbacks: CoordinateCallbacks,
@@ -572,7 +578,7 @@ export class Replica {
     callbacks.unchanged(context, { applied: false, value: encodeResults(results) });
   }
 
-  /** What other nodes hold of what the commands are about. */
+  /** Checks the records that other nodes hold for the commands' keys. */
   #observeSeen({ address, seen }: CoordinateRequest, batch: WriteBatch): void {
     for (const record of seen) {
       for (const item of itemsOf({ address, record })) {
@@ -593,7 +599,7 @@ export class Replica {
     return latest >= sending.since && !this.#isOfWrongClocks(latest);
   }
 
-  /** A time that this node's clock has not reached, and is far from: the clocks were ahead, and have been set back. */
+  /** Whether the time is far ahead of this node's clock, which means that the clocks were ahead and were set back. */
   #isOfWrongClocks(time: HybridTime): boolean {
     const { hybrid } = this.#deps.dots;
     return time > hybrid.highWater && !hybrid.believes(time, this.nowMs());
@@ -607,8 +613,8 @@ export class Replica {
   }
 
   /**
-   * The engine may answer within the call: then `stored` waits until `merged` has been told; and when it did not take the batch,
-   * neither is told, for nothing is held here.
+   * The engine may call back synchronously. Then `stored` is delayed until `merged` has been called. If the engine
+   * refused the batch, neither is called, because nothing is stored here.
    */
   #commitCoordinated(
     batch: WriteBatch,
@@ -640,7 +646,7 @@ export class Replica {
     });
   }
 
-  /** A batch was not taken: what the engine holds counts. */
+  /** Called when a batch was refused: resets the slot's in-memory state to what the engine holds. */
   #undo(slot: number): void {
     this.#deps.keeper.forget(slot);
     this.#deps.dots.unsaved(slot);
@@ -718,13 +724,16 @@ export class Replica {
 
   #storeAsFallback(batch: WriteBatch, { address, hintFor }: CoordinateRequest, state: Buffer): void {
     this.#deps.probe('coordinate-as-fallback');
-    // A hint for another data centre keeps it for no owner here.
+    // A hint for another data centre does not keep the write for any owner in this one.
     const isForOwner = hintFor.some((target) => datacenterOf(target) === undefined);
     const [first = ''] = this.#deps.placement.near.row(slotOfAddress(address));
     for (const target of isForOwner ? hintFor : [first, ...hintFor]) this.#putHint(batch, target, address, state);
   }
 
-  /** Puts what came into the batch: as an owner's record, as a hint for an owner, or both. Answers why not. */
+  /**
+   * Puts an incoming record into the batch: as an owner's record, as a hint for an owner, or both. Returns the reason
+   * for a refusal, or ''.
+   */
   #putItem(batch: WriteBatch, address: Uint8Array, record: Uint8Array, hintFor: string | undefined): string {
     if (isBundle(record)) return this.#putBundle(batch, { address, record }, hintFor);
     const slot = slotOfAddress(address);
@@ -737,7 +746,7 @@ export class Replica {
     return '';
   }
 
-  /** All of it, or nothing: the batch is rolled back where one is refused. */
+  /** Puts all records of the bundle or none: the batch is rolled back if one is refused. */
   #putBundle(batch: WriteBatch, bundle: ReplicaItem, hintFor: string | undefined): string {
     return this.#deps.keeper.together(batch, () => {
       for (const { address, record } of itemsOf(bundle)) {
@@ -750,7 +759,7 @@ export class Replica {
     });
   }
 
-  /** A hint that comes in must be a record, and may tell of own writes that are not held here any more. */
+  /** Checks that an incoming hint is a valid record, and whether it shows own writes that this node has lost. */
   #checkHint(batch: WriteBatch, address: Uint8Array, record: Uint8Array): void {
     const theirs = decodeRecord(record);
     if (!this.#deps.dots.isNamedIn(theirs.context)) return;
@@ -793,12 +802,15 @@ export class Replica {
     if (held !== undefined && state.length < held.length) batch.countAsDeletes();
   }
 
-  /** The collection had expired here, and somebody has given it a longer life before: its parts may have been taken away. */
+  /**
+   * Whether the collection had expired here, but another node had extended its life first. Its parts may have been
+   * swept already.
+   */
   #isBack(address: Uint8Array, before: DottedRecord): boolean {
     return !this.#deps.parts.of(address).removed.includes(removedIn(before));
   }
 
-  /** Of a part what was not removed with its collection; undefined: all of it was. */
+  /** For a part: what was not removed with its collection; undefined if all of it was. */
   #notRemoved(address: Uint8Array, record: DottedRecord): DottedRecord | undefined {
     if (!isPart(address)) return record;
     const keyAddress = keyAddressOf(address);
@@ -807,7 +819,7 @@ export class Replica {
     return own && withoutRemoved(own, removed);
   }
 
-  /** `record`: as it is held here. */
+  /** `record` must be the locally stored record. */
   #mayForget(address: Uint8Array, record: DottedRecord): boolean {
     return this.#isForgotten(record) && !this.#deps.parts.needsKey(address, record);
   }
@@ -816,7 +828,7 @@ export class Replica {
     return isForgotten(record, this.#deps.stable(), this.nowMs());
   }
 
-  /** As others may have it already: see `withoutFormerActors`. */
+  /** The record without former actors, as other nodes may already have it: see `withoutFormerActors`. */
   #present(record: DottedRecord): DottedRecord {
     return withoutFormerActors(record, this.#deps.stable());
   }
@@ -826,14 +838,14 @@ export class Replica {
     if (this.#deps.dots.observe(slot, theirs.context, mine?.context, batch)) this.#deps.probe('tenure-lost');
   }
 
-  /** An owner keeps a reference; anybody else the state, merged with what is kept for that target already. */
+  /** An owner stores a reference. Any other node stores the state, merged with its existing hint for that target. */
   #putHint(batch: WriteBatch, target: string, address: Uint8Array, record: Uint8Array): void {
     this.counters.hintsStored++;
     const { hints, placement } = this.#deps;
     const slot = slotOfAddress(address);
     if (!placement.isHolder(slot, target)) this.onMisplacedHint();
     const kept = hints.record(address, target);
-    // What it kept before it became an owner may be nowhere else.
+    // A hint that this node stored before it became an owner may be the only copy.
     const isByReference = kept === undefined && placement.holds(slot);
     const state =
       kept === undefined ? record : encodeRecord(mergeRecords(decodeTrustedRecord(kept), decodeTrustedRecord(record)));
@@ -842,11 +854,13 @@ export class Replica {
 }
 
 /**
- * An operation that found nothing to do has told its client something of the key: SET NX that there is a value, say. Where that rests
- * on what other nodes hold alone (a fallback's hint, mostly), a read of the owners could still say the opposite until the hint is
- * delivered. So what was seen is kept here and spread as a write is, under the dots that it has, before the client is answered. In
- * strict mode so is all that an answer rests on: what one owner alone holds may yet be lost with it. Answers the record to keep and
- * spread; undefined: none must be.
+ * Returns the record to store and replicate for an operation that changed nothing; undefined if none is needed.
+ *
+ * Such an operation still tells its client something about the key: SET NX says that a value exists, for example. If
+ * only other nodes hold that value (usually a fallback's hint), a read of the owners could say the opposite until the
+ * hint is delivered. So the state that was seen is stored here and replicated like a write, under its existing dots,
+ * before the client is answered. Strict mode does this for everything that an answer relies on, because a value held by
+ * only one owner may still be lost.
  */
 function newlySeen(
   { seen, strict }: CoordinateRequest,
@@ -859,7 +873,7 @@ function newlySeen(
   return isHeld ? undefined : state;
 }
 
-/** Deletes a key of any type. */
+/** Whether the operation deletes a key of any type. */
 function isDel(operation: WriteOperation): boolean {
   return operation.type === 'delete' && operation.answer === 'presence';
 }
@@ -868,7 +882,7 @@ function isExpiredMark({ collection, bytes }: DottedRecord['values'][number]): b
   return collection === 'mark' && bytes === undefined;
 }
 
-/** What came counts for nothing beside what is held: another coordinator has written later, and neither had seen the other. */
+/** Whether the incoming record loses to the stored one: another coordinator wrote later, and neither saw the other. */
 function isOvertaken(came: DottedRecord, held: DottedRecord): boolean {
   const cameAt = newestTimeOf(came);
   const isLater = ({ dot, hybridTime, delta, collection }: DottedRecord['values'][number]): boolean =>

@@ -25,7 +25,7 @@ import type { Timers } from '../runtime/runtime.ts';
 import type { DatabasesInUse } from './databases-in-use.ts';
 import type { Generations } from './known-address.ts';
 
-/** Adds the lanes up, in the engine: every directory of a node is opened with it. */
+/** The engine's merge operator that adds the lanes. Every node directory is opened with it. */
 export const MERGE_OPERATOR = 'uint32-add';
 
 const LANES = 6;
@@ -51,7 +51,7 @@ export interface KeyCount {
   readonly expiring: number;
 }
 
-/** Of one database, in its present generation. */
+/** The sums of one database, in its current generation. */
 interface Part {
   readonly prefix: Buffer;
   /** The sums of all slots, one behind the other. */
@@ -67,12 +67,9 @@ export interface SlotSumsDependencies {
 export class SlotSums {
   readonly #deps: SlotSumsDependencies;
   readonly #parts: (Part | undefined)[] = [];
-  /**
-   * Slots to be read again before they are told of: a batch was refused, or they could not be read. What the engine holds
-   * counts.
-   */
+  /** Slots to reload from the engine before their sums are used: a batch was refused, or they were unreadable. */
   readonly #stale = new Set<number>();
-  /** What many records of one batch change, by slot and database: written once. Undefined: each is written by itself. */
+  /** The summed changes of one batch, by slot and database, to write once. If undefined, each is written separately. */
   #gathered: Map<number, Int32Array> | undefined;
 
   constructor(dependencies: SlotSumsDependencies) {
@@ -80,8 +77,8 @@ export class SlotSums {
   }
 
   /**
-   * Reads what is stored. Before anything else is asked of it. Damage keeps no node from starting: those slots are tried
-   * again.
+   * Loads the stored sums. Call it before any other method. Damage does not stop the node from starting: the affected
+   * slots are retried later.
    */
   async load(timers: Pick<Timers, 'defer'>): Promise<void> {
     for (const database of this.#deps.databases.list) {
@@ -103,14 +100,14 @@ export class SlotSums {
   }
 
   /**
-   * Throws what the engine throws, as do the others. Read for every slot in each round of anti-entropy, and zero for most:
-   * that one is made once.
+   * The slot's leaf. Throws what the engine throws, like the other methods. Each anti-entropy round reads every slot's
+   * leaf, and most are zero, so they share one zero value.
    */
   leaf(slot: number): Hash128 {
     return this.sum(slot, slot);
   }
 
-  /** Of the leaves of all slots from the first to the last, both included. */
+  /** The sum of the leaves of the slots from `fromSlot` to `toSlot`, inclusive. */
   sum(fromSlot: number, toSlot: number): Hash128 {
     this.#refresh(fromSlot, toSlot);
     let [a, b, c, d] = [0, 0, 0, 0];
@@ -126,7 +123,7 @@ export class SlotSums {
     return (a | b | c | d) === 0 ? ZERO_HASH : [a >>> 0, b >>> 0, c >>> 0, d >>> 0];
   }
 
-  /** Of one database, in all slots from the first to the last. */
+  /** The key counts of one database in the slots from `fromSlot` to `toSlot`, inclusive. */
   count(database: number, fromSlot: number, toSlot: number): KeyCount {
     this.#refresh(fromSlot, toSlot);
     const { lanes } = this.#part(database);
@@ -161,7 +158,7 @@ export class SlotSums {
     return sum;
   }
 
-  /** From now on what is added waits for `write`. */
+  /** Buffers the following additions until `write`. */
   gather(): void {
     this.#gathered = new Map();
   }
@@ -178,12 +175,12 @@ export class SlotSums {
     }
   }
 
-  /** What the slot's sums are, whatever was stored of them. */
+  /** Overwrites the slot's sums, whatever was stored. */
   set(database: number, slot: number, { leaf, keys, expiring }: SumsChange, batch: WriteBatch): void {
     const { lanes, prefix } = this.#part(database);
     const values = [...leaf, keys, expiring];
     const isNothing = values.every((value, lane) => value === 0 && lanes[slot * LANES + lane] === 0);
-    // Older sums may have come to light under those that were lost.
+    // Check the engine too: older sums may have reappeared when newer ones were lost.
     if (isNothing && this.#deps.engine.getSync(keyOf(prefix, slot)) === undefined) return;
     const stored = Buffer.allocUnsafe(SUMS_BYTES);
     values.forEach((value, lane) => void stored.writeUInt32LE(value >>> 0, lane * 4));
@@ -197,19 +194,19 @@ export class SlotSums {
     this.#stale.add(slot);
   }
 
-  /** The database has another generation, of which nothing is held yet. */
+  /** Called when the database has a new generation, which is still empty. */
   raised(database: number): void {
     this.#parts[database] = undefined;
   }
 
-  /** Those of older generations go by the batch. */
+  /** Deletes the sums of older generations, in the batch. */
   drop(database: number, olderThan: number, batch: WriteBatch): void {
     batch.deleteRange(slotSumsPrefix(database, 0), slotSumsPrefix(database, olderThan));
   }
 
   /**
-   * Directories of version 0.1 have the leaf of each slot beside its records, and count no keys. Here each leaf is given its place
-   * among the sums. A crash on the way does no harm: what was moved is not found again.
+   * Version 0.1 directories store each slot's leaf beside its records, and count no keys. This moves each leaf into the
+   * sums. A crash midway is harmless: a moved leaf is not found again.
    */
   async adoptLeaves(group: number): Promise<void> {
     const batch = new WriteBatch().useReserve();
@@ -269,7 +266,7 @@ function keyOf(prefix: Buffer, slot: number): Buffer {
   return key;
 }
 
-/** The sums of a database's generation lie behind this, by slot. */
+/** The key prefix of the sums of one generation of a database. The slot follows it. */
 export function slotSumsPrefix(database: number, generation: number): Buffer {
   const place = Buffer.allocUnsafe(6);
   place.writeUInt16BE(database, 0);

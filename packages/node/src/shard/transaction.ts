@@ -1,9 +1,10 @@
 /**
- * What the commands of one request see and change, on keys of one slot and the parts of their collections. Each sees what those before it have
- * made; all of it is written as one, or none.
+ * What the commands of one request see and change: keys of one slot, and the parts of their collections. Each command
+ * sees the changes of the commands before it. All changes are written atomically.
  *
- * The record of a key that is a collection bears its mark: the type, and when it expires. It is written anew with every change of a part, so
- * that a delete which has not seen the change does not take the key away. A collection without parts is none.
+ * The record of a collection's key holds its mark: the type and the expiry time. The mark is rewritten with every
+ * change of a part, so that a delete that has not seen the change does not remove the key. A collection without parts
+ * does not exist.
  */
 import { Buffer } from 'node:buffer';
 import type { Cursor, Engine } from '@kvd/lsm';
@@ -90,17 +91,17 @@ export class Refused extends Error {
   }
 }
 
-/** It would take more than the node can do in one go: nothing of the whole request is done, whatever came before in its transaction. */
+/** The request is more than the node can do in one go. None of it takes effect, not even its earlier commands. */
 export class TooMuch extends Refused {}
 
-/** Much is to be counted before the command can answer. A part of it was: it is run again from its beginning. */
+/** The command must count many parts before it can answer. Some are counted now; it is run again from the start. */
 export class StillCounting extends Error {}
 
 /** What a command does at the coordinator of its keys, on what the transaction shows. Throws Refused. */
 export type Run = (transaction: Transaction, args: readonly Buffer[]) => RespValue | Pick<LongRead, 'goOn'>;
 
 export const WRONG_TYPE = 'WRONGTYPE Operation against a key holding the wrong kind of value';
-/** All parts that are held here of the collection under the key are gone, and others may hold more. */
+/** The error for a collection that has no parts left here, while other nodes may hold more. */
 const UNSURE_OF_TYPE =
   'NOREPLICAS kvd: the key was a collection of another type, and its coordinator does not know yet whether that is empty; try again in a few seconds';
 export const CROSS_SLOT =
@@ -114,18 +115,18 @@ export const TOO_MANY_TO_GATHER = `ERR kvd: a command that sorts, or puts sets t
 /** Parts that the commands of a transaction may go through, all together: about a second's work. */
 const PASSED_IN_ALL = 1_048_576;
 const TOO_MANY_TO_PASS = `ERR kvd: the commands of a transaction can go through ${PASSED_IN_ALL} members, fields and elements at most, all together; nothing was done`;
-/** To take away a part that is there takes as long as to make so many. */
+/** Removing an existing part costs as much as creating this many. */
 export const REMOVED = 2;
 /** A collection with more parts than this is not gone through part by part to learn its size. */
 const LARGE = 1024;
-/** Of fewer parts all before a place are passed. */
+/** In a collection with fewer parts than this, a position is found by a plain scan. */
 const PASSED_MAX = 256;
-/** One turn counts fewer than twice as many names. */
+/** One turn counts fewer than twice this many names. */
 const COUNTED_AT_ONCE = 512;
 /** Records of removed parts that a walk passes before it looks for a shorter way. */
 const REMOVED_AT_ONCE = 512;
 const NAMED_AT_ONCE = 64;
-/** Of a collection with more parts, none is looked at when it is deleted. */
+/** Deleting a collection with more parts than this does not look for counters in it. */
 const COUNTERS_MAX = 256;
 const TWO_21 = 2 ** 21;
 const TWO_53 = 2 ** 53;
@@ -143,11 +144,11 @@ export interface TransactionDependencies {
   readonly clock: Pick<AgreedClock, 'livesFromMs'>;
   readonly stable: HybridTime;
   readonly valueBytesMax: number;
-  /** Records that one request may write. */
   /** Parts that the commands may go through. Absent: as many as a client may ask for at once. */
   readonly passedMax?: number | undefined;
+  /** Records that one request may write. */
   readonly changesMax: number;
-  /** What is kept about the slot's collections may tell of parts that were lost with damaged data, or not of those that came since. */
+  /** The slot's collection summaries may include parts lost to damage, or miss parts that have arrived since. */
   readonly isUncounted: boolean;
 }
 
@@ -157,7 +158,7 @@ export interface Changed {
   readonly record: Buffer;
 }
 
-/** No part that is there has a name before the first, or behind the last. */
+/** No live part has a name before `first` or after `last`. */
 interface Ends {
   first?: Buffer | undefined;
   last?: Buffer | undefined;
@@ -169,30 +170,36 @@ interface Ends {
 interface Touched {
   readonly address: Buffer;
   readonly held: Buffer | undefined;
-  /** As it is held here. */
+  /** The record as it is stored here. */
   readonly before: DottedRecord | undefined;
   record: DottedRecord | undefined;
-  /** Of a part: the record of its key. */
+  /** For a part: the record of its key. */
   readonly key?: Touched | undefined;
-  /** Of a key: its parts, in the order in which they were looked at. */
+  /** For a key: its parts, in the order in which they were looked at. */
   readonly parts: Touched[];
-  /** Of a key: those of its parts that were there when it was last needed, in their order. */
+  /** For a key: a sorted copy of `parts`, as of the last time it was needed. */
   sorted: Touched[];
-  /** Of a key. */
+  /** For a key: the bounds of its parts' names. */
   ends: Ends;
-  /** Of a sorted set: members that this transaction has looked at, by score. */
+  /** For a sorted set: the members that this transaction has looked at, by score. */
   ranks?: MemberRanks<Touched> | undefined;
-  /** Of a key that this transaction has changed: where its parts stand now, as soon as somebody has asked. */
+  /** For a key that this transaction has changed: the current positions of its parts. Set on first use. */
   orders?: Map<OrderKind, PartOrder> | undefined;
-  /** Of a key: how many parts its collection has, as soon as somebody has asked. */
+  /** For a key: the number of parts in its collection. Set on first use. */
   size: number | undefined;
-  /** Of a key: `size` began with parts among them that are yet to be taken away: they have expired, or a lost coordinator had added them. */
+  /**
+   * For a key: `size` started from a count that may include hidden parts that are not swept yet. They have expired, or
+   * a lost coordinator added them.
+   */
   countsHidden: boolean;
-  /** Of a key: no part is known of its collection. If there is none, the next one makes it anew; if there is, too long a life does less harm. */
+  /**
+   * For a key: no part of its collection is known. If there really is none, the next part creates a new collection. If
+   * there is one, living too long is the smaller harm.
+   */
   isFoundEmpty?: boolean;
-  /** Of a key: its mark has yet to name the parts that were changed. */
+  /** For a key: its mark does not name the changed parts yet. */
   hasUnnamedParts?: boolean;
-  /** Of a key: what was removed with its collection, by which state of the record. */
+  /** For a key: the dots removed with its collection, cached for one state of the record. */
   removed?: { readonly of: DottedRecord; readonly vector: VersionVector };
 }
 
@@ -201,19 +208,19 @@ export class Transaction {
   readonly #deps: TransactionDependencies;
   readonly #request: CoordinateRequest;
   readonly #seen = new Map<string, Uint8Array[]>();
-  /** Whose records were read from other nodes. */
+  /** The keys whose records were read from other nodes. */
   readonly #seenKeys: Uint8Array[] = [];
   readonly #touched = new Map<string, Touched>();
-  /** The last two that were asked for, by the very address. */
+  /** The last two lookups, matched by the identity of the address object. */
   readonly #latest: { address: Uint8Array; touched: Touched }[] = [];
-  /** What the command under way has changed, as it was before. */
+  /** The previous state of each record that the current command has changed. */
   #undo: { readonly touched: Touched; readonly record: DottedRecord | undefined }[] = [];
   #written = new Set<Collection>();
   #commands = 0;
   #gathered = 0;
   #passed = 0;
   #draws = 0;
-  /** Of keys that its commands copy as a whole: see contents.ts. */
+  /** The bytes of the keys that the commands copy as a whole: see contents.ts. */
   copiedBytes = 0;
 
   constructor(dependencies: TransactionDependencies, request: CoordinateRequest) {
@@ -229,7 +236,7 @@ export class Transaction {
     }
   }
 
-  /** From when a time to live counts. */
+  /** The time from which a TTL counts. */
   livesFromMs(): number {
     return this.#deps.clock.livesFromMs(this.nowMs);
   }
@@ -246,13 +253,13 @@ export class Transaction {
     return this.#deps.engine;
   }
 
-  /** One command, which only reads: its reply may be made later. */
+  /** Whether the request is a single read-only command, whose reply may be built later. */
   get isLoneRead(): boolean {
     const { operation } = this.#request;
     return operation.type === 'commands' && operation.isReadOnly && operation.commands.length === 1;
   }
 
-  /** Its first command has changed nothing yet: it can be run once more from its beginning, at little cost. */
+  /** Whether the first command has changed nothing yet, so that it can cheaply be run again from the start. */
   get mayRunAgain(): boolean {
     return this.#commands === 0 && this.#undo.length === 0 && this.#request.operation.type === 'commands';
   }
@@ -269,7 +276,7 @@ export class Transaction {
     return this.#deps.parts;
   }
 
-  /** For commands that know before how much they are going to write: beyond it nothing is begun. Throws TooMuch. */
+  /** Lets a command check the limit before it starts, if it knows how many records it will write. Throws TooMuch. */
   mayChange(records: number): void {
     const { changesMax } = this;
     if (records <= changesMax) return;
@@ -283,7 +290,7 @@ export class Transaction {
     return this.#deps.changesMax;
   }
 
-  /** The parts, all in memory. Throws TooMuch when those of one command are too many for that. */
+  /** Collects the parts in memory. Throws TooMuch if one command collects too many. */
   gather<Item>(parts: Iterable<Item>): Item[] {
     const all: Item[] = [];
     for (const part of parts) {
@@ -294,7 +301,7 @@ export class Transaction {
     return all;
   }
 
-  /** So many parts are gone through. Nobody else is served until the end of a transaction. Throws TooMuch. */
+  /** Counts visited parts against the limit, because a transaction blocks all other clients. Throws TooMuch. */
   passes(parts: number): void {
     const { operation } = this.#request;
     if (operation.type !== 'commands' || operation.commands.length === 1) return;
@@ -323,13 +330,13 @@ export class Transaction {
     }
   }
 
-  /** From 0 on, below `count`: the same for whoever runs the request again. */
+  /** A random integer in [0, count). Any node that runs the request again draws the same. */
   draw(count: number): number {
     const [high, low] = this.#words();
     return Math.floor(((high * TWO_21 + (low >>> 11)) / TWO_53) * count);
   }
 
-  /** Eight bytes that no other write has, but this one when it is run again. */
+  /** Eight bytes that are unique to this write, and the same when it is run again. */
   mark(): Buffer {
     const bytes = Buffer.allocUnsafe(8);
     const [high, low] = this.#words();
@@ -374,7 +381,7 @@ export class Transaction {
     return this.contextOf(this.#addressOf(key));
   }
 
-  /** A collection of which no part is left is no key, though its record may be there still: its last part has expired. */
+  /** A collection without parts has no type. Its record may still exist after its last part has expired. */
   typeOf(key: Uint8Array): KeyType | undefined {
     const address = this.#addressOf(key);
     return this.#request.isPartial !== true && this.hasNoParts(address) ? undefined : this.#typeAt(address);
@@ -395,7 +402,7 @@ export class Transaction {
   /** Runs the operation on the key's own record. Throws Refused. */
   change(key: Uint8Array, operation: SingleOperation): OperationResult {
     const address = this.#addressOf(key);
-    // A collection whose last part has expired is in nobody's way.
+    // A collection whose last part has expired must not block the operation.
     const type = this.#typeAt(address);
     if (type !== undefined) this.#isEmptied(address, type);
     return this.apply(address, operation);
@@ -406,12 +413,12 @@ export class Transaction {
     return this.change(key, DELETE_HELD).applied;
   }
 
-  /** The collection under the key, be it there or not. Throws Refused where the key is of another type. */
+  /** The collection under the key, whether it exists or not. Throws Refused if the key has another type. */
   collection(key: Uint8Array, type: KeyType): Collection {
     const address = this.#addressOf(key);
     const found = this.#typeAt(address);
     const isThere = found !== undefined && !this.#isEmptied(address, found);
-    // Many are not counted for that.
+    // A large collection is not counted just for this check.
     if (found === type && this.#request.isPartial && this.ledger.of(address).stored <= LARGE)
       this.#touch(address).isFoundEmpty = this.hasNoParts(address);
     if (!isThere || found === type) return new Collection(this, this.#touch(address), type, isThere);
@@ -424,7 +431,10 @@ export class Transaction {
     return new Collection(this, this.#touch(address), type, true).size;
   }
 
-  /** The last part has expired, or was taken away where nobody could know that it was the last: then the key goes, too. */
+  /**
+   * Deletes the key and returns true if its last part has expired, or was removed by a node that could not know that it
+   * was the last.
+   */
   #isEmptied(address: Buffer, type: KeyType): boolean {
     if (type === 'string' || !this.mayEmpty) return false;
     if (this.#sizeOf(address, type) > 0) return false;
@@ -432,7 +442,7 @@ export class Transaction {
     return true;
   }
 
-  /** What is found to have no parts has none. */
+  /** Whether a collection in which no parts are found may be treated as empty. */
   get mayEmpty(): boolean {
     const { isPartial, operation } = this.#request;
     return isPartial !== true && !(operation.type === 'commands' && operation.isReadOnly);
@@ -494,14 +504,14 @@ export class Transaction {
     return touched;
   }
 
-  /** Of a part, what was not removed with its collection. */
+  /** For a part: what was not removed with its collection. */
   #notRemoved(address: Uint8Array, record: DottedRecord | undefined): DottedRecord | undefined {
     const left = this.notRunAgain(address, record);
     if (left === undefined || !isPart(address)) return left;
     return withoutRemoved(left, this.removedOf(keyAddressOf(address)));
   }
 
-  /** Of a part, what was not made by a write that another coordinator has run again. */
+  /** For a part: the record without the first run of any write that another coordinator has run again. */
   notRunAgain(address: Uint8Array, record: DottedRecord | undefined): DottedRecord | undefined {
     if (record === undefined || !isPart(address)) return record;
     const keyAddress = keyAddressOf(address);
@@ -513,13 +523,13 @@ export class Transaction {
     return rerunsIn(this.#touch(keyAddress).record?.values ?? []);
   }
 
-  /** As others may have it already; undefined: it is over, and forgotten. */
+  /** The record without former actors, as other nodes may already have it; undefined if it is over and forgotten. */
   #present(record: DottedRecord): DottedRecord | undefined {
     const { stable } = this.#deps;
     return isForgotten(record, stable, this.nowMs) ? undefined : withoutFormerActors(record, stable);
   }
 
-  /** What only reads may be run as often as anybody likes. */
+  /** Whether this is a repeated write. Read-only commands may safely run any number of times. */
   get #isRepeated(): boolean {
     const { sending, operation } = this.#request;
     return sending?.repeated === true && !(operation.type === 'commands' && operation.isReadOnly);
@@ -538,13 +548,13 @@ export class Transaction {
     const { record } = key;
     if (record === undefined) return VersionVector.EMPTY;
     if (key.removed?.of !== record) {
-      // A key that has expired is no more, whether expiry has come to it or not.
+      // An expired key no longer exists, whether or not expiry has processed it.
       key.removed = { of: record, vector: removedIn(stripExpired(record, this.nowMs)) };
     }
     return key.removed.vector;
   }
 
-  /** The part as readers may take it. */
+  /** The part as readers see it. */
   part(address: Uint8Array): DottedRecord | undefined {
     const { record, key } = this.#touch(address);
     return record && partShown(record, this.#removedWith(key as Touched));
@@ -577,22 +587,23 @@ export class Transaction {
     if (applied.record !== undefined) this.#replace(touched, rules.reduce(address, applied.record));
     const isCollection = hasMark(touched.record);
     const isDeleted = operation.type === 'delete' && applied.result.applied;
-    // To go through the parts of what was deleted would take longer with each that the transaction has looked at.
+    // Start afresh after a delete: otherwise each part that the transaction has looked at would slow down later scans.
     if (!ofPart) [touched.ends, touched.ranks] = isDeleted ? [{ isEmpty: true }, new MemberRanks([])] : [{}, undefined];
     if (!ofPart) touched.orders = undefined;
     if (!ofPart && !isCollection) touched.size = isDeleted ? 0 : undefined;
     return applied.result;
   }
 
-  /** What is to be written where the record of the key becomes this one. */
+  /** Replaces the key's record, and returns all records that must be written. */
   replace(address: Uint8Array, record: DottedRecord): readonly Changed[] {
     this.#replace(this.#touch(address), record);
     return this.changes();
   }
 
   /**
-   * Who has not heard yet that a collection was deleted may go on with a counter in it. Its next delta has the sum of the whole run, of which only what
-   * the delete had not seen is to count. So each counter leaves a tombstone, which tells how far it was seen.
+   * A node that has not heard of a collection's deletion may keep adding to a counter in it. Its next delta holds the
+   * sum of the whole run, but only what the delete had not seen must count. So each counter leaves a tombstone that
+   * records how much was seen.
    */
   #replace(touched: Touched, record: DottedRecord): void {
     const before = touched.record;
@@ -605,14 +616,14 @@ export class Transaction {
       if (base === undefined || !base.values.some(isOfCounter)) continue;
       const { dot } = this.#deps.stamp(0);
       const { stable } = this.#deps;
-      // What was deleted before is forgotten when it would have been.
+      // A part that was already deleted keeps its time, so that it is not forgotten later than before.
       const wasDeleted = base.values.every(({ tombstone }) => tombstone);
       const hybridTime = wasDeleted ? Math.min(newestTimeOf(base), latest) : latest;
       this.#set(part, applyWrite(base, { dot, hybridTime, stable, value: 'tombstone', supersedes: 'held' }));
     }
   }
 
-  /** Parts of the key that have been added to. */
+  /** The key's parts that are counters. */
   #countersOf(key: Touched): readonly Touched[] {
     const { mayCount, stored } = this.ledger.of(key.address);
     if (mayCount && stored <= COUNTERS_MAX) {
@@ -626,7 +637,7 @@ export class Transaction {
     return key.parts.filter(({ record }) => record?.values.some(isOfCounter));
   }
 
-  /** What was removed is not built on. */
+  /** The base for a write to the part, without what was removed. */
   #baseOfPart({ key, record }: Touched): DottedRecord | undefined {
     return record && baseOfPart(record, this.#removedWith(key as Touched));
   }
@@ -640,7 +651,7 @@ export class Transaction {
       return;
     }
     const isNew = before?.collection !== 'mark';
-    // To name many parts with each command would take the square of their number.
+    // Naming all changed parts after every command would take quadratic time.
     const namesLater = this.#isRepeated && !isLast && touched.parts.length > NAMED_AT_ONCE;
     touched.hasUnnamedParts = namesLater;
     const deadlineMs = isNew || touched.isFoundEmpty ? undefined : deadlineMsOf(before);
@@ -685,7 +696,7 @@ export class Transaction {
     for (const [kind, order] of orders) this.move(order, kind, part, before);
   }
 
-  /** Keeps the order right. `before`: the record of the part when it was put there. */
+  /** Moves the part within the order. `before` is the part's record when it was last placed. */
   move(order: PartOrder, kind: OrderKind, part: Touched, before: DottedRecord | undefined): void {
     const from = this.#placeOf(kind, part, before);
     const to = this.#placeOf(kind, part, part.record);
@@ -694,7 +705,7 @@ export class Transaction {
     if (to !== undefined) order.changed(to, 1);
   }
 
-  /** What the part is ordered by where it has that record; undefined: it is not in the collection. */
+  /** The part's sort key, given this record; undefined if the part is not in the collection. */
   #placeOf(kind: OrderKind, { address, key }: Touched, record: DottedRecord | undefined): Buffer | undefined {
     const shown = record && partShown(record, this.#removedWith(key as Touched));
     const value = shown && winner(shown, this.nowMs);
@@ -703,7 +714,7 @@ export class Transaction {
     return kind === 'names' ? name : orderOfScore(scoreOf(value.bytes), name);
   }
 
-  /** Its mark is to be written at the end of the command. */
+  /** Notes that the collection's mark must be written at the end of the command. */
   wrote(collection: Collection): void {
     this.#written.add(collection);
   }
@@ -741,7 +752,7 @@ export class Collection {
     this.#wasThere = wasThere;
   }
 
-  /** What is told of it may be told in slices. */
+  /** Whether a reply about the collection may be sent in slices. */
   get mayBeLong(): boolean {
     return this.transaction.isLoneRead;
   }
@@ -765,8 +776,8 @@ export class Collection {
   }
 
   /**
-   * How many parts readers are shown. In `size` of a large collection, what a lost coordinator had added counts until it is taken away: who counts places
-   * from the end would miss as many.
+   * The number of parts that readers see. For a large collection, `size` also counts parts added by a lost coordinator
+   * until they are swept, so positions counted from the end would be off by that many.
    */
   get exactSize(): number {
     const { size } = this;
@@ -777,13 +788,14 @@ export class Collection {
     return (this.#key.size = exact);
   }
 
-  /** What is kept of all parts, with what this transaction has changed. */
+  /** Counts the stored parts, adjusted for this transaction's changes. */
   #count(): number {
     const { ledger } = this.transaction;
     const removed = this.transaction.removedOf(this.keyAddress);
     const known = ledger.of(this.keyAddress);
     const isSame = removed.equals(known.removed);
-    // What has expired, and what a lost coordinator had added, is counted until it is taken away: of a small one that can be told apart.
+    // The ledger counts expired parts, and those added by a lost coordinator, until they are swept. A small collection
+    // is counted exactly instead.
     const isExact = known.stored > LARGE || (!known.mayExpire && !known.mayHaveFirstRuns);
     const isSure = !this.transaction.isUncounted;
     const isKnown = isSure && known.live !== undefined && isExact && (isSame || known.stored === 0);
@@ -795,7 +807,7 @@ export class Collection {
     return size;
   }
 
-  /** What the part adds to the number of those that are kept. */
+  /** How the part changes the stored count: -1, 0 or 1. */
   #newIn({ address, record, before }: Touched): number {
     const removed = this.transaction.removedOf(this.keyAddress);
     const { nowMs } = this.transaction;
@@ -835,18 +847,20 @@ export class Collection {
     return result;
   }
 
-  /** True when there was no such part. `bound`: of a score that replaces only lesser ones, or only greater ones. */
+  /** Returns true if the part is new. `bound` lets a score replace only lower scores, or only higher ones. */
   put(name: Uint8Array, value: Uint8Array, bound?: Bound): boolean {
     return this.change(name, { type: 'put', value, supersedes: 'held', answer: 'presence' }, bound).value === undefined;
   }
 
-  /** True when there was one. */
+  /** Returns true if the part existed. */
   remove(name: Uint8Array): boolean {
     if (!this.has(name)) return false;
     return this.change(name, DELETE_HELD).applied;
   }
 
-  /** Of distinct parts that are there. Where they are many, and all, one write does it. */
+  /**
+   * Removes parts, which must be distinct and exist. If they are all parts of a large collection, one write does it.
+   */
   removeAll(names: readonly Uint8Array[]): void {
     const isOne = names.length > LARGE && names.length >= this.size && this.transaction.mayEmpty;
     if (isOne) {
@@ -857,22 +871,22 @@ export class Collection {
     for (const name of names) this.remove(name);
   }
 
-  /** Counts as changed, though no part is. */
+  /** Marks the collection as changed, although no part is. */
   touch(): void {
     this.transaction.wrote(this);
   }
 
-  /** All that were changed by the command are there: the key says so. */
+  /** Writes the key's mark, after the command has changed all its parts. */
   settle(): void {
     this.transaction.writeMark(this.keyAddress, this.type, this.size > 0);
   }
 
-  /** In the order of their names. What is changed while they are walked over may or may not be told. */
+  /** Yields the parts in name order. Changes made during the iteration may or may not be seen. */
   *parts(range: PartRange = {}): Generator<Part> {
     if (!this.#wasThere && this.#key.size === undefined) return;
     const isOpen = (range.reverse ? range.until : range.from) === undefined;
     if (!isOpen || this.#key.parts.length === 0) return yield* this.#parts(range);
-    // What this transaction has taken from an end is not passed over each time.
+    // Do not skip again and again over what this transaction has popped from an end.
     const { first, last, isEmpty } = this.#key.ends;
     if (isEmpty) return;
     const until = last && Buffer.concat([last, ZERO]);
@@ -936,14 +950,14 @@ export class Collection {
     return undefined;
   }
 
-  /** So many parts from that place on, in the order of names. */
+  /** Up to `count` parts from position `place` on, in name order. */
   slice(place: number, count: number): Iterable<Part> {
     const { from, pass } = this.#startOf('names', place);
     this.transaction.passes(Math.min(pass, this.size));
     return sliceOf(this.parts({ from }), pass, count);
   }
 
-  /** The same, of the members of a sorted set by score. */
+  /** Like `slice`, for the members of a sorted set in score order. */
   scoredSlice(place: number, count: number): Iterable<ScoredMember> {
     const { from, pass } = this.#startOf('scores', place);
     this.transaction.passes(Math.min(pass, this.size));
@@ -969,7 +983,7 @@ export class Collection {
     return this.#order('names') !== undefined;
   }
 
-  /** Of a large collection, with what this transaction has changed. */
+  /** The position index of a large collection, including this transaction's changes. */
   #order(kind: OrderKind): PartOrder | undefined {
     if (this.size < PASSED_MAX) return undefined;
     const order = this.#key.orders?.get(kind) ?? this.#orderNow(kind);
@@ -980,7 +994,7 @@ export class Collection {
     return order;
   }
 
-  /** Where the transaction has changed something this is a copy, which further changes move. */
+  /** If the transaction has changed parts, this returns a copy, which later changes update. */
   #orderNow(kind: OrderKind): PartOrder | undefined {
     const changed = this.#key.parts.filter(({ record, before }) => record !== before);
     const held = this.#heldOrder(kind, changed.length > 0);
@@ -992,7 +1006,7 @@ export class Collection {
     return order;
   }
 
-  /** Of the parts that are kept here. Undefined: they are yet to be counted, or the transaction has deleted them. */
+  /** The order of the stored parts. Undefined if they are not counted yet, or the transaction has deleted them. */
   #heldOrder(kind: OrderKind, isChanged: boolean): PartOrder | undefined {
     const { transaction, keyAddress } = this;
     const { ledger } = transaction;
@@ -1004,7 +1018,7 @@ export class Collection {
         order.isAwaited = true;
         throw new StillCounting();
       }
-      // To pass half of them takes less time than to count all in one go.
+      // Scanning half of the parts is faster than counting all of them in one go.
       if (counted >= COUNTED_AT_ONCE && isChanged) return undefined;
       const names = firstNames(kind === 'names' ? this.#held(next) : this.#heldScores(next));
       order.count(names);
@@ -1013,7 +1027,7 @@ export class Collection {
     return order;
   }
 
-  /** Those that are kept here, as they are kept. */
+  /** Yields the stored parts, without this transaction's changes. */
   *#held({ from, until, reverse = false }: PartRange): Generator<Part> {
     const { engine, ledger, nowMs } = this.transaction;
     const removed = this.transaction.removedOf(this.keyAddress);
@@ -1022,7 +1036,7 @@ export class Collection {
     // All that is still there was deleted, and is yet to be taken away.
     if (!removed.isEmpty && isSure && removed.includes(known.seen)) return;
     const prefix = storageKey(this.keyAddress, FAMILY.records, Buffer.from([this.#code]));
-    // What was taken from the ends of a list stays as a tombstone for a while: it is not passed over each time.
+    // Elements popped from a list stay as tombstones for a while. Start past them.
     const end = this.type !== 'list' || (reverse ? until : from) !== undefined ? undefined : reverse ? 'last' : 'first';
     const start = end === 'first' ? known.first : from;
     const stop = end === 'last' && known.last !== undefined ? Buffer.concat([known.last, ZERO]) : until;
@@ -1065,8 +1079,8 @@ export class Collection {
   }
 
   /**
-   * A walk has passed many removed parts, the last under this name. `end`: it began there, and has found no other. A command that can be run again does not
-   * pass them a second time; any other goes on.
+   * Called when a scan has skipped many removed parts; `name` is the last. `end` is set if the scan began at that end
+   * and found no live part. A command that can be run again restarts and does not skip them twice; any other continues.
    */
   #shorten(end: 'first' | 'last' | undefined, name: Buffer): void {
     const { ledger, mayRunAgain, isUncounted } = this.transaction;
@@ -1095,7 +1109,7 @@ export class Collection {
     for (; own[next] !== undefined; next += order) yield memberAt(own[next] as Buffer);
   }
 
-  /** Of the members that this transaction has looked at, those that are there. */
+  /** The live members among those that this transaction has looked at. */
   #ranks(): MemberRanks<Touched> {
     const ranks = (this.#key.ranks ??= new MemberRanks(this.#key.parts));
     ranks.update(({ address }) => {
@@ -1112,7 +1126,8 @@ export class Collection {
   *#heldScores({ from = NOTHING, until, reverse = false }: PartRange): Generator<ScoredMember> {
     const removed = this.transaction.removedOf(this.keyAddress);
     const known = removed.isEmpty ? undefined : this.transaction.ledger.of(this.keyAddress);
-    // Until all that was removed with the set is taken away, a member may stand where that has put it. A few are put in order here.
+    // Until the removed members are swept, the score index may have a member at a stale position. A small set is sorted
+    // here instead.
     if (known !== undefined && known.live === undefined && known.stored <= LARGE) {
       const orders = [...this.#held({})].map(({ name, value }) => orderOfScore(scoreOf(value.bytes), name));
       orders.sort(Buffer.compare);
@@ -1133,7 +1148,7 @@ export class Collection {
   }
 }
 
-/** To the record behind the prefix that the last of the names stands for, which is taken from them. False: none is left. */
+/** Pops names and seeks to each one's record under the prefix, until one exists. Returns false if none is left. */
 function seekLast(cursor: Cursor, prefix: Buffer, names: string[]): boolean {
   for (let name = names.pop(); name !== undefined; name = names.pop()) {
     const key = Buffer.concat([prefix, Buffer.from(name, 'latin1')]);
@@ -1143,12 +1158,12 @@ function seekLast(cursor: Cursor, prefix: Buffer, names: string[]): boolean {
   return false;
 }
 
-/** Without what was removed; what it had seen stays known, where more than that was seen. */
+/** The record without what was removed. Its context is kept if it has seen more than what was removed. */
 function baseOfPart(record: DottedRecord, removed: VersionVector): DottedRecord | undefined {
   return partShown(record, removed) ?? (removed.includes(record.context) ? undefined : record);
 }
 
-/** The part is another one than before, or is looked at for the first time. */
+/** Called when the part has changed, or is looked at for the first time. */
 function noteChange(key: Touched, part: Touched): void {
   key.ranks?.note(part);
   const { first, last, isEmpty } = key.ends;
@@ -1159,7 +1174,7 @@ function noteChange(key: Touched, part: Touched): void {
   if (last !== undefined && Buffer.compare(name, last) > 0) key.ends.last = name;
 }
 
-/** By which they are ordered; as many as are counted at once. */
+/** The sort keys of the first COUNTED_AT_ONCE parts. */
 function firstNames(parts: Iterable<Part | ScoredMember>): Buffer[] {
   const names: Buffer[] = [];
   for (const each of parts) {
@@ -1180,7 +1195,7 @@ function isLive(record: DottedRecord | undefined, removed: VersionVector, nowMs:
   return shown !== undefined && winner(shown, nowMs) !== undefined;
 }
 
-/** So many, after those that are passed. */
+/** Skips `pass` items, then yields up to `count`. */
 export function* sliceOf<Item>(items: Iterable<Item>, pass: number, count: number): Generator<Item> {
   let place = 0;
   if (count <= 0) return;
