@@ -2,9 +2,9 @@ import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 
 /**
- * From now on the process ends when it exits, be it by `process.exit` or by an error that nobody has caught. Node.js then waits for the threads in which V8
- * compiles functions. One of them that finds no room in the heap waits until the main thread has collected garbage, and neither ever goes on
- * (nodejs/node#54918). Right after a collection there is room.
+ * Makes sure that the process really ends on `process.exit` or an uncaught error. At exit, Node.js waits for V8's
+ * compiler threads. If one of them finds no room in the heap, it waits for the main thread to collect garbage, and both
+ * deadlock (nodejs/node#54918). Right after a collection there is room.
  */
 export function makeExitCertain(): void {
   process.on('exit', () => {

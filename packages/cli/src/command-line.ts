@@ -26,7 +26,7 @@ export function createProgram({ name, description, version }: ProgramDescription
     .configureOutput({
       writeOut: (text) => terminal.out(text.trimEnd()),
       writeErr: (text) => terminal.err(text.trimEnd()),
-      // `runProgram` tells every failure, so that all look alike.
+      // `runProgram` prints every failure, so that all look alike.
       outputError: () => {},
     });
 }
@@ -37,7 +37,7 @@ export function typedFlags(command: Command): Readonly<Record<string, unknown>> 
   return Object.fromEntries(entries.filter(([name]) => command.getOptionValueSourceWithGlobals(name) === 'cli'));
 }
 
-/** Parses and runs. Answers the exit code; every failure has been told on the terminal by then. */
+/** Parses and runs. Returns the exit code; any failure has been printed by then. */
 export async function runProgram(program: Command, args: readonly string[], terminal: Terminal): Promise<number> {
   try {
     await program.parseAsync([...args], { from: 'user' });
@@ -52,7 +52,7 @@ export async function runProgram(program: Command, args: readonly string[], term
 interface Failure {
   readonly code: string;
   readonly exitCode: number;
-  /** Undefined: all has been printed. */
+  /** Undefined if everything has already been printed. */
   readonly message: string | undefined;
 }
 
@@ -69,7 +69,10 @@ function failureOf(error: unknown, hint: string): Failure {
   return { code: 'CLI_BAD_USAGE', exitCode: EXIT_CODES.usage, message: isHelp ? undefined : `${text}; ${hint}` };
 }
 
-/** For people one line behind the program's name; with `--json` one line of JSON. Both on stderr: stdout has results only. */
+/**
+ * Prints one line after the program's name, or with `--json` one line of JSON. Both go to stderr: stdout is only for
+ * results.
+ */
 function tell(
   { code, exitCode, message }: Failure,
   { name, json, terminal }: { readonly name: string; readonly json: boolean; readonly terminal: Terminal },
@@ -77,20 +80,20 @@ function tell(
   terminal.err(json ? JSON.stringify({ error: { code, message, exitCode } }) : `${name}: ${message}`);
 }
 
-/** By the words themselves: what could not be parsed has no flags. */
+/** Looks at the raw arguments, because a command line that could not be parsed has no flags. */
 function wantsJson(args: readonly string[]): boolean {
   const end = args.indexOf('--');
   return args.slice(0, end < 0 ? args.length : end).includes('--json');
 }
 
-/** `kvctl get`, `kvd db stat`, as far as it can be made out: each word that names a command of the one before. */
+/** The command's name, such as `kvctl get` or `kvd db stat`, as far as the arguments name known subcommands. */
 function commandOf(program: Command, args: readonly string[]): string {
   let command = program;
   let names = program.name();
   for (const [i, word] of args.entries()) {
     const next = command.commands.find((known) => known.name() === word);
     const isOfFlag = word.startsWith('-') || args[i - 1]?.startsWith('-') === true;
-    // What follows a mistyped command is meant for that one.
+    // Stop at a mistyped command: the words after it are its arguments.
     if (next === undefined && !isOfFlag && command.commands.length > 0) break;
     if (next === undefined) continue;
     command = next;

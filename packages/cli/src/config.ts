@@ -1,7 +1,7 @@
 /**
- * Where a setting's value comes from: flags, then the environment, then the config file, then the default. Whatever is not
- * understood is refused, with the setting's name, where it came from, and what is allowed: a mistyped name must not become
- * a default in silence.
+ * Where a setting's value comes from: flags, then the environment, then the config file, then the default. Whatever is
+ * not understood is refused, with the setting's name, where it came from, and what is allowed: a mistyped name must not
+ * silently fall back to a default.
  */
 import { CliError } from './errors.ts';
 import {
@@ -34,7 +34,7 @@ interface Found {
   readonly origin: string;
 }
 
-/** Names the config file itself; a flag and a variable, but no key of the file. */
+/** Names the config file. It can be a flag or a variable, but not a key of the file. */
 export const CONFIG_VARIABLE = 'KVD_CONFIG';
 
 export function environmentName(name: string): string {
@@ -77,7 +77,7 @@ function find(setting: Setting, sources: ConfigSources, file: Readonly<Record<st
   return { value: file[setting.name], origin: `from "${setting.name}" in ${sources.file?.path}` };
 }
 
-/** Flags and variables are text; only plain decimal digits become a number, and `true` or `false` what they say. */
+/** Flags and variables are text. Only plain decimal digits become a number, and only `true` or `false` a boolean. */
 function fromText(setting: Setting, value: unknown): unknown {
   if (setting.isBoolean && (value === 'true' || value === 'false')) return value === 'true';
   return setting.isNumber && typeof value === 'string' && /^\d+$/.test(value) ? Number(value) : value;
@@ -96,10 +96,13 @@ function fileEntries(schema: SettingsSchema, file: ConfigFile | undefined): Read
   return content as Readonly<Record<string, unknown>>;
 }
 
-/** Kubernetes puts variables into every pod about each service: about one called `kvd`, or `kvd-…`, they are nobody's mistake. */
+/**
+ * Kubernetes sets variables for each service in every pod. Those for a service named `kvd` or `kvd-…` are not typing
+ * mistakes.
+ */
 const SERVICE_LINK = /^KVD_(.+_)?(SERVICE_(HOST|PORT)(_.*)?|PORT_\d+_(TCP|UDP|SCTP)(_.*)?)$/;
 
-/** `KVD_PORT` is a setting, too, and the value tells which it is: Kubernetes says `tcp://10.0.0.1:7379`. */
+/** `KVD_PORT` is also a setting. The value shows which is meant: Kubernetes sets `tcp://10.0.0.1:7379`. */
 function isServiceLink(variable: string, value = ''): boolean {
   return SERVICE_LINK.test(variable) || (variable.endsWith('_PORT') && /^[a-z]+:\/\//.test(value));
 }

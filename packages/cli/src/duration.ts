@@ -15,7 +15,7 @@ export const DURATION_FORM = 'a duration such as 500ms, 10s, 2m, 1h or 7d (a pla
 /** Longest that a timer can wait. */
 const TIMER_MS_MAX = 2 ** 31 - 1;
 
-/** Milliseconds, whole; undefined when the text is no duration, or longer than `mostMs`: what a timer can wait. */
+/** Whole milliseconds; undefined if the text is not a duration or exceeds `mostMs` (by default the longest timer). */
 export function parseDuration(text: string, mostMs: number = TIMER_MS_MAX): number | undefined {
   const [, amount, unit] = PATTERN.exec(text.trim()) ?? [];
   if (amount === undefined || unit === undefined) return undefined;

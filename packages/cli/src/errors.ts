@@ -22,7 +22,10 @@ export interface CliErrorOptions extends ErrorOptions {
 export class CliError extends Error {
   readonly code: CliErrorCode;
   readonly exitCode: number;
-  /** The part of the message behind its last `: ` that names flags of `kvd start`, for those who have others. */
+  /**
+   * The part of the message after its last `: `, which names flags of `kvd start`. Callers with other flags can replace
+   * it.
+   */
   readonly advice: string | undefined;
 
   constructor(code: CliErrorCode, message: string, options: CliErrorOptions = {}) {

@@ -37,7 +37,7 @@ export function plainFlags(settings: Readonly<Record<string, unknown>>): readonl
   });
 }
 
-/** The secrets among the settings as variables for a process that is started: arguments are seen by everybody. */
+/** The secrets as environment variables for a child process, because everybody can see its arguments. */
 export function secretVariables(settings: SettingsOf<SettingsSchema>): Readonly<Record<string, string>> {
   const given = SECRETS.flatMap((name) => {
     const value = settings[name];

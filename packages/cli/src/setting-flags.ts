@@ -12,7 +12,7 @@ export function addSettingFlags(command: Command, schema: SettingsSchema): Comma
   );
 }
 
-/** A default is shown and not set: commander must not say that it was typed. */
+/** A default is only shown, not set: otherwise commander would report the flag as typed. */
 function toOption({ name, alias, placeholder, description, defaultValue, isBoolean }: Setting): Option {
   if (isBoolean) return new Option(`--${name}`, description);
   const shown = defaultValue === undefined ? description : `${description} (default: ${String(defaultValue)})`;

@@ -26,7 +26,7 @@ function text(pattern: RegExp, allowed: string, placeholder: string, description
   return { schema: z.string().regex(pattern), meta };
 }
 
-/** A flag without a value; `true` or `false` elsewhere. */
+/** A flag without a value. In the environment and the config file it is `true` or `false`. */
 function yesOrNo(description: string) {
   const meta: SettingMeta = { description, placeholder: 'yes', allowed: 'true or false' };
   return { schema: z.boolean(), meta };
@@ -124,7 +124,7 @@ const sharedSettings = {
   'link-bytes-per-second': linkBytes.schema.default(0).meta({ ...linkBytes.meta }),
 };
 
-/** Of the settings those that every node of a cluster is given alike. */
+/** The settings that are the same for every node of a cluster. */
 export function sharedOf(settings: z.infer<z.ZodObject<typeof sharedSettings>>): Readonly<Record<string, unknown>> {
   const names = Object.keys(sharedSettings) as (keyof typeof sharedSettings)[];
   return Object.fromEntries(names.map((name) => [name, settings[name]]));

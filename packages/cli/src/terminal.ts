@@ -5,21 +5,21 @@ import { EXIT_CODES } from './exit-codes.ts';
 export interface Terminal {
   out(line: string): void;
   err(line: string): void;
-  /** A value as it is, then a newline; without it the value is decoded and given to `out`. */
+  /** Writes raw bytes and a newline. If this method is absent, the value is decoded and given to `out`. */
   outBytes?(bytes: Uint8Array): void;
-  /** A value and nothing else. */
+  /** Writes raw bytes without a newline. */
   outRaw?(bytes: Uint8Array): void;
   /** All of standard input, to its end. */
   input?(): Promise<Buffer>;
   /** Calls back at the first Ctrl-C instead of ending; answers a function that puts things back. */
   onInterrupt?(callback: () => void): () => void;
-  /** For the shell, of a command that ends without an exception. */
+  /** The exit code of a command that ends without an exception. */
   exitCode: number;
   /** Somebody watches `err`: progress may be drawn there. */
   readonly isWatched?: boolean;
   /** Fulfilled when `out` takes more without keeping it in memory. */
   drained?(): Promise<void>;
-  /** Nobody reads `out` any more: more of it is work for nothing. */
+  /** True once nobody reads `out` any more, so more output is wasted work. */
   readonly isGone?: boolean;
 }
 
@@ -64,7 +64,7 @@ async function readInput(): Promise<Buffer> {
 export function ignoreBrokenPipes(): void {
   process.stdout.on('error', (error: NodeJS.ErrnoException) => {
     if (error.code === 'EPIPE') return;
-    // A full disk is no reader that has seen enough: what was asked for is not there.
+    // Unlike a reader that has gone, a full disk is an error: the requested output is missing.
     process.stderr.write(`the output cannot be written: ${error.message}\n`);
     process.once('exit', () => {
       process.exitCode = EXIT_CODES.failed;

@@ -8,7 +8,7 @@ export type Member = {
   readonly host: string;
   readonly port: number;
   readonly peerPort: number;
-  /** Left out where the cluster has but one. */
+  /** Absent if the cluster has only one data centre. */
   readonly datacenter?: string;
   /** The failure domain that it is in; null where the cluster has no zones. */
   readonly zone: string | null;
@@ -17,11 +17,11 @@ export type Member = {
   readonly suspectedBy: string[];
   /** `OK`, or what the node says is wrong with it. */
   readonly health: string;
-  /** By the asked node's own connections, now. */
+  /** Whether the asked node can reach the member now. */
   readonly reachable: boolean;
   /** Why the two do not talk to each other: another cluster, or another peer secret; null when neither has refused. */
   readonly refusal: string | null;
-  /** How far its wall clock is ahead of the time that the cluster goes by; null while it cannot be asked. */
+  /** How far the member's wall clock is ahead of the agreed time; null while the member cannot be asked. */
   readonly clockAheadMs: number | null;
   readonly self: boolean;
 };
@@ -32,7 +32,7 @@ export type Location = {
   readonly primary: string;
   readonly row: string[];
   readonly fallbacks: string[];
-  /** By member, those that have one. */
+  /** The zone of each member that has one. */
   readonly zones: Record<string, string>;
   readonly firstReachable: string | null;
 };

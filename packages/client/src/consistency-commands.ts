@@ -3,7 +3,7 @@ import { type ConsistencyOptions, consistencyWords, type Preset, type RequestOpt
 import type { CommandParser, ModuleCommands, RedisArgument } from './redis-client.ts';
 import { fieldsOf, listOf, numberOf, textOf } from './reply-shapes.ts';
 
-/** One of: options, a preset, causal reads on or off, or the keyspace's settings again. */
+/** One of: options, a preset, causal reads on or off, or a reset to the keyspace's settings. */
 export type SessionChange = ConsistencyOptions | { readonly preset: Preset } | { readonly causal: boolean } | 'reset';
 
 export type SessionSettings = {
@@ -38,7 +38,10 @@ const withConsistency = {
   transformReply: (reply: unknown): unknown => reply,
 } as const;
 
-/** The types let two changes into one object: both are sent, for the node refuses what silence would drop. */
+/**
+ * The types allow two changes in one object. Both are sent, so that the node refuses them and neither is silently
+ * dropped.
+ */
 function sessionWords(change: SessionChange): readonly string[] {
   if (change === 'reset') return ['RESET'];
   const words = consistencyWords(change as ConsistencyOptions);

@@ -1,6 +1,6 @@
 /** What a request asks of its replicas, and the words that say it: KVD.WITH and KVD.SESSION take the same ones. */
 
-/** Everything left out is as the session and the keyspace have it. */
+/** An option that is left out takes its value from the session and the keyspace. */
 export interface ConsistencyOptions {
   /** Replicas of the key. */
   readonly n?: number;
@@ -8,13 +8,13 @@ export interface ConsistencyOptions {
   readonly r?: number;
   /** Nodes that must hold a write. */
   readonly w?: number;
-  /** Of R, how many must be owners of the key. */
+  /** How many of the R nodes must be owners of the key. */
   readonly pr?: number;
-  /** Of W, how many must be owners of the key. */
+  /** How many of the W nodes must be owners of the key. */
   readonly pw?: number;
-  /** Of W, how many must have the write on disk. */
+  /** How many of the W nodes must have the write on disk. */
   readonly dw?: number;
-  /** Longest that the nodes try, in milliseconds. */
+  /** How long the nodes try at most, in milliseconds. */
   readonly timeoutMs?: number;
   /** `strict`: owners only. `sloppy`: other nodes stand in for owners that cannot be reached. */
   readonly mode?: 'strict' | 'sloppy';
@@ -29,7 +29,7 @@ export type Preset = 'quorum' | 'fast-read' | 'fast-write' | 'eventual' | 'one-o
 
 /** Options of one request: how many replicas, and a name under which a counter counts it once. */
 export interface RequestOptions extends ConsistencyOptions {
-  /** 1 to 64 bytes. INCR and its kin take effect once under one id, however often they are sent. */
+  /** 1 to 64 bytes. INCR and similar commands take effect once per id, however often they are sent. */
   readonly requestId?: string;
 }
 

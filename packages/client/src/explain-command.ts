@@ -8,7 +8,7 @@ export type Explanation = {
   readonly error: string | null;
   /** Microseconds from the command's arrival to its answer. */
   readonly us: number;
-  /** The reads and writes that it was made of, one for each key or two. */
+  /** The reads and writes of the command, one or two for each key. */
   readonly requests: ExplainedRequest[];
 };
 
@@ -44,7 +44,7 @@ export type ExplainedReplica = {
   readonly role: string;
   readonly state: string;
   readonly context: string | null;
-  /** How many it answered with; null: it was not asked what it holds. */
+  /** How many values the replica answered with; null if it was not asked for them. */
   readonly values: number | null;
   readonly us: number | null;
   readonly note: string;

@@ -1,9 +1,9 @@
-/** KVD.KEYSPACE: what holds for keys by their prefix, at all members of the cluster. */
+/** KVD.KEYSPACE: settings for keys by their prefix, at all members of the cluster. */
 import { type ConsistencyOptions, consistencyWords, type Preset } from './consistency.ts';
 import type { BlobStringReply, CommandParser, ModuleCommands, RedisArgument } from './redis-client.ts';
 import { type Fields, fieldsOf, listOf, numberOf, textOf } from './reply-shapes.ts';
 
-/** All keys that begin with the prefix, or all that no prefix takes. */
+/** All keys that begin with the prefix, or all keys that match no prefix. */
 export type KeyspaceTarget = { readonly prefix: RedisArgument } | 'default';
 
 /** What to set; all else stays as it was. */
@@ -12,18 +12,18 @@ export type KeyspaceChange = Omit<ConsistencyOptions, 'n'> & {
   readonly n?: number | Readonly<Record<string, number>>;
   /** What becomes of concurrent values: all are kept, or only the last one by the clock. */
   readonly rule?: 'siblings' | 'lww';
-  /** In place of r, w, pr, pw and dw. */
+  /** Sets r, w, pr, pw and dw together. */
   readonly preset?: Preset;
 };
 
-/** What holds for the keys of a keyspace, set for it or not. */
+/** The effective settings of a keyspace, whether they were set for it or not. */
 export type Keyspace = {
   /** Empty: the default keyspace. */
   readonly prefix: BlobStringReply;
   /** How often something was set for the prefix; 0: nothing is. */
   readonly version: number;
   readonly n: number;
-  /** By data centre, where that is set for it: `eu=3,us=2`. */
+  /** Copies by data centre, if set for this keyspace: `eu=3,us=2`. */
   readonly copies?: string;
   readonly r: number;
   readonly w: number;
@@ -34,7 +34,7 @@ export type Keyspace = {
   readonly durability: string;
   readonly timeoutMs: number;
   readonly rule: string;
-  /** The settings that are its own. */
+  /** The settings that were set for this keyspace itself. */
   readonly set: string[];
 };
 
@@ -42,9 +42,9 @@ export type Keyspace = {
 export type KeyspaceChanged = {
   readonly version: number;
   readonly members: number;
-  /** Members that hold it, on disk. */
+  /** Members that have the change on disk. */
   readonly holders: string[];
-  /** Members that have not heard of it yet, and will. */
+  /** Members that do not have the change yet, and will get it. */
   readonly missing: string[];
 };
 

@@ -9,7 +9,10 @@ import { keyspaceCommands } from './keyspace-commands.ts';
 import type { ModuleCommands } from './redis-client.ts';
 import { versionCommands } from './version-commands.ts';
 
-/** By their names: spelled out, the types would name files of node-redis that its package does not let everybody import. */
+/**
+ * Refers to the commands by name. Written out, the types would name files of node-redis that its package does not
+ * export.
+ */
 type KvdModule = typeof versionCommands &
   typeof consistencyCommands &
   typeof explainCommands &

@@ -11,7 +11,10 @@ export type Versions = {
 };
 
 export type PutOptions = RequestOptions & {
-  /** From a read: the write replaces what that read has seen. Without one it replaces nothing and makes a sibling. */
+  /**
+   * The context from a read: the write replaces what that read has seen. Without it, the write replaces nothing and
+   * makes a sibling.
+   */
   readonly context?: string;
   /** Lifetime in seconds. */
   readonly ex?: number;
@@ -20,7 +23,7 @@ export type PutOptions = RequestOptions & {
 };
 
 export type DelOptions = RequestOptions & {
-  /** From a read: what that read has seen is deleted. Without one, what DEL would delete. */
+  /** The context from a read: what that read has seen is deleted. Without it, this deletes what DEL would. */
   readonly context?: string;
 };
 
@@ -71,7 +74,7 @@ const put = {
     if (options.ex !== undefined) parser.push('EX', String(options.ex));
     if (options.px !== undefined) parser.push('PX', String(options.px));
   },
-  /** Stands for this write and all before it, but not for values that were left beside it. */
+  /** The returned context covers this write and all before it, but not the siblings that it left. */
   transformReply: (reply: unknown): string => textOf(reply),
 } as const;
 

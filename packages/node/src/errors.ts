@@ -15,7 +15,10 @@ export type NodeErrorCode =
 
 export interface NodeErrorDetails {
   readonly cause?: unknown;
-  /** What to do about it, in the flags of `kvd start`: the end of the message, for those who know better flags. */
+  /**
+   * The end of the message: what to do, in flags of `kvd start`. It is separate so that callers with other flags can
+   * replace it.
+   */
   readonly advice?: string;
 }
 

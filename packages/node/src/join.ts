@@ -1,6 +1,6 @@
 /**
- * A node that is to join a running cluster. It asks the members again and again, over their ports for clients, to be taken in; an operator does
- * that (`kvctl cluster join`, `commit`). Once the ring has it, it begins as a member, with that ring.
+ * Joins a running cluster. The node applies to the members repeatedly, on their client ports, until an operator admits
+ * it (`kvctl cluster join`, `commit`). Once it is in the ring, it starts as a member with that ring.
  *
  *   --join HOST:PORT ─► KVD.CLUSTER APPLY at every member, each second ─► the ring names this node ─► it starts
  */
@@ -12,7 +12,7 @@ import type { Runtime } from './runtime/runtime.ts';
 
 const ASK_EVERY_MS = 1000;
 const PATIENCE_MS = 2000;
-/** What will be answered the next time, too: a wrong password, or another member of that name. */
+/** Errors that a retry would get again: a wrong password, or another member with that name. */
 const REFUSAL = /^-(NOAUTH|WRONGPASS|NOPERM|ERR kvd: )/;
 const ANSWER_BYTES_MAX = 16 * 1024 * 1024;
 
@@ -29,11 +29,11 @@ export interface Accepted {
 
 export interface JoinOptions {
   readonly applicant: Applicant;
-  /** It may be a member already, with a new disk and another address. */
+  /** The node may already be a member, with a new disk and another address. */
   readonly hasMoved: boolean;
-  /** Any member. */
+  /** The address of any member. */
   readonly at: ClientAddress;
-  /** '' where there is none. */
+  /** '' if no password is set. */
   readonly password: string;
   readonly runtime: Pick<Runtime, 'network' | 'timers' | 'log' | 'waitsToJoin'>;
   readonly isStopped: () => boolean;
@@ -72,7 +72,8 @@ export async function waitToJoin(options: JoinOptions): Promise<Accepted> {
     let answered = 0;
     let why = '';
     let obstacle: string | undefined;
-    // The first answer names the others, which are asked in the same round: once it tells that it waits, an operator can go to any member.
+    // The first answer names the other members, and they are asked in the same round. So once this node reports that it
+    // waits, an operator can use any member.
     for (let i = 0; i < members.length && !isStopped(); i++) {
       const member = members[i] as ClientAddress;
       const answer = await ask(options, member).catch((error: Error) => error);
@@ -101,13 +102,13 @@ export async function waitToJoin(options: JoinOptions): Promise<Accepted> {
 
 interface Answer {
   readonly members: readonly ClientAddress[];
-  /** Why an operator could not have it join. */
+  /** Why an operator could not admit the node. */
   readonly obstacle: string | undefined;
-  /** Once the node is a member. */
+  /** Set once the node is a member. */
   readonly accepted?: Accepted;
 }
 
-/** Throws for what no member has said. */
+/** Throws if the text is not a member's answer. */
 function parseAnswer(text: string): Answer {
   const { clusterId, generation, members, obstacle, ring } = JSON.parse(text) as Answer &
     Readonly<Record<'clusterId' | 'ring', string | undefined>> & { readonly generation: number };
@@ -143,7 +144,7 @@ function ask(
         if (reply === undefined) return end(() => reject(new Error('no reply of a member')));
         if (reply.startsWith('-')) {
           const text = reply.slice(1).replace(/^ERR (kvd: )?/, '');
-          // A member that is busy, or only starts, is asked again.
+          // A member that is busy or still starting is asked again.
           if (!REFUSAL.test(reply)) return end(() => reject(new Error(text)));
           return end(() =>
             reject(
@@ -170,7 +171,7 @@ function encodeCommand(words: readonly string[]): Buffer {
   return Buffer.from(`*${words.length}\r\n${parts.join('')}`);
 }
 
-/** The last of so many replies, or the first that is an error, with its '-'; undefined: not all of it has come. */
+/** The last of `count` replies, or the first error (with its '-'); undefined if the replies are incomplete. */
 function lastReply(bytes: Buffer, count: number): string | undefined {
   let at = 0;
   let text = '';

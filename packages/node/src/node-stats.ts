@@ -1,4 +1,4 @@
-/** What a node tells of itself: flat numbers, for INFO, kvctl and later metrics. */
+/** The statistics of a node as flat numbers, for INFO, kvctl and metrics. */
 import type { Engine } from '@kvd/lsm';
 import type { Driver } from './requests/driver.ts';
 import type { NodeParts } from './requests/node-parts.ts';
@@ -10,7 +10,7 @@ export interface StatsSources {
   readonly engine: Engine;
   readonly parts: NodeParts;
   readonly driver: Driver;
-  /** Of background/damage-repair.ts. */
+  /** The counters of background/damage-repair.ts. */
   readonly damage: object;
 }
 

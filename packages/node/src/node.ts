@@ -90,25 +90,28 @@ const TIME_LOOKED_FOR_MS = 10;
 const ROOM_LOOKED_FOR_MS = 500;
 const ADVERTISED =
   'give --advertise the address of this node; if that member has moved, too, say where to with --initial-members';
-/** Hint ids of one incarnation begin here times the incarnation. */
+/** The hint ids of an incarnation start at this number times the incarnation. */
 const HINT_IDS_PER_INCARNATION = 2 ** 32;
 
-/** What others may have to say to a new directory is waited for no longer than this, where they do not answer. */
+/** How long a node with a new directory waits to hear from members that do not answer. */
 const HEAR_MS_MAX = 3000;
 const HEAR_EVERY_MS = 5;
-/** The longest wait between two calls of a peer, spread by chance, and time for the call. */
+/** The longest wait between two connection attempts of a peer, with jitter, plus time to connect. */
 const CALLED_MS_MAX = 1.5 * TRANSPORT_DEFAULTS.reconnectMaxMs + 250;
-/** Writes that take longer are left to their clients' nodes, which look for another coordinator. */
+/** Writes that take longer than this are left to their entry nodes, which look for another coordinator. */
 const DISMISS_MS = 2000;
-/** What cannot be read for so long is damaged: till then it may be a cable, or a controller that begins anew. */
+/** Data that is unreadable for this long counts as damaged. A shorter failure may be a cable or a controller reset. */
 const UNREADABLE_MS = 10_000;
-/** Another process that runs as this node answers within this time. Where nothing listens, the answer comes at once, as a rule. */
+/**
+ * Another process that runs as this node answers within this time. If nothing listens, the connection usually fails at
+ * once.
+ */
 const TWIN_MS = 1000;
-/** A node that is no member any more stays for so long. */
+/** How long a node keeps running after it has stopped being a member. */
 const LEAVE_MS = 1000;
-/** A later ring that others go by is waited for no longer than this. */
+/** The longest wait for a newer ring that other members use. */
 const RING_MS_MAX = 1000;
-/** So often a node takes a later incarnation within one process. More often means that it has a twin. */
+/** How often one process may take a later incarnation. More often means that another process runs as this node. */
 const REBIRTHS_MAX = 3;
 
 interface Loaded {
@@ -131,17 +134,17 @@ export class KvdNode {
   #failure: Error | undefined;
   /** The incarnation that others know of this node, while it is later than its own. */
   #outgrownBy: number | undefined;
-  /** This process has begun the data directory, under the number that the ring names. */
+  /** True if this process has created the data directory, with the directory number that the ring names. */
   #hasNewDirectory = false;
-  /** The ring in the data directory had this node no more when it was started. */
+  /** True if, at the start, the ring in the data directory no longer had this node. */
   hadLeft = false;
-  /** It is none any more since another node has its name. */
+  /** True if this node is no longer a member because another node has its name. */
   isReplaced = false;
   #isLeaving = false;
-  /** Of that, what the directory does not say. */
+  /** What is known about that later incarnation and is not stored in the directory. */
   #outgrownState: Outgrown | undefined;
   #rebirths = 0;
-  /** The start, or the last time that the node began again; it never rejects. */
+  /** The start or the latest restart of the node. It never rejects. */
   #starting: Promise<void> | undefined;
   #stopping: Promise<void> | undefined;
   #copies: Copies | undefined;
@@ -154,7 +157,7 @@ export class KvdNode {
   /** What runs in the background beside the driver. */
   #jobs: readonly { stop(): void }[] = [];
   #services: NodeServices | undefined;
-  /** What CONFIG SET has changed holds until the process ends, also when the node begins again meanwhile. */
+  /** Changes by CONFIG SET last until the process ends, even if the node restarts within the process. */
   readonly #liveSettings = liveSettings();
   readonly #access: Access;
   #startedMs = 0;
@@ -187,8 +190,9 @@ export class KvdNode {
   }
 
   /**
-   * Why another node must not be stopped now: copies here lack data that others hold; `undefined`: none does. Owners that nobody has
-   * ever heard of are not waited for, else the nodes of a new cluster could not be started one after the other.
+   * Why another node must not be stopped now: copies here lack data that others hold. `undefined` if no copy does.
+   * Owners that were never heard of are not waited for; otherwise the nodes of a new cluster could not be started one
+   * by one.
    */
   get filling(): string | undefined {
     const copies = this.#copies;
@@ -196,7 +200,7 @@ export class KvdNode {
     return `being filled, ${Math.floor(copies.progress.share * 100)} %; do not stop another node`;
   }
 
-  /** What metrics are made of; `undefined` while there is nothing to tell yet, or no more. */
+  /** The sources of the metrics; `undefined` while the node is not running. */
   metricSources(): MetricSources | undefined {
     const services = this.#services;
     const server = this.#server;
@@ -226,7 +230,7 @@ export class KvdNode {
     try {
       await opened;
     } catch (error) {
-      // Why it did not start matters more than what else went wrong then.
+      // The reason why the start failed matters more than an error while stopping.
       await this.stop().catch((also: Error) => this.#runtime.log('warn', 'stop-failed', { error: also.message }));
       throw error;
     }
@@ -253,7 +257,7 @@ export class KvdNode {
 
   async #stop(): Promise<void> {
     this.#phase = 'stopping';
-    // A start that is under way sees the phase and ends. Only then is all that it opens known, and can be closed.
+    // A start in progress sees the phase and ends. Only then do we know all that it opened and can close it.
     await this.#starting;
     await this.#leave();
     await this.#engine?.close();
@@ -265,7 +269,7 @@ export class KvdNode {
     if (this.#phase !== 'starting') throw new NodeError('NODE_STOPPED', 'the node was stopped while it started');
   }
 
-  /** Answers nobody any more; the data stay open. */
+  /** Stops answering clients and peers. The data stays open. */
   async #leave(): Promise<void> {
     await this.dismissClients();
     this.#fillWatch?.stop();
@@ -312,7 +316,7 @@ export class KvdNode {
     return { identity: { nodeId: id, clusterId, generation }, ring, directory };
   }
 
-  /** `first`: what a new directory begins with; undefined: there is one, of a node that has joined. */
+  /** `first`: the initial state of a new directory; undefined if the node has joined before and has a directory. */
   async #run(first: FirstStart | undefined): Promise<void> {
     this.#refuseStopped();
     const { engine, parts, identity } = await this.#load(first);
@@ -330,16 +334,17 @@ export class KvdNode {
       if (this.#phase === 'ready' && isForWantOfRoom(error)) this.#starting = this.#openAgain(engine, error);
       else this.#engineFailed(error);
     });
-    // The other members are told at once, of the end of a trouble too.
+    // Tell the other members at once, also when a problem has ended.
     engine.events.subscribe(() => void this.#health(driver));
     this.#fillWatch?.wake();
     await promised((done) => parts.transport.start(done));
     driver.tick();
-    // No copy can be taken for whole before its records are counted.
+    // A copy cannot count as whole before its records are counted.
     parts.counting.wake();
     if (parts.votes.mayHaveForgottenOthers(parts.placement.ring)) {
       await this.#awaitCallers(parts);
-      // It is no cluster of its own: what the others have written is not here. They may say later that they knew it.
+      // The node belongs to a larger cluster, so it lacks what the others have written. They may report later that they
+      // knew it.
       if (parts.placement.ring.members.length > 1) this.#forgetCopies(parts.copies);
     }
     if (parts.copies.progress.missing > 0) await this.#hearOthers(parts, driver);
@@ -360,8 +365,9 @@ export class KvdNode {
   }
 
   /**
-   * Another process that answers as this member, where the ring has it, would lose its place to this one: the directory is a copy. Where this
-   * node is to listen itself, the port tells: it is free, or in use.
+   * Refuses to start if another process answers as this member at its address in the ring. Then this directory is a
+   * copy, and starting would displace that process. If this node listens on that address itself, no check is needed:
+   * the port is either free or in use.
    */
   async #refuseTwin({ clusterId, generation }: Identity, ring: Ring): Promise<void> {
     const { id, host, peerPort, peerSecret, dataDirectory } = this.config;
@@ -373,7 +379,7 @@ export class KvdNode {
     if (refusal?.code === REFUSAL.self) throw runsAlready(member, dataDirectory);
   }
 
-  /** Damage keeps a node from starting only where nobody else has its data. */
+  /** Damage prevents the start only if no other node has this node's data. */
   async #load(first: FirstStart | undefined): Promise<Loaded> {
     const { fileSystem, clock, random, log } = this.#runtime;
     const directory = { fileSystem, path: this.config.dataDirectory };
@@ -426,7 +432,9 @@ export class KvdNode {
     return { engine, parts, identity: state.identity };
   }
 
-  /** Whoever knows this node calls it within this time, and tells it the ring. Nobody does: it is alone. */
+  /**
+   * Waits for any member that knows this node to connect and send the ring. If none does in time, the node is alone.
+   */
   async #awaitCallers({ placement, votes }: NodeParts): Promise<void> {
     const { clock } = this.#runtime;
     const untilMs = clock.monotonicMs() + CALLED_MS_MAX;
@@ -437,8 +445,8 @@ export class KvdNode {
   }
 
   /**
-   * Before a node with copies to be filled is ready: what the others know of it, and whether there is anything to be filled with. A
-   * member that is not there is not waited for.
+   * Runs before a node with copies to fill is ready. It learns what the others know of this node, and whether they have
+   * data to fill it with. It does not wait for absent members.
    */
   #hearOthers({ placement, self, transport, copies }: NodeParts, { membership }: Driver): Promise<void> {
     const { clock, timers } = this.#runtime;
@@ -461,8 +469,8 @@ export class KvdNode {
   }
 
   /**
-   * The directory is older than what others know of this node. Nothing may be written any more as the incarnation that it has, so
-   * all parts are built again, as a later one; the process stays.
+   * The directory is older than what others know of this node, so its incarnation must not write any more. All parts
+   * are rebuilt with a later incarnation, in the same process.
    */
   async #beginAgain(first: FirstStart | undefined, engine: Engine): Promise<void> {
     const known = this.#outgrownBy as number;
@@ -483,8 +491,8 @@ export class KvdNode {
   }
 
   /**
-   * The disk was full before the engine could see it coming, and a log that meets that is lost. Opened again, the engine can be read, and takes writes
-   * as soon as there is room.
+   * Reopens the engine after the disk filled up without warning, which makes the current log unusable. The reopened
+   * engine serves reads, and takes writes as soon as there is room.
    */
   async #openAgain(engine: Engine, error: Error): Promise<void> {
     this.#phase = 'starting';
@@ -494,14 +502,14 @@ export class KvdNode {
     });
     this.#driver?.membership.setHealth('READ_ONLY');
     await this.#leave();
-    // It says again that it has failed.
+    // Closing only reports the same failure again.
     await engine.close().catch(() => {});
     while (this.#phase === 'starting') {
       try {
         return await this.#run(this.#firstStartAsBefore());
       } catch (failure) {
         if (!isForWantOfRoom(failure)) return this.#engineFailed(failure as Error);
-        // What room there was has gone again.
+        // The disk is full again.
         await this.#leave();
         await this.#engine?.close().catch(() => {});
         await this.#pause(ROOM_LOOKED_FOR_MS);
@@ -509,7 +517,10 @@ export class KvdNode {
     }
   }
 
-  /** It may have given this node's name to another one, which a later incarnation of this one would drive out. */
+  /**
+   * Waits for the newer ring. It may have given this node's name to another node, which a later incarnation of this one
+   * would displace.
+   */
   async #learnRing(): Promise<void> {
     const { clock } = this.#runtime;
     const untilMs = clock.monotonicMs() + RING_MS_MAX;
@@ -517,7 +528,10 @@ export class KvdNode {
     while (this.#phase === 'starting' && isBehind()) await this.#pause(HEAR_EVERY_MS);
   }
 
-  /** The ring has this node no more, or another one of its name: that one is not to be disturbed any longer. */
+  /**
+   * Leaves because the ring no longer has this node. If another node has its name, it leaves at once so as not to
+   * disturb that node.
+   */
   #left(ring: Ring, afterMs = 0): void {
     const { id, dataDirectory } = this.config;
     const other = ring.member(id);
@@ -535,7 +549,7 @@ export class KvdNode {
     return new Promise((resolve) => void this.#runtime.timers.set(ms, resolve));
   }
 
-  /** Tells of it where there are fewer files than the node would take. */
+  /** Shares out the open files, and logs a warning if there is room for fewer clients than wanted. */
   #shareFiles(): FileShares {
     const { openFilesMax, log } = this.#runtime;
     const { openTablesMax } = { ...memoryShares(this.config.maxMemoryBytes).engine, ...this.config.engine };
@@ -559,8 +573,9 @@ export class KvdNode {
   }
 
   /**
-   * Where there are no data yet, a start that is refused is to make none. A cluster that was forced is asked for its ring, and so is one whose
-   * first list was another: all members may have moved since, and the list with them.
+   * Asks the other members before any data is created, so that a refused start creates none. The ring is fetched from a
+   * cluster that was forced, and from one that began with another member list: all members may have moved since, which
+   * changes the list.
    */
   async #checkedBeforeMaking(first: FirstStart): Promise<FirstStart> {
     const { ring: given, identity } = first;
@@ -589,13 +604,13 @@ export class KvdNode {
     return {
       outgrown: this.#outgrownState,
       first: async () => {
-        // It was killed in its first moment, or who it is was lost to damage: the members know.
+        // The node was killed at the very start, or damage destroyed its identity. The members know who it is.
         const first = given ?? (await this.#waitToJoin());
         refuseOtherPlaceThanGiven(first.ring, this.config);
         return first;
       },
       check: (stored) => {
-        // Its address there is that of another node.
+        // The address stored under this node's name belongs to another node.
         if (this.#engine !== undefined && isReplaced(this.#engine)) return;
         refuseOtherConfigThanStored(stored, this.config, given?.ring.members ?? stored.members);
       },
@@ -699,7 +714,7 @@ export class KvdNode {
     const gone = new ExpiryIndex({ ...known, name: 'gone/' });
     const parts = new PartLedger({ engine, gone });
     const keeper = new RecordKeeper({ ...known, sums, expiry: index, over, parts, seed });
-    // Of the ring, not of this node's configuration: all owners must sum up alike.
+    // Use the ring's value, not this node's configuration: all owners must compute the same sums.
     const group = ring.replicas;
     const { timers } = runtime;
     const counting = new CountWalk({ ...known, timers, sums, keeper, hints, group });
@@ -712,7 +727,8 @@ export class KvdNode {
     keyspaces.onGeneration((database, generation) => {
       if (databases.list.includes(database)) runtime.log('info', 'database-emptied', { database, generation });
       keeper.raised(database);
-      // Of a table that was lost others tell: there may be records already that were of no generation.
+      // A lost table is learned again from the others, so records may already exist that belonged to no known
+      // generation.
       if (!copies.areWhole(0, SLOT_MAX)) counting.recount(ALL_SLOTS);
       sweeper.wake();
     });
@@ -795,7 +811,7 @@ export class KvdNode {
       this.#driver?.ringChanged(change);
       leftSlots.wake();
       this.#fillWatch?.wake();
-      // What it has to tell the others is on its way then.
+      // The delay lets its last messages to the others go out.
       if (placement.isOut) this.#left(change.after, LEAVE_MS);
     });
     this.#transport = this.#makeTransport(state, placement, dots.hybrid, clock);
@@ -841,7 +857,10 @@ export class KvdNode {
     };
   }
 
-  /** The ring counts, and the log says so. `3` replicas are also what nobody has given. */
+  /**
+   * The ring overrides the configuration, and a difference is logged. `3` replicas is not logged, because it may be the
+   * default.
+   */
   #configIn(ring: Ring): Required<NodeConfig> {
     const config = configIn(ring, this.config);
     const member = ring.member(config.id);
@@ -883,7 +902,7 @@ export class KvdNode {
     });
   }
 
-  /** The directory may hold what was deleted since, and is forgotten by the others: their copies count. */
+  /** The directory may hold data that the others have since deleted and forgotten, so their copies take precedence. */
   #forgetCopies(copies: Copies): void {
     copies.lost(allSlots());
     this.#fillWatch?.wake();
@@ -903,7 +922,7 @@ export class KvdNode {
       outgrow(engine, known).then(fail, fail);
       return;
     }
-    // A node that is not ready yet sees to it by itself.
+    // A node that is still starting handles this itself.
     if (this.#phase !== 'ready') return;
     this.#starting = this.#beginAgain(this.#firstStartAsBefore(), engine).catch((error: Error) =>
       this.#engineFailed(error),
@@ -927,7 +946,7 @@ export class KvdNode {
     this.#fail(error);
   }
 
-  /** As it is now, which is also told to the other members. */
+  /** Returns the current health, and also tells it to the other members. */
   #health(driver: Driver): string {
     const ofData = this.#fillWatch?.health(this.#damageRepair?.healing) ?? this.#damageRepair?.health();
     const health = this.#failure === undefined ? healthOf(this.#engine?.stats(), ofData) : 'FAILED';
@@ -956,10 +975,10 @@ function hasOtherCopies(ring: Ring): boolean {
   return ring.copies > 1;
 }
 
-/** The gravest first: what is being filled makes it dangerous to stop another node. */
+/** Reports the most serious problem first: while copies are being filled, it is dangerous to stop another node. */
 function healthOf(engine: EngineStats | undefined, ofData: string | undefined): string {
   if (ofData?.startsWith('FILLING')) return ofData;
-  // For want of room its background work fails as well.
+  // On a full disk the engine's background work fails too.
   if (engine?.state === 'full' || engine?.space.isLow) return 'READ_ONLY';
   return engine?.degraded === undefined ? (ofData ?? 'OK') : 'DEGRADED';
 }
@@ -968,7 +987,7 @@ function isForWantOfRoom(error: unknown): boolean {
   return isCausedBy(error, ['LSM_NO_SPACE', 'ENOSPC', 'EDQUOT']);
 }
 
-/** The disk cannot read it; and not that somebody has taken the right to read it away. */
+/** Errors that mean that the disk cannot read the data. Permission errors are not included. */
 const UNREADABLE = ['EIO', 'EUCLEAN', 'EBADMSG', 'EISDIR', 'ENOTDIR'];
 
 function isCausedBy(error: unknown, codes: readonly string[]): boolean {

@@ -1,6 +1,6 @@
 /**
- * Whether the ports of a node can be listened on, asked before its data is opened: a start that is refused for a port then leaves no
- * data directory behind that it has made itself. Who takes a port in between is found out when the node listens.
+ * Checks that the ports of a node are free before its data is opened. So a start that fails on a port leaves no new
+ * data directory behind. A port that is taken after the check is detected when the node listens.
  */
 import type { NodeConfig } from './settings/config.ts';
 import type { Network } from './runtime/runtime.ts';
@@ -11,7 +11,7 @@ type Ports = Pick<Required<NodeConfig>, 'host' | 'port' | 'peerPort'>;
 
 /** Rejects with NODE_PORT_IN_USE or NODE_LISTEN, in the words with which the node itself would be refused. */
 export async function checkPorts(network: Network, { host, port, peerPort }: Ports): Promise<void> {
-  // First the one that people know: where another node runs, all of its ports are taken.
+  // Check the client port first, because people know it. If another node runs there, all of its ports are taken.
   await tryPort(network, host, port, (error) => clientListenError(error, host, port));
   await tryPort(network, host, peerPort, (error) => peerListenError(error, { host, port: peerPort }));
 }

@@ -12,8 +12,8 @@ import { PauseWatch } from './stats/pause-watch.ts';
 import type { TimeHistogram } from './stats/histograms.ts';
 
 /**
- * Small buffers are parts of larger ones, which live as long as any of their parts. Of Node's own size, 64 KiB, a thousand requests that wait keep up to
- * 64 MiB in memory, however small they are.
+ * Small buffers are slices of a pool buffer, which lives as long as any slice. With Node's default size of 64 KiB, a
+ * thousand waiting requests keep up to 64 MiB in memory, however small they are.
  */
 const POOLED_BYTES = 8 * 1024;
 
@@ -24,11 +24,11 @@ export interface RunningNode {
   readonly failed: Promise<Error>;
   /** Resolves when the node is no member of its cluster any more: end the process. */
   readonly left: Promise<void>;
-  /** It had left when it was started: its directory is one of an earlier membership. */
+  /** True if the node had already left when it was started: its directory is from an earlier membership. */
   readonly hadLeft: boolean;
-  /** Once it has left: another node has its name. */
+  /** Valid once the node has left: true if another node has its name. */
   readonly isReplaced: boolean;
-  /** Is not ready from now on, ends what is in flight, closes the data. */
+  /** Reports "not ready" from now on, ends the requests in flight, and closes the data. */
   stop(): Promise<void>;
 }
 
@@ -45,7 +45,7 @@ export interface StartOptions {
   readonly waitsToJoin?: () => void;
 }
 
-/** How long other members are served as ever after the last client. */
+/** How long other members are still served normally after the last client. */
 const OTHERS_MS = 150;
 
 /**
@@ -65,7 +65,7 @@ export async function startNode(
     handed,
   });
   const pauses = new PauseWatch(real);
-  // Nobody waits for a node that has not started.
+  // Pauses do not count before the node has started, because no client waits for it yet.
   let isReady = false;
   const turns = new NodeEventLoop((turn) => {
     if (isReady) pauses.turnEnded(turn);
@@ -120,7 +120,7 @@ export async function startNode(
   };
 }
 
-/** What it needs is loaded when it is wanted: a simulated node never is. */
+/** Loads the admin modules on demand; a simulated node never needs them. */
 async function startAdminOf(node: KvdNode, port: number, turns: TimeHistogram): Promise<Admin | undefined> {
   if (port === 0) return undefined;
   const { startAdmin } = await import('./admin/admin-server.ts');

@@ -11,5 +11,5 @@ if (problem !== undefined) {
 }
 makeExitCertain();
 ignoreBrokenPipes();
-// A node that has stopped leaves nothing behind that could keep the process; a supervisor must not wait for a stray handle.
+// Exit explicitly. A stopped node should leave no open handle, but a supervisor must not wait for a stray one.
 process.exit(await runProgram(createKvdProgram(processTerminal, process.env), process.argv.slice(2), processTerminal));

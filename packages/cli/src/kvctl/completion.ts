@@ -109,7 +109,7 @@ function zshScript(name: string, entries: readonly Entry[], common: readonly Fla
   };
   const cases = entries.map(({ name: command, flags, choices }) => {
     const argument = choices.length === 0 ? '' : ` '1:choice:(${choices.join(' ')})'`;
-    // Without the last one, which offers nothing, zsh offers no flag behind a key.
+    // The last spec offers nothing, but without it zsh completes no flag after a key.
     return `        ${command}) _arguments ${flags.map(flagSpec).join(' ')}${argument} '*:word:()' ;;`;
   });
   return [
@@ -131,7 +131,7 @@ function zshScript(name: string, entries: readonly Entry[], common: readonly Fla
   ].join('\n');
 }
 
-/** Within single quotes, brackets and colons that zsh gives a meaning to. */
+/** Makes text safe inside single quotes, where brackets and colons have a meaning for zsh. */
 function zshText(text: string): string {
   return text.replaceAll("'", "'\\''").replace(/[[\]:]/g, '\\$&');
 }
@@ -161,7 +161,9 @@ function fishScript(name: string, entries: readonly Entry[], common: readonly Fl
   ].join('\n');
 }
 
-/** Whether a command is typed, "" for none yet. Fish's own test takes the port behind -p for one. */
+/**
+ * Tests whether a command has been typed ("" for none yet). Fish's own test mistakes the port after -p for a command.
+ */
 function fishCommandTest(name: string, common: readonly Flag[]): string {
   return [
     `function __${name}_is`,

@@ -10,7 +10,7 @@ export interface ConnectionTarget {
   /** @default 0 */
   readonly database?: number;
   readonly password?: string | undefined;
-  /** For connecting, and again for each command. */
+  /** The timeout for connecting, and again for each command. */
   readonly timeoutMs: number;
 }
 
@@ -114,14 +114,14 @@ export function explain(error: unknown, { host, port }: ConnectionTarget): CliEr
   return new CliError('CLI_CANNOT_CONNECT', `${host}:${port}: ${inWords(message)}`, { cause: error });
 }
 
-/** The node's words as they are, but for what it says to clients that forgot the password: that is long and names HELLO. */
+/** Returns the node's error unchanged, except the one for a missing password, which is long and mentions HELLO. */
 function repliedInWords(message: string): string {
   const advice = '--password or KVCTL_PASSWORD gives the password';
   if (message.startsWith('NOAUTH')) return `NOAUTH this cluster wants a password; ${advice}`;
   return message.startsWith('WRONGPASS') ? `${message} (${advice})` : message;
 }
 
-/** Node's and the client's own words say what happened in the code; these say it to people, and what to look at. */
+/** Translates technical errors of Node.js and the client into what happened and what to check. */
 function inWords(message: string): string {
   if (/no answer within/.test(message)) return message;
   if (/ECONNREFUSED/.test(message)) return `nothing listens there; ${OTHER_NODE}`;

@@ -43,7 +43,7 @@ export async function withConnection(
   run: (context: CommandContext) => Promise<number>,
 ): Promise<void> {
   const flags = typedFlags(command);
-  // Members that are silent are waited for before a change is refused.
+  // `cluster` needs longer: the node waits for silent members before it refuses a change.
   const patience = command.name() === 'cluster' ? '15s' : '5s';
   const connection = await connect(targetOf(flags, environment, patience));
   try {

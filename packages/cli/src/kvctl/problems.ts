@@ -36,7 +36,7 @@ function datacenterProblem({ name, awayMs = 0 }: RemoteDatacenter): Problem {
   return { problem, advice };
 }
 
-/** Started again, a node that is refused would be refused again. */
+/** A restart does not help: a node that is refused would be refused again. */
 function refusalOf({ id, refusal = '' }: MemberStatus): Problem {
   const advice = refusal.includes('cluster force')
     ? 'stop the one that was left behind: nobody else sees what its clients write now'
@@ -44,7 +44,7 @@ function refusalOf({ id, refusal = '' }: MemberStatus): Problem {
   return { problem: `${id} and this node do not take each other: ${refusal}`, advice };
 }
 
-/** As far as a node's clock may be away: node `peers/agreed-clock.ts`. */
+/** The largest allowed offset of a node's clock; see node `peers/agreed-clock.ts`. */
 const CLOCK_APART_MS = 60_000;
 
 function clockProblem({ id, host, clockAheadMs = 0 }: MemberStatus): Problem[] {
@@ -65,9 +65,9 @@ export function roughly(milliseconds: number): string {
 }
 
 interface Others {
-  /** Enough of them are there to do the work of one that is away. */
+  /** True if enough members are present to do the work of an absent one. */
   readonly isServed: boolean;
-  /** One of them has all its data. */
+  /** True if at least one member has all its data. */
   readonly isAnyWhole: boolean;
   readonly isChanging: boolean;
 }
@@ -107,7 +107,7 @@ function memberProblems(member: MemberStatus, { isServed, isAnyWhole, isChanging
     ];
   }
   if (health === 'UNKNOWN') {
-    // Of one that is away it is not news that it says nothing.
+    // A member that is already reported as away need not also be reported as silent.
     if (problems.length > 0) return problems;
     const advice = `ask again: this takes some seconds after a start. If it stays so, "${look}" asks it`;
     return [{ problem: `${id} has not said yet how it is; do not stop another node`, advice }];
@@ -144,7 +144,7 @@ function damageProblem(id: string, slots: string): Problem {
   };
 }
 
-/** None of those that were heard is whole: so it is in a new cluster, and hardly ever later. */
+/** The problem when no member that was heard is whole. That is normal in a new cluster, and rare later. */
 function firstStartProblem(id: string): Problem {
   const problem = `${id} is comparing its data with the others, as after the first start of a cluster; do not stop another node`;
   return { problem, advice: 'wait: it takes seconds once all members are started' };

@@ -100,7 +100,7 @@ function addKeyCommands({ add, run, terminal, environment }: KvctlBuilder): void
   addLookingCommands({ add, run, environment });
 }
 
-/** Where a key is, and what was done for it. */
+/** Adds the commands that show where a key is and what was done for it. */
 function addLookingCommands({ add, run, environment }: Pick<KvctlBuilder, 'add' | 'run' | 'environment'>): void {
   const locate = add('locate <key>', 'say which nodes keep a key', [
     'kvctl locate greeting',

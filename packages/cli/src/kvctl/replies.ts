@@ -15,18 +15,18 @@ export interface MemberStatus {
   readonly state: string;
   /** `OK`, or what the node says is wrong with it. */
   readonly health: string;
-  /** Its copies lack data and are being filled; undefined: they are not. */
+  /** Set while the member's copies lack data and are being filled. */
   readonly filling?: { readonly percent: number; readonly secondsLeft: number | undefined } | undefined;
   /** It has damaged data that no other node has, in these slots: `12-14,9205`. */
   readonly damagedSlots?: string | undefined;
   readonly suspectedBy: readonly string[];
   /** An operator has said that it is gone for good. */
   readonly isLost: boolean;
-  /** By the asked node's own connections, now; undefined when it does not say. */
+  /** Whether the asked node can reach the member now; undefined if it does not say. */
   readonly reachable: boolean | undefined;
   /** Why the two do not talk to each other, when one has refused. */
   readonly refusal?: string | undefined;
-  /** Its wall clock, against the time that the cluster goes by. */
+  /** The offset of the member's wall clock from the agreed time. */
   readonly clockAheadMs?: number | undefined;
 }
 
@@ -36,7 +36,7 @@ export interface Location {
   readonly primary: string;
   readonly row: readonly string[];
   readonly fallbacks: readonly string[];
-  /** By member, those that have one. */
+  /** The zone of each member that has one. */
   readonly zones: ReadonlyMap<string, string>;
   /** Owners by data centre; empty where there are none. */
   readonly datacenters: ReadonlyMap<string, readonly string[]>;
@@ -45,7 +45,7 @@ export interface Location {
 /** Another data centre, as the asked node sees it (`KVD.STATS`). */
 export interface RemoteDatacenter {
   readonly name: string;
-  /** For so long it could not be reached; undefined: it can be. */
+  /** How long the data centre has been unreachable; undefined if it is reachable. */
   readonly awayMs: number | undefined;
 }
 
@@ -53,7 +53,7 @@ export interface RemoteDatacenter {
 export interface SlotRun {
   readonly from: number;
   readonly to: number;
-  /** Names of the owners, the first one first. */
+  /** Names of the owners, in order. */
   readonly row: readonly string[];
 }
 
@@ -127,7 +127,7 @@ export function parseLocation(value: unknown): Location {
   };
 }
 
-/** Owners are told by their address; the members give it a name. */
+/** The reply names owners by address; `members` maps addresses to names. */
 export function parseShards(reply: unknown, members: readonly Pick<MemberStatus, 'id' | 'host' | 'port'>[]): SlotRun[] {
   if (!Array.isArray(reply)) throw badReply('a list of shards');
   const names = new Map(members.map(({ id, host, port }) => [`${host}:${port}`, id]));
@@ -142,7 +142,7 @@ export function parseShards(reply: unknown, members: readonly Pick<MemberStatus,
   return runs.sort((left, right) => left.from - right.from);
 }
 
-/** Members that hints are kept for, with the number of slots, the most first (`KVD.STATS`). */
+/** The other data centres, as the asked node sees them (`KVD.STATS`). */
 export function datacentersOf(stats: unknown): readonly RemoteDatacenter[] {
   const list = fieldsOf(stats)['datacenters'] ?? [];
   if (!Array.isArray(list)) throw badReply('a list of data centres');
@@ -152,6 +152,7 @@ export function datacentersOf(stats: unknown): readonly RemoteDatacenter[] {
   }));
 }
 
+/** Members that hints are kept for, with the number of slots, the most first (`KVD.STATS`). */
 export function hintsOf(stats: unknown): readonly (readonly [target: string, slots: number])[] {
   const pending = fieldsOf(fieldsOf(stats)['hintsPending'] ?? {});
   const entries = Object.keys(pending).map((target) => [target, numberField(pending, target)] as const);

@@ -1,6 +1,7 @@
 /**
- * The port for clients of a node of several cores. This process accepts the connections and deals them out: each goes to the core that has fewest.
- * The kernel could do that (SO_REUSEPORT), but by chance: of 50 connections one of two cores would often get 30.
+ * The port for clients of a node of several cores. This process accepts the connections and deals them out: each goes
+ * to the core that has fewest. The kernel could do that (SO_REUSEPORT), but at random: of 50 connections one of two
+ * cores would often get 30.
  */
 import { createServer, type Server, type Socket } from 'node:net';
 import { CliError } from '../errors.ts';
@@ -15,11 +16,11 @@ interface Core {
 export class ClientPort {
   readonly #server: Server;
   readonly #cores = new Map<string, Core>();
-  /** Until a core takes clients: at the start, and when all begin again. */
+  /** Connections that wait until a core takes clients: at the start, and when all cores restart. */
   #waiting: Socket[] = [];
 
   constructor() {
-    // Not a byte is read here, and an error of the connection is the affair of its core.
+    // This process reads nothing from the connection; its core handles any error.
     this.#server = createServer({ pauseOnConnect: true }, (socket) => this.deal(socket.on('error', () => {})));
   }
 
@@ -60,7 +61,7 @@ export class ClientPort {
     this.#waiting = [];
   }
 
-  /** To the core that has fewest, as soon as there is one. */
+  /** Gives the connection to the core with the fewest clients, as soon as a core is available. */
   deal(socket: Socket): void {
     let fewest: Core | undefined;
     for (const core of this.#cores.values()) if (fewest === undefined || core.clients < fewest.clients) fewest = core;

@@ -33,7 +33,7 @@ export interface PlannedCore {
   readonly flags: readonly string[];
 }
 
-/** Each of them is in the list of members: `a=host:7379x4` for four. Throws CliError where the list has another number. */
+/** The member list includes the cores: `a=host:7379x4` for four. Throws CliError if the list has another number. */
 export function refuseOtherCores({ id, cores, 'initial-members': members }: NodeSettings): void {
   const entry = members?.split(',').find((each) => each.trim().startsWith(`${id}=`));
   if (entry === undefined) return;
@@ -46,7 +46,7 @@ export function refuseOtherCores({ id, cores, 'initial-members': members }: Node
   throw new CliError('CLI_BAD_CONFIG', `${what}: ${list}${cores < listed ? fewer : ''}`);
 }
 
-/** It counts for a node that joins. Throws CliError where nothing would come of it. */
+/** `--weight` applies only to a node that joins. Throws CliError if it would have no effect. */
 export function refuseIdleWeight({ id, weight, join: joins, 'initial-members': members }: NodeSettings): void {
   const entry = members?.split(',').find((each) => each.trim().startsWith(`${id}=`));
   if (weight === 1 || joins !== undefined || entry === undefined) return;
@@ -59,12 +59,12 @@ export function refuseIdleWeight({ id, weight, join: joins, 'initial-members': m
   );
 }
 
-/** As `xCORES` names them in a list of members. */
+/** The names of the cores, as `xCORES` in a member list gives them. */
 export function coreNames(node: string, cores: number): readonly string[] {
   return Array.from({ length: cores }, (_, i) => (i === 0 ? node : `${node}.${i + 1}`));
 }
 
-/** Their ports for peers are those that `xCORES` gives them in a list of members. */
+/** The cores get the peer ports that `xCORES` in a member list gives them. */
 export function planCores(settings: NodeSettings): readonly PlannedCore[] {
   const { id: node, data, host, port, cores } = settings;
   const adminPort = settings['admin-port'] ?? (port + ADMIN_PORT_OFFSET > PORT_MAX ? 0 : port + ADMIN_PORT_OFFSET);
@@ -85,12 +85,15 @@ export function planCores(settings: NodeSettings): readonly PlannedCore[] {
   });
 }
 
-/** What the node may send to other data centres is for all of its processes. What is no limit, or too low for one, stays as it is. */
+/**
+ * Divides the node's rate limit for other data centres among its processes. No limit (0), or a limit too low for one
+ * process, is left unchanged.
+ */
 function linkShare(bytesPerSecond: number, cores: number): number {
   return Math.min(bytesPerSecond, Math.max(LINK_BYTES_PER_SECOND_LEAST, Math.floor(bytesPerSecond / cores)));
 }
 
-/** Core `i` is reached by the other nodes `i` ports above the first, as where nothing is advertised. */
+/** Other nodes reach core `i` at `i` ports above the first core, as they do without `advertise`. */
 function advertised(address: string | undefined, i: number): string | undefined {
   if (address === undefined || i === 0) return address;
   const [clients = '', peerPort] = address.split('@');
@@ -98,7 +101,7 @@ function advertised(address: string | undefined, i: number): string | undefined 
   return `${clients}@${Number(peerPort ?? peerPortOf({ port })) + i}`;
 }
 
-/** What is no event of a core's own log is one of the node. */
+/** Wraps a line that is not from a core's JSON log as an event of the node. */
 export function jsonLine(node: string, line: string): string {
   if (line.startsWith('{')) return line;
   return JSON.stringify({ level: 'info', time: new Date().toISOString(), event: 'cores', text: line, node });
@@ -142,14 +145,14 @@ export async function startCores(
           ...events,
           ready: (line) => {
             running.set(id, core);
-            // Its data are locked by one of this node's processes now.
+            // One of this node's processes holds the lock on the data now.
             writePidFile(data);
             core.tell({ kvd: 'settings', settings: changed });
             clients.add(id, core.give);
             events.ready(line);
           },
           clientLeft: () => clients.left(id),
-          // Before it is ready, it only tries whether it could listen.
+          // Before a core is ready, it only tests whether it could listen.
           takesClients: () => {
             if (running.get(id) === core) clients.add(id, core.give);
           },
@@ -157,7 +160,7 @@ export async function startCores(
             clients.remove(id);
             clients.deal(socket);
           },
-          // Clients go the same way as what is told here, and come behind it.
+          // Connections use the same channel as these messages, so later clients arrive after the settings.
           settingsChanged: (settings) => {
             changed = { ...changed, ...settings };
             for (const [other, process] of running) if (other !== id) process.tell({ kvd: 'settings', settings });
@@ -166,7 +169,7 @@ export async function startCores(
           exited: (death) => {
             clients.remove(id);
             running.delete(id);
-            // It was killed, and what it had begun is not ended.
+            // The core was killed before it finished its work.
             if (isStopping && death.exitCode !== EXIT_CODES.ok) exitCode ||= EXIT_CODES.failed;
             events.exited(death);
           },

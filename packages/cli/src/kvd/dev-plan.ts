@@ -14,7 +14,7 @@ export interface PlannedNode {
   /** 0: none. */
   readonly adminPort: number;
   readonly data: string;
-  /** It was not there when the cluster was made. */
+  /** True if the node was not an initial member of the cluster. */
   readonly joins: boolean;
   /** Flags of `kvd start`. */
   readonly flags: readonly string[];
@@ -25,8 +25,8 @@ const ADMIN_PORT_OFFSET = 20_000;
 const PORT_MAX = 65_535;
 
 /**
- * Node i: id node-i, RESP on port + i - 1, peers 10000 above, data in DATA/node-i; of 3 zones, node 4 is in zone-1 again. `known`: the cluster that
- * is there; who is not in it joins.
+ * Node i: id node-i, RESP on port + i - 1, peers 10000 above, data in DATA/node-i; with 3 zones, node 4 is in zone-1
+ * again. `known`: the existing cluster; nodes that are not in it join.
  */
 export function planNodes(settings: DevSettings, known?: KnownNodes): readonly PlannedNode[] {
   const { madeWith = settings.nodes, members: present = [] } = known ?? {};
@@ -65,13 +65,16 @@ function datacentersOf({ datacenters }: Pick<DevSettings, 'datacenters'>): reado
   });
 }
 
-/** With as many nodes as the data centres have, where there are any. */
+/** If data centres are given, sets the number of nodes to their total. */
 export function withDatacenters(settings: DevSettings): DevSettings {
   const nodes = datacentersOf(settings).reduce((sum, [, count]) => sum + count, 0);
   return nodes === 0 ? settings : { ...settings, nodes };
 }
 
-/** Copies of a key never lie on two cores of one host where there are others: with several cores each node has a loopback address of its own. */
+/**
+ * With several cores, each node gets its own loopback address. Copies of a key are never on two cores of one host if
+ * there are other hosts.
+ */
 function hostOfNode(
   { host, cores = 1 }: Pick<DevSettings, 'host'> & Partial<Pick<DevSettings, 'cores'>>,
   number: number,
@@ -89,7 +92,7 @@ export function planNode(
   const port = settings.port + number - 1;
   const host = hostOfNode(settings, number);
   const peerPort = port + PEER_PORT_OFFSET;
-  // All on one address: a node with several cores has as many.
+  // All admin ports are on one address, and a node has one for each core.
   const firstAdminPort = port + ADMIN_PORT_OFFSET + (number - 1) * ((settings.cores ?? 1) - 1);
   const adminPort = firstAdminPort > PORT_MAX ? 0 : firstAdminPort;
   // `join` would drop the `./` that people typed and expect to see again.
@@ -129,11 +132,11 @@ export function portUses(nodes: readonly PlannedNode[]): readonly PortUse[] {
   ]);
 }
 
-/** Where clients need not be told the host: they try 127.0.0.1 by themselves. */
+/** Hosts that clients need not be told: they try 127.0.0.1 by default. */
 const HOSTS_BY_DEFAULT = new Set(['127.0.0.1', 'localhost', '0.0.0.0', '::']);
 
 export interface HintContext {
-  /** That the nodes listen on. */
+  /** The host that the nodes listen on. */
   readonly host: string;
   readonly hasRedisCli: boolean;
   /** How this installation calls kvctl: `npx kvctl` in a clone. */

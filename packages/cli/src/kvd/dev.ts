@@ -36,7 +36,7 @@ export async function dev(
   return supervise(nodes, settings, supervised, terminal);
 }
 
-/** Some of its nodes would be missing, and be taken for dead. */
+/** Refuses fewer nodes than the cluster has: the missing ones would be considered dead. */
 function refuseTooFew({ data, nodes, host }: DevSettings, known: KnownNodes | undefined): void {
   const most = Math.max(0, ...(known?.members ?? []));
   if (most > nodes) {
@@ -125,7 +125,7 @@ function supervise(
   });
 }
 
-/** One that has data, if any has: it knows which cluster this is. */
+/** Prefers a node that has data, because it knows which cluster this is. */
 function firstOf(nodes: readonly PlannedNode[]): string {
   return (nodes.find(({ data }) => existsSync(data)) ?? nodes[0])?.id ?? '';
 }

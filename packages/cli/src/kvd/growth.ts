@@ -1,6 +1,7 @@
 /**
- * A cluster of `kvd dev` that is started with more nodes than it has: the others join it while it serves. Which nodes there are, and with how many
- * it was made, stands in its data: the first nodes are given the same list of members each time.
+ * Grows a `kvd dev` cluster that is started with more nodes than it has: the new nodes join while it serves. Its data
+ * directory records the current nodes and the initial number, so the initial nodes get the same member list at each
+ * start.
  */
 import { existsSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
@@ -14,19 +15,19 @@ const FILE = 'cluster.json';
 const LOOK_EVERY_MS = 500;
 
 export interface KnownNodes {
-  /** The cluster was made with nodes 1 to this. */
+  /** The cluster was created with nodes 1 to this number. */
   readonly madeWith: number;
-  /** Numbers of those that are in it now, ascending. */
+  /** The numbers of the current members, ascending. */
   readonly members: readonly number[];
 }
 
-/** Of the cluster in this directory; undefined: there is none yet. */
+/** The nodes of the cluster in this directory; undefined if there is no cluster yet. */
 export function knownNodes(data: string): KnownNodes | undefined {
   try {
     const known = JSON.parse(readFileSync(join(data, FILE), 'utf8')) as KnownNodes;
     if (Array.isArray(known.members)) return known;
   } catch {
-    // Data of a version that did not write it: all nodes that are there were there from the beginning.
+    // The data is from a version that did not write this file, so all existing nodes are initial members.
   }
   const members: number[] = [];
   while (existsSync(join(data, `node-${members.length + 1}`))) members.push(members.length + 1);
@@ -45,8 +46,9 @@ export function forgetNode(data: string, number: number): void {
 }
 
 /**
- * Of a node that has left: the others have what it had, and a node of this name can join only with an empty directory. What was put aside before is
- * replaced: a cluster that grows and shrinks by itself would fill the disk.
+ * Moves aside the directory of a node that has left. The others have its data, and a node of this name can join only
+ * with an empty directory. An earlier directory that was moved aside is replaced; otherwise a cluster that scales
+ * itself would fill the disk.
  */
 export function putAside(directory: string): void {
   if (!existsSync(directory)) return;
@@ -54,14 +56,14 @@ export function putAside(directory: string): void {
   renameSync(directory, `${directory}.left`);
 }
 
-/** `data`: the directory of a node with several cores has that of the others in it. */
+/** `data`: for a node with several cores, this directory contains those of the other cores. */
 export function hasLeftLine({ id, data }: Pick<NodeSettings, 'id' | 'data'>): string {
   return `${id} has left the cluster; nothing in ${data} is needed any more`;
 }
 
 /**
- * So that the same command has the node join again. One that was started with a list of members would not: it would find again that it has left, and
- * with each start an empty directory would be put aside.
+ * Moves the directory aside, so that the same command makes the node join again. A node started with a member list only
+ * gets advice: it would find again that it has left, and each start would move an empty directory aside.
  */
 export function putAsideOrTell(
   { id, data, join: joins }: NodeSettings,
@@ -74,7 +76,7 @@ export function putAsideOrTell(
   }
   const path = resolve(data);
   let aside = `${path}.left`;
-  // What a person has may be the last copy of something: nothing is replaced.
+  // Never replace a directory: it may be the user's last copy of some data.
   for (let i = 2; existsSync(aside); i++) aside = `${path}.left-${i}`;
   try {
     renameSync(path, aside);
@@ -88,7 +90,7 @@ export function putAsideOrTell(
   }
 }
 
-/** Has these nodes taken in, once all of them ask for it or are members. Ends early when `isStopping`. */
+/** Admits these nodes once all of them have applied or are members. Ends early when `isStopping`. */
 export async function takeIn(
   ids: readonly string[],
   at: ConnectionTarget,
@@ -110,7 +112,7 @@ export async function takeIn(
         return report(`${missing.join(' and ')} join the cluster; kvctl cluster watch shows how their data comes`);
       }
     } catch (error) {
-      // The first nodes are not ready yet, or somebody changes the members: it is tried again.
+      // The initial nodes are not ready yet, or somebody else is changing the members. Try again.
       const { message } = error as Error;
       const isRefusal = connection !== undefined && !/no answer within/.test(message);
       if (!isStopping() && isRefusal && message !== told) report(`${ids.join(', ')}: ${message}`);

@@ -1,19 +1,21 @@
 /**
- * V8 takes the size of its heap when a process starts, and the setting that it follows from may stand in a file. So `kvd start`
- * begins once more, as the same process, with the flags; `kvd dev` gives them to its nodes at once.
+ * V8 fixes its heap size when a process starts, but the setting that determines it may be in a file. So `kvd start`
+ * executes itself again, as the same process, with the flags. `kvd dev` passes them to its nodes directly.
  */
 import { heapFlags } from '@kvd/node/memory-shares';
 
 /**
- * For glibc, which else learns from the first large buffers to keep the room of all that come later, and gives each thread a share of its own: values
- * of some megabytes would cost several times their size for good. What somebody has set counts.
+ * Settings for glibc. Without them, it keeps the memory of large buffers after it has seen the first ones, and gives
+ * each thread its own arena. Values of a few megabytes would then cost several times their size permanently. Variables
+ * that the user has set take precedence.
  */
 export const ALLOCATOR_VARIABLES = { MALLOC_MMAP_THRESHOLD_: '262144', MALLOC_ARENA_MAX: '2' };
 
-/** Does not return when the process begins anew. A heap size that somebody has given to Node counts. */
+/** Does not return if the process is executed again. A heap size that the user has given to Node takes precedence. */
 export function beginWithHeapFlags(maxMemoryBytes: number): void {
   const given = [...process.execArgv, process.env['NODE_OPTIONS'] ?? ''].join(' ');
-  // A channel to the parent would not outlive it, a profiler's timer would and end it, and Windows cannot.
+  // A channel to the parent would not survive the exec, a profiler's timer would survive and kill the process, and
+  // Windows has no exec.
   if (/max[-_]old[-_]space|--cpu-prof/.test(given) || process.send !== undefined || process.platform === 'win32')
     return;
   const flags = [...heapFlags(maxMemoryBytes), ...process.execArgv];

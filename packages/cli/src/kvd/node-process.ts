@@ -12,14 +12,14 @@ import type { NodeProcess, NodeProcessEvents } from './supervisor.ts';
 /** `kvd.ts` when this runs from sources, `kvd.js` when it runs from dist. */
 const program = fileURLToPath(new URL(`../bin/kvd${extname(import.meta.url)}`, import.meta.url));
 
-/** What a core tells beside what every node does. */
+/** The events of a core, in addition to those of every node. */
 interface CoreEvents extends NodeProcessEvents {
   clientLeft?(): void;
-  /** It takes clients from now on. */
+  /** The core takes clients from now on. */
   takesClients?(): void;
-  /** It has ended, or takes no clients now, and has not taken this connection. */
+  /** The core has not taken this connection, because it has ended or takes no clients now. */
   notTaken?(socket: Socket): void;
-  /** CONFIG SET has changed them there. */
+  /** CONFIG SET has changed these settings at the core. */
   settingsChanged?(settings: Readonly<Record<string, string>>): void;
 }
 
@@ -32,8 +32,8 @@ export interface CoreProcess {
 }
 
 /**
- * The child has a process group of its own, so that Ctrl-C in a terminal reaches the supervisor alone and nodes stop in its
- * order. That it cannot outlive the supervisor is the channel's doing (`--supervised`).
+ * The child has a process group of its own, so that Ctrl-C in a terminal reaches the supervisor alone and nodes stop in
+ * its order. The channel makes sure that it cannot outlive the supervisor (`--supervised`).
  */
 export function spawnNode(
   flags: readonly string[],
@@ -50,7 +50,10 @@ export function spawnNode(
       env: { ...ALLOCATOR_VARIABLES, ...withoutSettings(process.env), ...variables },
     },
   );
-  /** By number: the connection stays open here as well until the core has it. One that dies before would leave its client waiting for ever. */
+  /**
+   * Connections in transit, by number. Each stays open here until the core has it. Otherwise a core that dies first
+   * would leave the client waiting for ever.
+   */
   const onTheirWay = new Map<number, Socket>();
   watch(child, events);
   child.on('message', (message) => {
@@ -70,7 +73,7 @@ export function spawnNode(
     for (const socket of onTheirWay.values()) events.notTaken?.(socket);
     onTheirWay.clear();
   });
-  // One that has just ended is told when it starts again.
+  // A core that has just ended is told when it starts again.
   const tell = (message: CoreMessage): void => void child.send(message, () => {});
   return { kill: (signal) => void child.kill(signal), give, tell };
 }
@@ -112,7 +115,9 @@ interface Refusal {
   readonly advice: string | undefined;
 }
 
-/** Flags of one node, planned from those of the cluster, are nothing that anybody can type. */
+/**
+ * The flags of one node are derived from those of the cluster, so the advice must name flags that the user can type.
+ */
 const ADVICE = 'give --nodes, --cores, --zones, --host and --port as when this cluster was made, or another --data';
 
 function reasonOf(refusal: Refusal | undefined): string | undefined {

@@ -5,8 +5,8 @@ import type { NodeSettings } from '../settings.ts';
 const NO_ROOM: ReadonlySet<unknown> = new Set(['ENOSPC', 'EDQUOT']);
 
 /**
- * `kvd.pid` in the data directory, for `kill $(cat data/node-2/kvd.pid)`: in a clone, `$!` is npx, which does not pass a signal on. That of
- * `kvd dev` is in the directory that holds those of its nodes.
+ * `kvd.pid` in the data directory, for `kill $(cat data/node-2/kvd.pid)`: in a clone, `$!` is npx, which does not pass
+ * a signal on. The pid file of `kvd dev` is in the directory that holds the directories of its nodes.
  *
  * It guards nothing: the engine's lock does, or the ports do, and they are held by the time this file is written, so a second process on
  * the same directory never overwrites it.
@@ -15,20 +15,23 @@ export function writePidFile(dataDirectory: string): void {
   try {
     writeFileSync(pidFilePath(dataDirectory), `${process.pid}\n`);
   } catch (error) {
-    // On a full disk a node starts, and tells its data: that is worth more than this file.
+    // A node must start and serve its data on a full disk. That matters more than this file.
     if (!NO_ROOM.has((error as { readonly code?: unknown }).code)) throw error;
   }
 }
 
-/** After a clean stop no process has this number for us. After a crash the file stays and is overwritten by the next start. Another process keeps its own. */
+/**
+ * Removes the file after a clean stop. After a crash it stays, and the next start overwrites it. The file of another
+ * process is left alone.
+ */
 export function removePidFile(dataDirectory: string): void {
   const path = pidFilePath(dataDirectory);
   if (existsSync(path) && Number(readFileSync(path, 'utf8')) === process.pid) rmSync(path);
 }
 
 /**
- * A node without data that asks to join is to be found as well, though it may wait for long: nobody else can have its directory. Answers what undoes
- * that, for a node that is not taken in.
+ * Writes the pid file of a node without data that waits to join, which may take long. No other process can be using its
+ * directory. Returns a function that undoes this, for a node that is not admitted.
  */
 export function writePidFileToJoin({ data, join: joins }: Pick<NodeSettings, 'data' | 'join'>): () => void {
   if (joins === undefined || existsSync(join(data, 'engine'))) return () => {};
@@ -39,7 +42,7 @@ export function writePidFileToJoin({ data, join: joins }: Pick<NodeSettings, 'da
     try {
       if (isMade) rmdirSync(data);
     } catch {
-      // There is something in it by now.
+      // The directory is no longer empty.
     }
   };
 }

@@ -59,7 +59,7 @@ export function createKvdProgram(terminal: Terminal, environment: NodeJS.Process
   return program;
 }
 
-/** A secret that was typed as a flag stands in the list of processes until this puts something else there. */
+/** A secret given as a flag is visible in the process list until this replaces the process title. */
 function hideArguments(title: string, settings: SettingsOf<SettingsSchema>): void {
   if (Object.keys(secretVariables(settings)).length > 0) process.title = title;
 }

@@ -32,7 +32,7 @@ export function decide(death: Death, failuresBefore: number, restartDelayMs: num
   return { kind: 'restart', afterMs, failures };
 }
 
-/** It has left the cluster, and said so. */
+/** True if the node has left the cluster and has reported that. */
 export function endedForGood({ exitCode, reason }: Death): boolean {
   return exitCode === EXIT_CODES.ok && reason !== undefined;
 }

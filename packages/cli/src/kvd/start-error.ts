@@ -3,10 +3,10 @@ import { CliError } from '../errors.ts';
 import { EXIT_CODES } from '../exit-codes.ts';
 import type { NodeSettings } from '../settings.ts';
 
-/** Codes of the node and the engine that say "this directory is not for you now". */
+/** Error codes of the node and the engine that mean that this node cannot use the directory now. */
 const DATA_DIRECTORY_CODES: readonly unknown[] = ['NODE_WRONG_DIRECTORY', 'LSM_LOCKED', 'LSM_INCOMPATIBLE_FORMAT'];
 
-/** What the system says of a directory that no second try makes usable, in words. */
+/** Descriptions of system errors for a directory that a retry cannot fix. */
 const UNUSABLE: Readonly<Record<string, string>> = {
   ENOTDIR: 'a part of that path is a file and no directory',
   EEXIST: 'a part of that path is a file and no directory',
@@ -42,7 +42,7 @@ export function describeStartError(error: unknown, settings: NodeSettings): CliE
   });
 }
 
-/** Damage keeps only a node from starting whose data no other node has. */
+/** Damage prevents the start only if no other node has the data. */
 function damageAdvice({ data }: NodeSettings): string {
   const save = `"kvd db repair ${data} --salvage --in-place" saves what can be read`;
   return `; no other node has these data: put a backup of the directory in its place; without one, ${save}`;
@@ -52,7 +52,7 @@ function damageAdvice({ data }: NodeSettings): string {
 function reasonOfSystem(error: unknown): string | undefined {
   for (let at: unknown = error; at instanceof Error; at = at.cause) {
     const code = textField(at, 'code') ?? '';
-    // Of a file it means something else: that one is missing which should be there.
+    // For a file, ENOENT means something else: a file that should exist is missing.
     if (code === 'ENOENT' && textField(at, 'syscall') !== 'mkdir') continue;
     if (Object.hasOwn(UNUSABLE, code)) return `${UNUSABLE[code]} (${code}${placeOf(at)})`;
   }

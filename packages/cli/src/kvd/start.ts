@@ -17,11 +17,13 @@ const PORT_MAX = 65_535;
 
 export interface StartDependencies {
   readonly startNode: typeof startNode;
-  /** Resolves when the process is asked to stop; made before the node starts, so that no wish is lost meanwhile. */
+  /**
+   * Resolves when the process is asked to stop. It is created before the node starts, so that no stop request is lost.
+   */
   readonly stopWish: Promise<void>;
-  /** The node is one core of several: their parent accepts the clients, and is what people stop. */
+  /** Set if the node is one of several cores. Their parent accepts the clients, and is the process that people stop. */
   readonly handed?: HandedConnections | undefined;
-  /** Who has started the node sees to what it leaves behind. */
+  /** True if the process that started the node cleans up after it. */
   readonly isSupervised?: boolean;
   announce(line: string): void;
   /** The node asks to join its cluster, and waits. */
@@ -34,7 +36,7 @@ export interface StartDependencies {
   drained(): Promise<void>;
 }
 
-/** Runs until told to stop, or tells why the node does not start. Answers the exit code. */
+/** Runs until told to stop, or reports why the node does not start. Returns the exit code. */
 export async function start(
   settings: NodeSettings,
   dependencies: StartDependencies,
@@ -43,7 +45,7 @@ export async function start(
   const node = await startOrExplain(settings, dependencies);
   if (node === 'stopped') return EXIT_CODES.ok;
   if (node instanceof CliError) return dependencies.refuse(node);
-  // Under a name that another one has it is not to ask again, in this life or the next.
+  // A node whose name another node has taken must not apply again, now or after a restart.
   const mayAskAgain = (): boolean => dependencies.isSupervised !== true && !node.isReplaced;
   if (node.hadLeft && settings.join !== undefined && mayAskAgain()) {
     const isClean = await stopOrTell(node, settings, terminal, dependencies.handed === undefined);
@@ -68,7 +70,7 @@ export async function start(
   return isClean ? EXIT_CODES.ok : EXIT_CODES.failed;
 }
 
-/** A node without its pid file would be one that scripts cannot find, so that too is a failed start. */
+/** Failing to write the pid file also fails the start, because scripts could not find the node. */
 async function startOrExplain(
   settings: NodeSettings,
   dependencies: StartDependencies,
@@ -94,7 +96,7 @@ async function startOrExplain(
   }
 }
 
-/** Nobody typed a peer port that is computed, so the message is about the port that was. */
+/** The user did not type a computed peer port, so the message names the port that was typed. */
 function requirePeerPort(settings: NodeSettings): void {
   if (peerPortOf(settings) <= PORT_MAX) return;
   const reason = `port is ${settings.port}, so that the one for peers, 10000 above, is none; give --peer-port`;
@@ -153,7 +155,10 @@ export function readyLine(settings: NodeSettings): string {
   return `${id} ready: RESP ${host}:${port}, peers ${host}:${peerPortOf(settings)}, data ${data}`;
 }
 
-/** What a real process depends on. People read the ready line; `kvd dev` takes a message, so that no wording is an interface. */
+/**
+ * The dependencies of a real process. People read the ready line; `kvd dev` gets a message, so that no wording is an
+ * interface.
+ */
 export async function processDependencies(
   { supervised, handedPort }: { readonly supervised: boolean; readonly handedPort: number | undefined },
   terminal: Terminal,
@@ -178,11 +183,11 @@ export async function processDependencies(
   return { startNode, stopWish, handed, isSupervised: supervised, announce, waitsToJoin, tellEnd, refuse, drained };
 }
 
-/** From cores.ts to one of its processes. */
+/** A message from cores.ts to one of its processes. */
 export type CoreMessage =
   | { readonly kvd: 'client'; readonly number: number }
   | { readonly kvd: 'settings'; readonly settings: Readonly<Record<string, string>> }
-  /** What this process has told is with all others. */
+  /** The settings that this process sent have reached all other processes. */
   | { readonly kvd: 'settings-told' };
 
 /** Connections as client-port.ts deals them out. */
@@ -203,7 +208,7 @@ function clientsOfParent(port: number): HandedConnections {
       return tell({ kvd: 'client-not-taken', number });
     }
     tell({ kvd: 'client-taken', number });
-    // It may have gone on the way.
+    // The client may have disconnected in transit.
     if (!(socket instanceof Socket)) return left();
     socket.once('close', left);
     accept(socket, number);
@@ -212,7 +217,7 @@ function clientsOfParent(port: number): HandedConnections {
     port,
     take: (next) => {
       accept = next;
-      // Told later, since the server does not listen yet while it calls this.
+      // Send this later, because the server is not listening yet while it calls this function.
       if (next !== undefined) setImmediate(tell, { kvd: 'takes-clients' });
     },
     settings: {

@@ -1,21 +1,21 @@
 /**
  * When a `kvd` process is asked to stop.
  *
- * One Ctrl-C may arrive more than once: the terminal signals the whole process group, and npm forwards what it got to its
- * child on top. So signals within REPEAT_WINDOW_MS of the first are the same wish; a later one means "now".
+ * One Ctrl-C may arrive more than once: the terminal signals the whole process group, and npm forwards what it got to
+ * its child on top. So signals within REPEAT_WINDOW_MS of the first are the same request; a later one means "now".
  */
 const REPEAT_WINDOW_MS = 1000;
 
 const SIGNALS = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const;
 
 export interface StopListener {
-  /** The first wish to stop. */
+  /** The first request to stop. */
   stop(reason: string): void;
-  /** A second one, while stopping. */
+  /** A second request, while stopping. */
   stopNow(): void;
 }
 
-/** Tells the two kinds of wish apart; pure but for the clock, which tests pass. */
+/** Tells the two kinds of stop request apart. Pure except for the clock, which tests pass in. */
 export class StopWishes {
   readonly #listener: StopListener;
   readonly #monotonicMs: () => number;
@@ -36,7 +36,7 @@ export class StopWishes {
     }
   }
 
-  /** The supervisor is gone: nobody is left to be impatient, so this never means "now". */
+  /** The supervisor is gone. This is a normal stop request and never means "now". */
   supervisorGone(): void {
     if (this.#firstMs !== undefined) return;
     this.#firstMs = this.#monotonicMs();

@@ -1,8 +1,8 @@
 /**
  * Keeps a set of node processes running. Knows no process and no clock itself: both are given, so tests drive it by hand.
  *
- * Invariants: at most one live process for each node; none is started once `stop` was called; everything that happens to a
- * node is reported, so a node is never down in silence.
+ * Invariants: at most one live process for each node; none is started once `stop` was called; everything that happens
+ * to a node is reported, so a node is never down without a report.
  */
 import { formatDuration } from '../duration.ts';
 import { type Death, decide, describeDeath, endedForGood } from './restart-policy.ts';
@@ -24,14 +24,17 @@ export interface NodeProcessEvents {
 export interface SupervisorOptions {
   readonly ids: readonly string[];
   /**
-   * Started alone: what all would be refused for is told once, and the others have touched nothing. They follow when it is
-   * ready, waits to join its cluster, or has failed in a way that another try may mend.
+   * The node that is started first and alone. So an error that all would hit is reported once, before the others touch
+   * anything. They follow when it is ready, waits to join its cluster, or has failed in a way that a retry may fix.
    */
   readonly first: string;
   readonly restartDelayMs: number;
   /** How long a clean stop may take before what is left is killed. */
   readonly stopTimeoutMs: number;
-  /** The processes are one node: it fails when one of them is given up, however long all have been ready. */
+  /**
+   * True if the processes are one node. Then it fails when one of them is given up, even if all have been ready for
+   * long.
+   */
   readonly isOneNode?: boolean;
 }
 
@@ -42,11 +45,16 @@ export interface SupervisorDependencies {
   report(line: string): void;
   /** Every node is ready for the first time. */
   allReady(): void;
-  /** The node's data are those of a life that has left the cluster. True: they have been put aside, and it is started again. */
+  /**
+   * Called when the node's data is from a membership that has ended. True: the data was moved aside, and the node is
+   * started again.
+   */
   beginsAnew?(id: string): boolean;
   /** The node has left the cluster: it is not started again. */
   left(id: string): void;
-  /** A node was given up before the cluster was ever ready, so that there is no cluster to keep, or with `isOneNode`. */
+  /**
+   * A node was given up, either before the cluster was ever ready (so there is no cluster to keep) or with `isOneNode`.
+   */
   failed(death: Death): void;
 }
 
@@ -185,13 +193,16 @@ export class Supervisor {
   }
 }
 
-/** `after` of a supervisor that runs processes. */
+/** The `after` function for a supervisor that runs real processes. */
 export function startTimer(delayMs: number, callback: () => void): () => void {
   const timer = setTimeout(callback, delayMs);
   return () => clearTimeout(timer);
 }
 
-/** With `--log-format json` each line stays an object. A node of several cores has named them already. */
+/**
+ * Adds the node's name to a line. With `--log-format json` each line stays an object. A node of several cores has
+ * already named its lines.
+ */
 function lineOf(id: string, line: string): string {
   if (!/^\{"level":.*\}$/.test(line)) return `${id} | ${line}`;
   return /,"node":"[^"]*"\}$/.test(line) ? line : `${line.slice(0, -1)},"node":"${id}"}`;

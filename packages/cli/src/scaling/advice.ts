@@ -1,26 +1,29 @@
-/** From what the members have to do to how many there should be: pure. */
+/** Computes from the members' load how many members there should be. Pure. */
 import type { MemberLoad } from './load.ts';
 
 export interface Limits {
   readonly nodesMin: number;
   readonly nodesMax: number;
-  /** Of one core: a node answers its clients on one. */
+  /** In percent of one core: a node serves its clients on one core. */
   readonly cpuPercent: number;
-  /** Undefined where more nodes bring no more disk. */
+  /** Undefined if more nodes do not add disk space. */
   readonly diskPercent: number | undefined;
-  /** Undefined: however long requests take. */
+  /** Undefined means no limit on latency. */
   readonly p99Ms: number | undefined;
 }
 
 export interface Advice {
   readonly action: 'none' | 'join' | 'leave';
-  /** How many nodes are to join; or 1, which leaves. */
+  /** How many nodes should join; 1 if a node should leave. */
   readonly nodes: number;
   readonly reasons: readonly string[];
 }
 
 export const DEFAULT_LIMITS = { cpuPercent: 60, diskPercent: 70 } as const;
-/** A member leaves only if the others then have so much of what they may have: else it would soon be wanted again. */
+/**
+ * A member leaves only if the others then stay within this share of their limits. Otherwise it would soon be needed
+ * again.
+ */
 const CALM_SHARE = 0.7;
 
 interface Demand {
@@ -83,7 +86,10 @@ function percent(share: number): string {
   return `${Math.round(share * 100)} %`;
 }
 
-/** Who leaves: of the zone with most members, the last by name. `mayLeave`: whom it may be. */
+/**
+ * Picks the member that leaves: the last by name in the zone with most members. `mayLeave` says which members may be
+ * picked.
+ */
 export function memberToLeave(
   loads: readonly Pick<MemberLoad, 'id' | 'zone'>[],
   mayLeave: (id: string) => boolean = () => true,

@@ -1,6 +1,6 @@
 /**
- * `kvd autoscale`: measures, and has nodes join and leave as the load asks. All that it knows stands in the cluster: which members are its own says
- * their name, and what is under way says the ring. So it can be stopped and started again at any moment.
+ * `kvd autoscale`: measures the load, and adds or removes nodes. All its state is in the cluster: member names show
+ * which members are its own, and the ring shows what is in progress. So it can be stopped and restarted at any moment.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { formatDuration, parseDuration } from '../duration.ts';
@@ -55,10 +55,10 @@ export class Autoscaler {
   #ways: readonly { readonly host: string; readonly port: number }[];
   /** Nodes that were started and have not asked to join yet, by the time of their start. */
   readonly #coming = new Map<string, number>();
-  /** To be removed by the provisioner once they are no members. */
+  /** Nodes that the provisioner must remove once they are no longer members. */
   readonly #leaving = new Set<string>();
   #changedMs = Number.NEGATIVE_INFINITY;
-  /** It may have staged a change and not begun it: in this run, or in one that was killed. */
+  /** True if the autoscaler may have staged a change without starting it, in this run or in one that was killed. */
   #mayHaveStaged = true;
   #told = '';
 
@@ -78,7 +78,7 @@ export class Autoscaler {
       nodesMin: settings['nodes-min'],
       nodesMax: settings['nodes-max'],
       cpuPercent: settings['cpu-percent'],
-      // All that run on this machine share its disk.
+      // All nodes on this machine share its disk.
       diskPercent: settings.provisioner === undefined ? undefined : settings['disk-percent'],
       p99Ms: settings.p99 === undefined ? undefined : parseDuration(settings.p99),
     };
@@ -99,7 +99,7 @@ export class Autoscaler {
     }
   }
 
-  /** Each thing once, however long it stays so. */
+  /** Prints a message once, however long the condition lasts. */
   #tell(line: string): void {
     if (line !== this.#told) this.#report(line);
     this.#told = line;
@@ -109,7 +109,7 @@ export class Autoscaler {
     const connection = await this.#connect();
     try {
       const state = parseJson(await connection.command('KVD.CLUSTER', 'STATUS')) as ClusterState;
-      // Its own may leave at any moment: they are asked last.
+      // The autoscaler's own nodes may leave at any moment, so ask them last.
       this.#ways = [...state.members].sort((a, b) => Number(this.#isOurs(a.id)) - Number(this.#isOurs(b.id)));
       if (state.change !== undefined) {
         if (this.#isOwnChange(state)) return await this.#withdraw(connection);
@@ -133,7 +133,7 @@ export class Autoscaler {
     }
   }
 
-  /** Staged by itself, as far as one can tell: none but its own nodes would join or leave. */
+  /** Whether the autoscaler seems to have staged the change: only its own nodes would join or leave. */
   #isOwnChange({ members, change }: ClusterState): boolean {
     if (change?.state !== 'staged' || !this.#mayHaveStaged || this.#settings['dry-run']) return false;
     const wanted = new Map(change.members.map((member) => [member.id, member]));
@@ -147,7 +147,7 @@ export class Autoscaler {
     return [...changed, ...joining].every((id) => this.#isOurs(id));
   }
 
-  /** The next round looks anew who is to join or leave. */
+  /** Withdraws the staged change. The next round decides again who joins or leaves. */
   async #withdraw(connection: Connection): Promise<void> {
     await connection.command('KVD.CLUSTER', 'ABORT');
     this.#report('a change that it had staged, and not begun, is withdrawn');
@@ -157,7 +157,7 @@ export class Autoscaler {
     return { password: this.#settings.requirepass, timeoutMs: CONNECT_TIMEOUT_MS };
   }
 
-  /** To the first member that answers. */
+  /** Connects to the first member that answers. */
   async #connect(): Promise<Connection> {
     const problems: string[] = [];
     for (const way of this.#ways) {
@@ -199,7 +199,7 @@ export class Autoscaler {
     this.#report(`${what}; kvctl cluster watch shows how the data moves`);
   }
 
-  /** One that the provisioner could not remove is tried again in the next round. */
+  /** A node that the provisioner could not remove is tried again in the next round. */
   async #seeOff({ members }: ClusterState): Promise<void> {
     for (const id of this.#leaving) {
       if (members.some((member) => member.id === id)) continue;
@@ -256,7 +256,7 @@ export class Autoscaler {
         await this.#provisioner.add(id, `${way?.host.includes(':') ? `[${way.host}]` : way?.host}:${way?.port}`);
       } catch (error) {
         this.#coming.delete(id);
-        // Not again at once: what is wrong is wrong for longer.
+        // Do not retry at once: the problem is likely to last.
         this.#changedMs = performance.now();
         throw error;
       }
@@ -272,7 +272,7 @@ function countOf({ nodes }: Advice): string {
 async function problemOf(connection: Connection): Promise<string | undefined> {
   for (const { id, reachable, health } of parseMembers(parseJson(await connection.command('KVD.MEMBERS')))) {
     if (reachable === false) return `${id} cannot be reached`;
-    // A full disk is what other nodes help against.
+    // A full disk does not block a change, because more nodes help with it.
     if (health !== 'OK' && health !== 'READ_ONLY') return `${id} says: ${health}`;
   }
   return undefined;

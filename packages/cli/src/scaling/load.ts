@@ -16,12 +16,12 @@ export interface MemberLoad {
   readonly freeBytes: number;
 }
 
-/** Numbers that only grow, and the two that do not. */
+/** Counters that only grow, and two gauges. */
 interface Sample {
   readonly atMs: number;
   readonly cpuSeconds: number;
   readonly commands: number;
-  /** Commands by the time that they took at most, in µs. */
+  /** The number of commands by upper bound of their duration, in µs. */
   readonly times: ReadonlyMap<number, number>;
   readonly dataBytes: number;
   readonly freeBytes: number;
@@ -34,7 +34,7 @@ interface Member {
   readonly zone?: string | null | undefined;
 }
 
-/** Fewer say nothing about the slowest in a hundred. */
+/** With fewer commands than this, the 99th percentile means nothing. */
 const COMMANDS_TO_TELL = 200;
 
 /** Throws CliError CLI_CANNOT_CONNECT when a member does not answer. */
@@ -91,7 +91,7 @@ function numberIn(info: string, name: string): number {
   return Number(text);
 }
 
-/** Each command's counts are those up to a time; here they are those of each time, over all commands. */
+/** Converts the cumulative counts of each command into counts per bucket over all commands. */
 function timesOf(reply: unknown): ReadonlyMap<number, number> {
   const times = new Map<number, number>();
   for (const { histogram_usec: counts } of Object.values(
@@ -108,7 +108,7 @@ function timesOf(reply: unknown): ReadonlyMap<number, number> {
 
 function between({ id, zone }: Member, before: Sample, after: Sample): MemberLoad {
   const seconds = (after.atMs - before.atMs) / 1000;
-  // A node that was started again meanwhile counts from nothing.
+  // A node that has restarted meanwhile counts from zero.
   const grown = (now: number, then: number): number => (now >= then ? now - then : now);
   return {
     id,

@@ -17,14 +17,14 @@ export interface Provisioner {
   add(id: string, joinAt: string): Promise<void>;
   /** The node has left the cluster, or never came. Throws CliError. */
   remove(id: string): Promise<void>;
-  /** What it runs itself ends; called once. */
+  /** Stops the processes that the provisioner runs itself. Called once. */
   stop(): Promise<void>;
   killAll(): void;
 }
 
 const STOP_TIMEOUT_MS = 15_000;
 
-/** Each node under a supervisor of its own. Those that are there from an earlier run are started again. */
+/** Runs each node under its own supervisor. Nodes from an earlier run are started again. */
 export class LocalNodes implements Provisioner {
   readonly #settings: AutoscaleSettings;
   readonly #report: (line: string) => void;
@@ -93,7 +93,7 @@ export function planLocalNode(settings: AutoscaleSettings, id: string, joinAt: s
   return planNode(settings, { id, number: numberOf(id, name) ?? 1 }, { join: joinAt, ...place });
 }
 
-/** The number in a name such as auto-3; undefined: it is another's. */
+/** The number in a name such as auto-3; undefined if the name is not one of ours. */
 export function numberOf(id: string, name: string): number | undefined {
   const number = id.startsWith(`${name}-`) ? id.slice(name.length + 1) : '';
   return /^[1-9]\d{0,4}$/.test(number) ? Number(number) : undefined;
@@ -134,7 +134,7 @@ export class CommandProvisioner implements Provisioner {
     });
   }
 
-  /** What a command has started is not this program's to stop. */
+  /** This program does not stop what a command has started. */
   async stop(): Promise<void> {}
 
   killAll(): void {

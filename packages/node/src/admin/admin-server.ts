@@ -5,7 +5,7 @@ import type { TimeHistogram } from '../stats/histograms.ts';
 import { type AdminSources, answer, type Phase } from './http.ts';
 import { type MetricSources, Metrics } from './metrics.ts';
 
-/** Other machines get at it by a proxy or an agent on this one, which then also says who may. */
+/** Other machines reach the port through a proxy or an agent on this machine, which also controls access. */
 const HOST = '127.0.0.1';
 
 /** What the port asks of the node. */

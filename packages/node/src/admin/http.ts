@@ -1,7 +1,7 @@
 /**
- * What is asked of a node over HTTP: /metrics, /healthz, /readyz. Pure: a path in, an answer out; the socket is
- * runtime/node-http.ts. Started by the real entry, before the node opens its data and until it has closed it, so that "not
- * ready" can be told all the while.
+ * The HTTP endpoints of a node: /metrics, /healthz, /readyz. Pure: it maps a path to an answer; the socket is in
+ * runtime/node-http.ts. The real entry starts it before the node opens its data and keeps it until the data is closed,
+ * so that it can report "not ready" all that time.
  */
 import type { HttpAnswer } from '../runtime/node-http.ts';
 
@@ -12,7 +12,7 @@ export interface AdminSources {
   phase(): Phase;
   /** Why the engine takes no more writes; `undefined` while it does. */
   failure(): Error | undefined;
-  /** What keeps a started node from being ready: its copies are being filled; `undefined`: nothing. */
+  /** Why a started node is not ready: its copies are being filled. `undefined` if they are not. */
   filling(): string | undefined;
   readonly metrics: { readonly contentType: string; text(): Promise<string> };
 }
@@ -33,7 +33,7 @@ export async function answer(sources: AdminSources, method: string, path: string
   }
 }
 
-/** Of no use to be kept running: only a failed engine, since starting may take long and is not to be cut short. */
+/** Only a failed engine makes the node unhealthy. A start may take long and must not be cut short. */
 function health(sources: AdminSources): HttpAnswer {
   const failure = sources.failure();
   return failure === undefined ? text(200, 'ok') : text(503, `failed: ${failure.message}`);

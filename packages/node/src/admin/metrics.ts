@@ -1,7 +1,7 @@
 /**
- * What a node tells of itself, as metrics of Prometheus. Values are read when somebody asks, so that counting costs a request
- * nothing more than the counters that it moves anyway. The only file that imports prom-client; its default metrics (process,
- * event loop, garbage collection) have timers of their own, and so it belongs to the real entry.
+ * The Prometheus metrics of a node. Values are read at each scrape, so a request only updates the counters that it
+ * updates anyway. This is the only file that imports prom-client. Its default metrics (process, event loop, garbage
+ * collection) have their own timers, so this file belongs to the real entry.
  */
 import { collectDefaultMetrics, type Metric, Registry } from 'prom-client';
 import { takesWrites } from '../background/fill-watch.ts';
@@ -15,14 +15,14 @@ export interface MetricSources {
   readonly clients: ClientRegistry;
   /** Other members of the ring, and whether each can be reached. */
   peers(): readonly { readonly id: string; readonly reachable: boolean }[];
-  /** This node's wall clock, against the time that all go by. */
+  /** The offset of this node's wall clock from the agreed time. */
   clockAheadMs(): number;
 }
 
 export interface Sample {
   readonly labels: Readonly<Record<string, string | number>>;
   readonly value: number;
-  /** Where it is not the family's own: `…_bucket`, `…_sum`, `…_count`. */
+  /** The sample's name, if it differs from the family's: `…_bucket`, `…_sum`, `…_count`. */
   readonly metricName?: string;
 }
 
@@ -33,7 +33,7 @@ export interface MetricFamily {
   readonly values: readonly Sample[];
 }
 
-/** Numbers of the engine that only grow; its others go up and down. */
+/** Engine statistics that only grow (counters). The others are gauges. */
 const ENGINE_COUNTERS = /^(?:log|background(?!LastThreadId)[A-Z]|delayedAnswers$)/;
 
 /** Answers with the text of /metrics; `sources` answers nothing while the node is not there yet. */
@@ -60,7 +60,7 @@ export class Metrics {
 async function textOf(families: readonly MetricFamily[]): Promise<string> {
   const registry = new Registry();
   for (const family of families) {
-    // A registry asks a metric for its name and its values, and that is all that a family has.
+    // A registry only needs the name and the values of a metric, and a family has both.
     const metric = { name: family.name, get: async () => ({ ...family, aggregator: 'sum' }) };
     registry.registerMetric(metric as unknown as Metric);
   }
@@ -73,7 +73,7 @@ function pauseFamily(turns: TimeHistogram): MetricFamily {
   return family(name, 'histogram', help, histogramSamples(name, {}, turns));
 }
 
-/** All that kvd itself tells, without the process. */
+/** All of kvd's own metrics, without those of the process. */
 export function metricFamilies({ stats, clients, peers, clockAheadMs }: MetricSources): readonly MetricFamily[] {
   const told = stats();
   const hints = Object.entries({ ...Object.fromEntries(peers().map(({ id }) => [id, 0])), ...told.hintsPending });
@@ -118,7 +118,7 @@ function clientFamilies(clients: ClientRegistry): readonly MetricFamily[] {
   ];
 }
 
-/** Prometheus wants each bucket to hold those below it too. */
+/** Prometheus buckets are cumulative: each includes the buckets below it. */
 function histogramSamples(
   name: string,
   labels: Sample['labels'],

@@ -1,4 +1,4 @@
-/** What is noted of a command once it has its reply: how long it took, whether it failed, and the slow ones. */
+/** Records statistics when a command has its reply: its duration, whether it failed, and the slow log. */
 import type { RunningCommand } from './running-command.ts';
 import { errorOf, type RespValue } from '../resp/value.ts';
 import type { NodeServices } from '../requests/services.ts';
@@ -22,7 +22,7 @@ export function measure(entry: RunningCommand, session: Session, services: NodeS
   else times.read.observe(elapsedMs);
 }
 
-/** Passwords are not noted, nor are commands that nobody knows. */
+/** Passwords and unknown commands are not logged. */
 function noteSlow(entry: RunningCommand, tookMs: number, session: Session, services: NodeServices): void {
   const { name, row } = entry.resolved;
   if (row === undefined || SECRET_COMMANDS.has(name)) return;

@@ -3,8 +3,8 @@
  *
  *   answered, behind what is not ─► encoded, not given to the socket ─► in the socket's buffer ─► the client
  *
- * Invariants: the socket gets WRITE_BYTES at a time, so that it can be seen whether the client takes any; the node's gauge always
- * knows what waits here, but for the rest of a write that the socket took without complaint.
+ * Invariants: the socket gets WRITE_BYTES at a time, so that we can see whether the client reads. The node's gauge
+ * counts all bytes that wait here, except the rest of a write that the socket took without back-pressure.
  */
 import { WRITE_BYTES } from '../resp/limits.ts';
 import type { ByteGauge } from '../sessions/byte-gauge.ts';
@@ -16,13 +16,13 @@ export class ConnectionOutput {
   #answeredBytes = 0;
   #unsent: Uint8Array[] = [];
   #unsentBytes = 0;
-  /** In the socket when it last said that this is enough; 0 once it has drained. */
+  /** Bytes in the socket when it last signalled back-pressure; 0 once it has drained. */
   #blockedBytes = 0;
-  /** Times that the client has taken all that the socket had. */
+  /** How often the socket has drained. */
   #drains = 0;
-  /** Bytes that the gauge was last told of. */
+  /** Bytes last reported to the gauge. */
   #counted = 0;
-  /** When the look before found too much waiting, and the drains since: undefined when it did not. */
+  /** Since when too much output has waited, and the number of drains at that time; undefined if there is no stall. */
   #stall: { readonly sinceMs: number; readonly drains: number } | undefined;
 
   constructor(socket: Socket, gauge: ByteGauge) {
@@ -30,7 +30,7 @@ export class ConnectionOutput {
     this.#gauge = gauge;
   }
 
-  /** Bytes of replies that are there and have not left. */
+  /** Bytes of replies that are ready and not sent yet. */
   get bytes(): number {
     return this.#answeredBytes + this.#unsentBytes + this.#socket.bufferedBytes;
   }
@@ -45,18 +45,18 @@ export class ConnectionOutput {
     return this.#unsent.length > 0 || this.#blockedBytes > 0;
   }
 
-  /** The clients of this node together leave too much waiting, and this one its share of it or more. */
+  /** True if all clients together have too much output waiting, and this one has at least the mean share. */
   get isTooLarge(): boolean {
     return this.#gauge.isTooLarge(this.#counted);
   }
 
-  /** A reply that waits for its turn; negative when it leaves. */
+  /** Counts a reply that waits for its turn. `bytes` is negative when it leaves the queue. */
   addAnswered(bytes: number): void {
     this.#answeredBytes += bytes;
     this.#recount();
   }
 
-  /** Never to be changed again. */
+  /** The caller must not change `pieces` afterwards. */
   send(pieces: Uint8Array[]): void {
     this.#unsent = pieces;
     for (const { length } of pieces) this.#unsentBytes += length;
@@ -70,8 +70,7 @@ export class ConnectionOutput {
   }
 
   /**
-   * Gives the socket what it takes. A short write is one write; of a long one the rest follows when the client has taken
-   * some.
+   * Writes as much as the socket takes. Short output is one write; long output continues when the client has read some.
    */
   writeOn(): void {
     for (let piece = this.#unsent[0]; piece !== undefined; piece = this.#unsent[0]) {
@@ -97,8 +96,8 @@ export class ConnectionOutput {
   }
 
   /**
-   * True when more than `bytesMax`, or the largest shares of too much, have waited for `stallMs` and the client has taken nothing:
-   * to be asked every few seconds. What waits for a slow command does not wait for the client.
+   * True if the client has read nothing for `stallMs` while too much output waits: more than `bytesMax`, or
+   * `isTooLarge`. Call it every few seconds. Replies that wait for a slow command are not a stall of the client.
    */
   isStalled(nowMs: number, bytesMax: number, stallMs: number): boolean {
     const isMuch = this.bytes > bytesMax || this.isTooLarge;

@@ -7,20 +7,22 @@
  *
  * While clients are paused (client-pause.ts) a command that has been read is held, and nothing behind it is read.
  *
- * Many clients send a whole pipeline before they read the first reply. Once the replies fill the buffers between them and the node, they
- * go on reading only when all that they send has been taken. So while a client takes no replies its requests are read ahead, and
- * not begun, up to READ_AHEAD_BYTES_MAX.
+ * Many clients send a whole pipeline before they read the first reply. Even when the replies fill the buffers, such a
+ * client reads only after the node has taken all its requests. So while a client reads no replies, its requests are
+ * read ahead, up to READ_AHEAD_BYTES_MAX, but not started.
  *
  * No client holds the event loop: when a turn is spent (turn-budget.ts), commands that have been read and the rest of a long reply
  * wait for a later one.
  *
- * Invariants: replies are in request order; commands that share a key take effect in that order too (key-order.ts), and one
- * that is `alone` after all before it and before all behind it; at most
- * IN_FLIGHT_MAX commands are unanswered, and fewer while all clients together send more than is answered in time (command-gauge.ts); nothing more is started while OUTPUT_PAUSE_BYTES wait to be sent. How much replies may weigh is for the commands to say: what they were allowed to produce is delivered, to a
- * client that takes it, unless those of all clients together are too many (byte-gauge.ts). One that leaves more than
- * OUTPUT_BYTES_MAX waiting, or a large share of too many, or as much as may be read ahead, and takes nothing for OUTPUT_STALL_MS is cut
- * off; so is one that does not go on with a command that it has begun. After a protocol error what came before it is answered, then the error is told and the
- * connection ends.
+ * Invariants: Replies are in request order. Commands that share a key take effect in that order too (key-order.ts). A
+ * command that is `alone` takes effect after all earlier commands and before all later ones. At most IN_FLIGHT_MAX
+ * commands are unanswered, and fewer while all clients together send more than is answered in time (command-gauge.ts).
+ * Nothing more is started while OUTPUT_PAUSE_BYTES wait to be sent. The commands limit the size of their replies. A
+ * reply within that limit is delivered to a client that reads it, unless the replies of all clients together are too
+ * large (byte-gauge.ts). A client is disconnected if it reads nothing for OUTPUT_STALL_MS while it has more than
+ * OUTPUT_BYTES_MAX waiting, or a large share of an excessive total, or a full read-ahead buffer. So is a client that
+ * does not finish sending a command. After a protocol error the earlier commands are answered, then the error is sent
+ * and the connection ends.
  */
 import { Buffer } from 'node:buffer';
 import { RunningCommand } from './running-command.ts';
@@ -69,17 +71,21 @@ import type { Socket } from '../runtime/runtime.ts';
 import type { NodeServices } from '../requests/services.ts';
 import type { Session } from '../sessions/session.ts';
 
-/** A reply is expected to be as large as those before; of a new connection nothing is known, so it begins carefully. */
+/**
+ * A reply is expected to be as large as earlier ones. A new connection has no history, so it starts with a high
+ * estimate.
+ */
 const FIRST_EXPECTED_BYTES = 2 * 1024 * 1024;
 
-/** How long the other end may take to close after we have; and how often it is looked at while it still takes bytes. */
+/** How long the client may take to close after we have closed. Also the interval of checks while it still reads. */
 const LINGER_MS = 250;
-/** A client that takes no bytes for so many looks is given up. */
+/** A client that reads nothing during this many checks is disconnected. */
 const LINGER_LOOKS = 40;
 
 /**
- * A client that ends its side so long after its last command, and has no answer yet, has most likely given up: a closed connection looks the same as one whose
- * client still reads. Who only has no more to send ends its side at once.
+ * A client has probably given up if it ends its side this long after its last command and has no answer yet. A closed
+ * connection looks the same as a half-closed one, but a client that only has nothing more to send ends its side at
+ * once.
  */
 const GIVEN_UP_MS = 100;
 
@@ -89,11 +95,11 @@ export interface ConnectionOwner {
   readonly services: NodeServices;
   /** Shared by all connections: what is written is taken at once. */
   readonly writer: RespWriter;
-  /** What all connections leave waiting. */
+  /** Counts the waiting output of all connections. */
   readonly output: ByteGauge;
   /** Calls `flush` once, later in this turn. */
   flushLater(connection: Connection): void;
-  /** The client has given the password, or has taken that back. */
+  /** The client has authenticated, or is no longer authenticated. */
   authenticationChanged(connection: Connection): void;
   closed(connection: Connection): void;
 }
@@ -112,42 +118,45 @@ export class Connection {
   readonly #startNext = (next: Ordered): void => this.#startInTurn(next as RunningCommand);
   readonly #output: ConnectionOutput;
   readonly #stall = new RequestStall();
-  /** Unanswered or unsent, by age: live from `#head` on. */
+  /** Commands that are unanswered or whose reply is unsent, oldest first. Entries before `#head` are done. */
   #entries: RunningCommand[] = [];
   #head = 0;
   #expectedBytes = FIRST_EXPECTED_BYTES;
   #pumping = false;
-  /** Read, and held back by CLIENT PAUSE. */
+  /** A command that was read and is held back by CLIENT PAUSE. */
   #held: Command | undefined;
   readonly #goOn = (): void => this.#pump();
-  /** Commands that have come wait: for room, for a turn, or for the end of CLIENT PAUSE. */
+  /** True while received commands wait: for room, for a turn, or for the end of CLIENT PAUSE. */
   #waits = false;
-  /** What has come meanwhile; empty when nothing waits. */
+  /** Bytes read ahead while commands wait; empty when nothing waits. */
   #ahead: Buffer[] = [];
   #aheadBytes = 0;
-  /** For commands, or for the rest of a long reply. */
+  /** True while commands, or the rest of a long reply, wait for a later turn. */
   #awaitsTurn = false;
-  /** It has come. */
+  /** True during the turn that this connection has waited for. */
   #isInTurn = false;
-  /** One command may be taken however much others have done in it. */
+  /** True if one command may start even though others have spent this turn. */
   #hasTurn = false;
   readonly #onTurn = (): void => this.#takeTurn();
   #paused = false;
   #inputEnded = false;
-  /** What has not begun is refused: the client may have written the same keys over another connection since. */
+  /**
+   * The client has given up. Commands that have not started are refused: it may have written the same keys over another
+   * connection since.
+   */
   #hasGivenUp = false;
   #receivedMs = 0;
   #outputEnded = false;
   #closed = false;
-  /** Words of commands whose replies have not left. */
+  /** Request bytes of commands whose replies are not sent yet. */
   #requestBytes = 0;
-  /** With the rest that has come: as the gauge of all knows it. */
+  /** `#requestBytes` plus all other input held, as last reported to the node's gauge. */
   #countedBytes = 0;
   /** Commands that have no reply yet. */
   #unanswered = 0;
-  /** Of these, as the gauge of all knows it. */
+  /** The load of the unanswered commands, as reported to the node's gauge. */
   #load = 0;
-  /** Waits for all of them, or runs; nothing behind it is taken before it is answered. */
+  /** The command that runs alone, or waits for all earlier ones. No later command is taken until it is answered. */
   #alone: RunningCommand | undefined;
   /** The command in `#alone` has not begun yet. */
   #aloneWaits = false;
@@ -176,7 +185,7 @@ export class Connection {
     return this.#entries.length - this.#head;
   }
 
-  /** Takes no more commands, answers those taken, ends. */
+  /** Takes no more commands, answers those already taken, then closes. */
   finish(): void {
     this.session.closing = true;
     this.flush();
@@ -186,7 +195,7 @@ export class Connection {
     this.#socket.destroy();
   }
 
-  /** A handler has answered. What a bug says twice is dropped. When the client has gone, the answer is only counted. */
+  /** A handler has answered. A second answer (a bug) is dropped. If the client has gone, the answer is only counted. */
   answered(entry: RunningCommand, value: RespValue): void {
     if (entry.place !== undefined) this.#leave(entry, entry.place);
     if (entry.value !== undefined) return;
@@ -221,13 +230,13 @@ export class Connection {
     const alone = this.#alone as RunningCommand;
     if (answered === alone) this.#alone = undefined;
     else if (this.#aloneWaits && this.#unanswered === 1) {
-      // Once: the answer that lets the last one before it begin comes here behind that one's own.
+      // Start it only once. The last earlier command may start within another answer, so two answers can get here.
       this.#aloneWaits = false;
       this.#startInPlace(alone);
     }
   }
 
-  /** Sends what is answered at the head of the line, in one write; then goes on with what waits. */
+  /** Sends the finished replies at the head of the queue in one write, then continues with waiting commands. */
   flush(): void {
     this.#send();
     this.#pump();
@@ -275,7 +284,8 @@ export class Connection {
     this.#closed = true;
     for (const { pieces, hasBegun, load } of this.#entries.slice(this.#head)) {
       pieces?.drop();
-      // What has begun runs on, and counts until its answer comes. Otherwise clients that give up and come back could begin more than the bound each time.
+      // A started command keeps running and counts until it is answered. Otherwise clients that give up and reconnect
+      // could exceed the bound each time.
       if (!hasBegun) this.#countLoad(this.#load - load);
     }
     this.session.clients.large.forget(this.session);
@@ -290,7 +300,10 @@ export class Connection {
     this.#owner.closed(this);
   }
 
-  /** Of a client that has gone. A command that still runs also keeps those that waited for it in memory. */
+  /**
+   * Stops counting the input of a client that has gone, once none of its commands runs. A running command also keeps in
+   * memory those that waited for it.
+   */
   #forgetInput(): void {
     if (this.#load === 0) this.#countInput(0);
   }
@@ -325,7 +338,7 @@ export class Connection {
     return true;
   }
 
-  /** The turn is spent, or others have waited longer, and there is more: it waits. */
+  /** True if more input must wait for a later turn: this turn is spent, or others have waited longer. */
   #yields(): boolean {
     if (this.#awaitsTurn) return true;
     if (!this.#decoder.isWithinCommand && this.#ahead.length === 0) return false;
@@ -353,7 +366,7 @@ export class Connection {
     this.#hasTurn = false;
   }
 
-  /** Who has not given the password is told so, pause or not. */
+  /** An unauthenticated client gets its error even during a pause. */
   #isHeldBack(args: Command): boolean {
     const { pause } = this.session.clients;
     const isHeld =
@@ -386,7 +399,7 @@ export class Connection {
     session.clients.commandsProcessed++;
     session.lastActiveMs = services.runtime.clock.monotonicMs();
     session.clients.rates.look(session.lastActiveMs, session.clients);
-    // Now, not when it starts: a SELECT behind it is none of its business.
+    // Do this now, not when the command starts: a later SELECT must not affect it.
     const { queued } = session;
     const { commandBytes } = this.#decoder;
     const resolved = resolveFor(session, args, commandBytes);
@@ -413,12 +426,15 @@ export class Connection {
     this.#startInPlace(entry);
   }
 
-  /** Starts a command behind which none has been taken yet: what it changes of the session holds for its own reply, and for all that follow. */
+  /**
+   * Starts a command before any later one is taken. So its changes to the session apply to its own reply and all later
+   * ones.
+   */
   #startInPlace(entry: RunningCommand): void {
     const { session } = this;
     const { replies } = session;
     this.#start(entry);
-    // HELLO answers in the protocol that it sets, and everything before it in the one before.
+    // HELLO answers in the protocol that it sets. Earlier commands answer in the old protocol.
     entry.protocol = session.protocol;
     if (entry.resolved.name === 'client|reply') entry.silent = session.replies !== 'on';
     // RESET ends an OFF before it answers; a SKIP was about its own reply.
@@ -426,7 +442,10 @@ export class Connection {
     if (session.authenticated !== this.#isAuthenticated) this.#authenticationChanged();
   }
 
-  /** The words of a command are in memory until its reply is sent: behind a slow one that may be long after its answer. */
+  /**
+   * The arguments of a command stay in memory until its reply is sent. Behind a slow command, that may be long after it
+   * is answered.
+   */
   #countInput(bytes: number): void {
     this.session.clients.requests.change(this.#countedBytes, bytes);
     this.#countedBytes = bytes;
@@ -437,7 +456,9 @@ export class Connection {
     this.#load = load;
   }
 
-  /** A command that is not whole can only be refused: unread, it would hold what has come of it for ever. */
+  /**
+   * An incomplete command can only be refused: if we stopped reading, its received bytes would stay in memory for ever.
+   */
   #refuseIfTooMuch(): void {
     const { requests } = this.session.clients;
     if (!requests.isFull || !requests.isTooLarge(this.#countedBytes) || this.session.closing) return;
@@ -452,12 +473,18 @@ export class Connection {
     this.#owner.authenticationChanged(this);
   }
 
-  /** It is spared the work whose result could not be kept. What answers with a few bytes is done for clients that take their replies. */
+  /**
+   * True if this client's replies are long or it does not read them. While the node's output is full, its commands on
+   * keys are refused, because their results could not be kept. Clients that read short replies are still served.
+   */
   get #hasLongReplies(): boolean {
     return this.#expectedBytes >= REFUSED_REPLY_BYTES || this.#output.isHeldUp;
   }
 
-  /** A command that is refused at once lets the next one start within its own answer. A loop starts them all: the stack has no room for a thousand. */
+  /**
+   * A command that is refused at once starts the next one from within its answer. A loop starts them all, because a
+   * thousand nested calls would overflow the stack.
+   */
   #startInTurn(entry: RunningCommand): void {
     this.#startable.push(entry);
     if (this.#isStarting) return;
@@ -496,7 +523,7 @@ export class Connection {
     }
   }
 
-  /** Nothing can be made of what follows: it is answered once all that came before is. */
+  /** Stops taking input, because what follows cannot be used. The error is sent after all earlier replies. */
   #refuse(words: RespValue): void {
     if (isFailure(words)) this.session.clients.countError(words.text);
     this.session.closing = true;
@@ -542,7 +569,7 @@ export class Connection {
     return true;
   }
 
-  /** True when all of the reply has been written. Of a long one so much as the turn has time for. */
+  /** Writes as much of a long reply as this turn has time for. True when the whole reply has been written. */
   #write(entry: RunningCommand, value: RespValue): boolean {
     const { writer, services } = this.#owner;
     if (entry.silent) return true;
@@ -558,7 +585,7 @@ export class Connection {
     return false;
   }
 
-  /** Lets go of entries that are done, in large steps. */
+  /** Removes finished entries, in batches. */
   #forget(): void {
     if (this.#head === this.#entries.length) this.#entries = [];
     else if (this.#head >= IN_FLIGHT_MAX) this.#entries = this.#entries.slice(this.#head);
@@ -566,7 +593,7 @@ export class Connection {
     this.#head = 0;
   }
 
-  /** After all that could be done was done: reads, or does not; ends, if that was the last. */
+  /** Runs when no more work can be done now: pauses or resumes reading, and closes after the last reply. */
   #settle(): void {
     const queuedBytes = (this.session.queued?.bytes ?? 0) + this.session.watchedBytes;
     this.#countInput(this.#requestBytes + this.#decoder.waitingBytes + this.#aheadBytes + queuedBytes);
@@ -585,7 +612,7 @@ export class Connection {
     }
   }
 
-  /** The client takes nothing, perhaps since it has not sent everything yet. */
+  /** True while the client reads nothing, perhaps because it has not finished sending. */
   get #readsAhead(): boolean {
     return this.#isAuthenticated && this.#output.isHeldUp && !this.#isAheadFull;
   }
@@ -597,7 +624,7 @@ export class Connection {
     );
   }
 
-  /** Closes what the other end does not, once it has what was sent to it or takes no more. */
+  /** Closes the socket if the client does not, once the client has read everything or has stopped reading. */
   #linger(buffered: number, looks: number): void {
     this.#owner.services.runtime.timers.set(LINGER_MS, () => {
       if (this.#closed) return;
@@ -607,7 +634,7 @@ export class Connection {
     });
   }
 
-  /** To be called every STALL_LOOK_MS: cuts off a client that takes nothing of much, or does not go on with a command. */
+  /** Call every STALL_LOOK_MS. Disconnects a client that reads none of a large output, or does not finish a command. */
   look(nowMs: number): void {
     if (this.#closed) return;
     // What is read ahead waits for the node, not for the client.

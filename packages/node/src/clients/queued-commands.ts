@@ -1,6 +1,6 @@
 /**
- * MULTI: the commands of a connection from there to EXEC are kept, and run as one. What happens to each is decided when it is taken: commands of a
- * pipeline come faster than they are run.
+ * MULTI: the commands of a connection up to EXEC are queued and run as one. Each is handled when it is taken, because
+ * pipelined commands arrive faster than they run.
  */
 import { Buffer } from 'node:buffer';
 import { nameOf } from '../commands/command-table.ts';
@@ -16,15 +16,15 @@ import type { Session } from '../sessions/session.ts';
 const QUEUED = simple('QUEUED');
 const TOO_LONG = failure(`ERR kvd: the commands of a transaction exceed ${REQUEST_BYTES_MAX} bytes`);
 const TOO_MANY_WATCHED = failure(`ERR kvd: the watched keys exceed ${REQUEST_BYTES_MAX} bytes; UNWATCH forgets them`);
-/** What a watched key takes in memory beside its bytes, about. */
+/** Approximate memory overhead of a watched key, beyond its bytes. */
 const WATCHED_KEY_BYTES = 400;
-/** These are done at once. */
+/** These commands run at once and are not queued. */
 const ABOUT_IT: ReadonlySet<string> = new Set(['multi', 'discard', 'watch', 'reset', 'quit']);
 
-/** What is to be run for the command. `bytes`: of its words, and what they take beside. */
+/** Decides what to run for the command. `bytes`: the size of its arguments, overhead included. */
 export function resolveFor(session: Session, args: Command, bytes: number): Resolved {
   const resolved = resolve(args);
-  // It will be told NOAUTH, and nothing may be kept for it.
+  // The client will get NOAUTH, and nothing may be queued for it.
   if (!session.authenticated) return resolved;
   const { queued, watched } = session;
   const isEnd = resolved.name === 'exec';
@@ -58,7 +58,9 @@ export function resolveFor(session: Session, args: Command, bytes: number): Reso
   return { row: undefined, name: resolved.name, refusal: problem ?? QUEUED };
 }
 
-/** A transaction may be as long as one request, and is refused like one when those of all clients are too many. */
+/**
+ * A transaction may be as large as one request. Like a request, it is refused when all clients together hold too much.
+ */
 function whyTooMuch({ clients: { requests } }: Session, bytes: number, tooLong = TOO_LONG): RespValue | undefined {
   if (bytes > REQUEST_BYTES_MAX) return tooLong;
   return requests.isFull && requests.isTooLarge(bytes) ? TOO_MANY_REQUESTS : undefined;
@@ -70,7 +72,7 @@ function watchedKeys(session: Session, keys: readonly Buffer[]): readonly Watche
     const name = `${database} ${key.toString('latin1')}`;
     const known = watched.get(name);
     if (known !== undefined) return known;
-    // A copy: a part of what was received would keep all of it in memory.
+    // Copy the key: a view would keep the whole receive buffer in memory.
     const each = { key: Buffer.from(key), database, isSeen: false, generation: 0, context: undefined, untilMs: 0 };
     watched.set(name, each);
     session.watchedBytes += key.length + WATCHED_KEY_BYTES;

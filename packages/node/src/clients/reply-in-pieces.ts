@@ -1,4 +1,7 @@
-/** A long reply on its way to one client: the next piece is asked for when the one before it is sent, so that two are here at most. */
+/**
+ * A long reply on its way to one client. The next piece is requested when the previous one is sent, so at most two are
+ * in memory here.
+ */
 import type { RestOfReply } from '../resp/value.ts';
 
 export class ReplyInPieces {
@@ -6,17 +9,17 @@ export class ReplyInPieces {
   readonly #wake: (isLost: boolean) => void;
   #piece: Uint8Array | undefined;
   #isAsked = false;
-  /** All of it has been taken. */
+  /** True when all pieces have been taken. */
   isDone = false;
 
-  /** `wake`: there is another piece, or, where the rest is lost, there will be none. */
+  /** `wake` is called when the next piece has arrived, or when the rest of the reply is lost. */
   constructor(first: Uint8Array, rest: RestOfReply, wake: (isLost: boolean) => void) {
     this.#piece = first;
     this.#rest = rest;
     this.#wake = wake;
   }
 
-  /** The next piece; undefined: it is on its way. */
+  /** The next piece; undefined if it has not arrived yet. */
   take(): Uint8Array | undefined {
     const piece = this.#piece;
     this.#piece = undefined;

@@ -1,6 +1,7 @@
 /**
- * Notices a client that has sent the beginning of a command and then nothing for REQUEST_STALL_MS: it holds a connection, and what
- * it has sent, for nothing. Looked at every few seconds, so that a chunk that comes in costs a count and no clock.
+ * Detects a client that has sent the start of a command and then nothing for REQUEST_STALL_MS. Such a client wastes a
+ * connection and memory. The check runs every few seconds, so an incoming chunk only updates a counter and does not
+ * read the clock.
  */
 import { REQUEST_STALL_MS } from '../resp/limits.ts';
 

@@ -40,7 +40,7 @@ export class RunningCommand implements Call, Ordered {
   before: Ordered | undefined = undefined;
   behind: Ordered | undefined = undefined;
   nexts: Ordered[] | undefined = undefined;
-  /** Has keys. */
+  /** True if the command has keys. */
   ordered = false;
   /** Takes effect after all earlier commands of its connection and before all later ones. */
   alone = false;
@@ -48,11 +48,11 @@ export class RunningCommand implements Call, Ordered {
   weight = 0;
   /** Bytes of the command's words, overhead included. */
   requestBytes = 0;
-  /** As the gauge of all clients' commands counts it. */
+  /** What the command counts in the gauge of all clients' commands. */
   load = 0;
-  /** Of a large write that has begun. */
+  /** The room that a large write holds once it has started. */
   place: Place | undefined = undefined;
-  /** When it came, or when a large one was begun, monotonic ms. */
+  /** When the command arrived, or for a large one when it started; monotonic ms. */
   startedMs = 0;
   protocol: RespProtocol;
   /** True when CLIENT REPLY has switched the reply off. */
@@ -76,7 +76,7 @@ export class RunningCommand implements Call, Ordered {
   order(earlier: KeyOrder): void {
     const { row } = this.resolved;
     if (row === undefined) return;
-    // A hundred thousand keys are not even listed.
+    // A command may have 100,000 keys: do not even list them.
     const isLong = this.args.length - 1 > ORDERED_KEYS_MAX * (row.keyStep ?? 1);
     this.alone = row.alone === true || isLong;
     const keys = isLong ? NO_KEYS : keysOf(row, this.args);
@@ -87,7 +87,7 @@ export class RunningCommand implements Call, Ordered {
     }
     if (!this.alone) this.keyHashes = keyHashes(keys);
     this.writes = !isReadOnly(row);
-    // With STORE some have a second key.
+    // With STORE, some commands have a second key.
     this.streamed = row.streamed === true && this.keyHashes.length === 1;
     this.ordered = true;
   }

@@ -14,14 +14,14 @@ import { Session } from '../sessions/session.ts';
 /** How long commands in flight may still be answered when the node stops. */
 const STOP_GRACE_MS = 2000;
 
-/** A client that was turned away has so long to read why. */
+/** How long a rejected client has to read the reason. */
 const TURNED_AWAY_MS = 250;
 /** While more clients than this are being turned away, each has only CROWD_AWAY_MS to read why. */
 const TURNED_AWAY_MAX = 32;
 const CROWD_AWAY_MS = 5;
 
 const TOO_MANY = encodeReply(failure('ERR max number of clients reached'), 2);
-/** The first two sentences are those of Redis, which clients look for; the ways out are kvd's. */
+/** The first two sentences are those of Redis, which clients match on. The advice is kvd's own. */
 const DENIED = encodeReply(
   failure(
     'DENIED Redis is running in protected mode because protected mode is enabled and no password is set for the default user. In this mode connections are only accepted from the loopback interface. If you want to connect from external computers to kvd you may adopt one of the following solutions: 1) Set a password: start the node with --requirepass-file, or send CONFIG SET requirepass from the loopback interface, which holds until the node ends. 2) Where everybody who can reach the node is trusted, start it with --unsafe-no-auth.',
@@ -34,16 +34,16 @@ export class RespServer implements ConnectionOwner {
   readonly writer = new RespWriter();
   readonly clients: ClientRegistry;
   readonly #connections = new Set<Connection>();
-  /** One for all connections; there is none while there are no connections. */
+  /** One timer for all connections; unset while there are no connections. */
   #lookTimer: TimerHandle | undefined;
-  /** Those that have not given the password, and when their time is over. */
+  /** Unauthenticated connections, each with the timer that ends it. */
   readonly #strangers = new Map<Connection, TimerHandle>();
   #turnedAway = 0;
   #toFlush: Connection[] = [];
   #listener: Listener | undefined;
   #emptied: (() => void) | undefined;
 
-  /** `clientsMax`: so many may be connected at once. `settings`: those that a server of this node had before. */
+  /** `clientsMax`: the most clients connected at once. `settings`: the settings of this node's previous server. */
   constructor(services: NodeServices, clientsMax = CONNECTIONS_MAX, settings = liveSettings()) {
     this.services = services;
     this.clients = new ClientRegistry(clientsMax, services.config.maxMemoryBytes, settings);
@@ -94,7 +94,7 @@ export class RespServer implements ConnectionOwner {
     timers.clear(timer);
   }
 
-  /** All connections that have something to send do so once per turn. */
+  /** Each connection that has output is flushed once per turn. */
   flushLater(connection: Connection): void {
     if (connection.isFlushAwaited) return;
     connection.isFlushAwaited = true;
@@ -117,7 +117,7 @@ export class RespServer implements ConnectionOwner {
     this.#emptied?.();
   }
 
-  /** For clients that take nothing, or send nothing more of a command that they have begun. */
+  /** Schedules the check for clients that read nothing, or do not finish sending a command. */
   #lookLater(): void {
     const { clock, timers } = this.services.runtime;
     this.#lookTimer = timers.set(STALL_LOOK_MS, () => {
@@ -138,7 +138,7 @@ export class RespServer implements ConnectionOwner {
     }
   }
 
-  /** In the next turn, before those that have come up meanwhile. */
+  /** Flushes these connections in the next turn, before those that have been added meanwhile. */
   #flushRest(rest: Connection[]): void {
     if (this.#toFlush.length === 0) this.services.runtime.timers.defer(() => this.#flush());
     this.#toFlush = [...rest, ...this.#toFlush];
@@ -170,7 +170,10 @@ export class RespServer implements ConnectionOwner {
     this.#strangers.set(connection, timer);
   }
 
-  /** Were the newcomer refused, sockets that say nothing could keep every new client out. */
+  /**
+   * Ends the oldest unauthenticated connection. If the new one were refused, idle sockets could keep all new clients
+   * out.
+   */
   #endOldestStranger(): void {
     const [oldest] = this.#strangers.keys();
     if (oldest === undefined) return;
@@ -194,13 +197,13 @@ export class RespServer implements ConnectionOwner {
     socket.handle({ data: () => {}, closed: () => this.#turnedAway-- });
     socket.write(words);
     socket.end();
-    // A crowd is not given that time: each of them takes an open file that somebody else may need.
+    // Wait less when many are rejected: each holds a file descriptor that somebody else may need.
     const waitMs = this.#turnedAway > TURNED_AWAY_MAX ? CROWD_AWAY_MS : TURNED_AWAY_MS;
     this.services.runtime.timers.set(waitMs, () => socket.destroy());
   }
 }
 
-/** Why clients cannot be listened for there. */
+/** The error for a client port that cannot be listened on. */
 export function listenError(
   error: (Error & { readonly code?: string }) | undefined,
   host: string,

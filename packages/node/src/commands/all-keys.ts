@@ -1,6 +1,7 @@
 /**
- * Walks over all keys of the cluster for a command: page by page, with what differs between owners read, so that what is shown is
- * what GET would find. A command that looks at all keys waits for the earlier writes of its connection: it must see them.
+ * Walks over all keys of the cluster for a command, page by page. Keys that differ between owners are read, so the
+ * result matches what GET would find. A command on all keys waits for the earlier writes of its connection, because it
+ * must see them.
  */
 import { Buffer } from 'node:buffer';
 import { type Consistency, type KeyType, typeOfValue } from '@kvd/replication';
@@ -27,7 +28,7 @@ export interface PageWanted {
   readonly toSlot?: number;
 }
 
-/** One page; or what to tell the client. */
+/** Reads one page, or gives the error for the client. */
 export function readPage(
   call: Call,
   consistency: Consistency,
@@ -83,7 +84,7 @@ export function walkPages(
     const goesOn = more(page);
     if (page.next === undefined || !goesOn) return done(page.next);
     const place = page.next;
-    // The next page in a turn of its own: others have theirs between, and the stack stays short.
+    // Read the next page in a later turn: others are served in between, and the stack stays short.
     call.services.runtime.timers.defer(() => walkPages(call, consistency, { ...wanted, place }, more, done));
   });
 }

@@ -1,6 +1,6 @@
 /**
- * Commands that are run where their keys are: at the coordinator of the slot, on all that it holds of them. Those of collections always are, and all
- * commands of a transaction.
+ * Commands that are run where their keys are: at the coordinator of the slot, on all that it holds of them. This
+ * applies to all commands on collections and all commands of a transaction.
  *
  *   client ─► handler: one operation with the words of the command ─► coordinator: `run` of its row ─► the reply, in the client's protocol
  */
@@ -63,7 +63,7 @@ export function atCoordinator(row: Omit<CommandRow, 'handler'> & Required<Pick<C
   };
 }
 
-/** Their number makes no sense: the command says so before it looks at any. */
+/** The error for an invalid number of keys. The command reports it before it looks at any key. */
 function whyWithoutKeys(command: Run, args: readonly Buffer[]): RespValue {
   try {
     return command(undefined as unknown as Transaction, args) as RespValue;
@@ -75,17 +75,20 @@ function whyWithoutKeys(command: Run, args: readonly Buffer[]): RespValue {
 
 export interface CommandsThere {
   readonly commands: readonly (readonly Buffer[])[];
-  /** At least one. */
+  /** At least one key. */
   readonly keys: readonly Buffer[];
   readonly isReadOnly: boolean;
   readonly watched?: readonly SeenKey[];
   /** @default that of the client */
   readonly protocol?: RespProtocol;
-  /** A long reply may come in pieces; else it is collected first. */
+  /** True if a long reply may come in pieces. Otherwise it is collected first. */
   readonly takesPieces?: boolean;
 }
 
-/** `done` is given the reply to each; undefined: a key that was watched has changed. What fails as a whole is told to the client. */
+/**
+ * `done` gets the reply to each command, or undefined if a watched key has changed. If the whole request fails, the
+ * client gets the error.
+ */
 export function runThere(
   call: Call,
   what: CommandsThere,
@@ -120,7 +123,7 @@ export const REST_LOST = failure(
   'NOREPLICAS kvd: the node that told of the collection was lost before the end; try again',
 );
 
-/** `place`: of the node that has the rest, and its name there. */
+/** `place`: the node that has the rest of the reply, and the name of the rest on that node. */
 function restOf({ services }: Call, key: Buffer, consistency: Consistency, place: string): RestOfReply {
   const [at = '', first = ''] = place.split(' ');
   let name = first;
@@ -138,7 +141,7 @@ function restOf({ services }: Call, key: Buffer, consistency: Consistency, place
         const [bytes, next] = results.map((result) => ('rejected' in result ? undefined : result.value));
         if (next === undefined) rest.isOver = true;
         else name = String(next).split(' ')[1] as string;
-        // Dropped while this piece was made: the rest has a new name since.
+        // The reply was dropped while this piece was made. The rest has a new name now, so drop it again.
         if (next !== undefined && rest.isOver) rest.drop();
         done(bytes);
       }),
@@ -171,12 +174,11 @@ function problemOf(call: Call, { commands, keys }: CommandsThere): RespValue | u
   return undefined;
 }
 
-/** What DUMP gives of a collection may be longer than a value. RESTORE looks at each of its parts. */
+/** The DUMP payload of a collection may be longer than a value may be. RESTORE checks each of its parts. */
 function isPayload(words: readonly Buffer[], word: Buffer): boolean {
   return word === words[3] && resolve(words).name === 'restore';
 }
 
-/** Nothing is written, so that nobody has to hold it. In strict mode what is read is to be held by W before it is told. */
 /** Groups whose commands can be part of a transaction: they are about keys and nothing else. */
 const ON_KEYS: ReadonlySet<CommandGroup> = new Set([
   'string',
@@ -219,10 +221,10 @@ export function commandsAtCoordinator(
   };
 }
 
-/** Between nodes alone: gives the next piece of a long reply, or drops the rest. */
+/** An internal command between nodes: gives the next piece of a long reply, or drops the rest. */
 const NEXT_PIECE = 'next-piece';
 
-/** `keep`: has it kept for whoever comes for the next piece, and tells where. */
+/** `keep` stores the open read for the request for the next piece, and returns where it is. */
 function inPieces(read: LongRead, protocol: RespProtocol, keep: (open: OpenRead) => string): OpenRead {
   const open = {
     goOn: (): readonly SequenceResult[] | undefined => {
@@ -265,7 +267,9 @@ function replyTo(transaction: Transaction, args: readonly Buffer[], host: Host):
   }
 }
 
-/** A command on strings or on whole keys: its handler, with services that show and change what the transaction does. */
+/**
+ * Runs the handler of a command on strings or whole keys, with services that read and write through the transaction.
+ */
 function handled(transaction: Transaction, args: readonly Buffer[], { services, session }: Host): RespValue {
   let reply: RespValue | undefined;
   run(resolve(args), {
@@ -304,7 +308,7 @@ function servicesOver(transaction: Transaction, services: NodeServices): NodeSer
       _consistency: Consistency,
       done: (outcome: WriteOutcome) => void,
     ) => {
-      // Asked whether a collection has parts: `read` has shown it, so it has.
+      // The handler asks whether a collection has parts. It has, because `read` has returned it.
       if (operation.type === 'commands') return done({ status: 'failed', reason: 'rejected', detail: 'it has parts' });
       try {
         const result = transaction.change(key, operation as Parameters<Transaction['change']>[1]);
@@ -317,10 +321,10 @@ function servicesOver(transaction: Transaction, services: NodeServices): NodeSer
   });
 }
 
-/** Of commands that give their client parts, and take them away. */
+/** Key flags of commands that return parts to the client and remove them. */
 const TAKES = ['access', 'delete'] as const;
 
-/** What commands look at. `address`: of the record of their first key. */
+/** The records and collections that the commands read. `address`: the record of their first key. */
 export function lookedAt({ commands }: CommandsOperation, address: Uint8Array): LookedAt {
   const { slot, keyspace, generation } = decodeAddress(address);
   const records = new Map<string, Uint8Array>();
@@ -346,7 +350,7 @@ export function lookedAt({ commands }: CommandsOperation, address: Uint8Array): 
     }
   }
   records.delete(Buffer.from(address).toString('latin1'));
-  // A transaction that looks at one collection as a whole is run only where others know more of none of its keys (replica.ts).
+  // A transaction that reads a whole collection runs only on a node that is not behind on any of its keys (replica.ts).
   return { records: [...records.values()], collections: hasWhole ? [...keys.values()] : [], isTaking };
 }
 

@@ -1,4 +1,7 @@
-/** SETBIT GETBIT BITCOUNT BITPOS BITOP BITFIELD BITFIELD_RO: strings as rows of bits, the first of a byte its highest. */
+/**
+ * SETBIT GETBIT BITCOUNT BITPOS BITOP BITFIELD BITFIELD_RO: strings as arrays of bits. The first bit of a byte is its
+ * highest.
+ */
 import { Buffer } from 'node:buffer';
 import { readInt64 } from '../resp/decimal.ts';
 import { errorOf, type RespValue } from '../resp/value.ts';
@@ -12,10 +15,10 @@ import { resultTooLarge } from './reply-errors.ts';
 
 const BAD_OFFSET = 'ERR bit offset is not an integer or out of range';
 const NOTHING = Buffer.alloc(0);
-/** As Redis: 512 MB. What a value may have is less. */
+/** 512 MB, as in Redis. The limit on the size of a value is lower. */
 const BITS_MAX = 2 ** 32;
 
-/** To be read alone. */
+/** The caller must not change the result. */
 function stringAt(transaction: Transaction, key: Buffer | undefined): Buffer {
   if (transaction.typeOf(key as Buffer) === undefined) return NOTHING;
   const value = transaction.valueOf(key as Buffer);
@@ -75,7 +78,7 @@ function unitOf(word: Buffer): 'BIT' | 'BYTE' {
   return unit;
 }
 
-/** `start end [BYTE | BIT]`, as bits, both ends included; none where they are none. */
+/** Converts `start end [BYTE | BIT]` to a range of bits, both ends included. The range may be empty. */
 function bitsOf(
   bytes: Buffer,
   args: readonly Buffer[],
@@ -85,13 +88,13 @@ function bitsOf(
   const unit = args[at + 2] === undefined ? 'BYTE' : unitOf(args[at + 2] as Buffer);
   if (args.length > at + 3) throw new Refused(SYNTAX);
   const scale = unit === 'BIT' ? 1 : 8;
-  // An end before the beginning of the string is its first place, unlike that of a list.
+  // Unlike in a list, an end before the start of the string means its first position.
   const size = (bytes.length * 8) / scale;
   const { first, count } = placesOf(size, from, to < 0 ? Math.max(0, size + to) : to);
   return { first: first * scale, count: count * scale };
 }
 
-/** Four bytes at a time, so many bytes in all: zeros stand behind the end. */
+/** The string as 32-bit words, padded with zeros to `length` bytes. */
 function wordsOf(bytes: Buffer, length: number): Int32Array {
   const words = new Int32Array(Math.ceil(length / 4));
   new Uint8Array(words.buffer).set(bytes);
@@ -109,7 +112,7 @@ const bitcount: Run = (transaction, args) => {
   if (transaction.typeOf(args[1] as Buffer) === undefined) return 0;
   if (args.length === 3 || args.length > 5) throw new Refused(SYNTAX);
   const [from, to] = args.slice(2, 4).map(readInt64);
-  // As in Redis before it looks at the unit.
+  // Redis checks this before it looks at the unit.
   if (from !== undefined && to !== undefined && from < 0n && to < 0n && from > to) return 0;
   let { first, count } = args.length === 2 ? { first: 0, count: bytes.length * 8 } : bitsOf(bytes, args, 2);
   let ones = 0;
@@ -124,7 +127,7 @@ const bitcount: Run = (transaction, args) => {
 const ALIKE_BYTES = 4096;
 const ALIKE = [Buffer.alloc(ALIKE_BYTES, 0xff), Buffer.alloc(ALIKE_BYTES)] as const;
 
-/** From that byte on, the first one that has such a bit; `until` if there is none. */
+/** The index of the first byte from `from` on that contains this bit; `until` if there is none. */
 function byteWith(bit: 0 | 1, bytes: Buffer, from: number, until: number): number {
   const without = ALIKE[bit];
   let at = from;
@@ -141,7 +144,7 @@ const bitpos: Run = (transaction, args) => {
   const bytes = stringAt(transaction, args[1]);
   if (transaction.typeOf(args[1] as Buffer) === undefined) return bit === 1 ? -1 : 0;
   if (args.length > 6) throw new Refused(SYNTAX);
-  // As in Redis after the beginning and before the end.
+  // Redis checks the unit after the start and before the end.
   if (args[5] !== undefined && readInt64(args[3] as Buffer) !== undefined) unitOf(args[5]);
   const { first, count } = args.length === 3 ? { first: 0, count: bytes.length * 8 } : bitsOf(bytes, args, 3);
   const end = first + count;
@@ -149,11 +152,11 @@ const bitpos: Run = (transaction, args) => {
     if (at % 8 === 0) at = 8 * byteWith(bit, bytes, at / 8, Math.floor(end / 8));
     if (at < end && bitAt(bytes, at) === bit) return at;
   }
-  // Behind a string whose end was not given there are zeros for ever.
+  // If no end was given, the string counts as followed by zeros.
   return bit === 0 && args.length < 5 && count > 0 ? first + count : -1;
 };
 
-/** Each has a loop of its own: a call for each word would take longer than the rest. */
+/** Each operation has its own loop: a call per word would cost more than the operation. */
 const OPERATIONS: Readonly<Record<string, (result: Int32Array, other: Int32Array) => void>> = {
   AND: (result, other) => {
     for (let i = 0; i < result.length; i++) result[i] = (result[i] as number) & (other[i] as number);
@@ -259,10 +262,10 @@ function bitfield(isReadOnly: boolean): Run {
       const how = overflow;
       steps.push(() => {
         bytes = longEnough(transaction, bytes, at + type.bits);
-        // What does not fit is not written, and makes the string as long as if it were.
+        // A value that does not fit is not written, but the string still grows as if it were.
         isChanged = true;
         const old = readField(bytes, at, type);
-        // As Redis: what is set in an unsigned field is taken for unsigned, so that -1 is too great and not too small.
+        // As in Redis, a value for an unsigned field is read as unsigned, so -1 is too large and not too small.
         const set = type.isSigned ? given : BigInt.asUintN(64, given);
         const value = fitted(name === 'SET' ? set : old + given, type, how);
         if (value === undefined) return null;

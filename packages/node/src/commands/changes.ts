@@ -1,4 +1,6 @@
-/** INCR DECR INCRBY DECRBY INCRBYFLOAT APPEND SETRANGE: a value made of the one before, at the key's coordinator. */
+/**
+ * INCR DECR INCRBY DECRBY INCRBYFLOAT APPEND SETRANGE: compute a new value from the old one, at the key's coordinator.
+ */
 import { Buffer } from 'node:buffer';
 import type { OperationResult, WriteOperation } from '@kvd/replication';
 import { failure, isFailure, type RespValue } from '../resp/value.ts';
@@ -36,9 +38,9 @@ function add(call: Call, delta: bigint): void {
   change(call, { type: 'add', delta, ...tokenOf(call) }, integerOf);
 }
 
-/** As Redis reads them, but for hexadecimal ones: digits with a point and an exponent, or an infinity. */
+/** Floats as Redis reads them, except hexadecimal ones: digits with a point and an exponent, or an infinity. */
 const FLOAT = /^[+-]?(?:(?:\d+\.?\d*|\.\d+)(?:e[+-]?\d+)?|inf(?:inity)?)$/i;
-/** Longer ones are refused, in the words for those that are none. */
+/** Longer numbers are refused with the same error as text that is not a number. */
 const FLOAT_BYTES_MAX = 256;
 
 function incrbyfloat(call: Call): void {
@@ -59,7 +61,10 @@ function append(call: Call): void {
   change(call, { type: 'append', value }, integerOf, (failed) => tooLongAs(call, failed));
 }
 
-/** The length that came of it is known to the coordinator alone; the limit's name is that of this command layer. */
+/**
+ * Adds the limit to a "too long" error. Only the coordinator knows the resulting length; only this layer knows the
+ * limit's name.
+ */
 function tooLongAs({ services }: Call, failed: RespValue): RespValue {
   const isTooLong = isFailure(failed) && isFailure(TOO_LONG) && failed.text === TOO_LONG.text;
   return isTooLong ? resultTooLarge(services.config.maxValueBytes) : failed;
@@ -95,7 +100,7 @@ function change(
   );
 }
 
-/** The decimal text as an integer reply: of 64 bits, if it must be. */
+/** Converts the decimal text to an integer reply, with 64 bits if needed. */
 function integerOf({ value }: OperationResult): RespValue {
   const text = Buffer.from(value ?? '0').toString('latin1');
   const number = Number(text);

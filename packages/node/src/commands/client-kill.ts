@@ -7,10 +7,10 @@ import type { Session } from '../sessions/session.ts';
 import type { Call } from './command-row.ts';
 import { SYNTAX_ERROR } from './reply-errors.ts';
 
-/** Of clients; kvd has normal ones alone. */
+/** The client types of Redis. kvd has only normal clients. */
 export const CLIENT_TYPES: ReadonlySet<string> = new Set(['normal', 'master', 'replica', 'slave', 'pubsub']);
 
-/** `CLIENT KILL address`, or filters that must all fit: how many were ended. */
+/** `CLIENT KILL address`, or filters that must all match. Answers how many connections were ended. */
 export function kill(call: Call): void {
   const { args, session } = call;
   if (args.length === 3) return killByAddress(call, String(args[2]));
@@ -66,7 +66,7 @@ function killByAddress(call: Call, address: string): void {
   call.reply(OK);
 }
 
-/** This connection last, and only once it has its answer. */
+/** Ends the caller's own connection last, and only after it has its reply. */
 function end(call: Call, victims: readonly Session[]): number {
   for (const victim of victims) {
     if (victim === call.session) victim.closing = true;

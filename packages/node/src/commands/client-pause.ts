@@ -1,4 +1,6 @@
-/** CLIENT PAUSE and UNPAUSE: what the clients of this node send is held back for a time (../client-pause.ts). */
+/**
+ * CLIENT PAUSE and UNPAUSE: what the clients of this node send is held back for a time (../sessions/client-pause.ts).
+ */
 import { failure, OK } from '../resp/value.ts';
 import { readInt64 } from '../resp/decimal.ts';
 import type { Call, CommandRow } from './command-row.ts';

@@ -1,4 +1,4 @@
-/** CLIENT TRACKING and what belongs to it: a node tells no client what has changed, so that tracking is always off. */
+/** CLIENT TRACKING and related commands. A node never notifies clients of changes, so tracking is always off. */
 import { failure, mapOf, OK, setOf } from '../resp/value.ts';
 import type { Call, CommandRow } from './command-row.ts';
 import { notAvailable, SYNTAX_ERROR } from './reply-errors.ts';
@@ -18,7 +18,7 @@ const TRACKING_INFO = mapOf([
 const SWITCHES = new Set(['bcast', 'optin', 'optout', 'noloop']);
 const WITH_VALUE = new Set(['redirect', 'prefix']);
 
-/** OFF is what it is already; ON, with options that Redis knows, is refused. */
+/** OFF changes nothing. ON, with options that Redis knows, is refused. */
 function tracking(call: Call): void {
   const words = call.args.slice(2).map((word) => word.toString('latin1', 0, 16).toLowerCase());
   for (let i = 1; i < words.length; i++) {

@@ -1,4 +1,4 @@
-/** CLIENT: what a connection is called, and who else is there. */
+/** CLIENT: names the connection, and lists the other clients. */
 import { addressText } from '../runtime/address.ts';
 import { failure, OK, verbatim } from '../resp/value.ts';
 import { readDecimal } from '../resp/decimal.ts';

@@ -1,6 +1,7 @@
 /**
- * The ring as clients of Redis Cluster see it: every slot has one "master", the first node of its row that can be reached (it
- * coordinates), and the other owners are its "replicas": those of this node's data centre come first. Any node answers for any slot, so the picture is advice, never a duty.
+ * The ring as clients of Redis Cluster see it: every slot has one "master", the first node of its row that can be
+ * reached (it coordinates), and the other owners are its "replicas": those of this node's data centre come first. Any
+ * node answers for any slot, so clients may ignore this view.
  */
 import { Buffer } from 'node:buffer';
 import { murmur3 } from '@kvd/replication';
@@ -13,14 +14,14 @@ export interface ClusterNode {
   readonly clusterId: string;
   readonly isSelf: boolean;
   readonly isReachable: boolean;
-  /** As the members say: pfail and fail of Redis. */
+  /** The state according to the members; it maps to pfail and fail of Redis. */
   readonly state: 'alive' | 'suspect' | 'dead' | 'left';
 }
 
 export interface SlotRange {
   readonly from: number;
   readonly to: number;
-  /** The row, those that can be reached first. */
+  /** The slot's row, reachable nodes first. */
   readonly nodes: readonly ClusterNode[];
 }
 
@@ -32,7 +33,9 @@ export interface ClusterView {
 
 const ids = new Map<string, string>();
 
-/** The 40 digits of a node's name: the same on every node and for ever, though they mean nothing. */
+/**
+ * The 40-digit id derived from a node's name. It has no meaning, but it is the same on every node and never changes.
+ */
 export function clusterIdOf(name: string): string {
   const known = ids.get(name);
   if (known !== undefined) return known;
@@ -71,7 +74,7 @@ function reachableFirst(row: readonly string[], byId: ReadonlyMap<string, Cluste
   return [...nodes.filter((node) => node.isReachable), ...nodes.filter((node) => !node.isReachable)];
 }
 
-/** Neighbours with the same nodes as one: without some nodes, what differed may be equal. */
+/** Merges neighbouring ranges with the same nodes. Ranges that differed may be equal once some nodes are left out. */
 function joined(ranges: readonly SlotRange[]): readonly SlotRange[] {
   const result: SlotRange[] = [];
   for (const range of ranges) {

@@ -14,8 +14,8 @@ import { NOT_AN_INTEGER } from './reply-errors.ts';
 const NO_METADATA = mapOf([]);
 
 /**
- * Of each slot the node that coordinates it, alone: one that was named as a replica elsewhere, too, would be taken for that by some clients, and get
- * neither writes nor what is meant for all primaries. CLUSTER SHARDS names all owners.
+ * Lists only the coordinator of each slot. If a node were also listed as a replica of another slot, some clients would
+ * treat it as a replica and send it neither writes nor commands for all primaries. CLUSTER SHARDS lists all owners.
  */
 function slots(call: Call): void {
   const { ranges } = clusterView(call.services);
@@ -66,7 +66,7 @@ function nodeOfShard({ member, clusterId, isReachable }: ClusterNode, isFirst: b
   ]);
 }
 
-/** One line per node; each is the master of the slots that it is asked for first. */
+/** One line per node. A node is the master of the slots for which it is asked first. */
 function nodes(call: Call): void {
   const view = clusterView(call.services);
   call.reply(verbatim(view.nodes.map((node) => lineOf(node, view)).join('')));
@@ -133,7 +133,7 @@ function isAnswering({ services, session }: Call, all: readonly ClusterNode[]): 
   return near.runs().every(({ from, row }) => {
     const owners = present(row);
     if (owners >= needed || made.mode === 'strict') return owners >= needed;
-    // Another core of its machine stands in for one that is away.
+    // Another core of the same machine stands in for an unreachable owner.
     const beside = row.filter((id) => !reachable.has(id) && present(near.cores.get(id) ?? []) > 0).length;
     return owners + beside + present(preferenceList(near, from, row.length).fallbacks) >= needed;
   });

@@ -45,15 +45,15 @@ export type KeyFlag = 'RO' | 'RW' | 'OW' | 'RM' | 'access' | 'update' | 'insert'
 export interface Call {
   readonly services: NodeServices;
   readonly session: Session;
-  /** In which the reply is sent. By now the session may have another: HELLO and RESET overtake what waits for other commands. */
+  /** The protocol of the reply. The session may have another by now: HELLO and RESET overtake waiting commands. */
   readonly protocol: RespProtocol;
   /** Name and arguments; valid until the reply. */
   readonly args: readonly Buffer[];
-  /** By KVD.WITH; undefined: as the session says. */
+  /** Set by KVD.WITH; undefined: the session's settings apply. */
   readonly overrides: ConsistencyOverrides | undefined;
-  /** By KVD.WITH REQUEST, 16 bytes: the client's own name for the request; only for rows that are `repeatable`. */
+  /** The client's own id for the request, 16 bytes, set by KVD.WITH REQUEST. Only for rows that are `repeatable`. */
   readonly requestToken?: Uint8Array | undefined;
-  /** By KVD.LOCAL: this node's own store only. */
+  /** Set by KVD.LOCAL: use only this node's own store. */
   readonly local: boolean;
   /** To be called exactly once, now or later. */
   readonly reply: (value: RespValue) => void;
@@ -62,14 +62,17 @@ export interface Call {
 export type Handler = (call: Call) => void;
 
 export interface CommandRow {
-  /** In small letters; a subcommand's is its own alone. */
+  /** In lower case. For a subcommand, only its own name. */
   readonly name: string;
-  /** Words with the name (and subcommand); negative: at least so many. */
+  /** The number of words, including the name (and subcommand). A negative number means at least that many. */
   readonly arity: number;
   readonly flags: readonly CommandFlag[];
   /** ACL categories beside those that the flags and the group imply. */
   readonly categories?: readonly string[];
-  /** Place of the first key, 0 when there is none; of the last, -1 for the last word; and from one to the next. */
+  /**
+   * The position of the first key (0: no key), the position of the last key (-1: the last word), and the step between
+   * keys.
+   */
   readonly firstKey?: number;
   readonly lastKey?: number;
   readonly keyStep?: number;
@@ -84,35 +87,38 @@ export interface CommandRow {
   readonly subcommands?: readonly CommandRow[];
   /** Absent where only the subcommands can be run. */
   readonly handler?: Handler;
-  /** Of a command that is run where its keys are; `handler` sends it there. */
+  /** The code of a command that runs at the coordinator of its keys; `handler` sends it there. */
   readonly run?: Run;
   /** With `run`: the only parts of its key's collection that it looks at. Absent: it may look at all. */
   readonly partsOf?: (args: readonly Buffer[]) => readonly Buffer[];
-  /** With `run`: how it may be done in steps, where there is very much of it. Undefined: it is done at once. */
+  /** With `run`: how to split a very large command into steps. Undefined: it runs in one step. */
   readonly steps?: (args: readonly Buffer[]) => Steps | undefined;
   /** May be given an id by KVD.WITH REQUEST, under which it takes effect once. */
   readonly repeatable?: boolean;
-  /** Of one key: the handler makes its one write before it returns, or none. Those of a pipeline leave together. */
+  /**
+   * For commands on one key whose handler makes at most one write, before it returns. The writes of a pipeline are sent
+   * together.
+   */
   readonly streamed?: boolean;
   /** May run behind KVD.LOCAL. */
   readonly local?: boolean;
   /** May not run behind KVD.WITH or KVD.LOCAL. */
   readonly outermost?: boolean;
   /**
-   * Takes effect after all earlier commands of its connection and before all later ones. `behind-keys`: only while one on keys is unanswered before it;
-   * many of them in a row run side by side.
+   * The command takes effect after all earlier commands of its connection and before all later ones. `behind-keys`:
+   * this applies only while an earlier command on keys is unanswered; many such commands in a row run concurrently.
    */
   readonly alone?: boolean | 'behind-keys';
 }
 
-/** Whether so many words are right for the row. */
+/** Whether the row accepts this number of words. */
 export function arityFits(row: CommandRow, words: number): boolean {
   return row.arity >= 0 ? words === row.arity : words >= -row.arity;
 }
 
 const NO_KEYS: readonly Buffer[] = [];
 
-/** The keys among the words, whose number must fit. */
+/** The keys among the words. The number of words must fit the row's arity. */
 export function keysOf(row: CommandRow, args: readonly Buffer[]): readonly Buffer[] {
   if (row.findKeys !== undefined) return row.findKeys(args);
   const { firstKey = 0, lastKey = 0, keyStep = 1 } = row;

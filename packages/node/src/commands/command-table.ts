@@ -1,4 +1,4 @@
-/** All commands, by name. Built when first asked for, since commands that tell of the table are rows of it. */
+/** All commands, by name. The table is built on first use, because commands that describe it are also rows of it. */
 import { BIT_ROWS } from './bits.ts';
 import { CHANGE_ROWS } from './changes.ts';
 import { CLUSTER_ROWS } from './cluster.ts';
@@ -62,12 +62,12 @@ export class CommandTable {
     return this.rows.length;
   }
 
-  /** With those of subcommands. */
+  /** The number of names, including those of subcommands. */
   get nameCount(): number {
     return this.#found.size + this.#subcommands.size;
   }
 
-  /** `name` in small letters, without a subcommand. */
+  /** `name` is in lower case, without a subcommand. */
   find(name: string): FoundRow | undefined {
     return this.#found.get(name);
   }
@@ -118,10 +118,10 @@ export function commandTable(): CommandTable {
   return table;
 }
 
-/** Longer than any command's name: what is longer need not be turned into text to be looked up. */
+/** No command name is this long, so a longer word need not be converted to text for the lookup. */
 const NAME_BYTES_MAX = 32;
 
-/** A word as a name to look up: small letters of ASCII, byte for byte. */
+/** Converts a word to a name for lookup: ASCII lower case, byte by byte. */
 export function nameOf(word: Buffer): string {
   return word.length > NAME_BYTES_MAX ? '' : word.toString('latin1').toLowerCase();
 }

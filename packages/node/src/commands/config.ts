@@ -1,6 +1,7 @@
 /**
- * CONFIG. Clients and tools of Redis read a few settings of it, and are told what is true of kvd under the same names; kvd's own
- * settings stand under theirs. What CONFIG SET changes holds until the node ends, and for this node alone, of however many processes.
+ * CONFIG. Redis clients and tools read a few settings, and get kvd's values under the Redis names. kvd's own settings
+ * have their own names. A change by CONFIG SET lasts until the node ends, and applies only to this node (all of its
+ * processes).
  */
 import { Buffer } from 'node:buffer';
 import { DATABASES } from '@kvd/replication';
@@ -25,7 +26,7 @@ const PASSWORD_TOO_LONG = failure(`ERR kvd: requirepass has at most ${PASSWORD_C
 
 const TOO_MANY_NAMES = failure('ERR kvd: more names than there are settings; CONFIG GET * tells all');
 
-/** Names of Redis with what kvd does, then those of kvd. */
+/** The Redis settings with kvd's values, then kvd's own settings. */
 function settings(services: NodeServices, clients: ClientRegistry): ReadonlyMap<string, string> {
   const { config, access } = services;
   const live = clients.settings;
@@ -70,7 +71,7 @@ function kebab(name: string): string {
   return name.replace(/[A-Z]/g, (letter) => `-${letter.toLowerCase()}`);
 }
 
-/** Of a name that is no pattern the answer has its letters as they were asked for, as in Redis. Each setting is told once. */
+/** As in Redis, a name that is not a pattern is returned in the client's spelling. Each setting is returned once. */
 function get(call: Call): void {
   const all = settings(call.services, call.session.clients);
   if (call.args.length - 2 > all.size) return call.reply(TOO_MANY_NAMES);
@@ -89,7 +90,7 @@ function get(call: Call): void {
   call.reply(mapOf([...found.values()]));
 }
 
-/** Nothing is set when one of several cannot be. */
+/** If one setting cannot be set, none is. */
 function set(call: Call): void {
   const { args, session } = call;
   if (args.length % 2 !== 0) return call.reply(SYNTAX_ERROR);
@@ -114,7 +115,7 @@ function set(call: Call): void {
   runtime.sharedSettings.tell(Object.fromEntries(told), () => call.reply(OK));
 }
 
-/** What was set at another process of this node. */
+/** Applies settings that were changed in another process of this node. */
 export function takeSettings(
   services: NodeServices,
   clients: ClientRegistry,
@@ -156,7 +157,7 @@ function changeOf(place: Place, word: string, value: Buffer): Change {
   };
 }
 
-/** For connections made from then on; '' takes the password away. */
+/** The password applies to new connections; '' removes it. */
 function passwordChange({ services, client }: Place, password: Buffer): Change {
   if (password.length > PASSWORD_CHARACTERS_MAX) return { refusal: PASSWORD_TOO_LONG };
   return () => {
@@ -170,7 +171,7 @@ function badValue(name: string, why: string): RespValue {
   return failure(`ERR CONFIG SET failed (possibly related to argument '${name}') - ${why}`);
 }
 
-/** What is so already may be asked for: tools set `save` and `appendonly` so as to be sure. */
+/** A fixed setting may be set to its current value: tools set `save` and `appendonly` just to be sure. */
 function fixedChange({ services, clients }: Place, word: string, value: Buffer): Change {
   const name = word.toLowerCase();
   const now = settings(services, clients).get(name);

@@ -18,7 +18,7 @@ const HELLO_WITHOUT_AUTH = failure(
 );
 const DB_OUT_OF_INT = failure('ERR value is out of range, value must between -2147483648 and 2147483647');
 const DEFAULT_USER = Buffer.from('default');
-/** CLIENT LIST tells the names of thousands of clients at once. */
+/** Names are limited because CLIENT LIST returns those of thousands of clients at once. */
 const NAME_BYTES_MAX = 1024;
 
 function ping(call: Call): void {
@@ -50,7 +50,7 @@ function select(call: Call): void {
   call.reply(OK);
 }
 
-/** `AUTH [user] password`. Without a password any is right for the default user, as in Redis. */
+/** `AUTH [user] password`. If no password is set, any password is accepted for the default user, as in Redis. */
 function auth(call: Call): void {
   const { args } = call;
   if (args.length > 3) return call.reply(SYNTAX_ERROR);
@@ -115,7 +115,7 @@ function describeServer({ session }: Call): RespValue {
   ]);
 }
 
-/** Why the name does not fit into a line of CLIENT LIST. `what`: of which sort it is. */
+/** The error for a name that does not fit into a line of CLIENT LIST. `what`: the kind of name. */
 export function nameProblem(what: string, name: Buffer): RespValue | undefined {
   if (name.length > NAME_BYTES_MAX) return failure(`ERR kvd: ${what} cannot be longer than ${NAME_BYTES_MAX} bytes`);
   if (name.every((byte) => byte >= 0x21 && byte <= 0x7e)) return undefined;
@@ -174,7 +174,7 @@ export const CONNECTION_ROWS: readonly CommandRow[] = [
     arity: 1,
     flags: EARLY,
     group: 'connection',
-    // What waits before it is run with the password, the database and the consistency that it was sent with.
+    // Earlier commands that still wait must run with the password, database and consistency that they were sent with.
     alone: true,
     outermost: true,
     handler: reset,

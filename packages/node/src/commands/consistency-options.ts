@@ -17,17 +17,17 @@ export const NUMBERS = {
   DW: 'dw',
   TIMEOUT: 'timeoutMs',
 } as const satisfies Record<string, keyof ConsistencyOverrides>;
-/** Of the id that a client gives a request by KVD.WITH REQUEST. */
+/** The longest id that a client may give a request with KVD.WITH REQUEST. */
 const REQUEST_ID_BYTES_MAX = 64;
 const REQUEST_ID_SEED = 0x6b7664;
 const BAD_REQUEST_ID = failure(`ERR kvd: REQUEST takes an id of 1 to ${REQUEST_ID_BYTES_MAX} bytes`);
 const ONE_MODE = failure('ERR syntax error: STRICT or SLOPPY, once');
 const DURABILITIES: readonly Durability[] = ['memory', 'os', 'interval', 'sync'];
 const BAD_DURABILITY = failure(`ERR kvd: DURABILITY is one of ${DURABILITIES.join(', ')}`);
-/** Of a word that is looked at: more than the longest that there is. */
+/** Only this many bytes of a word are read: more than the longest option has. */
 const WORD_BYTES = 12;
 const MODES = { STRICT: 'strict', SLOPPY: 'sloppy' } as const;
-/** Also by the names that a consistency has as a whole. */
+/** The scopes by name. The names of whole consistency levels are accepted too. */
 const SCOPES: Readonly<Record<string, DatacenterScope>> = {
   local: 'local',
   each: 'each',
@@ -48,7 +48,10 @@ export interface Prefix {
   readonly commandAt: number;
 }
 
-/** Reads the options: as far as the first word that is none. `before`: those that were given already, and may not come again. */
+/**
+ * Reads options up to the first word that is not one. `before`: options that were already given and may not be
+ * repeated.
+ */
 export function readOptions(
   args: readonly Buffer[],
   from = 1,
@@ -91,7 +94,7 @@ export function readOptions(
       const name = NUMBERS[word as keyof typeof NUMBERS];
       if (overrides[name] !== undefined) return givenTwice(word);
       const number = readDecimal(value);
-      // Beyond that it could not be told back as it was given.
+      // A larger number could not be shown again exactly as it was given.
       if (!Number.isSafeInteger(number)) return NOT_AN_INTEGER;
       overrides[name] = number;
     } else break;
@@ -107,7 +110,7 @@ function readCopies(value: Buffer): Readonly<Record<string, number>> | undefined
   }
 }
 
-/** What the record keeps of the id: alike on every node, and for different ids different but for the chance of 128 bits. */
+/** The 128-bit hash of the id that the record keeps. It is the same on every node. */
 function requestTokenOf(id: Buffer): Uint8Array {
   return Buffer.from(leafBytes(murmur3(id, id.length, REQUEST_ID_SEED)));
 }

@@ -4,19 +4,25 @@ import { deadlineMsOf, type KeyType } from '@kvd/replication';
 import { type Part, TooMuch, type Transaction } from '../shard/transaction.ts';
 
 const NOTHING = Buffer.alloc(0);
-/** On average, of as many records as may be written as one: each is in memory some eight times meanwhile. */
+/**
+ * The limit on the average size of a record, for the largest number of records written as one. During the write each is
+ * in memory about eight times.
+ */
 const RECORD_BYTES_MAX = 1024;
-/** More than DUMP adds to each part. */
+/** An upper bound on the bytes that DUMP adds to each part. */
 const PART_OVERHEAD_BYTES = 32;
 
-/** All that a key holds, without when it expires. */
+/** All that a key holds, without its deadline. */
 export interface Content {
   readonly type: KeyType;
-  /** Of a string one, without a name. */
+  /** A string has one part, without a name. */
   readonly parts: readonly { readonly name: Buffer; readonly value: Buffer; readonly deadlineMs: number | undefined }[];
 }
 
-/** One more part is copied with its key. Throws TooMuch where those of a transaction take too much memory; the first never does. */
+/**
+ * Counts one more part that is copied with its key. Throws TooMuch if the parts of a transaction take too much memory,
+ * but never for the first part.
+ */
 export function mayCopy(transaction: Transaction, name: Uint8Array, value: Uint8Array): void {
   const isFirst = transaction.copiedBytes === 0;
   transaction.copiedBytes += name.length + value.length + PART_OVERHEAD_BYTES;
@@ -28,7 +34,7 @@ export function mayCopy(transaction: Transaction, name: Uint8Array, value: Uint8
   );
 }
 
-/** For who writes it elsewhere. Throws Refused where it is more than can be written as one. */
+/** Reads a key so that it can be written elsewhere. Throws Refused if it is too large to be written as one. */
 export function contentOf(transaction: Transaction, key: Buffer): Content | undefined {
   const type = transaction.typeOf(key);
   if (type === undefined) return undefined;
@@ -56,7 +62,7 @@ export function contentOfParts(parts: Iterable<Part>): Content['parts'] {
   }));
 }
 
-/** In the place of whatever the key was. */
+/** Replaces whatever the key held. */
 export function write(transaction: Transaction, key: Buffer, content: Content, deadlineMs: number | undefined): void {
   const lasting = (value: Buffer, atMs: number | undefined) =>
     ({

@@ -12,7 +12,7 @@ import { commandTable, type FoundRow, nameOf } from './command-table.ts';
 import { refusedByDesign } from './refused.ts';
 import { internalError, NOT_AUTHENTICATED, unknownCommand, unknownSubcommand, wrongArity } from './reply-errors.ts';
 
-/** What to say instead of running it. */
+/** The error to reply with instead of running the command. */
 export interface Refusal {
   readonly row: undefined;
   /** '' when there is no such command. */
@@ -45,8 +45,9 @@ function refuse(name: string, refusal: RespValue): Refusal {
 }
 
 /**
- * Runs one command. `reply` is called exactly once, now or later; until then `args` must not change. For callers without a
- * connection: commands that are given one after the other run side by side, so that who needs an order waits for the replies.
+ * Runs one command. `reply` is called exactly once, now or later; until then `args` must not change. For callers
+ * without a connection: consecutive commands run concurrently, so a caller that needs an order must wait for each
+ * reply.
  */
 export function execute(
   services: NodeServices,
@@ -80,20 +81,20 @@ export function run(resolved: Resolved, call: Call): void {
   }
 }
 
-/** The wrapper is small and lives as long as the command; who asks for the guarantee pays for it. */
+/** The wrapper is small and lives as long as the command. Only sessions with causal guarantees pay for it. */
 function causally(call: Call, causal: CausalSession): Call {
   const { services, session, protocol, args, overrides, requestToken, local, reply } = call;
   return { services: causal.over(services), session, protocol, args, overrides, requestToken, local, reply };
 }
 
-/** Errors of ours have a code of ours; everything else is a bug, and hiding it would help nobody. */
+/** Our own errors have one of our codes. Any other error is a bug and must not be hidden. */
 function hasCode(error: unknown): error is Error & { readonly code: string } {
   return error instanceof Error && 'code' in error && typeof error.code === 'string' && !error.code.startsWith('ERR_');
 }
 
 /**
- * Which commands CLIENT PAUSE holds back, as in Redis, with one difference: CLIENT UNPAUSE never waits, or nobody could end a
- * pause of all. A command that would be refused anyway is refused at once.
+ * Which commands CLIENT PAUSE holds back, as in Redis, with one difference: CLIENT UNPAUSE never waits, or nobody could
+ * end a pause of all commands. A command that would be refused anyway is refused at once.
  */
 export function isHeldBack(
   mode: PauseMode,
@@ -106,13 +107,13 @@ export function isHeldBack(
   return name === 'exec' && queued.some((each) => isHeldBack(mode, each));
 }
 
-/** How the command stands among those of its connection. KVD.WITH stands as the command that it runs. */
+/** How the command is ordered among those of its connection. KVD.WITH is ordered like the command that it runs. */
 export function aloneOf(row: CommandRow, args: readonly Buffer[]): CommandRow['alone'] {
   const behind = row.behind?.(args) ?? [];
   return behind.length === 0 ? row.alone : resolve(behind).row?.alone;
 }
 
-/** KVD.EXPLAIN KVD.WITH … runs a command; what is longer is refused. */
+/** KVD.EXPLAIN KVD.WITH … is the longest chain of prefixes; a longer one is refused. */
 const PREFIXES_MAX = 2;
 
 function mayWrite(row: CommandRow, args: readonly Buffer[], prefixes = 0): boolean {

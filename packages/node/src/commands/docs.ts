@@ -39,7 +39,7 @@ export interface CommandDocs {
   readonly arguments?: readonly ArgumentDoc[];
 }
 
-/** Of every `<command> HELP`. */
+/** The documentation of every `<command> HELP`. */
 const HELP: CommandDocs = {
   summary: 'Show helpful text about the different subcommands',
   since: '5.0.0',

@@ -12,7 +12,7 @@ const SECONDS_MAX = INT64_MAX / 1000n;
 
 export interface TimeUnit {
   readonly inSeconds: boolean;
-  /** Counted from now; else since 1970. */
+  /** True: counted from now. False: since 1970. */
   readonly fromNow: boolean;
 }
 
@@ -26,7 +26,7 @@ export const TIME_UNITS = {
 /** Milliseconds since 1970 when the value expires; or what to tell the client of command `name`. */
 export type Deadline = { readonly atMs: number } | { readonly refusal: RespValue };
 
-/** Of SET and GETEX: more than nothing. A time since 1970 may be past. */
+/** The time for SET and GETEX. It must be positive; an absolute time may be in the past. */
 export function lifetime(word: Buffer, unit: TimeUnit, nowMs: number, name: string): Deadline {
   const given = readInt64(word);
   if (given === undefined) return { refusal: NOT_AN_INTEGER };
@@ -34,7 +34,7 @@ export function lifetime(word: Buffer, unit: TimeUnit, nowMs: number, name: stri
   return deadline(given, unit, nowMs, name);
 }
 
-/** Of EXPIRE and its like: may be past, and before 1970. */
+/** The time for the EXPIRE family. It may be in the past, even before 1970. */
 export function expiryTime(word: Buffer, unit: TimeUnit, nowMs: number, name: string): Deadline {
   const given = readInt64(word);
   return given === undefined ? { refusal: NOT_AN_INTEGER } : deadline(given, unit, nowMs, name);
@@ -44,7 +44,7 @@ function deadline(given: bigint, unit: TimeUnit, nowMs: number, name: string): D
   if (unit.inSeconds && (given > SECONDS_MAX || given < -SECONDS_MAX)) return { refusal: invalidExpireTime(name) };
   const atMs = (unit.inSeconds ? given * 1000n : given) + (unit.fromNow ? BigInt(nowMs) : 0n);
   if (atMs > DEADLINE_MS_MAX) return { refusal: invalidExpireTime(name) };
-  // Before 1970 is as past as 1970.
+  // A time before 1970 has the same effect as 1970.
   return { atMs: atMs < 0n ? 0 : Number(atMs) };
 }
 
@@ -52,7 +52,7 @@ function deadline(given: bigint, unit: TimeUnit, nowMs: number, name: string): D
 export interface ValueOptions {
   readonly condition: 'absent' | 'present' | undefined;
   readonly get: boolean;
-  /** KEEPTTL of SET, PERSIST of GETEX: stands in the place of a time. */
+  /** KEEPTTL of SET or PERSIST of GETEX, given instead of a time. */
   readonly word: 'KEEPTTL' | 'PERSIST' | undefined;
   readonly time: { readonly unit: TimeUnit; readonly word: Buffer } | undefined;
 }
@@ -87,7 +87,7 @@ function isOf<T extends object>(names: T, name: string): name is keyof T & strin
   return Object.hasOwn(names, name);
 }
 
-/** Longer than any option: what is longer is none. */
+/** No option is this long, so a longer word is not an option. */
 const OPTION_BYTES_MAX = 16;
 
 /** An option in capitals. */

@@ -1,4 +1,4 @@
-/** EXPIRE PEXPIRE EXPIREAT PEXPIREAT PERSIST TTL PTTL EXPIRETIME PEXPIRETIME: when a key's value goes by itself. */
+/** EXPIRE PEXPIRE EXPIREAT PEXPIREAT PERSIST TTL PTTL EXPIRETIME PEXPIRETIME: when a key expires. */
 import { deadlineMsOf, type ExpireOperation, FOREVER_MS } from '@kvd/replication';
 import { failure, type RespValue } from '../resp/value.ts';
 import type { Call, CommandRow } from './command-row.ts';
@@ -14,7 +14,7 @@ const NO_DEADLINE = -1;
 
 type Condition = NonNullable<ExpireOperation['condition']>;
 
-/** What stands behind the time. In Redis a later combination is an error only when all words are known. */
+/** Reads the options after the time. As in Redis, an unknown word is reported before a conflict between options. */
 function readCondition(words: readonly Buffer[]): Condition | undefined | { readonly refusal: RespValue } {
   const given = new Set<string>();
   for (const word of words) {
@@ -25,7 +25,7 @@ function readCondition(words: readonly Buffer[]): Condition | undefined | { read
   if (given.has('NX') && given.size > 1) return { refusal: NX_EXCLUDES };
   if (given.has('GT') && given.has('LT')) return { refusal: GT_EXCLUDES_LT };
   if (given.has('XX') && given.has('LT')) return 'XX-LT';
-  // A key without a deadline is never exceeded: GT says what XX says, and more.
+  // GT never applies to a key without a deadline, so GT implies XX.
   if (given.has('GT')) return 'GT';
   return [...given][0] as Condition | undefined;
 }
@@ -59,7 +59,7 @@ function changeDeadline(call: Call, operation: ExpireOperation): void {
   );
 }
 
-/** The deadline as it is to be shown: left from now or since 1970, in seconds (rounded) or milliseconds. */
+/** Shows the deadline as time left or as time since 1970, in seconds (rounded) or milliseconds. */
 function show({ fromNow, inSeconds }: TimeUnit): (call: Call) => void {
   return (call) =>
     withConsistency(call, call.args[1] as Buffer, (consistency) =>

@@ -7,7 +7,7 @@ import { isPrefix, readOptions } from './consistency-options.ts';
 import { resolve, type Resolved, run } from './dispatch.ts';
 import { notAvailable } from './reply-errors.ts';
 
-/** Each key is a request or two, each with its steps. */
+/** Each key adds one or two requests to the report, each with its steps. */
 const KEYS_MAX = 16;
 
 function explain(call: Call): void {
@@ -20,7 +20,7 @@ function explain(call: Call): void {
   const startedMs = services.runtime.clock.monotonicMs();
   const tell = (reply: RespValue): void => {
     const tookUs = Math.round((services.runtime.clock.monotonicMs() - startedMs) * 1000);
-    // What follows the answer in the same turn is told too: repairs.
+    // Also report what follows the answer in the same turn: repairs.
     services.runtime.timers.defer(() => call.reply(explanation(call, reply, tookUs, requests)));
   };
   run(resolved, {
@@ -51,7 +51,7 @@ function whyNot(resolved: Resolved, args: readonly Buffer[]): RespValue | undefi
   return notAvailable(`${name.toUpperCase().replace('|', ' ')} behind KVD.EXPLAIN`, why);
 }
 
-/** The words behind KVD.WITH and its options; the same words when they are of another command. */
+/** The words after KVD.WITH and its options. For any other command, the words unchanged. */
 function commandOf(args: readonly Buffer[]): readonly Buffer[] {
   if (args[0]?.toString('latin1').toLowerCase() !== 'kvd.with') return args;
   const prefix = readOptions(args);

@@ -8,14 +8,14 @@ import { atCoordinator } from './at-coordinator.ts';
 import type { CommandRow } from './command-row.ts';
 import { expiryTime, optionName, TIME_UNITS, type TimeUnit } from './expiry-options.ts';
 
-/** As Redis, where such a time has 46 bits. */
+/** As in Redis, where the deadline of a field has 46 bits. */
 const DEADLINE_MS_END = 2 ** 46;
 const NO_FIELD = -2;
 const NO_DEADLINE = -1;
 const [NOT_MET, SET, DELETED] = [0, 1, 2];
 const CONDITIONS = ['NX', 'XX', 'GT', 'LT'] as const;
 
-/** `FIELDS number field …` at that place. */
+/** Reads `FIELDS number field …` at the given position. */
 function fieldsAt(
   args: readonly Buffer[],
   at: number,

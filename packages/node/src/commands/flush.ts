@@ -9,7 +9,7 @@ import { notAvailable, SYNTAX_ERROR } from './reply-errors.ts';
 
 const FORBIDDEN = 'the setting flush of this node is no; kvd start --flush yes allows it';
 
-/** ASYNC and SYNC mean the same: the keys are gone at once, what they took is given back in the background. */
+/** ASYNC and SYNC mean the same: the keys disappear at once, and their space is freed in the background. */
 function flushing(name: string, databasesOf: (call: Call) => readonly number[]): (call: Call) => void {
   return (call) => {
     const { args, services, session } = call;
@@ -32,7 +32,7 @@ function flushing(name: string, databasesOf: (call: Call) => readonly number[]):
   };
 }
 
-/** How many keys the databases have, by what this node holds. */
+/** The number of keys in the databases, estimated from what this node holds. */
 function keysIn(services: NodeServices, databases: readonly number[]): number {
   const used = services.databases().filter((database) => databases.includes(database));
   return used.reduce((sum, database) => sum + keysOfCluster(services.inDatabase(database)).keys, 0);

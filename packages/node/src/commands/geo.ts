@@ -39,7 +39,7 @@ function numberOf(word: Buffer | undefined, problem: string): number {
   return number;
 }
 
-/** It may be infinite: then the whole globe is searched. */
+/** The length may be infinite: then the whole globe is searched. */
 function lengthOf(word: Buffer | undefined, problem: string): number {
   const text = String(word);
   if (word === undefined || !isFloat(text)) throw new Refused(problem);
@@ -118,9 +118,9 @@ interface Search {
   readonly count: number | undefined;
   readonly isAny: boolean;
   readonly withs: ReadonlySet<string>;
-  /** STOREDIST. */
+  /** Set by STOREDIST. */
   readonly storesDistance: boolean;
-  /** Of the GEORADIUS family. */
+  /** The STORE key of the GEORADIUS family. */
   readonly store: Buffer | undefined;
 }
 
@@ -129,7 +129,7 @@ interface Found extends ScoredMember {
   readonly distance: number;
 }
 
-/** `from`: where the options begin; `old`: of GEORADIUS and its like, which have named middle and radius already. */
+/** `from`: where the options begin. `old`: for the GEORADIUS family, the centre and radius that were already given. */
 function readSearch(
   set: Collection,
   args: readonly Buffer[],
@@ -198,7 +198,7 @@ function search(set: Collection, wanted: Search): readonly Found[] {
   const { count, isAny } = wanted;
   const all = placesWithin(set, wanted);
   const found = set.transaction.gather(isAny ? sliceOf(all, 0, count as number) : all);
-  // With COUNT the nearest are wanted, whatever order they are told in.
+  // COUNT selects the nearest members, in whatever order they are returned.
   const order = wanted.order ?? (count === undefined || isAny ? undefined : 'ASC');
   if (order !== undefined) found.sort((a, b) => (order === 'ASC' ? a.distance - b.distance : b.distance - a.distance));
   return count === undefined ? found : found.slice(0, count);
@@ -262,7 +262,7 @@ function georadius(isByMember: boolean, isReadOnly: boolean): Run {
     const set = sortedSetAt(transaction, args[1]);
     const at = isByMember ? 3 : 4;
     const middle = isByMember ? placeAt(set, args[2]) : placeFrom(args[2], args[3]);
-    // As Redis: without a member there is no circle to be read.
+    // As in Redis, the radius is not read if the set has no members.
     const isNowhere = isByMember && set.size === 0;
     const radius = isNowhere ? 0 : lengthOf(args[at], 'ERR need numeric radius');
     if (radius < 0) throw new Refused('ERR radius cannot be negative');

@@ -5,21 +5,21 @@ export interface Place {
   readonly latitude: number;
 }
 
-/** Bits for each of the two. */
+/** Bits for each of longitude and latitude. */
 const STEPS = 26;
 export const LATITUDE_MAX = 85.05112878;
 export const LONGITUDE_MAX = 180;
 const EARTH_RADIUS_M = 6372797.560856;
 const ALPHABET = '0123456789bcdefghjkmnpqrstuvwxyz';
 const MARGIN_DEGREES = 1e-6;
-/** A search looks through no more cells. */
+/** The most cells that a search looks through. */
 const CELLS_MAX = 16;
 
 function fraction(value: number, max: number): number {
   return (value + max) / (2 * max);
 }
 
-/** The bits of both, in turn, that of the longitude first. */
+/** Interleaves the bits of both coordinates, longitude first. */
 function interleaved(x: number, y: number, steps: number): number {
   let result = 0;
   for (let bit = steps - 1; bit >= 0; bit--) {
@@ -55,7 +55,7 @@ export function placeOfScore(score: number): Place {
   };
 }
 
-/** The eleven letters that other programs know: of the whole globe, to 90 degrees. */
+/** The standard geohash of eleven characters. It covers the whole globe, up to 90 degrees of latitude. */
 export function geohashText({ longitude, latitude }: Place): string {
   const bits = interleaved(cellOf(longitude, 180, STEPS), cellOf(latitude, 90, STEPS), STEPS);
   let text = '';
@@ -73,16 +73,16 @@ export function distanceM(from: Place, to: Place): number {
   return 2 * EARTH_RADIUS_M * Math.asin(Math.sqrt(a));
 }
 
-/** Ranges of scores, the end exclusive, in which all places are that are no further from the middle, east and west or north and south. */
+/** Score ranges (end exclusive) that contain all places in a box around the centre. */
 export function rangesAround(
   { longitude, latitude }: Place,
   widthM: number,
   heightM: number,
 ): readonly (readonly [from: number, until: number])[] {
-  // A little more, so that rounding leaves out nobody at the edge.
+  // Add a margin, so that rounding loses no member at the edge.
   const up = (heightM / 2 / EARTH_RADIUS_M) * (180 / Math.PI) + MARGIN_DEGREES;
   const [south, north] = [Math.max(-LATITUDE_MAX, latitude - up), Math.min(LATITUDE_MAX, latitude + up)];
-  // Where the box is nearest to a pole its sides are furthest apart; one with a pole in it goes all the way round.
+  // The box spans most degrees of longitude where it is nearest to a pole. If it contains a pole, it spans all of them.
   const nearest = Math.abs(latitude) + up;
   const aside =
     nearest >= 90
@@ -97,7 +97,7 @@ export function rangesAround(
     if (columns * (top - bottom + 1) > CELLS_MAX && steps > 1) continue;
     const cells: number[] = [];
     for (let y = bottom; y <= top; y++) {
-      // It may go over the line where east meets west.
+      // The box may cross the 180th meridian.
       for (let i = 0; i < columns; i++) cells.push(interleaved((((left + i) % size) + size) % size, y, steps));
     }
     const scale = 4 ** (STEPS - steps);

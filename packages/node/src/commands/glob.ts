@@ -1,6 +1,7 @@
 /**
- * Patterns as in Redis: `*`, `?`, `[abc]`, `[^a-z]`, `\` before a character that is meant as it is. Only the last star is ever
- * gone back to, so that no pattern takes more than pattern × text steps. A name may have 64 KB; so patterns of clients have a bound.
+ * Glob patterns as in Redis: `*`, `?`, `[abc]`, `[^a-z]`, and `\` to escape a character. Matching backtracks only to
+ * the last star, so it takes at most pattern × text steps. A name may have 64 KB, so the length of clients' patterns is
+ * limited.
  */
 
 const PATTERN_MAX = 1024;
@@ -55,7 +56,7 @@ function matchClass(pattern: string, at: number, code: number): number {
     if (isEscaped) i++;
     let low = pattern.charCodeAt(i);
     let high = low;
-    // What is escaped begins no range.
+    // An escaped character does not start a range.
     if (!isEscaped && pattern[i + 1] === '-' && i + 2 < pattern.length) {
       high = pattern.charCodeAt(i + 2);
       if (low > high) [low, high] = [high, low];

@@ -94,7 +94,7 @@ const hincrbyfloat: Run = (transaction, args) => {
   return hash.change(args[2] as Buffer, { type: 'add-float', delta }).value ?? null;
 };
 
-/** As Redis reads them, but for hexadecimal ones. */
+/** Accepts floats as Redis does, except hexadecimal ones. */
 export function isFloat(text: string, lengthMax = 256): boolean {
   return text.length <= lengthMax && /^[+-]?(?:(?:\d+\.?\d*|\.\d+)(?:e[+-]?\d+)?|inf(?:inity)?)$/i.test(text);
 }
@@ -132,7 +132,7 @@ const inPairs =
   (tells: Steps['tells']): (() => Steps) =>
   () => ({ from: 2, width: 2, tells });
 
-/** Each word behind the key is one to add or to take away; what is told is how many there were. */
+/** Each word after the key is one item to add or remove. The reply is the sum over all steps. */
 export const oneByOne = (): Steps => ({ from: 2, width: 1, tells: 'sum' });
 
 const HASH = { firstKey: 1, lastKey: 1, keyStep: 1, group: 'hash' } as const;

@@ -1,6 +1,7 @@
 /**
- * PFADD PFCOUNT PFMERGE: how many distinct elements, about, in 12 KB (HyperLogLog: Flajolet et al. 2007; the estimate: Ertl 2017). The registers are a
- * string; of those that two sides have written at the same time each register's larger value counts, so that nothing is lost.
+ * PFADD PFCOUNT PFMERGE: estimate the number of distinct elements in 12 KB (HyperLogLog: Flajolet et al. 2007; the
+ * estimate: Ertl 2017). The registers are stored as a string. Concurrent writes are merged by taking the larger value
+ * of each register, so nothing is lost.
  */
 import { Buffer } from 'node:buffer';
 import { siblings } from '@kvd/replication';
@@ -12,13 +13,13 @@ import { overKeys } from './over-keys.ts';
 import { WRONG_TYPE } from './refusals.ts';
 
 const MAGIC = Buffer.from('HYLL');
-/** Magic, how the registers are laid out, and what Redis keeps of the last count. */
+/** The header: magic, encoding of the registers, and the count that Redis caches. */
 const HEADER_BYTES = 16;
 const LAYOUT_AT = 4;
 /** Registers of equal size, one behind the other: the only layout that is written here. */
 const DENSE = 0;
 const COUNT_STATE_AT = 15;
-/** Tells Redis, should it be given the value, that no count is kept. */
+/** Tells Redis, if it is ever given this value, that no count is cached. */
 const NOT_COUNTED = 0x80;
 const INDEX_BITS = 14;
 const REGISTERS = 2 ** INDEX_BITS;
@@ -162,7 +163,7 @@ const pfmerge: Run = (transaction, args) => {
   return OK;
 };
 
-/** For PFCOUNT of keys in whatever slots: one bulk string, or none. */
+/** For PFCOUNT of keys in any slots: returns one bulk string, or none. */
 const registersOf: Run = (transaction, args) => {
   const registers = registersAt(transaction, args[1]);
   return registers === undefined ? [] : [packed(registers)];

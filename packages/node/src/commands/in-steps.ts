@@ -1,24 +1,25 @@
 /**
- * Commands that write very many fields, members or elements of one key: they are done so many at a time, and others are served between. Whoever looks
- * meanwhile may see a part of them. In a transaction all is written as one, and there may be fewer.
+ * Commands that write very many fields, members or elements of one key run in batches, and other clients are served in
+ * between. A concurrent reader may see only some of the batches. In a transaction everything is written as one, and the
+ * limit may be lower.
  */
 import { Buffer } from 'node:buffer';
 import { errorOf, failure, type RespValue } from '../resp/value.ts';
 import type { Call } from './command-row.ts';
 
-/** Such a command has its connection for itself: see running-command.ts. */
+/** A command with more words runs alone on its connection: see running-command.ts. */
 export const WORDS_AT_ONCE = 1000;
 
 export interface Steps {
-  /** Where the first of them stands among the words. */
+  /** The position of the first item among the words. */
   readonly from: number;
-  /** Words of each. */
+  /** Words per item. */
   readonly width: 1 | 2;
-  /** What the command tells of all of them: the sum of what each step has told, or what the last one has. */
+  /** The reply to the whole command: the sum of the replies of all steps, or the reply of the last step. */
   readonly tells: 'sum' | 'last';
 }
 
-/** Runs the command in steps by `run`. False: it is short, or makes no sense, and is to be run as it is. */
+/** Runs the command in steps with `run`. False: it is short or invalid, and the caller must run it unchanged. */
 export function runInSteps(
   call: Pick<Call, 'args' | 'reply'>,
   { from, width, tells }: Steps,

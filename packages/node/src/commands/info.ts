@@ -11,7 +11,7 @@ type Fields = readonly (readonly [string, string | number])[];
 
 interface Section {
   readonly title: string;
-  /** Only when asked for by name, or for everything. */
+  /** The section is shown only when it is asked for by name, or when everything is. */
   readonly isExtra?: boolean;
   readonly fields: (call: Call, stats: NodeStats) => Fields;
 }
@@ -74,7 +74,7 @@ function clients({ session }: Call): Fields {
   return [
     ['connected_clients', session.clients.size],
     ['maxclients', session.clients.most],
-    // Held back by CLIENT PAUSE, which Redis counts here too.
+    // Clients held back by CLIENT PAUSE. Redis counts them here too.
     ['blocked_clients', session.clients.pause.heldCount],
   ];
 }
@@ -94,7 +94,7 @@ function memory({ services, session }: Call, { engine }: NodeStats): Fields {
           ['used_memory_rss', resident],
           ['used_memory_rss_human', inMegabytes(resident)],
         ] as const)),
-    // Of replies alone: requests that are not whole are not counted.
+    // Only replies are counted, not incomplete requests.
     ['mem_clients_normal', session.clients.output.bytes],
     ['kvd_memory_max', services.config.maxMemoryBytes],
     ['kvd_memory_heap', parts.heap],
@@ -138,7 +138,7 @@ function statistics({ session }: Call): Fields {
   ];
 }
 
-/** With the digits of Redis. */
+/** Formats with as many digits as Redis does. */
 function kilobytes(bytes: number): string {
   return (bytes / 1024).toFixed(2);
 }
@@ -150,7 +150,7 @@ function replication(): Fields {
   ];
 }
 
-/** Of the process, in seconds, with the digits of Redis. */
+/** The CPU time of the process, in seconds, with as many digits as in Redis. */
 function cpu({ services }: Call): Fields {
   const usage = services.runtime.processUsage?.();
   if (usage === undefined) return [];
@@ -182,7 +182,7 @@ function commandStats({ session }: Call): Fields {
   });
 }
 
-/** By what this node holds of them: exact where it owns every slot, as each node of three does. */
+/** Estimated from the keys that this node holds. Exact if it owns every slot, as each node of three does. */
 export function keysOfCluster(services: NodeServices): { readonly keys: number; readonly expiring: number } {
   const { keys, expiring, slots } = services.keysHeld();
   const ofAll = (count: number): number => (slots === 0 ? 0 : Math.round((count * SLOTS) / slots));

@@ -24,7 +24,7 @@ const GROUP_CATEGORIES: Readonly<Record<CommandRow['group'], string | undefined>
   transactions: 'transaction',
 };
 
-/** Those of Redis that kvd has commands for, in its order. */
+/** The Redis ACL categories in which kvd has commands, in the order of Redis. */
 const CATEGORIES =
   'keyspace read write set sortedset list hash string hyperloglog geo admin fast slow dangerous connection transaction'.split(
     ' ',

@@ -47,8 +47,8 @@ function del(call: Call): void {
 }
 
 /**
- * Where the coordinator finds nothing, R replicas are asked before the client is told so: a value that was written while the
- * coordinator could not be reached goes too, by what was seen of it.
+ * If the coordinator finds nothing, R replicas are read before the client is answered. So a value that was written
+ * while the coordinator was unreachable is deleted too, with the context that was read.
  */
 function deleteKey(call: Call, consistency: Consistency, key: Buffer, settled: Settled<boolean>): void {
   operate(call, consistency, key, DELETE, (result, failed) => {

@@ -21,7 +21,7 @@ import { helpRow } from './help.ts';
 import { givenTwice, internalError, SYNTAX_ERROR } from './reply-errors.ts';
 import { datacentersIn, NO_SUCH_PRESET, presetOf } from './session.ts';
 
-/** Of a prefix; settings are shorter. */
+/** The most bytes of a word that are logged. Only a prefix can be longer. */
 const WORD_BYTES_LOGGED = 128;
 const NO_PREFIX = Buffer.alloc(0);
 const NO_TARGET = failure('ERR syntax error: say DEFAULT, or PREFIX and what the keys begin with');
@@ -32,7 +32,7 @@ const NO_RULE = failure(`ERR kvd: there is no such rule; there are ${CONFLICT_RU
 const NOT_SET = failure('ERR kvd: nothing is set for this prefix');
 const PRESET_ALONE = failure('ERR syntax error: PRESET sets R, W, PR, PW and DW; leave them out');
 const NO_REQUEST = failure('ERR syntax error: REQUEST names one request; use it with KVD.WITH');
-/** Settings whose names are others here. */
+/** Settings that are shown under another name. */
 const SHOWN_AS: Readonly<Record<string, string>> = { timeoutMs: 'timeout', copiesIn: 'n' };
 const SET_BY_PRESET = ['r', 'w', 'pr', 'pw', 'dw'] as const;
 
@@ -62,7 +62,7 @@ function show(call: Call): void {
   call.reply(shown(call.services, call.services.keyspaceOf(key), key));
 }
 
-/** `key`: one of the keyspace; undefined: the default one. */
+/** `key`: any key of the keyspace; undefined for the default keyspace. */
 function shown(services: NodeServices, keyspace: Keyspace, key: Uint8Array | undefined): RespValue {
   const made = services.consistency({}, key);
   if (typeof made === 'string') return failure(`ERR ${made}`);
@@ -131,7 +131,7 @@ function change(call: Call, prefix: Buffer, make: TableChange): void {
   });
 }
 
-/** The version that the prefix has now, and who has heard of it; the others will. */
+/** The new version of the prefix, and the members that have it. The others will get it later. */
 function changed({ table, holders, missing }: SpreadResult, prefix: Buffer): RespValue {
   const line = table.entries.find((entry) => prefix.equals(entry.prefix));
   return mapOf([

@@ -35,10 +35,10 @@ const NO_RATE = failure('ERR kvd: THROTTLE takes a number of MiB a second, from 
 const NO_ZONE = failure('ERR kvd: a zone is 1 to 63 characters of A-Z a-z 0-9 . _ -');
 const NO_DATACENTER = failure('ERR kvd: a data centre is 1 to 31 characters of A-Z a-z 0-9 . _ -');
 const NOT_MEANT = failure('ERR kvd: KVD.CLUSTER FORCE says what it would mean, and KVD.CLUSTER FORCE YES does it');
-/** Without `kvd:`, so that a node whose question was damaged on its way asks again (join.ts). */
+/** The error has no `kvd:` prefix, so that a node whose request was damaged in transit asks again (join.ts). */
 const NO_APPLICATION = failure('ERR this is no application; kvd start --join HOST:PORT makes one');
 
-/** Makes a ring of the present one, and answers once this member goes by it. */
+/** Derives a new ring from the current one, and answers once this member uses it. */
 function change(call: Call, make: (ring: Ring) => Ring): void {
   const { services, session, args } = call;
   services.changeRing(make, (error) => {
@@ -52,7 +52,7 @@ function change(call: Call, make: (ring: Ring) => Ring): void {
   });
 }
 
-/** The members that are wanted so far; not those that are lost. */
+/** The members that are wanted so far, without the lost ones. */
 function wanted(ring: Ring): readonly Member[] {
   const members = ring.change?.state === 'staged' ? ring.change.members : ring.members;
   return members.filter(({ id }) => ring.member(id)?.isLost !== true);
@@ -67,7 +67,7 @@ function edited(members: readonly Member[], id: string, change: Partial<Member>)
   return members.map((member) => (member.id === id ? { ...member, ...change } : member));
 }
 
-/** The whole change would wait for a newcomer that has gone. */
+/** Refuses if a joining node has gone, because the whole change would wait for it. */
 function commit(call: Call): void {
   const { applicants } = call.services;
   change(call, (ring) => {
@@ -100,7 +100,7 @@ function applicant({ applicants }: NodeServices, id: string): Applicant {
   );
 }
 
-/** One that was staged already keeps its number. Started again since, it may have another address. */
+/** A node that was already staged keeps its number. If it has restarted since, it may have another address. */
 function numbered(newcomer: Applicant, members: readonly Member[], ring: Ring): Member {
   const staged = members.find(({ id }) => id === newcomer.id);
   const next = Math.max(ring.lastNumber, ...members.map(({ number }) => number)) + 1;
@@ -128,7 +128,7 @@ function refuseNoDatacenter({ id, datacenter }: Applicant, { datacenters }: Ring
   );
 }
 
-/** One without a zone would count as a zone of its own, and get far more copies than its share. */
+/** A member without a zone would count as a zone of its own, and get far more copies than its share. */
 function refuseOtherZoning({ id, zone }: Applicant, members: readonly Member[]): void {
   const areInZones = members.some((member) => member.zone !== undefined);
   if (areInZones === (zone !== undefined)) return;
@@ -139,7 +139,7 @@ function refuseOtherZoning({ id, zone }: Applicant, members: readonly Member[]):
   );
 }
 
-/** All at once: the members of a data centre that is given up cannot leave one by one. */
+/** All named members leave in one change: the members of a data centre that is given up cannot leave one by one. */
 function leave(call: Call): void {
   const leavers = call.args.slice(2).map((id) => id.toString('utf8'));
   stage(call, (members, ring) => {
@@ -155,7 +155,7 @@ function name(call: Call): void {
   change(call, (ring) => nameDatacenter(ring, datacenter));
 }
 
-/** The new one takes the weight of the old one, and its data centre and zone where it names none. */
+/** The new member takes the weight of the old one, and also its data centre and zone unless it names its own. */
 function replace(call: Call): void {
   const [old, id] = [textAt(call, 2), textAt(call, 3)];
   stage(call, (members, ring) => {
@@ -191,7 +191,7 @@ function moveToZone(call: Call): void {
   stage(call, (members) => edited(members, textAt(call, 2), { zone }));
 }
 
-/** Copies of a member that lives would be given up with it. */
+/** Refuses a member that answers: its copies would be given up with it. */
 function lose(call: Call): void {
   const { services } = call;
   const id = textAt(call, 2);
@@ -201,7 +201,7 @@ function lose(call: Call): void {
   change(call, (ring) => loseMember(ring, id));
 }
 
-/** YES: it is meant. Without it, it is only said what would be lost. */
+/** YES confirms the command. Without it, the reply only says what would be lost. */
 function force(call: Call): void {
   const word = call.args[2]?.toString('latin1').toUpperCase();
   if (call.args.length > 3 || (word !== undefined && word !== 'YES')) return call.reply(NOT_MEANT);
@@ -212,7 +212,7 @@ function force(call: Call): void {
   });
 }
 
-/** Asked by a node that wants to join; answers what it needs to begin as a member, once it is one. */
+/** Sent by a node that wants to join. Once it is a member, the reply has what it needs to start. */
 function apply(call: Call): void {
   const { services } = call;
   const application = parseApplication(textAt(call, 2));
@@ -235,7 +235,7 @@ function apply(call: Call): void {
   call.reply(JSON.stringify({ members: addresses, ...accepted, ...(obstacle === undefined ? {} : { obstacle }) }));
 }
 
-/** It may still take the place of a member. */
+/** Why the node cannot join. It may still replace a member. */
 function whyNotToJoin(newcomer: Applicant, ring: Ring): string | undefined {
   try {
     refuseNoDatacenter(newcomer, ring);

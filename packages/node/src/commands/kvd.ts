@@ -1,4 +1,4 @@
-/** KVD.WITH KVD.LOCAL KVD.MEMBERS KVD.LOCATE KVD.STATS KVD.HELP: what Redis has no words for. */
+/** KVD.WITH KVD.LOCAL KVD.MEMBERS KVD.LOCATE KVD.STATS KVD.HELP: commands that Redis does not have. */
 import { Buffer } from 'node:buffer';
 import { preferenceList, slotOf } from '@kvd/ring';
 import { readHealth, type ToldHealth } from '../background/fill-watch.ts';
@@ -82,7 +82,7 @@ export function notAllowedBehind(prefix: string, name: string): RespValue {
   return notAvailable(`${name.toUpperCase().replace('|', ' ')} behind ${prefix}`, why);
 }
 
-/** Keys as text: what is no UTF-8 is not told exactly. */
+/** Keys are shown as text, so a key that is not UTF-8 is not shown exactly. */
 function hot({ services, args, reply }: Call): void {
   const count = args[1] === undefined ? HOT_COUNT : Number(args[1].toString('latin1'));
   if (args.length > 2 || !Number.isInteger(count) || count < 1 || count > HOT_COUNT_MAX) {
@@ -154,7 +154,7 @@ function stats(call: Call): void {
   call.reply(JSON.stringify({ ...call.services.stats(), clients }));
 }
 
-/** Of KVD.HELP: the commands that are kvd's own, in the shape of the HELP of Redis, made from the table. */
+/** The lines of KVD.HELP: kvd's own commands, in the format of Redis's HELP, made from the table. */
 function lines(): readonly RespValue[] {
   const own = commandTable().rows.filter(({ group }) => group === 'kvd');
   const told = own.flatMap(({ name }) => {

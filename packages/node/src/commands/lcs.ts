@@ -8,7 +8,7 @@ import type { CommandRow } from './command-row.ts';
 import { optionName } from './expiry-options.ts';
 import { NOT_AN_INTEGER, SYNTAX } from './refusals.ts';
 
-/** The lengths multiplied: about 20 ms of work, in which nobody else is served. */
+/** The limit on the product of both lengths: about 20 ms of work, during which nobody else is served. */
 const CELLS_MAX = 2 ** 22;
 const NOTHING = Buffer.alloc(0);
 
@@ -46,7 +46,7 @@ interface Match {
   readonly length: number;
 }
 
-/** From the last to the first. */
+/** The matches, from last to first. */
 function matchesOf(a: Buffer, b: Buffer, lengths: CommonLengths): readonly Match[] {
   const matches: Match[] = [];
   for (let i = a.length, j = b.length; i > 0 && j > 0; ) {

@@ -1,18 +1,22 @@
 import { Buffer } from 'node:buffer';
 
 /**
- * Where the elements of a list stand: a name for each, in whose order they are read. Between any two there is room for another one, and two that are
- * put into the same place on two sides of a partition both stay, in an order that is the same everywhere (Logoot: Weiss, Urso, Molli 2009).
+ * Positions of list elements. Each element has a name, and elements are read in the order of their names. There is
+ * always room for another name between two names. Two elements inserted at the same place on two sides of a partition
+ * are both kept, in the same order on all nodes (Logoot: Weiss, Urso, Molli 2009).
  *
  *   one or more levels, each:  number u48 | mark of the write, 8 bytes
  */
 const NUMBER_BYTES = 6;
 const MARK_BYTES = 8;
 const LEVEL_BYTES = NUMBER_BYTES + MARK_BYTES;
-/** Where a list begins, and each level that is opened between two elements. */
+/** The first number of a list, and of each level that is opened between two elements. */
 const MIDDLE = 2 ** 47;
 
-/** `mark`: of the write, and not all zero. Undefined: there is no element on that side. */
+/**
+ * `mark` identifies the write and must not be all zeros. An undefined neighbour means that there is no element on that
+ * side.
+ */
 export function positionBetween(before: Buffer | undefined, after: Buffer | undefined, mark: Buffer): Buffer {
   if (before === undefined && after === undefined) return level(MIDDLE, mark);
   if (after === undefined) return level(numberAt(before as Buffer, 0) + 1, mark);
@@ -20,7 +24,7 @@ export function positionBetween(before: Buffer | undefined, after: Buffer | unde
   let at = 0;
   while (at < before.length && before.compare(after, at, at + LEVEL_BYTES, at, at + LEVEL_BYTES) === 0)
     at += LEVEL_BYTES;
-  // The other one stands in a level that was opened behind this one.
+  // `after` is in a deeper level that was opened behind `before`.
   if (at === before.length) return Buffer.concat([before, beforeLevel(after, at, mark)]);
   const [left, right] = [numberAt(before, at), numberAt(after, at)];
   const shared = before.subarray(0, at);
@@ -30,7 +34,7 @@ export function positionBetween(before: Buffer | undefined, after: Buffer | unde
   return Buffer.concat([before.subarray(0, next), level(number, mark)]);
 }
 
-/** Before what stands in that level of the position. */
+/** A level that sorts before the level of `position` at offset `at`. */
 function beforeLevel(position: Buffer, at: number, mark: Buffer): Buffer {
   const number = numberAt(position, at);
   if (number > 0) return level(number - 1, mark);

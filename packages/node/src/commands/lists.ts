@@ -1,4 +1,7 @@
-/** Lists: LPUSH and its family. What is inserted on two sides of a partition is all kept; what both take away, both are given. */
+/**
+ * Lists: LPUSH and its family. Elements inserted on both sides of a partition are all kept. If both sides pop the same
+ * element, both get it.
+ */
 import { Buffer } from 'node:buffer';
 import { readInt64 } from '../resp/decimal.ts';
 import { OK, type RespValue } from '../resp/value.ts';
@@ -50,7 +53,7 @@ function endOf(list: Collection, side: Side): Part | undefined {
   return firstOf(list.parts({ reverse: side === 'right' }));
 }
 
-/** All of them, and no look at the many that may have been taken away behind the last. */
+/** All elements. Stops at the last one, so it does not scan the many deleted elements that may follow. */
 function* elementsOf(list: Collection, reverse = false): Generator<Part> {
   for (const element of sliceOf(list.parts({ reverse }), 0, list.size)) {
     list.transaction.passes(1);
@@ -65,8 +68,8 @@ interface Wanted {
 }
 
 /**
- * Changes what is found, in the turn in which it is: `change` is given the names of the first elements with the value. In a long list only some elements are
- * looked at in a turn, and the command is run again in the next one.
+ * Finds the first elements with the value and calls `change` with their names, in the turn in which the search ends. A
+ * long list is searched a part per turn, and the command is run again in the next turn.
  */
 function withFound<Result>(
   list: Collection,
@@ -89,13 +92,13 @@ function withFound<Result>(
   return result;
 }
 
-/** Those that are yet to be looked at. */
+/** The elements that the search has not looked at yet. */
 function elementsBehind(list: Collection, { lookedUpTo, isReverse }: PartSearch): Iterable<Part> {
   if (lookedUpTo === undefined) return elementsOf(list, isReverse);
   return isReverse ? list.parts(elementsBefore(list, lookedUpTo)) : list.parts(elementsAfter(list, lookedUpTo));
 }
 
-/** Where they stand, the nearest first. */
+/** The range of the elements before `name`, nearest first. */
 function elementsBefore(list: Collection, name: Buffer): PartRange {
   return { from: endOf(list, 'left')?.name, until: name, reverse: true };
 }
@@ -149,14 +152,14 @@ function positive(word: Buffer): number {
 
 const llen: Run = (transaction, args) => listAt(transaction, args[1]).size;
 
-/** From the first to the last place, both included; none where they are none. Negative places count from the end. */
+/** The range from the first to the last index, both included; it may be empty. Negative indexes count from the end. */
 export function placesOf(size: number, from: number, to: number): { readonly first: number; readonly count: number } {
   const first = Math.max(0, from < 0 ? size + from : from);
   const last = Math.min(size - 1, to < 0 ? size + to : to);
   return { first, count: Math.max(0, last - first + 1) };
 }
 
-/** The same in a collection. */
+/** `placesOf` for a collection. */
 export function placesIn(collection: Collection, from: number, to: number): ReturnType<typeof placesOf> {
   return placesOf(from < 0 || to < -1 ? collection.exactSize : collection.size, from, to);
 }
@@ -236,7 +239,10 @@ const ltrim: Run = (transaction, args) => {
   return OK;
 };
 
-/** More go than can be taken away one by one: what is left is written anew. To other nodes these are other elements than before. */
+/**
+ * Rewrites the list with the remaining elements, when too many go to be removed one by one. Other nodes see them as new
+ * elements.
+ */
 function keepOnly(transaction: Transaction, key: Buffer, elements: Iterable<Part>): void {
   write(transaction, key, { type: 'list', parts: contentOfParts(elements) }, deadlineOf(transaction, key));
 }
@@ -339,7 +345,7 @@ const PUSHES = { ...LIST, flags: ['write', 'denyoom', 'fast'], keyFlags: ['RW', 
 const POPS = { ...LIST, flags: ['write', 'fast'], keyFlags: ['RW', 'access', 'delete'] } as const;
 const MOVES = { ...LIST, lastKey: 2, flags: ['write', 'denyoom'], keyFlags: ['RW', 'access', 'delete'] } as const;
 
-/** What is told is how long the list is. */
+/** The reply is the length of the list after the last step. */
 const eachElement = (): Steps => ({ from: 2, width: 1, tells: 'last' });
 
 export const LIST_ROWS: readonly CommandRow[] = [

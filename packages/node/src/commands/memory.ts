@@ -10,13 +10,13 @@ import type { Call, CommandRow } from './command-row.ts';
 import { ofKey, READS_KEY } from './object.ts';
 import { NOT_AN_INTEGER, SYNTAX } from './refusals.ts';
 
-/** Of a record beside its key and value: header, context of one writer, and the engine's entry; about. */
+/** Approximate bytes of a record beyond its key and value: header, context of one writer, and the engine's entry. */
 const RECORD_OVERHEAD_BYTES = 64;
 
-/** Parts of a collection that are looked at where nothing is said. */
+/** How many parts of a collection are sampled by default. */
 const SAMPLES = 5;
 
-/** `MEMORY USAGE key [SAMPLES n]`: of a collection so many parts are looked at, all where n is 0. */
+/** `MEMORY USAGE key [SAMPLES n]`: samples n parts of a collection, or all if n is 0. */
 const usage: Run = (transaction, args) => {
   let samples = SAMPLES;
   for (let i = 3; i < args.length; i += 2) {
@@ -31,7 +31,7 @@ const usage: Run = (transaction, args) => {
   return ofKey(() => bytesOf(transaction, args[2] as Buffer, samples))(transaction, args);
 };
 
-/** About. */
+/** The result is an estimate. */
 function bytesOf(transaction: Transaction, key: Buffer, samples: number): ReturnType<Run> {
   const type = transaction.typeOf(key) ?? 'string';
   const ofKeyItself = key.length + (transaction.valueOf(key)?.bytes.length ?? 0) + RECORD_OVERHEAD_BYTES;

@@ -1,4 +1,4 @@
-/** OBJECT: what Redis would tell of how it keeps a value; access times and frequencies there are none. */
+/** OBJECT: reports how Redis would store a value. kvd keeps no access times or frequencies. */
 import { Buffer } from 'node:buffer';
 import { failure, type RespValue } from '../resp/value.ts';
 import type { Collection, Run, Transaction } from '../shard/transaction.ts';
@@ -6,19 +6,19 @@ import { atCoordinator } from './at-coordinator.ts';
 import type { CommandRow } from './command-row.ts';
 
 const NOTHING = Buffer.alloc(0);
-/** As Redis: a string up to so many bytes is kept with its head. */
+/** Redis embeds a string of up to this many bytes in its object header. */
 const EMBEDDED_BYTES_MAX = 44;
 const NO_POLICY = {
   IDLETIME: 'no access times are kept, since nothing is evicted; OBJECT ENCODING works',
   FREQ: 'An LFU maxmemory policy is not selected, access frequency not tracked. Please note that when switching between policies at runtime LRU and LFU data will take some time to adjust.',
 } as const;
 
-/** Redis keeps collections that are no larger in one piece. */
+/** Redis uses a compact encoding for collections up to this size. */
 const COMPACT_PARTS_MAX = { hash: 512, zset: 128 } as const;
 const COMPACT_BYTES_MAX = 64;
 const INTEGERS_MAX = 512;
 
-/** Runs where the key of the third word is; one that is not there is null. */
+/** Runs at the coordinator of the key in the third word. The reply is null if the key does not exist. */
 export function ofKey(reply: (transaction: Transaction, key: Buffer, args: readonly Buffer[]) => ReturnType<Run>): Run {
   return (transaction, args) => {
     const key = args[2] as Buffer;
@@ -61,7 +61,7 @@ function encodingOfString(value: Uint8Array): string {
   return value.length <= EMBEDDED_BYTES_MAX ? 'embstr' : 'raw';
 }
 
-/** Of subcommands that read the key behind them. */
+/** Row fields for subcommands that read the key that follows them. */
 export const READS_KEY = {
   arity: 3,
   flags: ['readonly'],

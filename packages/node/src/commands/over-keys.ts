@@ -1,6 +1,6 @@
 /**
- * Commands that read collections under several keys and answer with something made of all: each is read where it is, so that the keys may be in
- * different slots. In a transaction all are in one, and are read there.
+ * Commands that read several collections and combine them. Each is read at its own coordinator, so the keys may be in
+ * different slots. In a transaction all keys are in one slot and are read there.
  */
 import { Buffer } from 'node:buffer';
 import { collectPieces, isFailure, isInPieces, type RespValue } from '../resp/value.ts';
@@ -14,14 +14,17 @@ import { readInt64 } from '../resp/decimal.ts';
 import { scatter } from './scatter.ts';
 import { SYNTAX } from './refusals.ts';
 
-/** The keys behind their number, which stands at `at`. What is wrong with it is told by the command. */
+/** The keys that follow their count, which is at `at`. The command itself reports an invalid count. */
 export function numberedKeys(args: readonly Buffer[], at: number): readonly Buffer[] {
   const count = readInt64(args[at] as Buffer);
   const isGood = count !== undefined && count >= 1n && count <= args.length - at - 1;
   return isGood ? args.slice(at + 1, at + 1 + Number(count)) : [];
 }
 
-/** The first key, and the one behind STORE. The options begin at `from`; `words`: how many others belong to those that have any. */
+/**
+ * The first key, and the key after STORE. The options begin at `from`. `words`: the number of arguments of each option
+ * that has any.
+ */
 export function keysWithStore(
   args: readonly Buffer[],
   from: number,
@@ -91,7 +94,7 @@ function itemsOf(reply: ReturnType<Run>): unknown {
   return typeof reply === 'object' && reply !== null && 'kind' in reply && reply.kind === 'set' ? reply.items : reply;
 }
 
-/** `take`: false when so many more are too many to have in memory. */
+/** `take` returns false if `count` more items would take too much memory. */
 function readThere(
   call: Call,
   args: readonly Buffer[],
@@ -132,7 +135,7 @@ function bufferOf(bytes: Uint8Array): Buffer {
 const MINUS = 0x2d;
 const LF = 0x0a;
 
-/** Of an array in RESP2 that has nothing else in it. */
+/** Parses a RESP2 array that contains only bulk strings. */
 function bulkStrings(source: Buffer): readonly Buffer[] {
   const items: Buffer[] = [];
   for (let at = source.indexOf(LF) + 1; at < source.length; ) {

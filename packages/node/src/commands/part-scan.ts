@@ -1,8 +1,9 @@
 /**
  * HSCAN, SSCAN and ZSCAN: the parts of a collection, some at a time, in the order of their names.
  *
- * The cursor is a mark of the last part that was told. A part that was deleted since is still known for ten minutes or more; where the mark is of none
- * that is known, the walk begins again: everything that is there throughout is told at least once.
+ * The cursor is a mark of the last part that was returned. A part that was deleted since is still known for ten minutes
+ * or more. If the mark matches no known part, the scan starts again. So every part that exists during the whole scan is
+ * returned at least once.
  */
 import { Buffer } from 'node:buffer';
 import { murmur3 } from '@kvd/replication';
@@ -14,21 +15,21 @@ import { globMatches, isPatternTooLong, PATTERN_TOO_LONG } from './glob.ts';
 import { NOT_AN_INTEGER, SYNTAX } from './refusals.ts';
 
 const COUNT_DEFAULT = 10;
-/** As Redis, which keeps small collections in one piece: all of it is told at once. */
+/** A collection up to this size is returned in one reply, as Redis does for its compact collections. */
 const AT_ONCE_MAX = 512;
 const MARKS_MAX = 4096;
 const TWO_20 = 2 ** 20;
 
-/** By key and cursor, how far a walk has come. */
+/** How far each scan has come, by key and cursor. */
 const places = new Map<string, Buffer>();
 
 export interface PartPage {
-  /** '0': that was all. */
+  /** '0' means that the scan is complete. */
   readonly cursor: string;
   readonly parts: readonly Part[];
 }
 
-/** `args`: those of the command, the cursor behind the key. */
+/** `args`: the command's words; the cursor follows the key. */
 export function scanParts(collection: Collection, args: readonly Buffer[]): PartPage {
   const cursor = (args[2] as Buffer).toString('latin1');
   if (!/^\d{1,20}$/.test(cursor)) throw new Refused('ERR invalid cursor');
@@ -85,7 +86,7 @@ function behind(name: Buffer): Buffer {
   return Buffer.concat([name, Buffer.alloc(1)]);
 }
 
-/** Below 2^53, since clients make numbers of cursors, and not 0. */
+/** The mark is never 0, and is below 2^53 because clients convert cursors to numbers. */
 function markOf(name: Uint8Array): string {
   const [high, low] = murmur3(name, name.length, 1);
   return `${high * TWO_20 + (low & (TWO_20 - 1)) + 1}`;

@@ -1,28 +1,28 @@
-/** HRANDFIELD, SRANDMEMBER, SPOP and ZRANDMEMBER: parts of a collection by lot. */
+/** HRANDFIELD, SRANDMEMBER, SPOP and ZRANDMEMBER: random parts of a collection. */
 import type { RespValue } from '../resp/value.ts';
 import { begun, inSlices, type LongReadOptions } from '../shard/long-read.ts';
 import { type Collection, type Part, Refused, type Run, type Transaction } from '../shard/transaction.ts';
 
-/** In a transaction, where all replies are in memory until its end. */
+/** The most parts drawn in a transaction, where all replies stay in memory until it ends. */
 const DRAWN_MAX = 65_536;
 const TOLD_MAX = 100_000_000;
-/** For many draws from a collection that is so small all parts are fetched at once. */
+/** For many draws from a collection up to this size, all parts are fetched at once. */
 const SMALL = 1024;
 const MANY = 16;
-/** Of more distinct ones the rest is passed over, in one walk: to look for each would take too long in one go. */
+/** More distinct parts than this are sampled in one walk: looking up each one would block for too long. */
 const FEW = 256;
-/** To look for one takes as long as to pass over so many. */
+/** Looking up one part takes as long as walking past this many. */
 const PASSED_FOR_ONE = 128;
 
-/** So many distinct ones, or all; with a negative count as many as that, some perhaps more than once. */
+/** Draws `count` distinct parts, or all if there are fewer. A negative count draws that many, with possible repeats. */
 export function* drawnFrom(transaction: Transaction, collection: Collection, count: number): Generator<Part> {
   const most = collection.size / PASSED_FOR_ONE;
-  // Where nobody knows the places, all before each would be passed.
+  // If the positions are not known, each lookup would walk past all earlier parts.
   const few = count > FEW && count <= most && collection.hasPlaces ? most : FEW;
   for (const part of drawn(transaction, collection, count, few)) if (part !== undefined) yield part;
 }
 
-/** Undefined: one was passed over. `few`: as many are looked for one by one. */
+/** Yields undefined for a part that was skipped. Up to `few` parts are looked up one by one. */
 function* drawn(
   transaction: Transaction,
   collection: Collection,
@@ -34,7 +34,7 @@ function* drawn(
   if (count >= size) return yield* collection.parts();
   const all = size <= SMALL && Math.abs(count) > MANY ? [...collection.parts()] : undefined;
   const at = (place: number): Part | undefined => (all === undefined ? collection.at(place) : all[place]);
-  // What has expired is counted for a while: at the last places there may be nothing.
+  // Expired parts are still counted for a while, so the last positions may be empty.
   let most = size;
   const draw = (taken: ReadonlyMap<number, Part> = new Map()): readonly [number, Part] | undefined => {
     while (most > taken.size) {
@@ -50,7 +50,7 @@ function* drawn(
     let drawn = draw();
     for (let left = -count; left > 0 && drawn !== undefined; left--) {
       yield drawn[1];
-      // There may be fewer than there were when the reply was begun.
+      // The collection may have shrunk since the reply was started.
       if (left > 1) drawn = draw() ?? drawn;
     }
     return;
@@ -65,8 +65,8 @@ function* drawn(
 }
 
 /**
- * In one walk, each with the same chance (Knuth, The Art of Computer Programming 2, 3.4.2, algorithm S). Where nobody knows how many there are, all are
- * counted before.
+ * Samples in one walk, each part with the same probability (Knuth, The Art of Computer Programming 2, 3.4.2, algorithm
+ * S). If the size is not known, the parts are counted first.
  */
 function* sampled(transaction: Transaction, collection: Collection, count: number): Generator<Part | undefined> {
   const parts = begun(collection.parts());
@@ -91,7 +91,7 @@ function* sampled(transaction: Transaction, collection: Collection, count: numbe
   }
 }
 
-/** Tells what was drawn, in pieces where that may be much. Throws Refused. */
+/** Replies with the drawn parts, in pieces if the reply may be long. Throws Refused. */
 export function tellDrawn(
   transaction: Transaction,
   collection: Collection,
@@ -103,7 +103,7 @@ export function tellDrawn(
   const { size } = collection;
   const sure = collection.certainSize;
   const known = count < 0 ? (collection.at(0) === undefined ? 0 : -count) : sure && Math.min(count, sure);
-  // Nobody knows how many there will be where some may have expired; and a second lot would not draw as many.
+  // The length of the reply is unknown if parts may have expired, and a second draw might give another number of parts.
   const isUncertain = count > 0 && count <= FEW && count < size && sure === undefined;
   if (!isUncertain)
     return inSlices(collection, { ...how, items: () => drawn(transaction, collection, count), count: known });

@@ -1,4 +1,4 @@
-/** Reading and writing keys for commands: what a client is to be told when it fails is made here. */
+/** Reads and writes keys for commands, and makes the error replies for failures. */
 import { Buffer } from 'node:buffer';
 import {
   type Consistency,
@@ -26,7 +26,7 @@ import {
 } from './reply-errors.ts';
 import type { Settled } from './scatter.ts';
 
-/** What the command asks of the replicas of a key, or (without one) by the default keyspace; or what to tell the client. */
+/** The command's consistency for a key, or for the default keyspace if no key is given; or the error for the client. */
 export function consistencyOf(call: Call, key?: Buffer): Consistency | { readonly refusal: RespValue } {
   const { services, session, overrides } = call;
   const made =
@@ -36,14 +36,14 @@ export function consistencyOf(call: Call, key?: Buffer): Consistency | { readonl
   return typeof made === 'string' ? { refusal: failure(`ERR ${made}`) } : made;
 }
 
-/** Calls `go` with the consistency for the key, unless it makes no sense: then the client is told. */
+/** Calls `go` with the consistency for the key. If that is invalid, the client gets an error instead. */
 export function withConsistency(call: Call, key: Buffer, go: (consistency: Consistency) => void): void {
   const consistency = consistencyOf(call, key);
   if ('refusal' in consistency) call.reply(consistency.refusal);
   else go(consistency);
 }
 
-/** The same for one of several keys, which may each be in a keyspace of its own. */
+/** Like `withConsistency`, for one of several keys. Each key may be in another keyspace. */
 export function withEach<Result>(
   call: Call,
   key: Buffer,
@@ -55,7 +55,7 @@ export function withEach<Result>(
   else go(consistency);
 }
 
-/** For what is asked of all keys: by the default keyspace. */
+/** For commands on all keys: uses the consistency of the default keyspace. */
 export function withDefaultConsistency(call: Call, go: (consistency: Consistency) => void): void {
   const consistency = consistencyOf(call);
   if ('refusal' in consistency) call.reply(consistency.refusal);
@@ -78,15 +78,19 @@ export function readValue(call: Call, consistency: Consistency, key: Buffer, set
   });
 }
 
-/** Of what is only read at the coordinator: no other node has to store anything before the client is answered. */
+/**
+ * The consistency for commands that only read at the coordinator. Unless the mode is strict, no other node has to store
+ * anything before the client is answered.
+ */
 export function ofReads(consistency: Consistency): Consistency {
   if (consistency.mode === 'strict') return consistency;
   return { ...consistency, w: 1, pw: 0, dw: 0, durability: 'memory' };
 }
 
 /**
- * The record of a collection may outlive its last part: where that expired, or where the coordinator that took it away could not know that it was the
- * last. So the coordinator is asked, who has its parts. Where nobody can tell, it is there.
+ * The record of a collection may outlive its last part: the part expired, or the coordinator that removed it could not
+ * know that it was the last. So this asks the coordinator, which has the parts. Without an answer, the collection
+ * counts as existing.
  */
 export function hasNoParts(
   { services }: Call,
@@ -104,7 +108,7 @@ export function hasNoParts(
 const TYPE = Buffer.from('TYPE');
 const NONE = Buffer.from('+none\r\n');
 
-/** The same with what is known of it: when it expires. A key that a client has `named` is counted as found or not. */
+/** Like `readValue`, but also gives the deadline. A key that the client has `named` is counted as a hit or a miss. */
 export function readWinner(
   call: Call,
   consistency: Consistency,
@@ -127,7 +131,7 @@ function winnerIn(
   return value;
 }
 
-/** All that is held of the key. */
+/** Reads the whole record of the key. */
 export function readRecord(call: Call, consistency: Consistency, key: Buffer, settled: Settled<DottedRecord>): void {
   readBytes(call, consistency, key, (bytes, failed) => settleRecord(bytes, failed, settled));
 }
@@ -160,7 +164,7 @@ function settleRecord(
   settled(record);
 }
 
-/** Runs the operation at the key's coordinator, in one piece: what it found and made. */
+/** Runs the operation atomically at the key's coordinator. The result says what it found and wrote. */
 export function operate(
   call: Call,
   consistency: Consistency,
@@ -196,7 +200,10 @@ export function written(
   call.services.write(key, operation, consistency, settled, writeOptions);
 }
 
-/** Why the key and value (or one of so many bytes) may not be written; `undefined` if they may. Asked before anything is. */
+/**
+ * Why the key and value (or a value of this length) may not be written; `undefined` if they may. Call it before any
+ * write.
+ */
 export function sizeProblem(call: Call, key: Buffer, value: Uint8Array | number): RespValue | undefined {
   const { maxValueBytes } = call.services.config;
   return keyProblem(key) ?? valueProblem(typeof value === 'number' ? value : value.length, maxValueBytes);
@@ -206,7 +213,7 @@ function valueProblem(bytes: number, bytesMax: number): RespValue | undefined {
   return bytes > bytesMax ? valueTooLarge(bytes, bytesMax) : undefined;
 }
 
-/** Why there can be no such key; `undefined` if there can. */
+/** Why the key is invalid; `undefined` if it is valid. */
 export function keyProblem(key: Buffer): RespValue | undefined {
   return key.length > KEY_BYTES_MAX ? keyTooLarge(key.length, KEY_BYTES_MAX) : undefined;
 }

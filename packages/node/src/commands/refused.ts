@@ -1,6 +1,6 @@
 /**
- * Commands of Redis that kvd refuses by design, for good or until what they need exists: one line why, and what to use instead.
- * All other commands that are not in the table are unknown, in the exact words of Redis.
+ * Redis commands that kvd refuses by design, permanently or until what they need exists. Each has a one-line reason and
+ * an alternative. All other commands that are not in the table get Redis's exact error for unknown commands.
  */
 import type { RespValue } from '../resp/value.ts';
 import { notAvailable } from './reply-errors.ts';
@@ -121,7 +121,7 @@ const SUBCOMMANDS: Readonly<Record<string, ReadonlySet<string>>> = {
   ]),
 };
 
-/** The refusal of these words; `undefined` when they are none of ours. */
+/** The refusal for this command; `undefined` if it is not refused by design. */
 export function refusedByDesign(args: readonly Buffer[]): RespValue | undefined {
   const name = textOf(args[0]);
   const why = Object.hasOwn(COMMANDS, name) ? COMMANDS[name] : undefined;

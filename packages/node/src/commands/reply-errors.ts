@@ -7,7 +7,7 @@ import type { MemberView, ReadOutcome, WriteOutcome } from '@kvd/replication';
 import { failure, type RespValue } from '../resp/value.ts';
 import { CROSS_SLOT as CROSS_SLOT_TEXT } from '../shard/transaction.ts';
 
-/** As Redis: so much of the name, and about so much of the arguments, is repeated. */
+/** As in Redis, an error repeats this many bytes of the name, and about as many of the arguments. */
 const REPEATED_BYTES_MAX = 128;
 
 export const SYNTAX_ERROR = failure('ERR syntax error');
@@ -20,7 +20,7 @@ export const OFFSET_OUT_OF_RANGE = failure('ERR offset is out of range');
 export const WRONG_TYPE = failure('WRONGTYPE Operation against a key holding the wrong kind of value');
 export const CROSS_SLOT = failure(CROSS_SLOT_TEXT);
 
-/** Nothing was done for it. */
+/** A command that gets this error has done nothing. */
 export const TOO_MANY_REPLIES = failure(
   'TRYAGAIN kvd: a quarter of --max-memory-bytes are replies that clients of this node have not read',
 );
@@ -29,7 +29,7 @@ export const TOO_MANY_REQUESTS = failure(
   'TRYAGAIN kvd: a quarter of --max-memory-bytes are requests that wait at this node; this one was not taken',
 );
 
-/** Redis prints `%.*s`: up to so many bytes, and no further than a NUL. */
+/** Redis prints `%.*s`: at most `most` bytes, and it stops at a NUL. */
 function repeated(bytes: Uint8Array, most: number): string {
   const nul = bytes.indexOf(0);
   const end = Math.min(nul === -1 ? bytes.length : nul, most);
@@ -53,7 +53,7 @@ export function unknownSubcommand(command: string, subcommand: Uint8Array): Resp
   return failure(`ERR unknown subcommand '${word}'. Try ${command.toUpperCase()} HELP.`);
 }
 
-/** Of a subcommand that looks at the number of its words itself, as some of Redis do. */
+/** The error of a subcommand that checks its own number of arguments, as some do in Redis. */
 export function wrongUse(command: string, subcommand: Uint8Array): RespValue {
   const word = repeated(subcommand, REPEATED_BYTES_MAX);
   return failure(
@@ -71,7 +71,7 @@ export function invalidExpireTime(name: string): RespValue {
   return failure(`ERR invalid expire time in '${name}' command`);
 }
 
-/** Of an option whose two values could contradict each other. */
+/** The error for a repeated option whose two values could contradict each other. */
 export function givenTwice(option: string): RespValue {
   return failure(`ERR syntax error: ${option} is given twice`);
 }
@@ -122,14 +122,16 @@ function megabytes(bytes: number): string {
 type WriteFailure = Exclude<WriteOutcome, { readonly status: 'ok' }>;
 type ReadFailure = Exclude<ReadOutcome, { readonly status: 'ok' }>;
 
-/** A write that may have happened says so; one that certainly has not, does not. Members whose disks are full are named: they refuse. */
+/**
+ * The error says whether the write may have happened. It names members that refuse writes because their disks are full.
+ */
 export function writeFailed(outcome: WriteFailure, members: () => readonly MemberView[]): RespValue {
   const isFewerThanAsked = outcome.reason === 'quorum' || outcome.reason === 'refused';
   const full = isFewerThanAsked ? members().filter(({ health }) => health === 'READ_ONLY') : [];
   const names = full.map(({ id }) => id).join(', ');
   const more = full.length === 0 ? '' : `; there is no room on the disk of ${names}`;
   if (outcome.status === 'failed') return failed(outcome, more);
-  // Libraries repeat a command by themselves when they are told one of the words below: an addition would count twice.
+  // Client libraries retry automatically on the error prefixes below, so an addition would count twice.
   return failure(`UNCERTAIN kvd: ${outcome.detail}${more}; the write may still appear`);
 }
 
@@ -161,12 +163,12 @@ function failed({ reason, detail }: WriteFailure | ReadFailure, more: string): R
   }
 }
 
-/** Of one node's own copy, which is being filled and has nothing of the key: that says nothing of the key. */
+/** The error for a node's own copy that is still being filled and lacks the key. The key may exist elsewhere. */
 export const NOT_HERE_YET = failure(
   'TRYAGAIN kvd: the copy of this node is being filled, and has nothing of this key yet',
 );
 
-/** Something thrown on the way: by the engine, mostly. Its code is in docs/errors.md. */
+/** The reply for a thrown error, usually from the engine. Its code is in docs/errors.md. */
 export function internalError(error: Error & { readonly code: string }): RespValue {
   return failure(`ERR kvd: ${error.code}: ${error.message}`);
 }

@@ -14,7 +14,10 @@ const INVALID_CURSOR = failure('ERR invalid cursor');
 const COUNT_DEFAULT = 10;
 /** An owner reads a page in one go, and hashes its records: some 3 ms. */
 const PAGE_MAX = 250;
-/** Pages of one SCAN: where most slots have other owners than their neighbours, or most records are deleted. */
+/**
+ * The most pages that one SCAN reads. Many are needed if neighbouring slots mostly have different owners, or most
+ * records are deleted.
+ */
 const PAGES_MAX = 64;
 const SLOTS = 16_384;
 const KEYS_PER_DRAW = 32;
@@ -61,7 +64,7 @@ function isWanted({ key, type: found }: ScannedKey, { match, type }: ScanOptions
   return (type === undefined || type === found) && (match === undefined || globMatches(match, key.toString('latin1')));
 }
 
-/** Where the cursor's mark is; the start of its slot when it is nowhere. */
+/** The position of the cursor's mark, or the start of its slot if the mark is not found. */
 function placeOf(
   call: Call,
   consistency: Consistency,
@@ -84,13 +87,13 @@ function placeOf(
   );
 }
 
-/** The cursor may be of another database, or of before a FLUSH: the slot is begun again then. */
+/** The cursor may belong to another database, or date from before a FLUSH. Then the slot is scanned from its start. */
 function isHere({ services }: Call, address: Uint8Array): boolean {
   const isOfDatabase = databaseOfAddress(address) === services.database;
   return isOfDatabase && generationOfAddress(address) === services.generation();
 }
 
-/** In the order of Redis: the first option that is wrong is told. */
+/** As in Redis, the first invalid option is reported. */
 function readScanOptions(args: readonly Buffer[]): ScanOptions | { readonly refusal: RespValue } {
   let match: string | undefined;
   let type: string | undefined;
@@ -140,7 +143,7 @@ function dbsize(call: Call): void {
   );
 }
 
-/** From a slot drawn by lot, then round: keys of empty neighbourhoods are likelier than others. */
+/** Starts at a random slot and wraps around, so keys that follow empty slots are more likely than others. */
 function randomKey(call: Call): void {
   const { random } = call.services.runtime;
   const slot = random.uint32() % SLOTS;

@@ -1,10 +1,10 @@
-/** One command over many keys: so many at a time, one answer. */
+/** Runs one command over many keys, a limited number at a time, and gives one answer. */
 import type { RespValue } from '../resp/value.ts';
 import type { TurnBudget } from '../runtime/turn-budget.ts';
 
 /** Keys of one command that are on their way at once: enough to fill a group commit, too few to flood a node. */
 const AT_ONCE_MAX = 128;
-/** Many answers come within the call: so many items are begun between two looks at whether the turn is spent. */
+/** Many answers come synchronously, so the turn's budget is checked each time this many items have been started. */
 const BETWEEN_LOOKS = 16;
 
 /** Either a result or what to tell the client. */
@@ -22,7 +22,7 @@ export function scatter<Result>(
 ): void {
   const results = new Array<Result | undefined>(count);
   let next = 0;
-  // To read and check so many words may have spent the turn.
+  // Reading and checking a large number of arguments may already have spent the turn.
   let looked = count > AT_ONCE_MAX ? -BETWEEN_LOOKS : 0;
   let underWay = 0;
   let isStarting = false;

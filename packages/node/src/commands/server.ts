@@ -48,7 +48,7 @@ const MODULE: readonly CommandRow[] = [
   },
 ];
 
-/** There are none: what empties a server before it fills it anew goes on. */
+/** kvd has no functions. These commands exist so that tools that empty a server before they load it do not fail. */
 const FUNCTION: readonly CommandRow[] = [
   {
     name: 'flush',
@@ -114,7 +114,7 @@ export const SERVER_ROWS: readonly CommandRow[] = [
     arity: 1,
     flags: ['loading', 'stale', 'fast'],
     group: 'server',
-    // By the clock that decides what has expired: of milliseconds.
+    // Uses the clock that decides expiry, which has millisecond resolution.
     handler: (call) => {
       const nowMs = call.services.nowMs();
       call.reply([`${Math.floor(nowMs / 1000)}`, `${(nowMs % 1000) * 1000}`]);

@@ -1,4 +1,4 @@
-/** KVD.SESSION: what a connection asks of its replicas, for all its commands that say nothing themselves. */
+/** KVD.SESSION: the consistency of a connection, for all its commands that do not set their own. */
 import { applyPreset, type Consistency, isPresetName, type PresetName, PRESETS } from '@kvd/replication';
 import { CausalSession } from '../sessions/causal-session.ts';
 import { failure, mapOf, OK } from '../resp/value.ts';
@@ -37,7 +37,7 @@ function show(call: Call): void {
   );
 }
 
-/** The keyspace's settings again, and no causal guarantee; all else of the connection stays. */
+/** Returns to the keyspace's settings and turns causal guarantees off. The rest of the session is unchanged. */
 function reset(call: Call): void {
   call.session.overrides = {};
   call.session.causal = undefined;
@@ -64,7 +64,7 @@ function adopt(call: Call, overrides: ConsistencyOverrides): void {
   call.reply(OK);
 }
 
-/** Of which data centres a request wants an answer; nothing is shown where there are none. */
+/** The data centres that must answer a request. Nothing is shown in a cluster without data centres. */
 export function datacentersIn(
   services: NodeServices,
   { datacenters, mode }: Consistency,
@@ -96,7 +96,7 @@ function preset(call: Call, word: string): void {
   });
 }
 
-/** OFF forgets what was seen; ON begins with nothing seen, or goes on. */
+/** OFF forgets what was seen. ON starts with nothing seen, or changes nothing if it is already on. */
 function causal(call: Call, word: string): void {
   if (word !== 'ON' && word !== 'OFF') return call.reply(SYNTAX_ERROR);
   const { session } = call;

@@ -21,7 +21,7 @@ function setAt(transaction: Transaction, key: Buffer | undefined): Collection {
 
 const sadd: Run = (transaction, args) => {
   const set = setAt(transaction, args[1]);
-  // What is there is written anew: a remove that has not seen this does not take it away.
+  // An existing member is written again, so that a remove that has not seen this add does not remove it.
   return args.slice(2).filter((member) => set.put(member, NOTHING)).length;
 };
 
@@ -87,7 +87,7 @@ const sscan: Run = (transaction, args) => {
   return [cursor, parts.map(({ name }) => name)];
 };
 
-/** Members as text, a byte a character. */
+/** Members as text, one character per byte. */
 export type Members = readonly string[];
 export type Combine = (sets: readonly Members[]) => Members;
 
@@ -124,7 +124,7 @@ function stored(combine: Combine): Run {
 
 const SMEMBERS = Buffer.from('SMEMBERS');
 
-/** Of sets in whatever slots: each is read where it is. */
+/** Combines sets in any slots. Each is read at its own coordinator. */
 function combined(combine: Combine, keysOf: (args: readonly Buffer[]) => readonly Buffer[], tell: typeof tellAll) {
   return overKeys(
     (key) => [SMEMBERS, key],

@@ -47,7 +47,7 @@ function resetLatency(call: Call): void {
   call.reply(isMeant ? 1 : 0);
 }
 
-/** `LATENCY HISTOGRAM [command …]`; of a command with subcommands, all of them. */
+/** `LATENCY HISTOGRAM [command …]`. For a command with subcommands, it shows all of them. */
 function histogram(call: Call): void {
   const { commandStats } = call.session.clients;
   const names = call.args.slice(2).flatMap((word) => namesOf(word.toString('latin1', 0, 64).toLowerCase()));

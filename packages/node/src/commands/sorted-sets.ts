@@ -58,10 +58,10 @@ function setScore(set: Collection, member: Uint8Array, score: number, bound?: Bo
   set.put(member, Buffer.from(textOfScore(score)), bound);
 }
 
-/** Decimals of which a sum is exact, in the units of a counter. */
+/** Decimals that can be added exactly, in the units of a counter. */
 const EXACT = /^-?\d{1,17}(?:\.\d{1,17})?$/;
 
-/** What two sides add at the same time adds up, where both numbers can be written as decimals. */
+/** Concurrent increments add up, if both numbers can be written as decimals. */
 function addScore(set: Collection, member: Uint8Array, by: number): number {
   const before = scoreAt(set, member);
   const sum = (before ?? 0) + by;
@@ -126,7 +126,7 @@ export function addMembers(
         : !options.nx && !(options.gt && score <= before) && !(options.lt && score >= before);
     last = isWanted ? score : undefined;
     if (!isWanted) continue;
-    // Also where it is the same: a remove that has not seen this does not take the member away.
+    // Write even an unchanged score, so that a remove that has not seen this write does not remove the member.
     if (options.incr) last = addScore(set, member, given);
     else setScore(set, member, score, bound);
     if (before === undefined) added++;
@@ -177,7 +177,7 @@ function rank(isReverse: boolean): Run {
   };
 }
 
-/** Places in the order of members between which those with the wanted scores stand. */
+/** The range, in member order, that holds the members with the wanted scores. */
 function byScore(min: Buffer, max: Buffer): PartRange {
   const bound = (word: Buffer): readonly [score: number, isOpen: boolean] => {
     const isOpen = word[0] === OPEN;
@@ -192,7 +192,7 @@ function byScore(min: Buffer, max: Buffer): PartRange {
   return { from: at(low, isAbove), until: at(high, !isBelow) };
 }
 
-/** Members that are passed one by one. */
+/** The most members that are skipped one by one. */
 const PASSED_MAX = 1024;
 const OPEN = 0x28;
 const CLOSED = 0x5b;
@@ -230,7 +230,7 @@ function membersIn(set: Collection, wanted: RangeWanted): Iterable<ScoredMember>
   if (by === 'rank') {
     const { first, count } = placesIn(set, integerOf(min), integerOf(max));
     if (!reverse) return set.scoredSlice(first, count);
-    // From the end to the start only what stands before is passed one by one.
+    // In reverse order, only the members before the range are skipped one by one.
     if (first < PASSED_MAX) return sliceOf(set.scored({ reverse }), first, count);
     return [...set.scoredSlice(set.exactSize - first - count, count)].reverse();
   }
@@ -257,7 +257,7 @@ interface RangeOptions {
   readonly limit: RangeWanted['limit'];
 }
 
-/** What may stand behind the bounds; `fixed`: the command's name says it already. */
+/** Reads the options after the bounds. `fixed`: options that the command's name implies. */
 function readRangeOptions(args: readonly Buffer[], at: number, fixed?: Partial<RangeOptions>): RangeOptions {
   let by: RangeWanted['by'] = fixed?.by ?? 'rank';
   let [reverse, withScores] = [fixed?.reverse ?? false, false];
@@ -300,7 +300,7 @@ function range(fixed?: Partial<RangeOptions>): Run {
   };
 }
 
-/** What is wrong with them is told before the key is looked at. */
+/** Invalid bounds are reported before the key is read. */
 function checkBounds({ by, min, max }: RangeWanted): void {
   if (by === 'rank') [min, max].forEach(integerOf);
   else if (by === 'score') byScore(min, max);
@@ -408,7 +408,7 @@ const zscan: Run = (transaction, args) => {
 
 type Scores = Map<string, number>;
 
-/** Of a sorted set, or of a set, whose members count 1 each. An infinity by a weight of 0 is no number. */
+/** The weighted scores of a sorted set, or of a set, whose members score 1. Infinity times a weight of 0 is NaN. */
 function scoresAt(transaction: Transaction, key: Buffer, weight: number): Scores {
   if (transaction.typeOf(key) === 'set') {
     const names = transaction.gather(transaction.collection(key, 'set').parts());
@@ -441,7 +441,7 @@ const union: Combine = (sets, add) => {
   return all;
 };
 
-/** As in Redis what is no number becomes 0 in the first set, and in the others only once it was added. */
+/** As in Redis, NaN becomes 0 at once in the first set, but in the other sets only after it is added. */
 const intersection: Combine = ([first = new Map(), ...others], add) => {
   const all: Scores = new Map();
   for (const [name, score] of first) {
@@ -489,7 +489,7 @@ function combine(
     else throw new Refused(SYNTAX);
   }
   const sets = keys.map((key, i) => scoresAt(transaction, key, weights[i] as number));
-  // As in Redis the smallest first: infinities of both signs make 0, and then it matters what is added before them.
+  // Smallest set first, as in Redis. The order of additions matters, because infinities of both signs add up to 0.
   if (how !== difference) sets.sort((left, right) => left.size - right.size);
   const scores = how(sets, AGGREGATES[aggregate]);
   const members = [...scores].map(([text, score]) => {

@@ -22,7 +22,7 @@ function plain(value: Buffer): PutOperation {
   return { type: 'put', value, supersedes: 'held' };
 }
 
-/** Where the client is not told the value before: it need not travel. */
+/** A put that does not return the old value, so that value need not be sent between nodes. */
 function blind(value: Buffer): PutOperation {
   return { type: 'put', value, supersedes: 'held', answer: 'presence' };
 }

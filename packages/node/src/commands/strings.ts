@@ -35,7 +35,7 @@ function getrange(call: Call): void {
   );
 }
 
-/** As Redis: places before the value are its begin, whatever lies behind it is cut off. */
+/** As in Redis, a position before the value means its start, and a range beyond its end is cut off. */
 function partOf(value: Uint8Array, from: bigint, to: bigint): Uint8Array {
   if (from < 0n && to < 0n && from > to) return NOTHING;
   const place = (at: bigint): number => Math.max(0, Number(at) + (at < 0n ? value.length : 0));
@@ -65,7 +65,7 @@ function mset(call: Call): void {
     const problem = sizeProblem(call, call.args[i] as Buffer, call.args[i + 1] as Buffer);
     if (problem !== undefined) return call.reply(problem);
   }
-  // From the last pair to the first: of a key that is named twice the last value holds, as in Redis.
+  // Go from the last pair to the first: if a key is named twice, its last value wins, as in Redis.
   const isNew = firstsOf();
   const one = (index: number, settled: Settled<true>): void => {
     const at = call.args.length - 2 * (index + 1);

@@ -27,7 +27,7 @@ function discard({ session, reply }: Call): void {
   reply(OK);
 }
 
-/** WATCH of these keys: whatever is sent behind it may change them. */
+/** The row for a WATCH of these keys. Any later command may change them. */
 export function watchRow(keys: readonly WatchedKey[]): CommandRow {
   return { ...WATCH, handler: (call) => watch(call, keys) };
 }
@@ -65,7 +65,10 @@ function unwatch({ session, reply }: Call): void {
   reply(OK);
 }
 
-/** Why the command cannot be part of a transaction. It is told before EXEC, which then does nothing: behind a SELECT, the others would write elsewhere. */
+/**
+ * Why the command cannot be part of a transaction. The error is sent before EXEC, which then does nothing: after a
+ * refused SELECT, the other commands would write to the wrong database.
+ */
 export function whyNotInside(row: CommandRow, args: readonly Buffer[]): RespValue | undefined {
   const isElsewhere = keysOf(row, args).length > 0 && !mayRunThere(row);
   if (!isElsewhere && !row.outermost) return undefined;
@@ -78,7 +81,7 @@ interface Queued {
   readonly keys: readonly Buffer[];
 }
 
-/** EXEC of these commands: it has their keys, and those that are watched. */
+/** The row for an EXEC of these commands. Its keys are their keys and the watched keys. */
 export function execRow({ commands, isBroken }: QueuedCommands, watched: readonly WatchedKey[]): CommandRow {
   const queued = commands.map((args): Queued => {
     const row = resolve(args).row as CommandRow;
@@ -126,8 +129,8 @@ function exec(call: Call, queued: readonly Queued[], asked: readonly WatchedKey[
 }
 
 /**
- * What a slot has of the commands is a transaction of its own, all of them side by side. Where one fails as a whole its commands are answered with
- * the reason, and the others stand.
+ * Runs the commands of each slot as a separate transaction, all concurrently. If one transaction fails as a whole, its
+ * commands are answered with the reason; the other transactions stay in effect.
  */
 function execPerSlot(call: Call, queued: readonly Queued[], there: readonly Queued[]): void {
   const slots = new Map<number, Queued[]>();
@@ -172,7 +175,7 @@ function watchedElsewhere(key: Buffer): RespValue {
 
 const OTHER_DATABASE = failure('ERR kvd: a key that is watched is in another database than the transaction');
 
-/** What is not about keys is run by this node, one after the other, behind those that are; then all are answered, in their order. */
+/** Runs the commands without keys on this node, one by one, after those with keys. Then answers all in their order. */
 function callHere(call: Call, queued: readonly Queued[], replies: Map<Queued, RespValue>): void {
   const { services, session, protocol, overrides } = call;
   const here = queued.filter((each) => !replies.has(each));
@@ -182,7 +185,7 @@ function callHere(call: Call, queued: readonly Queued[], replies: Map<Queued, Re
       if (services.budget.isSpent) return services.budget.later(goOn);
       const next = here[begun++] as Queued;
       const { args } = next;
-      // Most reply within the call, and the loop goes on: the stack has no room for thousands.
+      // Most commands reply synchronously and the loop continues: thousands of nested calls would overflow the stack.
       let isWithinCall = true;
       const reply = (value: RespValue): void => {
         replies.set(next, value);

@@ -2,5 +2,5 @@
 
 /** The Redis whose commands and replies kvd follows: clients switch features on by it. */
 export const REDIS_VERSION = '7.4.0';
-/** Of this package. */
+/** The version of this package. */
 export const KVD_VERSION = '0.1.0';

@@ -63,7 +63,9 @@ function tokenOf(services: NodeServices, key: Buffer, record: DottedRecord | und
   return sealContext(services, key, record === undefined ? NOTHING_SEEN : encodeSeen(seenIn(record)));
 }
 
-/** Calls back with the record, `undefined` when the key was never written; what `reply` makes of it is the answer. */
+/**
+ * Reads the record and answers with what `reply` returns for it. `reply` gets `undefined` if the key was never written.
+ */
 function readRecord(call: Call, reply: (record: DottedRecord | undefined, key: Buffer) => RespValue): void {
   const key = call.args[1] as Buffer;
   const problem = keyProblem(key);

@@ -12,7 +12,7 @@ const TIMEOUT_NOT_AN_INTEGER = failure('ERR timeout is not an integer or out of 
 const TIMEOUT_NEGATIVE = failure('ERR timeout is negative');
 const NOT_POSITIVE = failure('ERR value is out of range, must be positive');
 const LOCAL_OUT_OF_RANGE = failure('ERR value is out of range, value must between 0 and 1');
-/** What 0 stands for, which is for ever in Redis: a node does not keep a question for ever. */
+/** The timeout for 0, which means for ever in Redis. A node does not keep a request for ever. */
 const LONGEST_MS = 30_000;
 const NO_COPIES: Copies = { nodes: 0, here: false };
 
@@ -32,7 +32,10 @@ function wait(call: Call): void {
   );
 }
 
-/** `WAITAOF numlocal numreplicas timeout`: nodes whose disk has it; local is this node, which may be no owner. */
+/**
+ * `WAITAOF numlocal numreplicas timeout`: counts nodes that have the write on disk. Local is this node, which may not
+ * be an owner.
+ */
 function waitAof(call: Call): void {
   const [, local, count, timeout] = call.args as readonly [Buffer, Buffer, Buffer, Buffer];
   const localWanted = readInt64(local);
@@ -72,7 +75,7 @@ function ask(
     if (writes.flushed !== undefined) return call.reply(reply({ nodes: writes.flushed, here: true }));
     const { last } = writes;
     const services = last === undefined ? call.services : call.services.inDatabase(last.database);
-    // What was emptied since is held by nobody, and will not be.
+    // If the database was flushed since the write, no node holds the write or ever will.
     if (last === undefined || last.generation !== services.generation()) return call.reply(reply(NO_COPIES));
     const { key, context, consistency } = last;
     const request = { key, context, consistency, durability, isEnough, timeoutMs };

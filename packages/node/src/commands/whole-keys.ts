@@ -165,14 +165,17 @@ function readSort(args: readonly Buffer[]): SortWanted {
   return { by, gets, limit, isDescending, isAlphabetic, store };
 }
 
-/** What a pattern with an element in the place of `*` names: a string, or behind `->` a field of a hash. In the slot of the key alone. */
+/**
+ * Looks up the pattern with the element in place of `*`: a string, or after `->` a field of a hash. Only the slot of
+ * the sorted key is searched.
+ */
 function lookUp(transaction: Transaction, pattern: Buffer, element: Buffer): Buffer | undefined {
   const text = pattern.toString('latin1');
   if (text === '#') return element;
   const star = text.indexOf('*');
   if (star < 0) return undefined;
   const arrow = text.indexOf('->', star);
-  // With nothing behind it, it is a part of the name.
+  // A `->` at the end is part of the key's name.
   const isField = arrow >= 0 && arrow < text.length - 2;
   const [key, field] = isField ? [text.slice(0, arrow), text.slice(arrow + 2)] : [text, ''];
   const name = Buffer.from(key.slice(0, star) + element.toString('latin1') + key.slice(star + 1), 'latin1');
@@ -242,7 +245,7 @@ function order(transaction: Transaction, elements: readonly Buffer[], wanted: So
     .map(({ element }) => element);
 }
 
-/** As C reads it: nothing is 0, and sixteen may be 0x10. */
+/** Parses as C does: empty text is 0, and hexadecimal such as 0x10 is accepted. */
 function numberIn(text: string): number {
   const [, sign, digits] = /^([+-]?)(0x[0-9a-f]+)$/i.exec(text) ?? [];
   if (digits !== undefined) return Number(digits) * (sign === '-' ? -1 : 1);

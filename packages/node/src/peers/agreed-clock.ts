@@ -7,41 +7,41 @@
  *   3. They have not since this node started: the time of a member that is in case 1 or 2.
  *   4. There is none: the median of the clocks that were heard; of two the earlier, so that nothing expires too soon.
  *
- * So one wrong clock moves nobody, not even its own node, and it counts again once it has been set right. What a clock showed is kept
- * as its distance from this machine's monotonic clock, so it stays good while its member is away. But a majority that asks for another
- * time must have shown it together: a clock that was wrong when its member went away may have been set right since. Why:
- * docs/decisions/0017.
+ * So one wrong clock affects no node, not even its own, and it counts again once it has been set right. What a clock
+ * showed is kept as its distance from this machine's monotonic clock, so it stays good while its member is away. But
+ * the clocks of a majority that changes the time must have shown the new time at the same moment: a clock that was
+ * wrong when its member went away may have been set right since. Why: docs/decisions/0017.
  */
 import type { Clock, Log } from '../runtime/runtime.ts';
 
-/** Clocks that are further apart do not agree. */
+/** Clocks that differ by more than this do not agree. */
 export const CLOCKS_APART_MS = 60_000;
-/** A jump of the time may be taken back for so long. */
+/** How long a jump of the time may still be reversed. */
 const IN_DOUBT_MS = 600_000;
-/** For so long a node that starts waits for somebody who knows the time. */
+/** How long a starting node waits for a member that knows the time. */
 const ALONE_AFTER_MS = 1000;
 /** A wall clock counts whole milliseconds. */
 const PRECISION_MS = 2;
-/** This node's own clock is looked at again after so long: each look is a call to the system. */
+/** The shortest interval between reads of this node's own clock: each read is a system call. */
 const LOOK_MS = 1;
-/** A correction of up to so much makes the time stand still; only a larger one makes it go back. */
+/** A backward correction up to this size makes the time stand still. Only a larger one makes it go back. */
 const HELD_MS_MAX = 1000;
 
 /** What a member says of its time. */
 export interface ClockReading {
   /** The machine's wall clock, milliseconds since 1970. */
   readonly wallMs: number;
-  /** The time that it goes by, if a majority has agreed on it; else 0. */
+  /** The time that the member uses, if a majority has agreed on it; otherwise 0. */
   readonly agreedMs: number;
 }
 
 /** A wall clock as it was last heard. Times are those of this machine's monotonic clock. */
 interface HeardClock {
-  /** From the monotonic clock, in milliseconds. */
+  /** The offset from the monotonic clock, in milliseconds. */
   readonly distance: number;
-  /** This node hears its own clock all the time: Infinity. */
+  /** When the clock was last heard. Infinity for this node's own clock. */
   heardAtMs: number;
-  /** When it was first heard to show this time, and not one that is more than a minute away. */
+  /** When the clock was first heard to show this time. A jump of more than a minute resets it. */
   readonly sinceMs: number;
 }
 
@@ -59,16 +59,16 @@ export class AgreedClock implements Clock {
   readonly #deps: AgreedClockDependencies;
   /** Each member's wall clock, this node's first. */
   readonly #clocks = new Map<string, HeardClock>();
-  /** How far the time that all go by is from the monotonic clock. */
+  /** The offset of the agreed time from the monotonic clock. */
   #course: number;
   #isAgreed = false;
   #shownMs = 0;
   /** When this node's own clock was read last. */
   #lookedAtMs = -Infinity;
-  /** The earliest course since the time last jumped, and when it did. */
+  /** The lowest `#course` since the time last jumped, and when it jumped. */
   #earliest = Infinity;
   #jumpedAtMs = 0;
-  /** When this node's own clock leapt ahead, as long as no other member has told whether it is right; else Infinity. */
+  /** When this node's own clock jumped ahead, until another member shows whether it is right; otherwise Infinity. */
   #leaptAtMs = Infinity;
   readonly #startedMs: number;
   readonly #wrong = new Set<string>();
@@ -100,8 +100,9 @@ export class AgreedClock implements Clock {
   }
 
   /**
-   * From when a time to live counts. That is now. But after this node's own clock has leapt ahead, its machine may have slept: until
-   * another member has told its time, the later of the two times counts. What expires too late can still be deleted.
+   * The time from which a time to live counts: normally now. But if this node's clock has jumped ahead, its machine may
+   * have slept. Until another member has told its time, the later of the two times is used, because a value that
+   * expires too late can still be deleted.
    */
   livesFromMs(nowMs = this.wallMs()): number {
     return this.#leaptAtMs === Infinity ? nowMs : Math.max(nowMs, this.#deps.clock.wallMs());
@@ -113,17 +114,18 @@ export class AgreedClock implements Clock {
   }
 
   /**
-   * False for a moment after the start: nobody has told the time yet, and this node's clock may be wrong. Then nothing is
-   * decided by it.
+   * False for a moment after the start: nobody has told the time yet, and this node's clock may be wrong. No decision
+   * uses the time until then.
    */
   get isKnown(): boolean {
     return this.#isAgreed || this.monotonicMs() - this.#startedMs >= ALONE_AFTER_MS;
   }
 
   /**
-   * What is due by this time may be destroyed: it is over beyond doubt. That is now; but for ten minutes after a jump ahead it is the
-   * time as it was before, going on. So it is after a start, if the node was stopped for more than a minute. The jump may be taken back,
-   * and what was destroyed would be missed. As long as no majority has agreed, nothing is over: this node's clock may be the wrong one.
+   * The time that has certainly passed: data that is due by then may be destroyed. Normally that is now. For ten
+   * minutes after a jump ahead, it continues from the time before the jump, because the jump may be reversed and
+   * destroyed data would be missing. The same applies after a start, if the node was stopped for more than a minute.
+   * Until a majority has agreed, no time counts as passed: this node's clock may be the wrong one.
    */
   passedMs(): number {
     if (!this.#isAgreed) return 0;
@@ -144,7 +146,7 @@ export class AgreedClock implements Clock {
     this.#jumpedAtMs = monotonicMs;
   }
 
-  /** How far the member's wall clock is ahead of the time that all go by; undefined when it has not told it. */
+  /** How far the member's wall clock is ahead of the agreed time; undefined if the member has not reported it. */
   aheadMs(member: string): number | undefined {
     const clock = this.#clocks.get(member);
     return clock === undefined ? undefined : Math.round(clock.distance - this.#course);
@@ -171,14 +173,20 @@ export class AgreedClock implements Clock {
     if (this.monotonicMs() - roundTripMs >= this.#leaptAtMs) this.#judgeLeap(wallMs - toldAtMs);
   }
 
-  /** A member that shows the same time as this node's clock leaves it open until a majority does. */
+  /**
+   * Decides whether this node's jump was right. If the member shows the same time as this node, that stays open until a
+   * majority does.
+   */
   #judgeLeap(told: number): void {
     const own = (this.#clocks.get(this.#deps.self) as HeardClock).distance;
     const isOpen = Math.abs(told - own) <= CLOCKS_APART_MS && Math.abs(own - this.#course) > CLOCKS_APART_MS;
     if (!isOpen) this.#leaptAtMs = Infinity;
   }
 
-  /** What is no news, as exactly as it was measured, moves nothing; but a clock taken for wrong may now ask for its time with others. */
+  /**
+   * A reading within the measurement error changes nothing. But a clock that counts as wrong may now form a majority
+   * with others.
+   */
   #note(member: string, distance: number, errorMs: number): void {
     const nowMs = this.monotonicMs();
     const isOwn = member === this.#deps.self;
@@ -236,7 +244,7 @@ export class AgreedClock implements Clock {
   }
 }
 
-/** Each was heard since the last of them came to show this time. */
+/** True if each clock was heard after the last of them began to show this time. */
 function haveShownItTogether(clocks: readonly HeardClock[]): boolean {
   const lastMs = Math.max(...clocks.map(({ sinceMs }) => sinceMs));
   return clocks.every(({ heardAtMs }) => heardAtMs >= lastMs);

@@ -1,6 +1,6 @@
 /**
- * CRC-32 of frames (polynomial 0xEDB88320, as in zlib). Frames are seldom under 100 bytes, and from there on zlib's is as
- * quick as one in JavaScript or much quicker, so there is no second one here.
+ * CRC-32 of frames (polynomial 0xEDB88320, as in zlib). Frames are seldom under 100 bytes, and from that size on zlib
+ * is at least as fast as JavaScript, so there is no JavaScript version.
  */
 import { crc32 } from 'node:zlib';
 

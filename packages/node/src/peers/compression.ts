@@ -1,4 +1,7 @@
-/** Messages to another data centre travel compressed where that saves something: the length as it was, then a frame of zstd. */
+/**
+ * Messages to another data centre are compressed if that saves space. The format is the original length, then a zstd
+ * frame.
+ */
 import { Buffer } from 'node:buffer';
 import { constants, zstdCompressSync, zstdDecompressSync } from 'node:zlib';
 import { NodeError } from '../errors.ts';
@@ -7,11 +10,11 @@ const LENGTH_BYTES = 4;
 /** Smaller messages gain nothing; larger ones would hold up the event loop. */
 const BYTES_MIN = 256;
 const BYTES_MAX = 2 * 1024 * 1024;
-/** By an eighth at least. */
+/** Compression must save at least an eighth. */
 const SAVING_SHIFT = 3;
 const OPTIONS = { params: { [constants.ZSTD_c_compressionLevel]: 1 } };
 
-/** Undefined: it is better sent as it is. */
+/** Returns undefined if the payload is better sent uncompressed. */
 export function compressed(payload: Uint8Array): Buffer | undefined {
   if (payload.length < BYTES_MIN || payload.length > BYTES_MAX) return undefined;
   const frame = zstdCompressSync(payload, OPTIONS);

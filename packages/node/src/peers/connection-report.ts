@@ -7,13 +7,13 @@ import { REFUSAL } from './hello.ts';
 import type { CloseReason, PeerConnection } from './peer-connection.ts';
 import type { TransportCounters } from './transport-counters.ts';
 
-/** Refusals that are remembered as logged. */
+/** The most refusals that are remembered as already logged. */
 const REPORTED_MAX = 256;
 
 export class ConnectionReport {
   readonly #runtime: Pick<Runtime, 'clock' | 'log' | 'probe'>;
   readonly #counters: TransportCounters;
-  /** Attempts go on for ever, each second: a refusal is worth a line when it has not had one. */
+  /** Refusals that were already logged. Attempts repeat every second for ever, so each refusal is logged only once. */
   readonly #reported = new Set<string>();
   readonly #warnings = new LimitedWarnings();
 
@@ -47,13 +47,13 @@ export class ConnectionReport {
     }
   }
 
-  /** Closed before its handshake was done, to make room for a new one. */
+  /** The connection was closed before its handshake was done, to make room for a new one. */
   crowdedOut({ remoteAddress: address }: PeerConnection): void {
     this.#counters.refused++;
     this.#warnings.warn(this.#runtime, 'peer-handshakes-too-many', '', { address });
   }
 
-  /** At once, or counted in the next line of that address. */
+  /** Logs the warning now, or counts it in the next log line for that address. */
   #warn(event: string, connection: PeerConnection, fields: Readonly<Record<string, unknown>>): void {
     if (connection.dialled !== undefined) return this.#runtime.log('warn', event, fields);
     this.#warnings.warn(this.#runtime, event, hostOf(connection.remoteAddress), fields);

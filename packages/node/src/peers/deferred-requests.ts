@@ -1,6 +1,6 @@
 /**
- * Questions of peers whose answers may be long, held back while so much waits to go to the one who asks that the answer would only be dropped.
- * In the order in which they came. One whose asker has given up is let go unanswered.
+ * Peer requests whose answers may be long. They are held back, in arrival order, while the queue to that peer is so
+ * full that the answer would be dropped. A request whose sender has given up is discarded.
  */
 import type { Message } from '@kvd/replication';
 
@@ -11,12 +11,12 @@ export interface DeferredRequest {
   readonly deadline: number;
 }
 
-/** Answered with records, or with lists of them. The answers to all others are a few bytes. */
+/** True for requests that are answered with records or lists of records. All other answers are a few bytes. */
 export function isAnsweredAtLength({ kind }: Message): boolean {
   return kind === 'fetch' || kind === 'scan' || kind === 'exchange-leaves' || kind === 'exchange-keys';
 }
 
-/** Of one connection; of more, the oldest are let go. */
+/** The most requests held per connection. Beyond that, the oldest are discarded. */
 const HELD_MAX = 16_384;
 
 export class DeferredRequests<Connection extends object> {

@@ -25,7 +25,7 @@ const KNOWN_FLAGS = FLAG_MORE | FLAG_PART | FLAG_COMPRESSED;
 export class FrameDecoder {
   /** Largest frame that is accepted; small until the peer has shown who it is. */
   payloadBytesMax = FRAME_PAYLOAD_BYTES_MAX;
-  /** Both ends have said that they can. */
+  /** True if both ends have negotiated compression. */
   takesCompressed = false;
   /** Complete frames received so far. */
   frames = 0;

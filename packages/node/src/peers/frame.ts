@@ -22,13 +22,16 @@ export const CHUNK_BYTES = 256 * 1024;
 export const PART_HEADER_BYTES = 8;
 export const FRAME_PAYLOAD_BYTES_MAX = CHUNK_BYTES + PART_HEADER_BYTES;
 /**
- * The largest record that the engine stores, and what goes with it in a message: four times the bytes that siblings may have, since a
- * partition may have left as much on each side.
+ * The largest record that the engine stores, plus the rest of its message. That is four times the limit for siblings,
+ * because a partition may have left that much on each side.
  */
 export const MESSAGE_BYTES_MAX = 257 * 1024 * 1024;
 
 export const FLAG_MORE = 1;
-/** Of a message, on all of its frames: compression.ts. A peer that sends it without having negotiated it is closed. */
+/**
+ * Set on all frames of a compressed message (compression.ts). A peer that sends it without having negotiated it is
+ * closed.
+ */
 export const FLAG_COMPRESSED = 2;
 export const FLAG_PART = 4;
 

@@ -1,8 +1,8 @@
 /**
- * Whether two nodes may talk, as a pure machine: docs/protocol.md "Handshake". The node that dialled speaks first; the other
- * checks what it hears, and answers with its own hello or a refusal; then the first checks in turn. With a peer secret the
- * answer bears a proof, and the first sends one of its own before anything else. Nothing of a peer is believed before that, and
- * nothing about this node is told to one that is refused but the reason.
+ * Whether two nodes may talk, as a pure machine: docs/protocol.md "Handshake". The node that dialled speaks first; the
+ * other checks what it hears, and answers with its own hello or a refusal; then the first checks in turn. With a peer
+ * secret the answer bears a proof, and the first sends one of its own before anything else. Nothing that a peer says is
+ * trusted before that. A refused peer learns only the reason, and nothing else about this node.
  */
 import { Buffer } from 'node:buffer';
 import { NodeError } from '../errors.ts';
@@ -40,7 +40,7 @@ export interface Identity {
   readonly generation: number;
 }
 
-/** The peer as both have agreed to see it. */
+/** The peer, with what both ends have negotiated. */
 export interface AcceptedPeer {
   readonly id: string;
   readonly incarnation: number;
@@ -66,9 +66,11 @@ export interface HandshakeOptions {
   readonly nonce: Uint8Array;
   /** Whom this node has dialled; `undefined` when it was dialled. */
   readonly expected?: string | undefined;
-  /** Tells what speaks against this peer besides what is in the hellos, if anything: an older incarnation, say. */
+  /**
+   * Returns a reason to refuse this peer that the hellos alone do not show, if any: for example an older incarnation.
+   */
   readonly objection?: (hello: Hello) => Refusal | undefined;
-  /** What both must have; `undefined`: no proof is asked for or given. */
+  /** The secret that both ends must have; `undefined`: no proof is asked for or given. */
   readonly secret?: PeerSecret | undefined;
 }
 
@@ -166,7 +168,7 @@ export class Handshake {
     return { status: 'accepted', peer, proof: secret.prove('dial', transcript) };
   }
 
-  /** At the other: a newer incarnation may have connected since the hello. */
+  /** At the node that accepted. A newer incarnation may have connected since the hello. */
   #judgeProof(unproven: Unproven, type: number, proof: Buffer): HandshakeResult {
     const { objection, secret } = this.#options;
     const { hello, peer } = unproven;
@@ -188,7 +190,7 @@ export class Handshake {
 }
 
 const NOTHING = Buffer.alloc(0);
-/** Whom a hello is meant for that only asks whether its sender belongs here. */
+/** The recipient of a hello that only asks whether its sender belongs to the cluster. */
 export const NOBODY = '';
 
 interface Expectation {
@@ -209,7 +211,7 @@ function objectionTo(hello: Hello, { self, auth, expected }: Expectation): Refus
 
 function objectionToCluster(hello: Hello, self: Identity): Refusal | undefined {
   if (!Buffer.from(self.clusterId).equals(hello.clusterId)) {
-    // Its own id is told back, not ours: who does not know it has no business with it.
+    // Report the sender's own cluster id, not ours: a node that does not know our id must not learn it.
     const both = `${hello.from} is of cluster ${hex(hello.clusterId)}, ${self.id} is of another one`;
     return refuse('cluster', `${both}: they were first started with different --initial-members`);
   }

@@ -33,7 +33,7 @@ export interface Hello {
   readonly offered: number;
   /** Bits of what the other must be able to do. */
   readonly required: number;
-  /** Random, new for each connection: what a proof is made over. */
+  /** Random and new for each connection. The proof covers it. */
   readonly nonce: Uint8Array;
   readonly auth: number;
   readonly from: string;
@@ -160,7 +160,7 @@ export function encodeRefusal(refusal: Refusal): Buffer {
   return bytes;
 }
 
-/** Never throws: what cannot be read is a refusal all the same. Control characters are taken out, for the log's sake. */
+/** Never throws: an unreadable refusal is still a refusal. Control characters are removed to protect the log. */
 export function decodeRefusal(bytes: Buffer): Refusal {
   const text = bytes.toString('utf8', 1, 1 + REASON_BYTES_MAX);
   // biome-ignore lint/suspicious/noControlCharactersInRegex: they are what must not pass.

@@ -1,12 +1,15 @@
-/** How many bytes a node sends to other data centres in a second. Each write is followed by the pause that it takes at that rate. */
+/**
+ * Limits the bytes per second that a node sends to other data centres. After each write it pauses for the time that the
+ * write takes at that rate.
+ */
 export class LinkPace {
   readonly #bytesPerSecond: number;
-  /** About as many bytes go in one write, so that each connection soon has its turn. */
+  /** The approximate size of one write, small enough that each connection soon has its turn. */
   readonly writeBytes: number;
   /** When the next write may go, monotonic ms. */
   freeMs = Number.NEGATIVE_INFINITY;
 
-  /** 0: as many as the link takes. */
+  /** A rate of 0 means no limit. */
   constructor(bytesPerSecond: number) {
     this.#bytesPerSecond = bytesPerSecond;
     this.writeBytes = bytesPerSecond === 0 ? Number.POSITIVE_INFINITY : bytesPerSecond / 10;

@@ -1,9 +1,9 @@
 /**
- * What a new node asks before it makes data: do the running members take it for one of theirs? Started with another list than the
- * cluster's it would else be a cluster of its own, alive and alone.
+ * Before a new node creates data, it asks whether the running members accept it. Without this check, a node started
+ * with the wrong member list would run as a separate cluster.
  *
- * It sends each member a hello that is meant for nobody. Its answer is always a refusal, and the refusal's code says whether all
- * else was right. So the question leaves nothing behind at either end.
+ * It sends each member a hello that is addressed to nobody. The answer is always a refusal, whose code says whether
+ * everything else was right. So the check leaves no state at either end.
  */
 import { Buffer } from 'node:buffer';
 import type { NodeId } from '@kvd/replication';
@@ -39,7 +39,7 @@ export interface MemberRefusal<Member extends Addressee> {
   readonly reason: string;
 }
 
-/** A member that does not take this node, when none does; undefined when one takes it, or nobody answers. */
+/** If no member accepts this node, returns one that refused it. Undefined if a member accepts it or nobody answers. */
 export function refusedByAll<Member extends Addressee>({
   self,
   others,

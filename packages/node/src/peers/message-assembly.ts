@@ -1,7 +1,7 @@
 /**
- * Frames → messages. Messages of several parts are put together per stream; different streams may interleave. Of a part,
- * everything but its bytes follows from its index and the message's length, so a part that is lost, repeated, out of order or
- * of another message throws NODE_BAD_FRAME, and never ends up in a wrong message.
+ * Frames → messages. Messages of several parts are put together per stream; different streams may interleave. A part's
+ * index and the message's length determine everything about the part except its bytes, so a part that is lost,
+ * repeated, out of order or of another message throws NODE_BAD_FRAME, and never ends up in a wrong message.
  */
 import { Buffer } from 'node:buffer';
 import { NodeError } from '../errors.ts';
@@ -29,7 +29,7 @@ export interface MessageSink {
 
 /** A sender keeps 4 at most (outgoing-queue.ts). */
 const OPEN_STREAMS_MAX = 64;
-/** All parts held on one connection: a largest message and as much again. */
+/** The limit on all parts held on one connection: twice the largest message. */
 const HELD_BYTES_MAX = 2 * MESSAGE_BYTES_MAX;
 
 interface OpenMessage {
@@ -41,7 +41,7 @@ interface OpenMessage {
   filledBytes: number;
 }
 
-/** Memory follows the bytes that have come, and a length is believed once an eighth of it has. */
+/** The buffer grows with the bytes received. The declared length is allocated only once an eighth of it has arrived. */
 function add(message: OpenMessage, part: Buffer): void {
   const needed = message.filledBytes + part.length;
   if (needed > message.bytes.length) {

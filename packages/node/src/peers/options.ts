@@ -7,14 +7,14 @@ export interface TransportOptions {
    */
   readonly heartbeatMs?: number;
   /**
-   * Milliseconds without a byte after which a connection is closed and its peer unreachable. Some heartbeats, or a busy peer
-   * is taken for a dead one.
+   * Milliseconds without a byte after which a connection is closed and its peer unreachable. It must span several
+   * heartbeats, or a busy peer looks dead.
    * @default 3000
    */
   readonly silenceMs?: number;
   /**
-   * Milliseconds without a whole frame after which the same happens, though bytes come. Long enough for the largest frame on the
-   * slowest link, with what waits before it.
+   * Milliseconds without a complete frame after which a connection is closed, even though bytes arrive. It must be long
+   * enough for the largest frame on the slowest link, plus what is queued before it.
    * @default 30000
    */
   readonly frameMs?: number;
@@ -40,8 +40,8 @@ export interface TransportOptions {
    */
   readonly queueBytesMax?: number;
   /**
-   * Bytes that wait for one peer above which its questions with long answers (records, lists of keys) are answered later. Well below `queueBytesMax`, or
-   * answers are dropped.
+   * When more bytes than this wait for one peer, its requests with long answers (records, lists of keys) are answered
+   * later. Keep it well below `queueBytesMax`, or answers are dropped.
    * @default 16 MiB
    */
   readonly holdBytes?: number;
@@ -51,7 +51,7 @@ export interface TransportOptions {
    */
   readonly queueMs?: number;
   /**
-   * Connections that have not shown yet who they are; for one more the oldest is closed.
+   * The most connections that have not identified themselves yet. When one more arrives, the oldest is closed.
    * @default 64
    */
   readonly strangersMax?: number;

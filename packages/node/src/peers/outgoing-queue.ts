@@ -16,7 +16,7 @@ const WRITE_BYTES = 256 * 1024;
 
 interface Entry {
   readonly type: number;
-  /** Of all of its frames. */
+  /** The flags of all of its frames. */
   readonly flags: number;
   readonly stream: number;
   readonly payload: Uint8Array;
@@ -48,8 +48,9 @@ export class OutgoingQueue {
   }
 
   /**
-   * Takes a message, to be sent by `deadline` (monotonic ms). False: as much as the bound waits already. So one message may
-   * pass the bound, of whatever size: a long one is not kept out by short ones. `payload` must not change. `flags`: of its frames.
+   * Queues a message, to be sent by `deadline` (monotonic ms). Returns false if the queue has already reached its
+   * bound. So one message of any size may exceed the bound, and short messages cannot keep a long one out. `payload`
+   * must not change. `flags` are set on all its frames.
    */
   push(type: number, payload: Uint8Array, deadline: number, flags = 0): boolean {
     if (this.#bytes >= this.#bytesMax) return false;
@@ -60,14 +61,14 @@ export class OutgoingQueue {
     return true;
   }
 
-  /** Takes a finished frame of the connection itself, unless so many wait that the other end does not read. */
+  /** Queues a finished control frame. Drops it if too many wait, which means that the other end does not read. */
   pushControl(frame: Buffer): void {
     if (this.#control.length < CONTROL_FRAMES_MAX) this.#control.push(frame);
   }
 
   /**
-   * The bytes of the next write, `undefined` when nothing waits. `room`: for about as many bytes of short messages, and of long ones; with 0 only frames of the
-   * connection itself go.
+   * The bytes of the next write, or `undefined` if nothing waits. `room`: the approximate limit on the bytes of short
+   * messages, and on those of long ones. With 0, only control frames are sent.
    */
   next(now: number, room = Number.POSITIVE_INFINITY): Buffer | undefined {
     const controlBytes = this.#control.reduce((sum, frame) => sum + frame.length, 0);
@@ -150,7 +151,7 @@ export class OutgoingQueue {
     entry.partsSent++;
     this.#bytes -= partBytes(payload.length, index);
     this.#long.splice(this.#long.indexOf(entry), 1);
-    // Behind the others that are under way: there may have been no room for a part of each.
+    // Move it behind the other long messages in progress: there may not have been room for a part of each.
     if (entry.partsSent < partCount(payload.length)) this.#long.splice(LONG_OPEN_MAX - 1, 0, entry);
     return writePart(target, at, { type, flags, stream, payload, index });
   }

@@ -5,8 +5,9 @@
  *         └──► refused ─────────┘
  *
  * `opened` and `closed` are told at most once each, `gone` exactly once; nothing is delivered before `opened` or after
- * `closed`. A connection is silent when nothing has come for `silenceMs`: both ends ping, so that is not for want of traffic. So it is
- * without a whole frame for `frameMs`: a length that was changed on its way makes the decoder wait for bytes that never come.
+ * `closed`. A connection is silent when nothing has come for `silenceMs`: both ends ping, so an idle connection is not
+ * silent. It is also silent when no whole frame has come for `frameMs`: a length that was changed on its way makes the
+ * decoder wait for bytes that never come.
  *
  * One piece from the socket may hold hundreds of messages. When a turn of the event loop is spent, the rest of them waits for a later one,
  * and the socket is not read meanwhile. All that have come are delivered before `closed` is told: an answer that was given counts.
@@ -38,7 +39,7 @@ export type CloseReason =
   | { readonly kind: 'ended' | 'silent' | 'slow-handshake' | 'replaced' | 'stopped' }
   | { readonly kind: 'error'; readonly error: Error | undefined }
   | { readonly kind: 'bad-frame' | 'bad-message'; readonly error: Error }
-  /** `by` which end. `peer`: the name that the other end gave. */
+  /** `by`: which end refused. `peer`: the name that the other end gave. */
   | {
       readonly kind: 'refused';
       readonly by: 'here' | 'peer';
@@ -51,7 +52,7 @@ export interface ConnectionOwner {
   now(): number;
   /** What this node tells of its time. */
   reading(): ClockReading;
-  /** What the peer has told of its own, within the last round trip. */
+  /** The peer has reported its time, read within the last round trip. */
   timeTold(connection: PeerConnection, reading: ClockReading, roundTripMs: number): void;
   opened(connection: PeerConnection, peer: AcceptedPeer): void;
   /** `payload` belongs to the receiver. */
@@ -60,7 +61,9 @@ export interface ConnectionOwner {
   gone(connection: PeerConnection): void;
   /** The peer is in another data centre. */
   isFar(peer: string): boolean;
-  /** How many bytes, about, the connection may write to another data centre now. 0: it is told when. */
+  /**
+   * About how many bytes the connection may write to another data centre now. After 0, it is told when it may write.
+   */
   roomToCross(connection: PeerConnection): number;
   crossed(bytes: number): void;
   /** Something waits: call `flush` at the end of this turn. */
@@ -83,7 +86,10 @@ const TIMED_PONG_BYTES = PING_BYTES + 16;
 
 export class PeerConnection implements SocketHandlers, MessageSink {
   readonly dialled: string | undefined;
-  /** Requests that have come on this connection and wait for their reply: the asker's stream by this node's, oldest first. */
+  /**
+   * Requests received on this connection that wait for a reply, oldest first. Maps this node's stream number to the
+   * sender's.
+   */
   readonly unanswered = new Map<number, number>();
   readonly #handshake: Handshake;
   readonly #owner: ConnectionOwner;
@@ -99,9 +105,9 @@ export class PeerConnection implements SocketHandlers, MessageSink {
   #isFar = false;
   #hasAnswered = false;
   #since: number;
-  /** Heartbeats of this node since anything came, as time. */
+  /** The time since anything arrived, counted in this node's heartbeats. */
   #unheardMs = 0;
-  /** When the last whole frame had come, and how many had. */
+  /** When the last whole frame arrived, and the number of frames at that time. */
   #framedAt: number;
   #frames = 0;
   #pingedAt = 0;
@@ -143,7 +149,10 @@ export class PeerConnection implements SocketHandlers, MessageSink {
     return this.#openedAt;
   }
 
-  /** Shortest time from ping to pong, once there was one: the distance, without what a busy node makes of it. */
+  /**
+   * The shortest time from ping to pong, once measured. The minimum shows the network's delay without that of a busy
+   * node.
+   */
   get roundTripMs(): number | undefined {
     return this.#roundTripMs;
   }
@@ -193,7 +202,8 @@ export class PeerConnection implements SocketHandlers, MessageSink {
   tick(now: number): void {
     const { heartbeatMs, silenceMs, frameMs, handshakeMs } = this.#options;
     if (this.#state === 'open') {
-      // Counted in heartbeats of this node, not in time: after a standstill timers run first, and what has come is still to be read.
+      // Count this node's heartbeats, not time: after the process has stalled, timers run before the received data is
+      // read.
       this.#unheardMs = this.isBehind ? 0 : this.#unheardMs + heartbeatMs;
       if (this.#unheardMs > silenceMs || now - this.#framedAt > frameMs) this.close({ kind: 'silent' });
       else this.ping(now);
@@ -207,7 +217,7 @@ export class PeerConnection implements SocketHandlers, MessageSink {
   close(reason: CloseReason): void {
     if (this.#state === 'closed') return;
     if (reason.kind !== 'bad-message' && reason.kind !== 'bad-frame') while (this.#unread.length > 0) this.#readOne();
-    // By one of these messages.
+    // One of these messages may have closed the connection.
     if ((this.#state as string) === 'closed') return;
     const told = this.#state === 'refused';
     this.#become('closed');
@@ -226,7 +236,7 @@ export class PeerConnection implements SocketHandlers, MessageSink {
     this.#owner.closed(this, { kind: 'stopped' });
   }
 
-  /** After `finish`, when it takes too long. */
+  /** Closes the socket at once, when `finish` takes too long. */
   destroy(): void {
     this.#socket?.destroy();
   }
@@ -312,7 +322,7 @@ export class PeerConnection implements SocketHandlers, MessageSink {
     }
   }
 
-  /** What the other end still needs to hear goes out before it is told to anybody that the connection is open. */
+  /** Sends what the other end still needs before the connection is reported as open. */
   #accept(peer: AcceptedPeer, proof: Buffer | undefined): void {
     if (proof !== undefined) this.#socket?.write(controlFrame(TYPE_PROOF, proof));
     else if (this.dialled === undefined && !this.#hasAnswered) this.#answer(peer);
@@ -332,11 +342,11 @@ export class PeerConnection implements SocketHandlers, MessageSink {
     this.#decoder.takesCompressed = this.#can(CAPABILITY_COMPRESSION);
     this.#isFar = this.#owner.isFar(peer.id);
     this.#owner.opened(this, peer);
-    // At once: a node that has just started must know the time before it serves anybody.
+    // Ping at once: a node that has just started must know the time before it serves anybody.
     if (this.isOpen) this.ping(this.#owner.now());
   }
 
-  /** The socket ends in its own time, so that the reason arrives; `tick` sees to it that it does end. */
+  /** The socket is not closed at once, so that the reason arrives. `tick` makes sure that it does close. */
   #refuse(refusal: Refusal, peer: string | undefined): void {
     this.#become('refused');
     this.#decoder.stop();

@@ -1,6 +1,6 @@
 /**
- * This node's own connection to one peer: dialled, and dialled again for ever, with waits that double up to a bound and are
- * spread by chance, so that the nodes of a cluster do not all call a returned one in the same instant.
+ * This node's own connection to one peer. It redials for ever, with exponential backoff up to a bound. Jitter keeps the
+ * nodes of a cluster from all dialling a returned peer at the same instant.
  */
 import type { Random, TimerHandle, Timers } from '../runtime/runtime.ts';
 import type { TransportOptions } from './options.ts';
@@ -35,7 +35,7 @@ export class PeerLink {
     return this.#connection?.isOpen ? this.#connection : undefined;
   }
 
-  /** So many have ended since the last good connection. */
+  /** The number of attempts that have ended since the last good connection. */
   get attempts(): number {
     return this.#attempts;
   }

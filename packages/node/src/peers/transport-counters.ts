@@ -1,4 +1,4 @@
-/** What the transport has done since it was made. Messages, unless it says otherwise. */
+/** What the transport has done since it was created. The counters count messages unless stated otherwise. */
 export interface TransportCounters {
   sent: number;
   received: number;
@@ -6,13 +6,13 @@ export interface TransportCounters {
   droppedUnreachable: number;
   /** Replies whose connection had gone, or whose request was not known. */
   droppedReplies: number;
-  /** More waited for the peer than may, or the message was too large. */
+  /** Messages dropped because the peer's queue was full or the message was too large. */
   droppedOverflow: number;
   /** Requests on a connection for replies, or the other way. */
   droppedMisdirected: number;
-  /** Questions for records that were answered later, since much waited for the peer. */
+  /** Requests for records that were answered later, because the peer's queue was long. */
   heldQuestions: number;
-  /** Waited past their deadline, or past `queueMs`. */
+  /** Messages that waited past their deadline, or longer than `queueMs`. */
   expired: number;
   /** Connections whose handshake succeeded. */
   opened: number;

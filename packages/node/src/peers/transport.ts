@@ -32,7 +32,7 @@ export interface PeerAddress {
   readonly id: NodeId;
   readonly host: string;
   readonly peerPort: number;
-  /** It may be found there, too: attempts go to both in turn. */
+  /** Another address at which the peer may be. Attempts alternate between the two. */
   readonly elsewhere?: { readonly host: string; readonly peerPort: number } | undefined;
 }
 
@@ -52,20 +52,23 @@ export interface TransportSetup {
   readonly onMessage: (from: NodeId, message: Message, hybridTime: number) => void;
   readonly onReachable: (node: NodeId) => void;
   readonly onUnreachable: (node: NodeId) => void;
-  /** Whether the connection that the node has dialled, on which its own requests come, is there. */
+  /** Reports whether the connection that `node` has dialled, which carries its requests, is open. */
   readonly onCaller?: (node: NodeId, isThere: boolean) => void;
   /** The messages of this turn are about to be written: what is sent now goes with them. */
   readonly onTurnEnd?: () => void;
   readonly options?: TransportOptions;
   /** Whether the node is in another data centre. Absent: none is. */
   readonly isFar?: (node: NodeId) => boolean;
-  /** What may be sent to other data centres in a second; 0 or none: as much as the links take. */
+  /** Bytes per second that may be sent to other data centres; 0 or absent: no limit. */
   readonly farBytesPerSecond?: number;
-  /** What all nodes of the cluster must have and prove to have; '' or none: nothing is asked for. */
+  /** The secret that all nodes of the cluster must prove to have; '' or absent: no proof is asked for. */
   readonly peerSecret?: string;
 }
 
-/** Requests that may wait for their reply on one connection; of more, the oldest are forgotten and get none. */
+/**
+ * The most requests that may wait for a reply on one connection. Beyond that, the oldest are forgotten and get no
+ * reply.
+ */
 const UNANSWERED_MAX = 65_536;
 /** After this number, requests are counted from 1 again. */
 const STREAM_MAX = 0x3fff_ffff;
@@ -80,15 +83,15 @@ export class Transport implements ConnectionOwner {
   readonly #report: ConnectionReport;
   readonly #secret: PeerSecret | undefined;
   readonly #links = new Map<NodeId, PeerLink>();
-  /** Of each peer the connection that it has dialled. */
+  /** For each peer, the connection that the peer has dialled. */
   readonly #accepted = new Map<NodeId, PeerConnection>();
-  /** Questions that wait until their peer has taken the answers before. */
+  /** Requests that wait until their peer has read the earlier answers. */
   readonly #held = new DeferredRequests<PeerConnection>();
   /** Connections whose next questions are answered in a later turn. */
   readonly #nextTurn = new Set<PeerConnection>();
   /** All connections that have a socket. */
   readonly #connections = new Set<PeerConnection>();
-  /** Those of them that were accepted and have not shown yet who they are. */
+  /** Accepted connections that have not identified themselves yet. */
   readonly #strangers = new Set<PeerConnection>();
   #dirty: PeerConnection[] = [];
   readonly #pace: LinkPace;
@@ -115,7 +118,7 @@ export class Transport implements ConnectionOwner {
     return this.#setup.budget;
   }
 
-  /** Messages have come that nobody has looked at yet: who judges others by their silence is to wait. */
+  /** True while received messages are unprocessed. Code that judges peers by their silence must wait meanwhile. */
   get isBehind(): boolean {
     for (const connection of this.#connections) if (connection.isBehind) return true;
     return false;
@@ -159,7 +162,9 @@ export class Transport implements ConnectionOwner {
     return false;
   }
 
-  /** To the connection that the request came on, if it is still there and no reply has been given. */
+  /**
+   * Sends a reply on the connection that the request came on, if that is still open and the request has no reply yet.
+   */
   #reply(to: NodeId, message: Message): boolean {
     const connection = this.#accepted.get(to);
     const stream = connection?.unanswered.get(message.stream);
@@ -183,7 +188,7 @@ export class Transport implements ConnectionOwner {
     return true;
   }
 
-  /** Whether requests to the node can be sent now. This node itself always is. */
+  /** Whether requests to the node can be sent now. This node itself is always reachable. */
   reachable(node: NodeId): boolean {
     return node === this.#identity.id || this.#links.get(node)?.open !== undefined;
   }
@@ -198,12 +203,12 @@ export class Transport implements ConnectionOwner {
     return this.#links.get(node)?.hasFailed === true;
   }
 
-  /** As which incarnation the node runs, by the connection to it. */
+  /** The node's incarnation, according to the connection to it. */
   incarnation(node: NodeId): number | undefined {
     return this.#links.get(node)?.open?.peer?.incarnation;
   }
 
-  /** Mean round trip of the heartbeat, milliseconds, once one is known. */
+  /** The shortest round trip of a heartbeat, in milliseconds, once one is known. */
   roundTripMs(node: NodeId): number | undefined {
     return this.#links.get(node)?.open?.roundTripMs;
   }
@@ -225,12 +230,12 @@ export class Transport implements ConnectionOwner {
     for (const connection of this.#connections) if (connection.isOpen) connection.ping(this.now());
   }
 
-  /** The node is found elsewhere now. */
+  /** Dials again because the node has a new address. */
   redial(node: NodeId): void {
     this.#links.get(node)?.redial();
   }
 
-  /** This node is of another generation of its cluster from now on: all connections are made anew. */
+  /** Moves this node to another generation of its cluster. All connections are made again. */
   beginGeneration(generation: number): void {
     this.#identity = { ...this.#identity, generation };
     for (const connection of [...this.#connections]) connection.close({ kind: 'replaced' });
@@ -306,7 +311,7 @@ export class Transport implements ConnectionOwner {
     } else this.#setup.onMessage(peer.id, message, hybridTime);
   }
 
-  /** The number of a request inside this node, for the asker's own. */
+  /** Gives a request a stream number of this node, and remembers the sender's number for the reply. */
   #take({ unanswered }: PeerConnection, stream: number): number {
     this.#lastStream = this.#lastStream === STREAM_MAX ? 1 : this.#lastStream + 1;
     unanswered.set(this.#lastStream, stream);
@@ -323,7 +328,7 @@ export class Transport implements ConnectionOwner {
     return connection.queuedBytes >= this.#options.holdBytes || this.#held.has(connection);
   }
 
-  /** Answers are made as there is room for them: made earlier, they would be dropped. */
+  /** Answers held requests as the queue gets room. Answers made earlier would be dropped. */
   flushed(connection: PeerConnection): void {
     if (this.#nextTurn.has(connection)) return;
     while (!this.#stopped && connection.isOpen && connection.queuedBytes < this.#options.holdBytes) {
@@ -437,7 +442,9 @@ export class Transport implements ConnectionOwner {
     return connection;
   }
 
-  /** Where the peer calls from: its name may lead to its old address for as long as a cache of DNS keeps that. */
+  /**
+   * The address that the peer dials from. Its host name may resolve to its old address while a DNS cache keeps that.
+   */
   #callerOf({ id, peerPort }: PeerAddress): Pick<PeerAddress, 'host' | 'peerPort'> | undefined {
     const caller = this.#accepted.get(id);
     return caller && { host: hostOf(caller.remoteAddress), peerPort };
@@ -457,7 +464,9 @@ export class Transport implements ConnectionOwner {
     socket.handle(connection);
   }
 
-  /** Were the newcomer refused, sockets that say nothing could keep the members from connecting. */
+  /**
+   * Closes the oldest unidentified connection. If the new one were refused, idle sockets could keep the members out.
+   */
   #closeOldestStranger(): void {
     const [oldest] = this.#strangers;
     if (oldest === undefined) return;
@@ -516,7 +525,7 @@ export class Transport implements ConnectionOwner {
 
 const TURNED_AWAY: SocketHandlers = { data() {}, closed() {} };
 
-/** Why peers cannot be listened for there. */
+/** The error for a peer port that cannot be listened on. */
 export function listenError(cause: Error, address: { host: string; port: number }): NodeError {
   const where = `${address.host}:${address.port}`;
   if ((cause as { code?: unknown }).code === 'EADDRINUSE') {

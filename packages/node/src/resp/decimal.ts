@@ -9,7 +9,7 @@ const DIGITS_MAX = 20;
 export const INT64_MIN = -(2n ** 63n);
 export const INT64_MAX = 2n ** 63n - 1n;
 
-/** The 64-bit signed integer that `bytes` are; undefined when they are none. */
+/** Parses `bytes` as a 64-bit signed integer; undefined if they are not one. */
 export function readInt64(bytes: Uint8Array): bigint | undefined {
   const approximate = readDecimal(bytes);
   if (Number.isNaN(approximate)) return undefined;
@@ -18,7 +18,7 @@ export function readInt64(bytes: Uint8Array): bigint | undefined {
   return exact < INT64_MIN || exact > INT64_MAX ? undefined : exact;
 }
 
-/** The integer that stands in `bytes` from `start` up to `end`; NaN when it is none. Beyond 2^53 it is approximate. */
+/** Parses `bytes` from `start` up to `end` as an integer; NaN if they are not one. Beyond 2^53 it is approximate. */
 export function readDecimal(bytes: Uint8Array, start = 0, end = bytes.length): number {
   if (end - start === 1 && bytes[start] === ZERO) return 0;
   const negative = bytes[start] === MINUS;

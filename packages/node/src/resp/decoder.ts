@@ -19,9 +19,9 @@ const STAR = 0x2a;
 const DOLLAR = 0x24;
 const CR = 0x0d;
 const LF = 0x0a;
-/** Most lines declare a length. They are searched byte by byte, without the object that a view of them is. */
+/** Most lines are short and declare a length. They are searched byte by byte, to avoid allocating a view. */
 const SHORT_LINE_BYTES = 16;
-/** Room is made at once for so many; for more it is made as they come. */
+/** An array for up to this many arguments is allocated at once. A larger one grows as they arrive. */
 const WORDS_EXPECTED_MAX = 64;
 /** First byte of a TLS handshake. */
 const TLS_HANDSHAKE = 0x16;
@@ -36,7 +36,7 @@ export class RespDecoder {
   #end = 0;
   /** No line end stands before this place: a line that arrives byte by byte is not searched again and again. */
   #searched = 0;
-  /** Of the command that is being read; undefined between commands. */
+  /** The arguments of the command that is being read; undefined between commands. */
   #arguments: Buffer[] | undefined;
   #argumentCount = 0;
   #argumentsLeft = 0;
@@ -51,12 +51,12 @@ export class RespDecoder {
     return this.#arguments !== undefined || this.#end > this.#start;
   }
 
-  /** What has come of commands that are not whole, and those that `next` has not been asked for. */
+  /** Bytes of incomplete commands, and of commands that `next` has not returned yet. */
   get waitingBytes(): number {
     return this.#end - this.#start + this.#argumentBytes - Math.max(this.#bulkLength, 0);
   }
 
-  /** Of the words of the last command that `next` has given, and what they take beside: nobody need add them up again. */
+  /** The size of the last command that `next` returned, overhead included, so that callers need not add it up again. */
   get commandBytes(): number {
     return this.#commandBytes;
   }
@@ -70,7 +70,10 @@ export class RespDecoder {
     this.#end += chunk.length;
   }
 
-  /** The next whole command, `undefined` when more bytes are needed. Throws NODE_BAD_RESP, from then on always. */
+  /**
+   * The next whole command, or `undefined` if more bytes are needed. After it has thrown NODE_BAD_RESP once, it always
+   * does.
+   */
   next(): Command | undefined {
     if (this.#failed !== undefined) throw this.#failed;
     for (;;) {
@@ -126,7 +129,7 @@ export class RespDecoder {
       const after = this.#start + this.#bulkLength;
       if (this.#end < after + 2) return undefined;
       args[this.#argumentCount - this.#argumentsLeft] = this.#held.subarray(this.#start, after);
-      // As Redis, which does not look at the two bytes behind a bulk string.
+      // Like Redis, do not check the two bytes after a bulk string.
       this.#advance(after + 2);
       this.#bulkLength = -1;
       this.#argumentsLeft--;

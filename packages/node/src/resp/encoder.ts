@@ -38,7 +38,7 @@ export class RespWriter {
     return taken;
   }
 
-  /** The bytes themselves are sent as they are, and `endBulk` behind them: a large value is not copied. */
+  /** Writes only the header. The caller sends the bytes and then calls `endBulk`, so a large value is not copied. */
   beginBulk(length: number): void {
     this.#header('$', length);
   }
@@ -48,7 +48,7 @@ export class RespWriter {
     this.#lineEnd();
   }
 
-  /** So many items are to follow. */
+  /** Writes the header of an array of `length` items. */
   beginArray(length: number): void {
     this.#header('*', length);
   }
@@ -169,7 +169,7 @@ export class RespWriter {
   }
 }
 
-/** So many items of a long reply are written between two looks at whether it is enough. */
+/** How many items of a long reply are written between two calls of `isEnough`. */
 const ITEMS_AT_ONCE = 64;
 
 /** An array of many items, or one that holds such arrays, on its way to the client: written a part at a time. */
@@ -184,7 +184,7 @@ export class LongReply {
     this.#protocol = protocol;
   }
 
-  /** True when all has been written; else to be called again. */
+  /** True when all has been written. Otherwise call it again. */
   writeOn(writer: RespWriter, isEnough: () => boolean): boolean {
     if (this.#open.length === 0) this.#begin(writer, this.#value);
     for (let written = 1; ; written++) {

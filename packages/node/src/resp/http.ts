@@ -11,7 +11,7 @@ export function isHttp(words: readonly Buffer[]): boolean {
   const first = words[0] as Buffer;
   if (first.length < 3 || first.length > 7) return false;
   const third = words[2];
-  // The letter first: every SET has three words, and a string of each value is not free.
+  // Check the first letter first: every SET has three words, and converting each value to a string is costly.
   if (words.length === 3 && third?.[0] === LETTER_H && third.toString('latin1', 0, 5) === 'HTTP/')
     return METHODS.has(first.toString('latin1'));
   const letter = (first[0] as number) | 0x20;

@@ -1,50 +1,56 @@
-/** Bounds of the RESP server (docs/protocol.md "RESP"). Over them: back-pressure, or a clear error. */
+/** Limits of the RESP server (docs/protocol.md "RESP"). Exceeding one causes back-pressure or a clear error. */
 
 export const CONNECTIONS_MAX = 10_000;
 /** Commands of one connection that may be unanswered. */
 export const IN_FLIGHT_MAX = 1024;
-/** Output that waits above which nothing more is read or started. */
+/** When more output than this waits, nothing more is read or started. */
 export const OUTPUT_PAUSE_BYTES = 1024 * 1024;
-/** Output that waits above which a client must take some of it in each OUTPUT_STALL_MS, or is cut off. */
+/** When more output than this waits, the client must read some of it every OUTPUT_STALL_MS, or it is disconnected. */
 export const OUTPUT_BYTES_MAX = 64 * 1024 * 1024;
 export const OUTPUT_STALL_MS = 10_000;
-/** Given to the socket of a client at a time. */
+/** Bytes written to a client's socket at a time. */
 export const WRITE_BYTES = 256 * 1024;
-/** Words of commands that were taken and whose replies have not left: above it nothing more is taken, or read. */
+/** When commands whose replies are not sent yet hold more bytes than this, nothing more is taken or read. */
 export const REQUESTS_PAUSE_BYTES = 16 * 1024 * 1024;
-/** A request of so many bytes waits for others like it (large-requests.ts). */
+/** Requests of this size or more take turns (large-requests.ts). */
 export const LARGE_REQUEST_BYTES = 32 * 1024;
-/** Requests of a client that takes no replies are read ahead up to here. More, and nothing taken for OUTPUT_STALL_MS, and it is cut off. */
+/**
+ * How many bytes of requests are read ahead from a client that reads no replies. Beyond that, it is disconnected if it
+ * reads nothing for OUTPUT_STALL_MS.
+ */
 export const READ_AHEAD_BYTES_MAX = 64 * 1024 * 1024;
-/** An array of more is written a part at a time, and a value of so many is sent without a copy. */
+/** An array larger than this is written in parts, and a value of this size is sent without a copy. */
 export const LONG_REPLY_BYTES = 64 * 1024;
-/** A command on more keys is not ordered key by key: it waits for all earlier ones of its connection, and all later ones for it. */
+/**
+ * A command with more keys than this is not ordered key by key. It waits for all earlier commands of its connection,
+ * and all later ones wait for it.
+ */
 export const ORDERED_KEYS_MAX = 1000;
 /**
- * When the replies that wait for all clients are too many (client-registry.ts), commands on keys are refused, and replies of so many
- * bytes or more that no write has made.
+ * When all clients together have too many reply bytes waiting (client-registry.ts), replies of this size or more are
+ * refused, unless they answer a write. So are commands on keys from clients that get such replies or do not read.
  */
 export const REFUSED_REPLY_BYTES = 1024;
-/** A command whose beginning is there, and of which nothing more has come for so long, ends its connection. */
+/** A connection is closed if nothing more of an incomplete command arrives for this long. */
 export const REQUEST_STALL_MS = 60_000;
-/** Clients that take or send nothing are looked for so often. */
+/** The interval of the check for clients that read or send nothing. */
 export const STALL_LOOK_MS = 5000;
-/** What unanswered commands of a connection may be expected to answer with, all together. */
+/** The limit on the expected total size of the replies to a connection's unanswered commands. */
 export const EXPECTED_BYTES_MAX = 16 * 1024 * 1024;
-/** All values of one reply. */
+/** The limit on all values of one reply together. */
 export const REPLY_BYTES_MAX = 64 * 1024 * 1024;
 /** Largest bulk string that is read at all; what a node stores is limited by `maxValueBytes`, in the command. */
 export const BULK_BYTES_MAX = 64 * 1024 * 1024;
-/** MSET of a hundred thousand keys, and some. */
+/** Enough for an MSET of 100,000 keys, with some to spare. */
 export const ARGUMENTS_MAX = 262_144;
-/** What a word takes in memory beside its bytes, about: of many short ones it is nearly all. */
+/** The approximate memory overhead of an argument. For short arguments it is nearly all of their memory. */
 export const ARGUMENT_OVERHEAD_BYTES = 100;
-/** An inline command, and any line that declares a length. */
+/** The longest inline command, and the longest line that declares a length. */
 export const LINE_BYTES_MAX = 64 * 1024;
-/** All arguments of one command: the largest bulk string, and keys and the like beside it. */
+/** The limit on all arguments of one command: the largest bulk string, plus room for keys and options. */
 export const REQUEST_BYTES_MAX = BULK_BYTES_MAX + 1024 * 1024;
 
-/** What one request may be. */
+/** The limits of one request. */
 export interface RequestLimits {
   readonly argumentsMax: number;
   readonly bulkBytesMax: number;
@@ -62,7 +68,7 @@ export const REQUEST_LIMITS: RequestLimits = Object.freeze({
   adjective: 'invalid',
 });
 
-/** Before the password: enough for AUTH and HELLO, and of no use to anybody who wants to fill the memory. */
+/** Limits for unauthenticated clients: enough for AUTH and HELLO, too little to fill the memory. */
 export const STRANGER_LIMITS: RequestLimits = Object.freeze({
   argumentsMax: 10,
   bulkBytesMax: 16 * 1024,
@@ -70,9 +76,12 @@ export const STRANGER_LIMITS: RequestLimits = Object.freeze({
   requestBytesMax: 20 * 1024,
   adjective: 'unauthenticated',
 });
-/** Replies to a client without the password that may wait; beyond it nothing more is read. */
+/** When more reply bytes than this wait for an unauthenticated client, nothing more is read from it. */
 export const STRANGER_OUTPUT_BYTES = 64 * 1024;
-/** Connections that have not given the password yet, all together: an application may open hundreds at once. For one more the oldest is ended. */
+/**
+ * The most unauthenticated connections; an application may open hundreds at once. When one more arrives, the oldest is
+ * closed.
+ */
 export const STRANGERS_MAX = 1024;
-/** How long a connection may go without giving it. */
+/** How long a connection may stay unauthenticated. */
 export const STRANGER_MS = 10_000;

@@ -24,18 +24,18 @@ export type RespValue =
   | { readonly kind: 'map'; readonly entries: readonly (readonly [RespValue, RespValue])[] }
   | { readonly kind: 'set'; readonly items: readonly RespValue[] }
   | { readonly kind: 'push'; readonly items: readonly RespValue[] }
-  /** Arrays of two in RESP3; in RESP2 one array of all. */
+  /** An array of two-element arrays in RESP3; one flat array in RESP2. */
   | { readonly kind: 'pairs'; readonly pairs: readonly (readonly [RespValue, RespValue])[] }
   /** A whole reply as it is to be sent, in the protocol of the connection: another node has made it. */
   | { readonly kind: 'encoded'; readonly bytes: Uint8Array }
-  /** Likewise, but this is only how it begins. */
+  /** The first piece of such an encoded reply. */
   | { readonly kind: 'pieces'; readonly bytes: Uint8Array; readonly rest: RestOfReply };
 
-/** What follows of a long reply. */
+/** The remaining pieces of a long reply. */
 export interface RestOfReply {
   /** The last piece was given. */
   readonly isOver: boolean;
-  /** Calls back once with the next piece; with nothing where the rest is lost. Not to be called before it has. */
+  /** Calls back once with the next piece, or with undefined if the rest is lost. Do not call it again before that. */
   next(done: (piece: Uint8Array | undefined) => void): void;
   /** Nobody wants the rest. */
   drop(): void;
@@ -47,7 +47,7 @@ export function isInPieces(value: RespValue): value is ValueInPieces {
   return typeof value === 'object' && value !== null && 'kind' in value && value.kind === 'pieces';
 }
 
-/** All of it at once; undefined: the rest was lost. */
+/** Collects all pieces into one reply; undefined if the rest was lost. */
 export function collectPieces(
   { bytes, rest }: ValueInPieces,
   done: (whole: RespValue | undefined) => void,
@@ -95,7 +95,7 @@ export function isFailure(value: RespValue): value is { readonly kind: 'error'; 
   return typeof value === 'object' && value !== null && 'kind' in value && value.kind === 'error';
 }
 
-/** The text of an error, in whichever form it is; undefined: the reply is none. */
+/** The text of an error reply in any form; undefined if the reply is not an error. */
 export function errorOf(value: RespValue): string | undefined {
   if (isFailure(value)) return value.text;
   const isEncoded = typeof value === 'object' && value !== null && 'kind' in value && value.kind === 'encoded';
@@ -103,7 +103,7 @@ export function errorOf(value: RespValue): string | undefined {
   return Buffer.prototype.latin1Slice.call(value.bytes, 1, value.bytes.length - 2);
 }
 
-/** With which an error begins. */
+/** The first byte of an error reply. */
 const MINUS = 0x2d;
 
 /** About how many bytes the reply takes: exact for long values, which are what counts for limits. */

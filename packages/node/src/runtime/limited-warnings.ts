@@ -1,6 +1,6 @@
 /**
- * Warnings that anybody who reaches a port can cause as often as they like. Of each event and host one line is logged in 10 s, with the
- * number of warnings that were not logged since the line before.
+ * Rate-limits warnings that anybody who reaches a port can cause at will. One line per event and host is logged in 10
+ * s, with the number of warnings suppressed since the previous line.
  */
 import type { Runtime } from './runtime.ts';
 
@@ -18,7 +18,7 @@ export class LimitedWarnings {
   /** By event and host. */
   readonly #quiet = new Map<string, Quiet>();
 
-  /** `host`: '' for one line whoever caused it. */
+  /** With `host` '', all hosts share one line. */
   warn(
     runtime: Pick<Runtime, 'clock' | 'log'>,
     event: string,

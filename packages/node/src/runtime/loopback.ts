@@ -11,7 +11,7 @@ export function isLoopback(host: string): boolean {
   return /^127(?:\.\d{1,3}){3}$/.test(plain);
 }
 
-/** Of a remote address as the network tells it, `host:port`. */
+/** Whether a remote address, `host:port` as the network reports it, is a loopback address. */
 export function isLoopbackPeer(remoteAddress: string): boolean {
   return isLoopback(hostOf(remoteAddress));
 }

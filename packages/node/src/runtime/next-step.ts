@@ -1,4 +1,4 @@
-/** When a job that works in small steps goes on: at most one step is due at a time, and none once the job was stopped. */
+/** Schedules the steps of a job. At most one step is pending at a time, and none after the job has stopped. */
 import type { TimerHandle, Timers } from './runtime.ts';
 
 export class NextStep {
@@ -20,7 +20,7 @@ export class NextStep {
     return this.#isStopped;
   }
 
-  /** Only while none is due. */
+  /** Call this only while no step is pending. */
   after(delayMs: number): void {
     if (this.#isStopped) return;
     this.#timer = this.#timers.set(delayMs, () => {

@@ -5,13 +5,16 @@ import { WORK_MS } from './turn-budget.ts';
 export interface TurnOfLoop {
   /** For how long the loop worked, without waiting for events. */
   readonly busyMs: number;
-  /** The processor time of the thread, to 10 ms. Much less than `busyMs`: it waited for the processor, or for a disk. */
+  /**
+   * The CPU time of the thread, accurate to 10 ms. If it is much less than `busyMs`, the thread waited for the CPU or a
+   * disk.
+   */
   readonly cpuMs: number;
 }
 
-/** To ask for the processor time is a call to the system: turns of less than this do not. */
+/** Reading the CPU time is a system call, so turns shorter than this skip it. */
 const CPU_STEP_MS = 10;
-/** After so much work the share of it in which there was a processor is known anew. */
+/** The thread's share of the CPU is computed again after this much work. */
 const SHARE_WINDOW_MS = 50;
 
 /**
@@ -34,14 +37,14 @@ export class NodeEventLoop {
     this.#next();
   }
 
-  /** For how long this turn has worked so far. Below WORK_MS the time that it has waited may be in it: to ask for that costs more. */
+  /** How long this turn has worked so far. Below WORK_MS it may include idle time, because reading that costs more. */
   get workedMs(): number {
     const passedMs = performance.now() - this.#beganMs;
     if (passedMs < WORK_MS) return passedMs;
     return Math.max(0, passedMs - (performance.nodeTiming.idleTime - this.#idleMs));
   }
 
-  /** Lately, the share of the time in which the loop had something to do and got no processor: 0 to 1. */
+  /** The recent share of time in which the loop had work but got no CPU: 0 to 1. */
   get crowding(): number {
     return this.#crowding;
   }
@@ -84,7 +87,7 @@ export class NodeEventLoop {
   }
 }
 
-/** Node.js before 23.9 knows the time of the whole process alone. */
+/** Node.js before 23.9 reports only the CPU time of the whole process. */
 function cpuMs(): number {
   const { user, system } = (process.threadCpuUsage ?? process.cpuUsage)();
   return (user + system) / 1000;

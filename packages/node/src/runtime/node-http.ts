@@ -10,7 +10,7 @@ export interface HttpAnswer {
 export type Answerer = (method: string, path: string) => Promise<HttpAnswer>;
 
 export interface HttpListener {
-  /** Ends at once: what is asked here may be asked again elsewhere. */
+  /** Closes at once: a client can repeat its request elsewhere. */
   close(): Promise<void>;
 }
 

@@ -1,6 +1,7 @@
 /**
- * One line per event to stderr: text for people, or JSON by pino for machines. Events below the level cost a comparison. What is
- * named like a secret is never written, whoever passes it. The only file that imports pino.
+ * One line per event to stderr: text for people, or JSON by pino for machines. Events below the level cost a
+ * comparison. A field whose name suggests a secret is never written, whoever passes it. The only file that imports
+ * pino.
  */
 import { Buffer } from 'node:buffer';
 import { createRequire } from 'node:module';
@@ -42,7 +43,7 @@ function textWriter({ wallMs, write }: LogDependencies): Writer {
   return (level, event, fields) => write(`${textLine(new Date(wallMs()).toISOString(), level, event, fields)}\n`);
 }
 
-/** Synchronous: the last words of a process that ends are those that matter. */
+/** Writes synchronously, because the last lines before a process ends matter most. */
 function jsonWriter({ wallMs, write }: LogDependencies): Writer {
   const options = {
     level: 'debug',
@@ -51,7 +52,7 @@ function jsonWriter({ wallMs, write }: LogDependencies): Writer {
     timestamp: () => `,"time":"${new Date(wallMs()).toISOString()}"`,
     formatters: { level: (level: string) => ({ level }) },
   };
-  // Loaded when it is wanted: it costs every start of a node a tenth of its time.
+  // Load pino only when needed: it takes a tenth of a node's start time.
   const { pino } = createRequire(import.meta.url)('pino') as { readonly pino: typeof Pino };
   const logger = pino(options, { write });
   return (level, event, fields) => logger[level](fields, event);

@@ -13,7 +13,7 @@ const BACKLOG = 511;
 
 const NO_HANDLERS: SocketHandlers = { data() {}, closed() {} };
 
-/** Counts what the loop has read, so that it can be told when nothing more waits. */
+/** Counts what the loop has read, so that we can tell when no more input waits. */
 export interface Arrivals {
   count: number;
 }
@@ -21,7 +21,10 @@ export interface Arrivals {
 /** Connections that another process of this host has accepted, at a port that several share. */
 export interface HandedConnections {
   readonly port: number;
-  /** Each one goes to `accept` from now on, with a number that no other one at the port has; undefined: this process takes none. */
+  /**
+   * From now on each connection goes to `accept`, with a number that is unique for the port. With undefined, this
+   * process takes none.
+   */
   take(accept: ((socket: net.Socket, number: number) => void) | undefined): void;
   readonly settings: SharedSettings;
 }
@@ -42,7 +45,7 @@ export class NodeNetwork implements Network {
         setImmediate(closed);
       };
       setImmediate(() => {
-        // Not before: whoever comes while nobody listens is to go to another process.
+        // Take connections only now: one that arrives while this process does not listen must go to another process.
         handed.take((socket, number) => {
           socket.allowHalfOpen = true;
           socket.setNoDelay(true);

@@ -1,4 +1,4 @@
-/** Chance and entropy from the system. */
+/** Random numbers and entropy from the system. */
 import { Buffer } from 'node:buffer';
 import { randomFillSync } from 'node:crypto';
 import type { Random, Secrets } from './runtime.ts';
@@ -9,7 +9,7 @@ export class NodeRandom implements Random {
   }
 }
 
-/** A call of the system's generator costs microseconds, however little it is asked for: small requests share one. */
+/** A call to the system's generator costs microseconds even for a few bytes, so small requests share one call. */
 const POOL_BYTES = 4096;
 
 export class NodeSecrets implements Secrets {
@@ -27,7 +27,7 @@ export class NodeSecrets implements Secrets {
     }
     const end = this.#used + bytes.length;
     bytes.set(this.#pool.subarray(this.#used, end));
-    // What was given out once is a secret of whoever has it.
+    // Erase the bytes that were given out: they are the caller's secret.
     this.#pool.fill(0, this.#used, end);
     this.#used = end;
   }

@@ -1,9 +1,10 @@
 /**
  * Timers of the event loop. They keep the process alive: what stops a node clears its own.
  *
- * When the process has stood still, the loop runs the timers that are due before it reads what has come over the network meanwhile.
- * A timer would then blame others for this node's own silence. So one that is late waits until a whole round of the loop has brought
- * nothing more in. Where there is always more, because the node is busy, it waits for some rounds only: they read all that had come by then.
+ * When the process has stood still, the loop runs the timers that are due before it reads what has come over the
+ * network meanwhile. A timer would then blame others for this node's own silence. So a late timer waits until a whole
+ * round of the loop has read nothing new. On a busy node, where input never stops, it waits only a few rounds, which
+ * read all that had arrived by then.
  */
 import { performance } from 'node:perf_hooks';
 import type { TimerHandle, Timers } from './runtime.ts';
@@ -11,20 +12,20 @@ import type { Arrivals } from './node-network.ts';
 
 /** Node fires longer timers after 1 ms. */
 const DELAY_MS_MAX = 0x7fffffff;
-/** Later than this is late: more than a busy loop, and less than any patience with another node. */
+/** A timer is late after this delay. It is more than a busy loop causes, and less than any timeout for another node. */
 const LATE_MS = 25;
-/** A round reads 2 MB of a connection: some bring in all that its buffer in the system holds. */
+/** A round reads 2 MB from a connection, so a few rounds empty its kernel buffer. */
 const ROUNDS_MAX = 5;
 
 interface Waiting {
   timeout: NodeJS.Timeout | undefined;
-  /** Undefined: it has run, or was cleared. */
+  /** Undefined once the timer has run or was cleared. */
   callback: (() => void) | undefined;
 }
 
 export class NodeTimers implements Timers {
   readonly #arrivals: Arrivals;
-  /** Timers that are due and wait for what has arrived, in their order. */
+  /** Timers that are due and wait, in order, until the received data has been read. */
   #held: Waiting[] = [];
 
   constructor(arrivals: Arrivals) {

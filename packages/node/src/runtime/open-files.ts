@@ -4,9 +4,9 @@
  */
 import { NodeError } from '../errors.ts';
 
-/** The process itself, logs, background jobs, other members, metrics, and clients that are being turned away. */
+/** Files reserved for the process itself, logs, background jobs, other members, metrics, and rejected clients. */
 const RESERVED = 128;
-/** With fewer there is no use in starting. */
+/** With fewer files to share than this, the node does not start. */
 const SHARED_MIN = 32;
 
 export interface FileShares {
@@ -15,7 +15,7 @@ export interface FileShares {
   readonly clients: number;
 }
 
-/** `wanted` is what each has where there is no limit. Throws NODE_BAD_CONFIG when there is room for neither. */
+/** `wanted` is what each share gets if there is no limit. Throws NODE_BAD_CONFIG if the limit is too low. */
 export function shareOpenFiles(filesMax: number | undefined, wanted: FileShares): FileShares {
   if (filesMax === undefined) return wanted;
   const shared = filesMax - RESERVED;

@@ -1,4 +1,4 @@
-/** The world as it is: what a node gets outside of tests. */
+/** The real runtime: what a node uses outside of tests. */
 import { NodeFileSystem, WorkerRunner } from '@kvd/lsm';
 import type { LogLevel, Runtime } from './runtime.ts';
 import { NodeClock } from './node-clock.ts';
@@ -25,7 +25,7 @@ export interface RealRuntimeOptions {
   readonly handed?: HandedConnections | undefined;
 }
 
-/** Whoever makes it closes its `tasks`, after the last engine that uses them. */
+/** The caller must close the runtime's `tasks`, after the last engine that uses them. */
 export function createRealRuntime(options: RealRuntimeOptions): Runtime {
   const clock = new NodeClock();
   const network = new NodeNetwork(options.handed);

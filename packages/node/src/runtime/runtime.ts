@@ -30,7 +30,7 @@ export interface Timers {
   defer(callback: () => void): void;
 }
 
-/** Chance for everything that needs no secrecy: jitter, picking peers. Seeded in simulation. */
+/** Random numbers that need no secrecy: jitter, picking peers. Seeded in simulation. */
 export interface Random {
   /** A uniform integer in [0, 2^32). */
   uint32(): number;
@@ -53,14 +53,15 @@ export interface Address {
 
 /** What a socket tells its owner. Never called again after `closed`. */
 export interface SocketHandlers {
-  /** Of a dialled socket only: it may be written to at once, and this says that the other end has answered. */
+  /** Only for a dialled socket: the other end has answered. The socket may be written to before that. */
   connected?(): void;
   /** Bytes in order. `chunk` is valid only during the call: its memory may be reused. Copy what is kept. */
   data(chunk: Buffer): void;
   /** After a `write` that answered false: the buffered bytes have gone to the system. */
   drained?(): void;
   /**
-   * The other end will send no more. What is written still goes out; a handler that is absent means: `end` in return.
+   * The other end will send no more. Written data still goes out. Without this handler, the socket calls `end` in
+   * return.
    */
   ended?(): void;
   /** Exactly once, whoever closed it. `error` (with Node's `code`) when it did not close in the ordinary way. */
@@ -70,7 +71,7 @@ export interface SocketHandlers {
 export interface Socket {
   /** `host:port` of the other end, as well as it is known. For the log. */
   readonly remoteAddress: string;
-  /** Where several processes share a port: no other connection of them has it. */
+  /** Set if several processes share a port: a number that is unique among their connections. */
   readonly number?: number | undefined;
   /** Bytes written and not yet handed to the system. */
   readonly bufferedBytes: number;
@@ -92,7 +93,7 @@ export interface Socket {
 
 export interface Listener {
   readonly port: number;
-  /** Takes no more connections; those there are stay. */
+  /** Accepts no more connections. Existing ones stay open. */
   close(done: () => void): void;
 }
 
@@ -112,9 +113,9 @@ export type Log = (level: LogLevel, event: string, fields?: Readonly<Record<stri
 export interface ProcessUsage {
   readonly processId: number;
   readonly residentBytes: number;
-  /** Of the main thread. */
+  /** The heap of the main thread. */
   readonly heapBytes: number;
-  /** Beside the heap: buffers of the main thread, and memory that it shares with others. */
+  /** Memory outside the heap: buffers of the main thread, and memory that it shares with other threads. */
   readonly bufferBytes: number;
   /** Heap and buffers of other threads. */
   readonly threadBytes: number;
@@ -123,9 +124,9 @@ export interface ProcessUsage {
   readonly cpuSystemUs: number;
 }
 
-/** Between the processes of one host that are one node to its clients. By name as CONFIG has it. */
+/** Shares settings between the processes of one host that clients see as one node. Names are those of CONFIG. */
 export interface SharedSettings {
-  /** What was changed here holds at the others. `done`: connections that are made from now on find it at each. */
+  /** Sends settings changed here to the other processes. After `done`, new connections see them in every process. */
   tell(settings: Readonly<Record<string, string>>, done: () => void): void;
   /** `apply` is called with what others tell. */
   take(apply: (settings: Readonly<Record<string, string>>) => void): void;
@@ -143,15 +144,15 @@ export interface Runtime {
   readonly log: Log;
   /** For INFO alone; absent where a process is shared by many nodes. */
   readonly processUsage?: () => ProcessUsage;
-  /** Files and connections that the process may have open at once. Absent: as many as it likes. */
+  /** The most files and connections that the process may have open at once. Absent: no limit. */
   readonly openFilesMax?: number | undefined;
-  /** Absent: this process is all of its node. */
+  /** Absent if the node has only this process. */
   readonly sharedSettings?: SharedSettings | undefined;
   /** For how long this turn of the event loop has worked so far, ms. Absent: as if it took no time. */
   readonly workedMs?: () => number;
   /**
-   * Lately, the share of the time in which this process had something to do and got no processor: 0 to 1. What can wait gives way by it.
-   * Absent: 0.
+   * The recent share of time in which this process had work but got no CPU: 0 to 1. Work that can wait slows down
+   * accordingly. Absent: 0.
    */
   readonly crowding?: () => number;
   /**

@@ -1,12 +1,13 @@
 /**
- * Shares the turns of the event loop among all who have much to do. Whoever works through many things asks after each whether the turn
- * is spent, and if so leaves the rest for a later one: others are served between. What waits for its turn goes first come, first served.
+ * Shares the turns of the event loop among all who have much to do. Code that works through many items checks after
+ * each one whether the turn is spent. If so, it leaves the rest for a later turn, and others are served in between.
+ * What waits for its turn goes first come, first served.
  *
  *   while (things are left && !budget.isSpent) do the next;  if (things are left) budget.later(go on)
  */
 import type { Runtime } from './runtime.ts';
 
-/** What one turn should take, less the last thing that was begun in it: none is to take more than 5 ms. */
+/** The work budget of a turn. The last item started may exceed it; no turn should take more than 5 ms. */
 export const WORK_MS = 2;
 
 export class TurnBudget {
@@ -18,12 +19,12 @@ export class TurnBudget {
     this.#runtime = runtime;
   }
 
-  /** This turn has worked long enough, whoever it was. */
+  /** True if this turn has used its budget, no matter who did the work. */
   get isSpent(): boolean {
     return (this.#runtime.workedMs?.() ?? 0) >= WORK_MS;
   }
 
-  /** The turn is spent, or others wait for one already: who comes now goes behind them. */
+  /** True if the turn is spent or others already wait for one. New work must queue behind them. */
   get isTaken(): boolean {
     return this.#waiting.length > 0 || this.isSpent;
   }
@@ -40,7 +41,7 @@ export class TurnBudget {
     this.#runtime.timers.defer(() => this.#turn());
   }
 
-  /** At least one gets on, however late it is. */
+  /** Runs at least one waiting callback, even if the turn is already spent. */
   #turn(): void {
     this.#isAwaited = false;
     const waiting = this.#waiting;

@@ -1,8 +1,8 @@
 /**
- * What the connections of all clients hold together: of replies that wait to be read, or of requests that wait to be answered. Each
- * connection is bounded for itself (limits.ts), but thousands that are would still fill the memory. So in two steps: above
- * `pauseBytes` the connections with the largest shares are not read any more, until they hold less; above `bytesMax` what would add
- * to it is to be refused with an error.
+ * Counts the bytes that all client connections hold together: unread replies, or unanswered requests. Each connection
+ * has its own limit (limits.ts), but thousands of them could still fill the memory. So there are two thresholds. Above
+ * `pauseBytes`, the connections with the largest shares are not read until they hold less. Above `bytesMax`, the caller
+ * must refuse with an error whatever would add more.
  */
 
 export interface ByteGaugeLimits {
@@ -32,7 +32,7 @@ export class ByteGauge {
     return this.#bytes > this.#bytesMax;
   }
 
-  /** A connection holds so many bytes instead of so many. */
+  /** Replaces the number of bytes counted for a connection. */
   change(before: number, now: number): void {
     if (before === now) return;
     this.#bytes += now - before;
@@ -40,7 +40,7 @@ export class ByteGauge {
     if (now === 0) this.#holders--;
   }
 
-  /** Too much is held, and a connection with so many bytes has the mean share of it or more. */
+  /** True if the total is too high and a connection with `bytes` holds at least the mean share. */
   isTooLarge(bytes: number): boolean {
     return this.#bytes > this.#pauseBytes && bytes * this.#holders >= this.#bytes;
   }

@@ -2,12 +2,14 @@
  * CAUSAL ON: within one connection a read never shows less than what the connection has read or written before of the key
  * (read your writes, monotonic reads), whatever R is and whichever replica answers.
  *
- * For each key, in one database and one generation of it, the session keeps the context that it has seen. A read must find a record that has seen all of it: replicas
- * are asked until the merge of their answers has, again and again until the time is over, and then the read fails; it is
- * never stale in silence. The table is bounded. Of a key that was dropped from it the session does not know what it has
- * seen; from then on, keys that are not in the table are read from all N owners, which must all be sure of their log.
+ * For each key, in one database and one generation of it, the session keeps the context that it has seen. A read must
+ * find a record that has seen all of it: replicas are asked repeatedly until the merge of their answers has seen it. At
+ * the timeout the read fails; it never silently returns stale data. The table is bounded. Once a key is dropped from
+ * it, the session no longer knows what it has seen of that key. From then on, keys that are not in the table are read
+ * from all N owners, which must all be sure of their log.
  *
- * What was seen long ago is on all owners, and a delete among it may be forgotten: nobody is asked for it any more.
+ * A context that was seen long ago is no longer required: its writes are on all owners, and its deletes may be
+ * forgotten.
  */
 import { Buffer } from 'node:buffer';
 import { decodeRecordContext, decodeSeen, leafBytes, murmur3 } from '@kvd/replication';
@@ -24,13 +26,13 @@ import { wrappedServices } from '../requests/services.ts';
 
 /** Keys whose context a session remembers. */
 const KEYS_MAX = 4096;
-/** After an answer that was behind, all who can be reached having been asked. */
+/** The delay before a retry, when all reachable replicas were asked and the answer was still stale. */
 const RETRY_AFTER_MS = 20;
 const HASH_SEED = 0x63617573;
 
 interface Seen {
   readonly context: VersionVector;
-  /** When the last of it was. */
+  /** When the context was last updated. */
   readonly mark: HybridTime;
 }
 
@@ -48,7 +50,7 @@ export class CausalSession {
     return this.#seen.size;
   }
 
-  /** Some key was dropped: what is not in the table may have been seen all the same. */
+  /** True once a key was dropped: a key that is not in the table may still have been seen. */
   get isForgetful(): boolean {
     return this.#isForgetful;
   }
@@ -135,8 +137,8 @@ function fromAllOwners(consistency: Consistency): Consistency {
 }
 
 /**
- * Of a key in one generation of its database: what is emptied was never seen under another name. Short whatever the key; two keys under
- * one name would only wait for each other's writes in vain.
+ * The table's name for a key in one generation of its database, so nothing seen before a flush applies after it. The
+ * name is short for any key. If two keys collide, they only wait for each other's writes needlessly.
  */
 function nameOf(database: number, generation: number, key: Uint8Array): string {
   const hash = Buffer.from(leafBytes(murmur3(key, key.length, HASH_SEED))).toString('latin1');

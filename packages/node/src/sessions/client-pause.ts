@@ -1,8 +1,8 @@
 /**
  * CLIENT PAUSE at one node: commands of its clients are held back, unread and undone, until the time is over or CLIENT UNPAUSE.
  *
- * Invariants: what the other nodes ask of this one is not held back; a pause only grows, in time and in what it holds. Which
- * commands it holds: commands/held-back.ts.
+ * Invariants: what the other nodes ask of this one is not held back; a pause only grows, in time and in what it holds.
+ * Which commands it holds: `isHeldBack` in commands/dispatch.ts.
  */
 import type { Runtime, TimerHandle } from '../runtime/runtime.ts';
 
@@ -24,7 +24,7 @@ export class ClientPause {
     return this.#held.size;
   }
 
-  /** For `forMs` from now, or as long as the pause before; of two modes `all` counts. */
+  /** Pauses for `forMs` from now, or until the current pause ends if that is later. If the modes differ, `all` wins. */
   begin(mode: PauseMode, forMs: number, runtime: Pick<Runtime, 'clock' | 'timers'>): void {
     const untilMs = runtime.clock.monotonicMs() + forMs;
     this.#mode = this.isOn && this.#mode === 'all' ? 'all' : mode;
@@ -54,7 +54,7 @@ export class ClientPause {
     this.#timer = undefined;
     const held = [...this.#held];
     this.#held.clear();
-    // Not within the command that ended the pause: each goes on as if its bytes had just come.
+    // Do not resume within the command that ended the pause. Each client continues as if its bytes had just arrived.
     if (held.length === 0) return;
     timers.defer(() => {
       for (const goOn of held) goOn();

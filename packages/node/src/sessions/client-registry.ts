@@ -16,11 +16,11 @@ import { TimeHistogram } from '../stats/histograms.ts';
 import { TrafficRates } from '../stats/traffic-rates.ts';
 
 export class ClientRegistry {
-  /** By id, in the order in which they came. */
+  /** The sessions by id, in the order in which they connected. */
   readonly #sessions = new Map<number, Session>();
   /** How long commands took, by kind. */
   readonly times = { read: new TimeHistogram(), write: new TimeHistogram(), other: new TimeHistogram() };
-  /** So many may be connected at once. */
+  /** The most clients that may be connected at once. */
   readonly most: number;
   #lastId = 0;
   connectionsReceived = 0;
@@ -29,34 +29,32 @@ export class ClientRegistry {
   bytesReceived = 0;
   bytesSent = 0;
   errorReplies = 0;
-  /** Keys that commands have looked for and found a value of, or none. */
+  /** Key lookups by commands that found a value (hits) or none (misses). */
   keyHits = 0;
   keyMisses = 0;
   readonly rates = new TrafficRates();
-  /** What replies wait to be read. */
+  /** Bytes of replies that wait to be read. */
   readonly output: ByteGauge;
-  /** Words of commands that are not answered or are queued behind MULTI, and what has come of those that are not whole. */
+  /** Bytes of commands that are unanswered, queued by MULTI, or incomplete. */
   readonly requests: ByteGauge;
   readonly commands = new CommandGauge();
-  /** Writes of large values that are under way, or wait for that. */
+  /** Writes of large values that are running or wait for their turn. */
   readonly large: LargeRequests;
   readonly warnings = new LimitedWarnings();
   /** AUTH and HELLO with a wrong name or password. */
   authFailures = 0;
   /** What CONFIG SET has set at this node. */
   readonly settings: LiveSettings;
-  /** What took long here. */
   readonly slowLog: SlowLog;
   readonly commandStats = new CommandStats();
   readonly errorCounts = new ErrorCounts();
-  /** CLIENT PAUSE. */
   readonly pause = new ClientPause();
-  /** Where the scans of clients are. */
+  /** The positions of clients' scans. */
   readonly scans = new ScanMemory();
 
   /**
-   * Of the replies that wait for all clients, and of their requests: above their shares of the memory the connections that hold most
-   * are not read; above twice as much they are refused.
+   * The waiting replies and the requests of all clients each have a share of the memory. Above that share, the
+   * connections that hold most are not read; above twice the share, they are refused.
    */
   constructor(most = CONNECTIONS_MAX, maxMemoryBytes = MAX_MEMORY_BYTES, settings = liveSettings()) {
     this.most = most;

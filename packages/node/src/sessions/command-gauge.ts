@@ -1,18 +1,23 @@
 /**
- * How many commands of all clients may be under way at once. More would only wait, in memory and beyond their timeouts: a node that took all that
- * its clients had sent ahead ended for want of memory, or answered nothing in time. The bound goes by how long answers take, as the window of TCP does (RFC 5681): it is
- * halved while most are late, and rises while they are not and it is made use of.
+ * Limits how many commands of all clients run at once. More would only wait in memory past their timeouts: a node that
+ * took all pipelined commands ran out of memory, or answered nothing in time. The bound adapts to the latency, like the
+ * window of TCP (RFC 5681). It is halved while most answers are late, and rises while they are on time and the bound is
+ * in use.
  *
- * Each client has one command under way in any case: one that sends little waits for nobody. From half of the bound on, nobody begins more than an even share.
+ * Each client may always run one command, so a client that sends little never waits for others. Above half of the
+ * bound, no client gets more than an even share.
  */
 const FIRST = 2048;
 const MOST = 8192;
 const LEAST = 64;
-/** Below the patience of a request with its coordinator (write-router.ts): more of them would be run twice. */
+/**
+ * This is below the time that a request waits for its coordinator (write-router.ts). Otherwise more requests would run
+ * twice.
+ */
 const LATE_MS = 500;
 const WINDOW_MS = 250;
 const RISE = 1.25;
-/** So many bytes of a command count as one more, up to a bound: the gauges of bytes see to the memory of large ones. */
+/** Bytes of a command per extra unit of load, up to a bound. The byte gauges limit the memory of large commands. */
 const BYTES_PER_UNIT = 2048;
 const UNITS_MAX = 64;
 
@@ -34,13 +39,13 @@ export class CommandGauge {
     return this.#bound;
   }
 
-  /** A client has so much under way instead of so much. */
+  /** Replaces the load counted for a client. */
   change(before: number, now: number): void {
     this.#load += now - before;
     this.#holders += Number(now > 0) - Number(before > 0);
   }
 
-  /** Whether a client with so much under way is to wait for answers before it begins more. */
+  /** Whether a client with the load `own` must wait for answers before it starts more commands. */
   isTooMuch(own: number): boolean {
     if (own === 0 || this.#load < this.#bound / 2) return false;
     return this.#load >= this.#bound || own * this.#holders >= this.#bound;
@@ -54,7 +59,7 @@ export class CommandGauge {
     const isLate = this.#late > this.#inTime;
     const most = this.#load >= this.#bound / 2 ? MOST : FIRST;
     this.#bound = isLate ? Math.max(LEAST, this.#bound / 2) : Math.min(most, this.#bound * RISE);
-    // What is under way was begun by the bound before.
+    // The commands in flight were started under the previous bound.
     this.#nextLookMs = nowMs + (isLate ? LATE_MS : WINDOW_MS);
     this.#late = 0;
     this.#inTime = 0;

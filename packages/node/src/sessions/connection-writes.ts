@@ -10,16 +10,16 @@ export interface LastWrite {
   /** Encoded version vector of the record after it. */
   readonly context: Uint8Array;
   readonly consistency: Consistency;
-  /** Where the key is. */
+  /** The database of the key. */
   readonly database: number;
-  /** Of the database, when the write was answered: in a later one nobody holds it. */
+  /** The database's generation when the write was answered. In a later generation no node holds the write. */
   readonly generation: number;
 }
 
 export class ConnectionWrites {
   /**
-   * Its bytes as text, a byte a character: a view would keep all of the memory that it is a part of for as long as the connection lives, and there
-   * may be ten thousand of them.
+   * The last write, with its bytes as text (one character per byte). A view would keep its whole buffer in memory as
+   * long as the connection lives, and there may be 10,000 connections.
    */
   #last: (Omit<LastWrite, 'key' | 'context'> & { readonly key: string; readonly context: string }) | undefined;
   /** Members that hold the last write, when that was a FLUSH: it is done once all do. */
@@ -36,7 +36,7 @@ export class ConnectionWrites {
     this.#underWay++;
   }
 
-  /** After the client was answered: what waited for that answer may have begun a write of its own. */
+  /** Call it after the client was answered: a command that waited for that answer may have started its own write. */
   end(write: Omit<LastWrite, 'context'>, outcome: WriteOutcome): void {
     if (outcome.status === 'ok' && outcome.result.applied) {
       this.#last = { ...write, key: textOf(write.key), context: textOf(outcome.context) };
@@ -48,7 +48,7 @@ export class ConnectionWrites {
     for (const go of waiting) go();
   }
 
-  /** At once when no write is under way. */
+  /** Calls `go` when no write is in flight, at once if none is now. */
   whenSettled(go: () => void): void {
     if (this.#underWay === 0) go();
     else this.#waiting.push(go);

@@ -3,7 +3,7 @@
  *
  *   base64url of   version u8 | database u16 | key hash 8 | what was seen | MAC 16
  *
- * The hash's seed has the database's generation in it: what was seen before a FLUSH is another key's.
+ * The hash's seed has the database's generation in it: a token from before a FLUSH looks like that of another key.
  *
  * The MAC is there so that a context is only ever what some node has said: one made up by a client could claim to have seen
  * writes that it has not, and a write under it would drop them everywhere. Its key is the cluster's, so that a token of one
@@ -14,13 +14,13 @@ import { decodeSeen, leafBytes, memberNumberOf, murmur3, type VersionVector } fr
 import { isSameSecret } from '../runtime/constant-time.ts';
 import type { NodeServices } from '../requests/services.ts';
 
-/** On the wire. */
+/** This value is on the wire. */
 const TOKEN_VERSION = 1;
 const KEY_HASH_BYTES = 8;
 const KEY_HASH_SEED = 0x746f6b65;
 const MAC_BYTES = 16;
 const VECTOR_AT = 3 + KEY_HASH_BYTES;
-/** Of the text: far longer than any vector that a record has. */
+/** The longest token text: far longer than the vector of any record needs. */
 const TOKEN_BYTES_MAX = 16 * 1024;
 
 /** `seen`: as `encodeSeen` of @kvd/replication makes it. */
@@ -54,7 +54,10 @@ function ofAnotherVersion(version: number): string {
   return `kvd: the context is damaged, or of another version of kvd (${version}); KVD.GET the key again at this node`;
 }
 
-/** A vector that names somebody who has never been in the ring names writes that were never made. Values of members that have left are there still. */
+/**
+ * Refuses a vector that names a member that was never in the ring: those writes were never made. Members that have left
+ * are accepted, because their values still exist.
+ */
 function strangerIn(services: NodeServices, vector: VersionVector): string | undefined {
   const { lastNumber } = services.ring();
   for (let i = 0; i < vector.size; i++) {
@@ -66,7 +69,7 @@ function strangerIn(services: NodeServices, vector: VersionVector): string | und
   return undefined;
 }
 
-/** Text has one form: what differs in a bit, or has more behind it, is another token. */
+/** Accepts only the canonical text of a token: one with a changed bit or trailing characters is another token. */
 function bytesOf(token: Buffer): Buffer | undefined {
   if (token.length > TOKEN_BYTES_MAX) return undefined;
   const text = token.toString('latin1');

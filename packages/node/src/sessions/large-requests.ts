@@ -1,14 +1,15 @@
 /**
- * Large writes take turns. A hundred clients that send a megabyte each would all be served at once, and none of them in time: each value is in memory
- * several times while it is written, and goes to the disk several times. So only so many bytes are under way; what comes then waits, first come,
- * first served, before its time begins to run. However large a request is, it takes half of the room at most: a DEL of 100 000 keys may take ten seconds, and
- * is to keep nobody waiting for so long.
+ * Large writes take turns. A hundred clients that send a megabyte each would all be served at once, and none of them in
+ * time: each value is in memory several times while it is written, and goes to the disk several times. So the bytes in
+ * flight are bounded. Further writes wait, first come, first served, and their timeout starts after the wait. One
+ * request takes at most half of the room: a DEL of 100 000 keys may take ten seconds, and must not block others for
+ * that long.
  *
  * The bound is halved when a write has taken long, as where one of its owners is behind with its disk, and rises again while none does.
  */
 import { LARGE_REQUEST_BYTES } from '../resp/limits.ts';
 
-/** Far below the time that a request has. */
+/** A write that takes longer is late. This is far below the timeout of a request. */
 const LATE_MS = 1000;
 const WINDOW_MS = 250;
 const RISE = 1.25;
@@ -19,10 +20,10 @@ interface Waiting {
   readonly begin: (place: Place) => void;
 }
 
-/** What a request takes of the room while it is done. */
+/** The room that a request holds while it runs. */
 export interface Place {
   readonly bytes: number;
-  /** One that is very large takes long by itself. */
+  /** Whether the request's duration adapts the bound. False for a very large request, which is slow anyway. */
   readonly isTelling: boolean;
 }
 
@@ -30,7 +31,7 @@ export class LargeRequests {
   readonly #most: number;
   #bound: number;
   #taken = 0;
-  /** In the order in which they came. */
+  /** The waiting requests, in arrival order. */
   readonly #waiting = new Set<Waiting>();
   #nextLookMs = 0;
   #isGoingOn = false;
@@ -59,7 +60,7 @@ export class LargeRequests {
     this.#goOn();
   }
 
-  /** Who is refused at once ends within `begin`: the loop that runs goes on with the next one. */
+  /** A request that is refused at once ends within `begin`. The running loop then continues with the next one. */
   #goOn(): void {
     if (this.#isGoingOn) return;
     this.#isGoingOn = true;
@@ -83,7 +84,7 @@ export class LargeRequests {
   #adapt(isLate: boolean, nowMs: number): void {
     if (nowMs < this.#nextLookMs) return;
     this.#bound = isLate ? Math.max(LARGE_REQUEST_BYTES, this.#bound / 2) : Math.min(this.#most, this.#bound * RISE);
-    // What is under way was begun by the bound before.
+    // The writes in flight were started under the previous bound.
     this.#nextLookMs = nowMs + (isLate ? LATE_MS : WINDOW_MS);
   }
 }

@@ -3,9 +3,9 @@ import type { Command } from '../resp/decoder.ts';
 
 export interface QueuedCommands {
   readonly commands: Command[];
-  /** Of their words, and what they take beside. */
+  /** The size of the commands' arguments, overhead included. */
   bytes: number;
-  /** One of them was refused when it came: none is run. */
+  /** True if a command was refused when it was queued. Then none is run. */
   isBroken: boolean;
 }
 

@@ -1,6 +1,6 @@
 /**
- * Cursors of SCAN: a decimal below 2^53, since many clients make a JavaScript number or a double of it, and would come back with
- * another one. Nothing is kept for a cursor that could be lost.
+ * Cursors of SCAN: a decimal below 2^53, since many clients make a JavaScript number or a double of it, and would come
+ * back with another one. A cursor depends on no state that could be lost.
  *
  *   slot, 14 bits | mark, 39 bits of a hash of the last address that was looked at; 0: the slot's start
  *
@@ -12,16 +12,16 @@ import { Buffer } from 'node:buffer';
 import { murmur3 } from '@kvd/replication';
 import type { ScanPlace } from '../requests/scan-reader.ts';
 
-/** Marks of a slot. */
+/** The number of possible marks in a slot. */
 const MARKS = 2 ** 39;
 const HIGH_BITS = 0x7f;
 const CURSOR_END = 2n ** 64n;
 /** Version 0.1 gave cursors of 64 bits: 14 of them the slot. */
 const OLD_SLOT_SHIFT = 50n;
 const CURSOR_DIGITS_MAX = 20;
-/** An address begins with its slot; a place that is no longer has none. */
+/** An address begins with its slot. A position that is not longer than this has no mark. */
 const SLOT_BYTES = 2;
-/** Places that a node remembers: those of so many scans at once. */
+/** How many scan positions a node remembers, and so how many scans at once. */
 const REMEMBERED_MAX = 1024;
 
 /** Where a scan goes on; `mark` 0: at the start of the slot. */
@@ -30,7 +30,10 @@ export interface ScanCursor {
   readonly mark: number;
 }
 
-/** As Redis: digits only; `undefined` for what is no cursor. One that is too large for us begins the slot that 0.1 meant by it. */
+/**
+ * Accepts only digits, as Redis does; `undefined` for an invalid cursor. A cursor that is too large is read as one of
+ * version 0.1, and restarts its slot.
+ */
 export function readCursor(word: Buffer): ScanCursor | undefined {
   const text = word.toString('latin1', 0, CURSOR_DIGITS_MAX + 1);
   if (!/^\d{1,20}$/.test(text)) return undefined;
@@ -40,7 +43,7 @@ export function readCursor(word: Buffer): ScanCursor | undefined {
   return old < CURSOR_END ? { slot: Number(old >> OLD_SLOT_SHIFT), mark: 0 } : undefined;
 }
 
-/** '0' when there is nowhere to go on. */
+/** Returns '0' when the scan is complete. */
 export function cursorOf(place: ScanPlace | undefined): string {
   if (place === undefined) return '0';
   return String(place.slot * MARKS + (place.after.length > SLOT_BYTES ? markOf(place.after) : 0));

@@ -28,7 +28,7 @@ export interface SessionOptions {
   readonly authenticated?: boolean;
 }
 
-/** What a client sets of itself; RESET brings it back. */
+/** The state that a client can set for itself. RESET restores the defaults. */
 export class Session {
   readonly id: number;
   readonly address: string;
@@ -41,13 +41,13 @@ export class Session {
   libraryVersion = '';
   noEvict = false;
   noTouch = false;
-  /** SELECT: that of the commands that are taken from now on. */
+  /** Set by SELECT: the database of the commands that are taken from now on. */
   database = 0;
   /** Set over the keyspace's settings, for every command of this connection. Replaced, never changed. */
   overrides: ConsistencyOverrides = {};
-  /** Since MULTI; undefined: there was none. */
+  /** The commands queued since MULTI; undefined outside a transaction. */
   queued: QueuedCommands | undefined;
-  /** By database and key. */
+  /** The watched keys, by database and key. */
   watched = new Map<string, WatchedKey>();
   /** What the watched keys take in memory, about. */
   watchedBytes = 0;
@@ -58,15 +58,17 @@ export class Session {
   lastActiveMs: number;
   /** Writes under way, and the last one: for WAIT. */
   readonly writes = new ConnectionWrites();
-  /** With which its writes are made. */
+  /** The options of this connection's writes. */
   readonly writeOptions: RequestOptions = { pipeline: new PipelinedWrites() };
   /** CLIENT REPLY: `skip` is about the next command. */
   replies: 'on' | 'off' | 'skip' = 'on';
-  /** Ends the connection, within the call; set by it. */
+  /** Closes the connection synchronously. The connection sets this function. */
   kill: () => void = () => {};
   /** No command is taken after this one; its reply is sent, then the connection ends. */
   closing = false;
-  /** By keyspace; a table that is set anew has other ones. */
+  /**
+   * Cached consistency by keyspace. A new keyspace table has new `Keyspace` objects, so old entries no longer match.
+   */
   readonly #made = new Map<Keyspace, Consistency | string>();
   #madeFor: { readonly overrides: ConsistencyOverrides; readonly epoch: number } = {
     overrides: this.overrides,
@@ -83,8 +85,8 @@ export class Session {
   }
 
   /**
-   * What a command of this connection asks for when it says nothing itself, for a key or (without one) by the default keyspace; or
-   * why that makes no sense.
+   * The consistency of a command that sets none itself: for the key, or for the default keyspace if no key is given. If
+   * the settings are invalid, returns the reason.
    */
   consistency(services: NodeServices, key?: Uint8Array): Consistency | string {
     const { epoch } = services.ring();
@@ -101,12 +103,12 @@ export class Session {
     return made;
   }
 
-  /** For the log: from where, and the name that the client has given itself. */
+  /** The client's address and name, for the log. */
   get described(): string {
     return this.name === '' ? this.address : `${this.address} (${this.name})`;
   }
 
-  /** As after connecting, but for the id. */
+  /** Restores the state of a new connection, but keeps the id. */
   reset(): void {
     this.protocol = 2;
     this.replies = 'on';

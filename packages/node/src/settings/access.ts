@@ -2,7 +2,7 @@
  * Who may talk to this node as a client: the password, and protected mode where there is none. One user, `default`, as in Redis.
  * A password set while the node runs holds until it ends, for connections made from then on.
  *
- * What a client gives is compared as a MAC under a key of this process: equal lengths, equal time, whatever it gave.
+ * Passwords are compared as MACs under a key of this process, so the length and the time are the same for any input.
  */
 import { Buffer } from 'node:buffer';
 import type { NodeConfig } from './config.ts';
@@ -27,7 +27,9 @@ export class Access {
     this.setPassword(options.requirepass);
   }
 
-  /** '' when none is asked for. CONFIG GET tells it to those who know it, as Redis does; nothing else may. */
+  /**
+   * '' if no password is required. As in Redis, CONFIG GET shows it to authenticated clients; nothing else may show it.
+   */
   get password(): string {
     return this.#password;
   }
@@ -41,7 +43,7 @@ export class Access {
     this.#expected = password === '' ? undefined : this.#macOf(Buffer.from(password, 'utf8'));
   }
 
-  /** Without a password every one is right: that is how Redis takes AUTH with a user. */
+  /** If no password is set, any password is accepted, as Redis does for AUTH with a user. */
   isRight(given: Uint8Array): boolean {
     return this.#expected === undefined || isSameSecret(this.#macOf(given), this.#expected);
   }

@@ -38,14 +38,14 @@ export interface NodeConfig {
    */
   readonly join?: string;
   /**
-   * `host:port[@peerPort]` where clients and the other nodes reach this one. For a node that joins, when that is not where it listens; for a member,
-   * when that is not what the ring says: it has moved, and the ring takes that over. The others may have moved, too, and are looked for
-   * where `initialMembers` says as well.
+   * `host:port[@peerPort]` where clients and the other nodes reach this one. A joining node needs it if that is not
+   * where it listens. A member needs it if it has moved; the ring then takes the new address. The others may have moved
+   * too, so they are also looked for where `initialMembers` says.
    * @default ''
    */
   readonly advertise?: string;
   /**
-   * Share of the data that a node gets which joins, relative to the others': above 0, at most 1000.
+   * A joining node's share of the data, relative to the others: above 0, at most 1000.
    * @default 1
    */
   readonly weight?: number;
@@ -55,13 +55,14 @@ export interface NodeConfig {
    */
   readonly replicas?: string;
   /**
-   * Data centre that this node is in: 1-31 characters of [A-Za-z0-9._-]. The ring knows it, and a node that is given another one does not start; '' compares nothing.
+   * Data centre that this node is in: 1-31 characters of [A-Za-z0-9._-]. The ring knows it, and a node that is given
+   * another one does not start; '' skips this check.
    * @default ''
    */
   readonly datacenter?: string;
   /**
-   * Zone that this node is in: 1-63 characters of [A-Za-z0-9._-]. The ring knows it, and a node that is given another one does not
-   * start; '' compares nothing.
+   * Zone that this node is in: 1-63 characters of [A-Za-z0-9._-]. The ring knows it, and a node that is given another
+   * one does not start; '' skips this check.
    * @default ''
    */
   readonly zone?: string;
@@ -159,16 +160,16 @@ const TRANSACTIONS: readonly unknown[] = ['one-slot', 'per-slot'];
 export const VALUE_BYTES_MAX = 64 * 1024 * 1024;
 export const KEY_BYTES_MAX = 64 * 1024;
 
-/** Of a ring, see its options. */
+/** The most replicas that a ring allows; see its options. */
 const REPLICAS_MAX = 16;
-/** Shorter than repeated requests are remembered (driver.ts). */
+/** The timeout must be shorter than the time for which repeated requests are remembered (driver.ts). */
 export const TIMEOUT_MS_MAX = 30_000;
 const LOG_LEVELS: readonly string[] = ['debug', 'info', 'warn', 'error'];
 const LOG_FORMATS: readonly string[] = ['text', 'json'];
 const ADMIN_PORT_OFFSET = 20_000;
-/** As Redis. */
+/** The same limit as in Redis. */
 export const PASSWORD_CHARACTERS_MAX = 512;
-/** Less could be tried out by whoever has seen one handshake. */
+/** A shorter secret could be found by brute force from one observed handshake. */
 const PEER_SECRET_CHARACTERS_MIN = 16;
 
 export const DEFAULTS = Object.freeze({
@@ -195,7 +196,7 @@ export const DEFAULTS = Object.freeze({
   linkBytesPerSecond: 0,
 });
 
-/** With less, what the nodes must tell each other in any case would leave no room for anything else. */
+/** At a lower rate, the messages that nodes always exchange would fill the link. */
 const LINK_BYTES_PER_SECOND_LEAST = 64 * 1024;
 
 /** Fills in defaults. Throws NodeError NODE_BAD_CONFIG that names the setting. */
@@ -224,15 +225,16 @@ function consistencyFor(text = ''): Partial<Consistency> {
   return quorumOf(replicas ?? Math.max(...Object.values(datacenters)));
 }
 
-/** A quorum of all copies. In a data centre that has fewer it is fitted to those. */
+/** A quorum of all copies. In a data centre with fewer copies, it is reduced to fit them. */
 function quorumOf(n: number): Pick<Consistency, 'n' | 'r' | 'w'> {
   const quorum = Math.floor(n / 2) + 1;
   return { n, r: quorum, w: quorum };
 }
 
 /**
- * The configuration in a cluster that is there: `replicas` was for making a new one, and each key has as many copies as the ring says. Else a node that
- * was given another number would ask for other quorums than the rest, which need not meet theirs.
+ * The configuration in an existing cluster. `replicas` only applies to a new cluster; after that the ring says how many
+ * copies a key has. Otherwise a node with another number would use other quorums, which might not overlap with those of
+ * the rest.
  */
 export function configIn({ replicas, datacenters }: Ring, config: Required<NodeConfig>): Required<NodeConfig> {
   if (config.replicas === '') return config;
@@ -251,7 +253,7 @@ export function replicasOf(text: string): ReturnType<typeof parseReplicas> {
   }
 }
 
-/** Where only N is given, R and W are no more than it. */
+/** If only N is given, R and W are limited to N. */
 function resolveConsistency(given: Partial<Consistency> = {}): Consistency {
   const { n, r, w } = { ...DEFAULT_CONSISTENCY, ...given };
   return { ...DEFAULT_CONSISTENCY, r: Math.min(r, n), w: Math.min(w, n), ...given };

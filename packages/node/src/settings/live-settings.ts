@@ -1,6 +1,6 @@
 /** Settings that CONFIG SET changes while the node runs; they hold until it ends, and for this node alone. */
 export interface LiveSettings {
-  /** Keys above which KEYS refuses. */
+  /** KEYS refuses when there are more keys than this. */
   keysMax: number;
   /** Commands that take longer, in microseconds, are noted in the slow log; 0: all; -1: none. */
   slowLogSlowerThanUs: number;
@@ -15,7 +15,7 @@ export function liveSettings(): LiveSettings {
   return { keysMax: 100_000, slowLogSlowerThanUs: 10_000, slowLogLengthMax: 128, latencyThresholdMs: 0 };
 }
 
-/** By the name that CONFIG has for it: which setting, and its bounds. */
+/** Maps each CONFIG name to its setting and bounds. */
 export const LIVE_SETTINGS: ReadonlyMap<
   string,
   { readonly field: LiveSettingName; readonly least: number; readonly most: number }

@@ -6,32 +6,38 @@ import type { EngineOptions } from '@kvd/lsm';
 
 const MEBIBYTE = 1024 * 1024;
 export const MAX_MEMORY_BYTES = 512 * MEBIBYTE;
-/** Below it the heap would be too small for what a busy node remembers. */
+/** With less memory, the heap would be too small for the state of a busy node. */
 export const MAX_MEMORY_BYTES_LEAST = 384 * MEBIBYTE;
 
 /** Shares, in 128ths. The engine keeps seventeen memtables at most, and nine for long. */
 const HEAP = 40;
 const THREAD_HEAP = 12;
 const MEMTABLE = 1;
-/** Larger ones save little work, and each flush and compaction takes longer. */
+/** Larger memtables save little work, and each flush and compaction takes longer. */
 const MEMTABLE_BYTES_MAX = 64 * MEBIBYTE;
 const BLOCK_CACHE = 8;
-/** Of replies that clients have not read: above it, those with the largest are held back. */
+/** The share for replies that clients have not read. Above it, the clients that hold most are held back. */
 const REPLIES = 16;
-/** Of requests that clients send. A value that is written is in memory several times: log, memtable, messages to the others. */
+/**
+ * The share for clients' requests. A value that is written is in memory several times: log, memtable, messages to the
+ * others.
+ */
 const REQUESTS = 8;
-/** A value that is written is in memory some eight times: at its coordinator, its owners, and on the way there. */
+/**
+ * The share for large writes. A written value is in memory about eight times: at its coordinator, at its owners, and in
+ * transit.
+ */
 const LARGE_REQUESTS = 2;
-/** Of values that were read and are being compared. */
+/** The share for values that were read and are being compared. */
 const READS = 8;
 const AWAITING = 16;
-/** Of a record that is being changed, with room for what else is in the heap. */
+/** Heap bytes per record that is being changed, with room for the rest of the heap. */
 const CHANGE_BYTES = 5 * 1024;
-/** More would keep everybody waiting for too long. */
+/** More changes in one write would block other clients for too long. */
 export const CHANGES_MAX = 65_536;
-/** Indexes and filters of open tables. */
+/** The share for indexes and filters of open tables. */
 const OPEN_TABLES = 6;
-/** Of a table with large values, with its descriptor. */
+/** The memory of an open table with large values, including its descriptor. */
 const OPEN_TABLE_BYTES_LEAST = 32 * 1024;
 /** The engine takes no larger number. */
 const OPEN_TABLES_MAX = 1_000_000;
@@ -41,17 +47,17 @@ const SEMI_SPACE_MEBIBYTES = 8;
 export interface MemoryShares {
   /** Heap of the main thread, without its youngest objects. */
   readonly heapBytes: number;
-  /** The same of the thread that flushes and compacts. */
+  /** The same for the thread that flushes and compacts. */
   readonly threadHeapBytes: number;
   readonly requestBytes: number;
-  /** Of these, in large ones that are being done. */
+  /** The memory for large requests that are running. */
   readonly largeRequestBytes: number;
   readonly replyBytes: number;
-  /** What answers of other nodes to reads may hold: reads wait from a quarter of it on. */
+  /** The memory for other nodes' answers to reads. New reads wait once a quarter of it is used. */
   readonly readBytes: number;
-  /** Writes that are answered and await an owner that is silent: beyond it, hints take their place. */
+  /** The memory for answered writes that still wait for a silent owner. Beyond it, hints replace them. */
   readonly awaitingBytes: number;
-  /** Records that are written as one: until then all are in the heap of their coordinator. */
+  /** The most records that are written as one. Until the write, all are in the heap of their coordinator. */
   readonly changesMax: number;
   readonly engine: Required<
     Pick<EngineOptions, 'memtableSizeBytes' | 'blockCacheSizeBytes' | 'openTablesMax' | 'openTablesSizeBytes'>
@@ -79,8 +85,9 @@ export function memoryShares(maxMemoryBytes: number): MemoryShares {
 }
 
 /**
- * Flags of Node for the process of such a node: V8 takes them at its start only. Left to itself it marks the whole heap several times a
- * second under load, to keep it smaller than it may be, and collects the youngest objects with threads that mostly wait for each other.
+ * Node.js flags for the node's process; V8 reads them only at startup. Without them, V8 marks the whole heap several
+ * times a second under load to keep it smaller than necessary, and collects young objects with threads that mostly wait
+ * for each other.
  */
 export function heapFlags(maxMemoryBytes: number): readonly string[] {
   const heapMebibytes = Math.floor(memoryShares(maxMemoryBytes).heapBytes / MEBIBYTE);

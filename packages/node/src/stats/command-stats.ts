@@ -2,15 +2,15 @@
 import { LatencyHistogram } from './histograms.ts';
 
 export interface CommandCount {
-  /** With a subcommand: `client|info`. */
+  /** The full name, including the subcommand: `client|info`. */
   readonly name: string;
-  /** Those that ran. */
+  /** Calls that were run. */
   calls: number;
   /** From the command's arrival to its reply, milliseconds: waiting for other nodes and disks is part of it. */
   tookMs: number;
   /** Calls that answered with an error. */
   failures: number;
-  /** Not run: too few words, no password, an unknown subcommand. */
+  /** Calls that were not run: too few arguments, no password, or an unknown subcommand. */
   rejected: number;
   readonly times: LatencyHistogram;
 }
@@ -43,7 +43,7 @@ export class CommandStats {
     return this.#counts.get(name);
   }
 
-  /** By name. */
+  /** Sorted by name. */
   counts(): readonly CommandCount[] {
     return [...this.#counts.values()].sort((a, b) => (a.name < b.name ? -1 : 1));
   }

@@ -4,7 +4,7 @@ const WORDS_MAX = 128;
 export class ErrorCounts {
   readonly #counts = new Map<string, number>();
 
-  /** `text`: of the reply, `ERR …`. */
+  /** `text`: the error reply, such as `ERR …`. */
   add(text: string): void {
     const space = text.indexOf(' ');
     const word = space === -1 ? text : text.slice(0, space);
@@ -13,7 +13,7 @@ export class ErrorCounts {
     this.#counts.set(word, (count ?? 0) + 1);
   }
 
-  /** By word. */
+  /** Sorted by word. */
   entries(): readonly (readonly [word: string, count: number])[] {
     return [...this.#counts].sort(([a], [b]) => (a < b ? -1 : 1));
   }

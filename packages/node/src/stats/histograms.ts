@@ -22,7 +22,7 @@ export class LatencyHistogram {
     this.count++;
   }
 
-  /** Microseconds that so many percent of the times do not exceed; 0 when nothing was observed. */
+  /** The given percentile, in microseconds; 0 if nothing was observed. */
   percentileUs(percent: number): number {
     const wanted = Math.max(1, Math.ceil((percent / 100) * this.count));
     let seen = 0;
@@ -33,7 +33,10 @@ export class LatencyHistogram {
     return 0;
   }
 
-  /** Powers of two, microseconds, and how many times do not exceed them; those at which the count grows. */
+  /**
+   * Cumulative counts at bounds that are powers of two, in microseconds. Bounds at which the count does not grow are
+   * left out.
+   */
   powers(): readonly (readonly [boundUs: number, count: number])[] {
     const powers: [number, number][] = [];
     let seen = 0;
@@ -49,7 +52,7 @@ export class LatencyHistogram {
   }
 }
 
-/** Of whole microseconds from 1 to 2^30. */
+/** The bucket for a whole number of microseconds from 1 to 2^30. */
 function bucketOf(us: number): number {
   const value = us - 1;
   if (value < STEPS) return value;
@@ -70,7 +73,7 @@ export const TIME_BOUNDS_SECONDS: readonly number[] = Object.freeze([
 
 const BOUNDS_MS = Float64Array.from(TIME_BOUNDS_SECONDS, (seconds) => seconds * 1000);
 
-/** In fixed buckets, as metrics are exported. */
+/** A histogram with fixed buckets, as the metrics export them. */
 export class TimeHistogram {
   /** Count of each bucket alone, not cumulative. */
   readonly counts = new Float64Array(BOUNDS_MS.length + 1);

@@ -30,7 +30,9 @@ export class HotKeys {
   readonly #nowMs: () => number;
   readonly #keys = new Map<string, Counted>();
   readonly #slots = new Float64Array(SLOTS);
-  /** Keys that had the lowest count when it was last looked for, and that count: with many rare keys they are many. */
+  /**
+   * The keys that had the lowest count at the last search, and that count. If many keys are rare, this list is long.
+   */
   #rarest: string[] = [];
   #least = 0;
   #requests = 0;
@@ -68,7 +70,7 @@ export class HotKeys {
     };
   }
 
-  /** The rarest key goes, and its count is where the new one begins: so none that is frequent is missed. */
+  /** Evicts the rarest key. The new key starts at its count, so that no frequent key is missed. */
   #makeRoom(): number {
     if (this.#keys.size < KEYS_MAX) return 0;
     for (;;) {

@@ -1,6 +1,7 @@
 /**
- * The watchdog of the event loop. While one event is worked on, all others wait, requests of other nodes among them: they call a node
- * that works for long in one go unreachable. So every turn of the loop is measured, and one that was long is logged with what ran.
+ * The watchdog of the event loop. While one event is worked on, all others wait, requests of other nodes among them:
+ * those nodes consider a node unreachable if it blocks for long. So every turn of the loop is measured, and one that
+ * was long is logged with what ran.
  *
  *   doing('info') … doing('') … doing('fetch') … turnEnded ─► event-loop-pause ms=2896 cpuMs=2850 mostly=info tookMs=2880 times=64
  */
@@ -10,13 +11,13 @@ import { TimeHistogram } from './histograms.ts';
 
 /** Pauses of this length are logged. */
 const LOGGED_MS = 100;
-/** After a line only a longer pause gets another one for so long: who is overloaded is not to write a log as well. */
+/** For this long after a log line, only a longer pause is logged: an overloaded node must not also flood its log. */
 const QUIET_MS = 10_000;
 /** Work that nobody has given a name. */
 const UNNAMED = 'unnamed work';
 
 interface Spent {
-  /** What is below is of this turn; anything older counts as nothing. */
+  /** The turn that the fields below belong to. Values from an older turn count as zero. */
   turn: number;
   ms: number;
   times: number;
@@ -27,7 +28,7 @@ export class PauseWatch {
   readonly times = new TimeHistogram();
   readonly #clock: Clock;
   readonly #log: Log;
-  /** As many as there are commands, kinds of messages and jobs. */
+  /** One entry per command, kind of message and job. */
   readonly #spent = new Map<string, Spent>();
   #turn = 0;
   #what = '';
@@ -87,9 +88,9 @@ export class PauseWatch {
       named += spent.ms;
       if (spent.ms > most.ms) [mostly, most] = [what, spent];
     }
-    // What has no name counts as one thing beside the others.
+    // All unnamed work counts as one more entry.
     if (busyMs - named > most.ms) [mostly, most] = [UNNAMED, { turn: this.#turn, ms: busyMs - named, times: 1 }];
-    // Where the node did little meanwhile, the machine was busy with something else.
+    // If the node used little CPU during the pause, the machine was busy with something else.
     this.#log(cpuMs * 2 >= busyMs ? 'warn' : 'info', 'event-loop-pause', {
       ms: Math.round(busyMs),
       cpuMs: Math.round(cpuMs),

@@ -2,7 +2,7 @@
 import { Buffer } from 'node:buffer';
 import type { LiveSettings } from '../settings/live-settings.ts';
 
-/** As Redis: so many words of a command, and so many bytes of each, are kept. */
+/** As in Redis, the log keeps a limited number of a command's arguments, and of bytes of each. */
 const WORDS_MAX = 32;
 const WORD_BYTES_MAX = 128;
 const EVENTS_MAX = 160;
@@ -67,7 +67,7 @@ export class SlowLog {
     return this.#commands.length;
   }
 
-  /** The newest first; of a negative number all. */
+  /** The newest commands first. A negative count returns all. */
   commands(count: number): readonly SlowCommand[] {
     return count < 0 ? this.#commands : this.#commands.slice(0, count);
   }

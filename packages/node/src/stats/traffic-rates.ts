@@ -1,6 +1,6 @@
 /**
- * Commands and bytes in a second, as INFO tells them. Looked at with each command, whose time is known anyhow: so there is no timer,
- * and the rates are means over the last second that has passed, or longer when there was no command meanwhile.
+ * Commands and bytes per second, for INFO. The rates are updated with each command, whose time is known anyway, so
+ * there is no timer. They are means over the last full second, or over a longer time if no command came.
  */
 const PERIOD_MS = 1000;
 

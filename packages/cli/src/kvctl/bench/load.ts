@@ -1,6 +1,7 @@
 /**
- * A closed loop of load: each client keeps `pipeline` commands under way, and sends the next ones when all have answered. A
- * latency is from a command's sending to its own answer, so that with a pipeline it holds the wait behind the ones before.
+ * A closed loop of load: each client keeps `pipeline` commands under way, and sends the next ones when all have
+ * answered. A latency is from a command's sending to its own answer, so in a pipeline it includes the wait for earlier
+ * commands.
  */
 import type { LoadConnection } from '../connection.ts';
 import { Latencies, type LatencySummary } from './latencies.ts';
@@ -11,7 +12,7 @@ export type Workload = (typeof WORKLOADS)[number];
 
 export interface LoadOptions {
   readonly workload: Workload;
-  /** Infinity: as long as `durationMs` says. */
+  /** Infinity means: run for `durationMs`. */
   readonly requests: number;
   readonly durationMs: number;
   readonly pipeline: number;
@@ -134,7 +135,7 @@ class Load {
   }
 }
 
-/** Larger than any number of keys, so that its multiples meet each of them before any comes again. */
+/** A prime larger than any number of keys, so that its multiples visit every key before one repeats. */
 const PRIME = 2_654_435_761;
 
 /** The same keys in the same order in every run, each once in `keys` requests, but not side by side. */

@@ -1,4 +1,6 @@
-/** How far a benchmark is, on stderr and only when somebody watches: the only file that imports cli-progress. */
+/**
+ * The progress bar of a benchmark, on stderr and only in a terminal. This is the only file that imports cli-progress.
+ */
 import { SingleBar } from 'cli-progress';
 
 export interface Progress {
@@ -8,7 +10,7 @@ export interface Progress {
 
 export const NO_PROGRESS: Progress = { update: () => {}, stop: () => {} };
 
-/** The library's own way to end at Ctrl-C would let the load go on. */
+/** The library's own Ctrl-C handling would leave the load running. */
 const SETTINGS = { clearOnComplete: true, hideCursor: true, gracefulExit: false } as const;
 
 /** Draws until stopped, and then leaves no trace. */

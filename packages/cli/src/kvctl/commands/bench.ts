@@ -37,7 +37,7 @@ export function addBench({ add, terminal, environment }: KvctlBuilder): void {
   });
 }
 
-/** The first Ctrl-C ends the load and not the program: what was measured until then is told. */
+/** The first Ctrl-C ends the load but not the program, which prints what it has measured so far. */
 async function runBench(
   options: BenchOptions,
   target: ConnectionTarget,
@@ -94,7 +94,7 @@ interface Watching {
 }
 
 async function measure(options: BenchOptions, target: ConnectionTarget, watching: Watching): Promise<LoadResult> {
-  // What the first is refused for, all would be.
+  // Connect one client first: if it is refused, all would be.
   const first = await connectForLoad(target);
   const opened = await Promise.allSettled(Array.from({ length: options.clients - 1 }, () => connectForLoad(target)));
   const clients = [first, ...opened.flatMap((result) => (result.status === 'fulfilled' ? [result.value] : []))];

@@ -18,7 +18,7 @@ const BAR_WIDTH = 30;
 /** What a node fetches in a second beside its requests, measured on a small machine (docs/decisions/0027). */
 const MIB_PER_SECOND = 10;
 const MIB = 1024 * 1024;
-/** Also without any data the rings follow each other. */
+/** A change takes this long even without data, because it goes through several rings. */
 const LEAST_MS = 60_000;
 
 /** What is said of a data centre that comes or goes. */
@@ -32,7 +32,7 @@ const STANDINGS = {
   left: 'is about to go',
 } as const;
 
-/** How many words each action takes behind it. */
+/** How many arguments each action takes. */
 const ACTIONS = {
   status: [0, 0, ''],
   join: [1, 64, 'the names of nodes that ask to join'],
@@ -53,7 +53,7 @@ const ACTIONS = {
   force: [0, 1, 'nothing, or the word yes'],
 } as const satisfies Readonly<Record<string, readonly [number, number, string]>>;
 type Action = keyof typeof ACTIONS;
-/** What stands behind an action that takes other things than names. */
+/** The usage text of actions whose arguments are not only names. */
 const WORDS: Partial<Record<Action, string>> = { weight: 'NAME NUMBER', zone: 'NAME ZONE', throttle: 'MIB' };
 
 interface MemberOfRing {
@@ -74,28 +74,28 @@ export interface ClusterState {
   readonly change?: {
     readonly state: 'staged' | 'moving' | 'paused';
     readonly members: readonly Pick<MemberOfRing, 'id' | 'weight' | 'zone'>[];
-    /** Names of the members as they were; nodes of an earlier version do not tell. */
+    /** The names of the members before the change. Older versions do not report them. */
     readonly before?: readonly string[];
-    /** Copies of slots that have yet to come to their new owners; absent while it is staged. */
+    /** Copies of slots that have not reached their new owners yet; absent while the change is staged. */
     readonly left?: number;
     readonly moving?: number;
     /** 0: no limit. */
     readonly mibPerSecond: number;
     readonly waitsFor: readonly string[];
-    /** Those of them that the node which was asked cannot reach; nodes of an earlier version do not tell. */
+    /** The members that the asked node cannot reach. Older versions do not report them. */
     readonly silent?: readonly string[];
-    /** Of each one that comes or goes as a whole, how far it is. */
+    /** The progress of each data centre that joins or leaves as a whole. */
     readonly datacenters?: Readonly<Record<string, keyof typeof STANDINGS>>;
   };
   readonly applicants: readonly Pick<MemberOfRing, 'id' | 'host' | 'port'>[];
 }
 
-/** What it means to go on without members that are gone. */
+/** The consequences of continuing without members that are gone. */
 interface Forced {
   readonly isForced: boolean;
   readonly staying: readonly string[];
   readonly lost: readonly string[];
-  /** Of which nobody who stays has a copy. */
+  /** Slots of which no remaining member has a copy. */
   readonly slotsLost: number;
 }
 
@@ -103,9 +103,9 @@ interface Plan {
   readonly copies: number;
   readonly keys: number;
   readonly bytes: number;
-  /** Copies that each key should have. Nodes of an earlier version tell none of these three. */
+  /** Copies that each key should have. Older versions report none of these three fields. */
   readonly replicas?: number;
-  /** Of which two copies would be in one zone. */
+  /** Slots that would have two copies in one zone. */
   readonly slotsSharingZone?: number;
   /** 0: no limit. */
   readonly mibPerSecond?: number;
@@ -130,7 +130,7 @@ export function addCluster({ add, run, environment }: KvctlBuilder): void {
     'kvctl cluster lost node-3             # its machine is gone for good',
     'kvctl cluster force                   # half of the members are gone for good: what going on without them means',
   ])
-    // Not by `choices()`: its error names all of them, and not the one that was meant.
+    // Do not use `choices()`: its error lists all actions instead of suggesting the one that was meant.
     .addArgument(Object.assign(new Argument('<action>', 'what to do'), { argChoices: Object.keys(ACTIONS) }))
     .addArgument(new Argument('[names...]', 'members and nodes that it is about'));
   cluster.action((word: string, names: readonly string[]) => {
@@ -297,7 +297,7 @@ function printPlan(context: CommandContext, plan: Plan): number {
   return EXIT_CODES.ok;
 }
 
-/** As long as the node that gets most needs for it. */
+/** Estimates the duration from the node that receives the most data. */
 function timeOf({ copies, bytes, members, mibPerSecond = 0 }: Plan): readonly string[] {
   if (copies === 0) return [];
   const most = (bytes / copies) * Math.max(...members.map(({ gains }) => gains));
@@ -313,7 +313,7 @@ function dangersOf({ members, replicas = 0, slotsSharingZone = 0 }: Plan): reado
   return [...(copies < replicas ? [few] : []), ...(slotsSharingZone > 0 ? [near] : [])];
 }
 
-/** Until the change is over. What it shows is redrawn in a terminal, and told every few seconds elsewhere. */
+/** Shows progress until the change is over: redrawn in a terminal, otherwise printed every few seconds. */
 async function watch(context: CommandContext, look: () => Promise<ClusterState>): Promise<number> {
   const { terminal, json } = context;
   const beganMs = Date.now();
@@ -336,7 +336,7 @@ async function watch(context: CommandContext, look: () => Promise<ClusterState>)
 }
 
 interface Progress {
-  /** Copies of slots since the watch began, of all that were to move then. */
+  /** Copies of slots moved since the watch began, out of all that had to move then. */
   readonly moved: number;
   readonly all: number;
   readonly elapsedMs: number;

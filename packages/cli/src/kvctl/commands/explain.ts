@@ -57,7 +57,7 @@ function requestLines(request: ExplainedRequest): readonly string[] {
     ],
     ['took', milliseconds(request.us)],
   ]);
-  // Who answered first stands first; who was not asked, last.
+  // Sort by the time of the answer. Replicas that were not asked come last.
   const inTurn = replicas.toSorted((left, right) => (left.us ?? Infinity) - (right.us ?? Infinity) || 0);
   const held = inTurn.map(({ node, role, state, values, context, us, note }) => [
     ...[node, role, state, String(values ?? '-'), us === null ? '-' : milliseconds(us), context ?? '-', note],

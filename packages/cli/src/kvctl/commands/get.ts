@@ -36,7 +36,7 @@ export async function runGet(
   return EXIT_CODES.ok;
 }
 
-/** What tells of all that is in it, by type. */
+/** For each type, the command that reads the whole collection. */
 const ALL_OF: Readonly<Record<string, readonly [command: string, ...options: string[]]>> = {
   hash: ['HGETALL'],
   set: ['SMEMBERS'],
@@ -55,7 +55,7 @@ async function runCollection(context: CommandContext, key: string): Promise<numb
   return EXIT_CODES.ok;
 }
 
-/** Of a hash its fields with their values, of a sorted set its members with their scores. */
+/** One row per part: a hash field with its value, a sorted-set member with its score. */
 function rowsOf(reply: Reply): readonly (readonly string[])[] {
   const text = (value: unknown): string => (Buffer.isBuffer(value) ? value.toString('utf8') : String(value));
   if (Array.isArray(reply)) return reply.map((item) => (Array.isArray(item) ? item.map(text) : [text(item)]));
@@ -76,12 +76,12 @@ async function runSiblings(command: CommandContext, key: string, local: boolean)
   return EXIT_CODES.ok;
 }
 
-/** As a shell needs it. */
+/** Quotes the word for a shell. */
 function quoted(word: string): string {
   return /^[\w./:@{}-]+$/.test(word) ? word : `'${word.replaceAll("'", `'\\''`)}'`;
 }
 
-/** Said on stderr, so that `$(kvctl get k)` stays empty. */
+/** Prints to stderr, so that `$(kvctl get k)` stays empty. */
 export function notFound(context: CommandContext, key: string, more: object = {}): number {
   if (context.json) print(context, { key, found: false, ...more }, []);
   else context.terminal.err(`kvctl: there is no key '${key}'`);

@@ -3,7 +3,7 @@ import { formatTable } from '../../output.ts';
 import { type CommandContext, print } from '../context.ts';
 import { hintsOf } from '../replies.ts';
 
-/** Before the name of a data centre as a whole: any of its nodes may be given those hints. */
+/** The prefix of a target that is a whole data centre. Any of its nodes may be given those hints. */
 const DATACENTER_SIGN = '@';
 
 /** `kvctl hints`: by target, what this node keeps for members that were absent. */

@@ -5,7 +5,7 @@ import { connect, type ConnectionTarget } from '../connection.ts';
 import { type CommandContext, numberFlag, print } from '../context.ts';
 import { parseJson } from '../replies.ts';
 
-/** Of each node: what is frequent in the cluster is so at some node. */
+/** How many entries each node is asked for. A key that is frequent in the cluster is frequent at some node. */
 const ASKED = 100;
 
 interface Hot {

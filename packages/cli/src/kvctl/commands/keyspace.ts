@@ -1,4 +1,4 @@
-/** `kvctl keyspace list | show KEY | set PREFIX … | unset PREFIX`: what holds for keys by their prefix. */
+/** `kvctl keyspace list | show KEY | set PREFIX … | unset PREFIX`: settings for keys by their prefix. */
 import type { Keyspace, KeyspaceChange, KeyspaceChanged, KeyspaceTarget } from '@kvd/client';
 import { Argument, Option, typedFlags } from '../../command-line.ts';
 import { CliError } from '../../errors.ts';
@@ -15,10 +15,10 @@ const ACTIONS = ['list', 'show', 'set', 'unset'] as const;
 type Action = (typeof ACTIONS)[number];
 
 const COUNTS = ['r', 'w', 'pr', 'pw', 'dw'] as const;
-/** Flags of `set` alone. */
+/** Flags that only `set` takes. */
 const SETTINGS = ['n', ...COUNTS, 'requestTimeout', 'strict', 'sloppy', 'durability', 'rule', 'preset'] as const;
 const PRESETS = ['quorum', 'fast-read', 'fast-write', 'eventual', 'one-of-n', 'local-quorum', 'each-quorum'] as const;
-/** No cluster has so many replicas; the node says how many there are. */
+/** No cluster has this many replicas. The node checks the real limit. */
 const COUNT_MAX = 1000;
 
 export function addKeyspace({ add, run }: KvctlBuilder): void {
@@ -57,7 +57,7 @@ export function addKeyspace({ add, run }: KvctlBuilder): void {
   });
 }
 
-/** Before a node is asked for anything. */
+/** Checks the arguments before any node is contacted. */
 function checkUsage(action: Action, prefix: string | undefined, flags: Flags): void {
   const wants = { list: 'nothing', show: 'a key', set: 'a prefix or --default', unset: 'a prefix or --default' }[
     action
@@ -164,7 +164,7 @@ function printOne(context: CommandContext, keyspace: ShownKeyspace): number {
   return EXIT_CODES.ok;
 }
 
-/** Not an error: the others hear of it by themselves. */
+/** Members that lack the change are not an error: they get it later automatically. */
 function printChanged(context: CommandContext, changed: KeyspaceChanged): number {
   const { members, holders, missing } = changed;
   const held = `${holders.length} of ${members} members hold it`;

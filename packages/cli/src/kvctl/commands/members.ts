@@ -20,7 +20,7 @@ export function memberTable(members: readonly MemberStatus[]): readonly string[]
     ...(hasZones ? [zone ?? '-'] : []),
     state,
     reachable === undefined ? '-' : reachable ? 'yes' : 'no',
-    // Of a dead one only what it said last is known.
+    // For a dead member, only its last report is known.
     state === 'dead' ? '-' : health,
   ]);
   const places = [...(hasDatacenters ? ['DATA CENTRE'] : []), ...(hasZones ? ['ZONE'] : [])];

@@ -9,7 +9,7 @@ interface Entry {
   readonly value: string | Buffer;
 }
 
-/** A deadline has no timer: about 1000 years, far below what nodes take. */
+/** About 1000 years, far below what nodes accept. A deadline needs no timer, so the limit of timers does not apply. */
 const LIFETIME_MS_MAX = 1000 * 366 * 86_400_000;
 
 /** The word that was typed or, with `--stdin`, the bytes of standard input. Throws CliError CLI_BAD_USAGE. */

@@ -5,7 +5,7 @@ import { datacentersOf, hintsOf, parseInfo, parseJson, parseMembers, textOf } fr
 import type { ClusterState } from './cluster.ts';
 import { memberTable } from './members.ts';
 
-/** `kvctl status`: exit code 1 when something is wrong, so that a script need not read. */
+/** `kvctl status`: exits with 1 if something is wrong, so that a script need not parse the output. */
 export async function runStatus(context: CommandContext): Promise<number> {
   const { connection } = context;
   const info = parseInfo(textOf(await connection.command('INFO')));
@@ -31,7 +31,7 @@ function lines({ members, cluster }: ClusterView, problems: readonly Problem[]):
   return [summary, ...memberTable(members), ...told, ...(problems.length === 0 ? ['all is well'] : [])];
 }
 
-/** Nothing is wrong then. Each copy stays where it is until the next one is whole. */
+/** A running change is not a problem: each copy stays where it is until the new one is whole. */
 function changeLines(change: ClusterState['change']): readonly string[] {
   if (change === undefined || change.state === 'staged') return [];
   const how = change.state === 'paused' ? 'paused' : 'under way';

@@ -137,7 +137,7 @@ class Meter {
     this.#progress = progress;
   }
 
-  /** One operation, begun at `startMs`; answers how many there are now. */
+  /** Records one operation that began at `startMs`. Returns the number of operations so far. */
   add(startMs: number): number {
     this.#latencies.record(performance.now() - startMs);
     if (++this.#operations % OPERATIONS_PER_TURN === 0) this.#progress.update(this.#operations, this.#perSecond());

@@ -9,7 +9,9 @@ export function escapeBytes(bytes: Uint8Array): string {
   return text.replace(/[^ -~]|\\/g, (letter) => (letter === '\\' ? '\\\\' : escapeByte(letter.charCodeAt(0))));
 }
 
-/** What `escapeBytes` made, and `\n`, `\r`, `\t`, `\0`; other text is UTF-8. Throws CliError CLI_BAD_USAGE. */
+/**
+ * Reverses `escapeBytes`, and also reads `\n`, `\r`, `\t`, `\0`; other text is UTF-8. Throws CliError CLI_BAD_USAGE.
+ */
 export function unescapeBytes(text: string): Buffer {
   const parts = text.match(/\\x[0-9a-f]{2}|\\.?|[^\\]+/giu) ?? [];
   return Buffer.concat(parts.map((part) => (part.startsWith('\\') ? unescapeOne(part) : Buffer.from(part))));

@@ -2,7 +2,7 @@
 import type { Terminal } from '../../terminal.ts';
 
 export interface DatabaseContext {
-  /** As it was typed. */
+  /** The directory as the user typed it. */
   readonly directory: string;
   readonly flags: Readonly<Record<string, unknown>>;
   readonly json: boolean;

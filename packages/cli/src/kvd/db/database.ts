@@ -1,10 +1,10 @@
-/** A directory of the engine as the tools meet it: found, opened with what it was written with, and what goes wrong in words. */
+/** Finds an engine directory for the tools, opens it with what it was written with, and explains errors. */
 import { pathToFileURL } from 'node:url';
 import { directoryKind, Engine, type EngineOptions, inspect, LsmError } from '@kvd/node/engine';
 import { CliError } from '../../errors.ts';
 import { EXIT_CODES } from '../../exit-codes.ts';
 
-/** What the system says of a directory that no second try makes usable. */
+/** System errors for a directory that a retry cannot fix. */
 const UNUSABLE: Readonly<Record<string, string>> = {
   ENOTDIR: 'it, or a part of that path, is a file and no directory',
   EACCES: 'this user may not read and write there',
@@ -44,7 +44,7 @@ export function withoutSlash(path: string): string {
   return path.replace(/\/+$/, '');
 }
 
-/** As `npm start` leaves it. */
+/** Whether the directory holds the directories of nodes, as `npm start` creates them. */
 function hasNodes(directory: string): boolean {
   return directoryKind(`${directory}/node-1/engine`) === 'engine';
 }
@@ -78,7 +78,7 @@ export async function withDatabase<T>(
       isDone = true;
       return result;
     } finally {
-      // What went wrong first is what must be told.
+      // Report the first error, not a later one from closing.
       await engine.close().catch((error: unknown) => {
         if (isDone) throw error;
       });
@@ -103,7 +103,7 @@ function guardedSync<T>(directory: string, body: () => T): T {
   }
 }
 
-/** An error that is none of the engine's stays as it is. */
+/** An error that is not from the engine is returned unchanged. */
 export function describeDatabaseError(error: unknown, directory: string): unknown {
   if (!(error instanceof LsmError)) return error;
   const { code, message } = error;

@@ -38,7 +38,7 @@ export async function runDump(context: DatabaseContext): Promise<number> {
   return EXIT_CODES.ok;
 }
 
-/** A reader that goes away, as `head` does, ends it. */
+/** Stops when the reader goes away, as `head` does. */
 async function writeLines(
   entries: AsyncIterable<[Buffer, Buffer]>,
   lineOf: (key: Buffer, value: Buffer) => string,
@@ -50,7 +50,7 @@ async function writeLines(
     if (lines.length < LINES_PER_WRITE) continue;
     terminal.out(lines.join('\n'));
     lines = [];
-    // The turn in which the system says that the pipe is broken.
+    // Wait one turn, in which the system can report a broken pipe.
     await (terminal.drained?.() ?? undefined);
     await new Promise((resolve) => setImmediate(resolve));
     if (terminal.isGone === true) return;
@@ -65,7 +65,7 @@ function lineMaker(options: DumpOptions, json: boolean): (key: Buffer, value: Bu
   return keysOnly ? (key) => escapeBytes(key) : (key, value) => `${escapeBytes(key)}\t${escapeBytes(value)}`;
 }
 
-/** What cannot be decoded is shown as it is: a tool for looking must not stop at what it was called to look at. */
+/** An entry that cannot be decoded is shown raw: an inspection tool must not stop at the damage it is meant to show. */
 function decodedLine(key: Buffer, value: Buffer, { keysOnly }: DumpOptions, json: boolean): string {
   const { entry, problem } = attempt(key, value);
   if (entry === undefined) {

@@ -1,4 +1,4 @@
-/** `kvd db`: looks at the engine's directories and mends them, while no node has them. What each does is in its own file. */
+/** `kvd db`: inspects and repairs engine directories while no node uses them. Each subcommand has its own file. */
 import { Argument, type Command, Option, typedFlags } from '../../command-line.ts';
 import { formatJson } from '../../output.ts';
 import type { Terminal } from '../../terminal.ts';

@@ -1,4 +1,7 @@
-/** `kvd db repair DIR`: what is damaged; with `--salvage` all that is whole goes into a new directory, and what was lost is told. */
+/**
+ * `kvd db repair DIR`: reports damage. With `--salvage` it copies all intact data to a new directory and reports what
+ * was lost.
+ */
 import { type Loss, NodeFileSystem, salvage, salvageNode, type SalvageReport, verifyDirectory } from '@kvd/node/engine';
 import { pathToFileURL } from 'node:url';
 import { CliError } from '../../errors.ts';
@@ -67,7 +70,7 @@ async function salvageEngine(context: DatabaseContext, path: string, into: strin
 interface Saved {
   readonly path: string;
   readonly report: SalvageReport;
-  /** Absent: in place, and the old files are `aside`. */
+  /** If absent, the repair is in place and the old files are moved `aside`. */
   readonly into?: string | undefined;
   readonly aside: string;
 }
