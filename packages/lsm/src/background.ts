@@ -45,11 +45,14 @@ import { LEVEL0_OVERDRAFT, writeDelayMs, type WriteStall } from './writes/write-
 const RETRY_DELAY_MS = 100;
 const RETRY_DELAY_MAX_MS = 30_000;
 const ROOM_LOOK_MS = 1000;
-/** A program that opens, writes and closes again and again would else never have one done. */
+/**
+ * How long a running compaction may take to finish at close. Without this wait, a program that opens, writes and closes
+ * again and again would never complete one.
+ */
 const COMPACTION_ENDS_MS = 1000;
 /** How often a job that fails may be given twice the outputs: each is a file number, a salt, and a file to look for afterwards. */
 const GENEROSITY_DOUBLINGS_MAX = 5;
-/** Failures in a row after which the engine is degraded; it still tries, and says so to who asks. */
+/** Failures in a row after which the engine is degraded. It keeps trying, and reports the state when asked. */
 const STRIKES = 3;
 
 export interface BackgroundDependencies {
@@ -73,7 +76,7 @@ export interface BackgroundDependencies {
   readonly space: SpaceWatch;
   readonly log: EngineLog | undefined;
   readonly events: EventHub;
-  /** Called when a sealed memtable went. */
+  /** Called when a sealed memtable has been dropped. */
   readonly onRoom: () => void;
   /** Called each time that work has failed again, from the third time in a row on. */
   readonly onDegraded: (error: LsmError) => void;
@@ -81,11 +84,11 @@ export interface BackgroundDependencies {
 
 type Expected = Pick<JobCheck, 'entriesExpected' | 'rangeDeletesExpected'>;
 
-/** Of each there is one at a time at most. All that changes tables which are there counts as compaction. */
+/** At most one job of each kind runs at a time. Anything that changes existing tables counts as compaction. */
 type Work = 'flush' | 'compact';
 
 class Failures {
-  /** In a row. */
+  /** Failures in a row. */
   strikes = 0;
   /** Runs until the work is tried again. */
   retry: TimerHandle | undefined;
@@ -207,8 +210,8 @@ export class Background {
   }
 
   /**
-   * Keeps compactions away from the table that the error names, if it is damage. True when that is news. One that the file system has failed to read is
-   * looked at again later.
+   * Keeps compactions away from the table that the error names, if the error is damage. True if the damage was not
+   * known. A table that the file system failed to read is checked again later.
    */
   quarantine(error: unknown): boolean {
     this.#doubted.add(error);
@@ -220,12 +223,12 @@ export class Background {
     return true;
   }
 
-  /** All of the table could be read: compactions may have it, whatever was wrong before. */
+  /** The whole table could be read, so compactions may use it again, whatever was wrong before. */
   foundWhole(tableNumber: number): void {
     if (this.#quarantine.lift(tableNumber)) this.#pokeLater();
   }
 
-  /** There is other work to do. A read found that: the job is not for its call to start. */
+  /** A read found new work. The job starts later, not inside the read's call. */
   #pokeLater(): void {
     this.#picker.forget();
     this.#dependencies.timers.defer(() => this.poke());
@@ -312,7 +315,7 @@ export class Background {
     }
   }
 
-  /** Beside a compaction, flushes go on until level 0 is several times full: then whoever writes has to wait for it. */
+  /** While a compaction runs, flushes go on until level 0 is several times full. Then writers must wait for it. */
   #startFlush(): void {
     const { tree, options } = this.#dependencies;
     const sealed = tree.sealed.at(-1);
@@ -325,7 +328,8 @@ export class Background {
   #startCompaction(): void {
     const next = this.#running.has('compact') || this.#isPaused ? undefined : this.#pick();
     if (next === undefined) return;
-    // While a flush is to be tried again no other table is written. Hidden ones may go: a full disk may get its room from them alone.
+    // While a flush waits for a retry, no other table is written. Hidden tables may still be removed: on a full disk
+    // that may be the only way to get room.
     const writes = next.type === 'compact' || next.type === 'mend';
     if (this.#isFlushRetrying && (writes || !this.#dependencies.space.hasRoomForEdit())) return;
     this.#running.add('compact');
@@ -347,13 +351,13 @@ export class Background {
     });
   }
 
-  /** How much a compaction writes nobody knows before, so any size is tried, until one finds no room. */
+  /** The output size of a compaction is not known in advance, so any size is tried until one finds no room. */
   #compactionBytesMax(): number {
     if (!this.#isShortOfRoom) return Number.POSITIVE_INFINITY;
     return this.#dependencies.space.roomForCompactionBytes() / Math.max(1, this.#failures.compact.strikes);
   }
 
-  /** What somebody asked for waits for the flushes that are due: it may be about what they write. */
+  /** Manual work waits for the flushes that are due, because it may concern the tables that they write. */
   #pick(): TableWork | undefined {
     const { versions, sealed } = this.#dependencies.tree;
     const asked = sealed.length > 0 ? undefined : this.#manual.pick(versions.current);
@@ -408,7 +412,9 @@ export class Background {
     );
   }
 
-  /** In its level, where it was. What is lost is noted before the table goes, so that nobody takes it for deleted. */
+  /**
+   * Rewrites the table in its level. Losses are recorded before the old table goes, so they are not taken for deletes.
+   */
   #mend({ level, table, lost }: TableWork & { readonly type: 'mend' }): void {
     const { tree, snapshots } = this.#dependencies;
     const version = tree.versions.current;
@@ -436,7 +442,7 @@ export class Background {
     });
   }
 
-  /** Nobody can see anything of them. */
+  /** Removes tables of which no reader can see anything. */
   #excise(tables: readonly TablePlace[]): void {
     this.#install('compact', { removed: tables }, () => {
       this.#counters.excisedTables += tables.length;
@@ -472,7 +478,7 @@ export class Background {
     this.#counters.lastThreadId = result.threadId;
   }
 
-  /** `failed`: the edit could not be made, and nothing else is wrong. So it may be with an ingestion alone. */
+  /** `failed` is called if the edit could not be made and nothing else is wrong. Only an ingestion can end that way. */
   #install(work: Work, edit: VersionEdit, installed: () => void, failed: (error: Error) => void = () => {}): void {
     this.#dependencies.tree.versions.apply(edit, (error) => {
       this.#running.delete(work);
@@ -509,7 +515,7 @@ export class Background {
     this.#counters.failures++;
     this.#emit({ type: 'error', error: problem instanceof Error ? problem : new Error(String(problem)) });
     if (this.quarantine(problem)) {
-      // Without the damaged table there is nothing to wait for.
+      // The damaged table is left out from now on, so there is nothing to wait for.
       this.#answerWaiting();
       return;
     }
@@ -526,7 +532,8 @@ export class Background {
     if (isNoSpace(problem) && job.type === 'compact') this.#isShortOfRoom = true;
     if (failures.strikes >= STRIKES) {
       this.#degrade(failures.strikes, problem);
-      // A flush needs less room than a compaction: deletes wait for it, and must not be refused for the other.
+      // A flush needs less room than a compaction. Deletes wait for a flush, and must not be refused because a
+      // compaction found no room.
       if (job.type === 'flush' || !isNoSpace(problem)) this.#dependencies.onDegraded(this.#degraded as LsmError);
     }
     if (!this.#stopped) {
@@ -546,7 +553,7 @@ export class Background {
     this.#answerWaiting();
   }
 
-  /** Told once, not with each retry: the first job that succeeds ends it. */
+  /** Reported once, not with each retry. The first job that succeeds ends the degraded state. */
   #degrade(strikes: number, cause: unknown): void {
     const why = messageOf(cause);
     const message = `background work failed ${strikes} times in a row: ${why}`;
@@ -574,7 +581,7 @@ export class Background {
     const before = stall.delayMs;
     stall.setDelay(this.#stopped ? 0 : writeDelayMs(options, pressure));
     const { delayMs } = stall;
-    // Not inside the write that made it so: a listener may write, too.
+    // Deferred: a listener may write, and must not do so inside the write that caused the stall.
     if (before > 0 !== delayMs > 0) this.#dependencies.timers.defer(() => this.#emit({ type: 'stall', delayMs }));
   }
 }

@@ -1,4 +1,4 @@
-/** How the engine tells its operator what nobody waits for as an answer. */
+/** How the engine tells its operator about things that no caller waits for. */
 
 /**
  * `warning`: something to know, nothing to do. `error`: the engine cannot do its work until an operator helps; `cause` is

@@ -42,7 +42,7 @@ export interface EngineDependencies {
   readonly timers: Timers;
   readonly random: Random;
   readonly tasks: TaskRunner;
-  /** Told of what an operator should know: doubt about the log's tail, failed background work. */
+  /** Receives what an operator should know: doubt about the log's tail, failed background work. */
   readonly log?: EngineLog | undefined;
 }
 
@@ -71,7 +71,7 @@ export interface EngineParts {
   readonly leaks: LeakWatch;
   readonly space: SpaceWatch;
   readonly rewrites: Rewrites;
-  /** While the disk has no room for writes: what ends that. */
+  /** Set while the disk has no room for writes. It resumes writing when there is room. */
   readonly resumption?: Resumption | undefined;
 }
 
@@ -86,7 +86,7 @@ export async function openParts(
   try {
     return await openLocked(directory, options, { ...dependencies, tasks }, lock);
   } catch (error) {
-    // Why it cannot be opened says more than why the lock file stays.
+    // The reason why the open failed matters more than the reason why the lock file stays.
     await problemOf(() => lock.release());
     throw asLsmError(error, directory);
   }
@@ -181,11 +181,11 @@ interface Base {
   readonly snapshots: SnapshotList;
   /** Raised by a try that found no room: a file number is not used again. */
   fileNumberMin: number;
-  /** Names that were there before a try that came to no end, until what it has made is removed. */
+  /** The names that existed before an unfinished attempt. Set until the files of that attempt are removed. */
   namesBefore?: ReadonlySet<string> | undefined;
 }
 
-/** From the files to what works on them. What it made goes again when it found no room, or could open no more files. */
+/** Builds the parts from the files. Removes what it made if it finds no room or can open no more files. */
 async function openOnce(base: Base): Promise<EngineParts> {
   removeMade(base);
   const { directory, options, open, fileNumberMin } = base;
@@ -207,7 +207,7 @@ async function openOnce(base: Base): Promise<EngineParts> {
   }
 }
 
-/** Throws where no file can be opened to see what may go: then the next try begins with it. */
+/** Throws if no file can be opened to see what may be removed. The next attempt then begins with this step. */
 function removeMade(base: Base): void {
   const { directory, tables, fileNumberMin, namesBefore } = base;
   const { fileSystem, log } = base.dependencies;
@@ -224,7 +224,7 @@ function assertRoom(fileSystem: FileSystem, directory: string): void {
   throw new LsmError('LSM_NO_SPACE', `${directory}: the disk is full, ${space.freeBytes} bytes are free`);
 }
 
-/** What there is is read, and written to once there is room (resumption.ts). A directory that holds nothing is refused. */
+/** Opens on a full disk: reads work now, and writes once there is room (resumption.ts). Refuses an empty directory. */
 async function openFull(base: Base, why: unknown): Promise<EngineParts> {
   const { directory, health, events } = base;
   const { fileSystem, timers, log } = base.dependencies;
@@ -243,7 +243,7 @@ async function openFull(base: Base, why: unknown): Promise<EngineParts> {
     open: () => openOnce(base),
     onOpened: (whole) => {
       reading.space.close();
-      // What it would still do would go by tables as they were.
+      // Stop it: any further work would be based on the old tables.
       reading.background.stop(() => {});
       whole.versions.replace(reading.versions);
       health.resume();
@@ -373,7 +373,7 @@ function assemble(base: Base, writers: Writers, { state, memtables, report }: Re
     onRoom,
     onDegraded: (error) => patientWrites.refuse(error),
   });
-  // Deletes that were not worth a rewrite are, once the disk is nearly full.
+  // Deletes that were not worth a rewrite become worth it when the disk is nearly full.
   events.subscribe(({ type }) => type === 'space' && background.poke());
   health.onFailure((error) => {
     logs.abandon(error);

@@ -25,7 +25,7 @@ export interface EngineStats {
     readonly flushes: number;
     readonly compactions: number;
     readonly moves: number;
-    /** Tables that went unread, since range deletes hid all of them. */
+    /** Tables that were removed unread, because range deletes hid all their entries. */
     readonly excisedTables: number;
     readonly failures: number;
     readonly bytesRead: number;

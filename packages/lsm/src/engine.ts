@@ -1,5 +1,5 @@
 /**
- * An embedded ordered key-value store in one directory. This file is the surface: checks at the door, promises around
+ * An embedded ordered key-value store in one directory. This file is the surface: argument checks, promises around
  * callbacks; the work is in write-path.ts, read-path.ts and background.ts.
  *
  * A write is visible to every read as soon as the call returns. It survives what its durability says once its promise is
@@ -65,7 +65,7 @@ const BYTES_PER_TURN = 1024 * 1024;
 const EMPTY = Buffer.alloc(0);
 
 export class Engine {
-  /** Replaced once at most: when the disk was full at first and then no more. */
+  /** Replaced at most once: when the disk was full at open and later has room. */
   #parts: EngineParts;
   /** Made by the engine itself, so closed by it. */
   readonly #ownTasks: WorkerRunner | undefined;
@@ -130,7 +130,7 @@ export class Engine {
     return this.getSync(key, options);
   }
 
-  /** As `get`, at once: reads the disk if it must. */
+  /** Like `get`, but synchronous. Reads the disk if it must. */
   getSync(key: Uint8Array, options?: ReadOptions): Buffer | undefined {
     checkKey(key);
     checkCallOptions('read', options);
@@ -208,7 +208,7 @@ export class Engine {
   /**
    * As `write`, without a promise. `done` runs once and must not throw: with nothing, with LSM_CLOSED or LSM_BUSY
    * (certainly nothing happened), LSM_IO as `put`, or with LSM_DURABILITY_LOST. With durability `memory` it may run before the return.
-   * `WriteBatch.waitForRoom` asks for patience in place of LSM_BUSY.
+   * `WriteBatch.waitForRoom` makes it wait instead of failing with LSM_BUSY.
    */
   commit(batch: WriteBatch, durability: Durability, done: Done): void {
     this.#checkBatch(batch);
@@ -323,7 +323,8 @@ export class Engine {
   /**
    * Takes in tables that `TableBuilder` wrote, all of them or none. They are read whole first, a piece at a time; then their
    * keys count as written, after what was written meanwhile. The files are linked: on the same file system, and free to be
-   * removed afterwards. Rejects with LSM_OPTIONS for tables that overlap or are others, LSM_CORRUPTION, LSM_IO, LSM_CLOSED.
+   * removed afterwards. Rejects with LSM_OPTIONS for tables that overlap or were not written by `TableBuilder`,
+   * LSM_CORRUPTION, LSM_IO, LSM_CLOSED.
    */
   async ingest(paths: readonly string[]): Promise<void> {
     const { health } = this.#parts;
@@ -339,8 +340,9 @@ export class Engine {
   }
 
   /**
-   * For who was thrown something by a read. A damaged table is kept away from compactions, and `corruption` is told. One that the file system has failed to
-   * read is read again after ten seconds: what it still cannot read counts as damaged. Any other error is passed over.
+   * Reports an error that a read has thrown. A damaged table is kept away from compactions, and a `corruption` event is
+   * sent. A table that the file system has failed to read is read again after ten seconds; what is still unreadable
+   * counts as damaged. Any other error is ignored.
    */
   report(error: unknown): void {
     if (this.#parts.health.refusal === undefined) this.#parts.background.quarantine(error);
@@ -358,7 +360,7 @@ export class Engine {
     const onLost: OnLost = (ranges, done) => void lost(ranges).then(() => done(), done);
     const pick = (version: Version): TableWork | undefined => {
       for (const [level, tables] of version.levels.entries()) {
-        // What was ingested has its sequence from the MANIFEST, which only a sound walk applies.
+        // An ingested table gets its sequence from the MANIFEST, and only a walk over an undamaged table applies it.
         const table = tables.find((each) => background.damaged.has(each) && each.globalSequence === 0);
         if (table !== undefined) return { type: 'mend', level, table, lost: onLost };
       }
@@ -386,13 +388,13 @@ export class Engine {
     try {
       lock.check();
     } catch (error) {
-      // A disk that cannot be read for a moment is no other disk.
+      // A temporary read error does not mean that the disk was replaced.
       if (errorCode(error) === 'EBUSY')
         health.fail(error, `${this.#parts.directory} was removed, or another process has it`);
     }
   }
 
-  /** What happens behind the calls, told as it happens. */
+  /** Events of the background work, sent as they happen. */
   get events(): Pick<EventHub, 'subscribe'> {
     return this.#parts.events;
   }
@@ -423,9 +425,9 @@ export class Engine {
     this.#parts.leaks.atClose(this.#cursors.size, this.#parts.snapshots.size);
     for (const cursor of [...this.#cursors]) cursor.close();
     await called((done) => background.stop(done)).catch(() => undefined);
-    // Whoever was told of tail doubt could not write it down on a full disk: the next open has to tell again.
+    // On a full disk the caller could not record the tail doubt, so the next open must report it again.
     if (!hadFailed && !wasFull) await called((done) => logs.finish(done)).catch(() => undefined);
-    // Nothing later bears witness of the last log, so the MANIFEST does: damage to it is then no torn tail.
+    // No later log vouches for the last log, so the MANIFEST does. Damage to it is then not taken for a torn tail.
     const untold =
       health.failure === undefined ? await problemOf(() => called((done) => this.#tellLogs(done))) : undefined;
     stall.release();
@@ -451,7 +453,7 @@ export class Engine {
     versions.apply({ ...background.damaged.unrecorded(versions.current), logs: live }, done);
   }
 
-  /** What `fill` throws, and any other wrong use, rejects as all else does. */
+  /** Anything that `fill` throws, and any other wrong use, becomes a rejection like all other errors. */
   #write(fill: () => WriteBatch, options: WriteOptions | undefined): Promise<void> {
     return called((done) => {
       const batch = fill();

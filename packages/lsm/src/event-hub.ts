@@ -18,10 +18,10 @@ export type EngineEvent =
     }
   /** A table changed its level, unread. */
   | { readonly type: 'move'; readonly level: number; readonly outputLevel: number }
-  /** Tables went unread, since range deletes hide all of them. */
+  /** Tables were removed unread, because range deletes hide all their entries. */
   | { readonly type: 'excision'; readonly tables: number }
   | { readonly type: 'ingestion'; readonly tables: number; readonly level: number }
-  /** Answers to writes are now held back for so long; 0 is no longer. Told when it begins and ends. */
+  /** Answers to writes are now delayed by `delayMs`; 0: the stall is over. Sent when it begins and ends. */
   | { readonly type: 'stall'; readonly delayMs: number }
   /** Room on the disk fell below the reserve, or came back. */
   | { readonly type: 'space'; readonly isLow: boolean; readonly freeBytes: number }
@@ -42,7 +42,7 @@ export class EventHub {
     this.#timers = timers;
   }
 
-  /** Until the function that it gives back is called. */
+  /** Subscribes the listener until the returned function is called. */
   subscribe(listener: EngineListener): () => void {
     if (typeof listener !== 'function') throw new TypeError('a listener must be a function');
     this.#listeners.add(listener);

@@ -32,7 +32,7 @@ export class Health {
     return this.#error;
   }
 
-  /** The first call counts; listeners are called once. Answers the error that writers are to get. */
+  /** The first call counts; listeners are called once. Returns the error for writers. */
   fail(cause: unknown, what: string): LsmError {
     if (this.#error !== undefined) return this.#error;
     const error = new LsmError('LSM_DURABILITY_LOST', `${what}; the engine takes no more writes`, { cause });

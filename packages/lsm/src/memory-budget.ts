@@ -10,7 +10,7 @@ export interface MemoryShares {
   readonly openTablesSizeBytes: number;
 }
 
-/** The options that follow from a budget; none of 0, which leaves the defaults. */
+/** The options that follow from a budget. Undefined for 0, which leaves the defaults. */
 export function memoryShares(memoryBytes: number): MemoryShares | undefined {
   if (!(memoryBytes > 0)) return undefined;
   const quarter = Math.floor(Math.max(memoryBytes, MEMORY_BYTES_MIN) / 4);

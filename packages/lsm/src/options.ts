@@ -108,13 +108,13 @@ export interface EngineOptions {
   readonly syncIntervalMs?: number;
   /**
    * Memory that the engine may use, in bytes, at least 8 MiB; it divides it among memtables, block cache and open tables.
-   * Of those options the ones that are given count as they are. 0 leaves all of them at their defaults.
+   * Any of those options that is given explicitly keeps its value. 0 leaves all of them at their defaults.
    * @default 0
    */
   readonly memoryBytes?: number;
   /**
-   * A snapshot or cursor held for longer is told of in the log, once: it keeps deleted data and old tables on the disk. 0
-   * tells of none.
+   * A snapshot or cursor held for longer is reported once in the log: it keeps deleted data and old tables on the disk.
+   * 0 reports none.
    * @default 600000
    */
   readonly leakWarningMs?: number;
@@ -133,7 +133,7 @@ export interface EngineOptions {
   /**
    * Open to read alone: nothing in the directory is changed, what is only in the log is read into memory, and every call
    * that would write is refused with LSM_READ_ONLY. The directory must hold an engine. It is locked as ever, unless it
-   * cannot be written; then the caller must see to it that nobody else writes it.
+   * cannot be written; then the caller must make sure that nobody else writes it.
    * @default false
    */
   readonly readOnly?: boolean;
@@ -251,7 +251,10 @@ const CALL_OPTIONS = {
   range: ['gte', 'gt', 'lte', 'lt', 'reverse', 'limit', 'snapshot', 'keys', 'values'],
 } as const;
 
-/** Throws LSM_OPTIONS for one that the call does not have: who believes to have asked for more must not find out by losing data. */
+/**
+ * Throws LSM_OPTIONS for an option that the call does not have. A caller who thinks it asked for more must not find out
+ * by losing data.
+ */
 export function checkCallOptions(kind: keyof typeof CALL_OPTIONS, options: object | undefined): void {
   const known: readonly string[] = CALL_OPTIONS[kind];
   for (const name in options)
@@ -264,7 +267,6 @@ export function codecOfLevel(codec: ResolvedOptions['codec'], level: number): Co
   return codec[Math.min(level, codec.length - 1)] as CodecName;
 }
 
-/** Throws LSM_OPTIONS unless `durability` is one of them. */
 export function checkPath(path: string): void {
   if (typeof path !== 'string' || path === '') throw new TypeError('path must be a non-empty string');
 }

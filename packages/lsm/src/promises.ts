@@ -13,7 +13,7 @@ export function nextTurn(timers: Pick<Timers, 'defer'>): Promise<void> {
   return new Promise((resolve) => timers.defer(resolve));
 }
 
-/** Runs all, whatever fails; answers what did. */
+/** Runs all steps even if some fail, and returns the failures. */
 export async function releaseAll(steps: readonly (() => void | Promise<void>)[]): Promise<unknown[]> {
   const problems: unknown[] = [];
   for (const step of steps) {

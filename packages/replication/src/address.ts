@@ -4,15 +4,18 @@
  *   engine key   slot u16 | keyspace u16 | generation u32 | family u8 | key escaped, terminated | subkey
  *   address      the same without the family byte: the record's canonical identity between nodes
  *
- * Integers are big-endian, so that memcmp orders by slot first: a slot is one run of keys, and in it each family of
- * each keyspace's generation is one. In an escaped string 0x00 becomes 0x00 0xFF; 0x00 0x01 ends it: order is kept, and
- * no key is a prefix of another.
+ * Integers are big-endian, so that memcmp orders by slot first: a slot is one run of keys. Within it, each family of
+ * each keyspace's generation is one run too. In an escaped string 0x00 becomes 0x00 0xFF; 0x00 0x01 ends it: order is
+ * kept, and no key is a prefix of another.
  */
 import { Buffer } from 'node:buffer';
 import { asBuffer } from './encoding.ts';
 import { ReplicationError } from './errors.ts';
 
-/** What a key may be, by the byte that stands for it: on disk, in the mark of a collection and before the subkey of each of its parts. */
+/**
+ * The types of a key, by the byte that stands for each. The byte is on disk: in the mark of a collection, and before
+ * the subkey of each of its parts.
+ */
 export const KEY_TYPES = ['string', 'hash', 'set', 'zset', 'list'] as const;
 export type KeyType = (typeof KEY_TYPES)[number];
 
@@ -25,7 +28,7 @@ export const FAMILY = {
   slotState: 5,
   /** What is known of the parts of a collection, under the address of its key. */
   parts: 6,
-  /** The members of a sorted set by their score, likewise. */
+  /** The members of a sorted set by their score, also under the address of its key. */
   scores: 7,
   /** Records of the node itself; they exist only under the pseudo-slot. */
   nodeState: 16,
@@ -77,14 +80,14 @@ export function decodeAddress(bytes: Uint8Array): RecordAddress {
   return { ...place, key: key.text, subkey: source.subarray(key.end) };
 }
 
-/** Whether `decodeAddress` takes the bytes. Makes nothing. */
+/** Whether `decodeAddress` accepts the bytes. Allocates nothing. */
 export function isRecordAddress(bytes: Uint8Array): boolean {
   const source = asBuffer(bytes);
   const isInRange = slotOfAddress(source) <= SLOT_MAX && databaseOfAddress(source) !== NO_KEYSPACE;
   return source.length >= PLACE_BYTES && isInRange && findEndOfEscaped(source, PLACE_BYTES) !== undefined;
 }
 
-/** Of an address: it is that of a field, a member or an element, and not of a key. */
+/** Whether the address belongs to a part (a field, a member or an element) and not to a key. */
 export function isPart(address: Uint8Array): boolean {
   return endOfEscaped(asBuffer(address), PLACE_BYTES) < address.length;
 }
@@ -109,12 +112,12 @@ export function slotOfAddress(bytes: Uint8Array): number {
   return ((bytes[0] as number) << 8) | (bytes[1] as number);
 }
 
-/** Of an address or an engine key: the database that SELECT names; where it has one. */
+/** The database of an address or an engine key, as SELECT names it, if it has one. */
 export function databaseOfAddress(bytes: Uint8Array): number {
   return ((bytes[2] as number) << 8) | (bytes[3] as number);
 }
 
-/** Of an address or an engine key: how often the database had been emptied before. */
+/** The generation of an address or an engine key: how often the database had been emptied before. */
 export function generationOfAddress(bytes: Uint8Array): number {
   const low = ((bytes[5] as number) << 16) | ((bytes[6] as number) << 8) | (bytes[7] as number);
   return (bytes[4] as number) * 0x1000000 + low;

@@ -12,7 +12,7 @@ export class Alarm {
     this.#wakeups = wakeups;
   }
 
-  /** Sees to it that the machine is woken at `at` or earlier. Infinity asks for nothing. */
+  /** Makes sure that the machine is woken at `at` or earlier. Infinity asks for nothing. */
   set(at: Millis): void {
     if (at >= this.#atMs) return;
     this.#atMs = at;

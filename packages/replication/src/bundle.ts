@@ -9,7 +9,7 @@
 import { ByteReader, ByteWriter } from './encoding.ts';
 import type { ReplicaItem } from './messages.ts';
 
-/** A record by itself begins with its own format, which is another one. */
+/** The format byte of a bundle. A single record begins with a different one. */
 const FORMAT = 0xb0;
 const ITEM_BYTES_MIN = 2;
 

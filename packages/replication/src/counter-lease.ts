@@ -64,7 +64,7 @@ export class CounterLease {
     return this.#end.hybridEnd;
   }
 
-  /** The highest counter given out; after a restart, that may have been. */
+  /** The highest counter given out. After a restart, the highest that may have been given out. */
   get issuedUpTo(): number {
     return this.#issued;
   }
@@ -80,12 +80,12 @@ export class CounterLease {
     return this.#issued < this.#end.counterEnd && hybridTime <= this.#end.hybridEnd;
   }
 
-  /** Twice as many at a time from now on: a single write has needed more than were left. */
+  /** Doubles the block size from now on, because a single write needed more counters than were left. */
   grow(): void {
     this.#blockCounters *= 2;
   }
 
-  /** More than half is used: extend it now, so that no write has to wait for that. */
+  /** Whether more than half of the lease is used. Extend it then, so that no write has to wait for that. */
   isDue(hybridTime: HybridTime): boolean {
     const countersLeft = this.#end.counterEnd - this.#issued;
     return countersLeft * 2 <= this.#blockCounters || (this.#end.hybridEnd - hybridTime) * 2 <= this.#aheadSteps;
@@ -93,7 +93,8 @@ export class CounterLease {
 
   /**
    * What to store, synced. Nothing changes until `extended`. Throws RangeError when counters or time have run out. After a restart hybrid
-   * time is ahead of `wallTime`, by what was leased. It is given little more then, or each restart of many would put it further ahead.
+   * time is ahead of `wallTime`, by what was leased. The lease then adds only a little time. Otherwise each restart
+   * would put it further ahead.
    */
   extension(hybridTime: HybridTime, wallTime: HybridTime = hybridTime): LeaseState {
     const counterEnd = this.#issued + this.#blockCounters;

@@ -1,4 +1,4 @@
-/** When a value expires, and whether a reader is shown it: by the time that the reader goes by. */
+/** When a value expires, and whether a reader sees it. The reader's time decides. */
 import type { Dot } from './dot.ts';
 import type { DottedValue, LiveValue } from './record.ts';
 

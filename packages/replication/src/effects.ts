@@ -19,15 +19,15 @@ export interface Wakeups {
   wakeAt(at: Millis): void;
 }
 
-/** What the node can reach now: by its connections, never by the gossip verdict. The node itself is always reachable. */
+/** What the node can reach now, by its connections and never by gossip. The node itself is always reachable. */
 export interface Reachability {
   reachable(node: NodeId): boolean;
-  /** It says that its copies lack data: whoever reads asks it last. Absent: none does. */
+  /** Whether the node says that its copies lack data. Reads ask such a node last. Absent: no node does. */
   isFilling?(node: NodeId): boolean;
 }
 
 export interface CoordinateRequest {
-  /** Of the client's request: what was run under it before is not run again, where the operation can tell. */
+  /** The id of the client's request. A request that has already run is not run again, if the operation can tell. */
   readonly requestId: RequestId;
   readonly address: Uint8Array;
   readonly operation: WriteOperation;
@@ -38,16 +38,22 @@ export interface CoordinateRequest {
   readonly unanswered?: number | undefined;
   /** What a client is told of the record must be held by W owners: a condition that does not hold is spread like a write. */
   readonly strict?: boolean;
-  /** Commands that look at more than the records in `seen`: those must not know more of the key than this node does. */
+  /** The commands read more than the records in `seen`, so those must not know more of the key than this node does. */
   readonly isWhole?: boolean;
-  /** Of a collection others may hold parts that are not here: it is not empty because there are none. */
+  /** Other nodes may hold parts of the collection that are not here. Having no parts here does not make it empty. */
   readonly isPartial?: boolean;
-  /** The coordinator's copy lacked data when the request was begun, and was completed for it by others. Where it lacks them only since, the request is refused. */
+  /**
+   * The coordinator's copy lacked data when the request began, and other nodes supplied it. If the copy has begun to
+   * lack data only since then, the request is refused.
+   */
   readonly isLacking?: boolean;
   /** Records read from other replicas, to be merged in before the write is applied. */
   readonly seen: readonly Uint8Array[];
   readonly durability: Durability;
-  /** Then its client is told that the outcome is not known, and may write again: a write that still waits at the replica is not made any more. */
+  /**
+   * At this time the client is told that the outcome is unknown, and may write again. A write that still waits at the
+   * replica is then dropped.
+   */
   readonly deadline: Millis;
   /** Owners that are known to be out of reach: keep a hint for each in the same batch. */
   readonly hintFor: readonly NodeId[];

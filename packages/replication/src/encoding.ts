@@ -156,10 +156,10 @@ export class ByteReader {
   }
 }
 
-/** Of more elements that a peer declares, an array grows as they come. */
+/** The most elements allocated in advance. If a peer declares more, the array grows as they arrive. */
 const ROOM_MAX = 1024;
 
-/** An array to be filled from its first element on. One that begins empty makes room for 17 with the first. */
+/** An array to be filled from index 0. An array that starts empty would allocate room for 17 at the first element. */
 export function arrayFor<T>(count: number): T[] {
   return count > ROOM_MAX ? [] : new Array<T>(count);
 }
@@ -179,7 +179,7 @@ export class ByteWriter {
   #reserve(count: number): number {
     const at = this.#at;
     if (at + count > this.#bytes.length) {
-      // With room for what follows a large value: a few bytes more would copy all of it again.
+      // Leave room for what follows a large value. Otherwise a few more bytes would copy all of it again.
       const grown = Buffer.allocUnsafe(Math.max(this.#bytes.length * 2, at + count + ROOM_BYTES));
       this.#bytes.copy(grown, 0, 0, at);
       this.#bytes = grown;
@@ -203,7 +203,7 @@ export class ByteWriter {
     this.#bytes.writeUInt32BE(value, at);
   }
 
-  /** For what is little-endian elsewhere too: leaves. */
+  /** For leaves, which are little-endian elsewhere too. */
   uint32LE(value: number): void {
     const at = this.#reserve(4);
     this.#bytes.writeUInt32LE(value, at);

@@ -7,13 +7,13 @@ import type { HybridTime } from './hybrid-clock.ts';
 import type { AcceptedValue, Ballot, Hash128, NodeId } from './messages.ts';
 
 export interface Field<T> {
-  /** Of the shortest value: so a false count of a list is found before anything is made. */
+  /** The size of the shortest value. It exposes a false list count before anything is allocated. */
   readonly bytesMin: number;
   write(writer: ByteWriter, value: T): void;
   read(reader: ByteReader): T;
 }
 
-/** A description for every property; the compiler sees to it that none is missing. */
+/** A description for every property. The compiler checks that none is missing. */
 export type Fields<T> = { readonly [Name in keyof T]-?: Field<T[Name]> };
 
 const NODE_ID_BYTES_MAX = 32;
@@ -123,7 +123,7 @@ export function word<T extends string>(words: readonly T[]): Field<T> {
   };
 }
 
-/** Not in the bytes: what is there says it already. */
+/** A value that takes no bytes, because the other bytes already imply it. */
 export function constant<T>(value: T): Field<T> {
   return { bytesMin: 0, write: () => {}, read: () => value };
 }

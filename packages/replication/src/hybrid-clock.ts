@@ -29,7 +29,7 @@ export function wallMsOf(time: HybridTime): number {
 export interface HybridClockOptions {
   /**
    * How far ahead of the wall time a hybrid time may be and still be believed, a peer's or this clock's own. Larger: peers with bad
-   * clocks are listened to. Costs: one wrong clock takes everybody's time with it, for so long.
+   * clocks are listened to. Costs: one wrong clock can move the time of all nodes ahead by this much.
    * @default 60000
    */
   readonly maxDriftMs?: number;
@@ -73,7 +73,7 @@ export class HybridClock {
     return true;
   }
 
-  /** False: a clock that showed the time was wrong, or all were, and have been set right since. */
+  /** Whether the time is plausible. False: the clock that showed it was wrong, or all were and have been corrected. */
   believes(time: HybridTime, wallMs: number): boolean {
     return time <= Math.max(hybridTimeOf(wallMs), this.#stable()) + hybridTimeOf(this.#maxDriftMs);
   }

@@ -257,11 +257,11 @@ const MESSAGES: Variants<Message, 'kind'> = {
   force: { stream: number, generation: number, ring: bytes },
 };
 
-/** 1 to 15 are free; what is from 0xF0 on is the connection's own. */
+/** Types 1 to 15 are free. Types from 0xF0 on belong to the connection. */
 const FIRST_TYPE = 16;
 const KINDS = Object.keys(MESSAGES) as Message['kind'][];
 const TYPES = new Map(KINDS.map((kind, index) => [kind, FIRST_TYPE + index]));
-/** By type. */
+/** The codecs by message type. */
 const CODECS = new Map(
   KINDS.map((kind) => {
     const codec = structure({ kind: constant(kind), ...MESSAGES[kind] } as never) as Field<Message>;

@@ -5,7 +5,7 @@ const LEAF_BYTES = 19;
 const SMALL_MESSAGE_BYTES = 256;
 const LENGTHS_BYTES = 16;
 
-/** About as many bytes as the message has: so that a large one is not copied again and again while the writer grows. */
+/** Estimates the message's size, so that a large one is not copied again and again while the writer grows. */
 export function sizeHint(message: Message): number {
   switch (message.kind) {
     case 'forward':

@@ -28,7 +28,7 @@ export interface RequestHeader {
   readonly slotPhase: number;
   /** The database of the key, as in its address. */
   readonly keyspace: number;
-  /** Of the prefix's entry by which the request was made, at its entry node; 0: nothing is set. */
+  /** The version of the prefix's entry that the entry node used for the request. 0: nothing is set. */
   readonly keyspaceVersion: number;
   /** 0: not traced. */
   readonly traceId: number;
@@ -36,7 +36,7 @@ export interface RequestHeader {
 
 export type Durability = 'memory' | 'os' | 'sync' | 'interval';
 
-/** N/R/W of one request. `pr`, `pw`: of them primaries (the row). `dw`: of W, durable. 0 = no demand. */
+/** N/R/W of one request. `pr`, `pw`: how many must be owners. `dw`: how many of W must be durable. 0 = no demand. */
 export interface Consistency {
   readonly n: number;
   readonly r: number;
@@ -81,12 +81,12 @@ export interface ReplicaItem {
 }
 
 /**
- * A write is stored, and a later one that has not seen it counts: another coordinator has written at the same time. Told of writes of clients, and only of
- * values that were whole before.
+ * The write is stored, but a later write that has not seen it wins: another coordinator wrote at the same time.
+ * Reported only for client writes, and only for values that were whole before.
  */
 export const OVERTAKEN = 'overtaken';
 
-/** Of the items of a message, one that was not taken; or one that was OVERTAKEN. */
+/** An item of a message that was refused, or that was OVERTAKEN. */
 export interface RefusedItem {
   /** Its place in the message. */
   readonly item: number;
@@ -96,12 +96,13 @@ export interface RefusedItem {
 
 /**
  * Why a state travels: a client's write, repair after a read, delivery of a hint, or an exchange. All are merged alike. `datacenter`: it comes from another
- * data centre; the receiver sees to it that the owners in its own get it. `datacenter-strict`: the same, and only owners count for the quorum there.
+ * data centre; the receiver passes it to the owners in its own data centre. `datacenter-strict`: the same, and only
+ * owners count for the quorum there.
  */
 export type ReplicatePurpose = 'write' | 'repair' | 'handoff' | 'exchange' | 'datacenter' | 'datacenter-strict';
 
 /**
- * What a coordinator must know so that a write takes effect once (coordinator/once.ts): when the write was first given to a
+ * What a coordinator must know so that a write takes effect once (repeated.ts): when the write was first given to a
  * coordinator that may have run it, by the entry node's hybrid clock, and whether that was another one.
  */
 export interface Sending {
@@ -217,7 +218,10 @@ export interface MemberDigest {
   readonly port: number;
   readonly peerPort: number;
   readonly incarnation: number;
-  /** Random, one for each start: who has the incarnation of another life runs from a copy of its directory. 0: not known. */
+  /**
+   * A random number for each start. A node with the incarnation of another life runs from a copy of that life's
+   * directory. 0: unknown.
+   */
   readonly life: number;
   readonly heartbeat: number;
   readonly state: 'alive' | 'suspect' | 'dead' | 'left';
@@ -231,15 +235,15 @@ export interface GossipMessage {
   readonly kind: 'gossip';
   readonly stream: number;
   readonly members: readonly MemberDigest[];
-  /** For whom the sender keeps hints. */
+  /** The nodes for which the sender keeps hints. */
   readonly keeping: readonly NodeId[];
   /** Digest of the sender's keyspace table; see keyspaces/table.ts. */
   readonly keyspaces: string;
-  /** Of the ring that the sender goes by. */
+  /** The epoch of the sender's ring. */
   readonly ringEpoch: number;
   /** Up to which time the sender has done each step; see membership/stability.ts. */
   readonly steps: readonly HybridTime[];
-  /** What was written before is on all owners, and nowhere else. */
+  /** Everything written before this time is on all owners, and nowhere else. */
   readonly stable: HybridTime;
 }
 
@@ -258,7 +262,7 @@ export interface KeyspacesReplyMessage {
   readonly stream: number;
   /** `stored`: all that the table said is durable at the node that answers. */
   readonly status: 'stored' | 'refused';
-  /** What that node knows, when it is more. */
+  /** The table of the answering node, if it knows more. */
   readonly table: Uint8Array | undefined;
 }
 
@@ -277,7 +281,7 @@ export interface ExchangeLeavesMessage {
   readonly group: number;
   readonly fromSlot: number;
   readonly toSlot: number;
-  /** Slots that a leaf speaks of: 1, or those of a span; `slot` is the first of them. */
+  /** How many slots a leaf covers: 1, or a whole span. `slot` is the first of them. */
   readonly width: number;
   readonly leaves: readonly { readonly slot: number; readonly leaf: Hash128 }[];
 }
@@ -286,7 +290,7 @@ export interface ExchangeLeavesReplyMessage {
   readonly kind: 'exchange-leaves-reply';
   readonly stream: number;
   readonly status: 'ok' | 'refused';
-  /** Of the asked range, what both own and whose leaves differ, by first slot, ascending. */
+  /** The parts of the asked range that both nodes own and whose leaves differ, by first slot, ascending. */
   readonly differing: readonly number[];
 }
 
@@ -319,7 +323,7 @@ export interface ExchangeKeysReplyMessage {
   readonly items: readonly ReplicaItem[];
   /** The range is answered up to this address (inclusive); empty = the whole range. */
   readonly covered: Uint8Array;
-  /** Where whole slots are fetched: so many are answered whole; `covered` is of the one behind them. */
+  /** When whole slots are fetched: how many are answered completely. `covered` refers to the slot after them. */
   readonly slotsDone?: number;
 }
 
@@ -350,13 +354,13 @@ export interface ScanMessage {
   readonly toSlot: number;
   /** Exclusive, in the order of addresses; empty: from the first of the range. Any bytes will do, not only an address. */
   readonly after: Uint8Array;
-  /** Records at most; the answer may be shorter, and yet not be the end. */
+  /** The most records to return. A shorter answer does not mean the end. */
   readonly limit: number;
   /** Number of the database; the page has only its keys. */
   readonly database: number;
-  /** In which the sender is; who is in another one refuses. */
+  /** The sender's generation of the database. A node in another generation refuses. */
   readonly generation: number;
-  /** How many keys are in these runs of slots is asked for, in the place of a page. */
+  /** Asks for the number of keys in these runs of slots, instead of a page. */
   readonly counted?: readonly SlotsOfRun[];
 }
 
@@ -366,7 +370,7 @@ export interface SlotsOfRun {
   readonly to: number;
 }
 
-/** One record of a page, live or not: who merges pages must know of deletes too. */
+/** One record of a page, live or not. The node that merges pages must know of deletes too. */
 export interface ScannedRecord {
   readonly address: Uint8Array;
   readonly hash: Hash128;
@@ -393,14 +397,17 @@ export interface ScanReplyMessage {
   readonly count?: number;
 }
 
-/** Tells by which ring the sender goes, and asks how far the receiver is. */
+/** Tells which ring the sender uses, and asks how far the receiver is. */
 export interface RingMessage {
   readonly kind: 'ring';
   readonly stream: number;
   readonly epoch: number;
-  /** Encoded. The receiver is to go by it, unless it has a later one, and answers when it does. */
+  /** An encoded ring. The receiver adopts it, unless it has a later one, and then answers. */
   readonly ring: Uint8Array | undefined;
-  /** For whom the change under way waits, from the member that takes it on: all can tell an operator then. */
+  /**
+   * The nodes that the current change waits for. The member that drives it sends them, so any node can tell an
+   * operator.
+   */
   readonly waitsFor: readonly NodeId[];
 }
 
@@ -412,26 +419,26 @@ export interface ForceMessage {
   readonly kind: 'force';
   readonly stream: number;
   readonly generation: number;
-  /** Encoded. */
+  /** The encoded ring. */
   readonly ring: Uint8Array;
 }
 
-/** How far a node is with the ring that it goes by. */
+/** How far a node is with its current ring. */
 export interface RingReplyMessage {
   readonly kind: 'ring-reply';
   readonly stream: number;
   readonly epoch: number;
-  /** Encoded, when it is a later one than the asker's. */
+  /** The node's encoded ring, if it is later than the asker's. */
   readonly ring: Uint8Array | undefined;
   /** Slots that it is to own, and has all data of. */
   readonly filled: readonly SlotsOfRun[];
-  /** It keeps nothing any more that belongs to others. */
+  /** The node no longer keeps anything that belongs to others. */
   readonly isEmptied: boolean;
   /** The number of its data directory. */
   readonly directory: number;
   /** False: the ring names another directory. */
   readonly mayVote: boolean;
-  /** It has lost its votes, and may not vote before a ring names its directory. */
+  /** The node has lost its votes, and may not vote before a ring names its directory. */
   readonly hasForgotten: boolean;
 }
 
@@ -452,7 +459,7 @@ export interface AcceptedValue {
 export interface RingVoteMessage {
   readonly kind: 'ring-vote';
   readonly stream: number;
-  /** Of the ring that is to be decided. */
+  /** The epoch of the ring that is to be decided. */
   readonly epoch: number;
   readonly ballot: Ballot;
   /** The ring to accept. Absent: only a promise is asked for, to accept nothing in a lower ballot. */
@@ -464,7 +471,7 @@ export interface RingVoteReplyMessage {
   readonly stream: number;
   /** `granted`: the promise, or the acceptance, is durable. `forgotten`: the node has lost its votes, and votes on this ring no more. */
   readonly status: 'granted' | 'refused' | 'forgotten';
-  /** Of the ring that the answering node goes by. */
+  /** The epoch of the answering node's ring. */
   readonly epoch: number;
   /** The highest ballot that it has promised for the ring that was asked about. */
   readonly promised: Ballot | undefined;
@@ -511,7 +518,7 @@ export type WriteOutcome =
       readonly context: Uint8Array;
       /** Distinct nodes that hold it to the durability asked for. */
       readonly acknowledged: number;
-      /** Of them fallbacks, holding it as a hint. */
+      /** How many of the acknowledging nodes are fallbacks, which hold the write as a hint. */
       readonly hinted: number;
       readonly result: OperationResult;
     }
@@ -533,8 +540,8 @@ export type ReadOutcome =
  * `late`: another coordinator has written since the write was sent, so it must be sent anew. `unclear`: an earlier coordinator may
  * have run it, and what is held does not tell. `rejected`: the operation makes no sense on what is held; the detail is Redis's error text. `quorum`: too few replicas answered
  * in time. `unreachable`: too few can be reached at all. `outdated`: a node that is needed is in another generation of the database, or
- * goes by another ring; the nodes tell each other, and in a moment the request can be made again. `busy`: the same, once the engine has written
- * out what it has taken.
+ * goes by another ring; the nodes tell each other, and in a moment the request can be made again. `busy`: the request
+ * can be made again once the engine has written out what it has accepted.
  */
 export type FailureReason =
   | 'quorum'
@@ -550,7 +557,7 @@ export type FailureReason =
   | 'late'
   | 'unclear';
 
-/** Of a node that refuses since it knows something else than the sender: a database's generation, or the ring. */
+/** Whether a node refused because its database generation or its ring differs from the sender's. */
 export function isOutdated(reason: string): boolean {
   return reason === 'generation' || reason === 'epoch';
 }

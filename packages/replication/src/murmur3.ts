@@ -1,4 +1,7 @@
-/** MurmurHash3 x86 128 (Austin Appleby, public domain): quick, well spread, no protection against whoever seeks collisions. */
+/**
+ * MurmurHash3 x86 128 (Austin Appleby, public domain): fast and well spread, but not safe against deliberate
+ * collisions.
+ */
 import type { Hash128 } from './messages.ts';
 
 const C1 = 0x239b961b;

@@ -25,7 +25,7 @@ export interface DeleteOperation {
 /** EXPIRE family and PERSIST. Not applied when the key is absent. A deadline in the past deletes, as in Redis. */
 export interface ExpireOperation {
   readonly type: 'expire';
-  /** FOREVER_MS (record.ts) for PERSIST. */
+  /** FOREVER_MS (deadline.ts) for PERSIST. */
   readonly atMs: number;
   /** 'XX-LT': both at once (XX with GT is GT alone: a key without a deadline is never exceeded). */
   readonly condition?: 'NX' | 'XX' | 'GT' | 'LT' | 'XX-LT';
@@ -92,7 +92,7 @@ export interface MergeOperation {
 
 /** A key as a client has seen it: WATCH. */
 export interface SeenKey {
-  /** Of the key's record. */
+  /** The address of the key's record. */
   readonly address: Uint8Array;
   /** Encoded version vector of the record; absent: there was none. */
   readonly context: Uint8Array | undefined;
@@ -106,11 +106,11 @@ export interface CommandsOperation {
   readonly type: 'commands';
   /** Name and arguments of each. */
   readonly commands: readonly (readonly Uint8Array[])[];
-  /** In which replies are written: 2 or 3. */
+  /** The protocol version of the replies: 2 or 3. */
   readonly protocol: number;
-  /** None of them writes. */
+  /** None of the commands writes. */
   readonly isReadOnly: boolean;
-  /** None is run unless these keys are as they were. */
+  /** No command is run unless these keys are unchanged. */
   readonly watched: readonly SeenKey[];
 }
 

@@ -57,7 +57,7 @@ interface MarkedStamp extends Stamp {
 export interface OperationContext {
   /** Issues the write's dot; called at most once, and only when something is to be written. */
   readonly stamp: () => Stamp;
-  /** The time that the coordinator goes by: for deadlines. */
+  /** The coordinator's time, for deadlines. */
   readonly nowMs: number;
   readonly requestId: RequestId;
   /** By the entry node's hybrid clock, when the write was first sent; undefined: it did not say. */
@@ -66,13 +66,13 @@ export interface OperationContext {
   readonly isApart?: boolean | undefined;
   /** Writes that this coordinator has not answered: at least those of this key. */
   readonly unanswered?: number | undefined;
-  /** What was written before is on all owners; absent: nobody knows. */
+  /** Everything written before this time is on all owners. Absent: unknown. */
   readonly stable?: HybridTime | undefined;
   /** Bytes that a value may have. */
   readonly valueBytesMax: number;
-  /** The record is one of a collection: a field, a member or an element. */
+  /** The record is a part of a collection: a field, a member or an element. */
   readonly isPart?: boolean;
-  /** Of a part that is a score. */
+  /** The bound, if the part is a score. */
   readonly bound?: Bound | undefined;
 }
 
@@ -93,7 +93,7 @@ const TOO_LONG: Applied = { rejected: 'ERR string exceeds maximum allowed size (
 
 const WRONG_TYPE = { rejected: 'WRONGTYPE Operation against a key holding the wrong kind of value' };
 
-/** Also of a write that is run by another coordinator than the one that had it first. */
+/** Also the result of a write that is run by a different coordinator than the one that had it first. */
 export const UNCLEAR: Applied = {
   rejected: 'the coordinator that had the write did not answer, and the key has changed since it was sent',
   unclear: true,
@@ -123,7 +123,7 @@ export function applyOperation(
   return run(base, operation, context);
 }
 
-/** There was nothing to do but to merge: the base has it. */
+/** The result when the operation only merges: the base already has the merged state. */
 const MERGED: Applied = { record: undefined, result: { applied: true, value: undefined } };
 
 function run(base: DottedRecord | undefined, operation: WriteOperation, context: OperationContext): Applied {
@@ -137,7 +137,7 @@ function run(base: DottedRecord | undefined, operation: WriteOperation, context:
   return runOne(base, operation, context);
 }
 
-/** What reads a string, or makes one of it, makes no sense on a collection; what replaces or deletes the key does. */
+/** Operations that read or build a string are invalid on a collection. Replacing or deleting the key is valid. */
 function isCollection(base: DottedRecord | undefined, { nowMs }: OperationContext): boolean {
   if (base === undefined || !base.values.some(({ collection }) => collection === 'mark')) return false;
   return winner(base, nowMs)?.collection === 'mark';
@@ -178,7 +178,7 @@ export function buildsOnHeld(operation: WriteOperation): boolean {
   }
 }
 
-/** What its client is told, or what is stored, would be another thing if the key had held another value. */
+/** Whether the reply, or what is stored, depends on the value that the key held. */
 export function restsOnHeld(operation: WriteOperation): boolean {
   switch (operation.type) {
     case 'put':
@@ -198,9 +198,10 @@ export function restsOnHeld(operation: WriteOperation): boolean {
 }
 
 /**
- * The stamp of a write that builds on all that is held. Its time is that of its first sending, where it can be: whichever coordinator
- * runs it, and however late, it then has the same place among concurrent writes. Never one that this node's clock has not reached. A part that the write
- * changes twice bears it, too: by that time it is known what two coordinators have made of it (rerun.ts).
+ * The stamp of a write that builds on all that is held. Where possible, its time is that of its first sending. It then
+ * has the same place among concurrent writes, whichever coordinator runs it and however late. The time is never ahead
+ * of this node's clock. A part that the write changes twice has this time too: the time identifies what two
+ * coordinators have made of the same write (rerun.ts).
  */
 export function stampOf(
   base: DottedRecord | undefined,
@@ -252,7 +253,7 @@ function roleOf({ isPart, bound }: OperationContext): Pick<RecordWrite, 'collect
   return isPart === true ? { collection: 'part', bound } : {};
 }
 
-/** Nothing is written where nothing is shown; unless a context names what may be held elsewhere. */
+/** Writes nothing if no value is visible, unless a context names values that may be held elsewhere. */
 function remove(base: DottedRecord | undefined, operation: DeleteOperation, context: OperationContext): Applied {
   const before = winnerOf(base, context);
   const isVoid = operation.supersedes === 'held' && (base === undefined || siblings(base, context.nowMs).length === 0);
@@ -296,7 +297,7 @@ function mayExpire(currentMs: number | undefined, atMs: number, condition: Expir
   }
 }
 
-/** A value made of the one before, in its stead and with its deadline; answers with its length. */
+/** Replaces the value by one made from it, and keeps its deadline. The result is the new length. */
 function replace(
   base: DottedRecord | undefined,
   make: (before: Uint8Array) => Uint8Array,

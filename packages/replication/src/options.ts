@@ -56,7 +56,7 @@ export interface Preset {
   readonly dw: number;
   /** Undefined: as the keyspace says. */
   readonly durability: Consistency['durability'] | undefined;
-  /** Absent: as the mode has it. */
+  /** Absent: the default of the mode. */
   readonly datacenters?: DatacenterScope;
 }
 

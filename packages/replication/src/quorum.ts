@@ -1,12 +1,12 @@
 /**
  * Tallies of one request: has a quorum been met, may it still be, or can it no more?
  *
- * Invariants: they count DISTINCT nodes. A node has one mark here however often it is named in a list and whatever it says
- * how often (FAULTS B23). A write counts the places in the row that are filled: an owner and the fallback that keeps a hint
- * for it are one, since the fallback drops the hint once the owner has it. A fallback counts in sloppy mode only, and never
- * as a primary. A node that was never expected
- * counts for nothing. Where a slot is on its way to other owners, a write meets its quorum among the places of both rows. Tallies are reused: `reset` begins a new request. Lists are a handful of nodes long, so they are
- * searched and counted by loops: no map, nothing allocated.
+ * Invariants: they count DISTINCT nodes. A node has one mark here however often it is named in a list and however often
+ * it answers (FAULTS B23). A write counts the places in the row that are filled: an owner and the fallback that keeps a
+ * hint for it are one, since the fallback drops the hint once the owner has it. A fallback counts in sloppy mode only,
+ * and never as a primary. A node that was never expected counts for nothing. Where a slot is on its way to other
+ * owners, a write meets its quorum among the places of both rows. Tallies are reused: `reset` begins a new request.
+ * Lists are a handful of nodes long, so they are searched and counted by loops: no map, nothing allocated.
  */
 import type { Consistency, NodeId } from './messages.ts';
 
@@ -20,7 +20,7 @@ const DURABLE = 2;
 const YES = 4;
 const LOST = 8;
 const DOUBT = 16;
-/** Above the other bits: which place in the row the node fills. */
+/** The bits from this one up hold the place in the row that the node fills. */
 const PLACE_SHIFT = 8;
 
 /** The distinct nodes of a request, each with a mark. Its lists are kept from request to request; only `#count` of them count. */
@@ -122,7 +122,10 @@ export class WriteTally {
     return this.#roll.add(node, mark | (place << PLACE_SHIFT));
   }
 
-  /** The node holds the write as asked; also after it was given up. False if it has said so before or is a stranger. */
+  /**
+   * The node holds the write as asked. This counts even after `lose`. False if it has said so before or was never
+   * expected.
+   */
   acknowledge(node: NodeId): boolean {
     const mark = this.#roll.markOf(node);
     if (mark === undefined || (mark & YES) !== 0) return false;
@@ -130,13 +133,13 @@ export class WriteTally {
     return true;
   }
 
-  /** No acknowledgement is to be hoped for. One that was given stays. */
+  /** The node will not acknowledge. An acknowledgement that it has already given still counts. */
   lose(node: NodeId): void {
     const mark = this.#roll.markOf(node);
     if (mark !== undefined && (mark & YES) === 0) this.#roll.mark(node, mark | LOST);
   }
 
-  /** Places whose owner, or a fallback for it, holds the write as asked: so many nodes do, and will. */
+  /** Places whose owner, or a fallback for it, holds the write as asked. That many nodes hold it, and will keep it. */
   get acknowledged(): number {
     return bitCount(this.#roll.places(YES, YES));
   }
@@ -173,7 +176,7 @@ export class WriteTally {
       // A row may be shorter than the next one.
       const needed = Math.min(need, bitCount(row));
       const inRow = judge(bitCount(have & row), bitCount(open & row), needed);
-      // An owner by the other row stands in for one that cannot be had: it hands over what it holds before it drops it.
+      // An owner in the other row stands in for an unavailable one. It hands over its data before it drops it.
       const mayStandIn = inRow === 'impossible' && this.#demand.mode === 'sloppy' && kind !== OWNER;
       verdict = worst(verdict, mayStandIn ? judge(bitCount(have), bitCount(open), needed) : inRow);
     }
@@ -199,7 +202,7 @@ export class ReadTally {
 
   /**
    * The node has answered, as an owner only if it says so itself. `doubt`: it may have lost the end of its log; that is
-   * good enough for a sloppy R, for nothing else. False if it has answered before or is a stranger.
+   * good enough for a sloppy R, for nothing else. False if it has answered before or was never expected.
    */
   answer(node: NodeId, says: ReplicaRole, doubt: boolean): boolean {
     const mark = this.#roll.markOf(node);

@@ -1,4 +1,4 @@
-/** Chance for machines: seeded in tests, from the runtime in a node. */
+/** Random numbers for machines: seeded in tests, from the runtime in a node. */
 export interface Random {
   /** A uniform integer in [0, 2^32). */
   uint32(): number;

@@ -26,14 +26,14 @@ const FLAG_DELTA = 8;
 const FLAG_PART = 16;
 const FLAG_MARK = 32;
 const FLAGS_KNOWN = 63;
-/** Behind the context stands what was removed with a collection. */
+/** The type of a record whose context is followed by what was removed with a collection. */
 const TYPE_WITH_REMOVED = 1;
 const BODY_HELD = 0;
 const BODY_STRIPPED = 1;
 
 /** Format, type. */
 const PREFIX_BYTES = 2;
-/** Index, delta, flags, hybrid time: of the shortest value, a tombstone. */
+/** The size of the shortest value, a tombstone: index, delta, flags, hybrid time. */
 const VALUE_BYTES_MIN = 11;
 const TIME_BYTES = 8;
 const CHECKSUM_BYTES = 4;
@@ -127,21 +127,22 @@ export function decodeRecord(bytes: Uint8Array): DottedRecord {
 }
 
 /**
- * The same without computing the values' checksums: for bytes that the engine has just read from a checksummed block or
- * holds in memory.
+ * Like `decodeRecord`, without computing the values' checksums. For bytes that the engine holds in memory or has just
+ * read from a checksummed block.
  */
 export function decodeTrustedRecord(bytes: Uint8Array): DottedRecord {
   return decode(bytes, false);
 }
 
 /**
- * The value's bytes, where the record is a string or a part of a collection, as asked for, that has one value and no deadline: as nearly all are.
- * Undefined: it must be decoded. For bytes as in `decodeTrustedRecord`. A view.
+ * A fast path for the usual record: a string or a part (as `kind` asks) with one value and no deadline. Returns a view
+ * of the value's bytes, or undefined if the record must be decoded. The bytes must be trusted, as in
+ * `decodeTrustedRecord`.
  */
 export function plainValue(record: Uint8Array, kind: 'string' | 'part'): Buffer | undefined {
   const bytes = asBuffer(record);
   const actorCount = bytes[PREFIX_BYTES] as number;
-  // From 128 on it takes two bytes.
+  // A count of 128 or more takes two bytes.
   if (bytes[0] !== FORMAT || bytes[1] !== RECORD_TYPE_STRING || actorCount >= 0x80) return undefined;
   let at = PREFIX_BYTES + 1;
   for (let actors = actorCount; actors > 0; actors--) {
@@ -171,8 +172,8 @@ function decode(bytes: Uint8Array, verify: boolean): DottedRecord {
 }
 
 /**
- * As `decodeRecord`, for bytes that come to where an older state of the record is held: values that are held already, byte for byte, are
- * good. To compare large ones costs a fraction of their checksums.
+ * Like `decodeRecord`, when an older state of the record is held. Values that equal a held one byte for byte are
+ * accepted: comparing large values costs a fraction of computing their checksums.
  */
 export function decodeRecordBeside(held: DottedRecord, bytes: Uint8Array): DottedRecord {
   const record = decode(bytes, false);
@@ -208,7 +209,9 @@ export function recordHeaderBytes(bytes: Uint8Array): Buffer {
   return reader.bytes.subarray(0, reader.at);
 }
 
-/** The same, of who has decoded the bytes already. `record`: what they say, unchanged. */
+/**
+ * Like `recordHeaderBytes`, for a caller that has decoded the bytes already. `record`: the decoded bytes, unchanged.
+ */
 export function headerOf({ values }: DottedRecord, bytes: Uint8Array): Buffer {
   let end = bytes.length;
   for (const value of values) end -= bodyLengthOf(value);
@@ -292,7 +295,7 @@ function readDeadlines(reader: ByteReader, context: VersionVector): readonly Dea
   return deadlines;
 }
 
-/** A bag of (tag, length, bytes) by ascending tag, not empty. What the tags mean is not for this version to say. */
+/** A bag of (tag, length, bytes) by ascending tag, not empty. The tags are not interpreted here. */
 function readExtensions(reader: ByteReader): Uint8Array {
   const bag = reader.sized();
   if (bag.length === 0) reader.fail('an empty bag of extensions');

@@ -39,8 +39,9 @@ export const SIBLINGS_MAX = 64;
 const MEGABYTE = 1024 * 1024;
 
 /**
- * How many bytes siblings may have together, where a value may have so many. A write that would go beyond it is refused; a merge never
- * is. Messages and the engine take several times the largest of it: when a partition is over, what each side was allowed is one record.
+ * The most bytes that siblings may have together, given the limit for one value. A write beyond it is refused; a merge
+ * never is. Messages and the engine accept several times the largest such limit, because after a partition the siblings
+ * of all sides end up in one record.
  */
 export function siblingsBytesMax(valueBytesMax: number): number {
   return Math.min(4 * valueBytesMax, 64 * MEGABYTE);
@@ -53,15 +54,15 @@ export interface DottedValue {
   /** What one actor has added to a counter, in the form of crdt/delta.ts; else a register's value. Never a tombstone. */
   readonly delta: boolean;
   /**
-   * Of a collection: its `mark`, a byte that names the type, in the record of the key itself; or a `part`, which is a field, a member or an
-   * element in a record of its own. No delete hides one that it has not seen.
+   * The value's role in a collection. `mark`: a byte that names the type, in the record of the key itself. `part`: a
+   * field, a member or an element, in a record of its own. A delete never hides such a value that it has not seen.
    */
   readonly collection?: 'mark' | 'part' | undefined;
   /** Concurrent deadlines, ascending by dot; the longest counts. Empty: none was ever set. */
   readonly deadlines: readonly Deadline[];
   /** CRC-32 of the value's bytes, also after they were stripped; 0 for a tombstone. */
   readonly checksum: number;
-  /** Of the value's bytes, also after they were stripped; 0 for a tombstone. */
+  /** The length of the value's bytes, even after they were stripped. 0 for a tombstone. */
   readonly lengthBytes: number;
   /** Undefined: a tombstone, or stripped after expiry. May be a view of what the record was decoded from. */
   readonly bytes: Uint8Array | undefined;
@@ -76,14 +77,16 @@ export interface DottedRecord {
   readonly type: typeof RECORD_TYPE_STRING;
   readonly context: VersionVector;
   readonly values: readonly DottedValue[];
-  /** Of the record of a key that is or was a collection: parts that were written under these dots are gone, whoever still holds them. */
+  /**
+   * For a key that is or was a collection: parts written under these dots are gone, even if a node still holds them.
+   */
   readonly removed?: VersionVector | undefined;
 }
 
 const NO_VALUES: readonly DottedValue[] = [];
 
 export interface RecordWrite {
-  /** Above everything that the record's context has of its actor. */
+  /** Must be above every counter that the record's context has for its actor. */
   readonly dot: Dot;
   readonly hybridTime: HybridTime;
   readonly value: Uint8Array | 'tombstone';
@@ -93,19 +96,19 @@ export interface RecordWrite {
   readonly seen?: SeenAdditions;
   /** The value's deadline; not with a tombstone. */
   readonly deadlineMs?: number;
-  /** What was written before is on all owners. */
+  /** Everything written before this time is on all owners. */
   readonly stable?: HybridTime | undefined;
   /**
-   * Of the value and those that are left beside it, together.
+   * The most bytes of the value and its remaining siblings together.
    * @default Infinity
    */
   readonly siblingsBytesMax?: number;
   readonly collection?: 'mark' | 'part' | undefined;
-  /** A mark: the collection begins anew, whatever parts there were before. */
+  /** For a mark: the collection begins anew, whatever parts there were before. */
   readonly isNew?: boolean;
-  /** A mark: another coordinator may have run the write, too. */
+  /** For a mark: another coordinator may also have run the write. */
   readonly rerun?: Rerun | undefined;
-  /** A score: see crdt/bound.ts. */
+  /** For a score: see crdt/bound.ts. */
   readonly bound?: Bound | undefined;
 }
 
@@ -144,7 +147,7 @@ export function applyWrite(base: DottedRecord | undefined, write: RecordWrite): 
   return { ...withRemoved(base, dropped, superseded, write), context, values: values.sort(byDot) };
 }
 
-/** What replaces the mark of a collection takes with it all parts that the writer has seen. */
+/** A write that replaces the mark of a collection removes all parts that the writer has seen. */
 function withRemoved(
   base: DottedRecord | undefined,
   dropped: readonly DottedValue[],
@@ -251,7 +254,7 @@ function writtenValue({ dot, hybridTime, value, deadlineMs, collection }: Record
 }
 
 /**
- * What both have seen, joined. The left record itself when the right one adds nothing to it: then there is nothing to
+ * Merges two states of a record. Returns the left record itself if the right one adds nothing: then there is nothing to
  * store. Throws REPLICATION_DOT_REUSED when the two hold different values under one dot.
  */
 export function mergeRecords(left: DottedRecord, right: DottedRecord): DottedRecord {
@@ -268,8 +271,8 @@ export function mergeRecords(left: DottedRecord, right: DottedRecord): DottedRec
 }
 
 /**
- * An addition supersedes the delta before it, and keeps its deadline. So does one that was made while somebody else set a deadline: it
- * holds for what is there now.
+ * An addition supersedes the delta before it and keeps its deadline. This also applies to a deadline that another
+ * writer set concurrently: it holds for the current value.
  */
 function withDeadlines(
   merged: readonly DottedValue[],
@@ -293,7 +296,7 @@ function withDeadlines(
   return isSame ? merged : values;
 }
 
-/** What the side tells of the run of additions that the delta stands for; undefined: it has never seen it. */
+/** The deadlines that this side has for the delta's run of additions. Undefined if it has never seen the run. */
 function deadlinesOfRun(
   { values, context }: DottedRecord,
   { dot, bytes }: DottedValue,
@@ -429,7 +432,8 @@ export function winningRegister(record: DottedRecord, nowMs: number): LiveValue 
 
 /**
  * The values as readers take them. Two runs of one write are one value. EXPIRE and PERSIST may have reached only one of them: they hold for
- * both. With KEEPTTL each run has kept the deadline that its coordinator knew of: the longest counts, as of all concurrent ones.
+ * both. With KEEPTTL each run has kept the deadline that its coordinator knew of: the longest counts, as with all
+ * concurrent deadlines.
  */
 function asOneWrite(values: readonly DottedValue[]): readonly DottedValue[] {
   if (values.length < 2 || !values.some((value, i) => values.slice(0, i).some((other) => areOneWrite(other, value)))) {
@@ -447,14 +451,14 @@ function asOneWrite(values: readonly DottedValue[]): readonly DottedValue[] {
   });
 }
 
-/** Its deadline is not the one that it was written with. */
+/** Whether the value's deadline was changed after the value was written. */
 function isToldAnew({ dot, deadlines }: DottedValue): boolean {
   return deadlines.some((deadline) => compareDots(deadline.dot, dot) !== 0);
 }
 
 /**
- * Of values that ascend by dot the register with the latest hybrid time, ties by dot; a tombstone is one, but not beside what is of a
- * collection.
+ * The register with the latest hybrid time, ties by dot. The values must ascend by dot. A tombstone counts as a
+ * register, except beside a value of a collection.
  */
 export function latestRegister(values: readonly DottedValue[]): DottedValue | undefined {
   let latest: DottedValue | undefined;
@@ -472,8 +476,8 @@ export function isLive(record: DottedRecord, nowMs = 0): boolean {
 }
 
 /**
- * Every value that a reader may be shown, ascending by dot: what KVD.GET returns. No tombstones, nothing expired. Of a counter
- * each base with what was added on top; without a base that alone.
+ * Every value that a reader may be shown, ascending by dot: what KVD.GET returns. No tombstones, nothing expired. For a
+ * counter: each base plus the additions, or the additions alone if there is no base.
  */
 export function siblings(record: DottedRecord, nowMs = 0): readonly LiveValue[] {
   const all = asOneWrite(record.values).filter((value): value is LiveValue => !value.delta && isShown(value, nowMs));
@@ -521,8 +525,8 @@ export function expiryDueMs(record: DottedRecord): number | undefined {
 }
 
 /**
- * When the last of the record's values was deleted or expires. Once that is stable (membership/stability.ts) there is nothing left that anybody has
- * to know of it. Undefined: it has a value that lasts.
+ * When the last of the record's values was deleted or expires. Once that is stable (membership/stability.ts) the record
+ * can be forgotten. Undefined: it has a value that never expires.
  */
 export function endOf({ values }: DottedRecord): HybridTime | undefined {
   let end = 0;
@@ -535,8 +539,9 @@ export function endOf({ values }: DottedRecord): HybridTime | undefined {
 }
 
 /**
- * It is over, and that is stable: each owner drops it when it comes to it. Until then it counts as little as afterwards, so that those who have
- * dropped it are not given it again. Where clocks were set back, a deadline that is still to come may lie before the stable time.
+ * Whether the record has ended and its end is stable. Each owner drops such a record when it next meets it. Until then
+ * it already counts as dropped, so that owners that have dropped it are not given it again. If clocks were set back, a
+ * future deadline may lie before the stable time.
  */
 export function isForgotten(record: DottedRecord, stable: HybridTime, nowMs: number): boolean {
   const end = endOf(record);
@@ -544,15 +549,16 @@ export function isForgotten(record: DottedRecord, stable: HybridTime, nowMs: num
 }
 
 /**
- * The record without the names of actors that have written nothing of what it holds; the record itself where none can go. They are there for those who
- * might still send what was superseded. Of a value from before `stable` nobody does: it is on all owners, and nothing older is anywhere else.
- * Else each actor that ever wrote to a key would stay in its context for ever.
+ * The record without the names of actors that have written nothing of what it holds; the record itself where none can
+ * go. The names guard against nodes that might still send a superseded value. No node does that once the value is older
+ * than `stable`: it is on all owners, and nothing older is anywhere else. Without this step, each actor that ever wrote
+ * to a key would stay in its context for ever.
  *
  * Deadlines are set later than the value that has them, and counters remember what they have taken in: such records stay as they are.
  */
 export function withoutFormerActors(record: DottedRecord, stable: HybridTime): DottedRecord {
   const { context, values } = record;
-  // The context of a key that is a collection speaks of its parts as well.
+  // The context of a collection's key also covers its parts.
   if (context.size <= values.length || record.removed !== undefined) return record;
   const isPlain = ({ hybridTime, delta, collection, deadlines, extensions }: DottedValue): boolean =>
     hybridTime < stable &&

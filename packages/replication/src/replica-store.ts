@@ -17,10 +17,10 @@ export interface Hint extends ReplicaItem {
   readonly target: NodeId;
 }
 
-/** Of one listing. */
+/** The limits of one listing. */
 export interface HintLimits {
   readonly count: number;
-  /** About. */
+  /** An approximate limit. */
   readonly bytes: number;
   /** Ids of hints that are passed over, without being read. */
   readonly aside?: { has(id: number): boolean };
@@ -41,8 +41,9 @@ export interface SlotSpan {
 
 export interface ReplicaStore {
   /**
-   * Merges each item into what is held. `done` after all are durable (`sync`); an error: nothing may be assumed. `spans`: of these the items are
-   * all that an owner has whose copy is whole. What is held there besides may have been deleted so long ago that the others have forgotten it.
+   * Merges each item into what is held. `done` after all are durable (`sync`); an error: nothing may be assumed.
+   * `spans`: in these spans, the items are everything that an owner with a whole copy has. Anything else that this node
+   * holds in them may have been deleted so long ago that the others have forgotten it.
    */
   merge(items: readonly ReplicaItem[], done: (error?: Error) => void, spans?: readonly SlotSpan[]): void;
   read(address: Uint8Array): Uint8Array | undefined;

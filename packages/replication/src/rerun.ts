@@ -4,8 +4,8 @@
  * was removed meanwhile would be there again.
  *
  * Parts bear the time at which their write was first sent, whoever ran it. So the mark of the collection tells which writes were run again, by whom, and
- * of which parts. What others have made of these parts by the same write is shown to nobody, and each node takes it away in its own time.
- * Later marks repeat this until everybody has heard of it.
+ * of which parts. What others have made of these parts by the same write is shown to nobody, and each node removes it
+ * in its own time. Later marks repeat this until everybody has heard of it.
  */
 import { Buffer } from 'node:buffer';
 import { KEY_TYPES } from './address.ts';
@@ -21,20 +21,20 @@ const RERUNS_TAG = 3;
 const REQUEST_BYTES = 4;
 const ENTRY_BYTES_MIN = 4 + ACTOR_BYTES;
 const PART_BYTES = 4;
-/** Of one write; where there are more, all parts are meant. */
+/** The most parts listed for one write. If it has more, the entry means all parts. */
 const PARTS_MAX = 256;
-/** Of one collection; the oldest go first. */
+/** The most reruns kept for one collection. The oldest are dropped first. */
 const RERUNS_MAX = 128;
-/** So long after everybody has heard of it, a node may yet keep parts that it is to take away. */
+/** How long a node may still hold parts that it must remove, after all nodes have heard of the rerun. */
 const TAKEN_AWAY = hybridTimeOf(60_000);
-/** At the end of an element's position: of the write that has pushed it. */
+/** The size of the mark at the end of an element's position. It identifies the write that pushed the element. */
 const MARK_BYTES = 8;
 const LIST = KEY_TYPES.indexOf('list');
 
 export interface Rerun {
   /** When the write was first sent. */
   readonly sentAt: HybridTime;
-  /** Of several runs the last one counts. */
+  /** When the write was run. If there are several runs, the last one counts. */
   readonly ranAt: HybridTime;
   readonly actor: Actor;
   /** Stands in the mark of each run: see `markBytes`. */
@@ -43,7 +43,7 @@ export interface Rerun {
   readonly parts: ReadonlySet<number>;
 }
 
-/** By the time at which they were first sent. */
+/** Reruns by the time at which they were first sent. */
 export type Reruns = ReadonlyMap<HybridTime, Rerun>;
 
 export const NO_RERUNS: Reruns = new Map();
@@ -55,7 +55,7 @@ export function markBytes(type: number, request: number): Buffer {
   return bytes;
 }
 
-/** `subkey`: of the part. Of an element without its place: two runs may have found different ends of the list. */
+/** Hashes a part's subkey. An element's place is left out: two runs may have found different ends of the list. */
 export function hashOfPart(subkey: Uint8Array): number {
   const name = subkey[0] === LIST ? subkey.subarray(-MARK_BYTES) : subkey;
   return murmur3(name, name.length, 0)[0] >>> 0;

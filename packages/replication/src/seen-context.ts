@@ -45,13 +45,13 @@ export function seenByWriter(
   if (left.length === 0) return seenIn(record);
   const unseen = left.reduce((all, value) => all.join(writesBehind(value)), VersionVector.EMPTY);
   const before = seenByClient(operation)?.vector ?? VersionVector.EMPTY;
-  // Additions that a value left beside has superseded are gone for this writer too; those left beside themselves are unseen.
+  // Additions that a remaining sibling has superseded are gone for this writer too. Remaining deltas are unseen.
   const seen = record.values.filter((value) => !(value.delta && left.includes(value)));
   const vector = record.context.without(unseen.without(before));
   return { vector, additions: additionsSeen(seen), requests: requestsSeen(seen) };
 }
 
-/** Of an addition to a counter the whole run that its value stands for; and the deadlines, which go with the value. */
+/** The writes that a value stands for: for a delta its whole run, and also the value's deadlines. */
 function writesBehind({ dot, delta, bytes, deadlines }: DottedValue): VersionVector {
   const first = delta && bytes !== undefined ? decodeDelta(bytes).start : dot.counter;
   return deadlines.reduce(
@@ -79,7 +79,7 @@ export function seenByClient(operation: WriteOperation): SeenContext | undefined
   return typeof given === 'string' ? undefined : decodeSeen(given);
 }
 
-/** Of what was seen, as much as the vector has. */
+/** Limits what was seen to what the vector covers. */
 export function meetSeen({ vector, additions, requests }: SeenContext, limit: VersionVector): SeenContext {
   const within = new Map([...additions].filter(([actor, { counter }]) => limit.covers({ actor, counter })));
   const byActor = new Map([...requests.byActor].filter(([actor]) => within.has(actor)));

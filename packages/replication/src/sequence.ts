@@ -17,7 +17,7 @@ const REJECTED = 4;
 
 type Run = (base: DottedRecord | undefined, operation: SingleOperation, context: OperationContext) => Applied;
 
-/** `run`: runs one of them. */
+/** `run` applies one of the commands. */
 export function applySequence(
   base: DottedRecord | undefined,
   { operations }: SequenceOperation,
@@ -38,7 +38,7 @@ export function applySequence(
     const requestId = { ...context.requestId, n: context.requestId.n + i };
     const applied = run(record, operation, { ...one, requestId });
     if ('rejected' in applied) return { rejected: applied.rejected };
-    // All have the same dot, which none of them has seen.
+    // All commands have the same dot, and none of them has seen it.
     if (applied.record !== undefined) record = { ...applied.record, context: before };
     return applied.result;
   });

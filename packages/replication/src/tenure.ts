@@ -66,8 +66,8 @@ interface SlotTenures {
 }
 
 /**
- * Former tenures of one slot that are remembered; of more, the oldest is forgotten. To forget one is safe: a state that names it is
- * then evidence of something forgotten, the tenure ends, and a new one is minted, as it would be at any doubt.
+ * The most former tenures remembered for one slot. Beyond that, the oldest is forgotten. This is safe: a state that
+ * names it then counts as evidence of lost data, so the tenure ends and a new one is minted, as on any doubt.
  */
 const FORMER_MAX = 512;
 const NONE = Buffer.alloc(0);
@@ -158,7 +158,7 @@ export class TenureTable {
       return counter > (evidence.held?.get(actor) ?? 0) ? 'missing-locally' : undefined;
     }
     const isKnown = placeOf(tenures.former, actor) >= 0;
-    // Those that records still bear are the last to be forgotten. One that was not known is a surprise once only.
+    // Tenures that records still carry are forgotten last. An unknown tenure counts as evidence only once.
     if (!isKnown || tenures.former.length >= FORMER_MAX * ACTOR_BYTES) {
       tenures.former = withLatest(tenures.former, actor);
     }
@@ -221,7 +221,7 @@ function withLatest(former: Buffer, actor: Actor): Buffer {
   return list;
 }
 
-/** In memory of its own: a part of a shared block would keep all of the block. */
+/** Copies the list to its own memory. A slice of a shared block would keep the whole block alive. */
 function ownCopy(list: Buffer, lengthBytes: number): Buffer {
   if (lengthBytes === 0) return NONE;
   const copy = Buffer.allocUnsafeSlow(lengthBytes);

@@ -51,7 +51,7 @@ export class VersionVector {
     return vector;
   }
 
-  /** Of one actor the writes from `first` to the dot, and none before. */
+  /** The writes of one actor from `first` up to the dot, and none before. */
   static span(first: number, { actor, counter }: Dot): VersionVector {
     return VersionVector.#fromBounds([[actor, first > 1 ? [0, first - 1, counter] : [counter]]]);
   }
@@ -151,7 +151,7 @@ export class VersionVector {
     return this.#gaps === undefined || other.without(this).isEmpty;
   }
 
-  /** The least vector that includes both; one of the two themselves where that is it. */
+  /** The least vector that includes both. Returns one of the two itself if it includes the other. */
   join(other: VersionVector): VersionVector {
     if (this.includes(other)) return this;
     if (other.includes(this)) return other;
@@ -170,14 +170,17 @@ export class VersionVector {
     return this.combine(other, (mine, theirs) => mine && !theirs);
   }
 
-  /** Of these actors alone. */
+  /** The vector restricted to these actors. */
   about(actors: ReadonlySet<Actor>): VersionVector {
     return VersionVector.#fromBounds(
       this.#actors.filter((actor) => actors.has(actor)).map((actor) => [actor, this.#boundsOf(actor)]),
     );
   }
 
-  /** Not `#combine`: TypeScript 7.0 makes a class that cannot be loaded of a static field and a `#` method that both name the class. */
+  /**
+   * Not `#combine`: if a static field and a `#` method both name the class, TypeScript 7.0 emits a class that cannot be
+   * loaded.
+   */
   private combine(other: VersionVector, rule: (mine: boolean, theirs: boolean) => boolean): VersionVector {
     const actors = [...new Set([...this.#actors, ...other.#actors])].sort();
     return VersionVector.#fromBounds(
@@ -298,7 +301,7 @@ function readGaps(reader: ByteReader, counter: number): Bounds {
   return bounds.reverse();
 }
 
-/** `counter` is not above the last bound, be that among `bounds` or not. */
+/** `counter` must not be above the last bound, whether or not `bounds` includes that bound. */
 function isWithin(bounds: Bounds, counter: number): boolean {
   let passed = 0;
   while (passed < bounds.length && (bounds[passed] as number) < counter) passed++;

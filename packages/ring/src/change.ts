@@ -24,17 +24,20 @@ import { copiesAmong, type Member } from './member.ts';
 import { after, planRing } from './next-ring.ts';
 import { isAlike, isSameRow, Ring, type RingChange, type RingRun } from './ring.ts';
 
-/** What the members are known to have done. Whoever does not answer has done nothing. */
+/** What the members are known to have done. A member that does not answer counts as having done nothing. */
 export interface MoveProgress {
-  /** It goes by this very ring, and will after any crash. */
+  /** Whether the member uses exactly this ring, and still will after a crash. */
   hasRing(member: string): boolean;
-  /** It has all data of these slots, which it is to own: it has compared with all who hold them, since they went by this ring. */
+  /**
+   * Whether the member has all data of these slots, which it is to own. It has compared them with all holders since
+   * they adopted this ring.
+   */
   isFilled(member: string, fromSlot: number, toSlot: number): boolean;
-  /** It keeps nothing more of slots that it has left, and nothing for others. */
+  /** Whether the member keeps nothing of slots that it has left, and nothing for others. */
   isEmptied(member: string): boolean;
   /**
-   * The smallest N that any keys have. Where it is less than the ring's, some owners need not have what the first ones have: one that
-   * becomes one of the first is to be filled as well.
+   * The smallest N of any keys. If it is less than the ring's, later owners in a row may lack what the first ones have.
+   * An owner that moves up among the first ones must then be filled as well.
    * @default that of the ring
    */
   readonly leastCopies?: number;
@@ -84,7 +87,7 @@ function stageInEach(ring: Ring, members: readonly Member[]): Ring {
   return Ring.join(new Map([...rings, ...planned]), standings);
 }
 
-/** In each data centre that has a change in the state of the whole. */
+/** Applies `next` in each data centre whose change is in the same state as the change of the whole ring. */
 function whereChanging(ring: Ring, next: (ring: Ring) => Ring): Ring {
   return inEach(ring, (each) => (each.change?.state === ring.change?.state ? next(each) : undefined));
 }
@@ -112,7 +115,7 @@ export function nameDatacenter(ring: Ring, datacenter: string): Ring {
 
 const NOTHING_STAGED = 'nothing is staged: first say what is to change (join, leave, replace, weight or zone)';
 
-/** What was staged is given up. */
+/** Discards the staged change. */
 export function unstage(ring: Ring): Ring {
   changeOf(ring, ['staged'], NOTHING_STAGED);
   if (ring.datacenters.size === 0) return after(ring, { change: undefined });
@@ -128,7 +131,10 @@ export function beginChange(ring: Ring): Ring {
   return headFor(ring, change, change.members);
 }
 
-/** One that is alone in naming a zone, or in naming none, would get a copy of everything. Those that are so already can be changed. */
+/**
+ * A member that alone names a zone, or alone names none, would get a copy of everything. A cluster that is already in
+ * this state can still be changed.
+ */
 function refuseHalfZoned(ring: Ring, members: readonly Member[]): void {
   const without = (all: readonly Member[]): readonly Member[] => all.filter(({ zone }) => zone === undefined);
   const isHalf = (all: readonly Member[]): boolean => ![0, all.length].includes(without(all).length);
@@ -189,7 +195,7 @@ function withEnough(members: readonly Member[], present: readonly Member[], copi
   return staying;
 }
 
-/** Each member fetches at most so many MiB in a second for the change, 1 to 65535; 0: as much as it can. */
+/** Limits what each member fetches for the change, in MiB per second, 1 to 65535. 0: no limit. */
 export function throttleChange(ring: Ring, mibPerSecond: number): Ring {
   if (!Number.isInteger(mibPerSecond) || mibPerSecond < 0 || mibPerSecond > 0xffff) {
     throw new RingError('RING_OPTIONS', `the limit is 1 to 65535 MiB a second, or 0 for none, not ${mibPerSecond}`);
@@ -237,7 +243,7 @@ export function loseMember(ring: Ring, id: string): Ring {
   return headFor(ring, change, withEnough(staying, members, copies), members);
 }
 
-/** Epochs that a ring which is forced is ahead: no ring that others may have decided meanwhile is later. */
+/** A forced ring skips this many epochs, so that no ring that others may have decided meanwhile is later. */
 const FORCED_AHEAD = 1000;
 
 /** The ring of those members alone, at once, with what they hold. For a cluster whose other members are gone for good, and too many to agree on a ring without them. */
@@ -258,7 +264,7 @@ export function forceMembers(ring: Ring, isThere: (id: string) => boolean): Ring
   return forced[1];
 }
 
-/** Slots may be on their way: who answers for them today keeps them. */
+/** Cancels the moves: the nodes that answer for a slot now keep it. */
 function restingRuns(ring: Ring): readonly RingRun[] {
   return ring.runs().map(({ from, to, row }) => ({ from, to, row }));
 }
@@ -267,10 +273,13 @@ function withLost({ members }: Ring, id: string): readonly Member[] {
   return members.map((member) => (member.id === id ? { ...member, isLost: true as const } : member));
 }
 
-/** What a member may have anew without any slot having other owners: another disk, and another address. */
+/** What can change about a member without changing any slot's owners: its disk and its address. */
 export type MemberNews = Partial<Pick<Member, 'directory' | 'host' | 'port' | 'peerPort'>>;
 
-/** Notes of members, by id, with which directory they vote and where they are found. Throws `RING_MEMBERS` when two would have one address. */
+/**
+ * Records, by member id, the directory that each votes with and its address. Throws `RING_MEMBERS` when two would have
+ * the same address.
+ */
 export function noteNews(ring: Ring, news: ReadonlyMap<string, MemberNews>): Ring {
   if (ring.datacenters.size > 0) return inEach(ring, (each) => noteNews(each, news));
   const noted = (member: Member): Member => ({ ...member, ...news.get(member.id) });
@@ -280,8 +289,9 @@ export function noteNews(ring: Ring, news: ReadonlyMap<string, MemberNews>): Rin
 }
 
 /**
- * The ring that follows, as far as the change can go on now. A step of a slot waits for all who hold it, but for lost members: so of two
- * nodes that answer for it, none is behind by more than one step. `slotsAtOnce`: so many are filled at the same time at most.
+ * The next ring, as far as the change can advance now. A step of a slot waits for all its holders except lost members.
+ * So two nodes that answer for a slot are never more than one step apart. `slotsAtOnce`: the most slots that are filled
+ * at the same time.
  */
 export function nextStep(ring: Ring, progress: MoveProgress, slotsAtOnce: number): Step {
   const { change } = ring;
@@ -312,7 +322,7 @@ export function nextStep(ring: Ring, progress: MoveProgress, slotsAtOnce: number
 export interface ChangeProgress {
   /** Copies of slots that have yet to move, and have moved, between nodes. */
   readonly left: number;
-  /** Of them those on their way. */
+  /** How many of the remaining copies are moving now. */
   readonly moving: number;
 }
 
@@ -332,7 +342,10 @@ function changeOf(ring: Ring, states: readonly RingChange['state'][], otherwise:
   throw new RingError('RING_CHANGE', otherwise);
 }
 
-/** The change goes for these members from now on, from wherever the slots are. `present`: today's members, if they are to differ. */
+/**
+ * Aims the change at these members, from wherever the slots are now. `present`: the current members, if they are to
+ * differ.
+ */
 function headFor(ring: Ring, change: RingChange, members: readonly Member[], present = ring.members): Ring {
   const all = [...present, ...members.filter(({ id }) => !present.some((member) => member.id === id))];
   const lastNumber = Math.max(ring.lastNumber, ...all.map(({ number }) => number));
@@ -350,7 +363,7 @@ function headFor(ring: Ring, change: RingChange, members: readonly Member[], pre
 /** Slots that have one run in each of two rings. */
 export interface ChangedRun {
   readonly from: number;
-  /** Included. */
+  /** The last slot, included. */
   readonly to: number;
   readonly before: RingRun;
   readonly after: RingRun;
@@ -430,7 +443,7 @@ class Stepper {
     return this.#changed({ from, to, row: move.row, move: { phase: 'leaving', row } });
   }
 
-  /** As many slots as there is room for. Another order of the same owners moves no data. */
+  /** Begins to move as many slots as there is room for. Reordering the same owners moves no data. */
   #begin({ from, to, row, target }: Piece): readonly RingRun[] {
     this.isPlanned = false;
     if (this.#change.state === 'paused') return [{ from, to, row }];
@@ -442,7 +455,7 @@ class Stepper {
     return length > to - from ? begun : [...begun, { from: from + length, to, row }];
   }
 
-  /** Owners to be that lack data of the slots. */
+  /** The future owners that lack data of the slots. */
   #unfilled({ from, to, row, move }: RingRun): readonly string[] {
     const { leastCopies = row.length } = this.#progress;
     const lacks = (id: string, place: number): boolean => {
@@ -452,7 +465,7 @@ class Stepper {
     return (move?.row ?? []).filter(lacks).filter((id) => !this.#progress.isFilled(id, from, to));
   }
 
-  /** Holders that do not go by this ring yet. */
+  /** The holders that do not use this ring yet. */
   #unsettled({ row, move }: RingRun): readonly string[] {
     const holders = new Set([...row, ...(move?.row ?? [])]);
     return [...holders].filter((id) => !this.#isLost(id) && !this.#progress.hasRing(id));

@@ -1,6 +1,6 @@
 import { crc32 } from 'node:zlib';
 
-/** CRC-32 of zlib: finds damage, not deceit. */
+/** The CRC-32 of zlib. It detects damage, not tampering. */
 export function checksum(bytes: Uint8Array): number {
   return crc32(bytes);
 }

@@ -15,7 +15,7 @@ import { dealVirtualNodes, type VirtualNode } from './virtual-nodes.ts';
 import { distinctFrom, spreadOverZones } from './walk.ts';
 
 const DEALS_MAX = 8;
-/** The greatest load of a member by its fair share that is good enough. */
+/** A circle is good enough if no member's load exceeds its fair share by more than this factor. */
 const IMBALANCE_MAX = 1.005;
 
 export function createRing(members: readonly Member[], options: InitialRingOptions): RingParts {
@@ -30,7 +30,7 @@ export function createRing(members: readonly Member[], options: InitialRingOptio
   return { epoch: 1, replicas, members: checked, runs };
 }
 
-/** Some members and weights cannot be balanced, three members of weights 1, 1 and 4 say: then the best of a few. */
+/** Some members and weights cannot be balanced, such as weights 1, 1 and 4. Then the best of a few deals is taken. */
 function bestDeal(
   members: readonly Member[],
   rowLength: number,

@@ -12,7 +12,9 @@ import { after } from './next-ring.ts';
 import { Ring, type RingChange } from './ring.ts';
 import { SLOT_COUNT } from './slot.ts';
 
-/** The next ring, of what each data centre has next. Undefined: it has nothing to do with the change. */
+/**
+ * Builds the next ring from each data centre's next ring. Undefined for a data centre: the change does not affect it.
+ */
 export function inEach(
   ring: Ring,
   next: (ring: Ring, datacenter: string) => Ring | undefined,
@@ -84,7 +86,10 @@ function advance(ring: Ring, name: string): Ring {
   return inEach(ring, (each, other) => (isOver(other) ? after(each, { change: undefined }) : undefined), standings);
 }
 
-/** One that was to come goes, and one that was to go stays. `abort`: the change within a data centre. */
+/**
+ * A data centre that was to be added goes, and one that was to be removed stays. `abort` aborts the change within a
+ * data centre.
+ */
 export function abortDatacenters(ring: Ring, abort: (ring: Ring) => Ring): Ring {
   const [fresh] = [...ring.standings].flatMap(([name, standing]) => (standing === 'coming' ? name : []));
   const standings = new Map([...ring.standings].map(([name, standing]) => [name, BACK[standing] ?? standing]));
@@ -96,7 +101,10 @@ export function abortDatacenters(ring: Ring, abort: (ring: Ring) => Ring): Ring 
   return fresh === undefined ? next : withoutDatacenter(next, fresh);
 }
 
-/** Its members keep no slots any more, and leave through the ring of another data centre. Those that are lost are gone. */
+/**
+ * Removes a data centre. Its members keep no slots any more, and leave through the ring of another data centre. Lost
+ * members are dropped.
+ */
 function withoutDatacenter(ring: Ring, name: string): Ring {
   const gone = ring.datacenters.get(name) as Ring;
   const [host] = [...ring.datacenters.keys()].filter((other) => !ring.standings.has(other));

@@ -76,7 +76,7 @@ export interface DatacenterQuorums {
   readonly write: readonly (readonly string[])[];
 }
 
-/** `names`: of all data centres that are there. */
+/** `names`: all existing data centres. */
 export function quorumsOf(names: readonly string[], standings: Standings): DatacenterQuorums {
   const without = (which: readonly (Standing | undefined)[]): readonly string[] =>
     names.filter((name) => !which.includes(standings.get(name)));
@@ -85,10 +85,10 @@ export function quorumsOf(names: readonly string[], standings: Standings): Datac
   return { read: [without(UNREAD)], write: others.length === settled.length ? [settled] : [settled, others] };
 }
 
-/** What is furthest along is told of the whole. */
+/** The whole ring reports the most advanced state of any data centre. */
 const STATES = ['moving', 'paused', 'staged'] as const;
 
-/** What all of them are to become. */
+/** The combined change of all data centres. */
 export function joinChanges(rings: ReadonlyMap<string, Ring>, standings: Standings): RingChange | undefined {
   const changes = [...rings.values()].flatMap(({ change }) => change ?? []);
   const state = STATES.find((each) => changes.some((change) => change.state === each));

@@ -1,6 +1,7 @@
 /**
  * How many copies each member should keep: by weight, as far as its failure domains allow. Four nodes in three zones, say,
- * with three copies of each slot: a node that is alone in its zone keeps all slots, the two that share one half of them.
+ * with three copies of each slot: a node that is alone in its zone keeps all slots, and the two that share a zone keep
+ * half of the slots each.
  *
  * Copies are dealt to zones, then within a zone to its hosts, then within a host to its nodes. At each step a part gets its
  * share by weight, but no more copies of one slot than the best spread puts there, and no fewer.

@@ -10,11 +10,11 @@
 import { RingError } from './errors.ts';
 import { checkMembers, type Member } from './member.ts';
 
-/** A member's peer port, unless given: its port and this. */
+/** The default peer port of a member is its client port plus this. */
 const PEER_PORT_OFFSET = 10_000;
 
 const CORES_MAX = 64;
-/** So that what is kept for a whole data centre has a name as long as a node's can be. */
+/** The limit keeps the hint target of a whole data centre within the length of a node's name. */
 const DATACENTER_CHARACTERS_MAX = 31;
 
 /** id, host (an IPv6 address in brackets), port, peer port, cores, weight, data centre and zone. */
@@ -78,7 +78,9 @@ export function isDatacenterName(text: string): boolean {
   return text.length <= DATACENTER_CHARACTERS_MAX && isZoneName(text);
 }
 
-/** 1 to 63 characters of A-Z a-z 0-9 . _ -, as in a label of Kubernetes: there the zone of a machine is one. */
+/**
+ * 1 to 63 characters of A-Z a-z 0-9 . _ -, as in a Kubernetes label, which is where Kubernetes keeps a machine's zone.
+ */
 export function isZoneName(text: string): boolean {
   return /^[A-Za-z0-9._-]{1,63}$/.test(text);
 }

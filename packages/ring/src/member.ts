@@ -83,7 +83,7 @@ export function nodeOf({ host, port }: Member): string {
   return `${host} ${port}`;
 }
 
-/** The other cores of the machine of each member that has some. */
+/** For each member of a machine with several cores, the other cores. */
 export function coresBeside(members: readonly Member[]): ReadonlyMap<string, readonly string[]> {
   const byNode = Map.groupBy(members, nodeOf);
   if (byNode.size === members.length) return new Map();

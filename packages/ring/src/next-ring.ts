@@ -30,7 +30,7 @@ export function planRing(ring: Ring, { members, replicas = ring.replicas }: Next
 
 export type Changes = { readonly [Name in 'members' | 'runs' | 'change' | 'lastNumber']?: RingParts[Name] | undefined };
 
-/** The ring with other parts, of the next epoch where none is named. */
+/** A copy of the ring with these changes. Its epoch is the next one, unless one is given. */
 export function after(ring: Ring, changes: Changes, epoch = ring.epoch + 1): Ring {
   const { replicas, members, lastNumber } = ring;
   const change = 'change' in changes ? changes.change : ring.change;

@@ -2,7 +2,7 @@ import { RingError } from './errors.ts';
 
 export interface InitialRingOptions {
   /**
-   * Owners of each slot, if there are so many members. More: more copies, more load. At most 16.
+   * Owners of each slot, if there are enough members. More: more copies, more load. At most 16.
    * @default 3
    */
   readonly replicas?: number;

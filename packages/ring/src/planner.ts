@@ -41,7 +41,7 @@ const NOBODY = -1;
 /** Contiguous slots that have one row today, and one in the ring that is planned. A run is cut when a part of it changes. */
 interface PlannedRun {
   readonly from: number;
-  /** Included. */
+  /** The last slot, included. */
   to: number;
   /** Places in the list of members, the primary first, or `NOBODY`. */
   readonly row: number[];
@@ -195,7 +195,7 @@ class Planner {
     return this.#runs.map(({ from, to, row }) => ({ from, to, row: row.map(idOf) }));
   }
 
-  /** Of how many slots each member is the primary. */
+  /** How many slots each member is the primary of. */
   #primaries(): number[] {
     const firsts = this.#members.map(() => 0);
     for (const run of this.#runs) firsts[run.row[0] as number]! += lengthOf(run);
@@ -238,7 +238,7 @@ class Planner {
 
   /**
    * Takes a copy where the taker has fewest slots in common with the other owners, so that a failed member's slots are spread
-   * over many. Of equal places, the one whose owner has most copies above its share.
+   * over many. Among equal places, it takes the one whose owner has most copies above its share.
    */
   #bestStep(taker: number, isThrifty: boolean): Step | undefined {
     let best: Step | undefined;
@@ -304,7 +304,10 @@ class Planner {
     return this.#spread.isBest([...row.filter((place) => place !== giver && place !== NOBODY), taker]);
   }
 
-  /** The step that improves the spread of `run` most, if it can be improved. Of equal steps, the one that balances most. */
+  /**
+   * The step that improves the spread of `run` most, if it can be improved. Among equal steps, the one that balances
+   * most.
+   */
   #spreadingStep(run: PlannedRun): Step | undefined {
     const row = run.row.filter((place) => place !== NOBODY);
     if (this.#spread.isBest(row)) return undefined;

@@ -1,4 +1,4 @@
-/** Whom to ask for a slot, in order: the owners, then those who stand in for them. */
+/** The nodes to ask for a slot, in order: the owners, then the fallbacks. */
 import { zoneOf } from './failure-domains.ts';
 import { copiesAmong, type Member, nodeOf } from './member.ts';
 import type { Ring } from './ring.ts';

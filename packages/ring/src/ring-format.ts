@@ -2,17 +2,20 @@
 
 /** "KVDR" */
 export const RING_MAGIC = 0x4b564452;
-/** Of a ring in which nothing is being changed. */
+/** The format of a ring with no change under way. */
 export const RING_FORMAT_PLAIN = 1;
-/** Of one that has what format 1 cannot say: a change, a move, an id of a directory, numbers of members that have left. */
+/**
+ * The format of a ring that format 1 cannot express: it has a change, a move, a directory id, or numbers of members
+ * that have left.
+ */
 export const RING_FORMAT_CHANGING = 2;
-/** Of one that is made of the rings of several data centres. */
+/** The format of a ring that is made of the rings of several data centres. */
 export const RING_FORMAT_DATACENTERS = 3;
 export const HEADER_BYTES = 20;
-/** Of format 3. */
+/** The header size of format 3. */
 export const SHORT_HEADER_BYTES = 16;
 export const CHECKSUM_BYTES = 4;
 
-/** One more than the place in the list stands in the bytes; 0: there is none. */
+/** A state is encoded as its index in this list plus one. 0: there is no change. */
 export const CHANGE_STATES = ['staged', 'moving', 'paused'] as const;
 export const MOVE_PHASES = ['filling', 'leaving'] as const;

@@ -27,7 +27,7 @@ import { SLOT_COUNT } from './slot.ts';
 /** Contiguous slots with one row of owners. */
 export interface RingRun {
   readonly from: number;
-  /** Included. */
+  /** The last slot, included. */
   readonly to: number;
   /** Member ids, the primary first: they answer reads. */
   readonly row: readonly string[];
@@ -57,9 +57,9 @@ export interface RingChange {
   readonly state: 'staged' | 'moving' | 'paused';
   /** Owners of each slot. */
   readonly replicas: number;
-  /** Data that each member fetches for it in a second at most, MiB; absent: as much as it can. */
+  /** The most MiB per second that each member fetches for the change. Absent: no limit. */
   readonly mibPerSecond?: number;
-  /** The members when it began, for whoever wants to go back. */
+  /** The members when the change began. An abort goes back to them. */
   readonly before: readonly Member[];
   /** The members when it is done. */
   readonly members: readonly Member[];
@@ -101,12 +101,12 @@ export class Ring {
   readonly datacenters: ReadonlyMap<string, Ring>;
   /** Data centres that are to be added, once the staged change begins. Nobody there is a member yet. */
   readonly planned: ReadonlyMap<string, Ring>;
-  /** Of data centres that come or go. */
+  /** The standings of data centres that are being added or removed. */
   readonly standings: Standings;
   /** Which data centres make a quorum of all. */
   readonly quorums: DatacenterQuorums;
   readonly #runs: readonly RingRun[];
-  /** By run: who takes writes. */
+  /** For each run, the nodes that take writes. */
   readonly #holders: readonly (readonly string[])[];
   readonly #runOfSlot = new Uint16Array(SLOT_COUNT);
   readonly #byId: ReadonlyMap<string, Member>;
@@ -118,8 +118,8 @@ export class Ring {
   #hash: string | undefined;
 
   /**
-   * The ring of epoch 1. The same for the same set of members in any order, on any machine. Throws `RING_MEMBERS` for a
-   * set that is none, `RING_OPTIONS` for options out of range.
+   * The ring of epoch 1. The same for the same set of members in any order, on any machine. Throws `RING_MEMBERS` for
+   * an invalid set, `RING_OPTIONS` for options out of range.
    */
   static initial(members: readonly Member[], options: InitialRingOptions = {}): Ring {
     const datacenters = byDatacenter(members);

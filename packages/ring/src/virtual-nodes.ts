@@ -24,7 +24,7 @@ export interface VirtualNode {
 export interface CircleOptions {
   /** Virtual nodes of a member of weight 1. */
   readonly virtualNodesPerNode: number;
-  /** How long rows will be: as far apart are the virtual nodes of one node, where possible. */
+  /** The length of rows. The virtual nodes of one node are at least this far apart, where possible. */
   readonly rowLength: number;
   /** Another salt gives another circle, as good in general. */
   readonly salt: number;
@@ -105,7 +105,7 @@ class Dealer {
     return { owner: hand.owner, length };
   }
 
-  /** Those whose turn it is or is next: whoever is furthest behind must not wait for long. */
+  /** The nodes whose turn is now or next. The node that is furthest behind must not wait long. */
   #candidates(): Hand[] {
     const open = this.#hands.filter((hand) => hand.dealt < hand.count);
     const furthestBehind = Math.min(...open.map(progress));

@@ -44,7 +44,7 @@ export class TableCache {
   readonly #tables = new Map<number, OpenTable>();
   readonly #open: LruCache<OpenTable>;
 
-  /** `bytesMax`: of indexes and filters. */
+  /** `bytesMax` limits the memory for indexes and filters. */
   constructor(dependencies: TableCacheDependencies, openTablesMax: number, bytesMax: number = Infinity) {
     this.#dependencies = dependencies;
     this.#open = new LruCache<OpenTable>(bytesMax, (table) => this.#evicted(table), openTablesMax);

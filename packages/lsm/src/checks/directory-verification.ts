@@ -35,7 +35,7 @@ export interface DirectoryVerifyDependencies extends InspectionDependencies {
   readonly timers: Pick<Timers, 'defer'>;
 }
 
-/** Rejects with LSM_LOCKED, LSM_IO when the directory cannot be used at all; what is damaged is in the report. */
+/** Rejects with LSM_LOCKED, LSM_IO when the directory cannot be used at all; damage is listed in the report. */
 export async function verifyDirectory(
   path: string,
   options: DirectoryVerifyOptions = {},
@@ -93,7 +93,7 @@ class DirectoryVerification {
     try {
       const checksum = await this.#inTurns(checksumInSlices(file), tell);
       if (checksum !== table.checksum) this.#found(name, wrongChecksum(path, checksum, table.checksum));
-      // Even then: the entries tell where the damage is.
+      // Read the entries in any case: they show where the damage is.
       const losses = await this.#inTurns(lossesInSlices(table, file), tell);
       for (const { error } of losses) this.#found(name, error);
       if (losses.length === 0) this.#entries += table.entries;

@@ -1,6 +1,6 @@
 /**
- * Tables that the file system has failed to read (LSM_IO). That may pass: a cable, a server that starts again. What it still cannot read after
- * some seconds is gone like bytes that have changed, and the table is damaged from then on.
+ * Tables that the file system has failed to read (LSM_IO). The failure may be temporary: a loose cable, a server that
+ * restarts. Data that is still unreadable after some seconds counts as lost, and the table is damaged from then on.
  */
 import { LsmError } from '../errors.ts';
 import { numberOfTable } from '../file-system/file-names.ts';
@@ -11,13 +11,13 @@ import { lossesOf, type TableDamageDependencies } from './table-damage.ts';
 const LOOK_AGAIN_MS = 10_000;
 
 export interface DoubtedTablesDependencies extends TableDamageDependencies {
-  /** Told of each place that is damaged. */
+  /** Called for each damaged place. */
   readonly found: (error: LsmError) => void;
 }
 
 export class DoubtedTables {
   readonly #deps: DoubtedTablesDependencies;
-  /** By number of the table. */
+  /** The pending checks, by table number. */
   readonly #looks = new Map<number, TimerHandle>();
   #isStopped = false;
 

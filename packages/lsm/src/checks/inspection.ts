@@ -88,7 +88,7 @@ export async function inspect(path: string, dependencies: Partial<InspectionDepe
   return whileLocked(path, { fileSystem, random }, () => inspectLocked(path, fileSystem));
 }
 
-/** What cannot be written cannot be locked: to read it, none is needed. */
+/** A directory that cannot be written cannot be locked, and needs no lock to be read. */
 const UNWRITABLE: readonly string[] = ['EACCES', 'EPERM', 'EROFS'];
 
 /**
@@ -119,7 +119,7 @@ export interface RecordedState {
   readonly manifestNumber: number;
   readonly sizeBytes: number;
   readonly edits: number;
-  /** Behind the last edit: an append that was never acknowledged. */
+  /** Bytes after the last edit, from an append that was never acknowledged. */
   readonly bytesTruncated: number;
   readonly state: EngineState;
 }

@@ -21,7 +21,10 @@ import type { VersionSet } from '../version/version-set.ts';
 /** About a millisecond of work. */
 const ENTRIES_PER_SLICE = 1024;
 
-/** Gives 0 after each slice; at the end what is damaged. Of a table that cannot be opened, or contradicts the MANIFEST, that is all of it. */
+/**
+ * Yields 0 after each slice, and returns what is damaged. If the table cannot be opened or contradicts the MANIFEST,
+ * all of it counts as damaged.
+ */
 export function* lossesInSlices(table: TableMeta, file: CheckedTable): Generator<number, readonly Loss[]> {
   let found: LsmError;
   try {
@@ -67,7 +70,7 @@ export interface TableDamageDependencies {
   readonly versions: VersionSet;
 }
 
-/** What cannot be read of the tables of the present version that are asked for. Others run between two slices of the work. */
+/** The unreadable parts of the selected tables in the current version. Other work runs between two slices. */
 export async function lossesOf(
   { fileSystem, directory, timers, health, versions }: TableDamageDependencies,
   isAsked: (table: TableMeta) => boolean,
@@ -104,7 +107,7 @@ export async function lostRanges({
   return damaged.flatMap(({ table, losses }) => rangesOf(losses, table));
 }
 
-/** Behind the last key that could be read, up to the next one; at the ends, as far as the table's keys go. */
+/** Each range runs from after the last readable key to the next one. At the ends, the table's bounds limit it. */
 export function rangesOf(losses: readonly LossOfJob[], { smallest, largest }: TableMeta): readonly LostRange[] {
   return losses.map(({ after, upTo }) => ({ gte: after ?? userKeyOf(smallest), lte: upTo ?? userKeyOf(largest) }));
 }

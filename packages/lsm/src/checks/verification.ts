@@ -67,7 +67,7 @@ export async function verifyAll(parts: () => VerifiedParts, options: VerifyOptio
 }
 
 class Verification {
-  /** Those of the engine now: they are replaced when a disk that was full has room again. */
+  /** The engine's current parts. They are replaced when a full disk has room again. */
   readonly #partsNow: () => VerifiedParts;
   readonly #tables: readonly TableMeta[];
   readonly #options: VerifyOptions;
@@ -80,7 +80,7 @@ class Verification {
   #logs = 0;
   #entriesInLogs = 0;
   #bytesRead = 0;
-  /** By these the pace goes: of what is compressed well there is more to do than its size in the file tells. */
+  /** The rate limit counts these bytes. Well compressed data is more work than its size in the file suggests. */
   #bytesWorked = 0;
 
   constructor(partsNow: () => VerifiedParts, options: VerifyOptions) {
@@ -233,7 +233,7 @@ class Verification {
     this.#parts.health.assertReadable();
   }
 
-  /** All entries can be read, so nothing is lost: a new table takes its place. */
+  /** All entries can be read, so nothing is lost. A new table replaces this one. */
   #spoilt(file: string, checksum: number, table: TableMeta): void {
     const what = `has checksum ${checksum}, the MANIFEST says ${table.checksum}; all entries can be read`;
     this.#problems.push({ file, error: damaged(file, what) });

@@ -1,6 +1,6 @@
 /**
- * Runs a job and believes nothing of what comes back: what can be seen at once is checked (job-check.ts), and all of its
- * tables are read again by a job of their own (table-audit.ts), which must find what the first one said.
+ * Runs a job and does not trust its result: what can be seen at once is checked (job-check.ts), and all of its tables
+ * are read again by a job of their own (table-audit.ts), which must find what the first one said.
  *
  * The order of both is that of the task runner; nothing else of the engine waits for them.
  */
@@ -80,7 +80,7 @@ function compare(claimed: TableOutput, found: TableOutput | undefined): void {
   }
 }
 
-/** Not as damage: the outputs go, and the inputs are as good as before. */
+/** The error is not reported as damage: the outputs are dropped, and the inputs are as good as before. */
 function refused(cause: unknown): LsmError {
   const why = messageOf(cause);
   return new LsmError('LSM_COMPACTION', `background job refused: ${why}`, { cause });

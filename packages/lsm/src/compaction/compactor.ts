@@ -24,7 +24,7 @@ import { KeyFold } from './key-fold.ts';
 import { FragmentWalk, foldFragments } from './range-fold.ts';
 import { auditTables } from './table-audit.ts';
 
-/** About a millisecond of work, an entry costing as much as so many bytes beside its own. */
+/** About a millisecond of work. Each entry counts as a fixed number of bytes in addition to its own. */
 const SLICE_BYTES = 128 * 1024;
 const ENTRY_COST_BYTES = 128;
 
@@ -32,7 +32,7 @@ export interface JobDependencies {
   readonly fileSystem: FileSystem;
   /** For the result: worker_threads.threadId, 0 on the main thread. */
   readonly threadId: number;
-  /** Waits as long as the rate asks for, after so many more bytes. Without one, jobs run as fast as they can. */
+  /** Called with the bytes just done, and waits as long as the rate requires. If absent, jobs run at full speed. */
   readonly pace?: (bytes: number, bytesPerSecond: number) => void;
 }
 
@@ -44,7 +44,10 @@ export function runJob(job: Job, dependencies: JobDependencies): JobResult {
   return atOnce(jobInSlices(job, dependencies));
 }
 
-/** The same, with a pause wherever the caller wants one: each slice takes about a millisecond, the end of a table some more. */
+/**
+ * Like `runJob`, but the caller can pause between slices. A slice takes about a millisecond, the end of a table a few
+ * more.
+ */
 export function* jobInSlices(job: Job, { fileSystem, threadId, pace }: JobDependencies): Generator<number, JobResult> {
   if (job.type === 'check') return yield* auditTables(job, fileSystem, threadId);
   const outputs = new JobOutputs(job, fileSystem, pace);

@@ -18,11 +18,11 @@ import { type CompactionPlan, isBottommost, type PickerOptions, planOf } from '.
 import type { Quarantine } from './quarantine.ts';
 import { garbageOf, rangeDeletesOfTable } from './table-facts.ts';
 
-/** A table is worth a rewrite when one entry of this many is a delete, or was kept for a snapshot. */
+/** A table is worth a rewrite when one in this many entries is a delete, or was kept for a snapshot. */
 const ENTRIES_PER_GARBAGE = 4;
-/** And when it hides one entry of this many in the tables that would be rewritten with it. */
+/** The table must also hide one in this many entries of the tables that would be rewritten with it. */
 const ENTRIES_BELOW_PER_HIDDEN = 20;
-/** Tables that are compared in one call, each in about a microsecond. To open one takes as long as so many comparisons. */
+/** The most tables compared in one call, each in about a microsecond. Opening a table counts as many comparisons. */
 const COMPARISONS_MAX = 1000;
 const COMPARISONS_PER_OPEN = 250;
 
@@ -44,7 +44,7 @@ export interface TablePlace {
 
 /**
  * Finds tables that nobody can see anything of. There may be thousands of tables, and hundreds with range deletes. So two tables are compared only once, when
- * the later one has come, and one call compares only so many.
+ * the later one has come, and one call makes a limited number of comparisons.
  */
 export class HiddenTables {
   /** Tables whose range deletes have been compared with all that lay below them. */
@@ -113,7 +113,7 @@ export class HiddenTables {
     return true;
   }
 
-  /** Answers with the number of tables that were compared. */
+  /** Returns the number of tables that were compared. */
   #hideBelow(version: Version, { level, table, fragments }: RangeDeleteTable): number {
     const [smallest, largest] = [userKeyOf(table.smallest), userKeyOf(table.largest)];
     let compared = 0;
@@ -160,7 +160,10 @@ export function pickRewrite({
   return undefined;
 }
 
-/** Tables that a range delete hides wholly are gone before. Of those that are left it hides a part: it counts as one of them. */
+/**
+ * Tables that a range delete hides completely are already gone. It hides only parts of the remaining ones, so it counts
+ * as hiding one table.
+ */
 function isWorthIt({ upper, lower }: CompactionPlan): boolean {
   const entries = lower.reduce((sum, table) => sum + table.entries, 0);
   const garbage = upper.reduce((sum, table) => sum + garbageOf(table), 0);

@@ -17,7 +17,7 @@ import { factsOf } from './table-facts.ts';
 export interface JobCheck {
   readonly fileSystem: FileSystem;
   readonly open: OpenTableOf;
-  /** Entries that went in; undefined: of a damaged table nobody knows how many can be read. */
+  /** The number of input entries. Undefined for a damaged table: nobody knows how many of its entries can be read. */
   readonly entriesExpected: number | undefined;
   readonly rangeDeletesExpected: number | undefined;
 }

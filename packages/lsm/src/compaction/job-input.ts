@@ -18,7 +18,7 @@ export interface JobInput {
   /** How many entries the inputs state; undefined for a memtable. */
   readonly entries: number | undefined;
   readonly rangeDeletes: readonly RangeDelete[];
-  /** Grows as what cannot be read is met; absent: that is an error. */
+  /** Collects the unreadable parts as they are met. If absent, an unreadable part is an error. */
   readonly losses?: readonly Loss[];
   bytesRead(): number;
   close(): void;

@@ -12,12 +12,12 @@ export interface JobMakerDependencies {
   readonly directory: string;
   readonly options: ResolvedOptions;
   readonly random: Random;
-  /** None while an engine is being opened: no log is written then. */
+  /** Absent while the engine is being opened: no log is written then. */
   readonly space?: SpaceWatch;
   readonly newFileNumber: () => number;
 }
 
-/** Of a table of which it is not known: as if it had shrunk to an eighth. */
+/** If a table's uncompressed size is unknown, it is assumed to be this many times its file size. */
 const EXPANSION_ASSUMED = 8;
 /** What an entry takes in a block beside key and value, index and filter included, at most. */
 const ENTRY_BYTES = 32;

@@ -13,9 +13,9 @@ import { TableWriter } from '../sstable/table-writer.ts';
 import type { WritingJob, TableOutput } from './job.ts';
 
 type Pace = (bytes: number, bytesPerSecond: number) => void;
-/** Bytes between two looks at the rate. */
+/** Bytes between two checks of the rate. */
 const PACE_BYTES = 64 * 1024;
-/** Between two looks at the disk a job writes at most this share of what it must leave free. */
+/** Between two checks of the free space, a job writes at most this share of what it must leave free. */
 const LOOK_SHARE = 4;
 
 interface OpenOutput {
@@ -35,11 +35,11 @@ export class JobOutputs {
   /** Sorted and disjoint; those before `#nextFragment` are in tables, or are `#last`. */
   #fragments: readonly Fragment[] = [];
   #nextFragment = 0;
-  /** Begun: goes to the current table, or the next one, as far as that goes. */
+  /** The fragment that has begun. It goes into the current table, or the next one, as far as that table reaches. */
   #last: Fragment | undefined;
   readonly #pace: Pace | undefined;
   readonly #bytesPerSecond: number;
-  /** Of the entry before, if it is of the same key. */
+  /** The kind of the previous entry, if it has the same key. */
   #lastKind: number | undefined;
   #superseded = 0;
   #unpacedBytes = 0;
@@ -64,7 +64,7 @@ export class JobOutputs {
     return finished + (this.#current?.writer.entries ?? 0);
   }
 
-  /** To be written among the entries. To be called before the first. */
+  /** Sets the range deletes to write among the entries. Call it before the first entry. */
   setRangeDeletes(fragments: readonly Fragment[]): void {
     this.#fragments = fragments;
   }

@@ -64,7 +64,7 @@ export interface CompactJob extends JobBase {
    */
   readonly cutKeys: readonly Uint8Array[];
   readonly compactionFilterName: string | undefined;
-  /** What it may write, before it is compressed; 0 is no limit. */
+  /** The most bytes per second that the job may write, before compression. 0: no limit. */
   readonly bytesPerSecond: number;
   /** The most that its inputs take uncompressed. */
   readonly dataBytes: number;
@@ -82,18 +82,18 @@ export interface LostRange {
 export interface CheckJob {
   readonly type: 'check';
   readonly id: number;
-  /** What made the tables, if they are new. */
+  /** The type of job that made the tables, if they are new. */
   readonly of?: WritingJob['type'];
   readonly directory: string;
   readonly extensionModules: readonly string[];
   readonly tables: readonly TableInput[];
 }
 
-/** Those that write tables. */
+/** The jobs that write tables. */
 export type WritingJob = FlushJob | CompactJob;
 export type Job = WritingJob | CheckJob;
 
-/** Writers may wait for it: it is done between the slices of other jobs. */
+/** Writers may be waiting for an urgent job, so it runs between the slices of other jobs. */
 export function isUrgent(job: Job): boolean {
   return job.type === 'flush' || (job.type === 'check' && job.of === 'flush');
 }
@@ -106,7 +106,7 @@ export interface TableOutput {
   readonly entries: number;
   readonly deletes: number;
   readonly rangeDeletes: number;
-  /** Entries behind a put or delete of the same key: only snapshots see them. Nothing but the picker goes by it. */
+  /** Entries behind a put or delete of the same key: only snapshots see them. Only the picker uses the count. */
   readonly superseded?: number;
   /** Keys and values before compression. */
   readonly dataBytes: number;

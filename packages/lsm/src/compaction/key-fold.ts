@@ -5,8 +5,8 @@
  *   snapshots        10        20
  *   stripes     0..10 | 11..20 | 21..∞
  *
- * Of each stripe stays: a put or delete that is its newest entry; or the merge operands above that, folded into one
- * entry. A delete with nothing of the key below it goes when no deeper level can hold the key.
+ * Each stripe keeps a put or delete that is its newest entry; or the merge operands above that, folded into one entry.
+ * A delete with nothing of the key below it goes when no deeper level can hold the key.
  *
  * A range delete acts like a delete on what is older than it in its stripe, but is not an entry and is kept or dropped
  * elsewhere (range-fold.ts).
@@ -48,7 +48,7 @@ export class KeyFold {
   #userKey: Buffer = NO_VALUE;
   #lastSequence = NO_SEQUENCE;
   #covers: readonly number[] = NO_COVERS;
-  /** The stripe of the entry before, if its newest word is spoken: what follows in it is dropped. */
+  /** The stripe of the previous entry, if its result is final. Later entries in this stripe are dropped. */
   #closedStripe = NO_STRIPE;
   /** Operands of one stripe, newest first, copied; and their sequences. */
   #operands: Buffer[] = [];
@@ -109,14 +109,14 @@ export class KeyFold {
     this.#heldDeletes.length = 0;
   }
 
-  /** Only what no snapshot sees, and has nothing newer above it. */
+  /** The filter applies only to an entry that no snapshot sees and that has nothing newer above it. */
   #isFiltered(stripe: number, value: Buffer): boolean {
     const { filter, snapshots } = this.#options;
     if (filter === undefined || stripe !== snapshots.length || this.#operands.length > 0) return false;
     return !filter.keeps(this.#userKey, value);
   }
 
-  /** By a range delete of the same stripe: no snapshot is between the two. */
+  /** Whether a range delete of the same stripe covers the entry, so that no snapshot lies between the two. */
   #isCovered(sequence: number, stripe: number): boolean {
     for (const cover of this.#covers) {
       if (cover <= sequence) return false;
@@ -162,8 +162,8 @@ export class KeyFold {
   }
 
   /**
-   * Gives on all operands as one entry. A single operand without a base stays as it is unless it becomes a put. False: they cannot be folded, and
-   * were given on one by one.
+   * Emits all operands as one entry. A single operand without a base stays as it is unless it becomes a put. False:
+   * they cannot be folded, and were emitted one by one.
    */
   #emitOperands(kind: typeof KIND_PUT | typeof KIND_MERGE, base: Buffer | undefined): boolean {
     const [operands, sequences] = [this.#operands, this.#operandSequences];

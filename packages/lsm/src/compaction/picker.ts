@@ -42,7 +42,10 @@ const NOTHING_DAMAGED = new Quarantine();
 
 /** A table may overlap this many tables' worth of the level below it, or its own compaction becomes too long. */
 const OVERLAP_TABLES_MAX = 10;
-/** Of a level, when the usual plan is too large: each takes some microseconds, and there may be thousands of tables. */
+/**
+ * The most smaller plans tried in a level when the usual plan is too large. Each takes some microseconds, and there may
+ * be thousands of tables.
+ */
 const SMALLER_PLANS_MAX = 200;
 
 /** `undefined` when no level is over its bound. `pointers[level]` is where the last compaction of the level ended. */
@@ -60,9 +63,10 @@ export function pickCompaction(
 }
 
 /**
- * As `pickCompaction`, where the disk has room for outputs of `bytesMax`: inputs go only when these are written. Of level 0 as many of the oldest tables go
- * down as fit, and the newer ones stay above them; of a deeper level another table. Where none fits, one of the level below goes first, so that there is less to
- * merge with. Answers with the usual plan when there is no smaller one.
+ * Like `pickCompaction`, when the disk has room for only `bytesMax` of outputs. Inputs are removed only after the
+ * outputs are written. In level 0, as many of the oldest tables go down as fit, and the newer ones stay above them. In
+ * a deeper level, another table is picked. If none fits, a table of the level below goes first, so that there is less
+ * to merge with. Returns the usual plan if there is no smaller one.
  */
 export function pickFitting(
   { version, pointers }: Pick<EngineState, 'version' | 'pointers'>,
@@ -166,7 +170,7 @@ function splitOf(upper: readonly TableMeta[], damaged: readonly TableMeta[]): Co
   return { ...places, bottommost: false, isMove: false, cutKeys: edgesOf(damaged) };
 }
 
-/** Where the outputs that stay above part from those that go down. */
+/** The keys that separate the outputs that stay above from those that go down. */
 function edgesOf(blockers: readonly TableMeta[]): Buffer[] {
   return blockers
     .map(spanOf)
@@ -202,7 +206,7 @@ export interface KeyRange {
   readonly largest: Buffer;
 }
 
-/** User keys. */
+/** The range of user keys that the tables cover. */
 export function rangeOf(tables: readonly TableMeta[]): KeyRange {
   let smallest = userKeyOf((tables[0] as TableMeta).smallest);
   let largest = userKeyOf((tables[0] as TableMeta).largest);

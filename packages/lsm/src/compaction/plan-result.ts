@@ -1,4 +1,4 @@
-/** What a compaction that is done changes in the MANIFEST, and what is told of it. */
+/** The MANIFEST edit and the event for a finished compaction. */
 import type { EngineEvent } from '../event-hub.ts';
 import type { VersionEdit } from '../version/version-edit.ts';
 import type { TableMeta } from '../version/version.ts';

@@ -29,7 +29,7 @@ export interface Descent {
 
 export class Quarantine {
   readonly #tables = new Map<number, LsmError>();
-  /** Nothing has changed since the MANIFEST was told. */
+  /** True if nothing has changed since the damage was last recorded in the MANIFEST. */
   #isRecorded = true;
 
   /** Damaged tables by number, with what was wrong. */
@@ -55,7 +55,7 @@ export class Quarantine {
     }
   }
 
-  /** All of the table could be read. True when that is news. */
+  /** Lifts the quarantine because the whole table could be read. True if the table was in quarantine. */
   lift(tableNumber: number): boolean {
     if (!this.#tables.delete(tableNumber)) return false;
     this.#isRecorded = false;
@@ -96,7 +96,7 @@ export class Quarantine {
     return version.level(level).filter((table) => !this.has(table) && !isWithinAny(spanOf(table), below));
   }
 
-  /** Those of them that may go down now, in the order of the level; of level 0 they go together. */
+  /** The pressing tables that may go down now, in the order of the level. Those of level 0 go together. */
   movable(version: Version, level: number): readonly TableMeta[] {
     if (this.#tables.size === 0 || level > 0) return this.pressing(version, level);
     // What lies above a damaged table of level 0 comes after what lies below it, or older data would be found first.
@@ -106,14 +106,15 @@ export class Quarantine {
   /** Damaged tables of the output level within whose keys nothing of the upper tables may go down. */
   blockers(version: Version, { level, upper, outputLevel }: Descent): readonly TableMeta[] {
     if (this.#tables.size === 0 || outputLevel === level) return [];
-    // Also one that lies between two of them: no output may reach across it.
+    // A damaged table that lies between two upper tables also counts: no output may reach across it.
     const all = hullOf(upper.map(spanOf));
     return this.#damaged(version, outputLevel).filter((table) => spansOverlap(all, spanOf(table)));
   }
 
   /**
-   * Damaged tables of level 0 that tables of level 0 lie upon: these are split at their edges before any of it goes down,
-   * since what is in level 1 already, and would be merged with it, is older than the damaged ones.
+   * The damaged tables of level 0 that have other level-0 tables above them. Those are split at the damaged tables'
+   * edges before anything goes down, because the level-1 data that they would be merged with is older than the damaged
+   * tables.
    */
   splits(version: Version, { level, upper, outputLevel }: Descent): readonly TableMeta[] {
     if (this.#tables.size === 0 || level > 0 || outputLevel === 0) return [];

@@ -54,7 +54,7 @@ const ENTRIES_PER_SLICE = 1024;
 class Tally {
   entries = 0;
   deletes = 0;
-  /** Bytes of the entries alone; range deletes are not in it. */
+  /** The bytes of the entries, without range deletes. */
   dataBytes = 0;
   smallestSequence = Number.MAX_SAFE_INTEGER;
   largestSequence = 0;

@@ -14,7 +14,7 @@ import { type CompactionPlan, pickFitting, type PickerOptions } from './picker.t
 import type { Quarantine } from './quarantine.ts';
 import type { Rewrites } from './rewrites.ts';
 
-/** Has noted the ranges when it calls back; with an error, the damaged table stays. */
+/** Calls back once it has recorded the ranges. After an error, the damaged table stays. */
 export type OnLost = (ranges: readonly LostRange[], done: Done) => void;
 
 export type TableWork =
@@ -24,7 +24,7 @@ export type TableWork =
   | { readonly type: 'mend'; readonly level: number; readonly table: TableMeta; readonly lost: OnLost }
   /** A change of the MANIFEST alone: no table is written. */
   | { readonly type: 'edit'; readonly edit: VersionEdit; readonly installed: () => void }
-  /** Too many tables to look at in one turn: to be asked again in the next. */
+  /** There are too many tables to check in one turn. Ask again in the next turn. */
   | { readonly type: 'look' };
 
 export interface WorkPickerDependencies {
@@ -50,7 +50,7 @@ export class WorkPicker {
     this.#dependencies = dependencies;
   }
 
-  /** Look again: something else than version and snapshots has changed. */
+  /** Forgets that there was nothing to do, because something other than the version and snapshots has changed. */
   forget(): void {
     this.#idleVersion = undefined;
   }

@@ -17,7 +17,8 @@ const snappy = loadSnappy();
 
 function loadSnappy(): typeof import('snappy') | undefined {
   try {
-    // Loaded this way, `require` of this package works too, and bundlers leave the addon alone. Theirs has no `import.meta` in CommonJS.
+    // Loaded this way, `require` of this package works too, and bundlers leave the addon alone. A CommonJS bundle has
+    // no `import.meta`.
     return createRequire(import.meta.url ?? __filename)('snappy');
   } catch {
     return undefined;
@@ -38,7 +39,7 @@ const SAVING_SHIFT = 3;
 const SNAPPY_EXPANSION_MAX = 22;
 const SNAPPY_LENGTH_MAX = 0xffffffff;
 const { constants, zstdCompressSync, zstdDecompressSync } = zlib;
-// Not by name: an older Node.js would say only that a name is missing.
+// Not imported by name: an older Node.js would only say that an export is missing.
 if (zstdCompressSync === undefined) throw new LsmError('LSM_OPTIONS', '@kvd/lsm needs Node.js 22.15 or newer');
 /** Quick, and still well ahead of snappy in size. */
 const ZSTD_OPTIONS = { params: { [constants.ZSTD_c_compressionLevel]: 1 } };

@@ -1,6 +1,6 @@
 import { Buffer } from 'node:buffer';
 
-/** Longer runs are left to the runtime: below it, the call costs more than the copy. */
+/** Longer runs are copied by the runtime. Below this size, the call costs more than the copy. */
 const LOOP_BYTES_MAX = 32;
 
 /** Copies `length` bytes of `source` from `from` to `target` at `at`. The room is the caller's to check. */
@@ -9,7 +9,7 @@ export function copyBytes(source: Buffer, from: number, target: Buffer, at: numb
   else for (let i = 0; i < length; i++) target[at + i] = source[from + i] as number;
 }
 
-/** What a source gives is a view into memory that is used again. */
+/** Copies a view, because a source reuses the memory of what it returns. */
 export function copyOf(view: Uint8Array): Buffer {
   const copy = Buffer.allocUnsafe(view.length);
   copy.set(view);

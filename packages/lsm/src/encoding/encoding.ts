@@ -103,7 +103,7 @@ function joinUInt64(high: number, low: number, offset: number): number {
   return high * TWO_32 + low;
 }
 
-/** A Uint8Array or a Buffer, of this or of another context: where tests run in one of their own, that has a Uint8Array of its own. */
+/** Whether the value is a Uint8Array or a Buffer of any context. Tests may run in a context with its own Uint8Array. */
 export function isBytes(value: unknown): value is Uint8Array {
   return (
     value instanceof Uint8Array ||

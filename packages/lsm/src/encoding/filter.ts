@@ -96,7 +96,10 @@ const QUICK_BITS = {
   },
 };
 
-/** One for all filters with as many hashes: it is given the bits of the filter in question. To make one costs more than to ask it. */
+/**
+ * One filter object serves all filters with the same number of hashes, and is given the bits of the filter in question.
+ * Creating one costs more than asking it.
+ */
 interface SharedFilter {
   readonly bloom: Bloom;
   readonly hashing: KeyHashing;

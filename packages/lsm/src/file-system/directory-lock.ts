@@ -30,7 +30,7 @@ export function decodeLockHolder(text: string): LockHolder | undefined {
   }
 }
 
-/** The refusal of a second opener, and the fate of a holder that was fenced: `EBUSY`. */
+/** The `EBUSY` error for a second opener, and for a holder that was fenced. */
 export function directoryBusy(directory: string, holder: LockHolder | undefined): FileError {
   const what =
     holder === undefined

@@ -35,7 +35,7 @@ export function parseFileName(name: string): FileName {
   return numbered(numberedFile[2] === 'sst' ? 'table' : 'log', numberedFile[1] as string, name);
 }
 
-/** Of a path or a name; undefined where that is no table's. */
+/** The table number in a path or a name. Undefined if it does not name a table. */
 export function numberOfTable(path: string | undefined): number | undefined {
   const name = parseFileName(path?.slice(path.lastIndexOf('/') + 1) ?? '');
   return name.type === 'table' ? name.number : undefined;

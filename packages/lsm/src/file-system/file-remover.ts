@@ -32,7 +32,7 @@ export class FileRemover {
     if (this.#names.length === 1) this.#removeNext();
   }
 
-  /** The same at once, because the caller needs the room. */
+  /** Like `remove`, but at once, because the caller needs the room. */
   removeNow(name: string, close: () => void = () => {}): void {
     this.#guarded(name, close);
     this.#guarded(name, () => this.#fileSystem.unlink(`${this.#directory}/${name}`));

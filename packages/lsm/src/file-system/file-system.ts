@@ -40,7 +40,7 @@ export interface DirectoryLock {
 
 /** Size and free space of the disk that holds a directory. */
 export interface DiskSpace {
-  /** For this process: without what is kept for the administrator. */
+  /** The bytes free for this process, without those reserved for the administrator. */
   readonly freeBytes: number;
   readonly totalBytes: number;
 }
@@ -49,7 +49,7 @@ export interface FileSystem {
   open(path: string, mode: OpenMode): File;
   rename(from: string, to: string): void;
   unlink(path: string): void;
-  /** The same, off the main thread: to give back the room of a large file takes milliseconds. */
+  /** Like `unlink`, off the main thread. Freeing the room of a large file takes milliseconds. */
   unlinkAsync(path: string, done: Done): void;
   link(existing: string, path: string): void;
   /** Creates the directory and its missing parents, mode 0700, durably (parents are synced); an existing one is fine. */
@@ -59,7 +59,7 @@ export interface FileSystem {
   /** Size of a file in bytes, `undefined` if there is none, or a directory. */
   size(path: string): number | undefined;
   syncDirectory(path: string): void;
-  /** The same for the names that are there now, off the main thread: it takes as long as a sync of a file. */
+  /** Like `syncDirectory`, for the names that exist now, off the main thread. It takes as long as a sync of a file. */
   syncDirectoryAsync(path: string, done: Done): void;
   /** `undefined`, or the call missing, where it cannot be told. */
   space?(directory: string): DiskSpace | undefined;

@@ -38,7 +38,7 @@ function hasCode(error: unknown, codes: ReadonlySet<string>): boolean {
   return false;
 }
 
-/** The process, or the machine, has as many files open as it may. That passes. */
+/** The process, or the machine, has reached its limit of open files. That is temporary. */
 export function isOutOfFiles(error: unknown): error is FileError {
   return OUT_OF_FILES_CODES.has(errorCode(error) ?? '');
 }

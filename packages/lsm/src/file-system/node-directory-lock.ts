@@ -6,8 +6,8 @@
  * - Elsewhere: the `LOCK` file decides, created exclusively; one whose process is gone is taken over.
  * - Two containers on one volume do not see each other's sockets, and without sockets a living process with the holder's id may be
  *   another one, after a reboot for example. There the later opener asks the holder that the `LOCK` file names: it sets the file's time to
- *   1970, and a holder that lives sets it right within a second. One that does not for longer is taken for dead. Should it only have stood
- *   still, it finds another token in the file at its next look, and must stop.
+ *   1970, and a holder that lives sets it right within a second. One that does not for longer is taken for dead. If it
+ *   was only paused, it finds another token in the file at its next check, and must stop.
  * - On a full disk the `LOCK` file cannot be written. Whoever has the socket may read all the same, and writes it at its next
  *   `check()`, unless it has become another's by then.
  */
@@ -26,9 +26,9 @@ import {
 } from './directory-lock.ts';
 import { errorCode } from './file-error.ts';
 
-/** So often a holder looks whether it was asked, and whether the file is still its own. */
+/** How often a holder checks whether it was asked, and whether the file is still its own. */
 const LOOK_MS = 1000;
-/** So long an answer is waited for. */
+/** How long an opener waits for the holder's answer. */
 const ANSWER_MS = 3500;
 const ANSWER_POLL_MS = 100;
 
@@ -40,7 +40,7 @@ export class NodeDirectoryLock implements DirectoryLock {
   readonly #identity: string;
   readonly #ownerToken: string;
   readonly #socket: net.Server | undefined;
-  /** Whose the file was when there was no room to write it. */
+  /** Set if there was no room to write the file. It says whose the file was then. */
   #unwritten: { readonly before: string | undefined } | undefined;
   #isReleased = false;
   #looks: NodeJS.Timeout | undefined;
@@ -58,7 +58,7 @@ export class NodeDirectoryLock implements DirectoryLock {
       const lock = new NodeDirectoryLock(directory, identity, ownerToken, socket);
       lock.#write();
       if (isSilent) await lock.#giveWay();
-      // From now on, and not from `watch`: an open may take longer than an answer is waited for.
+      // Start the checks now, not in `watch`: an open may take longer than another opener waits for an answer.
       lock.#looks = setInterval(() => lock.#look(), LOOK_MS).unref();
       return lock;
     } catch (error) {
@@ -86,7 +86,7 @@ export class NodeDirectoryLock implements DirectoryLock {
       this.check();
       if (isAsked(this.#directory)) touch(this.#directory, new Date());
     } catch (error) {
-      // A disk that cannot be read for a moment is no other disk.
+      // A temporary read error does not mean that the disk was replaced.
       if (errorCode(error) !== 'EBUSY' || this.#onLost === undefined) return;
       clearInterval(this.#looks);
       this.#onLost();
@@ -162,7 +162,7 @@ function bindAbstractSocket(directory: string, identity: string): Promise<net.Se
   });
 }
 
-/** A holder that may live unseen from here is asked whether it does. True when it was asked and has not answered. */
+/** Asks a holder that this process cannot see whether it is alive. True if it was asked and has not answered. */
 async function refuseLiveHolder(directory: string, hasSocket: boolean): Promise<boolean> {
   const holder = readHolder(directory);
   if (holder === undefined || isGone(holder, hasSocket)) return false;
@@ -195,7 +195,7 @@ function touch(directory: string, at: Date): void {
   fs.utimesSync(join(directory, LOCK_FILE_NAME), at, at);
 }
 
-/** Processes that share it see each other's abstract sockets. */
+/** The network namespace. Processes that share it see each other's abstract sockets. */
 function networkHere(): string {
   try {
     return fs.readlinkSync('/proc/self/ns/net');
@@ -227,7 +227,7 @@ function writeLockFile(directory: string, holder: LockHolder): void {
   }
 }
 
-/** Or not at all: a full disk takes the name and not the bytes. */
+/** Writes the whole file or leaves none. A full disk may accept the name but not the bytes. */
 function writeWhole(path: string, text: string, flag: 'w' | 'wx'): void {
   try {
     fs.writeFileSync(path, text, { flag, mode: 0o600 });

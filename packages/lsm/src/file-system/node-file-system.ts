@@ -87,7 +87,7 @@ export class NodeFileSystem implements FileSystem {
       const { bsize, bavail, blocks } = fs.statfsSync(directory);
       return { freeBytes: bsize * bavail, totalBytes: bsize * blocks };
     } catch {
-      // Not every file system tells; then there is no reserve.
+      // Not every file system reports its space. Then there is no reserve.
       return undefined;
     }
   }
@@ -138,7 +138,7 @@ function makeDirectory(path: string): boolean {
   }
 }
 
-/** The reason why it is not wanted any more matters more than that it cannot be removed. */
+/** Ignores errors: the failure that led here matters more than a directory that cannot be removed. */
 function removeEmpty(path: string): void {
   try {
     fs.rmdirSync(path);
@@ -147,7 +147,7 @@ function removeEmpty(path: string): void {
   }
 }
 
-/** The path as it is understood now, for as long as it is needed: a process may go to another directory. */
+/** Resolves the path now, because the process may change its working directory later. */
 export function lastingPath(path: string, fileSystem: FileSystem): string {
   return fileSystem instanceof NodeFileSystem ? resolve(path) : path;
 }

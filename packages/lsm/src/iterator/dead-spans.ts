@@ -11,11 +11,11 @@ export interface DeadSpan {
   readonly from: Buffer;
   readonly to: Buffer;
   readonly sequence: number;
-  /** Only while the walk that passes the run has paused in it. */
+  /** Set only while the walk over the run is paused inside it. */
   readonly written: Written | undefined;
 }
 
-/** Of the keys that were given a value since, the nearest ones on either side of the span. */
+/** The nearest keys on either side of the span that have been given a value since. */
 interface Written {
   before?: Buffer;
   behind?: Buffer;
@@ -41,8 +41,8 @@ export class DeadSpans {
   }
 
   /**
-   * Tells of a run that was passed by a walk that reads at `sequence`; `isPaused`: there may be more of it. When there were writes since, it is kept only
-   * if the walk told of it at a pause before them, and none of them gave a key of the run a value.
+   * Records a run that a walk at `sequence` has passed. `isPaused`: the run may go on. If there were writes since, the
+   * run is kept only if the walk reported it at a pause before them, and none of them gave a key of the run a value.
    */
   add(from: Buffer, to: Buffer, sequence: number, isPaused: boolean): void {
     const written = this.#lastSequence() === sequence ? {} : this.#writtenAround(from, to, sequence);

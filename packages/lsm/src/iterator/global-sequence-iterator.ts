@@ -31,7 +31,7 @@ export class GlobalSequenceIterator implements InternalIterator {
 
   seek(internalKey: Buffer): void {
     this.#source.seek(internalKey);
-    // Stored without a sequence the entry is behind all others of its user key, here it may be before the one sought.
+    // Stored without a sequence, the entry sorts last for its user key. With one, it may be before the sought key.
     if (this.#source.valid() && compareKeys(this.key(), internalKey) < 0) this.#source.next();
   }
 

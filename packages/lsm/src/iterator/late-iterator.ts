@@ -54,7 +54,7 @@ export class LateIterator implements InternalIterator {
     return this.#source.value();
   }
 
-  /** When this throws, so does all that the source is asked afterwards. */
+  /** If this throws, every later call to the source throws too. */
   #place(): void {
     this.#isLate = false;
     this.#source.seekToFirst();

@@ -83,7 +83,7 @@ export class MergingIterator implements InternalIterator {
     });
   }
 
-  /** The same while it goes backward: down to their last entries before `internalKey`. */
+  /** Like `skipOlder`, going backward: moves them down to their last entries before `internalKey`. */
   skipOlderBackward(age: number, internalKey: Buffer): void {
     this.#skip(age, BACKWARD, ({ key, iterator }) => {
       if (compareKeys(key, internalKey) < 0) return;

@@ -48,23 +48,23 @@ export interface VisibleIteratorOptions extends Bounds {
 
 /** The merged sources that this iterator walks over. */
 export interface VisibleSource extends InternalIterator {
-  /** Both may be called when the walk goes that way only. See MergingIterator. */
+  /** Each may be called only while the walk goes in its direction. See MergingIterator. */
   skipOlder(age: number, internalKey: Buffer): void;
   skipOlderBackward(age: number, internalKey: Buffer): void;
 }
 
 /** Hidden keys in a row after which a seek is cheaper than going on. */
 const HIDDEN_KEYS_MAX = 4;
-/** Older entries of one key after which it is, too: a key that is written all the time has as many as a memtable holds. */
+/** After this many older entries of one key, a seek is cheaper too. A hot key can fill a memtable with entries. */
 const OLD_ENTRIES_MAX = 8;
 
-/** Keys without a value in a row after which it is looked whether they are known to be such. */
+/** After this many keys without a value in a row, the walk checks whether they are in a known dead span. */
 const DEAD_KEYS_MAX = 4;
 /** Runs of at least this many deleted keys are remembered. */
 const DEAD_RUN_MIN = 32;
 /** Keys without a value that a step passes, at most: about half a millisecond. */
 const DEAD_KEYS_PER_STEP = 2048;
-/** Neighbours are alike at their beginning: their ends are compared first. */
+/** Neighbouring keys share their beginning, so their ends are compared first. */
 const END_BYTES = 8;
 
 export type Found = boolean | undefined;
@@ -120,7 +120,7 @@ export class VisibleIterator {
     return this.#isBackward ? this.#backward() : this.#forward();
   }
 
-  /** Views, valid until the next move; of the value also while the source is read on. */
+  /** Views, valid until the next move. The value stays valid while the source is read on. */
   get key(): Buffer {
     return this.#key.subarray(0, this.#keyLength);
   }
@@ -203,7 +203,7 @@ export class VisibleIterator {
     copyBytes(this.#key, 0, this.#firstDead, 0, this.#keyLength);
   }
 
-  /** Another key than the last ones was taken: they are remembered if they were many. */
+  /** Ends a run of keys without a value, and remembers the run if it was long. */
   #endRun(): void {
     if (this.#deadKeys >= DEAD_RUN_MIN) this.#remember(this.#lastKey.subarray(0, this.#lastLength));
     this.#deadKeys = 0;
@@ -402,7 +402,7 @@ class BoundCheck {
   readonly highIncluded: boolean;
 
   constructor(bounds: Bounds) {
-    // Of two bounds on one side the narrower counts.
+    // With two bounds on one side, the narrower one counts.
     this.lowIncluded = bounds.gt === undefined || (bounds.gte !== undefined && compare(bounds.gte, bounds.gt) > 0);
     this.highIncluded = bounds.lt === undefined || (bounds.lte !== undefined && compare(bounds.lte, bounds.lt) < 0);
     this.low = boundOf(this.lowIncluded ? bounds.gte : bounds.gt);

@@ -15,7 +15,7 @@ export class ArenaPool {
     this.#keepMax = keepMax;
   }
 
-  /** Of all arenas, those that wait to be used again included. */
+  /** The bytes of all arenas, including those that wait for reuse. */
   get bytes(): number {
     return this.#bytes;
   }

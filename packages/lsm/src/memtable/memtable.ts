@@ -28,7 +28,7 @@ export class Memtable {
     this.#list = new SkipList(arena, used, seed);
   }
 
-  /** Without range deletes. */
+  /** The number of entries, without range deletes. */
   get entries(): number {
     return this.#list.entries;
   }
@@ -37,12 +37,12 @@ export class Memtable {
     return this.#list.entries === 0 && this.#fragments === undefined;
   }
 
-  /** As many as are needed to say what is deleted to each who reads. */
+  /** The range deletes that are needed to tell every reader what is deleted. */
   get rangeDeletes(): readonly RangeDelete[] {
     return rangeDeletesOf(this.#fragments?.fragments ?? []);
   }
 
-  /** The same, to be asked by key; `undefined` when there are none. */
+  /** The range deletes, for lookup by key. `undefined` when there are none. */
   get fragments(): FragmentList | undefined {
     return this.#fragments;
   }
@@ -57,7 +57,10 @@ export class Memtable {
     return this.arena.byteLength - this.#list.used - this.#rangeDeleteBytes - (this.#fragments?.bytes ?? 0);
   }
 
-  /** Adds an entry whose key and value are parts of `source`; they are copied. `readers`: who reads from an earlier state (FragmentList). */
+  /**
+   * Adds an entry whose key and value are parts of `source`; they are copied. `readers`: the readers of earlier states
+   * (FragmentList).
+   */
   add(
     source: Uint8Array,
     key: Span,
@@ -94,7 +97,7 @@ export class Memtable {
   }
 
   #addRangeDelete(start: Buffer, end: Buffer, sequence: number, readers: readonly number[] | undefined): void {
-    // Also of what a later one makes superfluous: the log has it still.
+    // Count it even if a later range delete makes it redundant: the log still has it.
     this.#rangeDeleteBytes += start.length + end.length + RANGE_DELETE_BYTES;
     (this.#fragments ??= new FragmentList()).insert(start, end, sequence, readers);
   }
@@ -118,7 +121,7 @@ export function memtableIterator(arena: SharedArrayBuffer, arenaBytes: number): 
 class MemtableIterator implements InternalIterator {
   readonly #list: SkipList;
   #node = 0;
-  /** A view costs more than a copy of a short key: one for all keys of a length. */
+  /** A view costs more than a copy of a short key, so one buffer serves all keys of the same length. */
   #key = Buffer.allocUnsafeSlow(TRAILER_BYTES);
 
   constructor(list: SkipList) {

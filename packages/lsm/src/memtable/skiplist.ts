@@ -21,8 +21,8 @@ export const LIST_START = HEAD + NODE_HEADER_BYTES + HEIGHT_MAX * 4;
 export const NODE_OVERHEAD_MAX = NODE_HEADER_BYTES + HEIGHT_MAX * 4 + TRAILER_BYTES + 3;
 
 /**
- * A seek key is copied here, so that both sides of a comparison are read in the same, quick way. More than any key has: of
- * a bound that is longer, what goes in here has the same place among keys.
+ * A seek key is copied here, so that both sides of a comparison are read in the same, quick way. It is longer than any
+ * key, so a longer bound that is cut to this size keeps its place among the keys.
  */
 const SCRATCH_BYTES = 136 * 1024;
 const scratch = new Uint8Array(new SharedArrayBuffer(SCRATCH_BYTES));

@@ -18,7 +18,7 @@ export interface Span {
 /** What a fragment and one of its sequences take in memory, beside the keys. */
 const FRAGMENT_BYTES = 96;
 const SEQUENCE_BYTES = 8;
-/** Below that, comparing keys is as quick. */
+/** Below this number of fragments, comparing keys is just as fast. */
 const DIGITS_MIN = 16;
 /** `splice` passes what it inserts as arguments: not too many. */
 const SPLICE_MAX = 1000;
@@ -28,7 +28,7 @@ export class FragmentList {
   #bytes = 0;
   /** Digits of the fragments' end keys. */
   #digits: KeyDigits | undefined;
-  /** Of the starts: made when they are needed first, and there are those of the ends. */
+  /** Digits of the fragments' start keys. Made on first use, if the digits of the end keys exist. */
   #starts: KeyDigits | undefined;
   #askedSinceInsert = 0;
 
@@ -49,7 +49,7 @@ export class FragmentList {
   /** Sequence of the newest range delete up to `sequence` that covers the key, 0 when there is none. */
   coverAt(key: Buffer, keyLength: number, sequence: number): number {
     const at = this.#firstEndingAfter(key, keyLength);
-    // Most keys lie between fragments: the numbers tell so without a look at any key, which would be three misses.
+    // Most keys lie between fragments. The digits show that without reading any key, which would be three misses.
     if (this.#digits !== undefined) {
       this.#starts ??= new KeyDigits(this.#fragments.map(({ start }) => start));
       if (this.#starts.isBefore(key, keyLength, at)) return 0;
@@ -94,11 +94,12 @@ export class FragmentList {
   }
 
   /**
-   * Adds a range delete that is newer than all in the list. The keys are kept. `readers`: the sequences of those who read from an earlier state, ascending.
-   * What none of them can tell from newer range deletes goes, so that a log which is trimmed again and again is one fragment.
+   * Adds a range delete that is newer than all in the list. The keys are kept. `readers`: the sequences of the readers
+   * of earlier states, ascending. Range deletes that no reader can tell apart from newer ones are dropped, so that a
+   * log which is trimmed again and again is one fragment.
    */
   insert(start: Buffer, end: Buffer, sequence: number, readers: readonly number[] = []): void {
-    // With the numbers that there are: none are made of a list that is about to change.
+    // Use the digits only if they exist. None are made for a list that is about to change.
     const from = this.#search(start, start.length, this.#digits);
     this.#digits = undefined;
     this.#starts = undefined;
@@ -168,7 +169,7 @@ function split(parts: Fragment[], old: Fragment, range: NewRange): Buffer {
   return overlapEnd;
 }
 
-/** With those of the older sequences that are the newest to some reader. */
+/** The sequence, plus each older one that is the newest for some reader. */
 function seen(sequence: number, older: readonly number[], readers: readonly number[]): readonly number[] {
   const sequences = [sequence];
   let stripe = readers.length;

@@ -1,6 +1,6 @@
 /**
- * Sorted keys as numbers: of each the six bytes behind what all of them begin with. A search compares numbers, which is
- * a tenth of what comparing keys costs, and leaves the few keys with equal numbers to an exact comparison.
+ * Sorted keys as numbers: each number is the six bytes after the keys' common prefix. A search compares numbers, which
+ * is a tenth of what comparing keys costs, and leaves the few keys with equal numbers to an exact comparison.
  */
 const DIGITS = 6;
 
@@ -52,7 +52,7 @@ export class KeyDigits {
     return low;
   }
 
-  /** Order of the beginning of `key` against what all keys begin with; a part of that is before it. */
+  /** Compares the beginning of `key` with the common prefix of all keys. A part of the prefix sorts before it. */
   #orderOfBeginning(key: Buffer, keyLength: number): number {
     const prefix = this.#prefix;
     const common = Math.min(prefix.length, keyLength);

@@ -48,7 +48,7 @@ export class SpanCover {
   }
 
   #find(key: Buffer, keyLength: number): void {
-    // Not known while a source is asked: one that cannot be read must be asked again.
+    // Mark it unknown while a source is asked. A source that cannot be read must be asked again.
     this.#isKnown = false;
     this.from = undefined;
     this.to = undefined;

@@ -10,10 +10,10 @@ import type { Tree, TreeView } from './tree.ts';
 import { checkBytes } from '../writes/write-batch.ts';
 
 export interface RangeOptions {
-  /** At or above this key. Of `gte` and `gt` the narrower counts. */
+  /** At or above this key. If both `gte` and `gt` are given, the narrower counts. */
   readonly gte?: Uint8Array | undefined;
   readonly gt?: Uint8Array | undefined;
-  /** At or below this key. Of `lte` and `lt` the narrower counts. */
+  /** At or below this key. If both `lte` and `lt` are given, the narrower counts. */
   readonly lte?: Uint8Array | undefined;
   readonly lt?: Uint8Array | undefined;
   /** From the last key to the first. @default false */
@@ -60,7 +60,7 @@ export class Cursor implements Disposable {
   #value: Buffer | undefined;
   #isClosed = false;
 
-  /** Throws TypeError on a bound that is no bytes, RangeError on a limit that is none. */
+  /** Throws TypeError if a bound is not bytes, RangeError for an invalid limit. */
   constructor(options: RangeOptions, dependencies: CursorDependencies) {
     const { gte, gt, lte, lt, reverse = false, limit = -1, snapshot } = options;
     for (const bound of [gte, gt, lte, lt]) if (bound !== undefined) checkBytes(bound, 'a bound');
@@ -158,7 +158,10 @@ export class Cursor implements Disposable {
     return (this.#value ??= copyOf(this.#walk.value));
   }
 
-  /** The same in the engine's own memory, for who looks at a part of it: not to be changed, and gone with the next move. */
+  /**
+   * The value in the engine's own memory, for reading a part of it. Do not change it. It is invalid after the next
+   * move.
+   */
   get valueView(): Buffer {
     this.#assertAtEntry();
     return this.#walk.value;
@@ -243,7 +246,7 @@ export class Cursor implements Disposable {
   }
 }
 
-/** Throws LSM_CLOSED when the snapshot was released, TypeError when it is none of this engine. */
+/** Throws LSM_CLOSED when the snapshot was released, TypeError when it does not belong to this engine. */
 export function sequenceOf(
   snapshot: Snapshot | undefined,
   { tree, snapshots }: Pick<CursorDependencies, 'tree' | 'snapshots'>,

@@ -1,4 +1,6 @@
-/** Tells once of every snapshot and cursor that is held for very long: each keeps deleted data and old tables alive. */
+/**
+ * Warns once about every snapshot and cursor that is held for very long: each keeps deleted data and old tables alive.
+ */
 import type { EngineLog } from '../engine-log.ts';
 
 export class LeakWatch {
@@ -6,7 +8,7 @@ export class LeakWatch {
   readonly #warningMs: number;
   readonly #told = new WeakSet<object>();
 
-  /** 0 ms tells of none. */
+  /** 0 ms turns the warnings off. */
   constructor(log: EngineLog | undefined, warningMs: number) {
     this.#log = log;
     this.#warningMs = warningMs;
@@ -23,7 +25,7 @@ export class LeakWatch {
     }
   }
 
-  /** What is left open at close. */
+  /** Reports what is still open at close. */
   atClose(cursors: number, snapshots: number): void {
     if (this.#warningMs === 0 || cursors + snapshots === 0) return;
     this.#log?.(`closed with ${cursors} cursors and ${snapshots} snapshots still open`, 'warning');

@@ -55,7 +55,7 @@ export class SnapshotList {
     return this.#open.keys().next().value;
   }
 
-  /** With the time at which each was taken, the oldest first. */
+  /** The open snapshots with the time at which each was taken, oldest first. */
   get openedAtMs(): ReadonlyMap<Snapshot, number> {
     return this.#openedAtMs;
   }

@@ -55,7 +55,7 @@ export class Tree {
     return this.#arenas.bytes;
   }
 
-  /** Of all entries that are in no table yet. */
+  /** The bytes of all entries that are in no table yet. */
   get unflushedBytes(): number {
     const { isEmpty, bytesUsed } = this.#active.memtable;
     return this.sealedBytes + (isEmpty ? 0 : bytesUsed);
@@ -93,7 +93,7 @@ export class Tree {
     this.#active = this.#newMemtable(logNumber, bytesMin);
   }
 
-  /** Gives the active memtable, which must be empty, room for `bytesMin`. Who views the old one sees it empty still. */
+  /** Gives the active memtable, which must be empty, room for `bytesMin`. A view of the old one still sees it empty. */
   enlargeEmpty(bytesMin: number): void {
     const empty = this.#active;
     assert.ok(empty.memtable.isEmpty, 'only an empty memtable can be replaced');

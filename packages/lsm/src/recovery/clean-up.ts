@@ -30,8 +30,8 @@ export function cleanUp(fileSystem: FileSystem, directory: string, remover: File
 }
 
 /**
- * Removes what an open has made that came to no end, by the names that were there before: left there, it would take the room
- * that the next one needs. Answers the names. A MANIFEST that is in force already stays, and all that it names.
+ * Removes what an unfinished open has made, judged by the names that existed before. Those files would take the room
+ * that the next open needs. Returns the names. A MANIFEST that is already in force stays, with all that it names.
  */
 export function takeBack(
   fileSystem: FileSystem,

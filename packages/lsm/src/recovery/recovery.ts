@@ -32,10 +32,10 @@ export interface RecoveryReport {
   /** Writes may be missing that were acknowledged with less than `sync`, or the last synced group if the disk lied. */
   readonly tailDoubt: boolean;
   readonly logsRead: number;
-  /** Batches. */
+  /** The number of batches replayed. */
   readonly recordsReplayed: number;
   readonly entriesReplayed: number;
-  /** Of logs and MANIFEST: behind the last good record. */
+  /** Bytes after the last good record, in logs and in the MANIFEST. */
   readonly bytesTruncated: number;
   /** Whole records behind a bad one: un-synced writes that reached the disk out of order. */
   readonly recordsDiscarded: number;
@@ -50,14 +50,14 @@ export interface RecoveryDependencies {
   readonly timers: Pick<Timers, 'defer'>;
   readonly options: ResolvedOptions;
   readonly open: OpenTableOf;
-  /** No file below it is made: an earlier try had those numbers. */
+  /** No file gets a lower number, because an earlier attempt used those numbers. */
   readonly fileNumberMin?: number;
 }
 
 export interface Recovered {
   /** Tables of replayed logs included; its `logs` are replaced by the caller's new one. */
   readonly state: EngineState;
-  /** Of what was replayed, oldest first, when nothing may be written. */
+  /** The replayed memtables, oldest first, when nothing may be written. */
   readonly memtables: readonly Memtable[];
   readonly manifestNumber: number;
   readonly report: RecoveryReport;

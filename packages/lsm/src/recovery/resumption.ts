@@ -21,7 +21,7 @@ export interface ResumptionDependencies {
   readonly open: () => Promise<EngineParts>;
   /** The parts that read and write are there: they take the place of those that only read. */
   readonly onOpened: (parts: EngineParts) => void;
-  /** It could not be opened, and neither for want of room nor because too many files are open. */
+  /** The open failed, for a reason other than lack of room or too many open files. */
   readonly onFailed: (error: unknown) => void;
 }
 
@@ -75,7 +75,7 @@ export class Resumption {
         onFailed(error);
         return;
       }
-      // Whatever room there is, it was not enough: a try costs writes.
+      // The free room was not enough. Wait longer, because each attempt costs writes.
       this.#delayMs = Math.min(LOOK_MAX_MS, this.#delayMs * 2);
       this.#lookLater();
     }

@@ -1,4 +1,4 @@
-/** Real chance, from the operating system. */
+/** Random numbers from the operating system. */
 import { Buffer } from 'node:buffer';
 import { randomBytes } from 'node:crypto';
 import type { Random } from './timers.ts';

@@ -2,7 +2,7 @@
 import { readlinkSync } from 'node:fs';
 import { setPriority } from 'node:os';
 
-/** As `nice`: beside a thread that always has work, such a one gets about a tenth of a core. */
+/** A `nice` value. Beside a thread that is always busy, a thread with it gets about a tenth of a core. */
 const BACKGROUND_NICE = 10;
 
 /** The calling thread gets what others leave of a core. Elsewhere than on Linux nothing changes. */

@@ -9,7 +9,7 @@ export interface Timers {
 
 export type TimerHandle = unknown;
 
-/** Chance, seeded in tests. */
+/** Random numbers, seeded in tests. */
 export interface Random {
   /** A uniform integer in [0, 2^32). */
   uint32(): number;

@@ -59,7 +59,7 @@ export class SalvageSource {
     }
   }
 
-  /** In lists of what was lost, by this source and by the walk over it. */
+  /** Adds to the list of losses. This source and the walk over it both call it. */
   readonly lose = (loss: Loss): void => {
     this.losses.push(loss);
   };
@@ -88,12 +88,12 @@ export class SalvageSource {
   #logs(names: readonly string[]): number[] {
     const oldest = this.state?.logs[0]?.number ?? (this.state === undefined ? 0 : Number.POSITIVE_INFINITY);
     const listed = this.state?.logs.map(({ number }) => number) ?? [];
-    // One that is listed and missing is opened too: that it cannot be is the loss.
+    // A log that is listed but missing is opened too, so that the failure is recorded as a loss.
     const numbers = new Set([...listed, ...numbersOf(names, 'log').filter((number) => number >= oldest)]);
     return [...numbers].sort((a, b) => b - a);
   }
 
-  /** As the MANIFEST knows it. */
+  /** The log's durable length, as the MANIFEST records it. */
   #durableLength(log: number): number {
     return this.state?.logs.find(({ number }) => number === log)?.durableLength ?? 0;
   }

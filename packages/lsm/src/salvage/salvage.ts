@@ -25,7 +25,7 @@ import { DistinctIterator, type Loss } from './tolerant-iterator.ts';
 const BATCH_BYTES = 1024 * 1024;
 
 export interface SalvageOptions {
-  /** Of the new engine. `mergeOperatorName` must be that of the old one, if it had any. */
+  /** Options of the new engine. `mergeOperatorName` must be that of the old one, if it had any. */
   readonly engine?: EngineOptions;
   /** Told now and then how many entries are saved. */
   readonly onProgress?: (entries: number) => void;
@@ -129,7 +129,7 @@ async function pour(
   }
   await engine.write(batch);
   await engine.flush();
-  // What is written as fast as this stands in many small tables.
+  // Writing this fast leaves many small tables.
   await engine.settled();
   const { losses, logRecordsLost, readers } = source;
   return {

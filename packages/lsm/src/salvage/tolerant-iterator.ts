@@ -27,7 +27,7 @@ export class TolerantIterator implements InternalIterator {
   readonly #index: IndexCursor;
   readonly #entries = new BlockIterator();
   #last: Buffer | undefined;
-  /** Lost, and not told yet: up to the next key that can be read. */
+  /** A loss that is not reported yet. It reaches up to the next readable key. */
   #lost: LsmError | undefined;
 
   constructor(reader: TableReader, file: string, onLoss: (loss: Loss) => void) {
@@ -49,7 +49,7 @@ export class TolerantIterator implements InternalIterator {
 
   next(): void {
     this.#last = Buffer.from(userKeyOf(this.#entries.key()));
-    // An entry that is no entry, behind a right checksum: the rest of the block is lost.
+    // An invalid entry despite a correct checksum: the rest of the block is lost.
     if (!this.#try(() => this.#entries.next())) this.#entries.reset(undefined);
     if (!this.#entries.valid()) this.#nextBlock();
   }

@@ -162,7 +162,10 @@ function isBehind(bytes: Buffer, matched: number, seekKey: Buffer): boolean {
   return (bytes[header.keyAt - header.shared + matched] as number) > (seekKey[matched] as number);
 }
 
-/** From the decoded entry, which is of the sought user key, until the lookup is content or the key ends. */
+/**
+ * Gives entries to the lookup, from the decoded one (which has the sought user key) until the lookup needs no more or
+ * the key ends.
+ */
 function giveEntries(block: Block, seekKey: Buffer, lookup: Lookup): FindResult {
   for (;;) {
     const kind = block.bytes[header.valueAt - 1] as number;

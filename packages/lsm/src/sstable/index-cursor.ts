@@ -9,7 +9,7 @@ import type { BlockHandle } from './format.ts';
 export type PartitionLoader = (handle: BlockHandle) => Block;
 
 export class IndexCursor implements BlockHandle {
-  /** Of the data block, while `valid`. */
+  /** The offset of the data block, while `valid`. */
   offset = 0;
   length = 0;
   isLone = false;
@@ -57,7 +57,7 @@ export class IndexCursor implements BlockHandle {
       this.#place((this.#leaf?.restarts ?? 0) - 1);
   }
 
-  /** Of the entry in the index: a view that stays as it is. */
+  /** The key of the index entry: a view that does not change. */
   get key(): Buffer {
     const { keyAt, valueAt } = this.#header;
     return (this.#leaf as Block).bytes.subarray(keyAt, valueAt);

@@ -1,6 +1,6 @@
 /**
- * For who goes through a file from front to end: reads it in pieces of many blocks, since a call to the disk costs as much as
- * a block's checksum. What is not asked for in order is read as it is asked for.
+ * For sequential reads of a file. Reads many blocks at a time, because a call to the disk costs as much as a block's
+ * checksum. Reads that are out of order go straight to the file.
  */
 import { Buffer } from 'node:buffer';
 import type { File } from '../file-system/file-system.ts';
@@ -27,7 +27,7 @@ export class ReadAhead {
     this.#window ??= spare.pop() ?? Buffer.allocUnsafeSlow(WINDOW_BYTES);
     this.#length = file.read(this.#window, position);
     this.#start = position;
-    // A disk that gave less is asked for just this: the answer is then its own.
+    // If the disk returned less, read exactly this range, so that the caller gets the disk's own answer.
     return this.#holds(position) ? this.#give(target, position) : file.read(target, position);
   }
 
@@ -37,7 +37,7 @@ export class ReadAhead {
     this.#length = 0;
   }
 
-  /** All up to `#next`. */
+  /** Whether the window holds all bytes from `position` up to `#next`. */
   #holds(position: number): boolean {
     return position >= this.#start && this.#next <= this.#start + this.#length;
   }

@@ -113,7 +113,7 @@ function closeRead(file: File): void {
   try {
     file.close();
   } catch {
-    // What was read is no worse for it.
+    // A failed close does not affect what was read.
   }
 }
 

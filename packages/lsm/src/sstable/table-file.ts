@@ -92,7 +92,7 @@ export class TableFile {
     try {
       file?.close();
     } catch {
-      // A read that makes room among the open files is no worse for it.
+      // A failed close must not fail the read that is making room among the open files.
     }
   }
 

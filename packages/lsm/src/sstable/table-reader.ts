@@ -34,7 +34,7 @@ import { type BlockSource, TableIterator } from './table-iterator.ts';
 
 export interface TableReaderDependencies extends TableFileDependencies {
   /**
-   * Not 0: every entry counts as written at it.
+   * If not 0, every entry counts as written at this sequence.
    * @default 0
    */
   readonly globalSequence?: number;
@@ -67,7 +67,7 @@ export interface TableIteratorOptions {
   readonly fillCache?: boolean;
 }
 
-/** Objects and descriptor of an open table, about. */
+/** The approximate memory of an open table's objects and descriptor. */
 const READER_BYTES = 8 * 1024;
 
 /** Where point reads put the key they seek; they are synchronous, it is never in use twice. */
@@ -87,7 +87,7 @@ export class TableReader implements BlockSource {
   readonly #cached: TableBlocks | undefined;
   readonly #findCursor: IndexCursor;
   readonly #globalSequence: number;
-  /** What the reader keeps of the table, about. */
+  /** The approximate memory that the reader keeps for the table. */
   readonly memoryBytes: number;
 
   /** Use `openSync`. */

@@ -51,7 +51,7 @@ export interface TableSummary {
   readonly deletes: number;
   /** Number of range deletes: each sequence of each fragment counts. */
   readonly rangeDeletes: number;
-  /** Of user keys and values, range deletes included, before compression. */
+  /** The bytes of user keys and values, range deletes included, before compression. */
   readonly dataBytes: number;
   /** Internal keys. */
   readonly smallest: Buffer;
@@ -62,7 +62,7 @@ export interface TableSummary {
   readonly checksum: number;
 }
 
-/** A value of so many blocks has one of its own. */
+/** A value as large as this many blocks gets a block of its own. */
 const LARGE_IN_BLOCKS = 4;
 const WRITE_BUFFER_BYTES = 256 * 1024;
 const NO_BLOCK: BlockHandle = { offset: 0, length: 0 };
@@ -107,7 +107,7 @@ export class TableWriter {
   /** Copies the entry. Throws LSM_CORRUPTION unless `key` is behind the one before. */
   add(key: Buffer, value: Buffer): void {
     this.#checkOrder(key);
-    // Who reads a small value reads no large one with it, and who passes a large one reads its key alone.
+    // So reading a small value never reads a large one, and passing a large value reads only its key.
     const isLarge = value.length >= LARGE_IN_BLOCKS * this.#options.blockSizeBytes;
     if (isLarge && this.#block.entries > 0) this.#finishBlock();
     if (this.#unindexed !== undefined) {
@@ -279,7 +279,7 @@ class Output {
     return { offset, length: stored.length };
   }
 
-  /** Not above the size of the buffer. */
+  /** `bytes` must not be larger than the buffer. */
   append(bytes: Buffer): void {
     this.#roomFor(bytes.length).set(bytes);
     this.#buffered += bytes.length;

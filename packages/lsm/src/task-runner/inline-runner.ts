@@ -12,7 +12,7 @@ import type { TaskRunner } from './task-runner.ts';
 export interface InlineRunnerDependencies {
   readonly fileSystem: FileSystem;
   readonly timers: Pick<Timers, 'defer'>;
-  /** Lets the event loop turn when a job has had it for so long. Without it a job runs to its end. */
+  /** Yields to the event loop after a job has run this long. If absent, a job runs to its end. */
   readonly slices?: { readonly ms: number; readonly nowMs: () => number };
 }
 

@@ -14,10 +14,10 @@ import { errorToData, type WorkerReply, type WorkerRequest } from './worker-mess
 const port = parentPort;
 if (port === null) throw new Error('lsm-worker.ts is started by worker-runner.ts only');
 const fileSystem = new NodeFileSystem();
-// Whoever waits for an answer goes first.
+// Threads that answer requests go first.
 workInBackground();
 
-/** Never notified: waiting for it is waiting for the time. */
+/** Never notified, so waiting on it is a plain sleep. */
 const nobody = new Int32Array(new SharedArrayBuffer(4));
 const pace = pacer({ nowMs: () => performance.now(), waitMs: (ms) => void Atomics.wait(nobody, 0, 0, ms) });
 

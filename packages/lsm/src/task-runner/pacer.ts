@@ -1,14 +1,14 @@
-/** Keeps work to a rate: who did more than its time allows waits until it is even again. Time that was not used is lost. */
+/** Limits work to a rate. A caller that is ahead waits until it is back on the rate. Unused time is not saved up. */
 export interface PacerClock {
   readonly nowMs: () => number;
-  /** Blocks the thread for so many milliseconds. */
+  /** Blocks the thread for this many milliseconds. */
   readonly waitMs: (ms: number) => void;
 }
 
 /** Shorter waits are not worth their cost. */
 const WAIT_MS_MIN = 1;
 
-/** The function is to be told of all bytes, at the rate that counts for them. */
+/** Call the returned function for all bytes, with the rate that applies to them. */
 export function pacer({ nowMs, waitMs }: PacerClock): (bytes: number, bytesPerSecond: number) => void {
   let busyUntilMs = 0;
   return (bytes, bytesPerSecond) => {

@@ -22,7 +22,7 @@ const TICKS = 16;
 /** Each failure doubles the time that a job may take, up to this factor. */
 const PATIENCE_MAX = 64;
 
-/** How much longer than at first jobs of a kind may take, and what the largest that failed for it had at first. */
+/** How much longer than at first jobs of a kind may take, and the initial limit of the largest job that timed out. */
 interface Patience {
   readonly factor: number;
   readonly timeMs: number;
@@ -74,7 +74,7 @@ export class WatchedRunner implements TaskRunner {
       isAnswered = true;
       this.#queuedMs -= queuedMs;
       watch.end();
-      // One that is smaller than the job that failed says nothing of how long that takes.
+      // A job that is smaller than the failed one says nothing about how long that one takes.
       if (result !== undefined && firstMs >= patience.timeMs) this.#patience.delete(kind);
       done(error, result);
     });
@@ -90,7 +90,7 @@ export class WatchedRunner implements TaskRunner {
   }
 }
 
-/** Flushes say nothing of compactions, nor do either of how long it takes to check what they wrote. */
+/** Flushes, compactions, and the checks of each are timed separately: one says nothing about the others. */
 function kindOf(job: Job): string {
   return job.type === 'check' ? `check ${job.of}` : job.type;
 }
@@ -115,7 +115,7 @@ export function inputBytes(job: Job): number {
   }
 }
 
-/** Calls `onEnd` after so many ticks, unless it is ended before. */
+/** Calls `onEnd` after the given number of ticks, unless it is ended before. */
 class Watch {
   readonly #timers: Pick<Timers, 'setTimer' | 'clearTimer' | 'defer'>;
   readonly #tickMs: number;
@@ -137,7 +137,7 @@ class Watch {
   #tick(): TimerHandle {
     return this.#timers.setTimer(this.#tickMs, () => {
       if (++this.#ticks < TICKS) this.#handle = this.#tick();
-      // The answer may have come while the process stood still: it is heard first.
+      // The answer may have arrived while the process was paused. Let it be handled first.
       else this.#timers.defer(this.#onEnd);
     });
   }

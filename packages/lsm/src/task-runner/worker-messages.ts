@@ -3,7 +3,7 @@ import type { Job, JobResult } from '../compaction/job.ts';
 import { LsmError, type LsmErrorCode } from '../errors.ts';
 import { messageOf } from '../file-system/file-error.ts';
 
-/** Without a job: the one of that id is to end. */
+/** A request without a job cancels the job with that id. */
 export interface WorkerRequest {
   readonly id: number;
   readonly job?: Job;
@@ -36,7 +36,7 @@ export function errorToData(error: unknown): ErrorData {
   return { code: error.code, message, stack, file: error.file, offset: error.offset, kind: error.kind };
 }
 
-/** An LsmError again. What was none becomes LSM_COMPACTION: the job failed in a way that nobody foresaw. */
+/** Rebuilds an LsmError. Any other error becomes LSM_COMPACTION: the job failed in an unexpected way. */
 export function errorFromData(data: ErrorData): LsmError {
   const error = new LsmError(data.code ?? 'LSM_COMPACTION', data.message, {
     ...(data.file === undefined ? {} : { file: data.file }),

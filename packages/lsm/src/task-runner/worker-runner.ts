@@ -30,7 +30,7 @@ const DEFAULT_WORKER =
     .find((url) => existsSync(url)) ?? new URL('./lsm-worker.js', HERE);
 const SLICE_MS = 2;
 const IDLE_MS = 30_000;
-/** Of a thread whose heap is bounded: for objects that live as long as an entry. */
+/** The young generation of a thread whose heap is bounded. It holds objects that live as long as an entry. */
 const YOUNG_MB = 12;
 const NO_WORKER =
   'lsm-worker.js is missing beside the bundled program: flushes and compactions run on the main thread and slow it down. Add @kvd/lsm/lsm-worker to the entry points of the bundler, under the name lsm-worker';
@@ -89,7 +89,7 @@ export class WorkerRunner implements TaskRunner {
     try {
       worker = this.#worker ??= this.#start();
     } catch (cause) {
-      // Passes where the system lets the process have no more threads: the job is tried again.
+      // This happens while the system allows the process no more threads. The job is tried again.
       const error = new LsmError('LSM_COMPACTION', `no worker thread could be started: ${messageOf(cause)}`, { cause });
       setImmediate(() => done(error, undefined));
       return;
@@ -112,7 +112,7 @@ export class WorkerRunner implements TaskRunner {
     this.#failAll(new LsmError('LSM_COMPACTION', cause.message, { cause }));
   }
 
-  /** A thread that gets little of a busy machine would take long for a compaction that nobody needs any more. */
+  /** Cancels the directory's jobs. On a busy machine the thread would spend long on a compaction that nobody needs. */
   cancel(directory: string): void {
     for (const [id, { job }] of this.#jobs) {
       if (job.directory === directory && !isUrgent(job)) this.#worker?.postMessage({ id } satisfies WorkerRequest);

@@ -117,7 +117,7 @@ export class MemoryFileSystem implements FileSystem {
     this.#syncFaults.push({ pathSuffix, dropPages: options.dropPages });
   }
 
-  /** What `work` does meets no fault, and uses up none. */
+  /** Runs `work` without faults, and without using up any planned fault. */
   withoutFaults(work: () => void): void {
     const [onCall, syncFaults] = [this.onCall, this.#syncFaults];
     this.onCall = undefined;
@@ -164,7 +164,7 @@ export class MemoryFileSystem implements FileSystem {
     return new MemoryFile(this.#disk, inode, path, mode !== 'read');
   }
 
-  /** That of a directory is durable at once, as making one is. */
+  /** Renaming a directory is durable at once, like making one. */
   rename(from: string, to: string): void {
     this.#enter('rename', from);
     const source = this.#locate('rename', from);
@@ -239,7 +239,7 @@ export class MemoryFileSystem implements FileSystem {
     this.#directory('syncDirectory', path).sync();
   }
 
-  /** Durable when it is told, and not before: of the names that were there at the call. */
+  /** The names that existed at the call become durable when `done` is called, and not before. */
   syncDirectoryAsync(path: string, done: Done): void {
     const last = this.#sequence;
     this.#complete({ operation: 'syncDirectory', path }, () =>

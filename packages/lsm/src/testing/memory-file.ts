@@ -23,13 +23,13 @@ export type FileOperation =
 export interface FileCall {
   readonly operation: FileOperation;
   readonly path: string;
-  /** Of a read or write: its length. */
+  /** The length of a read or write. */
   readonly bytes?: number;
 }
 
 /**
- * A fault that comes after a part of the call was done: a write fails when so many bytes are written; a read gives so many
- * and no error, as at the end of a file.
+ * A fault after a part of the call was done. A write fails after the given number of bytes. A read returns that many
+ * bytes and no error, as at the end of a file.
  */
 export interface PartialFault extends Error {
   readonly completedBytes: number;

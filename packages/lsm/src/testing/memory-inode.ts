@@ -20,7 +20,7 @@ type EntryState = 'pending' | 'lost' | 'durable';
 
 interface LogEntry {
   readonly kind: 'write' | 'truncate';
-  /** Of a truncate: the new size. */
+  /** The offset of a write, or the new size of a truncate. */
   readonly position: number;
   readonly length: number;
   readonly sizeBefore: number;

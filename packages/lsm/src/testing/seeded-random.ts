@@ -1,4 +1,4 @@
-/** Chance that is the same in every run. */
+/** Random numbers that are the same in every run. */
 import type { Random } from '../runtime/timers.ts';
 
 /** mulberry32: quick, and good enough for tests. */

@@ -87,7 +87,7 @@ export class ManifestWriter {
     this.#file.sync(done);
   }
 
-  /** The same, blocking: for a MANIFEST that is written once. */
+  /** Like `append`, but blocking. For a MANIFEST that is written once. */
   appendNow(edit: VersionEdit): void {
     const place = { offset: this.#length, editNumber: this.#edits, previousCrc: this.#previousCrc };
     this.#file.write(encodeEditRecord(place, edit), this.#length);

@@ -46,7 +46,7 @@ export class VersionSet {
   #snapshotBytes = 0;
   /** The first is being written. */
   readonly #edits: PendingEdit[] = [];
-  /** Why nobody knows what the MANIFEST holds. */
+  /** The error that left the contents of the MANIFEST unknown. */
   #doubt: Error | undefined;
   readonly #versionUses = new Map<Version, number>();
   readonly #tableUses = new Map<number, number>();
@@ -139,7 +139,7 @@ export class VersionSet {
       this.#edits.shift();
       const isNextHere = this.#edits.length > 0;
       first.done(error);
-      // Otherwise what comes first from now on starts itself.
+      // Otherwise the next edit that arrives starts itself.
       if (isNextHere) this.#applyNext();
     };
     if (this.#doubt !== undefined) return finish(this.#doubt);
@@ -158,7 +158,7 @@ export class VersionSet {
     this.#manifest = undefined;
   }
 
-  /** That the file cannot be opened for a moment does not say that it is another's. */
+  /** A temporary failure to open the lock file does not mean that another opener has it. */
   #checkLock(): void {
     try {
       this.#dependencies.lock.check();
@@ -175,7 +175,7 @@ export class VersionSet {
       if (manifest === undefined || !isUndone) return done(error);
       this.#dropUnfinished();
       if (bringsInData) return done(error, true);
-      // The old one will do until there is room, or a file can be opened, again.
+      // Keep the old MANIFEST until there is room again, or a file can be opened again.
       manifest.append(edit, done);
     });
   }
@@ -185,8 +185,8 @@ export class VersionSet {
   }
 
   /**
-   * An ingested table: no log and no other file knows of it, so a MANIFEST that lost its end would not be found out. The
-   * beginning of one cannot be lost unseen.
+   * Whether the edit adds an ingested table. No log or other file knows of such a table, so nobody would notice if the
+   * MANIFEST lost its end. The loss of a MANIFEST's beginning is always noticed.
    */
   #bringsInData({ added = [] }: VersionEdit): boolean {
     return added.some(({ table }) => table.globalSequence !== 0 && !this.#tableUses.has(table.number));
@@ -219,7 +219,7 @@ export class VersionSet {
     }
   }
 
-  /** At once: it may have taken the last room on the disk, and whatever is written next needs some. */
+  /** Removes it at once: it may have taken the last room on the disk, and the next write needs some. */
   #dropUnfinished(): void {
     const unfinished = this.#unfinished;
     this.#unfinished = undefined;

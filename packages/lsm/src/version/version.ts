@@ -24,7 +24,7 @@ export interface TableMeta {
   readonly largest: Buffer;
   readonly smallestSequence: number;
   readonly largestSequence: number;
-  /** Not 0: every entry of the table counts as written at this sequence (ingested tables; none are made yet). */
+  /** Not 0: every entry of the table counts as written at this sequence (ingested tables). */
   readonly globalSequence: number;
   readonly entries: number;
   /** CRC-32 of the whole file. */
@@ -154,7 +154,7 @@ function without(level: number, tables: readonly TableMeta[], removed: readonly 
 
 function insert(level: number, tables: TableMeta[], added: readonly TableChange[]): void {
   const order = level === 0 ? newestFirst : byKey;
-  // In their order, those of a whole level go to its end one after another.
+  // Sorted first, so that the tables of a whole level are appended one after another.
   for (const table of added.map((change) => change.table).sort(order)) {
     let low = 0;
     let high = tables.length;

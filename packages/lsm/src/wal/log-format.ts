@@ -87,7 +87,10 @@ function refuseNewer(format: number, incompatible: number, file: string): void {
   throw new LsmError('LSM_INCOMPATIBLE_FORMAT', `${file} was written by a newer version (${found})`, { file });
 }
 
-/** Writes a record header with its checksum at `at`. The payload must follow it there already, save it is given apart. */
+/**
+ * Writes a record header with its checksum at `at`. The payload must follow it there already, unless it is given
+ * separately.
+ */
 export function writeRecordHeader(target: Buffer, at: number, fields: RecordFields, payload: Buffer): void {
   target.writeUInt32LE(payload.length, at + 4);
   target.writeUInt32LE(fields.logNumber, at + 8);

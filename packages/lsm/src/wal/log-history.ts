@@ -49,9 +49,9 @@ function isUnused({ logNumber, sizeBytes }: LogContents, logs: readonly LogConte
 }
 
 /**
- * For a MANIFEST that lists no log: that a new directory's does until its first log is listed, and nothing is written to that
- * one before. So a log that holds a record, or follows another, says that the MANIFEST has lost its end. Throws LSM_CORRUPTION
- * (`manifest`).
+ * Checks a MANIFEST that lists no log. That is normal in a new directory until its first log is listed, and nothing is
+ * written to that log before then. So a log that holds a record, or follows another log, shows that the MANIFEST has
+ * lost its end. Throws LSM_CORRUPTION (`manifest`).
  */
 export function assertNoLogWritten(fileSystem: FileSystem, directory: string, names: readonly string[]): void {
   for (const name of names) {

@@ -20,7 +20,7 @@ import type { WriteStall } from '../writes/write-stall.ts';
 import { RECORD_CLEAN_SHUTDOWN, RECORD_MARKER, RECORD_SEAL } from './log-format.ts';
 import { GROUP_BYTES_MAX, type GroupBuffer, LogWriter } from './log-writer.ts';
 
-/** A sync that nothing follows is told by a marker of its own within this time. */
+/** If no record follows a sync, a marker records the sync within this time. */
 export const MARKER_DELAY_MS = 40;
 const GROUP_BUFFER_BYTES = 128 * 1024;
 
@@ -127,7 +127,7 @@ export class LogQueue {
   /** Calls `done` once all that was appended is as durable as asked. */
   wait(durability: Durability, done: Done): void {
     const { failure } = this.#dependencies.health;
-    // Those who waited when it failed have been told; nothing is written any more that would call back.
+    // The writers that waited at the failure have been told. No later write would call this one back.
     if (failure !== undefined) return this.#dependencies.timers.defer(() => done(failure));
     const isDurable = this.#sealed.length === 0 && this.#current.durable === this.#current.end;
     if (durability === 'memory' || isDurable) return this.#dependencies.stall.answer([done]);
@@ -215,7 +215,7 @@ export class LogQueue {
     this.#waitingForFlight = [];
     this.#waitingForSync = [];
     this.#sealed = this.#sealed.map(({ writer }) => ({ writer, waiting: [] }));
-    // Not now: the writer that met the failure is still inside its call.
+    // Deferred, because the writer that met the failure is still inside its call.
     this.#dependencies.timers.defer(() => {
       for (const writers of waiting) for (const done of writers) done(error);
     });
@@ -285,7 +285,7 @@ export class LogQueue {
 
   #writeGroup(): void {
     const writtenBefore = this.#current.written;
-    // Records that were framed while a sync ran do not tell of it: without this, damage there would be one more sync old.
+    // Records framed during a sync do not mention it. Without this, damage there would be judged by an older sync.
     if (this.#current.groupLength > 0 && this.#current.durableUntold && !this.#isFinished) {
       this.#current.appendMark(RECORD_MARKER, this.#nextSequence);
     }
@@ -339,7 +339,7 @@ export class LogQueue {
     if (sealed === undefined) this.#waitingForFlight = [];
     this.#armMarker();
     if (waiting.length > 0) this.#dependencies.stall.answer(waiting);
-    // Not now: what the rest of the turn brings shares the next sync.
+    // Deferred, so that writes from the rest of the turn share the next sync.
     this.#scheduleTurn();
   }
 

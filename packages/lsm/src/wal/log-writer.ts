@@ -58,7 +58,7 @@ export class LogWriter {
     return this.#groupLength;
   }
 
-  /** True when the last sync is not yet told by any record: the idle marker's reason. */
+  /** True if no record mentions the last sync yet. That is when the idle marker is needed. */
   get durableUntold(): boolean {
     return this.#durable > this.#told;
   }

@@ -1,10 +1,11 @@
 /**
- * Who writes faster than memtables are flushed waits, and is not refused. A write is made at once, beyond the memtables that may wait for their flush, so
- * that every read sees it; its answer waits until so many memtables are flushed that there would be room for it, whatever comes meanwhile. While flushes
- * keep failing, nobody waits: the error is theirs.
+ * A writer that is faster than the flushes waits, and is not refused. Its write is made at once, even beyond the limit
+ * of sealed memtables, so that every read sees it. Its answer waits until enough memtables are flushed to make room for
+ * it, whatever comes meanwhile. While flushes keep failing, nobody waits: writers get the flush error.
  *
- * - `write` is never refused with LSM_BUSY. Who does not wait for answers keeps what it writes in memory, as it would in any queue. Only while tables are
- *   ingested, or a flush needs the last room on the disk, is a write kept. What comes meanwhile waits behind it, in order.
+ * - `write` is never refused with LSM_BUSY. A writer that does not wait for answers piles up its writes in memory, as
+ *   it would in any queue. A write is held back only while tables are ingested, or while a flush needs the last room on
+ *   the disk. What comes meanwhile waits behind it, in order.
  * - `commit` is made now or refused. It waits where the batch says so (`waitForRoom`), and has a bound.
  */
 import type { LsmError } from '../errors.ts';
@@ -23,15 +24,15 @@ interface WaitingWrite {
 export class PatientWrites {
   readonly #path: WritePath;
   readonly #trouble: () => LsmError | undefined;
-  /** Memtables. */
+  /** How many memtables beyond `sealedMemtablesMax` may wait for their flush. */
   readonly #overdraft: number;
   #waiting: WaitingWrite[] = [];
-  /** Those before it have been made. */
+  /** The index of the first waiting write. Those before it have been made. */
   #first = 0;
   /** Writes that were made, and are as durable as asked, in the order in which they are answered. */
   #unanswered: { readonly blocker: LoggedMemtable; readonly done: Done }[] = [];
 
-  /** `trouble`: why there may be no room for long. */
+  /** `trouble` returns the error that may keep room from coming back for long. */
   constructor(path: WritePath, sealedMemtablesMax: number, trouble: () => LsmError | undefined) {
     this.#path = path;
     this.#trouble = trouble;
@@ -57,11 +58,14 @@ export class PatientWrites {
     else path.commit(batch, durability, (error) => this.#answer(done, error), this.#overdraft);
   }
 
-  /** There is room again. What does not find any stays as it is: large batches are not copied over and over. */
+  /**
+   * Call when there is room again. Writes that still find none stay as they are, so large batches are not copied over
+   * and over.
+   */
   resume(): void {
     const next = this.#unanswered.findIndex(({ blocker }) => !this.#path.isFlushed(blocker));
     this.#answerFirst(next === -1 ? this.#unanswered.length : next);
-    // Taken out before it is made: where that ends in `refuse`, it has its own answer.
+    // A write leaves the queue before it is made. If making it leads to `refuse`, it gets only its own answer.
     while (this.#first < this.#waiting.length) {
       const next = this.#waiting[this.#first++] as WaitingWrite;
       if (this.#commit(next.batch, next.durability, next.done)) continue;
@@ -96,7 +100,9 @@ export class PatientWrites {
     return !isRefused;
   }
 
-  /** Gives all that wait the error: they certainly did not happen. Those that were made have happened. */
+  /**
+   * Gives the error to all waiting writes, which certainly did not happen. Writes that were already made did happen.
+   */
   refuse(error: LsmError): void {
     this.#answerFirst(this.#unanswered.length);
     const waiting = this.#waiting.slice(this.#first);

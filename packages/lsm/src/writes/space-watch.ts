@@ -27,14 +27,14 @@ const LOOK_BYTES_MAX = 8 * 1024 * 1024;
 const KEPT_SHARE = 4;
 /** A flush leaves less than deletes do: each delete that was taken must get into a table, or its room never comes back. */
 const KEPT_FROM_FLUSHES_SHARE = 5;
-/** Not even essential writes take these: a log that meets the end of the disk is lost. */
+/** Not even essential writes may use these last bytes: a log that meets a full disk is lost. */
 const LAST_BYTES = 64 * 1024;
-/** Of the room below which puts are refused, what must be free before they are taken again. */
+/** Puts are taken again once the free room is this many times the limit below which they are refused. */
 const ROOM_AGAIN = 1.05;
-/** For a log, a MANIFEST and essential writes; on a small disk as much as half the largest reserve. */
+/** The room that an open needs for a log, a MANIFEST and essential writes. At most half the largest reserve. */
 const OPEN_BYTES = 4 * LAST_BYTES;
 
-/** False when an engine can only be opened to be read (resumption.ts): less is free than that and `moreBytes`. */
+/** False if less is free than an open needs plus `moreBytes`. The engine then opens only for reads (resumption.ts). */
 export function hasRoomToOpen({ freeBytes, totalBytes }: DiskSpace, moreBytes = 0): boolean {
   return freeBytes >= Math.min(OPEN_BYTES, totalBytes / DISK_SHARE / 2) + moreBytes;
 }
@@ -99,14 +99,14 @@ export class SpaceWatch {
     return Math.floor(this.#reserveBytes / KEPT_FROM_FLUSHES_SHARE);
   }
 
-  /** Puts wait until there is room for a flush of so many bytes; 0 when none waits for room. */
+  /** Makes puts wait until there is room for a flush of this many bytes. 0: no flush waits for room. */
   waitForFlush(bytes: number): void {
     if (bytes === this.#flushBytes) return;
     this.#flushBytes = bytes;
     this.look();
   }
 
-  /** True when a flush that writes so many bytes can be expected to end well. */
+  /** True when a flush of this many bytes can be expected to succeed. */
   hasRoomForFlush(bytes: number): boolean {
     const space = this.#space();
     return space === undefined || space.freeBytes >= bytes + this.keptFromFlushesBytes;
@@ -158,7 +158,7 @@ export class SpaceWatch {
     this.#bytesToLook = Math.min(LOOK_BYTES_MAX, spare / 2, this.#reserveBytes / KEPT_SHARE / 2);
     const neededBytes = this.#flushBytes === 0 ? 0 : this.#flushBytes + this.keptFromFlushesBytes;
     const limit = Math.max(this.#reserveBytes, neededBytes);
-    // At the edge it would begin and end with every few writes.
+    // Without the margin, the state would flip with every few writes near the limit.
     this.#setLow(space.freeBytes < (this.#isLow ? limit * ROOM_AGAIN : limit));
     // Deletes give their room back only once they are in a table; each table of them takes some, too.
     const isDue = !this.#isLow || this.#lookedAtMs - this.#tightMs >= LOOK_MS;
@@ -167,7 +167,7 @@ export class SpaceWatch {
     this.#dependencies.onTight();
   }
 
-  /** The last look at the disk is too old to go by: other programs fill it too. */
+  /** Whether the last check of the disk is too old to trust. Other programs fill the disk too. */
   #isStale(): boolean {
     return this.#dependencies.timers.monotonicMs() - this.#lookedAtMs >= LOOK_MS;
   }
@@ -189,7 +189,7 @@ export class SpaceWatch {
     if (isLow === this.#isLow) return;
     this.#isLow = isLow;
     const freeBytes = this.#freeBytes;
-    // A write may have looked at the disk. Whoever is told may write, too, and must not do so before that write is made.
+    // Deferred: a write may have caused this check, and a listener must not write before that write is made.
     this.#dependencies.timers.defer(() => this.#tell(isLow, freeBytes));
   }
 

@@ -77,8 +77,8 @@ export class WriteBatch {
   }
 
   /**
-   * Has `Engine.commit` take it at once while too many memtables wait for their flush, and answer when there is room again, in place of LSM_BUSY. That
-   * comes only when as many again wait.
+   * Makes `Engine.commit` take the batch at once while too many memtables wait for their flush, and answer when there
+   * is room again. LSM_BUSY then comes only when twice as many memtables wait.
    */
   waitForRoom(): this {
     this.#isPatient = true;
@@ -196,7 +196,7 @@ export class WriteBatch {
     const needed = this.#length + more;
     if (needed <= this.#buffer.length) return;
     if (needed > BATCH_BYTES_MAX) throw new RangeError(`a batch may hold at most ${BATCH_BYTES_MAX} bytes`);
-    // With room for the small writes beside a large value: they would copy all of it again.
+    // Leave room for small writes after a large value. Otherwise they would copy all of it again.
     const wanted = Math.max(needed + INITIAL_BYTES, this.#buffer.length * 2);
     const grown = Buffer.allocUnsafeSlow(Math.min(BATCH_BYTES_MAX, wanted));
     grown.set(this.#buffer.subarray(0, this.#length), 0);
@@ -204,7 +204,7 @@ export class WriteBatch {
   }
 }
 
-/** The door for keys: TypeError if not bytes, RangeError if empty or too long. */
+/** Checks a key: TypeError if not bytes, RangeError if empty or too long. */
 export function checkKey(key: Uint8Array): void {
   checkBytes(key, 'a key');
   if (key.length === 0) throw new RangeError('a key must not be empty');

@@ -50,14 +50,14 @@ export class WritePath {
     this.#readers = () => [...tree.viewed(), ...snapshots.sequences()].sort((a, b) => a - b);
   }
 
-  /** False when as many memtables wait for their flush as may. */
+  /** False when the most memtables allowed already wait for their flush. */
   get hasRoom(): boolean {
     return this.blocker === undefined;
   }
 
-  /** Who writes now has room once this memtable is flushed; `undefined` when there is room. */
+  /** The memtable that must be flushed before a write made now has room. `undefined` when there is room. */
   get blocker(): LoggedMemtable | undefined {
-    // Nothing is flushed any more for whoever would wait.
+    // No more flushes will come, so a writer must not wait.
     if (this.#dependencies.health.refusal !== undefined) return undefined;
     return this.#dependencies.tree.sealed[this.#dependencies.options.sealedMemtablesMax - 1];
   }
@@ -68,8 +68,8 @@ export class WritePath {
 
   /**
    * `done` is called once: with an error when the batch was refused (LSM_BUSY, LSM_CLOSED: certainly nothing happened)
-   * or its durability is unknown (LSM_DURABILITY_LOST). The batch may be changed when `commit` returns. `overdraft`: so many memtables more
-   * than `sealedMemtablesMax` may wait for their flush before it is refused.
+   * or its durability is unknown (LSM_DURABILITY_LOST). The batch may be changed when `commit` returns. `overdraft`:
+   * this many memtables more than `sealedMemtablesMax` may wait for their flush before it is refused.
    */
   commit(batch: WriteBatch, durability: Durability, done: Done, overdraft = 0): void {
     const refusal = this.#dependencies.health.refusal;

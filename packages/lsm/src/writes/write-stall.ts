@@ -18,8 +18,8 @@ const DEBT_SOFT = 4;
 const DEBT_HARD = 32;
 
 /**
- * So many times `level0TablesMax` level 0 may hold while a compaction runs, and the delay goes on growing until then. Flushes that stopped earlier would
- * leave some writers without an answer for as long as a large compaction takes.
+ * While a compaction runs, level 0 may hold this many times `level0TablesMax`, and the delay grows until then. If
+ * flushes stopped earlier, some writers would get no answer for as long as a large compaction takes.
  */
 export const LEVEL0_OVERDRAFT = 4;
 
@@ -37,7 +37,10 @@ export function writeDelayMs(options: ResolvedOptions, pressure: WritePressure):
   return worst * worst * options.writeDelayMaxMs;
 }
 
-/** Half of those that may wait: a burst is to delay nobody. A writer that awaits each put is a thousand times slower by the smallest delay. */
+/**
+ * The delay begins at half of the sealed memtables allowed, so that a burst delays nobody. Even the smallest delay
+ * makes a writer that awaits each put a thousand times slower.
+ */
 function sealedSoft(sealedMax: number): number {
   return Math.min(Math.ceil(sealedMax / 2), sealedMax - 1);
 }

@@ -52,7 +52,7 @@ export function answerKeys(
   return { kind: 'exchange-keys-reply', stream, status: 'ok', ...comparison };
 }
 
-/** Whatever is held here goes, of a copy that is itself not whole as well. */
+/** Sends whatever this node holds, even if its own copy is not whole. */
 function fillFor(
   context: AntiEntropyContext,
   from: NodeId,
@@ -100,7 +100,7 @@ function sharedWith(
   return undefined;
 }
 
-/** Sums are asked for of all shared slots at once, leaves of so many only. */
+/** A request for sums may cover all shared slots. A request for leaves may cover only a limited number. */
 function isAnswerable(message: ExchangeLeavesMessage, { runs }: SharedSlots): boolean {
   if (message.width === SPAN_SLOTS) return true;
   return message.width === 1 && slotsInRange(runs, message) <= SLOTS_PER_MESSAGE_MAX;
@@ -119,7 +119,7 @@ function hasSlot(runs: Iterable<SlotRun>, slot: number): boolean {
   return false;
 }
 
-/** Keys of that slot alone, ascending, after `after` and up to `until`: the walk over both lists relies on it. */
+/** The keys must be in that slot, ascending, after `after` and up to `until`. The walk over both lists relies on it. */
 function isWellFormed({ slot, after, until, keys }: ExchangeKeysMessage): boolean {
   let before = after;
   for (const { address } of keys) {

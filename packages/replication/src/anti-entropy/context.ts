@@ -11,7 +11,7 @@ export interface AntiEntropyDependencies extends RecordSenderDependencies {
   /** For each other owner and group, the slots shared with it in the present ring epoch. */
   readonly peers: () => Iterable<SharedSlots>;
   readonly ringEpoch: () => number;
-  /** All slots that this node owns. Absent: it answers nobody who has left some. */
+  /** All slots that this node owns. If absent, the node does not answer peers about slots that they have left. */
   readonly ownSlots?: () => Iterable<SlotRun>;
   readonly reach: Reachability;
   /**
@@ -30,7 +30,7 @@ export interface AntiEntropyDependencies extends RecordSenderDependencies {
   readonly onCompared?: (peer: NodeId, sinceMs: Millis) => void;
   /** What this node's own copies have yet to be filled with. Absent: nothing. */
   readonly filling?: Filling;
-  /** What is fetched for them in a second at most; 0: as much as can be. Absent: that. */
+  /** The most bytes per second that are fetched to fill copies. 0 or absent: no limit. */
   readonly fillBytesPerSecond?: () => number;
   /**
    * How many questions about slots may be on their way to the peer at the same time. More: a long link is used better.
@@ -43,7 +43,7 @@ export interface AntiEntropyDependencies extends RecordSenderDependencies {
    */
   readonly now?: () => Millis;
   /**
-   * How long a message takes to the peer and back, where neither has anything else to do.
+   * The round-trip time to the peer when both nodes are idle.
    * @default 0
    */
   readonly distanceMs?: (peer: NodeId) => Millis;
@@ -61,11 +61,13 @@ export interface Filling {
   lacks(peer: NodeId, slot: number): boolean;
   /** Some copy of a slot lacks what some peer holds. */
   isAnyMissing(): boolean;
-  /** The peer's own copies are whole; with a slot: it has one of that slot. Who is yet to own it has not. */
+  /** Whether the peer's copies are whole. With a slot: whether it has a whole copy of it. A future owner has none. */
   isWhole(peer: NodeId, slot?: number): boolean;
   /** The copies of some slots here lack what that peer holds. */
   waitsFor(peer: NodeId): boolean;
-  /** The copy is fetched as a whole, from this peer or from nearer ones: to be sent it key by key as well would only slow that down. */
+  /**
+   * Whether the copy is fetched whole, from this peer or nearer ones. Sending it key by key too would slow the fetch.
+   */
   isFetched(peer: NodeId, slot: number): boolean;
 }
 
@@ -74,7 +76,7 @@ export interface Agreement {
   readonly group: number;
   readonly fromSlot: number;
   readonly toSlot: number;
-  /** When the peer had not been asked yet: all that it held then is held here. */
+  /** A time before the peer was asked. This node holds all that the peer held then. */
   readonly sinceMs: Millis;
 }
 
@@ -88,7 +90,7 @@ export interface AntiEntropyCounters {
   /** Leaves (not zero) sent to be compared. */
   leavesSent: number;
   slotsDiffering: number;
-  /** Of them those in which no key differed once looked at: a write was under way, or a leaf is wrong. */
+  /** Differing slots in which no key turned out to differ: a write was in flight, or a leaf is wrong. */
   slotsPhantom: number;
   /** Slots given up in a round after an error or a refusal. */
   slotsFailed: number;
@@ -108,7 +110,7 @@ export interface AntiEntropyContext {
   readonly options: Required<AntiEntropyOptions>;
   readonly counters: AntiEntropyCounters;
   readonly alarm: Alarm;
-  /** The latest time told, for what the store calls back. */
+  /** The latest time passed in. Callbacks of the store use it. */
   now: Millis;
 }
 

@@ -1,10 +1,12 @@
 /**
  * Anti-entropy: finds and repairs what two owners of a slot hold differently, whatever the cause. Always on: each interval a
  * round (round.ts) with every reachable peer, one after the other, and soon after a peer has returned; and it answers the
- * rounds of others (answer.ts). Between equals only sums of leaves travel; else only the records that differ. Copies that are not
- * whole are filled by the same rounds, which then begin as soon as a peer can be reached, and again until nothing is lacked.
+ * rounds of others (answer.ts). Nodes with equal data exchange only sums of leaves. Otherwise only the records that
+ * differ are sent. Copies that are not whole are filled by the same rounds, which then begin as soon as a peer can be
+ * reached, and repeat until nothing is missing.
  *
- * A round with a peer in another data centre may take minutes. So far peers wait for each other, and near ones for each other, but a near one for no far one.
+ * A round with a peer in another data centre may take minutes. Therefore rounds with far peers and rounds with near
+ * peers have separate queues: a near round never waits for a far one.
  */
 import { Alarm } from '../alarm.ts';
 import type { Millis } from '../effects.ts';
@@ -29,7 +31,7 @@ export type ExchangeMessage = ExchangeLeavesMessage | ExchangeKeysMessage | Exch
 
 export class AntiEntropy {
   readonly #context: AntiEntropyContext;
-  /** Peers to begin a round with → not before. */
+  /** Peer → the earliest time to begin a round with it. */
   readonly #due = new Map<NodeId, Millis>();
   /** The rounds under way: one with a near peer, and one with a far one. */
   readonly #rounds = new Map<'near' | 'far', Round>();
@@ -60,7 +62,7 @@ export class AntiEntropy {
     alarm.set(at);
   }
 
-  /** Copies here are no longer whole: they are filled from all who can be reached. */
+  /** Call when copies here are no longer whole. They are filled from all reachable peers. */
   fill(now: Millis): void {
     this.#context.now = now;
     for (const { peer } of this.#context.deps.peers()) this.#due.set(peer, now);
@@ -79,7 +81,7 @@ export class AntiEntropy {
     for (const { atMs } of this.#rounds.values()) alarm.set(atMs);
   }
 
-  /** Replies that belong to no question in flight are passed over, so all `replicate-reply` may be handed in. */
+  /** Ignores replies that match no request in flight, so the caller may pass in every `replicate-reply`. */
   receive(from: NodeId, message: ExchangeMessage, now: Millis): void {
     const context = this.#context;
     context.now = now;
@@ -93,7 +95,7 @@ export class AntiEntropy {
     }
   }
 
-  /** Makes every peer due when an interval begins; when the next one does. */
+  /** Makes every peer due when an interval begins. Returns the start of the next interval. */
   #interval(now: Millis): Millis {
     const { options, deps } = this.#context;
     this.#nextIntervalMs ??= now + below(deps.random, options.intervalMs);
@@ -103,7 +105,7 @@ export class AntiEntropy {
     return this.#nextIntervalMs;
   }
 
-  /** Who waits for the end of a round is woken by that end. */
+  /** Peers that wait for the end of a round are left out: the end of that round wakes them. */
   #earliestDue(): Millis {
     let earliest = Infinity;
     for (const [peer, at] of this.#due) if (!this.#mustWait(peer)) earliest = Math.min(earliest, at);
@@ -120,7 +122,7 @@ export class AntiEntropy {
     return this.#rounds.has(this.#lineOf(peer)) || this.#context.deps.filling?.isAnyMissing() === true;
   }
 
-  /** Begins the rounds that are due, one in each line. */
+  /** Begins the rounds that are due: at most one with a near peer and one with a far peer. */
   #begin(now: Millis): void {
     const { deps, counters } = this.#context;
     for (const [peer, at] of this.#due) {
@@ -132,7 +134,7 @@ export class AntiEntropy {
       const failed = counters.slotsFailed;
       const line = this.#lineOf(peer);
       const ended = (end: RoundEnd): void => {
-        // It may have failed in the other round: then the next comparison counts.
+        // The failed slot may belong to the other round. In that case the next comparison counts.
         if (end === 'complete' && counters.slotsFailed === failed) deps.onCompared?.(peer, now);
         this.#rounds.delete(line);
         this.#ended(end);
@@ -155,7 +157,7 @@ export class AntiEntropy {
     if (this.#due.size > 0) this.#context.alarm.set(Math.max(this.#context.now, this.#earliestDue()));
   }
 
-  /** What this peer could not give another one may: one of another data centre only after all nearer ones have been asked. */
+  /** Another peer may have what this one could not give. Other data centres are asked only after all nearer peers. */
   #goOnFilling(now: Millis): void {
     const { deps } = this.#context;
     for (const peer of new Set([...deps.peers()].map((shared) => shared.peer))) {

@@ -20,19 +20,20 @@ import type { Lane } from './slot-exchange.ts';
 
 /** Slots that one question names. */
 const SLOTS_PER_PAGE = 256;
-/** Records of one page: what is read for it in one go must not hold up requests. */
+/** The most records in one page. Reading a page in one go must not delay requests. */
 const RECORDS_PER_PAGE = 768;
 
 /**
- * A page takes no longer to come than this, beside the way there and back, and no longer to be merged, unless its owner or this node have requests to
- * serve, or others need their processors. Then the next page waits: as LEDBAT (RFC 6817) gives way to other traffic.
+ * A page takes at most this long to arrive (not counting the round trip), and at most this long to merge. If it takes
+ * longer, one of the two nodes is serving requests or is short of processor time. Then the next page waits, as LEDBAT
+ * (RFC 6817) yields to other traffic.
  */
 const PAGE_MS = 15;
 const GIVE_WAY_MS_MAX = 250;
-/** Flushes and compactions of what comes take a processor now and then. */
+/** The crowding that a fill causes itself: flushes and compactions of the fetched data take a processor at times. */
 const CROWDING_OF_ITS_OWN = 0.25;
 
-/** So many refusals one after the other mean that the peer refuses all. */
+/** After this many refusals in a row, the peer is assumed to refuse everything. */
 const REFUSALS_MAX = 8;
 
 export interface FillPlan {
@@ -41,7 +42,7 @@ export interface FillPlan {
   readonly group: number;
   /** Ascending, at least one. */
   readonly slots: readonly number[];
-  /** Of what may be fetched in a second: others fetch beside it. */
+  /** This fill's share of the bytes per second. Other fills run at the same time. */
   readonly share: number;
   /** Why the peer cannot be asked any more. */
   readonly problem: () => RoundEnd | undefined;
@@ -57,7 +58,7 @@ interface FetchedPage {
   readonly ends: readonly number[];
   /** The slot in which the page ends early. */
   readonly begins: number | undefined;
-  /** All of which the items are. */
+  /** The spans that the items belong to. */
   readonly spans: readonly SlotSpan[];
 }
 
@@ -68,11 +69,11 @@ export class SlotFill implements Lane {
   /** Where the next page begins: in which of the slots, and after which address of it (empty: at its start). */
   #at = 0;
   #after: Uint8Array = NO_BYTES;
-  /** Of the question that is on its way; 0: none is. */
+  /** The stream of the request in flight. 0: there is none. */
   #stream = 0;
   #fetched: FetchedPage | undefined;
   #isMerging = false;
-  /** A part of this slot was not merged: it is not whole when its end is. */
+  /** A slot that was merged only in part. It does not count as whole when its last page is merged. */
   #incomplete: number | undefined;
   #refusals = 0;
   #isOver = false;
@@ -80,7 +81,7 @@ export class SlotFill implements Lane {
   #limitMs: Millis = 0;
   /** When the page that is on its way was asked for. */
   #askedMs: Millis = 0;
-  /** No page is asked for before: so much is fetched in a second at most, and requests go first. */
+  /** The earliest time to ask for the next page. It enforces the rate limit and lets client requests go first. */
   #paceMs: Millis = 0;
   #isPaced = false;
 
@@ -173,7 +174,7 @@ export class SlotFill implements Lane {
     return this.#plan.slots.slice(this.#at, this.#at + SLOTS_PER_PAGE);
   }
 
-  /** Moves on behind the page. Undefined: it breaks the rules, does not move forward, or speaks of what was not asked. */
+  /** Advances past the page. Undefined if the page breaks the rules, makes no progress, or has unrequested data. */
   #pageOf({
     items,
     covered,
@@ -201,7 +202,7 @@ export class SlotFill implements Lane {
     const merged = (error?: Error): void => {
       this.#isMerging = false;
       if (this.#isOver) return;
-      // Else the time of the merge would count for the peer's when the next page comes.
+      // Otherwise the time of the merge would count as the peer's delay when the next page arrives.
       this.#context.now = this.#context.deps.now?.() ?? this.#context.now;
       if (error === undefined) {
         for (const slot of ends) {

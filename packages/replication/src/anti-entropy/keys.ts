@@ -16,7 +16,7 @@ export type ListedKey = SlotListing['keys'][number];
 
 export interface KeyPage {
   readonly keys: readonly ListedKey[];
-  /** The last address that the page speaks of; empty: the end of the slot. */
+  /** The last address that the page covers. Empty: the end of the slot. */
   readonly until: Uint8Array;
 }
 

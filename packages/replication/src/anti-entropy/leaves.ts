@@ -12,13 +12,13 @@ import { hashesEqual } from './record-hash.ts';
 /** First and last slot of a run, both inclusive. */
 export type SlotRun = readonly [from: number, to: number];
 
-/** In place of an N: slots that the asker has left. The owner says what it lacks of them, and sends nothing. */
+/** Used in place of an N for slots that the asker has left. The owner says what it lacks and sends no records. */
 export const LEFT_SLOTS = 0;
 
 /** What this node and `peer` both own, in the replica group of one N. */
 export interface SharedSlots {
   readonly peer: NodeId;
-  /** Or `LEFT_SLOTS`. */
+  /** The N of the replica group, or `LEFT_SLOTS`. */
   readonly group: number;
   /** Ascending and disjoint. May be iterated more than once. */
   readonly runs: Iterable<SlotRun>;
@@ -45,13 +45,14 @@ export interface LeafLimits {
   readonly slots: number;
   readonly bytes: number;
   /**
-   * From the first slot to the last, whether shared or not: an owner answers for all of them to a node that has left some.
+   * The most slots from the first to the last, shared or not. An owner answers for all of them to a node that has left
+   * some.
    * @default no limit
    */
   readonly range?: number;
 }
 
-/** Bytes of a named leaf in a message, about. */
+/** The approximate size of a named leaf in a message, in bytes. */
 const NAMED_LEAF_BYTES = 19;
 
 export function isZero(hash: Hash128): boolean {

@@ -7,8 +7,8 @@ export interface AntiEntropyOptions {
    */
   readonly intervalMs?: number;
   /**
-   * A peer that has returned is compared with after this many milliseconds to twice as many (at random), so that its hints come
-   * first and not everybody asks at once.
+   * A peer that has returned is compared after a random delay between this many milliseconds and twice as many. Thus
+   * its hints arrive first, and the nodes do not all ask at once.
    * @default 1500
    */
   readonly returnedAfterMs?: number;
@@ -23,18 +23,19 @@ export interface AntiEntropyOptions {
    */
   readonly keysPerMessage?: number;
   /**
-   * Bytes of records (or of keys) in one message, about: at least one always goes.
+   * The approximate bytes of records (or keys) in one message. At least one is always sent.
    * @default 256 KiB
    */
   readonly messageBytes?: number;
   /**
-   * Milliseconds between two steps of a round, for the foreground to go on. With 0 the next step follows at once.
+   * Milliseconds between two steps of a round, so that client requests can run. With 0 the next step follows at once.
    * @default 1
    */
   readonly pauseMs?: number;
   /**
-   * Slots that differ are looked at once more after so many milliseconds, before their keys are listed: longer than a write is on its way to all owners. Smaller: a round
-   * ends sooner. Costs: keys listed where nothing is amiss.
+   * Slots that differ are compared again after this many milliseconds, before their keys are listed. It should be
+   * longer than a write takes to reach all owners. Smaller: a round ends sooner. Costs: keys are listed where nothing
+   * is wrong.
    * @default 500
    */
   readonly confirmAfterMs?: number;

@@ -36,8 +36,8 @@ export interface HashedRecord {
 }
 
 /**
- * The record's hash, and the record: for who needs both, at the price of one. `record`: exactly what the bytes say, if that is known; else the
- * engine must have vouched for them.
+ * Returns the record's hash and the record, for the cost of one. `record`: exactly what the bytes decode to, if known.
+ * Otherwise the engine must have verified the bytes.
  */
 export function hashedRecord(
   seed: number,

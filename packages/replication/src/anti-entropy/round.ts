@@ -1,5 +1,6 @@
 /**
- * One round of anti-entropy with one peer, from the asking side. One question is in flight at a time, but in the slots that differ as many as the distance asks for:
+ * One round of anti-entropy with one peer, from the asking side. One request is in flight at a time. For the slots that
+ * differ, more are in flight when the peer is far away:
  *
  *   all shared slots:                   sums of leaves ──► differing spans
  *     for each chunk of their slots:    leaves ──► differing slots
@@ -11,7 +12,7 @@
  *
  * Invariants:
  * - it goes through each slot once, forward, so it ends even when both sides are written to all the time;
- * - nothing is agreed on in a slot in which anything failed; an error ends the slot, a wait that is too long the round.
+ * - nothing is agreed on in a slot in which anything failed; an error ends the slot, and a timeout ends the round.
  */
 import type { Millis } from '../effects.ts';
 import type {
@@ -30,9 +31,12 @@ import { partsIn, readSums, SPAN_SLOTS, type SpanSums } from './spans.ts';
 
 export type ExchangeReply = ExchangeLeavesReplyMessage | ExchangeKeysReplyMessage | ReplicateReplyMessage;
 
-/** So many slots refused one after the other mean that the peer refuses all. */
+/** After this many slots are refused in a row, the peer is assumed to refuse everything. */
 const REFUSED_SLOTS_MAX = 8;
-/** Slots that a member has left are gone through several at a time, since it waits to go; one at a time while requests wait for a processor. */
+/**
+ * A member compares this many of the slots that it has left at a time, because it is waiting to go. It compares one at
+ * a time while requests wait for a processor.
+ */
 const LEFT_AT_ONCE = 4;
 const CROWDED = 0.2;
 
@@ -56,7 +60,7 @@ export class Round {
   #chunk: LeafChunk | undefined;
   /** When the sums or leaves were asked for. */
   #askedMs: Millis = 0;
-  /** Slots that differed, and are looked at once more behind all chunks, but not before that time. */
+  /** Slots that differed. They are compared again after all chunks, but not before the time for that has come. */
   #toConfirm: number[] = [];
   #confirmMs: Millis = 0;
   #isConfirming = false;
@@ -115,7 +119,7 @@ export class Round {
   #askSums(): void {
     const shared = this.#shared[this.#sharedIndex];
     if (shared === undefined) return this.#end('complete');
-    // Its owner has more in a span than this node has left.
+    // Sums would not match: the owner has more slots in a span than this node has left.
     if (shared.group === LEFT_SLOTS) return this.#compareParts([shared]);
     const { deps, counters } = this.#context;
     const sums = readSums(shared, deps.store);
@@ -144,7 +148,7 @@ export class Round {
     this.#compareParts(partsIn(shared, (span) => toCompare.has(span)));
   }
 
-  /** Leaf by leaf, after a pause. The next group follows. */
+  /** Compares the parts leaf by leaf, after a pause. The next group follows. */
   #compareParts(parts: readonly SharedSlots[]): void {
     this.#sharedIndex++;
     this.#parts = parts;
@@ -154,7 +158,7 @@ export class Round {
     this.#proceed();
   }
 
-  /** The slots that differed are what is left to compare of the group. */
+  /** Compares the slots that differed again. They are all that remains of the group. */
   #confirm(group: number): void {
     const runs = this.#toConfirm.sort((a, b) => a - b).map((slot) => [slot, slot] as const);
     this.#toConfirm = [];
@@ -209,7 +213,7 @@ export class Round {
     const asked = (slot: number): boolean =>
       !chunk.unreadable.has(slot) && chunk.runs.some(([from, to]) => from <= slot && slot <= to);
     const named = new Set(chunk.leaves.map(({ slot }) => slot));
-    // Of a slot in which nothing is left, the owner lacks nothing.
+    // If this node holds nothing in a left slot, the owner cannot lack anything of it.
     const mayDiffer = (slot: number): boolean => asked(slot) && (chunk.group !== LEFT_SLOTS || named.has(slot));
     const differing = new Set(reply.differing.filter(mayDiffer));
     const { filling } = this.#context.deps;
@@ -236,7 +240,7 @@ export class Round {
     return this.#context.deps.lanesTo?.(this.peer) ?? 1;
   }
 
-  /** The slots that this node has yet to be filled with. */
+  /** Fetches the slots that this node has yet to be filled with. */
   #fetch(slots: readonly number[], group: number): void {
     this.#phase = 'slots';
     const length = Math.ceil(slots.length / this.#lanesMax);
@@ -264,7 +268,7 @@ export class Round {
     for (const fill of fills) fill.next();
   }
 
-  /** Goes through the slots that differ, so many at the same time. */
+  /** Goes through the slots that differ, a limited number at a time. */
   #exchange(group: number, isAfterOther: boolean): void {
     const isUrgent = group === LEFT_SLOTS && (this.#context.deps.crowding?.() ?? 0) < CROWDED;
     const lanesMax = isUrgent ? Math.max(LEFT_AT_ONCE, this.#lanesMax) : this.#lanesMax;
@@ -284,13 +288,13 @@ export class Round {
       this.#lanes = [...this.#lanes, exchange];
       exchange.begin(isAfterOther);
     }
-    // One that ended at once has gone on already.
+    // An exchange that ended at once has already moved the round on.
     if (this.#lanes.length === 0 && this.#phase === 'slots') this.#proceed();
   }
 
   #agreed(group: number, fromSlot: number, toSlot: number): void {
     const { onAgreed, ringEpoch } = this.#context.deps;
-    // By the ring of today the slot may be this node's anew, and its copy empty.
+    // Under the current ring the slot may belong to this node again, with an empty copy.
     if (ringEpoch() !== this.#epoch) return;
     onAgreed?.({ peer: this.peer, group, fromSlot, toSlot, sinceMs: this.#askedMs });
   }

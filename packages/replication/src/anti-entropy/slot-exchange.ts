@@ -12,14 +12,14 @@ import type { AntiEntropyContext, RoundEnd } from './context.ts';
 import { type KeyPage, readPage } from './keys.ts';
 import { SlotRepair } from './slot-repair.ts';
 
-/** A part of a round that goes its own way beside others. */
+/** A part of a round that runs independently of the other parts. */
 export interface Lane {
   /** When `tick` is due. */
   readonly atMs: Millis;
   tick(): void;
-  /** Passes over what is no answer to its question. */
+  /** Ignores replies that do not answer its request. */
   receive(reply: ExchangeKeysReplyMessage | ReplicateReplyMessage): void;
-  /** Nothing is told any more. */
+  /** Stops the lane. It makes no more callbacks. */
   stop(): void;
 }
 
@@ -53,7 +53,7 @@ export class SlotExchange implements Lane {
     context.counters.slotsDiffering++;
   }
 
-  /** `isAfterOther`: at once only where no other slot was gone through just now. */
+  /** Begins at once, unless another slot has just been compared (`isAfterOther`). */
   begin(isAfterOther: boolean): void {
     if (isAfterOther) this.#pause();
     else this.#ask();
@@ -160,7 +160,7 @@ export class SlotExchange implements Lane {
     this.#end('failed');
   }
 
-  /** For requests to go on. */
+  /** Pauses so that client requests can run. */
   #pause(): void {
     this.#phase = 'ready';
     this.#stream = 0;

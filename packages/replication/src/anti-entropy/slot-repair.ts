@@ -13,7 +13,7 @@ export class SlotRepair {
   after: Uint8Array = NO_BYTES;
   /** A record could not be read here: the slot is gone through, but not agreed on. */
   failed = false;
-  /** Any record was sent or came. */
+  /** True if any record was sent or received. */
   moved = false;
   #page: KeyPage = { keys: [], until: NO_BYTES };
   #reply: Pick<ExchangeKeysReplyMessage, 'wanted' | 'items' | 'covered'> = { wanted: [], items: [], covered: NO_BYTES };
@@ -29,7 +29,7 @@ export class SlotRepair {
     this.#page = page;
   }
 
-  /** Takes the answer; false when it breaks the rules: it does not move forward, or speaks of what was not asked. */
+  /** Takes the answer. False if it breaks the rules: it makes no progress, or has data that was not requested. */
   answered(reply: ExchangeKeysReplyMessage): boolean {
     const { covered, items, wanted } = reply;
     const { until, keys } = this.#page;

@@ -1,7 +1,7 @@
 /**
  * The first question of a round: where, roughly, two nodes differ. The circle of slots is cut into spans of equal width; the leaves
- * of all shared slots of a span are summed up, so that one message and its answer compare two nodes in whole. Only of spans that
- * differ are the leaves themselves compared. Pure but for the store it reads.
+ * of all shared slots of a span are summed up, so that one message and its answer compare two nodes in whole. Single
+ * leaves are compared only in spans that differ. Pure but for the store it reads.
  *
  * A leaf is a sum of hashes which cover the records' addresses, slots among them; so is a sum of leaves: equal sums mean equal records.
  */
@@ -14,7 +14,7 @@ import { addHashes, hashesEqual, ZERO_HASH } from './record-hash.ts';
 export const SPAN_SLOTS = 256;
 
 export interface SpanSums {
-  /** Those that are not zero, by the span's first slot, ascending. */
+  /** The sums that are not zero, named by the span's first slot, ascending. */
   readonly sums: readonly NamedLeaf[];
   /** Spans in which a leaf could not be read: nothing may be said of them. */
   readonly unreadable: ReadonlySet<number>;
@@ -53,8 +53,8 @@ export function compareSums(
 }
 
 /**
- * The shared slots of the spans that `isIn` names, a part for each stretch of them: a message speaks of all shared slots of its range,
- * and must not reach over any that are left out.
+ * The shared slots of the spans that `isIn` selects, as one part for each contiguous stretch. A message covers all
+ * shared slots of its range, so it must not reach over slots that are left out.
  */
 export function partsIn(shared: SharedSlots, isIn: (span: number) => boolean): readonly SharedSlots[] {
   const parts: { readonly peer: string; readonly group: number; readonly runs: [from: number, to: number][] }[] = [];

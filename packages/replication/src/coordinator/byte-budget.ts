@@ -1,4 +1,4 @@
-/** Bytes that the requests of one coordinator may hold together. What is alone always has room. */
+/** The bytes that the requests of one coordinator may hold together. A request that is alone always fits. */
 export class ByteBudget {
   readonly #bytesMax: number;
   #held = 0;

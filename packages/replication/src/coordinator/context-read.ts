@@ -2,11 +2,12 @@
  * The read before a write: a coordinator that is not first in the row, or whose copy is not current, asks the owners what they
  * hold, so that a plain SET supersedes it. All owners that can be reached are asked at once, since this is rare and
  * its latency is the client's; R answers are enough, the coordinator's own among them unless its copy lacks data, and in strict mode only if it is whole.
- * Suspects, who may hold what none of those R does, are waited for besides, whatever their number, but never for longer than `preReadUntil`.
+ * Suspects are nodes that may hold what none of those R holds. The write also waits for all of them, but never beyond
+ * `preReadUntil`.
  *
- * In strict mode, and for a write that another coordinator may have run, R must be met, or nothing is written. Else those who can be reached are
- * enough, but none of them is left out for being slow: even a plain SET would leave the additions to a counter that it has not seen. What cannot
- * be read within 800 ms is not written.
+ * In strict mode, and for a write that another coordinator may have run, R must be met, or nothing is written.
+ * Otherwise the reachable owners are enough, but none of them is skipped for being slow: even a plain SET would leave
+ * the additions to a counter that it has not seen. If the read does not succeed within 800 ms, the write is not made.
  */
 import { remainingMs } from '../deadline-queue.ts';
 import type { Millis } from '../effects.ts';
@@ -18,7 +19,7 @@ import type { WriteEntry } from './write-entry.ts';
 /** A link that comes and goes must not keep a write for ever. */
 const READS_AGAIN_MAX = 8;
 
-/** Whom to expect: the owners with a planned role. The coordinator's own record is merged in by `coordinate` itself. */
+/** Expects answers from the owners that have a planned role. `coordinate` merges in the coordinator's own record. */
 export function expectContexts(entry: WriteEntry, self: NodeId): void {
   const { n, r, mode } = entry.request.consistency;
   let owners = 0;
@@ -46,8 +47,8 @@ export function contextSources(entry: WriteEntry): NodeId[] {
 }
 
 /**
- * Owners that can be reached since the others were asked, or again, and are asked now: the write will go to them, so it must not be made without what they
- * hold.
+ * Returns the owners that have become reachable (again) since the others were asked. They are asked now: the write will
+ * go to them, so it must not be made without what they hold.
  */
 export function expectNewSources(entry: WriteEntry, self: NodeId): NodeId[] {
   const sources: NodeId[] = [];
@@ -98,11 +99,11 @@ export function noteContext(entry: WriteEntry, from: NodeId, reply: FetchReplyMe
   entry.seen.push(parts.length === 0 ? (records[0] as Uint8Array) : encodeBundle(items));
 }
 
-/** The time for suspects is over, or that for all. The write does not do without R while they can be reached. */
+/** Ends the wait for suspects, or the whole wait. The write still waits for R answers while R nodes are reachable. */
 export function endPatience(entry: WriteEntry, now: Millis): 'wait' | 'enough' | 'too-few' {
   entry.preReadUntil = now < entry.readBy ? entry.readBy : Infinity;
   if (entry.readTally.verdict() === 'met') return 'enough';
-  // Its entry node must be able to rely on it that nothing is run much later than it was sent.
+  // The entry node relies on this: a write never runs much later than it was sent.
   if (entry.mayGoOnUnread || now >= entry.readBy) return 'too-few';
   entry.suspects = [];
   return readingState(entry);
@@ -112,7 +113,7 @@ export function endPatience(entry: WriteEntry, now: Millis): 'wait' | 'enough' |
 export function readingState(entry: WriteEntry): 'wait' | 'enough' | 'too-few' {
   const verdict = entry.readTally.verdict();
   if (verdict === 'met') return entry.suspects.length > 0 ? 'wait' : 'enough';
-  // A sloppy write waits for all that can answer, even if they are not R: each context it knows is a sibling less.
+  // A sloppy write waits for all that can answer, even if fewer than R. Each known context saves a sibling.
   if (entry.mayGoOnUnread) return entry.readTally.open > 0 || entry.suspects.length > 0 ? 'wait' : 'enough';
   return verdict === 'pending' ? 'wait' : 'too-few';
 }

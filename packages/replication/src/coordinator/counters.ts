@@ -6,7 +6,7 @@ export interface WriteCounters {
   indeterminate: number;
   /** Writes that read contexts first. */
   preReads: number;
-  /** Of them those that went on without R contexts, or without somebody who may hold more: they may make siblings. */
+  /** Pre-reads that went on without R contexts, or without a node that may hold more. They may create siblings. */
   preReadSkipped: number;
   /** Hints kept here for owners that had not acknowledged. */
   hintsKept: number;

@@ -6,7 +6,7 @@
  * with the stream: `holds`.
  */
 export interface Clearable {
-  /** Lets go of all that is large. */
+  /** Releases all large data. */
   clear(): void;
 }
 
@@ -35,7 +35,9 @@ export class EntryTable<E extends Clearable> {
     return this.#entries[Symbol.iterator]();
   }
 
-  /** An entry for the stream, as its last user left it. Throws RangeError if the stream is in use: a mistake of the driver. */
+  /**
+   * Returns an entry for the stream, as its last user left it. Throws RangeError if the stream is in use: a driver bug.
+   */
   take(stream: number): E {
     if (this.#entries.has(stream)) throw new RangeError(`stream ${stream} is in use`);
     const entry = this.#free.pop() ?? this.#create();

@@ -14,7 +14,7 @@ import { decodeRecord, encodeRecord } from '../record-codec.ts';
 import type { Answer } from './read-repair.ts';
 
 export interface MergedAnswers<A extends Answer> {
-  /** Undefined: all that are sound say "absent". */
+  /** Undefined if all undamaged answers say "absent". */
   readonly record: Uint8Array | undefined;
   readonly damaged: readonly A[];
 }

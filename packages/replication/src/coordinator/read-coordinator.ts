@@ -43,14 +43,17 @@ export type { ReadRequest } from './read-entry.ts';
 /** The stream of requests whose replies nobody waits for. */
 export const NO_STREAM = 0;
 
-/** An answer is late when it takes so many times as long as answers take now. Where all are slow, more questions would only make them slower. */
+/**
+ * An answer is late when it takes this many times the current mean. When all nodes are slow, more requests would only
+ * make them slower.
+ */
 const LATE = 3;
-/** Of the mean time of answers, the share of the last one. */
+/** The weight of the latest answer in the mean answer time. */
 const RECENT = 1 / 64;
 
 const NO_OWNER = 'no owner of the key can be reached, and those who stand in for them have not been given it';
 
-/** Of the bytes that answers may hold, the part above which no read begins: each may yet get answers of others. */
+/** No read begins while answers hold more than this share of their budget: each read may still get more answers. */
 const CROWDED = 1 / 4;
 
 interface WaitingRead {
@@ -76,7 +79,7 @@ export class ReadCoordinator {
   readonly #answers: ByteBudget;
   /** How long other nodes take to answer, lately. */
   #answerMs: Millis = 0;
-  /** Until others have let go of large values, first come, first served. */
+  /** Reads that wait until others release large values. First come, first served. */
   #waiting: WaitingRead[] = [];
   #unanswered = 0;
   #stopped = false;
@@ -114,7 +117,10 @@ export class ReadCoordinator {
     if (this.#waiting.length === 1) this.#out.wakeAt(deadline);
   }
 
-  /** Reads that are answered, and only wait for late answers to compare, give way: a node that stands still would have all others wait for it. */
+  /**
+   * Answered reads that only wait for late answers to compare give up their room. Otherwise one stalled node would make
+   * all reads wait.
+   */
   #isCrowded(): boolean {
     const bytesMax = this.#options.readBytesMax * CROWDED;
     if (this.#answers.held < bytesMax) return false;
@@ -122,7 +128,7 @@ export class ReadCoordinator {
     return this.#answers.held >= bytesMax;
   }
 
-  /** One of them: what it will hold is known only when it has been answered here, and then the next one may begin. */
+  /** Begins one waiting read. Its size is known only once it is answered here, and then the next may begin. */
   #beginWaiting(now: Millis): void {
     for (let next = this.#waiting[0]; next !== undefined; next = this.#waiting[0]) {
       const { request, deadline } = next;
@@ -182,7 +188,7 @@ export class ReadCoordinator {
     else this.#judge(entry, now);
   }
 
-  /** The connection to the node went: it will not answer. */
+  /** The connection to the node is lost, so the node will not answer. */
   unreachable(node: NodeId, now: Millis): void {
     if (node === this.#self) return;
     for (const [, entry] of this.#entries) {
@@ -221,7 +227,7 @@ export class ReadCoordinator {
 
   // Time.
 
-  /** Sees to it that the entry is looked at in time. Waking early is harmless. */
+  /** Makes sure that the entry is checked in time. Waking early is harmless. */
   #reschedule(entry: ReadEntry): void {
     let at = entry.deadline;
     if (!entry.finished) at = Math.min(at, entry.standInAt, entry.mayAskOwner ? entry.hedgeAt : Infinity);
@@ -262,7 +268,7 @@ export class ReadCoordinator {
     this.#ask(entry, now);
   }
 
-  /** Owners seem reachable but have been silent for long: as many fallbacks as R lacks. */
+  /** Asks as many fallbacks as R lacks, when owners seem reachable but have been silent for long. */
   #replaceSilent(entry: ReadEntry, now: Millis): void {
     entry.standInAt = Infinity;
     const missing = entry.request.consistency.r - entry.tally.answered;
@@ -342,7 +348,7 @@ export class ReadCoordinator {
     this.#ask(entry, now);
   }
 
-  /** The answer lacks what the reader has seen: all other owners are asked, and if there are none the fallbacks. */
+  /** The answer lacks what the reader has seen. Asks all other owners, or the fallbacks if there are none. */
   #widen(entry: ReadEntry, now: Millis): void {
     while (entry.chooseOwner(this.#self, this.#reach));
     if (entry.tally.open === 0) while (this.#chooseFallback(entry));
@@ -397,7 +403,7 @@ export class ReadCoordinator {
     }
   }
 
-  /** The owner was given the record, and holds it or does not. */
+  /** Handles an owner's reply to the record that it was given: stored or not. */
   #given(entry: ReadEntry, asked: Asked, isStored: boolean, now: Millis): void {
     if (asked.state !== 'given') return;
     asked.state = isStored ? 'answered' : 'lost';
@@ -453,10 +459,10 @@ export class ReadCoordinator {
     }
   }
 
-  /** Enough have answered, and yet there is no answer. */
+  /** Fails a read that has enough answers but still no usable result. */
   #failShort(entry: ReadEntry): void {
     const { tally, request } = entry;
-    // An owner goes by a later ring: those of that one can be asked.
+    // An owner uses a later ring. The read can be retried with the owners of that ring.
     if (entry.isOutdated) this.#fail(entry, 'outdated', NO_OWNER);
     else if (tally.owners === 0 && request.includes === undefined) this.#fail(entry, 'unreachable', NO_OWNER);
     else this.#fail(entry, 'quorum', whyBehind(entry));
@@ -478,7 +484,7 @@ export class ReadCoordinator {
     if (this.#entries.holds(entry, stream) && entry.settled) this.#release(entry, stream);
   }
 
-  /** False: there is no room for it. */
+  /** Reserves bytes for an answer. False if there is no room. */
   #hold(entry: ReadEntry, bytes: number): boolean {
     if (!this.#answers.take(bytes, entry.heldBytes)) return false;
     entry.heldBytes += bytes;
@@ -505,7 +511,7 @@ function headerOf({ request, deadline }: ReadEntry, now: Millis): RequestHeader 
   return { ...request.header, remainingMs: remainingMs(deadline, now) };
 }
 
-/** The client has its answer; the repair has a request's whole time of its own. */
+/** The client already has its answer, so the repair gets a full request timeout of its own. */
 function repairMessage(entry: ReadEntry, record: Uint8Array): ReplicateMessage {
   const { header, consistency, address } = entry.request;
   return {
@@ -524,7 +530,7 @@ function progress(entry: ReadEntry): string {
   return `read from ${entry.tally.answered} of R=${r}${pr > 0 ? `, PR=${pr}` : ''}`;
 }
 
-/** After a start, owners that do not count yet: said, since it passes by itself. */
+/** Describes owners that do not count yet after a start. The client is told, because the state ends by itself. */
 function stillComparing({ request, tally }: ReadEntry): string {
   const { mode, pr } = request.consistency;
   if (tally.doubtful === 0 || (mode !== 'strict' && pr === 0)) return '';
@@ -542,7 +548,7 @@ function whyImpossible({ isOutdated, isCrowdedOut, refused }: ReadEntry): Failur
   return refused ? 'refused' : 'unreachable';
 }
 
-/** A fallback holds only what was written while it stood in: that it has nothing says nothing of the key. */
+/** A fallback holds only what was written while it stood in. Its "absent" says nothing about the key. */
 function isUnknown({ tally }: ReadEntry, record: Uint8Array | undefined): boolean {
   return record === undefined && tally.owners === 0;
 }

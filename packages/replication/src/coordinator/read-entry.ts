@@ -18,17 +18,16 @@ export interface ReadRequest {
   readonly address: Uint8Array;
   /** The owners: the first N of the slot's row. */
   readonly row: readonly NodeId[];
-  /** Of a strict read, while the slot moves: the two rows of its writers. W owners in each must hold what is answered. */
+  /** For a strict read while the slot moves: the two rows of its writers. W owners in each must hold the answer. */
   readonly rows?: readonly (readonly NodeId[])[] | undefined;
-  /** Who may answer in their stead, nearest first; this node may be one of them. Of no use in strict mode. */
+  /** The nodes that may answer in place of owners, nearest first. May include this node. Unused in strict mode. */
   readonly fallbacks: readonly NodeId[];
   /** This node is in the row: it asks itself first. */
   readonly isOwner: boolean;
   /** Ask all owners, to find those that are behind; the caller decides how often. */
   readonly repair: boolean;
   /**
-   * What the answer must not be behind of: replicas are asked until the merge of their records has seen all of it, or the
-   * read fails.
+   * What the answer must include. Replicas are asked until their merged records have seen all of it, or the read fails.
    */
   readonly includes?: VersionVector;
   /**
@@ -40,7 +39,7 @@ export interface ReadRequest {
   readonly done: (outcome: ReadOutcome) => void;
 }
 
-/** Of an entry that serves none: it must not hold on to what the last one was asked by. */
+/** The request of a free entry. The entry must not keep its last request alive. */
 const NO_REQUEST = Object.freeze({ stream: 0, row: [], fallbacks: [] }) as unknown as ReadRequest;
 
 /** One node that was chosen. `given`: has been sent `record`, the answer of a strict read, and is
@@ -58,7 +57,7 @@ export class ReadEntry {
   deadline: Millis = 0;
   /** When the next owner is asked beside those that are late. */
   hedgeAt: Millis = Infinity;
-  /** When fallbacks are asked in place of silent owners; Infinity once that is done or never to be. */
+  /** When fallbacks are asked in place of silent owners. Infinity if that is done or will never happen. */
   standInAt: Millis = Infinity;
   /** The one deadline that is in force; see DeadlineQueue. */
   wakeAt: Millis = Infinity;
@@ -67,13 +66,13 @@ export class ReadEntry {
   refused: boolean = false;
   /** Nodes that cannot read what they hold of the record, in words. */
   damagedAt: string = '';
-  /** Some node is in another generation of the database, or goes by another ring. */
+  /** Some node is in another generation of the database, or uses another ring. */
   isOutdated: boolean = false;
   /** Bytes of the answers that it holds. */
   heldBytes: number = 0;
-  /** An answer was let go for want of room. */
+  /** An answer was dropped because there was no room. */
   isCrowdedOut: boolean = false;
-  /** The answer given, brought up to date by late answers. Of a strict read also the one that is being given to owners first. */
+  /** The answer given, updated by late answers. In a strict read, also the answer that owners are given first. */
   merged: Uint8Array | undefined;
   /** A strict read has its answer, and waits until W owners hold it. */
   isSettling: boolean = false;
@@ -135,7 +134,7 @@ export class ReadEntry {
     return this.asked.filter(({ state }) => state === 'answered' || state === 'given');
   }
 
-  /** Those that hold the record or may yet. */
+  /** The nodes that hold the record or may still store it. */
   able(): readonly Asked[] {
     return this.asked.filter(({ state }) => state !== 'lost');
   }
@@ -149,8 +148,8 @@ export class ReadEntry {
   }
 
   /**
-   * The next owner that can be reached: the node itself if it is one, then in row order, those last whose copies lack data. False if there is
-   * none.
+   * Chooses the next reachable owner: this node first, then in row order, and owners whose copies lack data last. False
+   * if there is none.
    */
   chooseOwner(self: NodeId, reach: Reachability): boolean {
     const { row } = this.request;

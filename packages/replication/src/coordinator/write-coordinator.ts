@@ -1,6 +1,6 @@
 /**
  * Runs client writes: reads contexts if it must, has the local replica coordinate, spreads the state, answers when W is met,
- * and sees to it that every owner ends with the write or with a hint.
+ * and makes sure that every owner ends with the write or with a hint.
  *
  * ```
  *  start ─► reading ─► coordinating ─► merged ─────────────► free
@@ -53,8 +53,8 @@ export interface WriteCoordinatorDependencies {
   readonly reach: Reachability;
   readonly out: WriteEffects;
   /**
-   * The request as it is to be made by the ring that this node goes by now; undefined when its slot has the same owners as when it
-   * began. Absent: the ring never changes.
+   * Routes the request by this node's current ring. Returns undefined if its slot has the same owners as when it began.
+   * Absent: the ring never changes.
    */
   readonly reroute?: (request: WriteRequest) => WriteRequest | undefined;
 }
@@ -172,12 +172,12 @@ export class WriteCoordinator {
     } else if (entry.phase === 'merged') {
       if (message.refused.some(({ reason }) => reason === OVERTAKEN)) entry.isOvertaken = true;
       if (message.status === 'stored') this.#acknowledge(entry, from, now);
-      // It goes by another ring. It is sent the write again as soon as this node does, too.
+      // The node uses another ring. The write is sent to it again as soon as this node uses that ring too.
       else if (message.reason !== 'epoch') this.#lose(entry, from, now);
     }
   }
 
-  /** This node stood still, and others may have taken over. What has come of its writes to the disks before is known to all. */
+  /** This node was paused, and others may have taken over. Puts its merged, unanswered writes in doubt (`doubt`). */
   stoodStill(now: Millis): void {
     for (const [, entry] of this.#entries) {
       if (entry.phase !== 'merged' || entry.finished) continue;
@@ -186,13 +186,13 @@ export class WriteCoordinator {
     }
   }
 
-  /** The connection to the node went: what it has not acknowledged, it may never have received. */
+  /** The connection to the node is lost. It may never have received what it has not acknowledged. */
   unreachable(node: NodeId, now: Millis): void {
     if (node === this.#self) return;
     for (const [stream] of this.#entries) this.undelivered(stream, node, now);
   }
 
-  /** What was sent to the node for this request was dropped on the way out: it is as good as out of reach. */
+  /** This request's message to the node was dropped before it left. The node counts as unreachable for it. */
   undelivered(stream: number, node: NodeId, now: Millis): void {
     const entry = this.#entries.get(stream);
     if (entry?.phase === 'reading') {
@@ -201,7 +201,7 @@ export class WriteCoordinator {
     } else if (entry?.phase === 'merged') this.#lose(entry, node, now);
   }
 
-  /** This node goes by another ring: writes on their way go to the owners of today as well. */
+  /** This node has a new ring. Writes in flight also go to the new owners. */
   ringChanged(now: Millis): void {
     for (const [stream, entry] of this.#entries) {
       const request = entry.phase === 'merged' ? this.#newRoute(entry.request) : undefined;
@@ -237,7 +237,7 @@ export class WriteCoordinator {
 
   // Time.
 
-  /** Sees to it that the entry is looked at in time. Waking early is harmless, and cheaper than to plan anew at each step. */
+  /** Makes sure that the entry is checked in time. Waking early is harmless, and cheaper than planning at each step. */
   #reschedule(entry: WriteEntry): void {
     const at = entry.nextLookAt;
     if (at >= entry.wakeAt) return;
@@ -289,7 +289,7 @@ export class WriteCoordinator {
   #judgeReading(entry: WriteEntry, now: Millis, state = readingState(entry)): void {
     if (state === 'enough') this.#coordinate(entry, now);
     else if (state === 'too-few') {
-      // Whoever waits for silent owners in vain for so long would do so at another coordinator, too.
+      // A write that waited this long for silent owners would wait in vain at another coordinator too.
       const isInVain = !entry.mayGoOnUnread && now >= entry.readBy;
       const reason = entry.isOutdated ? 'outdated' : isInVain ? 'quorum' : 'unreachable';
       this.#fail(entry, reason, whyNotRead(entry, now));
@@ -446,7 +446,7 @@ export class WriteCoordinator {
     request.done({ status: 'failed', reason, detail });
   }
 
-  /** No more waiting: whoever has not acknowledged gets a hint. */
+  /** Stops waiting, and keeps a hint for each owner that has not acknowledged. */
   #abandon(entry: WriteEntry): void {
     const stream = entry.stream;
     for (let i = 0; i < entry.placeCount && this.#entries.holds(entry, stream); i++) {

@@ -28,7 +28,7 @@ export interface WriteRequest {
   readonly consistency: Consistency;
   readonly address: Uint8Array;
   readonly operation: WriteOperation;
-  /** With `preRead`: records beside it, of the same slot, that the operation looks at. */
+  /** With `preRead`: other records of the same slot that the operation reads. */
   readonly parts?: readonly Uint8Array[] | undefined;
   /** See CoordinateRequest. */
   readonly isWhole?: boolean;
@@ -42,32 +42,32 @@ export interface WriteRequest {
   readonly row: readonly NodeId[];
   /** While the slot moves: the two rows, that of readers first. The quorum must be met in each. */
   readonly rows?: readonly (readonly NodeId[])[];
-  /** Who may stand in for them, nearest first. Of no use in strict mode. */
+  /** The nodes that may stand in for owners, nearest first. Unused in strict mode. */
   readonly fallbacks: readonly NodeId[];
   /** Read the contexts of R replicas before writing: the coordinator is not first in the row, or its copy is not current. */
   readonly preRead: boolean;
   /** With `preRead`: the coordinator's own copy is not whole. */
   readonly isInDoubt?: boolean;
-  /** With `preRead`: it lacks so much that it answers no reads, and counts for no R. */
+  /** With `preRead`: the coordinator's copy lacks so much that it answers no reads and does not count for R. */
   readonly isMute?: boolean;
-  /** With `preRead`: it only reads, so that R owners must have answered in sloppy mode, too. */
+  /** With `preRead`: the operation only reads, so R owners must answer even in sloppy mode. */
   readonly isQuorumRead?: boolean;
   /** What other data centres hold of the record. */
   readonly seen?: readonly Uint8Array[];
-  /** With `preRead`: nodes that may hold what those R replicas do not; they are asked and waited for besides. */
+  /** With `preRead`: nodes that may hold what the R replicas do not. They are also asked and waited for. */
   readonly suspects?: readonly NodeId[];
   /** Called once. */
   readonly done: (outcome: WriteOutcome) => void;
 }
 
 /**
- * Of a node that should hold the write: `none`: nobody, or out of reach; `planned`: will be sent it; `sent`: has been sent
- * it; `stored`: holds it; `lost`: refused, or out of reach since.
+ * The state of a node that should hold the write. `none`: nobody, or out of reach; `planned`: will be sent it; `sent`:
+ * has been sent it; `stored`: holds it; `lost`: refused, or out of reach since.
  */
 export type PlaceState = 'none' | 'planned' | 'sent' | 'stored' | 'lost';
 
 export interface Place {
-  /** In the row. */
+  /** The index in the row. */
   readonly index: number;
   owner: NodeId;
   ownerState: PlaceState;
@@ -84,17 +84,20 @@ export interface Place {
  */
 export type WritePhase = 'free' | 'reading' | 'coordinating' | 'merged';
 
-/** So long a write waits for suspects, and never for more than a quarter of its time. Less than the patience of its entry node. */
+/** How long a write waits for suspects, but at most a quarter of its timeout. Its entry node waits longer. */
 const SUSPECTS_MS = 800;
-/** What a busy event loop may add to that. */
+/** The delay that a busy event loop may add to SUSPECTS_MS. */
 const LATE_MS = 200;
 const DOUBT_MS = 500;
-/** So long a write waits for R where it is not made without. Less than it takes its entry node to close a silent connection, 3 s. */
+/**
+ * How long a write that needs R answers waits for them. Less than the 3 s after which its entry node closes a silent
+ * connection.
+ */
 const READ_MAX_MS = 2000;
 const NO_BYTES = new Uint8Array(0);
-/** Of an entry that serves none: it must not hold on to the value of the last one. */
+/** The request of a free entry. The entry must not keep the value of its last request alive. */
 const NO_REQUEST = Object.freeze({ stream: 0, row: [], fallbacks: [] }) as unknown as WriteRequest;
-/** Of an operation that was made and answers with nothing. */
+/** The result of an operation that was applied and returns no value. */
 export const MADE: OperationResult = Object.freeze({ applied: true, value: undefined });
 
 export class WriteEntry {
@@ -103,9 +106,12 @@ export class WriteEntry {
   startedAt: Millis = 0;
   deadline: Millis = 0;
   preReadUntil: Millis = Infinity;
-  /** A write whose contexts come later is not made any more: its client may have had it run by another node, and written again. */
+  /**
+   * If the contexts arrive after this time, the write is not made. Its client may have had it run by another node, and
+   * written again.
+   */
   readBy: Millis = Infinity;
-  /** When silent owners are given up for fallbacks; Infinity once that is done or never to be. */
+  /** When fallbacks replace silent owners. Infinity if that is done or will never happen. */
   standInAt: Millis = Infinity;
   /** The one deadline that is in force; see DeadlineQueue. */
   wakeAt: Millis = Infinity;
@@ -114,16 +120,16 @@ export class WriteEntry {
   expired: boolean = false;
   selfState: PlaceState = 'none';
   engineError: string | undefined;
-  /** A later value counts that has not seen this one. */
+  /** A later value that has not seen this write is the winner. */
   isOvertaken: boolean = false;
   /**
-   * Until then all owners are to answer before the client is told, since another one may be coordinating writes of the key, and holds them. One that
-   * stands still coordinates none.
+   * Until this time all owners must answer before the client gets its reply, because another owner may be coordinating
+   * writes of the key and holding them. A paused owner coordinates none.
    */
   doubtUntil: Millis = -Infinity;
-  /** How often owners were looked for that can be reached since the first ones were asked. */
+  /** How often the pre-read has looked for owners that became reachable after the first ones were asked. */
   readAgain: number = 0;
-  /** An owner that was asked for its context is in another generation of the database, or goes by another ring. */
+  /** An owner that was asked for its context is in another generation of the database, or uses another ring. */
   isOutdated: boolean = false;
   /** The next fallback that has no role in this request yet. */
   nextFallback: number = 0;
@@ -134,7 +140,7 @@ export class WriteEntry {
   /** The message that all owners get. */
   message: ReplicateMessage | undefined;
   seen: Uint8Array[] = [];
-  /** Of the suspects of the request, those that have not answered the read before the write. */
+  /** The suspects of the request that have not answered the pre-read. */
   suspects: NodeId[] = [];
   readonly tally = new WriteTally();
   readonly readTally = new ReadTally();
@@ -142,7 +148,7 @@ export class WriteEntry {
   rowPlaces: readonly RowPlaces[] | undefined;
   readonly #places: Place[] = [];
   #placeCount = 0;
-  /** Of all writes that are answered and still await owners. */
+  /** The budget shared by all writes that are answered and still await owners. */
   readonly #awaiting: ByteBudget;
   #awaitingBytes = 0;
 
@@ -184,7 +190,7 @@ export class WriteEntry {
     return row.reduce((places, owner) => places | (1 << (this.placeOfOwner(owner) as Place).index), 0);
   }
 
-  /** Lets go of all that is large; `phase` free makes late events pass by. */
+  /** Releases all large data. Late events are ignored because `phase` is free. */
   clear(): void {
     this.phase = 'free';
     this.request = NO_REQUEST;
@@ -206,24 +212,24 @@ export class WriteEntry {
     return this.request.consistency.mode === 'sloppy';
   }
 
-  /** The write goes on without R contexts where nobody else can be asked. One that may have been run before must not. */
+  /** Whether the write may go on without R contexts when nobody else can be asked. Never if it may have run before. */
   get mayGoOnUnread(): boolean {
     return this.sloppy && this.request.sending?.repeated !== true && this.request.isQuorumRead !== true;
   }
 
-  /** The place is of an owner that answers reads. */
+  /** Whether the place belongs to an owner that answers reads. */
   isRead(index: number): boolean {
     return this.rowPlaces === undefined || ((this.rowPlaces[0] as RowPlaces) & (1 << index)) !== 0;
   }
 
-  /** For so long as it may take owners that are not standing still to answer. */
+  /** If the result depends on the held value, waits for all owners, for as long as one that is not paused may need. */
   doubt(now: Millis): void {
     const { operation } = this.request;
     if (restsOnHeld(operation) && operation.type !== 'commands')
       this.doubtUntil = now + Math.min(DOUBT_MS, (this.deadline - this.startedAt) / 2);
   }
 
-  /** An owner has the write and has not said yet what it makes of it. */
+  /** Whether an owner has been sent the write and has not replied yet. */
   get isAwaited(): boolean {
     for (let i = 0; i < this.#placeCount; i++) if (this.place(i).ownerState === 'sent') return true;
     return false;
@@ -263,7 +269,7 @@ export class WriteEntry {
     this.result = result;
   }
 
-  /** When time alone may change what is to be done. */
+  /** The next time at which a timer may change what must be done. */
   get nextLookAt(): Millis {
     if (this.phase === 'reading') return Math.min(this.deadline, this.preReadUntil);
     if (this.finished) return this.deadline;
@@ -295,7 +301,7 @@ export class WriteEntry {
     return true;
   }
 
-  /** The node refused, or is out of reach: its place, if it was still awaited. */
+  /** The node refused, or is unreachable. Returns its place if it was still awaited. */
   noteLost(node: NodeId): Place | undefined {
     const place = this.placeOf(node);
     if (place === undefined) return undefined;
@@ -319,7 +325,7 @@ export class WriteEntry {
     return true;
   }
 
-  /** The write is answered. False: others that await their owners leave no room for it. */
+  /** Whether an answered write may go on waiting for owners. False if other waiting writes leave no room. */
   mayAwaitOwners(): boolean {
     if (this.#awaitingBytes > 0) return true;
     if (!this.#awaiting.take(this.state.length)) return false;
@@ -362,7 +368,7 @@ function isSettled(place: Place): boolean {
   return place.hinted || place.standInState === 'stored';
 }
 
-/** It may yet acknowledge. */
+/** Whether a node in this state may still acknowledge. */
 export function isOnItsWay(state: PlaceState): boolean {
   return state === 'planned' || state === 'sent';
 }

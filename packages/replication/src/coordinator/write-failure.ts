@@ -1,4 +1,4 @@
-/** What a client is told about a write that did not end well: how far it got, and what was in its way. */
+/** The messages that tell a client why a write did not succeed: how far it got, and what stopped it. */
 import type { Millis } from '../effects.ts';
 import type { WriteEntry } from './write-entry.ts';
 
@@ -25,7 +25,7 @@ export function whyLate(entry: WriteEntry, now: Millis): string {
   return `${progress(entry)} in ${Math.round(now - entry.startedAt)} ms`;
 }
 
-/** It rests on a value that another one has replaced. */
+/** The write depends on a value that another write has replaced. */
 export const WHY_OVERTAKEN =
   'another node has coordinated a write of the key at the same time, which counts in place of this one';
 

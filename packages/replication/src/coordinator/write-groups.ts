@@ -10,8 +10,9 @@
  * of its own on their way, so that kinds which come by turns do not wait for each other. States of one record may overtake each other in two
  * lanes: the receiver merges them, in whatever order they come.
  *
- * A write that is alone waits for nothing. What becomes of each write is told to its coordinator as if it had travelled by itself, so
- * a group never outlives the patience of its writes: one that is lost without a word makes room again when their time is over.
+ * A write that is alone waits for nothing. What becomes of each write is told to its coordinator as if it had travelled
+ * by itself, so a group never outlives the timeouts of its writes. A group that is silently lost frees its room when
+ * they expire.
  */
 import { Alarm } from '../alarm.ts';
 import { remainingMs } from '../deadline-queue.ts';
@@ -27,11 +28,11 @@ import {
 } from '../messages.ts';
 
 export interface GroupLimits {
-  /** Messages of one lane that are on their way at most. */
+  /** The most messages in flight in one lane. */
   readonly groups: number;
   /** Most writes that share one message. */
   readonly writes: number;
-  /** Bytes of one message, about. */
+  /** The approximate size limit of one message, in bytes. */
   readonly bytes: number;
   /**
    * For nodes that are far away: a write with less time left than this is not sent, since its answer would come too late. Messages become smaller while answers take
@@ -42,7 +43,10 @@ export interface GroupLimits {
 }
 
 const WITHIN_A_DATACENTER: GroupLimits = { groups: 2, writes: 256, bytes: 128 * 1024 };
-/** When so much waits for one node, the coordinator turns to somebody else or keeps a hint. One write may pass the bound, of whatever size. */
+/**
+ * When this many bytes wait for one node, the coordinator turns to another node or keeps a hint. One write of any size
+ * may exceed the limit.
+ */
 const WAITING_BYTES_MAX = 32 * 1024 * 1024;
 /** The smallest messages for a slow link, as a share of the largest. */
 const LEAST_SHARE = 1 / 64;
@@ -76,7 +80,7 @@ interface Group {
 /** Writes for one node that may share a message. */
 interface Lane extends Pick<ReplicateMessage, 'purpose' | 'hintFor' | 'durability'> {
   waiting: Waiting[];
-  /** On their way, by stream. */
+  /** The groups in flight, by stream. */
   readonly groups: Map<number, Group>;
 }
 
@@ -84,7 +88,7 @@ interface Lane extends Pick<ReplicateMessage, 'purpose' | 'hintFor' | 'durabilit
 interface Receiver {
   lanes: Lane[];
   waitingBytes: number;
-  /** Bytes of the next message, about. */
+  /** The approximate size limit of the next message, in bytes. */
   bytesMax: number;
 }
 
@@ -92,7 +96,7 @@ export class WriteGroups {
   readonly #deps: WriteGroupsDependencies;
   readonly #limits: GroupLimits;
   readonly #receivers = new Map<NodeId, Receiver>();
-  /** A time for each message would be thousands. */
+  /** One alarm serves all messages. A timer for each would mean thousands of timers. */
   readonly #alarm: Alarm;
 
   constructor(dependencies: WriteGroupsDependencies) {
@@ -117,7 +121,7 @@ export class WriteGroups {
     return true;
   }
 
-  /** Sends what waits, as far as there is room on the way. */
+  /** Sends the waiting writes, up to the limit of messages in flight. */
   flush(now: Millis): void {
     for (const [node, receiver] of this.#receivers) {
       for (const lane of receiver.lanes) {
@@ -149,12 +153,12 @@ export class WriteGroups {
     });
   }
 
-  /** The connection to the node went. The coordinator is told of it by itself. */
+  /** The connection to the node is lost. The coordinator is told separately. */
   unreachable(node: NodeId): void {
     this.#receivers.delete(node);
   }
 
-  /** Groups that were lost without a word make room for others. Lanes without any write go. */
+  /** Frees the room of groups that were silently lost, and removes lanes that have no writes. */
   tick(now: Millis): void {
     this.#alarm.rang(now);
     for (const receiver of this.#receivers.values()) {
@@ -187,7 +191,9 @@ export class WriteGroups {
     return undefined;
   }
 
-  /** To a far node so little is to be on its way that the link carries it in time. With factor 0 messages begin with the smallest again. */
+  /**
+   * Limits the bytes in flight to a far node to what the link carries in time. Factor 0 resets to the smallest size.
+   */
   #resize(receiver: Receiver, factor: number): void {
     const { bytes, answerMs } = this.#limits;
     if (answerMs === undefined) return;
@@ -195,7 +201,7 @@ export class WriteGroups {
   }
 
   /**
-   * The writes at the head that were routed by one ring. Those whose time is over are passed over: their coordinator sees to
+   * Sends the first waiting writes that were routed by the same ring. Skips expired ones: their coordinator handles
    * them.
    */
   #sendNext(node: NodeId, receiver: Receiver, lane: Lane, now: Millis): void {
@@ -245,7 +251,7 @@ export class WriteGroups {
   }
 }
 
-/** There are few: a search costs each write less than a key made of all three would. */
+/** There are few lanes, so a search is cheaper than building a key of the three fields for each write. */
 function laneOf({ lanes }: Receiver, { purpose, hintFor, durability }: ReplicateMessage): Lane {
   for (const lane of lanes) {
     if (lane.hintFor === hintFor && lane.durability === durability && lane.purpose === purpose) return lane;

@@ -1,8 +1,6 @@
 /**
- * Who plays which role in a write: decisions only, no messages.
- *
- * Invariants: a node has at most one role in a request. A fallback is taken only in sloppy mode, only if it can be reached
- * now, and never twice, whatever became of it.
+ * Assigns the roles in a write. It only decides, and sends no messages. Invariants: a node has at most one role in a
+ * request. A fallback is taken only in sloppy mode, only if it is reachable now, and never twice.
  */
 import { remainingMs } from '../deadline-queue.ts';
 import type { CoordinateRequest, Millis, Reachability } from '../effects.ts';
@@ -11,7 +9,7 @@ import type { Place, WriteEntry, WriteRequest } from './write-entry.ts';
 
 const NOBODY: readonly NodeId[] = Object.freeze([]);
 
-/** Who is to hold the write, by what can be reached now: each owner, or the next fallback in its stead. */
+/** Chooses who is to hold the write: each owner that is reachable now, or else the next fallback in its place. */
 export function assignRoles(entry: WriteEntry, self: NodeId, reach: Reachability): void {
   const { tally } = entry;
   tally.reset(entry.request.consistency, entry.rowPlaces);
@@ -30,7 +28,7 @@ export function assignRoles(entry: WriteEntry, self: NodeId, reach: Reachability
   }
 }
 
-/** Roles by the ring as it is now. Whoever has said that it holds the write need not be sent it again. */
+/** Assigns roles by the current ring. A node that has acknowledged the write need not be sent it again. */
 export function reassignRoles(entry: WriteEntry, request: WriteRequest, self: NodeId, reach: Reachability): void {
   const stored = entry.storedAtOwners();
   entry.reroute(request);
@@ -39,7 +37,7 @@ export function reassignRoles(entry: WriteEntry, request: WriteRequest, self: No
   for (let i = 0; i < entry.placeCount; i++) {
     const place = entry.place(i);
     if (place.owner === self) place.ownerState = entry.selfState;
-    // What the coordinator holds as an owner is no hint for another one.
+    // The copy that the coordinator holds as an owner does not count as a hint for another owner.
     else if (!isOwner && place.standIn === self) assignPlaceAnew(entry, place, self, reach);
     if (stored.includes(place.owner)) place.ownerState = 'stored';
   }
@@ -60,7 +58,7 @@ export function takeFallback(entry: WriteEntry, place: Place, self: NodeId, reac
   return undefined;
 }
 
-/** Owners for whom a hint goes into the very batch of the local write. */
+/** The owners whose hints go into the same batch as the local write. */
 export function hintsOfTheBatch(entry: WriteEntry, self: NodeId): readonly NodeId[] {
   let hintFor: NodeId[] | undefined;
   for (let i = 0; i < entry.placeCount; i++) {

@@ -23,7 +23,7 @@ export function encodeBound(bound: Bound): Buffer {
   return Buffer.from([BOUND_TAG, 1, BOUNDS.indexOf(bound) + 1]);
 }
 
-/** Nothing but the mark: the value needs to know of no other one. */
+/** Whether the extensions hold only the mark. Such a value needs to know of no other value. */
 export function isOnlyBound(extensions: Uint8Array | undefined): boolean {
   return extensions?.length === 3 && extensions[0] === BOUND_TAG;
 }
@@ -34,7 +34,7 @@ function boundOf({ extensions }: DottedValue): Bound | undefined {
   return undefined;
 }
 
-/** What is left of the scores, which ascend by dot; at least one. */
+/** The score that remains when the scores are applied one after the other. Needs at least one, ascending by dot. */
 export function oneAfterTheOther(scores: readonly LiveValue[]): LiveValue {
   const [first, ...later] = [...scores].sort((left, right) => left.hybridTime - right.hybridTime);
   let shown = first as LiveValue;
@@ -47,7 +47,7 @@ export function oneAfterTheOther(scores: readonly LiveValue[]): LiveValue {
   return shown;
 }
 
-/** From decimal text, or an infinity. */
+/** Parses decimal text or an infinity. */
 function numberOf({ bytes }: LiveValue): number {
   return Number(asBuffer(bytes).toString('latin1').replace('inf', 'Infinity'));
 }

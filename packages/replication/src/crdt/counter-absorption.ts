@@ -8,8 +8,8 @@
  *
  * A coordinator needs no such note of its own deltas if it keeps none: every later one of its own begins a new run.
  *
- * The same request may have been run by a coordinator that was not seen, and comes to light later. So the write tells besides which
- * requests it has superseded of those that may have been run twice, until what was written then is on all owners.
+ * The same request may have been run by a coordinator that was not seen, and comes to light later. So the write also
+ * lists the superseded requests that may have been run twice, until the writes of that time are on all owners.
  */
 import { Buffer } from 'node:buffer';
 import { ACTOR_BYTES, type Actor } from '../dot.ts';
@@ -31,7 +31,7 @@ export interface Absorbed {
 
 /** By actor, the requests that were superseded with its additions, of all that are named for any actor. */
 export interface AbsorbedRequests {
-  /** The last of them was run then. */
+  /** When the last of these requests was run. */
   readonly latest: HybridTime;
   readonly byActor: ReadonlyMap<Actor, readonly IdGroup[]>;
 }
@@ -121,7 +121,7 @@ export function absorbedRequests(values: readonly DottedValue[]): AbsorbedReques
   return byActor.size === 0 ? NO_REQUESTS : { latest, byActor };
 }
 
-/** Answers when the last of them was run. */
+/** Returns the time at which the last of the requests was run. */
 function readRequests(byActor: Map<Actor, readonly IdGroup[]>, reader: ByteReader): HybridTime {
   const latest = reader.varint();
   for (let left = reader.count(ACTOR_BYTES + 1); left > 0; left--) {
@@ -211,13 +211,13 @@ function encodeRequests({ latest, byActor }: AbsorbedRequests): Buffer {
   return list.finish();
 }
 
-/** Tags and what stands behind them, of whatever they tell. */
+/** Yields each tag of the extensions with its bytes, whatever the tag means. */
 export function* bagOf(extensions: Uint8Array): Generator<readonly [tag: number, bytes: Uint8Array]> {
   const bag = new ByteReader(extensions, 'REPLICATION_BAD_RECORD');
   while (bag.remaining > 0) yield [bag.varint(), bag.sized()];
 }
 
-/** Whether they tell of what was added to a counter. */
+/** Whether the extensions describe additions to a counter. */
 export function tellOfAdditions(extensions: Uint8Array): boolean {
   for (const [tag] of bagOf(extensions)) if (tag === ABSORBED_TAG || tag === REQUESTS_TAG) return true;
   return false;

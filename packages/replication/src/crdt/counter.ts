@@ -45,9 +45,9 @@ import {
   withoutOldest,
 } from './delta.ts';
 
-/** A request is not repeated this long after the delta that remembers it: longer than any may take. */
+/** A request is never repeated later than this after the delta that remembers it. No request may take this long. */
 const REPEATED_WITHIN_MS = 120_000;
-/** With so many ids of requests that another coordinator has run, too, a delta is worth making smaller. */
+/** A delta is worth shrinking once it has this many ids of requests that another coordinator has also run. */
 const TWICE_MAX = IDS_MAX;
 
 export interface Addition {
@@ -59,7 +59,7 @@ export interface Addition {
   readonly dot: Dot;
   readonly hybridTime: HybridTime;
   readonly nowMs: number;
-  /** What was written before is on all owners. */
+  /** Everything written before this time is on all owners. */
   readonly stable?: HybridTime | undefined;
   /** True when other nodes may be coordinating additions to this key. */
   readonly isApart?: boolean;
@@ -112,13 +112,13 @@ function shownDeltas(record: DottedRecord, nowMs: number): ShownDelta[] {
     const delta = decodeDelta(value.bytes);
     const added = addedSince(value.dot.actor, delta, absorbed);
     const superseded = supersededRequests(value.dot.actor, delta, requests);
-    // A coordinator that has run nothing else makes no key exist.
+    // A delta whose additions were all superseded does not make the key exist.
     if (superseded === 0n || superseded !== added) shown.push({ value, delta, amount: added - superseded });
   }
   return shown;
 }
 
-/** Its sum, less what a write in its stead has seen of it. */
+/** The delta's sum, less the part that a superseding write has seen. */
 function addedSince(actor: Actor, { sum, start }: Delta, absorbed: AbsorbedByActor): bigint {
   const seen = absorbed.get(actor);
   return seen !== undefined && seen.counter >= start ? sum - seen.sum : sum;
@@ -234,7 +234,7 @@ export function addToCounter(
     hybridTime,
     tombstone: false,
     delta: true,
-    // Its own: what was told before of the counter's deadline is superseded with what it was told of.
+    // The deadline has this write's dot: earlier deadlines of the counter are superseded with their values.
     deadlines: deadlineMs === undefined ? [] : [{ atMs: deadlineMs, dot }],
     checksum: crc32(bytes),
     lengthBytes: bytes.length,

@@ -6,7 +6,7 @@ import { Buffer } from 'node:buffer';
 import type { ByteReader, ByteWriter } from '../encoding.ts';
 
 const FRACTION_DIGITS = 17;
-/** Units of one. */
+/** The number 1, in units. */
 export const ONE = 10n ** BigInt(FRACTION_DIGITS);
 export const INT64_MIN = -(2n ** 63n);
 export const INT64_MAX = 2n ** 63n - 1n;

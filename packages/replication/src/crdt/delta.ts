@@ -8,7 +8,7 @@
  *
  * A request that its entry node has given to a second coordinator may be in the sums of both. The reader finds its id in both
  * deltas and counts it once. So neither may forget it while the other remembers it; an id that no other delta shows is kept among the
- * latest only, for whoever may yet be repeated is still under way.
+ * latest only, because a request that may still be repeated is still in flight.
  */
 import { Buffer } from 'node:buffer';
 import { asBuffer, ByteReader, ByteWriter } from '../encoding.ts';
@@ -21,8 +21,8 @@ export const ID_BYTES = 8;
 /** Ids of either sort that a delta remembers, beside those that other deltas remember, too; the oldest go first. */
 export const IDS_MAX = 64;
 /**
- * The same while its coordinator and others may be adding apart from each other: what both have run is found by its id once
- * they meet.
+ * Replaces IDS_MAX while several coordinators may be adding without seeing each other. When their deltas meet, the ids
+ * show which requests both have run.
  */
 export const IDS_APART_MAX = 1024;
 /** Decimal of two bytes, count, one id. */
@@ -40,7 +40,7 @@ export interface Delta {
   readonly sum: bigint;
   /** Oldest first. */
   readonly recent: readonly IdGroup[];
-  /** Of requests that another coordinator may have run. Oldest first. */
+  /** The ids of requests that another coordinator may have run. Oldest first. */
   readonly repeated: readonly IdGroup[];
 }
 
@@ -91,7 +91,7 @@ function readGroups(reader: ByteReader): IdGroup[] {
   return groups;
 }
 
-/** What a delta remembers of a request: of its id, or of the client's own token. */
+/** The id that a delta remembers for a request, made from the request id or the client's own token. */
 export function idOfRequest(request: RequestId | Uint8Array): Buffer {
   const bytes =
     request instanceof Uint8Array ? request : Buffer.from(`${request.entry} ${request.incarnation} ${request.n}`);
@@ -121,7 +121,7 @@ export function withId(groups: readonly IdGroup[], amount: bigint, id: Buffer): 
     : [...groups, { amount, ids: id }];
 }
 
-/** The groups without the oldest that are more than `idsMax`, but for those to be kept. */
+/** Drops the oldest ids beyond `idsMax`, except those that must be kept. */
 export function withoutOldest(
   groups: readonly IdGroup[],
   idsMax: number,

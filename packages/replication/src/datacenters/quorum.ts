@@ -35,7 +35,7 @@ export class DatacenterTally {
     this.#answered.add(datacenter);
   }
 
-  /** It will not answer. An answer that it has given stays. */
+  /** The data centre will not answer. An answer that it has already given still counts. */
   lose(datacenter: string): void {
     this.#lost.add(datacenter);
   }

@@ -16,17 +16,18 @@ import { DeadlineQueue } from '../deadline-queue.ts';
 import type { Millis, Wakeups } from '../effects.ts';
 import type { Consistency, NodeId, ReplicateMessage, ReplicateReplyMessage, RequestHeader } from '../messages.ts';
 
-/** So long an answer is waited for; then there is a hint, and the write may cross a second time. */
+/** How long to wait for an answer. After that a hint is kept, and the write may be sent a second time. */
 const PATIENCE_MS = 5000;
 /**
- * What is on its way to a node and not acknowledged: at 80 ms there and back this is 50 MiB a second. Where more is written than the link carries, a write that has waited
- * for 3 s does not cross: its answer would come after its hint, and it would cross twice.
+ * Limits of unacknowledged data in flight to a node: 50 MiB a second at a round trip of 80 ms. When more is written
+ * than the link carries, a write that has waited for 3 s is not sent. Its answer would come after its hint was kept,
+ * and it would be sent twice.
  */
 const LIMITS = { groups: 4, writes: 4096, bytes: 1024 * 1024, answerMs: 2000 };
 
 const SIGN = '@';
 
-/** For whom a hint is kept that any node of the data centre may be given. No node has such a name. */
+/** The target of a hint that may be delivered to any node of the data centre. No node has such a name. */
 export function hintTargetOf(datacenter: string): string {
   return SIGN + datacenter;
 }
@@ -45,7 +46,7 @@ export interface RemoteWritesDependencies {
   };
   readonly nextStream: () => number;
   readonly header: (remainingMs: Millis) => RequestHeader;
-  /** Who takes writes of the slot for that data centre now; undefined: nobody there can be reached. */
+  /** The node that now takes writes of the slot for that data centre. Undefined if none there is reachable. */
   readonly gatewayOf: (datacenter: string, slot: number) => NodeId | undefined;
   /** Keep a durable hint for the data centre here. */
   readonly keepHint: (datacenter: string, address: Uint8Array, record: Uint8Array) => void;
@@ -73,7 +74,7 @@ interface OnItsWay {
 export class RemoteWrites {
   readonly counters = { sent: 0, sentBytes: 0, acknowledged: 0, hinted: 0 };
   readonly #deps: RemoteWritesDependencies;
-  /** Those that nobody waits for are many at times: they take no room from strict ones. */
+  /** Groups are kept by mode. Writes that nobody waits for can be many, and must not take room from strict ones. */
   readonly #groups: Readonly<Record<Consistency['mode'], WriteGroups>>;
   readonly #onTheirWay = new Map<number, OnItsWay>();
   readonly #deadlines: DeadlineQueue;
@@ -122,13 +123,13 @@ export class RemoteWrites {
     if (!this.#groups[mode].add(to, message, now)) this.#end(stream, false);
   }
 
-  /** Sends what waits, as far as there is room on the way. */
+  /** Sends the waiting writes, up to the limit of messages in flight. */
   flush(now: Millis): void {
     this.#groups.sloppy.flush(now);
     this.#groups.strict.flush(now);
   }
 
-  /** Passes over what is no answer to a message of this machine. */
+  /** Ignores replies that do not answer a message of this machine. */
   receive(from: NodeId, reply: ReplicateReplyMessage): void {
     this.#groups.sloppy.receive(from, reply);
     this.#groups.strict.receive(from, reply);
@@ -146,7 +147,7 @@ export class RemoteWrites {
     this.#deadlines.drain(now, (stream) => this.#end(stream, false));
   }
 
-  /** Hints are kept for all that is on its way. */
+  /** Keeps hints for all writes in flight. */
   stop(): void {
     for (const stream of [...this.#onTheirWay.keys()]) this.#end(stream, false);
   }

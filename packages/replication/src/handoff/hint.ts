@@ -4,8 +4,9 @@
  *   idle ──(due)──► sent ──stored──► removing ──removed──► idle, due again, until the store has no more
  *                    └──refused, timeout, gone──► idle, due after a wait that doubles
  *
- * A bunch that is refused, or not acknowledged in time, is halved the next time, down to one hint: one of them may be bad, or the link slow. A hint that is
- * refused alone is set aside for the longest wait, so that one bad record does not hold up all that come after it. It stays in the store.
+ * A batch that is refused, or not acknowledged in time, is halved the next time, down to one hint: one of them may be
+ * bad, or the link slow. A hint that is refused alone is set aside for the longest wait, so that one bad record does
+ * not hold up all that come after it. It stays in the store.
  */
 import { datacenterOf } from '../datacenters/remote-writes.ts';
 import type { Millis } from '../effects.ts';
@@ -22,27 +23,27 @@ export interface Delivery {
   dueMs: Millis;
   /** Until when the acknowledgement may come, while sent. */
   deadlineMs: Millis;
-  /** Of the message in flight; 0: none. */
+  /** The stream of the message in flight. 0: none. */
   stream: number;
   bunch: readonly Hint[];
-  /** Of one message. */
+  /** The limits of one message. */
   readonly limits: BunchLimits;
-  /** In another data centre. */
+  /** The target is in another data centre. */
   readonly isFar: boolean;
-  /** Hints in the next bunch at most. */
+  /** The most hints in the next batch. */
   count: number;
   failures: number;
-  /** Refused alone: hint id → when it may be tried again. */
+  /** Hints that were refused when sent alone: hint id → when it may be tried again. */
   readonly aside: Map<number, Millis>;
 }
 
 export interface BunchLimits {
   readonly count: number;
-  /** About: at least one record always goes. */
+  /** An approximate limit: at least one record is always sent. */
   readonly bytes: number;
 }
 
-/** A message to another data centre takes long to be acknowledged, so it brings more: about 6 MB a second at 80 ms there and back. */
+/** Acknowledgements from another data centre are slow, so messages are larger: about 6 MB/s at an 80 ms round trip. */
 const FAR: BunchLimits = { count: 512, bytes: 512 * 1024 };
 
 export function newDelivery(target: NodeId, { bunchCount, bunchBytes }: Required<HandoffOptions>): Delivery {
@@ -84,7 +85,7 @@ export function itemsOf(bunch: readonly Hint[]): readonly ReplicaItem[] {
   return bunch.map(({ address, record }) => ({ address, record }));
 }
 
-/** The wait after `failures` in a row: doubling, bounded, of which a random half so that many senders spread out. */
+/** The wait after `failures` in a row. It doubles up to a limit, and half of it is random to spread senders out. */
 export function backoffMs(failures: number, options: Required<HandoffOptions>, random: Random): number {
   const doubled = Math.min(options.retryAfterMsMax, options.retryAfterMs * 2 ** Math.min(failures - 1, 30));
   return Math.ceil(doubled / 2) + below(random, Math.floor(doubled / 2) + 1);

@@ -3,8 +3,8 @@
  *
  * Invariants:
  * - a hint is removed only after its target has said that it holds it durably, and only if it is still the same hint (its id):
- *   one that was replaced in flight stays and goes with the next bunch;
- * - at most one bunch per target is in flight; a target out of reach costs nothing;
+ *   one that was replaced in flight stays and goes with the next batch;
+ * - at most one batch per target is in flight; a target out of reach costs nothing;
  * - there is no last try: whatever fails is tried again after a bounded wait, and a sweep finds what fell through.
  * The target merges what it gets (never overwrites), so delivering twice, late, or after a newer write is harmless.
  */
@@ -47,7 +47,7 @@ export class HintedHandoff {
   readonly #alarm: Alarm;
   readonly #byStream = new Map<number, Delivery>();
   #sweepMs: Millis = -Infinity;
-  /** The latest time told, for what the store calls back. */
+  /** The latest time passed in. Callbacks of the store use it. */
   #now: Millis = 0;
 
   constructor(dependencies: HandoffDependencies) {
@@ -67,17 +67,17 @@ export class HintedHandoff {
     }));
   }
 
-  /** A connection to the node is up, or to one more of the data centre: its hints go out. */
+  /** A connection to the node, or to one more node of the data centre, is up. Its hints are sent. */
   reachable(node: NodeId, now: Millis): void {
     this.#now = now;
     const delivery = this.#delivery(node);
-    // What one node of a data centre has refused another one may take.
+    // Another node of a data centre may accept what one has refused.
     if (delivery.reachable && !delivery.isFar) return;
     delivery.reachable = true;
     this.#beginAnew(delivery, now);
   }
 
-  /** The connection is gone, and with it any acknowledgement: the bunch in flight stays in the store. */
+  /** The connection is lost, so no acknowledgement will come. The batch in flight stays in the store. */
   unreachable(node: NodeId, now: Millis): void {
     this.#now = now;
     const delivery = this.#deliveries.get(node);
@@ -112,7 +112,7 @@ export class HintedHandoff {
     for (const delivery of this.#deliveries.values()) {
       if (delivery.phase === 'sent' && now >= delivery.deadlineMs) {
         this.counters.timeouts++;
-        // The link may carry less in that time than was sent.
+        // The link may be too slow to carry this batch within the timeout.
         delivery.count = Math.ceil(delivery.bunch.length / 2);
         this.#fail(delivery, now);
       } else if (delivery.phase === 'idle' && now >= delivery.dueMs) {
@@ -142,17 +142,17 @@ export class HintedHandoff {
     return delivery;
   }
 
-  /** What the node has refused it may take now. */
+  /** Restarts the delivery: the node may now accept what it refused before. */
   #beginAnew(delivery: Delivery, now: Millis): void {
     delivery.failures = 0;
-    // The link to another data centre is as slow as before: what it carries is known.
+    // The link to another data centre is as slow as before, so keep the batch size that was found for it.
     if (!delivery.isFar) delivery.count = delivery.limits.count;
     delivery.aside.clear();
     if (delivery.phase !== 'idle') return;
     this.#due(delivery, now + below(this.#deps.random, this.#options.startWithinMs + 1));
   }
 
-  /** Looks for hints that nobody is busy with: of a target whose last delivery ended before they were kept, say. */
+  /** Looks for hints that no delivery covers, such as hints kept after the target's last delivery ended. */
   #sweep(now: Millis): void {
     this.#sweepMs = now + this.#options.sweepIntervalMs;
     const targets = this.#attempt(() => this.#deps.store.hintTargets()) ?? [];
@@ -189,7 +189,7 @@ export class HintedHandoff {
     });
   }
 
-  /** The target holds the bunch durably. */
+  /** Removes the hints of the batch, which the target now holds durably. */
   #remove(delivery: Delivery): void {
     const { bunch } = delivery;
     const tookMs = this.#now - (delivery.deadlineMs - this.#options.replyTimeoutMs);
@@ -226,14 +226,14 @@ export class HintedHandoff {
     this.#due(delivery, now + backoffMs(delivery.failures, this.#options, this.#deps.random));
   }
 
-  /** Nothing is left, but for what is set aside. */
+  /** Ends a delivery that has no hints left, except those set aside. */
   #finished(delivery: Delivery): void {
     delivery.failures = 0;
     const earliest = Math.min(Infinity, ...delivery.aside.values());
     if (earliest < Infinity) this.#due(delivery, earliest);
   }
 
-  /** Ends the bunch in flight, whatever became of it; a late reply to it finds nobody. */
+  /** Ends the batch in flight, whatever its outcome. A late reply to it is ignored. */
   #settle(delivery: Delivery): void {
     this.#byStream.delete(delivery.stream);
     delivery.phase = 'idle';

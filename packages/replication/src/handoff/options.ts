@@ -6,24 +6,24 @@ export interface HandoffOptions {
    */
   readonly bunchCount?: number;
   /**
-   * Bytes of records in one message, about: at least one record always goes.
+   * The approximate bytes of records in one message. At least one record is always sent.
    * @default 256 KiB
    */
   readonly bunchBytes?: number;
   /**
-   * Milliseconds between an acknowledgement and the next bunch, for the foreground to go on: at least so many, and in one data centre as many as the bunch
-   * took, so that a target which has more to do than it can is left half of its time.
+   * The least milliseconds between an acknowledgement and the next batch, so that client requests can run. Within a
+   * data centre the pause is also at least as long as the batch took, so an overloaded target keeps half of its time.
    * @default 5
    */
   readonly pauseMs?: number;
   /**
-   * Delivery begins after a random part of this many milliseconds once a target is reachable, so that not everybody falls on it
-   * at the same time.
+   * Once a target is reachable, delivery begins after a random delay of up to this many milliseconds, so that the nodes
+   * do not all send at once.
    * @default 300
    */
   readonly startWithinMs?: number;
   /**
-   * Milliseconds to wait for the acknowledgement of a bunch.
+   * Milliseconds to wait for the acknowledgement of a batch.
    * @default 10000
    */
   readonly replyTimeoutMs?: number;
@@ -55,7 +55,7 @@ export const HANDOFF_DEFAULTS: Readonly<Required<HandoffOptions>> = Object.freez
   sweepIntervalMs: 10_000,
 });
 
-/** Fills in the defaults. Throws RangeError when a value is negative or a bunch would be empty. */
+/** Fills in the defaults. Throws RangeError when a value is negative or a batch would be empty. */
 export function resolveHandoffOptions(options: HandoffOptions = {}): Required<HandoffOptions> {
   const resolved = { ...HANDOFF_DEFAULTS, ...options };
   for (const [name, value] of Object.entries(resolved)) {

@@ -6,8 +6,9 @@
  * too when the two records meet, and all replicas come to the same bytes whatever each of them thinks the rule is.
  *
  * Why this is a join (associative, commutative, idempotent): hybrid time respects causality, a write's time is later than those
- * of all that it supersedes (the coordinator sees to it: `latestTimeOf`). So the latest of all registers was never superseded, and
- * "drop what was superseded, then keep the latest" is "keep the latest" of all writes that either side has seen: a maximum.
+ * of all that it supersedes (the coordinator ensures this: `latestTimeOf`). So the latest of all registers was never
+ * superseded, and "drop what was superseded, then keep the latest" is "keep the latest" of all writes that either side
+ * has seen: a maximum.
  *
  * Counters: what was added is never discarded, not for being older nor for being newer; deltas merge by the plain rule, and the
  * latest register is the base to which all are added that it had not seen. An addition that only a discarded register had seen
@@ -20,7 +21,7 @@ import type { ConflictRule } from './settings.ts';
 /** The record as the rule leaves it; itself when there is nothing to discard. */
 export function reduceRecord(record: DottedRecord, rule: ConflictRule): DottedRecord {
   if (rule !== 'lww' || record.values.length < 2) return record;
-  // What is of a collection outlives a delete that has not seen it, however late that is.
+  // A collection's value survives a delete that has not seen it, however late the delete is.
   if (record.values.some(({ collection }) => collection !== undefined)) return record;
   const latest = latestRegister(record.values);
   const values = record.values.filter((value) => value.delta || value === latest);
@@ -32,7 +33,7 @@ export function mergeByRule(left: DottedRecord, right: DottedRecord, rule: Confl
   return reduceRecord(mergeRecords(left, right), rule);
 }
 
-/** The latest time of a register: what a write that is to count must be later than. 0: there is none. */
+/** The latest time of any register, or 0 if there is none. A write must be later than this to win. */
 export function latestTimeOf(record: DottedRecord | undefined): HybridTime {
   return record === undefined ? 0 : (latestRegister(record.values)?.hybridTime ?? 0);
 }

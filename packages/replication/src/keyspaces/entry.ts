@@ -42,7 +42,7 @@ export const entryField = structure<KeyspaceEntry>({
   settings: optional(settingsField),
 });
 
-/** By version, hybrid time, actor; what is alike in all three (which no two changes are) by bytes. */
+/** Orders by version, hybrid time and actor, then by bytes (no two real changes are equal in the first three). */
 export function compareEntries(left: KeyspaceEntry, right: KeyspaceEntry): number {
   if (left === right) return 0;
   if (left.version !== right.version) return left.version - right.version;

@@ -10,7 +10,7 @@ import type { ConflictRule, KeyspaceSettings } from './settings.ts';
 export interface Keyspace {
   /** Empty: the default keyspace. */
   readonly prefix: Uint8Array;
-  /** Of the prefix's entry; 0: nothing was set. */
+  /** The version of the prefix's entry. 0: nothing was set. */
   readonly version: number;
   readonly settings: KeyspaceSettings;
   readonly rule: ConflictRule;
@@ -25,7 +25,7 @@ export class KeyspaceIndex {
   readonly hasPrefixes: boolean;
   /** Some keyspace has the rule `lww`. */
   readonly hasLww: boolean;
-  /** By the first byte, the longest first: nothing is made for a lookup, and most prefixes are passed by at once. */
+  /** Keyspaces by first byte, longest prefix first. A lookup allocates nothing and skips most prefixes at once. */
   readonly #byFirst: (Keyspace[] | undefined)[] = [];
 
   constructor(entries: readonly KeyspaceEntry[]) {

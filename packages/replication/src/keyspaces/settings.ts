@@ -20,7 +20,7 @@ export interface CarriedProperty {
   readonly value: Uint8Array;
 }
 
-/** What is left out comes from the default keyspace, and what that leaves out from the node's configuration. */
+/** A setting that is left out comes from the default keyspace, or else from the node's configuration. */
 export interface KeyspaceSettings extends Partial<Consistency> {
   readonly rule?: ConflictRule;
   /** N in the data centres that are named here; in the others `n`. */
@@ -87,7 +87,7 @@ function choice(into: CarriedProperty[], tag: number, words: readonly string[], 
   into.push({ tag, value: Buffer.of(index) });
 }
 
-/** In order of the names. */
+/** Encodes the copies in the order of the data centre names. */
 function bytesOfCopies(copiesIn: Readonly<Record<string, number>>): Buffer {
   const writer = new ByteWriter(PROPERTY_BYTES);
   const entries = Object.entries(copiesIn).sort(([a], [b]) => (a < b ? -1 : 1));

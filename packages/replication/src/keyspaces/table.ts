@@ -8,9 +8,9 @@
  * the same changes, in whatever order, have equal tables, equal bytes and equal digests. A prefix that was unset keeps its
  * line. The address of a key does not depend on the entries: setting and unsetting moves no data and hides none.
  *
- * More than KEYSPACE_ENTRIES_MAX lines cannot be made by setting; sides of a partition can each have made as many. A
- * merge keeps the latest MERGED_ENTRIES_MAX, ordered as above, then by prefix: still a join, for a line which is among the
- * latest of all is among the latest of every part.
+ * Setting makes at most KEYSPACE_ENTRIES_MAX lines, but each side of a partition can make that many. A merge keeps the
+ * latest MERGED_ENTRIES_MAX, ordered as above, then by prefix: still a join, for a line which is among the latest of
+ * all is among the latest of every part.
  */
 import { Buffer } from 'node:buffer';
 import { asBuffer, ByteReader, ByteWriter } from '../encoding.ts';
@@ -108,7 +108,7 @@ export class KeyspaceTable {
     return this.#generations[database] ?? 0;
   }
 
-  /** Of the prefix alone: undefined when it is not set. */
+  /** The entry of exactly this prefix. Undefined if it is not set. */
   entryOf(prefix: Uint8Array): KeyspaceEntry | undefined {
     const entry = this.#lineOf(prefix);
     return entry?.settings === undefined ? undefined : entry;
@@ -119,13 +119,15 @@ export class KeyspaceTable {
     return this.withLine({ prefix: Buffer.from(prefix), settings, hybridTime, actor });
   }
 
-  /** The table itself when the prefix is not set. */
+  /** Unsets the prefix. Returns this same table if the prefix is not set. */
   withUnset({ prefix, hybridTime, actor }: UnsetChange): KeyspaceTable {
     if (this.entryOf(prefix) === undefined) return this;
     return this.withLine({ prefix: Buffer.from(prefix), settings: undefined, hybridTime, actor });
   }
 
-  /** The table itself when the database's generation is at least that. Throws RangeError for what is none. */
+  /**
+   * Returns this same table if the database's generation is already that high. Throws RangeError for invalid numbers.
+   */
   withGeneration(database: number, generation: number): KeyspaceTable {
     const isDatabase = Number.isInteger(database) && database >= 0 && database < DATABASES;
     const isGeneration = Number.isInteger(generation) && generation >= 0 && generation <= GENERATION_MAX;
@@ -134,7 +136,7 @@ export class KeyspaceTable {
     return new KeyspaceTable(this.entries, this.#generations.with(database, generation));
   }
 
-  /** What both have heard of. The table itself when the other adds nothing. */
+  /** Merges the changes of both tables. Returns this same table if the other adds nothing. */
   merge(other: KeyspaceTable): KeyspaceTable {
     if (other === this) return this;
     const lines = new Map(this.entries.map((entry) => [nameOf(entry), entry]));
@@ -169,7 +171,7 @@ export class KeyspaceTable {
     return this.#encoded;
   }
 
-  /** 64 bits as 16 hex digits: of different tables different, but for chance. */
+  /** 64 bits as 16 hex digits. Different tables have different digests, except by chance. */
   digest(): string {
     if (this.#digest === undefined) {
       const bytes = this.encode();

@@ -28,7 +28,10 @@ export function patience(members: number): number {
   return Math.max(1, Math.log10(members));
 }
 
-/** The member as judged now; the same object when the verdict stands. Only ever graver: news of the member itself clears. */
+/**
+ * The member as judged now, or the same object if nothing changes. A verdict only gets worse here; only news from the
+ * member itself clears it.
+ */
 export function judge(member: MemberView, by: Judgement): MemberView {
   if (member.state === 'left' || member.state === 'dead') return member;
   const silentMs = by.now - member.movedAtMs;

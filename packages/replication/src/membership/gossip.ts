@@ -5,7 +5,7 @@
  *
  * Besides, every few rounds a seed and a silent member are tried, so that islands merge and the returned are found. Invariants:
  * - only this node moves its own heartbeat, and only up; its incarnation is durable, greater after each boot, and given to it;
- * - who hears itself suspected answers with a newer heartbeat at once;
+ * - a node that hears that it is suspected answers with a newer heartbeat at once;
  * - names that are not allowed (not in the ring) never enter the table, and the table is bounded;
  * - time in which this node did not run is no evidence against others (FAULTS C8).
  * Nothing here routes a request.
@@ -32,13 +32,13 @@ import type { ToldStability } from './stability.ts';
 export interface MembershipDependencies extends BackgroundDependencies {
   readonly self: MemberAddress & {
     readonly incarnation: number;
-    /** See MemberDigest. Default: drawn by lot. */
+    /** See MemberDigest. Default: a random number. */
     readonly life?: number;
     readonly health?: string;
   };
   /** The members of the ring; this node may be among them. */
   readonly members: readonly MemberAddress[];
-  /** Whom to try always, whatever the verdict. Default: all of `members`. */
+  /** The members that are always tried, whatever their state. Default: all of `members`. */
   readonly seeds?: readonly NodeId[];
   /** Whether a name may enter the table. Default: those of `members` only. */
   readonly allowed?: (id: NodeId) => boolean;
@@ -51,22 +51,22 @@ export interface MembershipDependencies extends BackgroundDependencies {
   readonly onNewerSelf?: (incarnation: number, life: number) => void;
   /** The latest life of a member that this node knew of before it started. It is told to the others, and to the member. */
   readonly knownLife?: (id: NodeId) => Pick<MemberDigest, 'incarnation' | 'life'> | undefined;
-  /** For whom this node keeps hints: it is told with each message. */
+  /** The nodes for which this node keeps hints. Sent with each message. */
   readonly keeping?: () => readonly NodeId[];
   /** A member has said for whom it keeps hints. */
   readonly onKeeping?: (from: NodeId, keeping: readonly NodeId[], now: Millis) => void;
-  /** Who is to be asked in each round besides those that chance picks. */
+  /** The members to ask in each round, in addition to the random ones. */
   readonly curious?: () => readonly NodeId[];
-  /** Digest of this node's keyspace table: told with each message. */
+  /** The digest of this node's keyspace table. Sent with each message. */
   readonly keyspaces?: () => string;
-  /** The ring that this node goes by, and what it knows to be stable: told with each message. */
+  /** This node's ring, and what it knows to be stable. Sent with each message. */
   readonly stability?: () => ToldStability;
   readonly options?: MembershipOptions;
 }
 
-/** So often a seed is asked besides the random member, so that islands which never met do meet. */
+/** Once in this many rounds a seed is also asked, so that groups of nodes that have never met find each other. */
 const SEED_EVERY_ROUNDS = 5;
-/** So often a suspect or dead member is tried besides, so that it is found again when it returns. */
+/** Once in this many rounds a suspect or dead member is also tried, so that it is found when it returns. */
 const SILENT_EVERY_ROUNDS = 3;
 const LIVES = 0xffff_ffff;
 const UNTOLD: ToldStability = { ringEpoch: 0, steps: [], stable: 0 };
@@ -79,7 +79,7 @@ export class Membership {
   readonly #table = new Map<NodeId, MemberView>();
   #seeds: readonly NodeId[] = [];
   #allowed: (id: NodeId) => boolean = () => false;
-  /** Who was told last that hints are kept for it. */
+  /** The members whose last message from this node said that it keeps hints for them. */
   readonly #told = new Set<NodeId>();
   #self: MemberView;
   #evidence: Evidence;
@@ -101,7 +101,7 @@ export class Membership {
     this.membersChanged(members, 0);
   }
 
-  /** The ring has other members. Of those that are new nothing is known, and those that are gone are forgotten. */
+  /** The ring has other members. New members start as unknown, and removed ones are forgotten. */
   membersChanged(members: readonly MemberAddress[], now: Millis): void {
     const { seeds, allowed, knownLife } = this.#deps;
     const ids = new Set(members.map((member) => member.id));
@@ -128,7 +128,7 @@ export class Membership {
   setHealth(health: string): void {
     if (health === this.#self.health) return;
     const before = this.#self;
-    // A new heartbeat, since accounts of one age are taken to agree on all but the verdict.
+    // Raise the heartbeat: two accounts of the same age are assumed to agree on all but the verdict.
     this.#self = { ...before, health, heartbeat: before.heartbeat + 1 };
     this.#deps.onChange?.(this.#self, before);
   }
@@ -161,7 +161,7 @@ export class Membership {
     if (member !== this.#self.id && this.#allowed(member)) this.#greet(member);
   }
 
-  /** A hint for the member is kept here though it can be reached: it is told, unless it was with the last message to it. */
+  /** Tells a reachable member that a hint is kept for it here, unless the last message to it already said so. */
   keepsFor(member: NodeId): void {
     if (!this.#told.has(member)) this.reachable(member);
   }
@@ -170,7 +170,7 @@ export class Membership {
     this.#self = { ...this.#self, heartbeat: this.#self.heartbeat + 1, movedAtMs: now };
     const round = ++this.counters.rounds;
     const targets = new Set<NodeId>();
-    // Those in doubt are asked besides, not instead: else the living would hear less of each other just when one dies.
+    // Doubtful members are asked in addition. Otherwise live members would hear less of each other when one dies.
     this.#pick(
       this.#named((member) => member.state === 'alive'),
       targets,
@@ -222,7 +222,7 @@ export class Membership {
     this.#put(held === undefined ? { ...heard, movedAtMs: now } : joinMember(held, heard, now, this.#evidence));
   }
 
-  /** Whoever suspects this node gets a newer heartbeat than the one it suspects, with the next message from here. */
+  /** If a member suspects this node, the next message from here carries a newer heartbeat than the suspected one. */
   #hearOfSelf(heard: MemberDigest): void {
     const age = compareAge(heard, this.#self);
     const saidToHaveLeft = age > 0 && heard.state === 'left';

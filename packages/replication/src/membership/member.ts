@@ -82,7 +82,7 @@ function stateByEvidence(state: MemberDigest['state'], witnesses: number, needed
 
 /** Joins what was heard into what is held; the same object when nothing is new. `heard` must be vetted. */
 export function joinMember(held: MemberView, heard: MemberDigest, now: Millis, evidence: Evidence): MemberView {
-  // It hears of the other life from here, and takes a greater incarnation.
+  // The member hears of its other life from this node, and takes a greater incarnation.
   if (isOfOtherLife(heard, held)) return held;
   const age = compareAge(heard, held);
   if (age < 0) return held;

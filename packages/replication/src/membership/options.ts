@@ -40,7 +40,7 @@ export const MEMBERSHIP_DEFAULTS: Readonly<Required<MembershipOptions>> = Object
 /** Fills in the defaults. Throws RangeError when a value is not a positive number or `deadAfterMs` is below `suspectAfterMs`. */
 export function resolveMembershipOptions(options: MembershipOptions = {}): Required<MembershipOptions> {
   const { gossipIntervalMs = MEMBERSHIP_DEFAULTS.gossipIntervalMs } = options;
-  // News takes some rounds to arrive: it is waited for as many, however long they are.
+  // News takes several rounds to arrive, so the timeouts scale with the length of a round.
   const slower = Math.max(1, gossipIntervalMs / MEMBERSHIP_DEFAULTS.gossipIntervalMs);
   const resolved = {
     ...MEMBERSHIP_DEFAULTS,

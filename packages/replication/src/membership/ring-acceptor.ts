@@ -23,7 +23,7 @@ export interface VoteStore {
 }
 
 export interface AcceptorDependencies {
-  /** Epoch of the ring that this node goes by. The next one is voted on. */
+  /** The epoch of this node's current ring. Votes are about the next one. */
   readonly epoch: () => number;
   /** False: this node has lost its disk since it last voted, and no ring names its new directory yet. */
   readonly mayVote: () => boolean;
@@ -54,7 +54,7 @@ export class RingAcceptor {
     this.#votes = stored === undefined ? noVotes(0) : decodeVotes(Buffer.from(stored));
   }
 
-  /** Calls `reply` at once to refuse, or once the vote is durable. If it cannot be saved, nobody is answered. */
+  /** Calls `reply` at once to refuse, or once the vote is durable. If it cannot be saved, there is no reply. */
   vote(request: RingVoteMessage, reply: (message: RingVoteReplyMessage) => void): void {
     const { stream, epoch, ballot, value } = request;
     const votes = this.#votes.epoch === epoch ? this.#votes : noVotes(epoch);

@@ -8,11 +8,13 @@
  * Invariants:
  * - For one epoch never two different values are decided. Any two majorities have a voter in common, so whoever wins a ballot is
  *   told of a value that may have been decided in an earlier one, and has that accepted instead of its own.
- * - Members that say that they have forgotten their votes vote on this ring no more. Where they are half, the other half decides, all of it: a
- *   value that had a majority is known to one of them. Without that, two members of which one has a new disk could never change anything.
- * - Where they are more, a value may have been decided that none of the others knows. Then every member must have answered, and nothing may be on its
- *   way any more from before (`isCalm`): whoever has heard of a decision would go by it, and say so. Without that, members whose disks were lost one
- *   soon after the other could never change anything.
+ * - Members that say that they have forgotten their votes vote on this ring no more. If they are half of the members,
+ *   the other half decides unanimously: a value that had a majority is known to one of them. Without that, two members
+ *   of which one has a new disk could never change anything.
+ * - If they are more than half, a value may have been decided that none of the others knows. Then every member must
+ *   have answered, and nothing may be on its way any more from before (`isCalm`): whoever has heard of a decision would
+ *   go by it, and say so. Without that, members whose disks were lost one soon after the other could never change
+ *   anything.
  * - Each phase of a ballot has its own stream. Only replies on it count, one for each voter. A reply to an earlier run of this node
  *   never arrives (docs/protocol.md "Connection").
  * - A proposal keeps the epoch and the voters with which it began.
@@ -30,10 +32,10 @@ import { type AcceptorDependencies, compareBallots, RingAcceptor } from './ring-
 
 export interface RingDecisionDependencies extends BackgroundDependencies, AcceptorDependencies {
   readonly self: NodeId;
-  /** Whose votes count: the members of the ring that this node goes by. */
+  /** The nodes whose votes count: the members of this node's current ring. */
   readonly voters: () => readonly NodeId[];
   readonly reachable: (node: NodeId) => boolean;
-  /** These members lost their votes so long ago that no message from before can still come. */
+  /** Whether these members lost their votes so long ago that no earlier message can still arrive. */
   readonly isCalm: (forgetful: readonly NodeId[]) => boolean;
   /**
    * A majority has accepted the value for that epoch. May be told more than once, always with the same value. The owner adopts
@@ -73,9 +75,9 @@ interface Proposal {
   /** When the phase ends, if the votes do not end it earlier. */
   dueMs: Millis;
   ballot: Ballot;
-  /** Of this phase's messages. */
+  /** The stream of this phase's messages. */
   stream: number;
-  /** Of this phase, by voter. Empty while the proposal waits for its next ballot. */
+  /** The votes of this phase, by voter. Empty while the proposal waits for its next ballot. */
   readonly votes: Map<NodeId, Vote>;
   /** The latest of the values that voters had accepted before they promised this ballot. */
   accepted: AcceptedValue | undefined;
@@ -97,7 +99,7 @@ export class RingDecision {
     this.#alarm = new Alarm(dependencies.out);
   }
 
-  /** The next ring as this node has accepted it, when nobody has told yet what was decided. To propose it brings that to light. */
+  /** The next ring that this node has accepted, while the decision is unknown. Proposing it reveals the decision. */
   get unfinished(): Uint8Array | undefined {
     return this.#acceptor.accepted;
   }
@@ -128,7 +130,7 @@ export class RingDecision {
     this.#acceptor.vote(message, (reply) => this.#deps.out.send(from, reply));
   }
 
-  /** This node goes by a new ring. A proposal for its epoch, or for an earlier one, is over. */
+  /** This node has a new ring. A proposal for its epoch, or for an earlier one, is over. */
   ringChanged(): void {
     const proposal = this.#proposal;
     if (proposal !== undefined && this.#deps.epoch() >= proposal.epoch) this.#end(proposal, { status: 'other' });

@@ -10,7 +10,8 @@
  *   compared    since then this node has merged all that each other owner of its slots held. Where not every owner compares with every other one, twice
  *   settled     for longer than a message lives nothing was kept here again: what had been sent before all had compared is gone
  *
- * Time alone moves nothing: a member that is away, or keeps a hint, holds all three. What was told under another ring does not count.
+ * Time alone advances nothing: a member that is away, or keeps a hint, blocks all three steps. What was told under
+ * another ring does not count.
  */
 import type { Millis } from '../effects.ts';
 import type { HybridTime } from '../hybrid-clock.ts';
@@ -29,9 +30,9 @@ export interface StabilityDependencies {
   readonly comparisons?: () => number;
   /** Longer than any message or request is under way, milliseconds. */
   readonly underWayMs: Millis;
-  /** Of the start before. */
+  /** The state saved by the previous run. */
   readonly kept: KeptStability;
-  /** Keeps it for the next start, and whatever was written before. Nobody is told before it is `done`. */
+  /** Saves the state for the next start, with all earlier writes. No other node is told before `done` is called. */
   readonly save: (kept: KeptStability, done: (error?: Error) => void) => void;
   /** The others have gone further than this directory ever said: it is an old copy, and may hold what was deleted since. */
   readonly onOldDirectory: () => void;
@@ -41,21 +42,26 @@ export interface StabilityDependencies {
 export interface KeptStability {
   /** The latest time that this node has told of its last step, or that has become stable: the directory is that old. */
   readonly said: HybridTime;
-  /** Deletes from before were forgotten. Whoever comes with an old directory has to be told, also soon after all members have started. */
+  /**
+   * Deletes before this time were forgotten. A node with an old directory must learn that, even soon after all members
+   * have started.
+   */
   readonly stable: HybridTime;
-  /** What this directory holds from before may have been deleted since: it was an old copy. 0: it is none. */
+  /**
+   * The directory was an old copy: data in it from before this time may have been deleted since. 0: not an old copy.
+   */
   readonly old: HybridTime;
 }
 
 /** What is true of this node now. */
 export interface StabilityFacts {
-  /** It keeps nothing for others, and no slot moves. */
+  /** The node keeps nothing for others, and no slot moves. */
   readonly isClear: boolean;
-  /** It holds all that it should. */
+  /** The node holds all the data that it should. */
   readonly isWhole: boolean;
   /** When the first of the last comparisons with each other owner began; Infinity: there is no other. */
   readonly comparedSinceMs: Millis;
-  /** The time that has passed, less the grace: what was written since stays as it is. */
+  /** The current time less the grace period. Anything written since stays as it is. */
   readonly passed: HybridTime;
 }
 
@@ -66,7 +72,7 @@ export interface ToldStability {
   readonly stable: HybridTime;
 }
 
-/** A step that has begun, with what the step before has come to. */
+/** A step that has begun, with the time that the previous step has reached. */
 interface Begun {
   readonly time: HybridTime;
   readonly sinceMs: Millis;
@@ -92,7 +98,7 @@ export class Stability {
     this.#old = dependencies.kept.old;
   }
 
-  /** Of what this directory holds from before, nobody is to be given anything that he lacks: it was deleted. 0: of all. */
+  /** Data in this directory from before this time must not go to a node that lacks it: it was deleted. 0: no limit. */
   get old(): HybridTime {
     return this.#old;
   }
@@ -127,7 +133,7 @@ export class Stability {
       this.#old = stable;
       this.#deps.onOldDirectory();
     }
-    // Who has told it has kept it.
+    // The member that reported this time has already saved it.
     this.#stable = stable;
     if (!this.#isSaving) this.#save(stable);
   }
@@ -146,7 +152,7 @@ export class Stability {
     if (toSettle !== undefined && isClear && now >= toSettle.sinceMs + this.#deps.underWayMs)
       this.#settle(toSettle.time);
     const stable = this.#least(settled);
-    // Nothing is forgotten by it before it is kept.
+    // A stable time is saved before anything is forgotten because of it.
     if (stable > this.#stable && !this.#isSaving)
       this.#save(stable, () => (this.#stable = Math.max(stable, this.#stable)), stable);
   }
@@ -183,7 +189,7 @@ export class Stability {
     this.#begun[step] = undefined;
   }
 
-  /** What all members have come to in a step. */
+  /** The time that all members have reached in a step. */
   #least(step: number): HybridTime {
     let least = Number.POSITIVE_INFINITY;
     for (const { id } of this.#deps.members()) {
@@ -193,7 +199,7 @@ export class Stability {
     return least === Number.POSITIVE_INFINITY ? 0 : least;
   }
 
-  /** Others are to be asked, or other slots to be compared: all begins anew. What is stable stays so. */
+  /** Restarts all steps when the ring changes, since the peers or slots differ. What is stable stays stable. */
   #followRing(): void {
     const epoch = this.#deps.ringEpoch();
     if (epoch === this.#epoch) return;

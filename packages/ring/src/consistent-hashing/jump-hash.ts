@@ -29,7 +29,7 @@ export function jumpBucket(key: bigint, buckets: number): number {
  * member joins, a few of the further copies therefore move between old members.
  */
 export class JumpHash implements ConsistentHash {
-  /** In order of buckets. */
+  /** The members in the order of their buckets. */
   readonly members: readonly Member[];
   readonly #replicas: number;
 
