@@ -146,6 +146,9 @@ function refusalOf(error: Error): RespValue {
   const code = 'code' in error && typeof error.code === 'string' ? error.code : '';
   if (code === 'REPLICATION_KEYSPACE_LIMIT' || code === 'NODE_BAD_KEYSPACE')
     return failure(`ERR kvd: ${error.message}`);
+  // The log may hold the change all the same. The next start would find it there, and spread it.
+  if (code === 'LSM_DURABILITY_LOST')
+    return failure(`UNCERTAIN kvd: the change could not be stored here: ${error.message}; it may still take effect`);
   return internalError(Object.assign(error, { code }));
 }
 

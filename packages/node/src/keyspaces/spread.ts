@@ -69,7 +69,7 @@ export class KeyspaceSpread {
 
   /**
    * Makes a change here and sends it to all reachable members. Calls `done` once they hold it, or after `timeoutMs`. An
-   * error means that the change could not be made here, and then no node has it.
+   * error means that the change was sent to nobody. After LSM_DURABILITY_LOST the log of this node may hold it.
    */
   change(change: TableChange, timeoutMs: number, done: SpreadDone): void {
     const untilMs = this.#deps.now() + timeoutMs;
