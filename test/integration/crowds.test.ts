@@ -92,7 +92,7 @@ test('more clients than open files: those beyond are told so, and the node goes 
   await program.line('ready');
   const first = await RawClient.connect(port, 2);
   const [told] = await first.pipeline([['CONFIG', 'GET', 'maxclients']]);
-  expect(`${told}`).toContain('86');
+  expect(`${told}`).toContain('129');
   const words = await Promise.all(
     Array.from(
       { length: 600 },
@@ -106,7 +106,7 @@ test('more clients than open files: those beyond are told so, and the node goes 
         }),
     ),
   );
-  expect(words.filter((word) => word === '+OK\r\n')).toHaveLength(85);
+  expect(words.filter((word) => word === '+OK\r\n')).toHaveLength(128);
   expect(new Set(words).has('-ERR max number of clients reached\r\n')).toBe(true);
   const [written] = await first.pipeline([['SET', 'after', 'it']]);
   expect(`${written}`).toBe('+OK\r\n');

@@ -114,6 +114,9 @@ describe('two data centres, 40 ms apart', () => {
     for (let i = 0; i < 30; i++) expect(await send(eu[i % 3] as Machine, 'SET', `k${i}`, `v${i}.`)).toBe('OK');
     scenario.network.mendAll();
     await scenario.wait(10_000);
+    // Members that meet again compare their copies, too. So the values alone do not show that hints were kept.
+    const delivered = eu.map(({ node }) => node?.services.stats().counters['handoff_hints_delivered'] ?? 0);
+    expect(delivered.reduce((sum, hints) => sum + hints)).toBeGreaterThanOrEqual(30);
     for (let i = 0; i < 30; i++) expect(await send(us[i % 3] as Machine, 'GET', `k${i}`)).toBe(`v${i}.`);
   });
 

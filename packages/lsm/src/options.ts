@@ -156,7 +156,7 @@ export interface EngineOptions {
   readonly rowCacheSizeBytes?: number;
   /**
    * Bytes a second that compactions may write, before they are compressed. 0 is no limit. Smaller: less disturbance of
-   * reads; too small, and writes are held back. Flushes are not slowed, but wait for the compaction that runs.
+   * reads; too small, and writes are held back. Flushes are not slowed.
    * @default 0
    */
   readonly compactionBytesPerSecond?: number;

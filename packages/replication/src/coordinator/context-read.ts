@@ -7,7 +7,8 @@
  *
  * In strict mode, and for a write that another coordinator may have run, R must be met, or nothing is written.
  * Otherwise the reachable owners are enough, but none of them is skipped for being slow: even a plain SET would leave
- * the additions to a counter that it has not seen. If the read does not succeed within 800 ms, the write is not made.
+ * the additions to a counter that it has not seen. If the read does not succeed within 800 ms (2 s where R must be
+ * met), the write is not made.
  */
 import { remainingMs } from '../deadline-queue.ts';
 import type { Millis } from '../effects.ts';
