@@ -1,6 +1,6 @@
 /** What a client may do before it has given the password, over a network in memory. */
 import { beforeEach, describe, expect, test } from 'vitest';
-import { STRANGER_MS, STRANGER_OUTPUT_BYTES, STRANGERS_MAX } from '../src/resp/limits.ts';
+import { AUTHENTICATION_MS, UNAUTHENTICATED_OUTPUT_BYTES, UNAUTHENTICATED_MAX } from '../src/resp/limits.ts';
 import type { Socket } from '../src/runtime/runtime.ts';
 import { RespServer } from '../src/clients/server.ts';
 import { MemoryServices } from './fakes/memory-services.ts';
@@ -156,7 +156,7 @@ describe('before the password', () => {
     client.socket.write(Buffer.from('AUTH wrong\r\n'.repeat(4000)));
     services.time.advance(500);
     const { authFailures } = server.clients;
-    expect(authFailures * 64).toBeGreaterThan(STRANGER_OUTPUT_BYTES / 2);
+    expect(authFailures * 64).toBeGreaterThan(UNAUTHENTICATED_OUTPUT_BYTES / 2);
     expect(authFailures).toBeLessThan(4000);
     client.socket.resume();
     services.time.advance(5000);
@@ -181,17 +181,17 @@ describe('before the password', () => {
     const silent = new Client();
     const client = new Client();
     client.ask('AUTH sesame\r\n');
-    services.time.advance(STRANGER_MS + 10);
+    services.time.advance(AUTHENTICATION_MS + 10);
     expect([silent.isClosed, client.isClosed]).toEqual([true, false]);
     client.ask('RESET\r\n');
-    services.time.advance(STRANGER_MS + 10);
+    services.time.advance(AUTHENTICATION_MS + 10);
     expect(client.isClosed).toBe(true);
   });
 
   test('of too many connections the oldest is ended (silent ones kept every new client out)', () => {
     const client = new Client();
     client.ask('AUTH sesame\r\n');
-    const strangers = Array.from({ length: STRANGERS_MAX }, () => new Client());
+    const strangers = Array.from({ length: UNAUTHENTICATED_MAX }, () => new Client());
     services.time.advance(100);
     expect(strangers.some(({ isClosed }) => isClosed)).toBe(false);
     expect([new Client(), new Client()].map((late) => late.ask('AUTH sesame\r\n'))).toEqual(['+OK\r\n', '+OK\r\n']);

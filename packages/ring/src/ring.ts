@@ -285,8 +285,8 @@ export class Ring {
     // None are planned yet.
     if (runs.length === 0) return;
     this.#checkRuns(runs, members, replicas, false);
-    const stranger = members.find(({ id }) => !this.#byId.has(id));
-    if (stranger !== undefined) throw new RingError('RING_MEMBERS', `${stranger.id} is to own slots and is no member`);
+    const unknown = members.find(({ id }) => !this.#byId.has(id));
+    if (unknown !== undefined) throw new RingError('RING_MEMBERS', `${unknown.id} is to own slots and is no member`);
   }
 
   #checkRuns(runs: readonly RingRun[], members: readonly Member[], replicas: number, isChanging: boolean): void {

@@ -43,8 +43,8 @@ import {
   REFUSED_REPLY_BYTES,
   REQUEST_LIMITS,
   REQUESTS_PAUSE_BYTES,
-  STRANGER_LIMITS,
-  STRANGER_OUTPUT_BYTES,
+  UNAUTHENTICATED_LIMITS,
+  UNAUTHENTICATED_OUTPUT_BYTES,
 } from '../resp/limits.ts';
 import { KeyOrder, type Ordered } from '../requests/key-order.ts';
 import { CLIENT_GONE } from '../requests/pipelined-writes.ts';
@@ -171,7 +171,7 @@ export class Connection {
     this.session = session;
     this.#isAuthenticated = session.authenticated;
     session.kill = () => this.destroy();
-    if (!session.authenticated) this.#decoder.limits = STRANGER_LIMITS;
+    if (!session.authenticated) this.#decoder.limits = UNAUTHENTICATED_LIMITS;
     socket.handle({
       data: (chunk) => this.#received(chunk),
       drained: () => this.#drained(),
@@ -380,7 +380,7 @@ export class Connection {
     if (this.#alone !== undefined) return false;
     const { inFlight } = this;
     const waiting = this.#output.bytes;
-    if (!this.#isAuthenticated) return inFlight === 0 && waiting <= STRANGER_OUTPUT_BYTES;
+    if (!this.#isAuthenticated) return inFlight === 0 && waiting <= UNAUTHENTICATED_OUTPUT_BYTES;
     return (
       inFlight < IN_FLIGHT_MAX &&
       waiting <= OUTPUT_PAUSE_BYTES &&
@@ -469,7 +469,7 @@ export class Connection {
 
   #authenticationChanged(): void {
     this.#isAuthenticated = this.session.authenticated;
-    this.#decoder.limits = this.#isAuthenticated ? REQUEST_LIMITS : STRANGER_LIMITS;
+    this.#decoder.limits = this.#isAuthenticated ? REQUEST_LIMITS : UNAUTHENTICATED_LIMITS;
     this.#owner.authenticationChanged(this);
   }
 

@@ -3,7 +3,7 @@ import { ClientRegistry } from '../sessions/client-registry.ts';
 import { liveSettings } from '../settings/live-settings.ts';
 import { Connection, type ConnectionOwner } from './connection.ts';
 import { NodeError } from '../errors.ts';
-import { CONNECTIONS_MAX, STALL_LOOK_MS, STRANGER_MS, STRANGERS_MAX } from '../resp/limits.ts';
+import { CONNECTIONS_MAX, STALL_LOOK_MS, AUTHENTICATION_MS, UNAUTHENTICATED_MAX } from '../resp/limits.ts';
 import type { ByteGauge } from '../sessions/byte-gauge.ts';
 import { encodeReply, RespWriter } from '../resp/encoder.ts';
 import { failure } from '../resp/value.ts';
@@ -37,7 +37,7 @@ export class RespServer implements ConnectionOwner {
   /** One timer for all connections; unset while there are no connections. */
   #lookTimer: TimerHandle | undefined;
   /** Unauthenticated connections, each with the timer that ends it. */
-  readonly #strangers = new Map<Connection, TimerHandle>();
+  readonly #unauthenticated = new Map<Connection, TimerHandle>();
   #turnedAway = 0;
   #toFlush: Connection[] = [];
   #listener: Listener | undefined;
@@ -103,12 +103,12 @@ export class RespServer implements ConnectionOwner {
   }
 
   authenticationChanged(connection: Connection): void {
-    if (connection.session.authenticated) this.#forgetStranger(connection);
-    else this.#addStranger(connection);
+    if (connection.session.authenticated) this.#forgetUnauthenticated(connection);
+    else this.#addUnauthenticated(connection);
   }
 
   closed(connection: Connection): void {
-    this.#forgetStranger(connection);
+    this.#forgetUnauthenticated(connection);
     this.clients.remove(connection.session);
     this.#connections.delete(connection);
     if (this.#connections.size > 0) return;
@@ -150,7 +150,7 @@ export class RespServer implements ConnectionOwner {
     }
     const { access, runtime } = this.services;
     if (access.isDenied(socket.remoteAddress)) return this.#turnAway(socket, DENIED);
-    if (access.needsPassword && this.#strangers.size >= STRANGERS_MAX) this.#endOldestStranger();
+    if (access.needsPassword && this.#unauthenticated.size >= UNAUTHENTICATED_MAX) this.#endOldestUnauthenticated();
     const session = new Session({
       id: socket.number,
       address: socket.remoteAddress,
@@ -162,33 +162,33 @@ export class RespServer implements ConnectionOwner {
     const connection = new Connection(this, socket, session);
     this.#connections.add(connection);
     if (this.#lookTimer === undefined) this.#lookLater();
-    if (!session.authenticated) this.#addStranger(connection);
+    if (!session.authenticated) this.#addUnauthenticated(connection);
   }
 
-  #addStranger(connection: Connection): void {
-    const timer = this.services.runtime.timers.set(STRANGER_MS, () => connection.destroy());
-    this.#strangers.set(connection, timer);
+  #addUnauthenticated(connection: Connection): void {
+    const timer = this.services.runtime.timers.set(AUTHENTICATION_MS, () => connection.destroy());
+    this.#unauthenticated.set(connection, timer);
   }
 
   /**
    * Ends the oldest unauthenticated connection. If the new one were refused, idle sockets could keep all new clients
    * out.
    */
-  #endOldestStranger(): void {
-    const [oldest] = this.#strangers.keys();
+  #endOldestUnauthenticated(): void {
+    const [oldest] = this.#unauthenticated.keys();
     if (oldest === undefined) return;
-    this.#forgetStranger(oldest);
+    this.#forgetUnauthenticated(oldest);
     this.clients.connectionsRefused++;
     const { address } = oldest.session;
     this.clients.warnings.warn(this.services.runtime, 'client-logins-too-many', '', { client: address });
     oldest.destroy();
   }
 
-  #forgetStranger(connection: Connection): void {
-    const timer = this.#strangers.get(connection);
+  #forgetUnauthenticated(connection: Connection): void {
+    const timer = this.#unauthenticated.get(connection);
     if (timer === undefined) return;
     this.services.runtime.timers.clear(timer);
-    this.#strangers.delete(connection);
+    this.#unauthenticated.delete(connection);
   }
 
   #turnAway(socket: Socket, words: Uint8Array): void {

@@ -143,8 +143,8 @@ function refuseOtherZoning({ id, zone }: Applicant, members: readonly Member[]):
 function leave(call: Call): void {
   const leavers = call.args.slice(2).map((id) => id.toString('utf8'));
   stage(call, (members, ring) => {
-    const stranger = leavers.find((id) => ring.member(id) === undefined && !members.some((member) => member.id === id));
-    if (stranger !== undefined) throw new Error(`there is no member '${stranger}'`);
+    const unknown = leavers.find((id) => ring.member(id) === undefined && !members.some((member) => member.id === id));
+    if (unknown !== undefined) throw new Error(`there is no member '${unknown}'`);
     return members.filter(({ id }) => !leavers.includes(id));
   });
 }

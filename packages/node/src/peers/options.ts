@@ -7,23 +7,6 @@ export interface TransportOptions {
    */
   readonly heartbeatMs?: number;
   /**
-   * Milliseconds without a byte after which a connection is closed and its peer unreachable. It must span several
-   * heartbeats, or a busy peer looks dead.
-   * @default 3000
-   */
-  readonly silenceMs?: number;
-  /**
-   * Milliseconds without a complete frame after which a connection is closed, even though bytes arrive. It must be long
-   * enough for the largest frame on the slowest link, plus what is queued before it.
-   * @default 30000
-   */
-  readonly frameMs?: number;
-  /**
-   * Milliseconds from dialling, or being dialled, to the end of the handshake.
-   * @default 3000
-   */
-  readonly handshakeMs?: number;
-  /**
    * Milliseconds before the first new attempt to reach a peer; each further one waits twice as long.
    * @default 50
    */
@@ -45,29 +28,14 @@ export interface TransportOptions {
    * @default 16 MiB
    */
   readonly holdBytes?: number;
-  /**
-   * Milliseconds that a message without a deadline of its own may wait.
-   * @default 10000
-   */
-  readonly queueMs?: number;
-  /**
-   * The most connections that have not identified themselves yet. When one more arrives, the oldest is closed.
-   * @default 64
-   */
-  readonly strangersMax?: number;
 }
 
 export const TRANSPORT_DEFAULTS: Required<TransportOptions> = Object.freeze({
   heartbeatMs: 1000,
-  silenceMs: 3000,
-  frameMs: 30_000,
-  handshakeMs: 3000,
   reconnectMinMs: 50,
   reconnectMaxMs: 500,
   queueBytesMax: 64 * 1024 * 1024,
   holdBytes: 16 * 1024 * 1024,
-  queueMs: 10_000,
-  strangersMax: 64,
 });
 
 /** Fills in defaults. Throws RangeError for a value that is not a positive number. */

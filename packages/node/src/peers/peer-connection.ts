@@ -5,8 +5,8 @@
  *         └──► refused ─────────┘
  *
  * `opened` and `closed` are told at most once each, `gone` exactly once; nothing is delivered before `opened` or after
- * `closed`. A connection is silent when nothing has come for `silenceMs`: both ends ping, so an idle connection is not
- * silent. It is also silent when no whole frame has come for `frameMs`: a length that was changed on its way makes the
+ * `closed`. A connection is silent when nothing has come for `SILENCE_MS`: both ends ping, so an idle connection is not
+ * silent. It is also silent when no whole frame has come for `FRAME_MS`: a length that was changed on its way makes the
  * decoder wait for bytes that never come.
  *
  * One piece from the socket may hold hundreds of messages. When a turn of the event loop is spent, the rest of them waits for a later one,
@@ -83,6 +83,12 @@ export interface ConnectionSetup {
 const PING_BYTES = 8;
 /** The ping's bytes, wall clock, agreed time. */
 const TIMED_PONG_BYTES = PING_BYTES + 16;
+/** A connection without a byte for this long is closed. It spans several heartbeats, so a busy peer is not taken for dead. */
+const SILENCE_MS = 3000;
+/** A connection without a whole frame for this long is closed. The largest frame crosses the slowest link in less. */
+const FRAME_MS = 30_000;
+/** The longest time from dialling, or being dialled, to the end of the handshake. */
+const HANDSHAKE_MS = 3000;
 
 export class PeerConnection implements SocketHandlers, MessageSink {
   readonly dialled: string | undefined;
@@ -200,14 +206,14 @@ export class PeerConnection implements SocketHandlers, MessageSink {
 
   /** To be called each heartbeat: pings, and gives up on what takes too long. */
   tick(now: number): void {
-    const { heartbeatMs, silenceMs, frameMs, handshakeMs } = this.#options;
+    const { heartbeatMs } = this.#options;
     if (this.#state === 'open') {
       // Count this node's heartbeats, not time: after the process has stalled, timers run before the received data is
       // read.
       this.#unheardMs = this.isBehind ? 0 : this.#unheardMs + heartbeatMs;
-      if (this.#unheardMs > silenceMs || now - this.#framedAt > frameMs) this.close({ kind: 'silent' });
+      if (this.#unheardMs > SILENCE_MS || now - this.#framedAt > FRAME_MS) this.close({ kind: 'silent' });
       else this.ping(now);
-    } else if (now - this.#since > handshakeMs) {
+    } else if (now - this.#since > HANDSHAKE_MS) {
       if (this.#state === 'handshake') this.close({ kind: 'slow-handshake' });
       else this.#socket?.destroy();
     }

@@ -74,6 +74,10 @@ const UNANSWERED_MAX = 65_536;
 const STREAM_MAX = 0x3fff_ffff;
 /** How long `stop` waits for what is written to go out. */
 const STOP_MS = 500;
+/** How long a message without a deadline of its own may wait to be sent. */
+const QUEUE_MS = 10_000;
+/** The most connections that have not finished their handshake. For one more, the oldest is closed. */
+const UNAUTHENTICATED_MAX = 64;
 
 export class Transport implements ConnectionOwner {
   readonly #setup: TransportSetup;
@@ -92,7 +96,7 @@ export class Transport implements ConnectionOwner {
   /** All connections that have a socket. */
   readonly #connections = new Set<PeerConnection>();
   /** Accepted connections that have not identified themselves yet. */
-  readonly #strangers = new Set<PeerConnection>();
+  readonly #unauthenticated = new Set<PeerConnection>();
   #dirty: PeerConnection[] = [];
   readonly #pace: LinkPace;
   /** Connections that wait to write to another data centre, in the order of their turns. */
@@ -178,7 +182,7 @@ export class Transport implements ConnectionOwner {
 
   #put(connection: PeerConnection, message: Message): boolean {
     const payload = encodeMessage(message, this.#setup.hybridNow());
-    const deadline = this.now() + (remainingMs(message) ?? this.#options.queueMs);
+    const deadline = this.now() + (remainingMs(message) ?? QUEUE_MS);
     if (payload.length > MESSAGE_BYTES_MAX || !connection.send(messageType(message), payload, deadline)) {
       this.#counters.droppedOverflow++;
       this.#setup.runtime.probe?.('transport-overflow');
@@ -279,7 +283,7 @@ export class Transport implements ConnectionOwner {
 
   opened(connection: PeerConnection, peer: AcceptedPeer): void {
     this.#report.opened(connection, peer);
-    this.#strangers.delete(connection);
+    this.#unauthenticated.delete(connection);
     this.#closeEarlier(connection, peer);
     if (connection.dialled === undefined) {
       this.#accepted.set(peer.id, connection);
@@ -306,7 +310,7 @@ export class Transport implements ConnectionOwner {
     if (!isReply(message)) message = { ...message, stream: this.#take(connection, message.stream) };
     if (isAnsweredAtLength(message) && this.#mustHold(connection)) {
       this.#counters.heldQuestions++;
-      const deadline = this.now() + (remainingMs(message) ?? this.#options.queueMs);
+      const deadline = this.now() + (remainingMs(message) ?? QUEUE_MS);
       this.#held.add(connection, { message, hybridTime, deadline });
     } else this.#setup.onMessage(peer.id, message, hybridTime);
   }
@@ -368,7 +372,7 @@ export class Transport implements ConnectionOwner {
   }
 
   gone(connection: PeerConnection): void {
-    this.#strangers.delete(connection);
+    this.#unauthenticated.delete(connection);
     this.#toCross.delete(connection);
     this.#connections.delete(connection);
     if (this.#stopped && this.#connections.size === 0) this.#stopped();
@@ -457,9 +461,9 @@ export class Transport implements ConnectionOwner {
       socket.destroy();
       return;
     }
-    if (this.#strangers.size >= this.#options.strangersMax) this.#closeOldestStranger();
+    if (this.#unauthenticated.size >= UNAUTHENTICATED_MAX) this.#closeOldestUnauthenticated();
     const connection = this.#connection(undefined);
-    this.#strangers.add(connection);
+    this.#unauthenticated.add(connection);
     connection.attach(socket);
     socket.handle(connection);
   }
@@ -467,10 +471,10 @@ export class Transport implements ConnectionOwner {
   /**
    * Closes the oldest unidentified connection. If the new one were refused, idle sockets could keep the members out.
    */
-  #closeOldestStranger(): void {
-    const [oldest] = this.#strangers;
+  #closeOldestUnauthenticated(): void {
+    const [oldest] = this.#unauthenticated;
     if (oldest === undefined) return;
-    this.#strangers.delete(oldest);
+    this.#unauthenticated.delete(oldest);
     this.#report.crowdedOut(oldest);
     oldest.close({ kind: 'replaced' });
   }

@@ -69,7 +69,7 @@ export const REQUEST_LIMITS: RequestLimits = Object.freeze({
 });
 
 /** Limits for unauthenticated clients: enough for AUTH and HELLO, too little to fill the memory. */
-export const STRANGER_LIMITS: RequestLimits = Object.freeze({
+export const UNAUTHENTICATED_LIMITS: RequestLimits = Object.freeze({
   argumentsMax: 10,
   bulkBytesMax: 16 * 1024,
   lineBytesMax: 1024,
@@ -77,11 +77,11 @@ export const STRANGER_LIMITS: RequestLimits = Object.freeze({
   adjective: 'unauthenticated',
 });
 /** When more reply bytes than this wait for an unauthenticated client, nothing more is read from it. */
-export const STRANGER_OUTPUT_BYTES = 64 * 1024;
+export const UNAUTHENTICATED_OUTPUT_BYTES = 64 * 1024;
 /**
  * The most unauthenticated connections; an application may open hundreds at once. When one more arrives, the oldest is
  * closed.
  */
-export const STRANGERS_MAX = 1024;
+export const UNAUTHENTICATED_MAX = 1024;
 /** How long a connection may stay unauthenticated. */
-export const STRANGER_MS = 10_000;
+export const AUTHENTICATION_MS = 10_000;

@@ -43,7 +43,7 @@ export function openContext(services: NodeServices, key: Uint8Array, token: Buff
   const isOfKey = keyHash(services, key).equals(body.subarray(3, VECTOR_AT));
   if (!isOfKey || body.readUInt16BE(1) !== services.database) return OF_ANOTHER_KEY;
   const seen = body.subarray(VECTOR_AT);
-  return strangerIn(services, decodeSeen(seen).vector) ?? seen;
+  return unknownMemberIn(services, decodeSeen(seen).vector) ?? seen;
 }
 
 const DAMAGED =
@@ -58,7 +58,7 @@ function ofAnotherVersion(version: number): string {
  * Refuses a vector that names a member that was never in the ring: those writes were never made. Members that have left
  * are accepted, because their values still exist.
  */
-function strangerIn(services: NodeServices, vector: VersionVector): string | undefined {
+function unknownMemberIn(services: NodeServices, vector: VersionVector): string | undefined {
   const { lastNumber } = services.ring();
   for (let i = 0; i < vector.size; i++) {
     const number = memberNumberOf(vector.actorAt(i));

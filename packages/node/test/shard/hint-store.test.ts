@@ -116,21 +116,21 @@ describe('hints by value', () => {
     expect(node.probes).toContain('coordinate-as-fallback');
   });
 
-  it('are told in bunches, slot after slot, and all of them in the end', async () => {
+  it('are told in batches, slot after slot, and all of them in the end', async () => {
     const { node, keys } = await fallback(20);
     for (const key of keys) node.replicate(key, written(key), { hintFor: 'n2' });
     const seen: string[] = [];
-    for (let bunch = node.hintsFor('n2', { count: 3, bytes: 10_000 }); bunch.length > 0; ) {
-      expect(bunch.length).toBeLessThanOrEqual(3);
-      seen.push(...(texts(bunch) as string[]));
-      remove(node, bunch);
-      bunch = node.hintsFor('n2', { count: 3, bytes: 10_000 });
+    for (let batch = node.hintsFor('n2', { count: 3, bytes: 10_000 }); batch.length > 0; ) {
+      expect(batch.length).toBeLessThanOrEqual(3);
+      seen.push(...(texts(batch) as string[]));
+      remove(node, batch);
+      batch = node.hintsFor('n2', { count: 3, bytes: 10_000 });
     }
     expect(seen.sort()).toEqual([...keys].sort());
     expect(node.hints.slotsOf('n2')).toBe(0);
   });
 
-  it('that the target refuses are passed over, and not read again (each bunch read all of them)', async () => {
+  it('that the target refuses are passed over, and not read again (each batch read all of them)', async () => {
     const { node, keys } = await fallback(3);
     for (const key of keys) node.replicate(key, written(key), { hintFor: 'n2' });
     const [refused, ...others] = node.hintsFor('n2', ALL);
@@ -145,11 +145,11 @@ describe('hints by value', () => {
   it('a removal that the engine refuses leaves all as it was', async () => {
     const { node, keys } = await fallback();
     node.replicate(keys[0] as string, written('1'), { hintFor: 'n2' });
-    const bunch = node.hintsFor('n2', ALL);
+    const batch = node.hintsFor('n2', ALL);
     const restore = node.refuseCommits(new LsmError('LSM_BUSY', 'later'));
-    expect(remove(node, bunch)[0]).toMatchObject({ code: 'LSM_BUSY' });
+    expect(remove(node, batch)[0]).toMatchObject({ code: 'LSM_BUSY' });
     restore();
-    expect(node.hintsFor('n2', ALL)).toEqual(bunch);
+    expect(node.hintsFor('n2', ALL)).toEqual(batch);
   });
 });
 
@@ -171,7 +171,7 @@ describe('hints among many for another target', () => {
     return { node, keep };
   }
 
-  it('are found a part of the way at a time (each bunch for a member took a second while a data centre was lost)', async () => {
+  it('are found a part of the way at a time (each batch for a member took a second while a data centre was lost)', async () => {
     const { node, keep } = await withMany(10_000);
     keep('n2', ['3', '5000', 'last']);
     const { cursor } = node.engine;

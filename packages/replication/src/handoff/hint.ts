@@ -25,9 +25,9 @@ export interface Delivery {
   deadlineMs: Millis;
   /** The stream of the message in flight. 0: none. */
   stream: number;
-  bunch: readonly Hint[];
+  batch: readonly Hint[];
   /** The limits of one message. */
-  readonly limits: BunchLimits;
+  readonly limits: BatchLimits;
   /** The target is in another data centre. */
   readonly isFar: boolean;
   /** The most hints in the next batch. */
@@ -37,18 +37,18 @@ export interface Delivery {
   readonly aside: Map<number, Millis>;
 }
 
-export interface BunchLimits {
+export interface BatchLimits {
   readonly count: number;
   /** An approximate limit: at least one record is always sent. */
   readonly bytes: number;
 }
 
 /** Acknowledgements from another data centre are slow, so messages are larger: about 6 MB/s at an 80 ms round trip. */
-const FAR: BunchLimits = { count: 512, bytes: 512 * 1024 };
+const FAR: BatchLimits = { count: 512, bytes: 512 * 1024 };
 
-export function newDelivery(target: NodeId, { bunchCount, bunchBytes }: Required<HandoffOptions>): Delivery {
+export function newDelivery(target: NodeId, { batchCount, batchBytes }: Required<HandoffOptions>): Delivery {
   const isFar = datacenterOf(target) !== undefined;
-  const limits = isFar ? FAR : { count: bunchCount, bytes: bunchBytes };
+  const limits = isFar ? FAR : { count: batchCount, bytes: batchBytes };
   return {
     target,
     isFar,
@@ -58,7 +58,7 @@ export function newDelivery(target: NodeId, { bunchCount, bunchBytes }: Required
     dueMs: Infinity,
     deadlineMs: Infinity,
     stream: 0,
-    bunch: [],
+    batch: [],
     count: limits.count,
     failures: 0,
     aside: new Map(),
@@ -66,23 +66,23 @@ export function newDelivery(target: NodeId, { bunchCount, bunchBytes }: Required
 }
 
 /** The next hints to deliver, without those set aside. Throws what the store throws. */
-export function nextBunch(delivery: Delivery, store: ReplicaStore, now: Millis): HintListing {
+export function nextBatch(delivery: Delivery, store: ReplicaStore, now: Millis): HintListing {
   const { target, count, aside } = delivery;
   const { bytes } = delivery.limits;
   for (const [id, until] of aside) if (until <= now) aside.delete(id);
   const { hints, complete } = store.hints(target, { count, bytes, aside });
-  const bunch: Hint[] = [];
+  const batch: Hint[] = [];
   let size = 0;
   for (const hint of hints) {
     size += hint.address.length + hint.record.length;
-    if (bunch.length > 0 && size > bytes) break;
-    bunch.push(hint);
+    if (batch.length > 0 && size > bytes) break;
+    batch.push(hint);
   }
-  return { hints: bunch, complete };
+  return { hints: batch, complete };
 }
 
-export function itemsOf(bunch: readonly Hint[]): readonly ReplicaItem[] {
-  return bunch.map(({ address, record }) => ({ address, record }));
+export function itemsOf(batch: readonly Hint[]): readonly ReplicaItem[] {
+  return batch.map(({ address, record }) => ({ address, record }));
 }
 
 /** The wait after `failures` in a row. It doubles up to a limit, and half of it is random to spread senders out. */

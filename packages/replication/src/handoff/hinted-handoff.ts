@@ -14,7 +14,7 @@ import type { Millis } from '../effects.ts';
 import type { NodeId, ReplicateReplyMessage } from '../messages.ts';
 import { below } from '../random.ts';
 import type { Hint } from '../replica-store.ts';
-import { backoffMs, type Delivery, itemsOf, newDelivery, nextBunch } from './hint.ts';
+import { backoffMs, type Delivery, itemsOf, newDelivery, nextBatch } from './hint.ts';
 import { type HandoffOptions, resolveHandoffOptions } from './options.ts';
 
 export interface HandoffDependencies extends RecordSenderDependencies {
@@ -40,7 +40,7 @@ const SET_ASIDE_MAX = 256;
 const ABOUT_THE_ITEMS: ReadonlySet<string> = new Set(['corrupt', 'not-owner', 'failed']);
 
 export class HintedHandoff {
-  readonly counters = { bunchesSent: 0, hintsDelivered: 0, refusals: 0, timeouts: 0, storeErrors: 0 };
+  readonly counters = { batchesSent: 0, hintsDelivered: 0, refusals: 0, timeouts: 0, storeErrors: 0 };
   readonly #deps: HandoffDependencies;
   readonly #options: Required<HandoffOptions>;
   readonly #deliveries = new Map<NodeId, Delivery>();
@@ -113,7 +113,7 @@ export class HintedHandoff {
       if (delivery.phase === 'sent' && now >= delivery.deadlineMs) {
         this.counters.timeouts++;
         // The link may be too slow to carry this batch within the timeout.
-        delivery.count = Math.ceil(delivery.bunch.length / 2);
+        delivery.count = Math.ceil(delivery.batch.length / 2);
         this.#fail(delivery, now);
       } else if (delivery.phase === 'idle' && now >= delivery.dueMs) {
         this.#deliver(delivery, now);
@@ -162,21 +162,21 @@ export class HintedHandoff {
   #deliver(delivery: Delivery, now: Millis): void {
     delivery.dueMs = Infinity;
     if (!delivery.reachable) return;
-    const next = this.#attempt(() => nextBunch(delivery, this.#deps.store, now));
+    const next = this.#attempt(() => nextBatch(delivery, this.#deps.store, now));
     if (next === undefined) this.#fail(delivery, now);
     else if (next.hints.length > 0) this.#send(delivery, next.hints, now);
     else if (next.complete) this.#finished(delivery);
     else this.#due(delivery, now + this.#options.pauseMs);
   }
 
-  #send(delivery: Delivery, bunch: readonly Hint[], now: Millis): void {
+  #send(delivery: Delivery, batch: readonly Hint[], now: Millis): void {
     const { out, nextStream, header } = this.#deps;
     delivery.phase = 'sent';
-    delivery.bunch = bunch;
+    delivery.batch = batch;
     delivery.stream = nextStream();
     delivery.deadlineMs = now + this.#options.replyTimeoutMs;
     this.#byStream.set(delivery.stream, delivery);
-    this.counters.bunchesSent++;
+    this.counters.batchesSent++;
     this.#alarm.set(delivery.deadlineMs);
     out.send(delivery.target, {
       kind: 'replicate',
@@ -185,24 +185,24 @@ export class HintedHandoff {
       purpose: 'handoff',
       hintFor: undefined,
       durability: 'sync',
-      items: itemsOf(bunch),
+      items: itemsOf(batch),
     });
   }
 
   /** Removes the hints of the batch, which the target now holds durably. */
   #remove(delivery: Delivery): void {
-    const { bunch } = delivery;
+    const { batch } = delivery;
     const tookMs = this.#now - (delivery.deadlineMs - this.#options.replyTimeoutMs);
     const pauseMs = delivery.isFar ? this.#options.pauseMs : Math.max(this.#options.pauseMs, tookMs);
     this.#settle(delivery);
     delivery.phase = 'removing';
-    this.#deps.store.removeHints(bunch, (error) => {
+    this.#deps.store.removeHints(batch, (error) => {
       delivery.phase = 'idle';
       if (error !== undefined) {
         this.counters.storeErrors++;
         return this.#fail(delivery, this.#now);
       }
-      this.counters.hintsDelivered += bunch.length;
+      this.counters.hintsDelivered += batch.length;
       delivery.failures = 0;
       const isQuick = tookMs < this.#options.replyTimeoutMs / 4;
       if (isQuick) delivery.count = Math.min(delivery.limits.count, delivery.count * 2);
@@ -212,7 +212,7 @@ export class HintedHandoff {
 
   /** One of the items is to blame: look for it with half as many, and set it aside once it is alone. */
   #narrow(delivery: Delivery, now: Millis): void {
-    const { length, 0: first } = delivery.bunch;
+    const { length, 0: first } = delivery.batch;
     if (length === 1 && delivery.aside.size >= SET_ASIDE_MAX) return this.#fail(delivery, now);
     if (length === 1 && first !== undefined) delivery.aside.set(first.id, now + this.#options.retryAfterMsMax);
     else delivery.count = Math.ceil(length / 2);
@@ -238,7 +238,7 @@ export class HintedHandoff {
     this.#byStream.delete(delivery.stream);
     delivery.phase = 'idle';
     delivery.stream = 0;
-    delivery.bunch = [];
+    delivery.batch = [];
     delivery.deadlineMs = Infinity;
   }
 

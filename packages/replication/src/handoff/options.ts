@@ -4,12 +4,12 @@ export interface HandoffOptions {
    * Hints in one message at most. Larger: fewer round trips. Costs: longer work at the target at a stretch.
    * @default 64
    */
-  readonly bunchCount?: number;
+  readonly batchCount?: number;
   /**
    * The approximate bytes of records in one message. At least one record is always sent.
    * @default 256 KiB
    */
-  readonly bunchBytes?: number;
+  readonly batchBytes?: number;
   /**
    * The least milliseconds between an acknowledgement and the next batch, so that client requests can run. Within a
    * data centre the pause is also at least as long as the batch took, so an overloaded target keeps half of its time.
@@ -45,8 +45,8 @@ export interface HandoffOptions {
 }
 
 export const HANDOFF_DEFAULTS: Readonly<Required<HandoffOptions>> = Object.freeze({
-  bunchCount: 64,
-  bunchBytes: 256 * 1024,
+  batchCount: 64,
+  batchBytes: 256 * 1024,
   pauseMs: 5,
   startWithinMs: 300,
   replyTimeoutMs: 10_000,
@@ -61,8 +61,8 @@ export function resolveHandoffOptions(options: HandoffOptions = {}): Required<Ha
   for (const [name, value] of Object.entries(resolved)) {
     if (!(value >= 0)) throw new RangeError(`handoff option ${name} must not be ${value}`);
   }
-  if (resolved.bunchCount < 1 || resolved.retryAfterMs < 1) {
-    throw new RangeError('handoff options bunchCount and retryAfterMs must be at least 1');
+  if (resolved.batchCount < 1 || resolved.retryAfterMs < 1) {
+    throw new RangeError('handoff options batchCount and retryAfterMs must be at least 1');
   }
   return resolved;
 }

@@ -76,8 +76,8 @@ describe('delivery of hints', () => {
     expect(sent).toHaveLength(1);
   });
 
-  test('goes in bunches bounded by count and by bytes, one in flight, with a pause between them', () => {
-    const { store, sent, handoff, reply } = byHand({ bunchCount: 3, bunchBytes: 50, pauseMs: 5 });
+  test('goes in batches bounded by count and by bytes, one in flight, with a pause between them', () => {
+    const { store, sent, handoff, reply } = byHand({ batchCount: 3, batchBytes: 50, pauseMs: 5 });
     for (const key of 'abcdefg') store.keepHint('b', item(1, key, 'xy'));
     store.keepHint('b', item(2, 'b'.repeat(90), 'z'));
     handoff.reachable('b', 0);
@@ -129,7 +129,7 @@ describe('delivery of hints', () => {
     handoff.tick(1100 + HANDOFF_DEFAULTS.replyTimeoutMs);
     handoff.receive('b', late, 20_000);
     expect(left()).toBe('k=x');
-    expect(handoff.counters).toMatchObject({ refusals: 1, timeouts: 1, bunchesSent: 2 });
+    expect(handoff.counters).toMatchObject({ refusals: 1, timeouts: 1, batchesSent: 2 });
     expect(sent).toHaveLength(2);
   });
 
@@ -164,7 +164,7 @@ describe('delivery of hints', () => {
   );
 
   test('a hint that is refused alone is set aside, kept, and does not hold up the others', () => {
-    const { store, handoff, sent, reply, left } = byHand({ bunchCount: 4 });
+    const { store, handoff, sent, reply, left } = byHand({ batchCount: 4 });
     for (const key of 'abcdef') store.keepHint('b', item(1, key, 'x'));
     handoff.reachable('b', 0);
     for (let now = 0; now < 30_000; now += 100) {
@@ -181,8 +181,8 @@ describe('delivery of hints', () => {
     expect(sent.length).toBe(tries + 1);
   });
 
-  test('one that is set aside lifts no limit of the bunches after it (each read 51 MB to send half a megabyte)', () => {
-    const { store, handoff, sent, reply } = byHand({ bunchCount: 1 });
+  test('one that is set aside lifts no limit of the batches after it (each read 51 MB to send half a megabyte)', () => {
+    const { store, handoff, sent, reply } = byHand({ batchCount: 1 });
     for (const key of 'ab') store.keepHint('b', item(1, key, 'x'));
     const { hints } = store;
     const limits: (readonly number[])[] = [];
@@ -195,11 +195,11 @@ describe('delivery of hints', () => {
     handoff.receive('b', reply({ status: 'refused', reason: 'corrupt' }), 0);
     handoff.tick(HANDOFF_DEFAULTS.retryAfterMs);
     expect(sent.map(({ message }) => latin1(message.items[0]!.address).slice(2))).toEqual(['a', 'b']);
-    expect(limits).toEqual(sent.map(() => [1, HANDOFF_DEFAULTS.bunchBytes]));
+    expect(limits).toEqual(sent.map(() => [1, HANDOFF_DEFAULTS.batchBytes]));
   });
 
-  test('over a slow link fewer go at a time, until they arrive (the same bunch was sent for ever)', () => {
-    const { store, sent, handoff, reply, left } = byHand({ bunchCount: 16 });
+  test('over a slow link fewer go at a time, until they arrive (the same batch was sent for ever)', () => {
+    const { store, sent, handoff, reply, left } = byHand({ batchCount: 16 });
     for (const key of 'abcdefghijklmnop') store.keepHint('b', item(1, key, 'x'));
     handoff.reachable('b', 0);
     let dueMs = Infinity;
@@ -331,7 +331,7 @@ function pair(options: { seed: number; loss?: number; repetition?: number; hando
 
 describe('handoff between nodes', () => {
   test('transcript: delivery, a crash of the target midway, a hint replaced in flight', () => {
-    const { world, sender, receiver, connect } = pair({ seed: 4, handoff: { bunchCount: 3 } });
+    const { world, sender, receiver, connect } = pair({ seed: 4, handoff: { batchCount: 3 } });
     const script = new Transcript();
     world.onDelivery = (from, to, message) => script.message(world.now, from, to, message);
     const show = (): void => {
@@ -343,11 +343,11 @@ describe('handoff between nodes', () => {
       sender.keepHint('b', item(7, key, 'x'));
     world.run(100);
     show();
-    script.note('b is reachable: the first bunch goes; each is removed once b has stored it.');
+    script.note('b is reachable: the first batch goes; each is removed once b has stored it.');
     connect(true);
     world.run(290);
     show();
-    script.note('b crashes before it answers the second bunch. It stays with a, and goes again when b is back.');
+    script.note('b crashes before it answers the second batch. It stays with a, and goes again when b is back.');
     connect(false);
     world.run(5000);
     show();
@@ -390,7 +390,7 @@ describe('handoff between nodes', () => {
             seed,
             loss: loss / 100,
             repetition: 0.2,
-            handoff: { bunchCount: 3, replyTimeoutMs: 500, retryAfterMsMax: 2000 },
+            handoff: { batchCount: 3, replyTimeoutMs: 500, retryAfterMsMax: 2000 },
           });
           const expected = new MemoryReplicaStore();
           for (const { at, key, letter } of writes) {
@@ -423,7 +423,7 @@ describe('handoff between nodes', () => {
   });
 
   test('options that make no sense are refused', () => {
-    expect(() => resolveHandoffOptions({ bunchCount: 0 })).toThrow(RangeError);
+    expect(() => resolveHandoffOptions({ batchCount: 0 })).toThrow(RangeError);
     expect(() => resolveHandoffOptions({ pauseMs: -1 })).toThrow(RangeError);
     expect(resolveHandoffOptions()).toEqual(HANDOFF_DEFAULTS);
   });

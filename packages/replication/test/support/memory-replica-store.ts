@@ -134,16 +134,16 @@ export class MemoryReplicaStore implements ReplicaStore {
   }
 
   hints(target: NodeId, limit: HintLimits): HintListing {
-    const bunch: Hint[] = [];
+    const batch: Hint[] = [];
     let bytes = 0;
     for (const hint of this.hintsKept) {
       if (hint.target !== target || limit.aside?.has(hint.id)) continue;
       bytes += hint.address.length + hint.record.length;
-      if (bunch.length === limit.count || (bunch.length > 0 && bytes > limit.bytes))
-        return { hints: bunch, complete: false };
-      bunch.push(hint);
+      if (batch.length === limit.count || (batch.length > 0 && bytes > limit.bytes))
+        return { hints: batch, complete: false };
+      batch.push(hint);
     }
-    return { hints: bunch, complete: true };
+    return { hints: batch, complete: true };
   }
 
   removeHints(hints: readonly Hint[], done: (error?: Error) => void): void {
