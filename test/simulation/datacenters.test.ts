@@ -161,7 +161,7 @@ describe('two data centres, 40 ms apart', () => {
     const context = await write('before.');
     expect(context).not.toMatch(/error/);
     silence(us);
-    expect(await write('after.', 'CONTEXT', context)).toMatch(/NOREPLICAS/);
+    expect(await write('after.', 'CONTEXT', context)).toMatch(/UNCERTAIN/);
     await scenario.heal();
   });
 
@@ -173,7 +173,7 @@ describe('two data centres, 40 ms apart', () => {
     await scenario.wait(3000);
     silence(us);
     const client = eu.find((machine) => machine !== first) as Machine;
-    expect(await send(client, 'KVD.WITH', 'DATACENTERS', 'each', 'RPUSH', 'ul', 'a')).toMatch(/NOREPLICAS/);
+    expect(await send(client, 'KVD.WITH', 'DATACENTERS', 'each', 'RPUSH', 'ul', 'a')).toMatch(/UNCERTAIN/);
   });
 
   test('a node that dies with writes from afar loses none of them', async () => {
@@ -230,7 +230,7 @@ test('a strict write is acknowledged once owners of most data centres hold it, n
   expect(context).not.toMatch(/error/);
   scenario.cut([...three, ...others], [...one, first, standIn]);
   await scenario.wait(6000);
-  expect(await write('after.', 'CONTEXT', context)).toMatch(/NOREPLICAS/);
+  expect(await write('after.', 'CONTEXT', context)).toMatch(/UNCERTAIN/);
 });
 
 describe('a data centre', () => {
