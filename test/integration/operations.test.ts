@@ -161,7 +161,9 @@ test('a lone node without one of its tables says how to save the rest, and count
   expect((await run([...fromSources.kvd, ...(advice as string).split(' ')])).code).toBe(7);
   start();
   await ready();
-  const counted = () => ask('DBSIZE\r\nQUIT\r\n');
-  await expect.poll(counted, { timeout: 20_000 }).toBe(':200\r\n+OK\r\n');
+  // Until all keys are counted anew, DBSIZE is refused (it told the part that was counted).
+  let counted = '';
+  await expect.poll(async () => (counted = await ask('DBSIZE\r\nQUIT\r\n'))).not.toContain('counts its keys anew');
+  expect(counted).toBe(':200\r\n+OK\r\n');
   expect((await ask('KEYS *\r\nQUIT\r\n')).startsWith('*200\r\n')).toBe(true);
 });

@@ -768,6 +768,7 @@ export class KvdNode {
       keeper,
       copies,
       isUncounted,
+      isRebuildingCounts: () => counting.isRebuilding,
       countNow: (slot) => counting.countNow(slot),
       rules,
       parts,

@@ -113,7 +113,14 @@ export class KeyCounter {
     const byNode = new Map<string, SlotsOfRun[]>();
     for (const { from, to, row } of runs) {
       const node = row.find((each) => !count.excluded.has(each) && this.#deps.reachable(each));
-      if (node === undefined) return this.#end(count, 'unreachable', `no owner of slots ${from} to ${to} answers`);
+      if (node === undefined) {
+        const why = 'each is away, is being filled, or counts its keys anew; try again';
+        return this.#end(
+          count,
+          'unreachable',
+          `no owner of slots ${from} to ${to} can tell its number of keys: ${why}`,
+        );
+      }
       const asked = byNode.get(node);
       if (asked === undefined) byNode.set(node, [{ from, to }]);
       else asked.push({ from, to });

@@ -62,6 +62,7 @@ export class CountWalk {
   readonly #again = new Set<number>();
   readonly #next: NextStep;
   #isHeld = false;
+  #isRebuilding = false;
 
   constructor(dependencies: CountWalkDependencies) {
     this.#deps = dependencies;
@@ -81,6 +82,7 @@ export class CountWalk {
     for (let slot = 0; slot < again.length * 8; slot++) {
       if (((again[slot >> 3] as number) & (1 << (slot & 7))) !== 0) this.#again.add(slot);
     }
+    this.#isRebuilding = this.#again.size > 0;
     await sums.load(timers);
     keeper.frontier = counted.length === 0 ? undefined : counted;
   }
@@ -90,6 +92,7 @@ export class CountWalk {
    * that relies on the recount.
    */
   recount(slots: Iterable<number>): void {
+    this.#isRebuilding = this.isRebuilding;
     for (const slot of slots) this.#again.add(slot);
     this.#deps.engine.commit(this.#noteAgain(new WriteBatch().useReserve()), 'os', () => {});
     this.wake();
@@ -99,6 +102,11 @@ export class CountWalk {
   set isHeld(isHeld: boolean) {
     this.#isHeld = isHeld;
     if (!isHeld) this.wake();
+  }
+
+  /** Whether a recount that was due at the start still goes on. After a salvage its slots have no counts at all. */
+  get isRebuilding(): boolean {
+    return this.#isRebuilding && this.#again.size > 0;
   }
 
   /** Whether the slot's sums may still include lost records. */

@@ -40,6 +40,8 @@ export interface ReplicaDependencies {
   readonly copies: Copies;
   /** Whether the slot lost records to damage and has not been recounted yet. */
   readonly isUncounted: (slot: number) => boolean;
+  /** Whether the numbers of keys are being rebuilt, and would be far too low. */
+  readonly isRebuildingCounts: () => boolean;
   /** Recounts such a slot, if that is possible right now. */
   readonly countNow: (slot: number) => void;
   readonly keeper: RecordKeeper;

@@ -327,6 +327,7 @@ export class Replica {
       this.counters.otherGeneration++;
       return refusedScan('generation');
     }
+    if (this.#deps.isRebuildingCounts()) return refusedScan('');
     try {
       const { copies } = this.#deps;
       const canTell = ({ from, to }: SlotsOfRun): boolean => this.#own.ownsAll(from, to) && copies.answer(from, to);

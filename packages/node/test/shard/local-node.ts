@@ -264,6 +264,7 @@ export class LocalNode {
       budget,
       copies,
       isUncounted: (slot) => this.counting.isDue(slot),
+      isRebuildingCounts: () => this.counting.isRebuilding,
       countNow: (slot) => this.counting.countNow(slot),
       clock,
       rules: this.rules,
