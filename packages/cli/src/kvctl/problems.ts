@@ -32,7 +32,7 @@ export function findProblems(view: ClusterView): readonly Problem[] {
 
 function datacenterProblem({ name, awayMs = 0 }: RemoteDatacenter): Problem {
   const problem = `no node of the data centre ${name} has been reached from here for ${roughly(awayMs)}`;
-  const advice = `look at the network between the two, and whether its nodes run. Requests that stay in this data centre go on, and what is written waits here for ${name}`;
+  const advice = `look at the network between the two, and whether its nodes run. Requests that stay in this data centre go on, and what is written waits here until the data centre ${name} is back`;
   return { problem, advice };
 }
 
@@ -56,7 +56,8 @@ function clockProblem({ id, host, clockAheadMs = 0 }: MemberStatus): Problem[] {
 
 /** As people say it: 86 400 000 → `24 hours`. */
 export function roughly(milliseconds: number): string {
-  if (milliseconds < 60_000) return `${Math.round(milliseconds / 1000)} seconds`;
+  const seconds = Math.round(milliseconds / 1000);
+  if (milliseconds < 60_000) return `${seconds} second${seconds === 1 ? '' : 's'}`;
   const minutes = milliseconds / 60_000;
   const [amount, unit] =
     minutes < 120 ? [minutes, 'minute'] : minutes < 2880 ? [minutes / 60, 'hour'] : [minutes / 1440, 'day'];
@@ -140,7 +141,7 @@ function damageProblem(id: string, slots: string): Problem {
   const save = '"kvd db repair DIR --salvage --in-place" saves what can be read';
   return {
     problem,
-    advice: `stop ${id} and put a backup in the place of its data directory; without one, ${save}. Its log (data-damaged) names the first and last key`,
+    advice: `stop ${id} and put a backup in the place of its data directory; without one, ${save}. "kvctl locate KEY" tells whether a key is in these slots`,
   };
 }
 

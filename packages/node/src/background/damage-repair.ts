@@ -13,7 +13,7 @@
  */
 import { Buffer } from 'node:buffer';
 import { type Engine, type LostRange, WriteBatch } from '@kvd/lsm';
-import { SLOT_MAX } from '@kvd/replication';
+import { FAMILY, SLOT_MAX } from '@kvd/replication';
 import type { Copies } from '../placement/copies.ts';
 import type { DotIssuer } from '../shard/dot-issuer.ts';
 import { ALL_SLOTS, type CountWalk } from '../shard/count-walk.ts';
@@ -256,8 +256,9 @@ function slotsOf({ gte, lte }: LostRange): SlotRun {
   return { from: slotOfKey(gte), to: slotOfKey(lte) };
 }
 
-/** The client's key, or the name of a slot's entry. The slot in front of it is reported separately. */
+/** The client's key, or '-' for what the node keeps for itself. The slot in front of it is reported separately. */
 function nameOf(key: Uint8Array): string {
+  if (key[NAME_AT - 1] !== FAMILY.records) return '-';
   return Buffer.from(key.subarray(NAME_AT))
     .toString('latin1')
     .replace(/[^\x20-\x7e]+$/, '')

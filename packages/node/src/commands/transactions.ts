@@ -72,7 +72,10 @@ function unwatch({ session, reply }: Call): void {
 export function whyNotInside(row: CommandRow, args: readonly Buffer[]): RespValue | undefined {
   const isElsewhere = keysOf(row, args).length > 0 && !mayRunThere(row);
   if (!isElsewhere && !row.outermost) return undefined;
-  return notAvailable(String(args[0]).toUpperCase(), 'send it before MULTI or behind EXEC', 'in a transaction');
+  const name = String(args[0]).toUpperCase();
+  const advice =
+    name === 'KVD.WITH' ? 'set its options with KVD.SESSION before MULTI' : 'send it before MULTI or after EXEC';
+  return notAvailable(name, advice, 'in a transaction');
 }
 
 interface Queued {
@@ -114,7 +117,7 @@ function exec(call: Call, queued: readonly Queued[], asked: readonly WatchedKey[
       return execPerSlot(call, queued, there);
     const other = watched.find(({ key }) => slotOf(key) !== slot);
     if (other !== undefined) return call.reply(watchedElsewhere(other.key));
-    return call.reply(watched.length === 0 ? SEVERAL_SLOTS : CROSS_SLOT);
+    return call.reply(watched.length === 0 && !there.some(spansSlots) ? SEVERAL_SLOTS : CROSS_SLOT);
   }
   const seen = watched.map(({ key, context }) => {
     const place = { slot: slotOf(key), keyspace: database, generation, subkey: NOTHING };
@@ -136,7 +139,7 @@ function execPerSlot(call: Call, queued: readonly Queued[], there: readonly Queu
   const slots = new Map<number, Queued[]>();
   for (const each of there) {
     const slot = slotOf(each.keys[0] as Buffer);
-    if (each.keys.some((key) => slotOf(key) !== slot)) return call.reply(CROSS_SLOT);
+    if (spansSlots(each)) return call.reply(CROSS_SLOT);
     const others = slots.get(slot);
     if (others === undefined) slots.set(slot, [each]);
     else others.push(each);
@@ -163,6 +166,12 @@ function execPerSlot(call: Call, queued: readonly Queued[], there: readonly Queu
     },
     () => callHere(call, queued, replies),
   );
+}
+
+/** Such a command is refused in a transaction, even with `--transactions per-slot`. */
+function spansSlots({ keys }: Queued): boolean {
+  const slot = slotOf(keys[0] as Buffer);
+  return keys.some((key) => slotOf(key) !== slot);
 }
 
 const SEVERAL_SLOTS = failure(

@@ -119,7 +119,7 @@ const NOT_ACROSS: WriteOutcome = {
   status: 'failed',
   reason: 'rejected',
   detail:
-    'ERR kvd: what collections hold is told by the owners in one data centre, and so are pops, and EXEC behind WATCH; ask with the preset local-quorum',
+    'ERR kvd: what collections hold is told by the owners in one data centre, and so are pops, and EXEC after WATCH; ask with the preset local-quorum',
 };
 /** How long the members have to say whether they may vote. */
 const VOTERS_TELL_MS = 500;

@@ -111,7 +111,7 @@ const NOTHING = Buffer.alloc(0);
 const ZERO = Buffer.alloc(1);
 /** Parts that a command may have in memory. */
 export const GATHERED_MAX = 131_072;
-export const TOO_MANY_TO_GATHER = `ERR kvd: a command that sorts, or puts sets together, or reads behind MULTI, takes at most ${GATHERED_MAX} members, fields and elements; nothing was done`;
+export const TOO_MANY_TO_GATHER = `ERR kvd: a command that sorts, or puts sets together, or reads inside MULTI, takes at most ${GATHERED_MAX} members, fields and elements; nothing was done`;
 /** Parts that the commands of a transaction may go through, all together: about a second's work. */
 const PASSED_IN_ALL = 1_048_576;
 const TOO_MANY_TO_PASS = `ERR kvd: the commands of a transaction can go through ${PASSED_IN_ALL} members, fields and elements at most, all together; nothing was done`;

@@ -302,7 +302,7 @@ describe('MULTI', () => {
   test('a command that cannot be part of it has all of it dropped: behind a SELECT, nothing is written to the wrong database', () => {
     expect(lines('MULTI, SELECT 1, SET e 1, EXEC, GET e')).toEqual([
       '+OK',
-      '-ERR kvd: SELECT is not available in a transaction: send it before MULTI or behind EXEC',
+      '-ERR kvd: SELECT is not available in a transaction: send it before MULTI or after EXEC',
       '+QUEUED',
       '-EXECABORT Transaction discarded because of previous errors.',
       '$-1',
@@ -320,6 +320,10 @@ describe('MULTI', () => {
       '$-1',
       '$-1',
     ]);
+  });
+
+  test('one command on several slots is refused without the advice of per-slot, which would not help', () => {
+    expect(lines('MULTI, MSET a 7 b 7, EXEC').at(-1)).toMatch(/^-CROSSSLOT (?!.*per-slot)/);
   });
 
   test('WATCH: a key that has changed since has nothing done', () => {

@@ -216,9 +216,10 @@ export function describe(state: ClusterState): readonly string[] {
     'KEEPS SLOTS',
     '',
   ];
-  const asking = applicants.map(
-    ({ id, host, port }) => `${id} at ${host}:${port} asks to join: kvctl cluster join ${id}`,
-  );
+  const isStaged = (id: string): boolean => change?.members.some((member) => member.id === id) === true;
+  const asking = applicants
+    .filter(({ id }) => !isStaged(id))
+    .map(({ id, host, port }) => `${id} at ${host}:${port} asks to join: kvctl cluster join ${id}`);
   return [...formatTable([heading, ...rows]), ...asking, ...describeChange(members, change)];
 }
 

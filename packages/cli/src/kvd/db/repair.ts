@@ -110,7 +110,7 @@ function lines(path: string, place: string, report: SalvageReport): readonly str
   const summary = formatFields([
     ['from', path],
     ['saved in', place],
-    ['saved', `${entries} keys, ${formatSize(bytes)}, of ${tablesRead} tables and the logs`],
+    ['saved', `${entries} entries, ${formatSize(bytes)}, of ${tablesRead} tables and the logs`],
     [
       'manifest',
       manifestRead ? 'read' : 'lost: all tables and logs were taken, deleted and replaced values may be back',
