@@ -29,7 +29,7 @@ async function both(type: string, lines: readonly (readonly [string, string] | '
   const run = async (machine: Machine, words: string): Promise<void> => {
     if (words === '') return;
     const reply = await send(machine, ...words.replace('KEY', key).split(' '));
-    expect(reply).not.toMatch(/ERR|WRONGTYPE|DOWN|NOREPLICAS|lost/);
+    expect(reply).not.toMatch(/ERR|WRONGTYPE|DOWN|NOREPLICAS|UNCERTAIN|lost/);
   };
   for (const line of lines) {
     if (line === '=') {

@@ -71,12 +71,17 @@ describe.each([2, 3] as const)('RESP%i', (protocol) => {
       .split(' '),
   );
 
+  /** Any node answers these for the whole cluster. A client that asked all shards would get each key several times. */
+  const OF_WHOLE_CLUSTER = new Set(['keys', 'randomkey']);
+  const ASK_ALL_SHARDS = '2\r\n$25\r\nrequest_policy:all_shards\r\n';
+
   test.each(REDIS_ROWS)('COMMAND INFO and DOCS of %s', (name) => {
     const replyTo = connection(protocol);
     for (const reply of recorded.rows) {
       const [line] = reply;
       if (!line.endsWith(` ${name}`) || (line.includes('DOCS') && OWN_WORDS.has(name))) continue;
-      expect(replyTo(line)).toBe(reply[protocol - 1]);
+      const ofRedis = reply[protocol - 1] as string;
+      expect(replyTo(line)).toBe(OF_WHOLE_CLUSTER.has(name) ? ofRedis.replace(ASK_ALL_SHARDS, '1\r\n') : ofRedis);
     }
   });
 });
