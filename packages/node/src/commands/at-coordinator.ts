@@ -31,6 +31,7 @@ import { Session } from '../sessions/session.ts';
 import { LongRead } from '../shard/long-read.ts';
 import type { OpenRead, OpenReads } from '../shard/open-reads.ts';
 import { PIPELINED, type UnfinishedCommands } from '../shard/replica-contract.ts';
+import { bytesIn } from '../shard/request-budget.ts';
 import { Refused, type Run, TooMuch, type Transaction } from '../shard/transaction.ts';
 import { type Call, type CommandGroup, type CommandRow, isReadOnly, keysOf } from './command-row.ts';
 import { resolve, run } from './dispatch.ts';
@@ -212,8 +213,12 @@ export function commandsAtCoordinator(
       if (name === NEXT_PIECE) return nextPiece(openReads, args);
       if (name === PIPELINED) break;
       const reply = replyTo(transaction, args, { services, session });
-      if (reply instanceof LongRead)
+      if (reply instanceof LongRead) {
+        transaction.budget.lift();
         return inPieces(reply, protocol, (open) => `${services().config.id} ${openReads.put(open)}`);
+      }
+      // A reply is in memory twice: encoded here, and in the message that carries it.
+      transaction.budget.keep(2 * bytesIn(reply));
       writer.write(reply as RespValue, protocol);
       replies.push({ applied: true, value: writer.take() });
     }
@@ -300,7 +305,9 @@ function servicesOver(transaction: Transaction, services: NodeServices): NodeSer
     read: (key: Uint8Array, _consistency: Consistency, done: (outcome: ReadOutcome) => void) => {
       const isEmptied = transaction.valueOf(key)?.collection === 'mark' && transaction.typeOf(key) === undefined;
       const record = isEmptied ? undefined : transaction.recordOf(key);
-      done({ status: 'ok', record: record && encodeRecord(record), answered: 1, degraded: false });
+      const bytes = record && encodeRecord(record);
+      transaction.budget.borrow(bytes?.length ?? 0);
+      done({ status: 'ok', record: bytes, answered: 1, degraded: false });
     },
     write: (
       key: Uint8Array,

@@ -43,10 +43,11 @@ function bitAt(bytes: Buffer, at: number): number {
   return ((bytes[at >>> 3] ?? 0) >> (7 - (at & 7))) & 1;
 }
 
+/** A copy that may be changed, with zeros added up to `bits`. */
 function longEnough({ valueBytesMax }: Transaction, bytes: Buffer, bits: number): Buffer {
   const length = Math.ceil(bits / 8);
   if (length > valueBytesMax) throw new Refused(errorOf(resultTooLarge(valueBytesMax)) as string);
-  return length <= bytes.length ? bytes : Buffer.concat([bytes, Buffer.alloc(length - bytes.length)]);
+  return Buffer.concat([bytes], Math.max(length, bytes.length));
 }
 
 function setBitAt(bytes: Buffer, at: number, bit: number): void {
@@ -59,8 +60,7 @@ const setbit: Run = (transaction, args) => {
   const at = offsetOf(args[2]);
   const bit = String(args[3]);
   if (bit !== '0' && bit !== '1') throw new Refused('ERR bit is not an integer or out of range');
-  const before = Buffer.from(stringAt(transaction, args[1]));
-  const bytes = longEnough(transaction, before, at + 1);
+  const bytes = longEnough(transaction, stringAt(transaction, args[1]), at + 1);
   const old = bitAt(bytes, at);
   setBitAt(bytes, at, Number(bit));
   store(transaction, args[1] as Buffer, bytes, 'keep');
@@ -118,6 +118,7 @@ const bitcount: Run = (transaction, args) => {
   let ones = 0;
   for (; count > 0 && first % 8 !== 0; first++, count--) ones += bitAt(bytes, first);
   const whole = bytes.subarray(first >>> 3, (first + count) >>> 3);
+  transaction.budget.work(2 * whole.length);
   const words = wordsOf(whole, whole.length);
   for (let i = 0; i < words.length; i++) ones += onesIn(words[i] as number);
   for (first += whole.length * 8, count -= whole.length * 8; count > 0; first++, count--) ones += bitAt(bytes, first);
@@ -148,6 +149,8 @@ const bitpos: Run = (transaction, args) => {
   if (args[5] !== undefined && readInt64(args[3] as Buffer) !== undefined) unitOf(args[5]);
   const { first, count } = args.length === 3 ? { first: 0, count: bytes.length * 8 } : bitsOf(bytes, args, 3);
   const end = first + count;
+  // Comparing is faster than copying.
+  transaction.budget.work(count / 8 / 4);
   for (let at = first; at < end; at++) {
     if (at % 8 === 0) at = 8 * byteWith(bit, bytes, at / 8, Math.floor(end / 8));
     if (at < end && bitAt(bytes, at) === bit) return at;
@@ -176,7 +179,8 @@ const bitop: Run = (transaction, args) => {
   if (how === undefined && name !== 'NOT') throw new Refused(SYNTAX);
   if (name === 'NOT' && args.length !== 4) throw new Refused('ERR BITOP NOT must be called with a single source key.');
   const sources = args.slice(3).map((key) => stringAt(transaction, key));
-  const length = Math.max(...sources.map((bytes) => bytes.length));
+  const length = sources.reduce((most, bytes) => Math.max(most, bytes.length), 0);
+  transaction.budget.work(2 * length * sources.length);
   const target = args[2] as Buffer;
   if (length === 0) {
     transaction.delete(target);
@@ -238,7 +242,8 @@ function bitfield(isReadOnly: boolean): Run {
     let overflow = 'WRAP';
     const steps: (() => RespValue)[] = [];
     let bytes: Buffer = NOTHING;
-    let isChanged = false;
+    /** The end of the last field that is written. A value that does not fit makes the string grow, too. */
+    let endBits = 0;
     for (let i = 2; i < args.length; ) {
       const name = optionName(args[i] as Buffer);
       if (name === 'OVERFLOW' && args[i + 1] !== undefined) {
@@ -260,10 +265,8 @@ function bitfield(isReadOnly: boolean): Run {
       const given = readInt64(args[i + 3] as Buffer);
       if (given === undefined) throw new Refused(NOT_AN_INTEGER);
       const how = overflow;
+      endBits = Math.max(endBits, at + type.bits);
       steps.push(() => {
-        bytes = longEnough(transaction, bytes, at + type.bits);
-        // A value that does not fit is not written, but the string still grows as if it were.
-        isChanged = true;
         const old = readField(bytes, at, type);
         // As in Redis, a value for an unsigned field is read as unsigned, so -1 is too large and not too small.
         const set = type.isSigned ? given : BigInt.asUintN(64, given);
@@ -275,9 +278,9 @@ function bitfield(isReadOnly: boolean): Run {
       i += 4;
     }
     bytes = stringAt(transaction, args[1]);
-    if (!isReadOnly) bytes = Buffer.from(bytes);
+    if (endBits > 0) bytes = longEnough(transaction, bytes, endBits);
     const replies = steps.map((step) => step());
-    if (isChanged) store(transaction, args[1] as Buffer, bytes, 'keep');
+    if (endBits > 0) store(transaction, args[1] as Buffer, bytes, 'keep');
     return replies;
   };
 }

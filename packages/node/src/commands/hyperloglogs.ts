@@ -26,6 +26,8 @@ const REGISTERS = 2 ** INDEX_BITS;
 const RANK_BITS = 64 - INDEX_BITS;
 const REGISTER_BITS = 6;
 const VALUE_BYTES = HEADER_BYTES + (REGISTERS * REGISTER_BITS) / 8;
+/** For the budget: the work of unpacking a sketch, merging it and packing it again. */
+const SKETCH_WORK_BYTES = 6 * REGISTERS;
 const SEED = 0xadc83b19n;
 const ALPHA = 0.7213475204444817;
 const NO_SKETCH = 'WRONGTYPE Key is not a valid HyperLogLog string value.';
@@ -41,6 +43,7 @@ function registersAt(transaction: Transaction, key: Buffer | undefined): Registe
   for (const { bytes, collection } of values) {
     if (collection === 'mark') throw new Refused(WRONG_TYPE);
     if (!isSketch(bytes)) throw new Refused(NO_SKETCH);
+    transaction.budget.work(SKETCH_WORK_BYTES);
     merge(all, unpacked(bytes));
   }
   return all;

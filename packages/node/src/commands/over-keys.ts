@@ -3,7 +3,8 @@
  * different slots. In a transaction all keys are in one slot and are read there.
  */
 import { Buffer } from 'node:buffer';
-import { collectPieces, isFailure, isInPieces, type RespValue } from '../resp/value.ts';
+import { REPLY_BYTES_MAX } from '../resp/limits.ts';
+import { collectPieces, isFailure, isInPieces, type RespValue, TOO_LARGE_TO_COLLECT } from '../resp/value.ts';
 import { LongRead } from '../shard/long-read.ts';
 import { GATHERED_MAX, Refused, type Run, TOO_MANY_TO_GATHER } from '../shard/transaction.ts';
 import { REST_LOST, runThere } from './at-coordinator.ts';
@@ -78,12 +79,11 @@ export function overKeys(
         return call.reply({ kind: 'error', text: error.message });
       }
       const all = keys(args);
-      let gathered = 0;
-      const take = (count: number): boolean => (gathered += count) <= GATHERED_MAX;
+      const room = { items: GATHERED_MAX, bytes: REPLY_BYTES_MAX };
       scatter<readonly Buffer[]>(
         call.services.budget,
         all.length,
-        (i, settled) => readThere(call, read(all[i] as Buffer), take, settled),
+        (i, settled) => readThere(call, read(all[i] as Buffer), room, settled),
         (found, failed) => call.reply(failed ?? tell(found as readonly (readonly Buffer[])[], args)),
       );
     },
@@ -94,11 +94,11 @@ function itemsOf(reply: ReturnType<Run>): unknown {
   return typeof reply === 'object' && reply !== null && 'kind' in reply && reply.kind === 'set' ? reply.items : reply;
 }
 
-/** `take` returns false if `count` more items would take too much memory. */
+/** `room`: what all keys of the command may still take together. */
 function readThere(
   call: Call,
   args: readonly Buffer[],
-  take: (count: number) => boolean,
+  room: { items: number; bytes: number },
   done: (found: readonly Buffer[] | undefined, failed?: RespValue) => void,
 ): void {
   const { services, session, protocol, overrides } = call;
@@ -117,14 +117,20 @@ function readThere(
     const { bytes } = value as { readonly bytes: Uint8Array };
     if (bytes[0] === MINUS) return reply(value);
     const source = bufferOf(bytes);
-    if (!take(Number(source.toString('latin1', 1, source.indexOf(LF) - 1)))) {
+    room.items -= Number(source.toString('latin1', 1, source.indexOf(LF) - 1));
+    if (room.items < 0) {
       if (isInPieces(value)) value.rest.drop();
       return reply({ kind: 'error', text: TOO_MANY_TO_GATHER });
     }
-    if (!isInPieces(value)) return done(bulkStrings(source));
-    collectPieces(value, (whole) =>
-      whole === undefined ? reply(REST_LOST) : done(bulkStrings(bufferOf((whole as typeof value).bytes))),
-    );
+    if (!isInPieces(value)) {
+      room.bytes -= source.length;
+      return room.bytes < 0 ? reply(TOO_LARGE_TO_COLLECT) : done(bulkStrings(source));
+    }
+    const collected = (whole: RespValue | undefined): void => {
+      if (whole === undefined || isFailure(whole)) return reply(whole ?? REST_LOST);
+      done(bulkStrings(bufferOf((whole as typeof value).bytes)));
+    };
+    collectPieces(value, collected, room);
   });
 }
 

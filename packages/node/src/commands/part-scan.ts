@@ -17,6 +17,11 @@ import { NOT_AN_INTEGER, SYNTAX } from './refusals.ts';
 const COUNT_DEFAULT = 10;
 /** A collection up to this size is returned in one reply, as Redis does for its compact collections. */
 const AT_ONCE_MAX = 512;
+/** A page ends after this many bytes and steps of matching, whatever COUNT says. Each part counts PART_BYTES more. */
+const PAGE_BYTES = 16 * 1024 * 1024;
+const PART_BYTES = 128;
+/** For the budget: the work of one step of matching. */
+const STEP_BYTES = 4;
 const MARKS_MAX = 4096;
 const TWO_20 = 2 ** 20;
 
@@ -54,10 +59,16 @@ export function scanParts(collection: Collection, args: readonly Buffer[]): Part
   const isSmall = collection.size <= AT_ONCE_MAX;
   const parts: Part[] = [];
   let seen = 0;
+  let pageBytes = 0;
   let last: Buffer | undefined;
-  for (const part of collection.parts({ from: isSmall ? undefined : placeOf(collection, cursor) })) {
-    if (!isSmall && seen === count) return { cursor: remember(collection, last as Buffer), parts };
+  for (const part of collection.parts({ from: placeOf(collection, cursor) })) {
+    const isFull = (!isSmall && seen === count) || pageBytes >= PAGE_BYTES;
+    if (isFull) return { cursor: remember(collection, last as Buffer), parts };
     seen++;
+    // A match takes at most one step for each pair of characters.
+    const bytes = PART_BYTES + part.value.bytes.length + part.name.length * (1 + (match?.length ?? 0));
+    collection.transaction.budget.work(STEP_BYTES * bytes);
+    pageBytes += bytes;
     last = part.name;
     if (isWanted(part)) parts.push(part);
   }

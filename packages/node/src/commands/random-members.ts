@@ -1,6 +1,6 @@
 /** HRANDFIELD, SRANDMEMBER, SPOP and ZRANDMEMBER: random parts of a collection. */
 import type { RespValue } from '../resp/value.ts';
-import { begun, inSlices, type LongReadOptions } from '../shard/long-read.ts';
+import { allIfSmall, begun, inSlices, type LongReadOptions } from '../shard/long-read.ts';
 import { type Collection, type Part, Refused, type Run, type Transaction } from '../shard/transaction.ts';
 
 /** The most parts drawn in a transaction, where all replies stay in memory until it ends. */
@@ -32,7 +32,7 @@ function* drawn(
   if (count > few) return yield* sampled(transaction, collection, count);
   const { size } = collection;
   if (count >= size) return yield* collection.parts();
-  const all = size <= SMALL && Math.abs(count) > MANY ? [...collection.parts()] : undefined;
+  const all = size <= SMALL && Math.abs(count) > MANY ? allIfSmall(collection.parts()) : undefined;
   const at = (place: number): Part | undefined => (all === undefined ? collection.at(place) : all[place]);
   // Expired parts are still counted for a while, so the last positions may be empty.
   let most = size;

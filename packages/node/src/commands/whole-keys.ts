@@ -16,6 +16,10 @@ import { NOT_AN_INTEGER, SYNTAX, WRONG_TYPE } from './refusals.ts';
 import { valueTooLarge } from './reply-errors.ts';
 
 const NOTHING = Buffer.alloc(0);
+/** For the budget of SORT: the work of one lookup, the memory of one result, and how often a weight is compared. */
+const LOOK_UP_BYTES = 1024;
+const FOUND_BYTES = 128;
+const COMPARISONS = 16;
 const NO_KEY = 'ERR no such key';
 
 function rename(isForNew: boolean): Run {
@@ -170,6 +174,7 @@ function readSort(args: readonly Buffer[]): SortWanted {
  * the sorted key is searched.
  */
 function lookUp(transaction: Transaction, pattern: Buffer, element: Buffer): Buffer | undefined {
+  transaction.budget.work(LOOK_UP_BYTES + 4 * (pattern.length + element.length));
   const text = pattern.toString('latin1');
   if (text === '#') return element;
   const star = text.indexOf('*');
@@ -184,7 +189,7 @@ function lookUp(transaction: Transaction, pattern: Buffer, element: Buffer): Buf
   const value = isField
     ? transaction.collection(name, 'hash').get(Buffer.from(field, 'latin1'))
     : transaction.valueOf(name);
-  return value && Buffer.from(value.bytes);
+  return value && Buffer.from(value.bytes.buffer, value.bytes.byteOffset, value.bytes.length);
 }
 
 const sort: Run = (transaction, args) => {
@@ -196,6 +201,7 @@ const sort: Run = (transaction, args) => {
   const { offset = 0, count = -1 } = wanted.limit ?? {};
   const first = Math.max(0, offset);
   const shown = sorted.slice(first, count < 0 ? undefined : first + count);
+  transaction.budget.borrow(FOUND_BYTES * shown.length * wanted.gets.length);
   const found =
     wanted.gets.length === 0
       ? shown
@@ -230,6 +236,7 @@ function order(transaction: Transaction, elements: readonly Buffer[], wanted: So
   if (by !== undefined && !by.includes('*')) return isDescending ? [...elements].reverse() : elements;
   const weighed = elements.map((element) => {
     const weight = by === undefined ? element : lookUp(transaction, by, element);
+    transaction.budget.work(COMPARISONS * (weight?.length ?? 0));
     if (isAlphabetic) return { element, weight: weight ?? NOTHING, number: 0 };
     return { element, weight: NOTHING, number: numberIn(weight?.toString('latin1') ?? '') };
   });

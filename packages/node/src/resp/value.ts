@@ -6,6 +6,7 @@
  * and all else says its kind. RESP3 has every kind; RESP2 gets the older spelling (resp/encoder.ts).
  */
 import { Buffer } from 'node:buffer';
+import { REPLY_BYTES_MAX } from './limits.ts';
 
 export type RespValue =
   | number
@@ -47,18 +48,32 @@ export function isInPieces(value: RespValue): value is ValueInPieces {
   return typeof value === 'object' && value !== null && 'kind' in value && value.kind === 'pieces';
 }
 
-/** Collects all pieces into one reply; undefined if the rest was lost. */
+export const TOO_LARGE_TO_COLLECT = failure(
+  `ERR kvd: a command that puts sets together, or reads inside MULTI, takes at most ${REPLY_BYTES_MAX / 2 ** 20} MB; nothing was done`,
+);
+
+/**
+ * Collects all pieces into one reply; undefined if the rest was lost. `room` is used up by the pieces, and several
+ * replies may share it. Without room, the rest is dropped and the reply is TOO_LARGE_TO_COLLECT.
+ */
 export function collectPieces(
   { bytes, rest }: ValueInPieces,
   done: (whole: RespValue | undefined) => void,
-  before: readonly Uint8Array[] = [],
+  room = { bytes: REPLY_BYTES_MAX },
 ): void {
-  const pieces = [...before, bytes];
-  if (rest.isOver) return done({ kind: 'encoded', bytes: Buffer.concat(pieces) });
-  rest.next((piece) => {
-    if (piece === undefined) done(undefined);
-    else collectPieces({ kind: 'pieces', bytes: piece, rest }, done, pieces);
-  });
+  const pieces: Uint8Array[] = [];
+  const take = (piece: Uint8Array | undefined): void => {
+    if (piece === undefined) return done(undefined);
+    room.bytes -= piece.length;
+    if (room.bytes < 0) {
+      if (!rest.isOver) rest.drop();
+      return done(TOO_LARGE_TO_COLLECT);
+    }
+    pieces.push(piece);
+    if (rest.isOver) done({ kind: 'encoded', bytes: Buffer.concat(pieces) });
+    else rest.next(take);
+  };
+  take(bytes);
 }
 
 export function isArray(value: RespValue): value is readonly RespValue[] {

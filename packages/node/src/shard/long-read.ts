@@ -8,12 +8,14 @@
 import { Buffer } from 'node:buffer';
 import { RespWriter, type RespProtocol } from '../resp/encoder.ts';
 import { mapOf, type RespValue, setOf } from '../resp/value.ts';
+import { bytesIn } from './request-budget.ts';
 import type { Collection, Part } from './transaction.ts';
 
-/** A collection with fewer parts than this is returned in one piece. */
+/** A collection with fewer parts than this is returned in one piece, unless they are large. */
 const LONG = 1024;
 const ITEMS_AT_ONCE = 64;
 const PIECE_BYTES = 256 * 1024;
+const SMALL_BYTES = 8 * PIECE_BYTES;
 
 /** `pairs`: arrays of two in RESP3, one flat array in RESP2. `one`: the value of the only item. */
 type Shape = 'array' | 'set' | 'map' | 'pairs' | 'one';
@@ -149,15 +151,29 @@ export function begun<Item>(items: Iterable<Item>): Iterator<Item> {
 /** The reply of a command that may return many parts: a plain value if it is small, otherwise a LongRead. */
 export function inSlices<Item>(collection: Collection, options: LongReadOptions<Item>): RespValue | LongRead<Item> {
   const isLong = collection.size >= LONG || (options.count ?? 0) >= LONG;
-  if (collection.mayBeLong && isLong) return new LongRead(options);
   const { shape, items, tell } = options;
-  const told = collection.transaction.gather(present(items())).map(tell);
+  const { transaction, mayBeLong } = collection;
+  const few = mayBeLong && !isLong ? allIfSmall(present(items())) : undefined;
+  if (mayBeLong && few === undefined) return new LongRead(options);
+  const told = (few ?? transaction.gather(present(items()))).map(tell);
   const pairs = told.map(([first = null, second = null]) => [first, second] as const);
   if (shape === 'map') return mapOf(pairs);
   if (shape === 'pairs') return { kind: 'pairs', pairs };
   const values = told.map(([value]) => value as RespValue);
   if (shape === 'one') return values[0] as RespValue;
   return shape === 'set' ? setOf(values) : values;
+}
+
+/** All items, unless together they are more than a few pieces. */
+export function allIfSmall<Item>(items: Iterable<Item>): Item[] | undefined {
+  const all: Item[] = [];
+  let bytes = 0;
+  for (const item of items) {
+    bytes += bytesIn(item);
+    if (bytes > SMALL_BYTES) return undefined;
+    all.push(item);
+  }
+  return all;
 }
 
 function* present<Item>(items: Iterable<Item | undefined>): Generator<Item> {

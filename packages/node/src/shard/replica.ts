@@ -69,6 +69,7 @@ import { HeldRecords } from './held-records.ts';
 import { addressProblem, isCurrent } from './known-address.ts';
 import type { KnownRecords } from './record-keeper.ts';
 import { hasMark, removedIn } from './part-ledger.ts';
+import { UNLIMITED, WORK_BYTES_MAX } from './request-budget.ts';
 import { type ScanRange, scanRecords } from './record-scan.ts';
 import { type Changed, DELETE_HELD, Refused, StillCounting, Transaction } from './transaction.ts';
 import {
@@ -92,6 +93,12 @@ import {
 const PIPELINED_CHANGES_MAX = 1000;
 /** The most parts that a group of pipelined writes may visit. A single command can visit more, in slices. */
 const PIPELINED_PASSED_MAX = 5000;
+/** The work that they may do together: some milliseconds. */
+const PIPELINED_WORK_BYTES_MAX = 32 * 1024 * 1024;
+/** The memory of a request grows with the records that it may write: 128 MiB by default. */
+const MEMORY_BYTES_PER_CHANGE = 4096;
+/** A command on the largest value must fit: it is read, changed, written and answered. */
+const VALUES_IN_MEMORY = 5;
 
 const NOTHING = Buffer.alloc(0);
 
@@ -507,7 +514,11 @@ export class Replica {
     const [stable, nowMs] = [this.#deps.stable(), clock.wallMs()];
     const known = { engine, parts, rules, stamp, own: this.#own, stable, clock, nowMs };
     const isUncounted = this.#deps.isUncounted(slot);
-    const transaction = new Transaction({ ...known, valueBytesMax, changesMax, passedMax, isUncounted }, request);
+    const memoryBytes = Math.max(changesMax * MEMORY_BYTES_PER_CHANGE, VALUES_IN_MEMORY * valueBytesMax);
+    const workBytes = isJoined ? PIPELINED_WORK_BYTES_MAX : WORK_BYTES_MAX;
+    const limits = operation.type === 'commands' ? { memoryBytes, workBytes } : UNLIMITED;
+    const most = { valueBytesMax, changesMax, passedMax, limits };
+    const transaction = new Transaction({ ...known, ...most, isUncounted }, request);
     return transaction;
   }
 

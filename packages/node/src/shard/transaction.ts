@@ -80,6 +80,7 @@ import {
 } from './part-ledger.ts';
 import type { PartOrder } from './part-order.ts';
 import type { RecordRules } from './record-rules.ts';
+import { type BudgetLimits, bytesIn, RequestBudget } from './request-budget.ts';
 
 /** Why a command was not run: the error for its client. */
 export class Refused extends Error {
@@ -93,6 +94,8 @@ export class Refused extends Error {
 
 /** The request is more than the node can do in one go. None of it takes effect, not even its earlier commands. */
 export class TooMuch extends Refused {}
+
+const tooMuch = (text: string): TooMuch => new TooMuch(text);
 
 /** The command must count many parts before it can answer. Some are counted now; it is run again from the start. */
 export class StillCounting extends Error {}
@@ -128,6 +131,8 @@ const REMOVED_AT_ONCE = 512;
 const NAMED_AT_ONCE = 64;
 /** Deleting a collection with more parts than this does not look for counters in it. */
 const COUNTERS_MAX = 256;
+/** What a record that was looked at takes in the heap, beside its bytes. */
+const TOUCHED_BYTES = 1280;
 const TWO_21 = 2 ** 21;
 const TWO_53 = 2 ** 53;
 const NO_DEADLINES: LiveValue['deadlines'] = [];
@@ -148,6 +153,7 @@ export interface TransactionDependencies {
   readonly passedMax?: number | undefined;
   /** Records that one request may write. */
   readonly changesMax: number;
+  readonly limits: BudgetLimits;
   /** The slot's collection summaries may include parts lost to damage, or miss parts that have arrived since. */
   readonly isUncounted: boolean;
 }
@@ -197,6 +203,8 @@ interface Touched {
    * there is one, living too long is the smaller harm.
    */
   isFoundEmpty?: boolean;
+  /** The bytes of the values that this transaction has written here last. */
+  writtenBytes?: number;
   /** For a key: its mark does not name the changed parts yet. */
   hasUnnamedParts?: boolean;
   /** For a key: the dots removed with its collection, cached for one state of the record. */
@@ -205,6 +213,8 @@ interface Touched {
 
 export class Transaction {
   readonly nowMs: number;
+  /** Throws TooMuch above its limits. */
+  readonly budget: RequestBudget;
   readonly #deps: TransactionDependencies;
   readonly #request: CoordinateRequest;
   readonly #seen = new Map<string, Uint8Array[]>();
@@ -227,6 +237,7 @@ export class Transaction {
     this.#deps = dependencies;
     this.#request = request;
     this.nowMs = dependencies.nowMs;
+    this.budget = new RequestBudget(dependencies.limits, tooMuch);
     for (const record of request.seen) {
       for (const item of itemsOf({ address: request.address, record })) {
         const name = nameOf(item.address);
@@ -257,6 +268,11 @@ export class Transaction {
   get isLoneRead(): boolean {
     const { operation } = this.#request;
     return operation.type === 'commands' && operation.isReadOnly && operation.commands.length === 1;
+  }
+
+  get hasSeveralCommands(): boolean {
+    const { operation } = this.#request;
+    return operation.type === 'commands' && operation.commands.length > 1;
   }
 
   /** Whether the first command has changed nothing yet, so that it can cheaply be run again from the start. */
@@ -295,6 +311,7 @@ export class Transaction {
     const all: Item[] = [];
     for (const part of parts) {
       if (++this.#gathered > GATHERED_MAX) throw new TooMuch(TOO_MANY_TO_GATHER);
+      this.budget.borrow(bytesIn(part));
       all.push(part);
     }
     this.passes(all.length);
@@ -303,8 +320,7 @@ export class Transaction {
 
   /** Counts visited parts against the limit, because a transaction blocks all other clients. Throws TooMuch. */
   passes(parts: number): void {
-    const { operation } = this.#request;
-    if (operation.type !== 'commands' || operation.commands.length === 1) return;
+    if (!this.hasSeveralCommands) return;
     this.#passed += parts;
     if (this.#passed > (this.#deps.passedMax ?? PASSED_IN_ALL)) throw new TooMuch(TOO_MANY_TO_PASS);
   }
@@ -327,6 +343,7 @@ export class Transaction {
     } finally {
       this.#written = new Set();
       this.#commands++;
+      this.budget.endCommand();
     }
   }
 
@@ -483,6 +500,7 @@ export class Transaction {
     const { own, rules } = this.#deps;
     const key = isPart(address) ? this.#touch(keyAddressOf(address)) : undefined;
     const held = own.held(address, true);
+    this.budget.keep(TOUCHED_BYTES + address.length + (held?.length ?? 0));
     const mine = held && rules.reduce(address, own.decode(address, held));
     const before = mine && (this.#present(mine) ?? (this.ledger.needsKey(address, mine) ? mine : undefined));
     let record = this.notRunAgain(address, before);
@@ -683,6 +701,11 @@ export class Transaction {
 
   #set(touched: Touched, record: DottedRecord): void {
     const before = touched.record;
+    const bytes = record.values.reduce((sum, value) => sum + (value.bytes?.length ?? 0), 0);
+    this.budget.keep(bytes - (touched.writtenBytes ?? 0));
+    // The value was copied and summed.
+    this.budget.work(2 * bytes);
+    touched.writtenBytes = bytes;
     this.#undo.push({ touched, record: before });
     touched.record = record;
     if (touched.key === undefined) return;
@@ -1053,7 +1076,9 @@ export class Collection {
       names === undefined ? cursor.next() : seekLast(cursor, prefix.subarray(0, typeAt), names);
     const isPlain = removed.isEmpty && reruns.size === 0;
     let passed = 0;
+    const budget = this.transaction.hasSeveralCommands ? this.transaction.budget : undefined;
     for (let isFirst = end !== undefined; next(); ) {
+      budget?.work(cursor.valueView.length);
       const bytes = isPlain && !isFirst ? plainValue(cursor.valueView, 'part') : undefined;
       if (bytes !== undefined) {
         yield {

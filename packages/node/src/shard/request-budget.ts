@@ -1,0 +1,84 @@
+/**
+ * Limits what the commands of one request may take at their coordinator, where they run in one go. A few words can ask
+ * for gigabytes: `HMGET h f f f …` names one large value many times, and each SETBIT of a transaction writes the whole
+ * string again. So memory and work are counted while the commands run. Above a limit the whole request is refused, and
+ * none of it takes effect.
+ *
+ * Work is counted in bytes copied. Other work is converted by its measured time, at about one byte per nanosecond.
+ */
+
+const MEBIBYTE = 1024 * 1024;
+/** About a second. */
+export const WORK_BYTES_MAX = 1024 * MEBIBYTE;
+/** What any value in a reply or a list takes, beside its bytes. */
+const ITEM_BYTES = 8;
+
+export interface BudgetLimits {
+  readonly memoryBytes: number;
+  readonly workBytes: number;
+}
+
+export const UNLIMITED: BudgetLimits = { memoryBytes: Infinity, workBytes: Infinity };
+
+export class RequestBudget {
+  readonly #refusal: (text: string) => Error;
+  #limits: BudgetLimits;
+  #keptBytes = 0;
+  #commandBytes = 0;
+  #workBytes = 0;
+
+  /** `refusal` makes the error that is thrown above a limit. */
+  constructor(limits: BudgetLimits, refusal: (text: string) => Error) {
+    this.#refusal = refusal;
+    this.#limits = limits;
+  }
+
+  /** Counts memory that is needed until the request ends; a negative number gives some back. */
+  keep(bytes: number): void {
+    this.#keptBytes += bytes;
+    this.#checkMemory();
+  }
+
+  /** Counts memory that is needed until the current command ends, and the work of filling it. */
+  borrow(bytes: number): void {
+    this.#commandBytes += bytes;
+    this.#checkMemory();
+    this.work(bytes);
+  }
+
+  endCommand(): void {
+    this.#commandBytes = 0;
+  }
+
+  /** Call it before the work is done. */
+  work(bytes: number): void {
+    this.#workBytes += bytes;
+    if (this.#workBytes <= this.#limits.workBytes) return;
+    throw this.#refusal(
+      'ERR kvd: this command, or transaction, would keep other clients waiting for too long; send it in smaller parts; nothing was done',
+    );
+  }
+
+  /** Ends all limits: the rest of the reply is made in pieces, between which others are served. */
+  lift(): void {
+    this.#limits = UNLIMITED;
+  }
+
+  #checkMemory(): void {
+    const { memoryBytes } = this.#limits;
+    if (this.#keptBytes + this.#commandBytes <= memoryBytes) return;
+    const most = `${Math.floor(memoryBytes / MEBIBYTE)} MB`;
+    throw this.#refusal(
+      `ERR kvd: a command, or a transaction, can take at most ${most} here for what it reads, writes and answers; send it in smaller parts; nothing was done`,
+    );
+  }
+}
+
+/** About how many bytes a reply or a part holds. A buffer counts each time it occurs. O(values in it). */
+export function bytesIn(value: unknown): number {
+  if (value instanceof Uint8Array || typeof value === 'string') return value.length + ITEM_BYTES;
+  if (typeof value !== 'object' || value === null) return ITEM_BYTES;
+  let bytes = 0;
+  for (const each of Array.isArray(value) ? value : Object.values(value)) bytes += bytesIn(each);
+  return bytes;
+}
