@@ -14,7 +14,7 @@ interface Flag {
   readonly choices: readonly string[];
 }
 
-interface Entry {
+interface CompletedCommand {
   readonly name: string;
   readonly description: string;
   readonly flags: readonly Flag[];
@@ -30,7 +30,7 @@ export function completionScript(program: Command, shell: Shell): string {
   return scripts[shell](name, entries, common);
 }
 
-function entryOf(command: Command): Entry {
+function entryOf(command: Command): CompletedCommand {
   return {
     name: command.name(),
     description: command.description(),
@@ -69,7 +69,7 @@ function words(flags: readonly Flag[]): string {
 }
 
 /** The command is the first word that is no flag and no flag's value. */
-function bashScript(name: string, entries: readonly Entry[], common: readonly Flag[]): string {
+function bashScript(name: string, entries: readonly CompletedCommand[], common: readonly Flag[]): string {
   const cases = entries.map(
     (entry) => `    ${entry.name}) words="${[words(entry.flags), ...entry.choices].join(' ')}" ;;`,
   );
@@ -101,7 +101,7 @@ function bashScript(name: string, entries: readonly Entry[], common: readonly Fl
   ].join('\n');
 }
 
-function zshScript(name: string, entries: readonly Entry[], common: readonly Flag[]): string {
+function zshScript(name: string, entries: readonly CompletedCommand[], common: readonly Flag[]): string {
   const flagSpec = ({ short, long, description, takesValue, choices }: Flag) => {
     const names = short === undefined ? long : `{${short},${long}}`;
     const values = choices.length === 0 ? '' : `(${choices.join(' ')})`;
@@ -136,7 +136,7 @@ function zshText(text: string): string {
   return text.replaceAll("'", "'\\''").replace(/[[\]:]/g, '\\$&');
 }
 
-function fishScript(name: string, entries: readonly Entry[], common: readonly Flag[]): string {
+function fishScript(name: string, entries: readonly CompletedCommand[], common: readonly Flag[]): string {
   const flagLine = (condition: string, { short, long, description, takesValue, choices }: Flag) =>
     [
       `complete -c ${name} -f${condition}`,
@@ -145,7 +145,7 @@ function fishScript(name: string, entries: readonly Entry[], common: readonly Fl
       choices.length === 0 ? '' : ` -a '${choices.join(' ')}'`,
       ` -d '${fishText(description)}'`,
     ].join('');
-  const ofCommand = ({ name: command, description, flags, choices }: Entry) => {
+  const ofCommand = ({ name: command, description, flags, choices }: CompletedCommand) => {
     const inside = ` -n '__${name}_is ${command}'`;
     const own = flags.filter(({ long }) => !common.some((flag) => flag.long === long));
     return [

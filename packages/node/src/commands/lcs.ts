@@ -10,7 +10,8 @@ import { NOT_AN_INTEGER, SYNTAX } from './refusals.ts';
 
 /** The limit on the product of both lengths: about 20 ms of work, during which nobody else is served. */
 const CELLS_MAX = 2 ** 22;
-const CELL_BYTES = Uint32Array.BYTES_PER_ELEMENT;
+/** For the budget: the work of one cell. */
+const CELL_WORK_BYTES = 16;
 const NOTHING = Buffer.alloc(0);
 
 function stringAt(transaction: Transaction, key: Buffer | undefined): Buffer {
@@ -78,7 +79,7 @@ const lcs: Run = (transaction, args) => {
     throw new Refused('ERR If you want both the length and indexes, please just use IDX.');
   if (a.length * b.length > CELLS_MAX)
     throw new Refused(`ERR kvd: the lengths of the strings, multiplied, exceed ${CELLS_MAX}`);
-  transaction.budget.borrow(CELL_BYTES * (a.length + 1) * (b.length + 1));
+  transaction.budget.work(CELL_WORK_BYTES * (a.length + 1) * (b.length + 1));
   const lengths = new CommonLengths(a, b);
   const length = lengths.at(a.length, b.length);
   if (tellsLength) return length;

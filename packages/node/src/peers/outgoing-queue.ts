@@ -14,7 +14,7 @@ const CONTROL_FRAMES_MAX = 64;
 /** Bytes of short messages that go into one write. */
 const WRITE_BYTES = 256 * 1024;
 
-interface Entry {
+interface QueuedMessage {
   readonly type: number;
   /** The flags of all of its frames. */
   readonly flags: number;
@@ -30,13 +30,13 @@ export class OutgoingQueue {
   expired = 0;
   readonly #bytesMax: number;
   readonly #control: Buffer[] = [];
-  #short: Entry[] = [];
+  #short: QueuedMessage[] = [];
   /** Entries of `#short` before this one are gone. */
   #shortHead = 0;
-  readonly #long: Entry[] = [];
+  readonly #long: QueuedMessage[] = [];
   #bytes = 0;
   #lastStream = 0;
-  readonly #picked: Entry[] = [];
+  readonly #picked: QueuedMessage[] = [];
 
   constructor(options: { readonly bytesMax: number }) {
     this.#bytesMax = options.bytesMax;
@@ -55,7 +55,7 @@ export class OutgoingQueue {
   push(type: number, payload: Uint8Array, deadline: number, flags = 0): boolean {
     if (this.#bytes >= this.#bytesMax) return false;
     this.#bytes += payload.length;
-    const entry: Entry = { type, flags, stream: this.#nextStream(), payload, deadline, partsSent: 0 };
+    const entry: QueuedMessage = { type, flags, stream: this.#nextStream(), payload, deadline, partsSent: 0 };
     if (payload.length > CHUNK_BYTES) this.#long.push(entry);
     else this.#short.push(entry);
     return true;
@@ -91,7 +91,7 @@ export class OutgoingQueue {
   #pickShort(now: number, room: number): number {
     let bytes = 0;
     while (this.#shortHead < this.#short.length && bytes < room) {
-      const entry = this.#short[this.#shortHead++] as Entry;
+      const entry = this.#short[this.#shortHead++] as QueuedMessage;
       this.#bytes -= entry.payload.length;
       if (this.#late(entry, now)) continue;
       this.#picked.push(entry);
@@ -116,7 +116,7 @@ export class OutgoingQueue {
     let bytes = 0;
     let at = 0;
     while (at < this.#long.length && at < LONG_OPEN_MAX && bytes < room) {
-      const entry = this.#long[at] as Entry;
+      const entry = this.#long[at] as QueuedMessage;
       if (entry.partsSent === 0 && this.#late(entry, now)) {
         this.#bytes -= entry.payload.length;
         this.#long.splice(at, 1);
@@ -129,7 +129,7 @@ export class OutgoingQueue {
     return bytes;
   }
 
-  #late(entry: Entry, now: number): boolean {
+  #late(entry: QueuedMessage, now: number): boolean {
     if (now <= entry.deadline) return false;
     this.expired++;
     return true;
@@ -140,13 +140,13 @@ export class OutgoingQueue {
     for (const frame of this.#control) at += frame.copy(target, at);
     this.#control.length = 0;
     for (let i = 0; i < this.#picked.length; i++) {
-      const entry = this.#picked[i] as Entry;
+      const entry = this.#picked[i] as QueuedMessage;
       if (i < shorts) at = writeWhole(target, at, entry.type, entry.stream, entry.payload, entry.flags);
       else at = this.#writeNextPart(target, at, entry);
     }
   }
 
-  #writeNextPart(target: Buffer, at: number, entry: Entry): number {
+  #writeNextPart(target: Buffer, at: number, entry: QueuedMessage): number {
     const { type, flags, stream, payload, partsSent: index } = entry;
     entry.partsSent++;
     this.#bytes -= partBytes(payload.length, index);

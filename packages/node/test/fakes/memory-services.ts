@@ -43,6 +43,7 @@ import type { Copies, CopiesRequest, KeysHeld, NodeServices, NodeStats } from '.
 import type { ConsistencyOverrides } from '../../src/keyspaces/consistency.ts';
 import type { FlushOutcome } from '../../src/keyspaces/flush.ts';
 import { OpenReads } from '../../src/shard/open-reads.ts';
+import { RequestBudget, UNLIMITED } from '../../src/shard/request-budget.ts';
 import { commandsAtCoordinator } from '../../src/commands/at-coordinator.ts';
 import { Refused, type Transaction } from '../../src/shard/transaction.ts';
 import { ManualTime } from './manual-time.ts';
@@ -320,6 +321,7 @@ export class MemoryServices implements NodeServices {
     const transaction = {
       nowMs: this.nowMs(),
       valueBytesMax: this.config.maxValueBytes,
+      budget: new RequestBudget(UNLIMITED, Error),
       run: (command: () => unknown) => command(),
       valueOf: shown,
       typeOf: (key: Uint8Array) => (shown(key) === undefined ? undefined : 'string'),

@@ -4,7 +4,7 @@ import type { Terminal } from '../../terminal.ts';
 import { type CommandContext, durationFlag, print } from '../context.ts';
 import { textOf } from '../replies.ts';
 
-interface Entry {
+interface KeyValue {
   readonly key: string;
   readonly value: string | Buffer;
 }
@@ -29,7 +29,7 @@ export async function valueToPut(
 /** `kvctl put KEY VALUE`: SET; with `--context` or `--concurrent` it is KVD.PUT, and the new context is printed. */
 export async function runPut(
   command: CommandContext,
-  { key, value }: Entry,
+  { key, value }: KeyValue,
   flags: Readonly<Record<string, unknown>>,
 ): Promise<number> {
   const { connection } = command;
