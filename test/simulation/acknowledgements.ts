@@ -148,6 +148,8 @@ export class Acknowledgements {
     const { w } = write.consistency;
     const promised = slotsMoved ? w : Math.max(w, outcome.acknowledged);
     if (holders.length >= promised) return;
+    // A flush has overtaken the reply. Whether it may drop the write is checked at the end (I24).
+    if (this.#isEmptied(write)) return;
     // A reply that rests on what was written before the damage: the next reading may find that it is gone.
     const damaged = this.#tap.damagedHolders(addressOf(write), write.context).filter((node) => !holders.includes(node));
     if (holders.length + damaged.length >= promised) {
