@@ -5,6 +5,7 @@
  *   --join HOST:PORT ─► KVD.CLUSTER APPLY at every member, each second ─► the ring names this node ─► it starts
  */
 import { Buffer } from 'node:buffer';
+import { KeyspaceTable } from '@kvd/replication';
 import { Ring } from '@kvd/ring';
 import { NodeError } from './errors.ts';
 import type { Applicant } from './placement/applicants.ts';
@@ -25,6 +26,11 @@ export interface Accepted {
   readonly clusterId: Buffer;
   readonly generation: number;
   readonly ring: Ring;
+  /**
+   * Undefined if nothing was ever set or flushed. Without it, the node would acknowledge writes in a generation that a
+   * flush has ended, and drop them when it hears of that flush.
+   */
+  readonly keyspaces: KeyspaceTable | undefined;
 }
 
 export interface JoinOptions {
@@ -110,11 +116,12 @@ interface Answer {
 
 /** Throws if the text is not a member's answer. */
 function parseAnswer(text: string): Answer {
-  const { clusterId, generation, members, obstacle, ring } = JSON.parse(text) as Answer &
-    Readonly<Record<'clusterId' | 'ring', string | undefined>> & { readonly generation: number };
+  const { clusterId, generation, members, obstacle, ring, keyspaces } = JSON.parse(text) as Answer &
+    Readonly<Record<'clusterId' | 'ring' | 'keyspaces', string | undefined>> & { readonly generation: number };
   if (ring === undefined || clusterId === undefined) return { members, obstacle };
   const id = Buffer.from(clusterId, 'hex');
-  const accepted = { clusterId: id, generation, ring: Ring.decode(Buffer.from(ring, 'base64')) };
+  const table = keyspaces === undefined ? undefined : KeyspaceTable.decode(Buffer.from(keyspaces, 'base64'));
+  const accepted = { clusterId: id, generation, ring: Ring.decode(Buffer.from(ring, 'base64')), keyspaces: table };
   return { members, obstacle, accepted };
 }
 

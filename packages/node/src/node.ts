@@ -300,7 +300,7 @@ export class KvdNode {
     const { id, weight, datacenter, zone, requirepass, advertise } = this.config;
     const { host, port, peerPort } = advertise === '' ? place : advertisedAddress(this.config);
     const directory = newDirectoryNumber(this.#runtime.random);
-    const { clusterId, generation, ring } = await ask({
+    const { clusterId, generation, ring, keyspaces } = await ask({
       applicant: {
         ...{ id, host, port, peerPort, weight, directory },
         ...(datacenter === '' ? {} : { datacenter }),
@@ -313,7 +313,7 @@ export class KvdNode {
       isStopped: () => this.#phase !== 'starting',
     });
     this.#hasNewDirectory = true;
-    return { identity: { nodeId: id, clusterId, generation }, ring, directory };
+    return { identity: { nodeId: id, clusterId, generation }, ring, directory, keyspaces };
   }
 
   /** `first`: the initial state of a new directory; undefined if the node has joined before and has a directory. */

@@ -8,6 +8,7 @@
  *   STATUS                           how far it is
  *   FORCE                            go on without members that are gone for good, where they are half or more
  */
+import { KeyspaceTable } from '@kvd/replication';
 import {
   abortChange,
   beginChange,
@@ -230,7 +231,9 @@ function apply(call: Call): void {
   if (member === undefined && !isMember) services.applicants.note(asked);
   const addresses = ring.members.map(({ host, port }) => ({ host, port }));
   const { clusterId, generation } = services.stats();
-  const accepted = member && { clusterId, generation, ring: ring.encode().toString('base64') };
+  const table = services.keyspaces();
+  const keyspaces = table.equals(KeyspaceTable.EMPTY) ? undefined : table.encode().toString('base64');
+  const accepted = member && { clusterId, generation, ring: ring.encode().toString('base64'), keyspaces };
   const obstacle = member === undefined ? whyNotToJoin(asked, ring) : undefined;
   call.reply(JSON.stringify({ members: addresses, ...accepted, ...(obstacle === undefined ? {} : { obstacle }) }));
 }

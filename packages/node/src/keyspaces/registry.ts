@@ -156,6 +156,11 @@ export class KeyspaceRegistry {
   }
 }
 
+/** Adds the table to a batch of the node's first start, before there is a registry. */
+export function saveKeyspaces(table: KeyspaceTable, batch: WriteBatch): void {
+  batch.put(TABLE_KEY, table.encode());
+}
+
 function load(engine: Engine): KeyspaceTable {
   const bytes = engine.getSync(TABLE_KEY);
   if (bytes === undefined) return KeyspaceTable.EMPTY;

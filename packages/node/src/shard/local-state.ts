@@ -18,8 +18,9 @@
  */
 import { Buffer } from 'node:buffer';
 import { type Engine, WriteBatch } from '@kvd/lsm';
-import { FAMILY, localKey, murmur3 } from '@kvd/replication';
+import { FAMILY, type KeyspaceTable, localKey, murmur3 } from '@kvd/replication';
 import { Ring } from '@kvd/ring';
+import { saveKeyspaces } from '../keyspaces/registry.ts';
 import { badState, NodeError } from '../errors.ts';
 import type { Random } from '../runtime/runtime.ts';
 import { type Loss, noteLoss } from '../placement/copies.ts';
@@ -70,6 +71,8 @@ export interface FirstStart {
   readonly ring: Ring;
   /** The number that the directory is to have. */
   readonly directory?: number;
+  /** The cluster's keyspace table, if a member has told it. */
+  readonly keyspaces?: KeyspaceTable | undefined;
 }
 
 /** What others know of this node, and its directory does not. */
@@ -120,6 +123,7 @@ export async function openLocalState(
   if (firstStart) {
     saveIdentity(identity, batch);
     batch.put(RING_KEY, ring.encode());
+    if (begun.keyspaces !== undefined) saveKeyspaces(begun.keyspaces, batch);
   }
   batch.put(BOOT_KEY, encodeBoot({ incarnation, tenureEra }));
   const directory = outgrown?.isOld
