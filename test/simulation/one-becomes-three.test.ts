@@ -58,3 +58,20 @@ it.each([
     expect(missed).toEqual([]);
   },
 );
+
+it('a newcomer that is cut off at once knows of earlier flushes (it acknowledged a write, and dropped it later)', async () => {
+  scenario = new Scenario(1, { nodes: 1, spares: 1, n: 1, r: 1, w: 1, mode: 'sloppy' });
+  await scenario.boot();
+  const first = scenario.machine(0);
+  expect(textOf(await scenario.send(first, 'FLUSHALL'))).toContain('OK');
+  const newcomer = scenario.cluster.join();
+  await scenario.wait(3000);
+  for (const words of [['JOIN', newcomer.id], ['COMMIT']]) await scenario.send(first, 'KVD.CLUSTER', ...words);
+  while (newcomer.engine === undefined) await scenario.wait(0.1);
+  scenario.cut([first], [newcomer]);
+  await scenario.until(() => newcomer.isUp);
+  expect(textOf(await scenario.send(newcomer, 'SET', 'k', 'v1.'))).toContain('OK');
+  await scenario.heal();
+  await scenario.wait(10_000);
+  expect(textOf(await scenario.send(first, 'GET', 'k'))).toBe('v1.');
+});
