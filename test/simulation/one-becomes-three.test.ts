@@ -64,7 +64,7 @@ it('a newcomer that is cut off at once knows of earlier flushes (it acknowledged
   await scenario.boot();
   const first = scenario.machine(0);
   expect(textOf(await scenario.send(first, 'FLUSHALL'))).toContain('OK');
-  const newcomer = scenario.cluster.join();
+  const newcomer = scenario.cluster.join() as Machine;
   await scenario.wait(3000);
   for (const words of [['JOIN', newcomer.id], ['COMMIT']]) await scenario.send(first, 'KVD.CLUSTER', ...words);
   while (newcomer.engine === undefined) await scenario.wait(0.1);
