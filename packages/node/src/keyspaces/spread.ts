@@ -28,6 +28,8 @@ export interface KeyspaceSpreadDependencies {
   readonly reachable: (node: string) => boolean;
   /** All members but this one. */
   readonly others: () => readonly string[];
+  /** Whether this node's directory may be new, so that it may have forgotten the table. */
+  readonly mayBeNew: () => boolean;
   readonly nextStream: () => number;
   readonly now: () => Millis;
   /** Runs an engine callback as a separate event. */
@@ -62,6 +64,8 @@ export class KeyspaceSpread {
   readonly #pushes = new Map<number, Push>();
   /** For each member, the table last sent to it outside of a change, and when. */
   readonly #offered = new Map<string, { readonly digest: string; readonly atMs: Millis }>();
+  /** Set once this node has all that some other member knew. */
+  #isConfirmed = false;
 
   constructor(dependencies: KeyspaceSpreadDependencies) {
     this.#deps = dependencies;
@@ -80,6 +84,21 @@ export class KeyspaceSpread {
     });
   }
 
+  /**
+   * Whether a flush may have been completed that this node does not know of: its directory is new, and no other member
+   * has told it anything yet. A write that it acknowledged alone would be dropped later.
+   */
+  mayHaveMissedFlush(): boolean {
+    if (this.#isConfirmed) return false;
+    const { registry, others, mayBeNew } = this.#deps;
+    this.#isConfirmed = registry.table !== KeyspaceTable.EMPTY || !mayBeNew() || others().length === 0;
+    return !this.#isConfirmed;
+  }
+
+  exchangeWithAll(): void {
+    for (const node of this.#deps.others()) if (this.#deps.reachable(node)) this.exchangeWith(node);
+  }
+
   /** Asks the member for what it knows, and gives it what this node knows. */
   exchangeWith(node: string): void {
     const { registry, now } = this.#deps;
@@ -92,7 +111,8 @@ export class KeyspaceSpread {
 
   /** A member's gossip says which table it has. */
   heard(from: string, { keyspaces }: GossipMessage | GossipReplyMessage): void {
-    if (keyspaces !== this.#deps.registry.table.digest()) this.exchangeWith(from);
+    if (keyspaces === this.#deps.registry.table.digest()) this.#isConfirmed = true;
+    else this.exchangeWith(from);
   }
 
   /** A member that has just connected may have missed a change, or may know a newer one. */
@@ -166,6 +186,7 @@ export class KeyspaceSpread {
   }
 
   #count(from: string, stream: number, status: 'stored' | 'refused'): void {
+    if (status === 'stored') this.#isConfirmed = true;
     const push = this.#pushes.get(stream);
     if (push === undefined) return;
     (status === 'stored' ? push.holders : push.refused).add(from);

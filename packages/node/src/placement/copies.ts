@@ -198,6 +198,11 @@ export class Copies implements Filling {
     return { left: this.#left, missing: this.#missing, share };
   }
 
+  /** Whether the directory was empty at this start, or at an earlier one whose filling has not ended. */
+  get mayBeNew(): boolean {
+    return this.#deps.loss === 'missing' || this.#missing > 0;
+  }
+
   /** Slots of which this node has yet to drop what it held. */
   get leaving(): number {
     return this.#leaving;

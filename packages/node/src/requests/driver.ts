@@ -150,6 +150,13 @@ const OTHER_RING: WriteOutcome = {
   reason: 'outdated',
   detail: 'the slot has other owners now; try again',
 };
+const NEW_AND_ALONE: WriteOutcome = {
+  status: 'failed',
+  reason: 'outdated',
+  detail:
+    'this node has a new directory and has not heard from another member yet, so it cannot know whether the database was ' +
+    'flushed; nothing was written; try again when another member is up',
+};
 const STOPPING = { status: 'failed', reason: 'stopping', detail: 'the node is stopping' } as const;
 
 /** Requests are remembered this long after they began: longer than any of them may take. */
@@ -309,6 +316,7 @@ export class Driver {
     this.keyspaces = new KeyspaceSpread({
       ...background,
       registry: parts.keyspaces,
+      mayBeNew: () => parts.copies.mayBeNew,
       others: () => this.#parts.placement.ring.members.map(({ id }) => id).filter((id) => id !== self),
       ...calledBack,
     });
@@ -502,6 +510,13 @@ export class Driver {
     const refusal = this.#refusal();
     // Answer asynchronously: otherwise each refusal would start the pipeline's next write, and recurse.
     if (refusal !== undefined) return this.#events.run(() => write.done(refusal));
+    // With W above 1, the second node refuses a generation that a flush has ended.
+    if (write.consistency.w <= 1 && this.keyspaces.mayHaveMissedFlush()) {
+      return this.#events.run(() => {
+        this.keyspaces.exchangeWithAll();
+        write.done(NEW_AND_ALONE);
+      });
+    }
     if (restsOnHeld(write.operation) && this.#isFirstOwnerComing(write)) return this.#writeOnceItIsThere(write);
     this.#route(write);
   }
