@@ -1,7 +1,7 @@
 /**
  * `node benchmarks/fill/main.ts`, after `npm run build`: a node of three loses its disk while clients go on. Printed is how long it takes until
- * its copies are whole again, how much came in a second, and how long requests to the other nodes took meanwhile. With `--kill` a second
- * node is killed while the first is being filled. In the end every key is read: what was acknowledged must be there.
+ * its copies are whole again, how much came in a second, and how long requests to the other nodes took meanwhile. With `--kill` this is
+ * done again, and a second node is killed while the first is being filled. In the end every key is read: what was acknowledged must be there.
  */
 import { readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
@@ -15,7 +15,7 @@ const HELP = `node benchmarks/fill/main.ts [flags], after npm run build
   --keys N     keys that are there (default 1000000)
   --bytes N    of each value (default 100)
   --rate N     requests a second meanwhile, half of them writes (default 1000)
-  --kill       a second node is killed while the first is being filled, and started again by its supervisor
+  --kill       then once more, and a second node is killed meanwhile; its supervisor starts it again
   --port N     the first of three ports (default 7479)`;
 
 const PAGE = 500;
@@ -169,12 +169,24 @@ function tell(when: string, { readsMs, writesMs, failures, slowestMs }: Served):
 }
 
 async function measure(data: string): Promise<void> {
-  const kill = (node: number): boolean =>
-    process.kill(Number(readFileSync(join(data, `node-${node}/kvd.pid`), 'utf8')), 'SIGKILL');
-  const client = connect(2);
   const missed = await overAll(2, 'set');
   if (missed > 0) throw new Error(`${missed} of ${keys} writes failed before anything was done`);
+  await replaceDisk(data, false);
+  if (flags.kill) {
+    console.log('once more, with a second node killed after a second:');
+    await replaceDisk(data, true);
+  }
+  const wrong = await overAll(2, 'get');
+  console.log(`${wrong} of ${keys} keys are missing or wrong`);
+  if (wrong > 0) process.exitCode = 1;
+}
+
+/** Empties node 1 under load, and waits until its copies are whole again. */
+async function replaceDisk(data: string, killsAnother: boolean): Promise<void> {
+  const kill = (node: number): boolean =>
+    process.kill(Number(readFileSync(join(data, `node-${node}/kvd.pid`), 'utf8')), 'SIGKILL');
   await sleep(SETTLE_MS);
+  const client = connect(2);
   const clients = Array.from({ length: CLIENTS }, () => connect(2));
   const stopBefore = load(clients);
   await sleep(BEFORE_MS);
@@ -184,7 +196,7 @@ async function measure(data: string): Promise<void> {
   rmSync(join(data, 'node-1'), { recursive: true, force: true });
   while ((await healthOf(client, 'node-1')) !== 'FILLING') await sleep(20);
   const beganMs = performance.now();
-  if (flags.kill) {
+  if (killsAnother) {
     await sleep(1000);
     kill(3);
   }
@@ -194,10 +206,7 @@ async function measure(data: string): Promise<void> {
   console.log(`filled in ${seconds.toFixed(1)} s: ${Math.round(keys / seconds)} records of ${bytes} bytes a second`);
   tell('meanwhile', served);
   console.log(`most memory of each node, MiB: ${memoryOf(data).join(', ')}`);
-  const wrong = await overAll(2, 'get');
-  console.log(`${wrong} of ${keys} keys are missing or wrong`);
-  for (const each of [client, ...clients]) each.disconnect();
-  if (wrong > 0) process.exitCode = 1;
+  await Promise.all([client, ...clients].map((each) => each.quit()));
 }
 
 if (flags.help) console.log(HELP);
