@@ -28,8 +28,8 @@ export interface KeyspaceSpreadDependencies {
   readonly reachable: (node: string) => boolean;
   /** All members but this one. */
   readonly others: () => readonly string[];
-  /** Whether this node's directory may be new, so that it may have forgotten the table. */
-  readonly mayBeNew: () => boolean;
+  /** Whether this node's directory is new, an old copy or damaged, so that its table may be out of date. */
+  readonly hasLostData: () => boolean;
   readonly nextStream: () => number;
   readonly now: () => Millis;
   /** Runs an engine callback as a separate event. */
@@ -85,13 +85,14 @@ export class KeyspaceSpread {
   }
 
   /**
-   * Whether a flush may have been completed that this node does not know of: its directory is new, and no other member
-   * has told it anything yet. A write that it acknowledged alone would be dropped later.
+   * Whether a flush may have been completed that this node does not know of: it has lost data, and no other member
+   * has told it anything yet. A write that it acknowledged alone would be dropped later. Its own table proves nothing: it
+   * may be that of an old copy of the directory, or may have been changed here since.
    */
   mayHaveMissedFlush(): boolean {
     if (this.#isConfirmed) return false;
-    const { registry, others, mayBeNew } = this.#deps;
-    this.#isConfirmed = registry.table !== KeyspaceTable.EMPTY || !mayBeNew() || others().length === 0;
+    const { others, hasLostData } = this.#deps;
+    this.#isConfirmed = !hasLostData() || others().length === 0;
     return !this.#isConfirmed;
   }
 

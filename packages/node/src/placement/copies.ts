@@ -198,8 +198,8 @@ export class Copies implements Filling {
     return { left: this.#left, missing: this.#missing, share };
   }
 
-  /** Whether the directory was empty at this start, or at an earlier one whose filling has not ended. */
-  get mayBeNew(): boolean {
+  /** Whether this start found the directory new or an old copy, or some copies are still missing. */
+  get hasLostData(): boolean {
     return this.#deps.loss === 'missing' || this.#missing > 0;
   }
 

@@ -150,12 +150,12 @@ const OTHER_RING: WriteOutcome = {
   reason: 'outdated',
   detail: 'the slot has other owners now; try again',
 };
-const NEW_AND_ALONE: WriteOutcome = {
+const UNSURE_AND_ALONE: WriteOutcome = {
   status: 'failed',
   reason: 'outdated',
   detail:
-    'this node has a new directory and has not heard from another member yet, so it cannot know whether the database was ' +
-    'flushed; nothing was written; try again when another member is up',
+    'this node has a new or damaged directory and has not heard from another member yet, so it cannot know ' +
+    'whether the database was flushed; nothing was done; try again when another member is up',
 };
 const STOPPING = { status: 'failed', reason: 'stopping', detail: 'the node is stopping' } as const;
 
@@ -316,7 +316,7 @@ export class Driver {
     this.keyspaces = new KeyspaceSpread({
       ...background,
       registry: parts.keyspaces,
-      mayBeNew: () => parts.copies.mayBeNew,
+      hasLostData: () => parts.copies.hasLostData,
       others: () => this.#parts.placement.ring.members.map(({ id }) => id).filter((id) => id !== self),
       ...calledBack,
     });
@@ -514,7 +514,7 @@ export class Driver {
     if (write.consistency.w <= 1 && this.keyspaces.mayHaveMissedFlush()) {
       return this.#events.run(() => {
         this.keyspaces.exchangeWithAll();
-        write.done(NEW_AND_ALONE);
+        write.done(UNSURE_AND_ALONE);
       });
     }
     if (restsOnHeld(write.operation) && this.#isFirstOwnerComing(write)) return this.#writeOnceItIsThere(write);
