@@ -91,12 +91,18 @@ async function measure(cluster: MeasuredCluster, kind: Kind, parts: number): Pro
   return `| ${[kind.write, ratio, ...read].join(' | ')} |`;
 }
 
-async function main(): Promise<void> {
+async function main(): Promise<number> {
   const options = { parts: { type: 'string', default: '1000000' }, help: { type: 'boolean' } } as const;
   const { values } = parseArgs({ options });
-  if (values.help) return console.log(HELP);
+  if (values.help) {
+    console.log(HELP);
+    return 0;
+  }
   const parts = Number(values.parts);
-  if (!Number.isInteger(parts) || parts < 1) throw new Error(`--parts must be a whole number above 0\n${HELP}`);
+  if (!Number.isInteger(parts) || parts < 1) {
+    console.error('--parts must be a whole number above 0');
+    return 2;
+  }
   removeDataAtExit();
   console.log(`${machineLine(describeMachine())}\n\nCollections of ${parts} parts; medians of ${ROUNDS} rounds:\n`);
   console.log('| write | time, large / empty | read of all | reply, MiB | a node grew, MiB | longest turn, ms |');
@@ -110,7 +116,7 @@ async function main(): Promise<void> {
       await cluster.stop();
     }
   });
+  return 0;
 }
 
-await main();
-process.exit(0);
+process.exit(await main());
