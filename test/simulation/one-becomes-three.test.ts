@@ -1,4 +1,5 @@
 /** What a newcomer has not got yet was not deleted: another newcomer that asks it keeps what it has. */
+import { FAMILY, KeyspaceTable, localKey } from '@kvd/replication';
 import { afterEach, expect, it } from 'vitest';
 import type { Machine } from './cluster.ts';
 import { Scenario } from './scenario.ts';
@@ -70,8 +71,14 @@ it('a newcomer that is cut off at once knows of earlier flushes (it acknowledged
   while (newcomer.engine === undefined) await scenario.wait(0.1);
   scenario.cut([first], [newcomer]);
   await scenario.until(() => newcomer.isUp);
-  expect(textOf(await scenario.send(newcomer, 'SET', 'k', 'v1.'))).toContain('OK');
+  const stored = newcomer.engine.getSync(localKey(FAMILY.nodeState, Buffer.from('keyspaces')));
+  expect(KeyspaceTable.decode(stored as Buffer).generationOf(0)).toBe(1);
+  // Like any member with a new directory, it writes alone only once it has heard from another.
+  expect(textOf(await scenario.send(newcomer, 'SET', 'k', 'v1.'))).toMatch(
+    /TRYAGAIN .* has a new or damaged directory/,
+  );
   await scenario.heal();
+  expect(textOf(await scenario.send(newcomer, 'SET', 'k', 'v2.'))).toContain('OK');
   await scenario.wait(10_000);
-  expect(textOf(await scenario.send(first, 'GET', 'k'))).toBe('v1.');
+  expect(textOf(await scenario.send(first, 'GET', 'k'))).toBe('v2.');
 });
