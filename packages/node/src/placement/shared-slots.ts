@@ -1,6 +1,26 @@
 /** Which slots this node shares with each other holder: what anti-entropy compares. */
 import type { SharedSlots } from '@kvd/replication';
 import type { Ring } from '@kvd/ring';
+import type { Copies } from './copies.ts';
+import type { Placement } from './placement.ts';
+
+/**
+ * The slots to compare with each peer: left copies of slots that others now own, then shared slots. The left copies
+ * come first. They take no more writes, so each write to such a slot is one more difference to go through.
+ */
+export function slotsToCompare(
+  placement: Pick<Placement, 'ring' | 'near' | 'self'>,
+  copies: Pick<Copies, 'leaving' | 'leftRuns'>,
+): () => readonly SharedSlots[] {
+  let of: Ring | undefined;
+  let shared: readonly SharedSlots[] = [];
+  return () => {
+    const { ring, self } = placement;
+    if (of !== ring) shared = sharedSlots(ring, self);
+    of = ring;
+    return copies.leaving === 0 ? shared : [...leftSlots(placement.near, copies.leftRuns()), ...shared];
+  };
+}
 
 /**
  * Works by runs, because going slot by slot would slow the start. Within a data centre, every holder compares with
@@ -55,7 +75,7 @@ export function areCounterparts(
  * For slots that this node no longer owns: the owners to ask whether they have all that is left here. These are
  * compared under group 0, in which an owner answers for all its slots.
  */
-export function leftSlots(ring: Ring, runs: Iterable<readonly [from: number, to: number]>): SharedSlots[] {
+function leftSlots(ring: Ring, runs: Iterable<readonly [from: number, to: number]>): SharedSlots[] {
   const shared = new Map<string, [number, number][]>();
   for (const [first, last] of runs) {
     for (let from = first; from <= last; ) {

@@ -7,11 +7,9 @@ import {
   type HandoffDependencies,
   hintTargetOf,
   Membership,
-  type SharedSlots,
 } from '@kvd/replication';
-import type { Ring } from '@kvd/ring';
 import { isFillingBy, takesWrites } from '../background/fill-watch.ts';
-import { leftSlots, ownSlots, sharedSlots } from '../placement/shared-slots.ts';
+import { ownSlots, slotsToCompare } from '../placement/shared-slots.ts';
 import { isSameAddress, whereabouts } from '../placement/member-addresses.ts';
 import type { BypassedOwners } from './bypassed-owners.ts';
 import type { NodeParts } from './node-parts.ts';
@@ -37,7 +35,7 @@ export interface BackgroundMachines {
 
 export function backgroundMachines(parts: NodeParts, needs: BackgroundNeeds): BackgroundMachines {
   const { self, config, placement, copies, currentSlots, stable } = parts;
-  const shared = sharedSlotsOf(parts);
+  const shared = slotsToCompare(placement, copies);
   const keeping = () => [...new Set([...needs.store.hintTargets(), ...needs.bypassed.targets(needs.now())])];
   const keepingForNodes = () => keeping().filter((target) => datacenterOf(target) === undefined);
   // A single node hears from no peer, so no peer can vouch for its directory.
@@ -106,16 +104,4 @@ const LANES_MAX = 12;
 
 function lanesFor(roundTripMs = 0): number {
   return Math.max(1, Math.min(LANES_MAX, Math.ceil(roundTripMs / PAGE_MS)));
-}
-
-/** The slots to compare with each peer: shared slots, and left copies of slots that others now own. */
-function sharedSlotsOf({ placement, copies }: NodeParts): () => readonly SharedSlots[] {
-  let of: Ring | undefined;
-  let shared: readonly SharedSlots[] = [];
-  return () => {
-    const { ring, self } = placement;
-    if (of !== ring) shared = sharedSlots(ring, self);
-    of = ring;
-    return copies.leaving === 0 ? shared : [...shared, ...leftSlots(placement.near, copies.leftRuns())];
-  };
 }

@@ -1,6 +1,6 @@
 import { parseInitialMembers, Ring } from '@kvd/ring';
 import { describe, expect, test } from 'vitest';
-import { sharedSlots } from '../../src/placement/shared-slots.ts';
+import { sharedSlots, slotsToCompare } from '../../src/placement/shared-slots.ts';
 
 const names = ['a', 'b', 'c', 'd', 'e'];
 const ring = Ring.initial(parseInitialMembers(names.map((id, i) => `${id}=10.0.0.${i}:7379`).join(',')), {
@@ -30,4 +30,18 @@ describe('the slots that a node shares with others', () => {
       });
     }
   });
+});
+
+test('left copies are compared first (each new ring ended the round before it came to them, and they fell ever further behind)', () => {
+  const slot = Array.from({ length: 16_384 }, (_, i) => i).find((each) => !ring.row(each).includes('b')) as number;
+  const copies = {
+    leaving: 1,
+    *leftRuns() {
+      yield [slot, slot] as const;
+    },
+  };
+  const toCompare = slotsToCompare({ ring, near: ring, self: 'b' }, copies)();
+  for (const owner of ring.row(slot)) {
+    expect(toCompare.filter(({ peer }) => peer === owner).map(({ group }) => group)).toEqual([0, 3]);
+  }
 });
