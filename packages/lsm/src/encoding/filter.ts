@@ -28,12 +28,13 @@ const NO_ELEMENT = Buffer.alloc(0);
 
 /**
  * Hash of a user key: MurmurHash3 x86 32 with seed 0, as a signed integer (a small integer to V8: nothing is
- * allocated). Computed once per read and given to every table's filter. `length`: only that many bytes of `key`.
+ * allocated). Computed once per read and given to every table's filter. The key is the `length` bytes from `start`.
  */
-export function filterHash(key: Uint8Array, length = key.length): number {
-  const blocksEnd = length & ~3;
+export function filterHash(key: Uint8Array, length = key.length, start = 0): number {
+  const end = start + length;
+  const blocksEnd = start + (length & ~3);
   let hash = 0;
-  for (let at = 0; at < blocksEnd; at += 4) {
+  for (let at = start; at < blocksEnd; at += 4) {
     const word =
       (key[at] as number) |
       ((key[at + 1] as number) << 8) |
@@ -44,8 +45,8 @@ export function filterHash(key: Uint8Array, length = key.length): number {
     hash = (Math.imul(hash, 5) + 0xe6546b64) | 0;
   }
   let tail = 0;
-  for (let at = length - 1; at >= blocksEnd; at--) tail = (tail << 8) | (key[at] as number);
-  if (length > blocksEnd) hash ^= scramble(tail);
+  for (let at = end - 1; at >= blocksEnd; at--) tail = (tail << 8) | (key[at] as number);
+  if (end > blocksEnd) hash ^= scramble(tail);
   return finalize(hash ^ length);
 }
 

@@ -4,28 +4,37 @@
  */
 import { Buffer } from 'node:buffer';
 import { copyBytes } from '../encoding/copy-bytes.ts';
+import { filterHash } from '../encoding/filter.ts';
 import type { InternalIterator } from '../iterator/iterator.ts';
 import { KIND_RANGE_DELETE, KIND_SEEK, sequenceAt, TRAILER_BYTES } from '../encoding/internal-key.ts';
 import type { Lookup } from '../reads/lookup.ts';
 import { type RangeDelete, rangeDeletesOf } from '../range-delete/fragment.ts';
 import { FragmentList } from '../range-delete/fragment-list.ts';
-import { SkipList, type Span } from './skiplist.ts';
+import { LIST_START, SkipList, type Span } from './skiplist.ts';
 
 export { LIST_START as EMPTY_ARENA_BYTES, NODE_OVERHEAD_MAX as ENTRY_OVERHEAD_BYTES_MAX } from './skiplist.ts';
 
 /** What a range delete takes in memory, beside its keys and fragments. */
 const RANGE_DELETE_BYTES = 64;
+/** The filter has a word of 32 bits for this many bytes of the arena: 16 bits for an entry of 128 bytes. */
+const BYTES_PER_FILTER_WORD = 256;
 
 export class Memtable {
   readonly arena: SharedArrayBuffer;
   readonly #list: SkipList;
+  /**
+   * A blocked bloom filter of the user keys (Putze, Sanders and Singler, 2007), as in RocksDB's memtables. Most reads
+   * are for keys that lie in tables: for them one word is read, where a search of the list reads some twenty nodes.
+   */
+  readonly #filter: Int32Array;
   #rangeDeleteBytes = 0;
   #fragments: FragmentList | undefined;
 
   /** `arena` must have been formatted (arena-pool.ts); `seed` decides the tower heights. */
-  constructor(arena: SharedArrayBuffer, used: number, seed: number) {
+  constructor(arena: SharedArrayBuffer, seed: number) {
     this.arena = arena;
-    this.#list = new SkipList(arena, used, seed);
+    this.#list = new SkipList(arena, LIST_START, seed);
+    this.#filter = new Int32Array(Math.ceil(arena.byteLength / BYTES_PER_FILTER_WORD));
   }
 
   /** The number of entries, without range deletes. */
@@ -76,6 +85,9 @@ export class Memtable {
     const high = Math.floor(sequence / 0x1000000);
     const low = (((sequence - high * 0x1000000) << 8) | kind) >>> 0;
     this.#list.insert(source, key, high, low, value);
+    const hash = filterHash(source, key.length, key.start);
+    const word = this.#wordOf(hash);
+    this.#filter[word] = (this.#filter[word] as number) | bitsOf(hash);
   }
 
   /** Gives the entries of the lookup's key to it, newest first; true when it needs no more. */
@@ -83,6 +95,8 @@ export class Memtable {
     const list = this.#list;
     const length = lookup.userKey.length;
     if (this.#fragments !== undefined) lookup.cover = this.#fragments.coverAt(lookup.userKey, length, lookup.sequence);
+    const bits = bitsOf(lookup.filterHash);
+    if (((this.#filter[this.#wordOf(lookup.filterHash)] as number) & bits) !== bits) return lookup.cover > 0;
     const high = Math.floor(lookup.sequence / 0x1000000);
     const low = (((lookup.sequence - high * 0x1000000) << 8) | KIND_SEEK) >>> 0;
     let node = list.seek(lookup.userKey, length, high, low);
@@ -96,6 +110,10 @@ export class Memtable {
     return lookup.cover > 0;
   }
 
+  #wordOf(hash: number): number {
+    return (hash >>> 1) % this.#filter.length;
+  }
+
   #addRangeDelete(start: Buffer, end: Buffer, sequence: number, readers: readonly number[] | undefined): void {
     // Count it even if a later range delete makes it redundant: the log still has it.
     this.#rangeDeleteBytes += start.length + end.length + RANGE_DELETE_BYTES;
@@ -105,6 +123,12 @@ export class Memtable {
   iterator(): InternalIterator {
     return new MemtableIterator(this.#list);
   }
+}
+
+/** The three bits that stand for a key in its word. They come from a second hash, so that they do not depend on the word. */
+function bitsOf(hash: number): number {
+  const mixed = Math.imul(hash, 0x9e3779b1);
+  return (1 << (mixed >>> 27)) | (1 << (mixed >>> 22)) | (1 << (mixed >>> 17));
 }
 
 function copyOf(source: Uint8Array, { start, length }: Span): Buffer {

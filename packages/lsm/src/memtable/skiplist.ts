@@ -207,8 +207,12 @@ export interface Span {
   length: number;
 }
 
-function copyInto(target: Buffer, at: number, source: Uint8Array, span: Span): void {
-  if (span.length > 0) target.set(source.subarray(span.start, span.start + span.length), at);
+/** Up to this length, a loop costs less than making a view. */
+const LOOP_BYTES_MAX = 48;
+
+function copyInto(target: Buffer, at: number, source: Uint8Array, { start, length }: Span): void {
+  if (length > LOOP_BYTES_MAX) target.set(source.subarray(start, start + length), at);
+  else for (let i = 0; i < length; i++) target[at + i] = source[start + i] as number;
 }
 
 function compareBytes(a: DataView, aAt: number, b: DataView, bAt: number, length: number): number {

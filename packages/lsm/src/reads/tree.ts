@@ -3,7 +3,7 @@
  * changes in one step of the main thread: a flushed memtable goes in the same turn in which its table comes.
  */
 import { strict as assert } from 'node:assert';
-import { EMPTY_ARENA_BYTES, Memtable } from '../memtable/memtable.ts';
+import { Memtable } from '../memtable/memtable.ts';
 import type { ArenaPool } from '../memtable/arena-pool.ts';
 import type { Random } from '../runtime/timers.ts';
 import type { VersionSet } from '../version/version-set.ts';
@@ -143,7 +143,7 @@ export class Tree {
 
   #newMemtable(logNumber: number, bytesMin: number): LoggedMemtable {
     const arena = this.#arenas.take(bytesMin);
-    return { memtable: new Memtable(arena, EMPTY_ARENA_BYTES, this.#random.uint32()), logNumber, holders: 1 };
+    return { memtable: new Memtable(arena, this.#random.uint32()), logNumber, holders: 1 };
   }
 
   #leave(each: LoggedMemtable): void {

@@ -78,7 +78,7 @@ export class Replay {
     const bytes = payload.length + count * ENTRY_OVERHEAD_BYTES_MAX;
     if (this.#memtable !== undefined && this.#memtable.bytesFree < bytes) await this.#flush();
     const seed = this.#dependencies.random.uint32();
-    this.#memtable ??= new Memtable(this.#arenas.take(bytes + EMPTY_ARENA_BYTES), EMPTY_ARENA_BYTES, seed);
+    this.#memtable ??= new Memtable(this.#arenas.take(bytes + EMPTY_ARENA_BYTES), seed);
     const reader = this.#reader.reset(payload);
     let sequence = firstSequence;
     for (; reader.next(); sequence++) this.#memtable.add(payload, reader.key, reader.value, sequence, reader.kind);

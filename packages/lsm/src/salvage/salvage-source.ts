@@ -125,7 +125,7 @@ export class SalvageSource {
       0,
     );
     const arena = new ArenaPool(bytes + EMPTY_ARENA_BYTES, 1).take(bytes + EMPTY_ARENA_BYTES);
-    const memtable = new Memtable(arena, EMPTY_ARENA_BYTES, 1);
+    const memtable = new Memtable(arena, 1);
     const reader = new BatchReader();
     for (const { payload, firstSequence } of batches) {
       reader.reset(payload);

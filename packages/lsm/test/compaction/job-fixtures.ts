@@ -4,7 +4,7 @@ import { tableFileName } from '../../src/file-system/file-names.ts';
 import type { FileSystem } from '../../src/file-system/file-system.ts';
 import { userKeyOf, kindAt, sequenceAt } from '../../src/encoding/internal-key.ts';
 import { ArenaPool } from '../../src/memtable/arena-pool.ts';
-import { EMPTY_ARENA_BYTES, Memtable } from '../../src/memtable/memtable.ts';
+import { Memtable } from '../../src/memtable/memtable.ts';
 import { createReadCounters } from '../../src/sstable/read-counters.ts';
 import { TableReader } from '../../src/sstable/table-reader.ts';
 import { TableWriter } from '../../src/sstable/table-writer.ts';
@@ -71,7 +71,7 @@ export function outputEntries(fileSystem: FileSystem, table: TableOutput, direct
 
 export function flushJob(entries: readonly Entry[], change: Partial<FlushJob> = {}): FlushJob {
   const arena = new ArenaPool(64 * 1024, 1).take();
-  const memtable = new Memtable(arena, EMPTY_ARENA_BYTES, 1);
+  const memtable = new Memtable(arena, 1);
   for (const { key, value } of entries) {
     const source = Buffer.concat([userKeyOf(key), value]);
     const keyLength = key.length - 8;

@@ -18,6 +18,15 @@ describe('the hash', () => {
     expect(filterHash(Buffer.from('The quick brown fox jumps over the lazy dog')) >>> 0).toBe(0x2e4ff723);
   });
 
+  test('of a part of a buffer is that of those bytes alone', () => {
+    const bytes = Buffer.from('The quick brown fox');
+    for (let start = 0; start < 5; start++) {
+      for (let length = 0; length < 10; length++) {
+        expect(filterHash(bytes, length, start)).toBe(filterHash(bytes.subarray(start, start + length)));
+      }
+    }
+  });
+
   test('is the same for a Buffer, a plain array and a view', () => {
     const bytes = Buffer.from('--some key--');
     expect(filterHash(bytes.subarray(2, 10))).toBe(filterHash(new Uint8Array(Buffer.from('some key'))));

@@ -10,17 +10,12 @@ import {
 } from '../../src/encoding/internal-key.ts';
 import { Lookup } from '../../src/reads/lookup.ts';
 import { ArenaPool } from '../../src/memtable/arena-pool.ts';
-import {
-  EMPTY_ARENA_BYTES,
-  ENTRY_OVERHEAD_BYTES_MAX,
-  Memtable,
-  memtableIterator,
-} from '../../src/memtable/memtable.ts';
+import { ENTRY_OVERHEAD_BYTES_MAX, Memtable, memtableIterator } from '../../src/memtable/memtable.ts';
 
 const pool = new ArenaPool(1 << 20, 2);
 
 function newMemtable(seed = 1): Memtable {
-  return new Memtable(pool.take(), EMPTY_ARENA_BYTES, seed);
+  return new Memtable(pool.take(), seed);
 }
 
 function add(memtable: Memtable, key: Buffer, sequence: number, kind: number, value: Buffer): void {
@@ -132,11 +127,11 @@ describe('a memtable', () => {
   it('starts empty in an arena that was used before', () => {
     const small = new ArenaPool(4096, 1);
     const arena = small.take();
-    const first = new Memtable(arena, EMPTY_ARENA_BYTES, 1);
+    const first = new Memtable(arena, 1);
     add(first, Buffer.from('a'), 1, KIND_PUT, Buffer.from('1'));
     small.give(arena);
     expect(small.take()).toBe(arena);
-    const second = new Memtable(arena, EMPTY_ARENA_BYTES, 1);
+    const second = new Memtable(arena, 1);
     expect(second.entries).toBe(0);
     expect(find(second, Buffer.from('a'), 9).value).toBeUndefined();
   });
