@@ -305,7 +305,8 @@ export class Cluster {
       ...(maxValueBytes !== undefined && { maxValueBytes }),
       ...(deleteGraceMs !== undefined && { deleteGraceMs }),
       consistency: { n, r, w, mode, timeoutMs },
-      engine,
+      // Runs are short: with a node's own number, few of them would reach a compaction.
+      engine: { level0CompactionTables: 4, ...engine },
     };
   }
 

@@ -641,6 +641,8 @@ export class KvdNode {
       `${this.config.dataDirectory}/engine`,
       {
         mergeOperatorName: MERGE_OPERATOR,
+        // Twice the engine's default. Keys are spread by their hash, so each compaction of level 0 rewrites all of level 1.
+        level0CompactionTables: 8,
         ...memoryShares(this.config.maxMemoryBytes).engine,
         ...this.config.engine,
         openTablesMax: this.#files.tables,

@@ -133,10 +133,10 @@ export function storageKey(address: Uint8Array, family: Family, suffix?: Uint8Ar
 }
 
 function insertFamily(target: Buffer, address: Uint8Array, family: Family): void {
-  const source = asBuffer(address);
-  source.copy(target, 0, 0, PLACE_BYTES);
+  // One call copies all, a byte too far. Then the place is moved back to make room for the family.
+  target.set(address, 1);
+  for (let at = 0; at < PLACE_BYTES; at++) target[at] = address[at] as number;
   target[PLACE_BYTES] = family;
-  source.copy(target, PLACE_BYTES + 1, PLACE_BYTES);
 }
 
 /** The inverse of `storageKey` without suffix. Throws REPLICATION_BAD_ADDRESS when the key is not of that family. */
@@ -285,12 +285,21 @@ function endOfEscaped(source: Buffer, from: number): number {
 }
 
 function findEndOfEscaped(source: Buffer, from: number): number | undefined {
-  for (let zero = source.indexOf(ESCAPE, from); zero >= 0; zero = source.indexOf(ESCAPE, zero + 2)) {
+  for (let zero = nextEscape(source, from); zero >= 0; zero = nextEscape(source, zero + 2)) {
     const next = source[zero + 1];
     if (next === TERMINATOR) return zero + 2;
     if (next !== ESCAPED_ZERO) break;
   }
   return undefined;
+}
+
+/** Most keys end within this many bytes, and to look at these costs less than a call of `indexOf`. */
+const SHORT_KEY_BYTES = 48;
+
+function nextEscape(source: Buffer, from: number): number {
+  const end = Math.min(source.length, from + SHORT_KEY_BYTES);
+  for (let at = from; at < end; at++) if (source[at] === ESCAPE) return at;
+  return source.indexOf(ESCAPE, end);
 }
 
 function readEscaped(source: Buffer, from: number): { readonly text: Buffer; readonly end: number } {

@@ -141,6 +141,13 @@ export class ByteReader {
     return this.bytes.toString('latin1', at, at + length);
   }
 
+  /** Passes over the text, one byte per character, if it comes next. */
+  skips(text: string): boolean {
+    for (let i = 0; i < text.length; i++) if (this.bytes[this.at + i] !== text.charCodeAt(i)) return false;
+    this.at += text.length;
+    return true;
+  }
+
   /** A length and as many bytes of UTF-8, which must be the encoding of the text: no byte is replaced. */
   text(): string {
     const length = this.varint();
@@ -226,6 +233,7 @@ export class ByteWriter {
   }
 
   text(text: string): void {
+    if (text === '') return this.varint(0);
     const length = Buffer.byteLength(text);
     this.varint(length);
     const at = this.#reserve(length);
@@ -235,7 +243,8 @@ export class ByteWriter {
   /** One byte per character, no length. */
   latin1(text: string): void {
     const at = this.#reserve(text.length);
-    this.#bytes.write(text, at, 'latin1');
+    // These are short names, for which a loop costs less than a call of `write`.
+    for (let i = 0; i < text.length; i++) this.#bytes[at + i] = text.charCodeAt(i);
   }
 
   finish(): Buffer {

@@ -80,6 +80,9 @@ export const text: Field<string> = {
   read: (reader) => reader.text(),
 };
 
+/** The id that was read last. Most messages on a connection name the same node, and it need not be checked again. */
+let lastNodeId: NodeId = '.';
+
 export const nodeId: Field<NodeId> = {
   bytesMin: 2,
   write(writer, id) {
@@ -90,8 +93,11 @@ export const nodeId: Field<NodeId> = {
   read(reader) {
     const length = reader.uint8();
     if (length === 0 || length > NODE_ID_BYTES_MAX) reader.fail(`a node id of ${length} bytes`);
+    if (length === lastNodeId.length && reader.skips(lastNodeId)) return lastNodeId;
     const id = reader.latin1(length);
-    return NODE_ID.test(id) ? id : reader.fail('a character that no node id has');
+    if (!NODE_ID.test(id)) reader.fail('a character that no node id has');
+    lastNodeId = id;
+    return id;
   },
 };
 
@@ -156,18 +162,37 @@ export function list<T>(field: Field<T>): Field<readonly T[]> {
 }
 
 export function structure<T extends object>(fields: Fields<T>): Field<T> {
-  const names = Object.keys(fields) as (keyof T)[];
+  const names = Object.keys(fields);
   const parts = Object.values(fields) as Field<unknown>[];
+  const bytesMin = parts.reduce((sum, { bytesMin }) => sum + bytesMin, 0);
+  return { bytesMin, ...(compiled(names, parts) ?? interpreted(names, parts)) } as Field<T>;
+}
+
+type Codec = Omit<Field<Record<string, unknown>>, 'bytesMin'>;
+
+/**
+ * Code of its own for one structure, as protobuf.js makes it. In a loop that all structures share, V8 must look up each
+ * property and each field by name, every time. The text holds only the names of our own properties. Undefined where
+ * Node.js is told to make no code from text.
+ */
+function compiled(names: readonly string[], parts: readonly Field<unknown>[]): Codec | undefined {
+  const quoted = names.map((name) => JSON.stringify(name));
+  const source = `return {
+    write(writer, value) { ${quoted.map((name, i) => `field${i}.write(writer, value[${name}]);`).join(' ')} },
+    read: (reader) => ({ ${quoted.map((name, i) => `${name}: field${i}.read(reader)`).join(', ')} }),
+  };`;
+  try {
+    return new Function(...names.map((_, i) => `field${i}`), source)(...parts);
+  } catch (error) {
+    if (error instanceof EvalError) return undefined;
+    throw error;
+  }
+}
+
+function interpreted(names: readonly string[], parts: readonly Field<unknown>[]): Codec {
   return {
-    bytesMin: parts.reduce((sum, { bytesMin }) => sum + bytesMin, 0),
-    write(writer, value) {
-      for (let i = 0; i < parts.length; i++) (parts[i] as Field<unknown>).write(writer, value[names[i] as keyof T]);
-    },
-    read(reader) {
-      const value: Partial<Record<keyof T, unknown>> = {};
-      for (let i = 0; i < parts.length; i++) value[names[i] as keyof T] = (parts[i] as Field<unknown>).read(reader);
-      return value as T;
-    },
+    write: (writer, value) => parts.forEach((part, i) => void part.write(writer, value[names[i] as string])),
+    read: (reader) => Object.fromEntries(parts.map((part, i) => [names[i], part.read(reader)])),
   };
 }
 

@@ -64,10 +64,7 @@ const mode = word(['sloppy', 'strict']);
 /** The mode, and where the counts are to be met: one byte says both. */
 const SCOPES = [undefined, 'local', 'each', 'all'] as const;
 const MODES = SCOPES.flatMap((datacenters) =>
-  (['sloppy', 'strict'] as const).map((each) => ({
-    mode: each,
-    ...(datacenters === undefined ? {} : { datacenters }),
-  })),
+  (['sloppy', 'strict'] as const).map((each) => ({ mode: each, datacenters })),
 );
 
 const counts = structure<Omit<Consistency, 'mode' | 'datacenters' | 'durability' | 'timeoutMs'>>({
@@ -88,10 +85,13 @@ const consistency: Field<Consistency> = {
     patience.write(writer, value);
   },
   read(reader) {
-    const counted = counts.read(reader);
+    const { n, r, w, pr, pw, dw } = counts.read(reader);
     const index = reader.uint8();
     const asked = MODES[index] ?? reader.fail(`choice ${index} of ${MODES.length}`);
-    return { ...counted, ...asked, ...patience.read(reader) };
+    const { durability, timeoutMs } = patience.read(reader);
+    const { mode, datacenters } = asked;
+    const read = { n, r, w, pr, pw, dw, mode, durability, timeoutMs };
+    return datacenters === undefined ? read : { ...read, datacenters };
   },
 };
 

@@ -162,3 +162,15 @@ describe('keys of slots and of the node', () => {
     expect(prefixEnd(Buffer.from('ffff', 'hex'))).toBeUndefined();
   });
 });
+
+it('finds the end of a key of any length, wherever it has a zero byte', () => {
+  const place = { slot: 1, keyspace: 0, generation: 0 };
+  for (let length = 1; length <= 110; length++) {
+    for (let zeroAt = 0; zeroAt <= length; zeroAt++) {
+      const key = Buffer.alloc(length, 'k');
+      if (zeroAt < length) key[zeroAt] = 0;
+      const found = decodeAddress(encodeAddress({ ...place, key, subkey: Buffer.from('s') }));
+      if (!key.equals(found.key) || String(found.subkey) !== 's') throw new Error(`${length} bytes, zero at ${zeroAt}`);
+    }
+  }
+});

@@ -3,18 +3,23 @@
  * an event throws, the waiting events are dropped: the node is broken, and its process ends.
  */
 export class EventQueue {
-  readonly #waiting: (() => void)[] = [];
+  /** The first `#count` entries wait. The array keeps its length: one that is cut gives up its memory. */
+  readonly #waiting: ((() => void) | undefined)[] = [];
+  #count = 0;
   #running = false;
 
   /** Runs the event and any that it queues. If another event is running, only queues it. */
   run(event: () => void): void {
-    this.#waiting.push(event);
-    if (this.#running) return;
+    if (this.#running) {
+      this.#waiting[this.#count++] = event;
+      return;
+    }
     this.#running = true;
     try {
-      for (let next = 0; next < this.#waiting.length; next++) (this.#waiting[next] as () => void)();
+      event();
+      for (let next = 0; next < this.#count; next++) (this.#waiting[next] as () => void)();
     } finally {
-      this.#waiting.length = 0;
+      while (this.#count > 0) this.#waiting[--this.#count] = undefined;
       this.#running = false;
     }
   }

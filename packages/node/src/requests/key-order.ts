@@ -135,11 +135,11 @@ function followStream(command: Ordered, earlier: Ordered): void {
   earlier.nexts.push(command);
 }
 
-/** FNV-1a, 32 bits. */
+/** FNV-1a, 32 bits, signed: V8 then needs no memory for the number. */
 export function keyHash(key: Uint8Array): number {
   let hash = 0x811c9dc5;
   for (let i = 0; i < key.length; i++) hash = Math.imul(hash ^ (key[i] as number), 0x01000193);
-  return hash >>> 0;
+  return hash | 0;
 }
 
 /** The hashes of these keys, each once. */

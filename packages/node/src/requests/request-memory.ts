@@ -24,15 +24,25 @@ const NOT_KEPT: WriteOutcome = {
   detail: 'the request was run before, and its answer was too long to be remembered',
 };
 
-interface Remembered {
-  readonly key: string;
-  readonly until: number;
+/**
+ * The requests of one incarnation of one node. A busy node remembers 200,000 requests, and the collector visits every
+ * object again and again. So a request has only one, its answer.
+ */
+interface Sender {
+  readonly entry: string;
+  readonly incarnation: number;
+  /** The number of the first request that came. Differences from it are small integers, which V8 keeps in place. */
+  readonly first: number;
   /**
-   * The encoded reply, one character per byte. A string needs a fifth of the objects and, unlike a view, does not keep
-   * a larger buffer alive.
+   * By the request's number, less `first`: the encoded reply, one character per byte, or RUNNING. Unlike a view, a
+   * string does not keep a larger buffer alive.
    */
-  answer: string | undefined;
+  readonly answers: Map<number, string>;
+  /** How many places of the queue are this sender's. */
+  queued: number;
 }
+
+const RUNNING = '';
 
 const ANSWER_TYPE = messageType({ kind: 'forward-reply', stream: 0, outcome: NOT_KEPT });
 
@@ -40,12 +50,12 @@ const ANSWER_TYPE = messageType({ kind: 'forward-reply', stream: 0, outcome: NOT
 const FORGOTTEN_MAX = 4096;
 
 export class RequestMemory {
-  readonly #requests = new Map<string, Remembered>();
+  readonly #senders = new Map<string, Sender[]>();
   /**
-   * The requests in expiry order, from `#next` on. A Map would be slow here: each search for its oldest entry skips all
-   * deleted entries again.
+   * The requests in expiry order, from `#next` on, as three columns. A Map would be slow here: each search for its
+   * oldest entry skips all deleted entries again.
    */
-  #line: Remembered[] = [];
+  readonly #queue = { senders: [] as Sender[], numbers: [] as number[], untils: [] as number[] };
   #next = 0;
   readonly #keepMs: number;
 
@@ -56,33 +66,55 @@ export class RequestMemory {
   /** 'new' (and remembered from now on), 'running', or the outcome it had. */
   begin(id: RequestId, now: number): 'new' | 'running' | WriteOutcome {
     this.#expire(now);
-    const key = keyOf(id);
-    const known = this.#requests.get(key);
-    if (known !== undefined) return known.answer === undefined ? 'running' : decoded(known.answer);
-    const request = { key, until: now + this.#keepMs, answer: undefined };
-    this.#requests.set(key, request);
-    this.#line.push(request);
+    const sender = this.#senderOf(id) ?? this.#addSender(id);
+    const number = id.n - sender.first;
+    const known = sender.answers.get(number);
+    if (known !== undefined) return known === RUNNING ? 'running' : decoded(known);
+    sender.answers.set(number, RUNNING);
+    sender.queued++;
+    this.#queue.senders.push(sender);
+    this.#queue.numbers.push(number);
+    this.#queue.untils.push(now + this.#keepMs);
     return 'new';
   }
 
   end(id: RequestId, outcome: WriteOutcome): void {
-    const known = this.#requests.get(keyOf(id));
-    if (known !== undefined) known.answer = encoded(outcome);
+    const sender = this.#senderOf(id);
+    if (sender?.answers.has(id.n - sender.first)) sender.answers.set(id.n - sender.first, encoded(outcome));
   }
 
-  /** Forgets a request that was not run. */
+  /** Forgets a request that was not run. If it comes again, its time still counts from its first coming. */
   forget(id: RequestId): void {
-    this.#requests.delete(keyOf(id));
+    const sender = this.#senderOf(id);
+    sender?.answers.delete(id.n - sender.first);
+  }
+
+  #senderOf({ entry, incarnation }: RequestId): Sender | undefined {
+    return this.#senders.get(entry)?.find((sender) => sender.incarnation === incarnation);
+  }
+
+  #addSender({ entry, incarnation, n }: RequestId): Sender {
+    const sender = { entry, incarnation, first: n, answers: new Map(), queued: 0 };
+    this.#senders.set(entry, [...(this.#senders.get(entry) ?? []), sender]);
+    return sender;
+  }
+
+  #removeSender(sender: Sender): void {
+    const others = this.#senders.get(sender.entry)?.filter((each) => each !== sender) ?? [];
+    if (others.length === 0) this.#senders.delete(sender.entry);
+    else this.#senders.set(sender.entry, others);
   }
 
   #expire(now: number): void {
-    for (let request = this.#line[this.#next]; request !== undefined; request = this.#line[++this.#next]) {
-      if (request.until > now && this.#requests.size <= REMEMBERED_MAX) break;
-      // The entry differs if the request was not run and has been started again since.
-      if (this.#requests.get(request.key) === request) this.#requests.delete(request.key);
+    const { senders, numbers, untils } = this.#queue;
+    for (; this.#next < senders.length; this.#next++) {
+      if ((untils[this.#next] as number) > now && senders.length - this.#next <= REMEMBERED_MAX) break;
+      const sender = senders[this.#next] as Sender;
+      sender.answers.delete(numbers[this.#next] as number);
+      if (--sender.queued === 0) this.#removeSender(sender);
     }
     if (this.#next < FORGOTTEN_MAX) return;
-    this.#line = this.#line.slice(this.#next);
+    for (const column of [senders, numbers, untils]) column.splice(0, this.#next);
     this.#next = 0;
   }
 }
@@ -108,10 +140,6 @@ export function firstRequestNumber(secrets: Secrets): number {
   const bytes = Buffer.alloc(6);
   secrets.fill(bytes);
   return 1 + bytes.readUIntBE(0, 6);
-}
-
-function keyOf(id: RequestId): string {
-  return `${id.n}.${id.incarnation}.${id.entry}`;
 }
 
 /** Headers of the requests that this node makes, each with an id of its own. */

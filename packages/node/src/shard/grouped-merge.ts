@@ -5,7 +5,7 @@
  */
 import { Buffer } from 'node:buffer';
 import type { Durability, Engine, WriteBatch } from '@kvd/lsm';
-import { isBundle, itemsOf, type RefusedItem, type ReplicaItem, slotOfAddress } from '@kvd/replication';
+import { isBundle, itemsOf, murmur3, type RefusedItem, type ReplicaItem, slotOfAddress } from '@kvd/replication';
 import type { TurnBudget } from '../runtime/turn-budget.ts';
 
 /** The turn's budget is checked after this many items. */
@@ -76,7 +76,7 @@ export class GroupedMerge {
     // Wait for room: a refused write would be missing here, and the client might be told that it failed, only because
     // this node is behind with its flushes.
     const batch = this.#deps.batch.clear().waitForRoom();
-    const names = new Set<string>();
+    const names = new Set<number>();
     let refusal = '';
     const end = Math.min(first + ITEMS_PER_BATCH, this.#items.length);
     while (this.#next < end && batch.byteLength < BATCH_BYTES) {
@@ -123,10 +123,13 @@ export class GroupedMerge {
   }
 }
 
-/** The addresses of all records in the item. A malformed bundle is detected later, when it is put. */
-function namesOf(item: ReplicaItem): readonly string[] {
+/**
+ * Hashes of the addresses of all records in the item. Two addresses with the same hash only end a batch early. A
+ * malformed bundle is detected later, when it is put.
+ */
+function namesOf(item: ReplicaItem): readonly number[] {
   try {
-    return itemsOf(item).map(({ address }) => Buffer.prototype.latin1Slice.call(address));
+    return itemsOf(item).map(({ address }) => murmur3(address, address.length, 0)[0] | 0);
   } catch {
     return [];
   }

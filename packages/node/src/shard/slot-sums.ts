@@ -261,7 +261,7 @@ export class SlotSums {
 
 function keyOf(prefix: Buffer, slot: number): Buffer {
   const key = Buffer.allocUnsafe(prefix.length + 2);
-  prefix.copy(key);
+  key.set(prefix);
   key.writeUInt16BE(slot, prefix.length);
   return key;
 }

@@ -82,7 +82,7 @@ test('readers of one key do not wait for each other', () => {
 
 test('a command that names a key twice does not wait for itself', () => {
   expect(keyHashes([Buffer.from('a'), Buffer.from('b'), Buffer.from('a')])).toHaveLength(2);
-  expect(keyHash(Buffer.from('a'))).toBe(0xe40c292c);
+  expect(keyHash(Buffer.from('a'))).toBe(0xe40c292c | 0);
 });
 
 test('streamed writes of one key begin in their order without waiting for the end of each other; readers wait for the last', () => {

@@ -62,6 +62,33 @@ describe('the memory of requests', () => {
     expect(memory.begin(id(0), 0)).toBe('new');
   });
 
+  it('keeps the requests of a new incarnation when the last of the one before is forgotten', () => {
+    const memory = new RequestMemory(1000);
+    const later = id(2 ** 47, { incarnation: 2 });
+    memory.begin(id(7), 0);
+    memory.begin(later, 500);
+    memory.end(later, OK);
+    expect(memory.begin(later, 1000)).toEqual(OK);
+    expect(memory.begin(id(7), 1000)).toBe('new');
+  });
+
+  it('keeps each request for its time while thousands come and go', () => {
+    const memory = new RequestMemory(100);
+    for (let n = 0; n < 10_000; n++) {
+      memory.begin(id(n), n);
+      if (n >= 99 && memory.begin(id(n - 99), n) !== 'running') throw new Error(`${n - 99} is forgotten at ${n}`);
+    }
+    expect(memory.begin(id(9899), 9999)).toBe('new');
+  });
+
+  it('a request that was not run is new when it comes again', () => {
+    const memory = new RequestMemory(1000);
+    memory.begin(id(1), 0);
+    memory.forget(id(1));
+    expect(memory.begin(id(1), 1)).toBe('new');
+    expect(memory.begin(id(1), 2)).toBe('running');
+  });
+
   it('an outcome of what it has forgotten changes nothing', () => {
     const memory = new RequestMemory(10);
     memory.end(id(5), OK);
