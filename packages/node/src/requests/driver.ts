@@ -523,7 +523,30 @@ export class Driver {
 
   #route(write: Omit<RoutedWrite, 'stream'>): void {
     const stream = this.#streams.next(STREAM_FORWARD);
-    this.#events.run(() => this.router.start({ ...write, stream }, this.now()));
+    this.#events.run(() => {
+      if (this.#isPlainAndOwn(write)) this.#coordinateOwn(write, stream);
+      else this.router.start({ ...write, stream }, this.now());
+    });
+  }
+
+  /** Whether this node coordinates the write, and begins at once: it waits for no collection and no other data centre. */
+  #isPlainAndOwn({ candidates, operation, consistency, address }: Omit<RoutedWrite, 'stream'>): boolean {
+    const { self } = this.#parts;
+    if (candidates[0] !== self || operation.type === 'commands') return false;
+    return this.reachable(self) && !this.across.crosses('write', consistency, address);
+  }
+
+  /** The coordinator's entry is the only one of such a write, and ends it in time. The router gets it only if it fails. */
+  #coordinateOwn(write: Omit<RoutedWrite, 'stream'>, stream: number): void {
+    const { header, consistency, address, operation } = write;
+    const begunMs = this.now();
+    const sending = { since: this.#parts.hybridNow(), repeated: false };
+    this.#startWrite({ header, consistency, address, operation, sending }, (outcome) =>
+      this.#events.run(() => {
+        if (outcome.status === 'failed') this.router.takeOver({ ...write, stream }, begunMs, outcome, this.now());
+        else write.done(outcome);
+      }),
+    );
   }
 
   /**

@@ -3,6 +3,8 @@
  * it; when that node is lost or silent before it has answered, to the next one, under the same request id and with the time of its
  * first sending: by that the next one finds out whether it may run the write (replication repeated.ts).
  *
+ * A plain write that its entry node coordinates comes here only if it has failed there (`takeOver`).
+ *
  * - Every request ends with exactly one outcome. Once a coordinator may have begun, a request without an answer is
  *   `indeterminate`, never `failed`.
  * - A silent coordinator may wake up and run the write later than the one that took its place. So no client is told `ok`
@@ -103,6 +105,7 @@ export class WriteRouter {
   readonly #out: RouterEffects;
   readonly #routed = new Map<number, Routed>();
   readonly #deadlines: DeadlineQueue;
+  #isStopped = false;
 
   constructor(self: string, reach: Reachability, out: RouterEffects) {
     this.#self = self;
@@ -116,7 +119,25 @@ export class WriteRouter {
   }
 
   start(write: RoutedWrite, now: number): void {
-    const deadline = now + write.header.remainingMs;
+    this.#next(this.#enter(write, now), now);
+  }
+
+  /** Goes on with a write that this node began to coordinate at `begunMs`, and certainly has not run. */
+  takeOver(
+    write: RoutedWrite,
+    begunMs: number,
+    failure: WriteOutcome & { readonly status: 'failed' },
+    now: number,
+  ): void {
+    if (this.#isStopped) return write.done(failure);
+    const routed = this.#enter(write, begunMs);
+    routed.at = this.#self;
+    routed.tried = [this.#self];
+    this.#failed(routed, this.#self, failure, now);
+  }
+
+  #enter(write: RoutedWrite, begunMs: number): Routed {
+    const deadline = begunMs + write.header.remainingMs;
     const routed: Routed = {
       write,
       deadline,
@@ -133,7 +154,7 @@ export class WriteRouter {
       answer: undefined,
     };
     this.#routed.set(write.stream, routed);
-    this.#next(routed, now);
+    return routed;
   }
 
   /** A coordinator's answer, from here or from another node. */
@@ -174,6 +195,7 @@ export class WriteRouter {
   }
 
   stop(): void {
+    this.#isStopped = true;
     for (const routed of [...this.#routed.values()]) {
       this.#finish(routed, { status: 'indeterminate', reason: 'stopping', detail: 'the node is stopping' });
     }

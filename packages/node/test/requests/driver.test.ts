@@ -394,10 +394,12 @@ describe('stop', () => {
     const writes = cluster.node(first).write('a', '1');
     const reads = cluster.node(first).read('a', { r: 3 });
     for (const node of cluster.nodes.values()) node.driver.stop();
-    expect(writes).toMatchObject([{ status: 'indeterminate', reason: 'stopping' }]);
+    // The write was still asking the other owners, so it is certain that nothing happened.
+    expect(writes).toMatchObject([{ status: 'failed', reason: 'stopping' }]);
     expect(reads).toHaveLength(1);
     local.settle();
     cluster.settle();
+    expect(local.replica.counters.coordinated).toBe(0);
     expect(cluster.time.pending).toBe(0);
     expect(driver.inFlight).toBe(0);
     expect([writes.length, reads.length]).toEqual([1, 1]);

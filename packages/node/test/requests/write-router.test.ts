@@ -66,9 +66,20 @@ class Scene {
   }
 
   start(candidates = ['n1', 'n2', 'n3'], operation: WriteOperation = PUT): this {
+    this.router.start(this.#write(candidates, operation), this.now);
+    return this;
+  }
+
+  /** The write began here at time 0, without the router. */
+  takeOver(failure: WriteOutcome): this {
+    this.router.takeOver(this.#write(['n0', 'n1'], PUT), 0, failure as WriteOutcome & { status: 'failed' }, this.now);
+    return this;
+  }
+
+  #write(candidates: string[], operation: WriteOperation): RoutedWrite {
     const id = { entry: 'n0', incarnation: 1, n: 77 };
     const header = { id, remainingMs: 4000, ringEpoch: 1, slotPhase: 0, keyspace: 0, keyspaceVersion: 1, traceId: 0 };
-    const write: RoutedWrite = {
+    return {
       stream: 6,
       header,
       consistency: CONSISTENCY,
@@ -77,8 +88,6 @@ class Scene {
       candidates,
       done: (outcome) => void this.outcomes.push(outcome),
     };
-    this.router.start(write, this.now);
-    return this;
   }
 
   lose(node: string): void {
@@ -386,5 +395,32 @@ describe('whatever happens', () => {
       }),
       { numRuns: 500 },
     );
+  });
+});
+
+describe('a write that has failed at its own entry node', () => {
+  it('goes to the next owner as one that nobody has run, and ends when its first time is over', () => {
+    const scene = new Scene();
+    scene.now = 3000;
+    scene.takeOver(failed('engine'));
+    expect([scene.sent, scene.sendings[0]?.repeated]).toEqual([['n1'], false]);
+    scene.advance(1000);
+    expect(scene.outcomes).toMatchObject([{ status: 'indeterminate' }]);
+  });
+
+  it('is run here again if it was late', () => {
+    expect(new Scene().takeOver(failed('late')).sent).toEqual(['here']);
+  });
+
+  it('ends with a failure that no other node could mend', () => {
+    const scene = new Scene().takeOver(failed('limit'));
+    expect([scene.outcomes, scene.router.inFlight]).toEqual([[failed('limit')], 0]);
+  });
+
+  it('is sent nowhere once the node stops', () => {
+    const scene = new Scene();
+    scene.router.stop();
+    scene.takeOver(failed('engine'));
+    expect([scene.sent, scene.outcomes]).toEqual([[], [failed('engine')]]);
   });
 });
