@@ -54,10 +54,8 @@ export async function start(
   }
   dependencies.announce(readyLine(settings));
   const end = await Promise.race([dependencies.stopWish, node.failed, node.left.then(() => 'left' as const)]);
-  if (end === 'left') {
-    const isOneOfSeveral = dependencies.handed !== undefined;
-    dependencies.tellEnd(hasLeftLine({ ...settings, ...(isOneOfSeveral && { data: join(settings.data, 'engine') }) }));
-  }
+  if (end === 'left')
+    dependencies.tellEnd(dependencies.handed === undefined ? hasLeftLine(settings) : coreHasLeftLine(settings));
   const failure = end === 'left' ? undefined : end;
   if (failure !== undefined) {
     const what = 'the disk failed under a write, and nothing more is acknowledged';
@@ -68,6 +66,11 @@ export async function start(
   if (failure !== undefined) return EXIT_CODES.durabilityLost;
   if (end === 'left' && mayAskAgain()) putAsideOrTell(settings, terminal);
   return isClean ? EXIT_CODES.ok : EXIT_CODES.failed;
+}
+
+/** The first core's directory contains those of the others, so only its engine is named. */
+function coreHasLeftLine({ id, data }: NodeSettings): string {
+  return `${hasLeftLine({ id, data: join(data, 'engine') })}, and ${id} can join again only once that folder is removed`;
 }
 
 /** Failing to write the pid file also fails the start, because scripts could not find the node. */
