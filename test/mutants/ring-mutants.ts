@@ -24,7 +24,7 @@ export const RING_MUTANTS: readonly TestMutant[] = [
       },
     ],
     test: 'test/simulation/ring-changes.test.ts',
-    only: 'a cluster of one becomes three',
+    only: 'from the moment at which it owns it',
   },
   {
     name: 'left-slots-dropped-early',

@@ -1,4 +1,5 @@
 /** A cluster gets other members while it serves: nothing is lost, and whoever leaves has nothing left. */
+import { slotOf } from '@kvd/ring';
 import { afterEach, expect, it } from 'vitest';
 import type { Machine } from './cluster.ts';
 import { Scenario } from './scenario.ts';
@@ -79,6 +80,25 @@ it('a cluster of one becomes three', async () => {
   await settled(3);
   await allRead('b');
   await scenario.heal();
+});
+
+it('a newcomer has the data of a slot from the moment at which it owns it', async () => {
+  await boot(3, 1);
+  await write('a');
+  const newcomer = await applicant();
+  await change(scenario.machine(0), 'JOIN', newcomer.id);
+  await change(scenario.machine(0), 'COMMIT');
+  const seen = new Set<number>();
+  for (let isMoving = true; isMoving || seen.size === 0; await scenario.wait(20)) {
+    const ring = newcomer.isUp ? newcomer.node?.services.ring() : undefined;
+    isMoving = ring?.change !== undefined;
+    for (let i = 0; i < KEYS; i++) {
+      if (seen.has(i) || ring?.isOwner(slotOf(Buffer.from(`k${i}`)), newcomer.id) !== true) continue;
+      seen.add(i);
+      expect(textOf(await scenario.send(newcomer, 'KVD.LOCAL', 'GET', `k${i}`))).toBe(`a.${i}.`);
+    }
+  }
+  expect(seen.size).toBeGreaterThan(KEYS / 2);
 });
 
 it('strict writes go on while a cluster of one becomes three', async () => {
