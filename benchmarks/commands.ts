@@ -8,7 +8,7 @@ import { CLIENTS, INSTALL, isOurs, KEYS, parsed, TIMEOUT_MS } from './server.ts'
 import { freePort, isInstalled, SERVER_SUBJECTS, type ServerSubject, whenReady } from './server-subjects.ts';
 
 /** The bare Node server knows SET and GET alone. */
-const SUBJECTS = SERVER_SUBJECTS.filter(({ name }) => name.startsWith('kvd') || name.startsWith('redis'));
+const SUBJECTS = SERVER_SUBJECTS.filter(({ name, setUp }) => /^(?:kvd|redis)/.test(name) && setUp === undefined);
 
 export async function benchmarkCommands(options: BenchmarkOptions, report: (line: string) => void): Promise<Section> {
   const about = `redis-benchmark -c ${CLIENTS} -r ${KEYS} with all its default tests, one command at a time, through one port. kvd and redis, always, answer a write after fdatasync; redis, everysec, before.`;

@@ -14,6 +14,8 @@ export interface ServerSubject {
   readonly ports: number;
   /** A program that must be there. */
   readonly needs: string | undefined;
+  /** A command that is sent once the server is ready. */
+  readonly setUp?: string;
   start(options: StartOptions): Service;
 }
 
@@ -31,6 +33,7 @@ const kvdProgram = join(rootDirectory, 'packages/cli/src/bin/kvd.ts');
 
 export const SERVER_SUBJECTS: readonly ServerSubject[] = [
   kvdSubject('kvd, one node', 1),
+  { ...kvdSubject('kvd, interval', 1), setUp: 'KVD.KEYSPACE SET DEFAULT DURABILITY interval' },
   kvdSubject('kvd, three nodes', 3),
   redisSubject('redis, always', 'always'),
   redisSubject('redis, everysec', 'everysec'),
@@ -99,22 +102,27 @@ function isFree(port: number): Promise<boolean> {
 export async function whenReady(service: Service, ports: readonly number[]): Promise<void> {
   const deadline = Date.now() + START_TIMEOUT_MS;
   for (const port of ports) {
-    while (!(await answersOk(port))) {
+    while (!(await isAccepted(port))) {
       if (service.hasEnded() || Date.now() > deadline) throw new Error(`it did not start: ${service.output()}`);
       await sleep(START_POLL_MS);
     }
   }
 }
 
-function answersOk(port: number): Promise<boolean> {
+/** Throws if the server refuses the subject's `setUp`. */
+export async function setUp({ setUp: command }: ServerSubject, port: number): Promise<void> {
+  if (command !== undefined && !(await isAccepted(port, command))) throw new Error(`it has refused ${command}`);
+}
+
+function isAccepted(port: number, command = 'SET ready yes'): Promise<boolean> {
   return new Promise((resolve) => {
-    const socket = connect(port, HOST, () => socket.write('SET ready yes\r\n'));
+    const socket = connect(port, HOST, () => socket.write(`${command}\r\n`));
     const end = (isOk: boolean) => {
       socket.destroy();
       resolve(isOk);
     };
     socket.setTimeout(2000, () => end(false));
-    socket.on('data', (chunk) => end(chunk.toString('latin1').startsWith('+OK')));
+    socket.on('data', (chunk) => end(!chunk.toString('latin1').startsWith('-')));
     socket.on('error', () => end(false));
     socket.on('close', () => resolve(false));
   });

@@ -4,7 +4,7 @@ import type { BenchmarkOptions } from './options.ts';
 import { withDirectory } from './places.ts';
 import { run } from './processes.ts';
 import { type RunResult, type Section, SectionBuilder } from './results.ts';
-import { freePort, isInstalled, SERVER_SUBJECTS, type ServerSubject, whenReady } from './server-subjects.ts';
+import { freePort, isInstalled, SERVER_SUBJECTS, type ServerSubject, setUp, whenReady } from './server-subjects.ts';
 
 export const CLIENTS = 50;
 const MANY_CLIENTS = 500;
@@ -82,6 +82,7 @@ async function measureIn(
       service,
       Array.from({ length: subject.ports }, (_, i) => port + i),
     );
+    await setUp(subject, port);
     for (const test of ['set', 'get'] as const) {
       await load(port, { name: '', test, pipeline: PIPELINE, clients: CLIENTS }, requests * WARM_UP_SHARE);
     }
