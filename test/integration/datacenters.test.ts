@@ -17,6 +17,8 @@ describe.runIf(process.platform === 'linux')('two data centres', () => {
     cluster = await ProxiedCluster.start(4, ['eu', 'eu', 'us', 'us']);
     cluster.proxy.between(cluster.membersOf('eu'), cluster.membersOf('us'), LINK);
     clients = cluster.numbers.map((node) => new Redis({ host: NODE_HOST, port: cluster.portOf(node) }));
+    // A new member that is cut off before it has compared with the other data centre cannot know that there are no data.
+    for (const client of clients) while (!(await client.info()).includes('health:OK')) await sleep(50);
   }, 60_000);
 
   afterAll(async () => {

@@ -541,7 +541,8 @@ export type ReadOutcome =
  * have run it, and what is held does not tell. `rejected`: the operation makes no sense on what is held; the detail is Redis's error text. `quorum`: too few replicas answered
  * in time. `unreachable`: too few can be reached at all. `outdated`: a node that is needed is in another generation of the database, or
  * goes by another ring; the nodes tell each other, and in a moment the request can be made again. `busy`: the request
- * can be made again once the engine has written out what it has accepted.
+ * can be made again once the engine has written out what it has accepted. `filling`: enough owners can be reached, but some of them are
+ * still being filled.
  */
 export type FailureReason =
   | 'quorum'
@@ -555,7 +556,8 @@ export type FailureReason =
   | 'stopping'
   | 'outdated'
   | 'late'
-  | 'unclear';
+  | 'unclear'
+  | 'filling';
 
 /** Whether a node refused because its database generation or its ring differs from the sender's. */
 export function isOutdated(reason: string): boolean {

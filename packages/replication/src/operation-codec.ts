@@ -40,6 +40,7 @@ const REASONS: readonly FailureReason[] = [
   'late',
   'unclear',
   'busy',
+  'filling',
 ];
 
 const SUPERSEDES: readonly Supersedes[] = ['held', 'nothing'];

@@ -252,6 +252,11 @@ export class ReadTally {
     return this.#roll.count(YES | LOST, 0);
   }
 
+  /** Whether R would be within reach if that many nodes, at least one, had not refused. */
+  isShortOnlyOf(refusals: number): boolean {
+    return refusals > 0 && this.answered + this.open + refusals >= this.#demand.r;
+  }
+
   verdict(): Verdict {
     const openOwners = this.#roll.count(YES | LOST | OWNER, OWNER);
     const quorum = judge(this.answered, this.#demand.mode === 'strict' ? openOwners : this.open, this.#demand.r);

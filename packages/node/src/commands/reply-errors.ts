@@ -144,6 +144,7 @@ function failed({ reason, detail }: WriteFailure | ReadFailure, more: string): R
     case 'quorum':
     case 'refused':
     case 'unclear':
+    case 'filling':
       return failure(`NOREPLICAS kvd: ${detail}${more}`);
     case 'unreachable':
       return failure(`CLUSTERDOWN kvd: ${detail}${more}`);

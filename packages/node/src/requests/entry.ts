@@ -3,7 +3,7 @@
  * driver does the rest. Implements NodeServices, for the keys of one database.
  *
  * An address carries its database's generation at the time of the request. A request is retried if a member refused it,
- * with nothing done, because that member has another generation or another ring.
+ * with nothing done, because that member has another generation or another ring, or is still being filled.
  */
 import { Buffer } from 'node:buffer';
 import {
@@ -387,9 +387,10 @@ const FIRST_WAIT_MS = 5;
 const TRIES_MAX = 8;
 
 /**
- * Whether the request met a member with another database generation or ring, and certainly changed nothing. The retry
- * uses what this node knows by then.
+ * Whether the request certainly changed nothing, and failed for a reason that usually passes in a moment: a member has
+ * another database generation or ring, or has just started with a new directory. The retry uses what this node knows by then.
  */
 function isToBeMadeAgain(outcome: { readonly status: string; readonly reason?: string }, tries: number): boolean {
-  return outcome.status === 'failed' && outcome.reason === 'outdated' && tries < TRIES_MAX;
+  const { status, reason } = outcome;
+  return status === 'failed' && (reason === 'outdated' || reason === 'filling') && tries < TRIES_MAX;
 }

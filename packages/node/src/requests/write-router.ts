@@ -391,8 +391,9 @@ const GOES_ELSEWHERE: ReadonlySet<string> = new Set([
   'overload',
   'busy',
   'unreachable',
+  'filling',
 ]);
-const SHORTAGES: ReadonlySet<string> = new Set(['unreachable', 'overload', 'busy']);
+const SHORTAGES: ReadonlySet<string> = new Set(['unreachable', 'overload', 'busy', 'filling']);
 
 function goesElsewhere(reason: string): boolean {
   return GOES_ELSEWHERE.has(reason);

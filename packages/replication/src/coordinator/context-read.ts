@@ -86,6 +86,7 @@ export function noteContext(entry: WriteEntry, from: NodeId, reply: FetchReplyMe
   const records = reply.records.filter((each) => each !== undefined);
   if (reply.status === 'refused' || reply.records.length !== 1 + parts.length || !records.every(isSoundRecord)) {
     if (isOutdated(reply.reason)) entry.isOutdated = true;
+    if (reply.reason === 'filling') entry.filling++;
     entry.readTally.withdraw(from);
     dropSuspect(entry, from);
     return;

@@ -34,6 +34,7 @@ import { newReadCounters, type ReadCounters } from './counters.ts';
 import { EntryTable } from './entry-table.ts';
 import { mergeAnswers } from './merge-answers.ts';
 import { type Asked, ReadEntry, type ReadRequest } from './read-entry.ts';
+import { STILL_FILLING } from './write-failure.ts';
 import { holdsState, staleOwners } from './read-repair.ts';
 import { decodeRecordContext } from '../record-codec.ts';
 import type { VersionVector } from '../version-vector.ts';
@@ -172,6 +173,7 @@ export class ReadCoordinator {
     if (message.status !== 'ok' || message.records.length !== 1) {
       entry.refused = true;
       if (isOutdated(message.reason)) entry.isOutdated = true;
+      if (message.reason === 'filling') entry.filling++;
       if (message.reason === 'corrupt') entry.noteDamage(from);
       return this.#lose(entry, asked, now);
     }
@@ -339,11 +341,8 @@ export class ReadCoordinator {
     this.#topUp(entry);
     if (entry.tally.verdict() === 'impossible') {
       const reason = whyImpossible(entry);
-      return this.#fail(
-        entry,
-        reason,
-        `${progress(entry)} after ${Math.round(now - entry.startedAt)} ms: ${this.#shortage(entry)}${whereDamaged(entry)}`,
-      );
+      const why = reason === 'filling' ? STILL_FILLING : `${this.#shortage(entry)}${whereDamaged(entry)}`;
+      return this.#fail(entry, reason, `${progress(entry)} after ${Math.round(now - entry.startedAt)} ms: ${why}`);
     }
     this.#ask(entry, now);
   }
@@ -542,9 +541,10 @@ function whereDamaged({ damagedAt }: ReadEntry): string {
   return damagedAt === '' ? '' : `; the data of this key are damaged at ${damagedAt}`;
 }
 
-function whyImpossible({ isOutdated, isCrowdedOut, refused }: ReadEntry): FailureReason {
+function whyImpossible({ isOutdated, isCrowdedOut, refused, filling, tally }: ReadEntry): FailureReason {
   if (isOutdated) return 'outdated';
   if (isCrowdedOut) return 'overload';
+  if (tally.isShortOnlyOf(filling)) return 'filling';
   return refused ? 'refused' : 'unreachable';
 }
 

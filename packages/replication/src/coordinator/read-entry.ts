@@ -68,6 +68,8 @@ export class ReadEntry {
   damagedAt: string = '';
   /** Some node is in another generation of the database, or uses another ring. */
   isOutdated: boolean = false;
+  /** The number of owners that refused because they are being filled. */
+  filling: number = 0;
   /** Bytes of the answers that it holds. */
   heldBytes: number = 0;
   /** An answer was dropped because there was no room. */
@@ -99,6 +101,7 @@ export class ReadEntry {
     this.refused = false;
     this.damagedAt = '';
     this.isOutdated = false;
+    this.filling = 0;
     this.isCrowdedOut = false;
     this.#nextOwner = request.isOwner ? -1 : 0;
     this.#hasPassedOver = false;

@@ -35,7 +35,15 @@ import { loseContext, noteContext, readingState } from './context-read.ts';
 import { newWriteCounters, type WriteCounters } from './counters.ts';
 import { EntryTable } from './entry-table.ts';
 import { isCovered, isOnItsWay, MADE, type Place, WriteEntry, type WriteRequest } from './write-entry.ts';
-import { WHY_OVERTAKEN, whyGivenUp, whyLate, whyNotRead, whyNotTried, whyStopped } from './write-failure.ts';
+import {
+  STILL_FILLING,
+  WHY_OVERTAKEN,
+  whyGivenUp,
+  whyLate,
+  whyNotRead,
+  whyNotTried,
+  whyStopped,
+} from './write-failure.ts';
 import {
   assignRoles,
   coordinateRequest,
@@ -291,8 +299,12 @@ export class WriteCoordinator {
     else if (state === 'too-few') {
       // A write that waited this long for silent owners would wait in vain at another coordinator too.
       const isInVain = !entry.mayGoOnUnread && now >= entry.readBy;
-      const reason = entry.isOutdated ? 'outdated' : isInVain ? 'quorum' : 'unreachable';
-      this.#fail(entry, reason, whyNotRead(entry, now));
+      const detail = whyNotRead(entry, now);
+      if (entry.isOutdated) this.#fail(entry, 'outdated', detail);
+      else if (isInVain) this.#fail(entry, 'quorum', detail);
+      else if (entry.readTally.isShortOnlyOf(entry.filling))
+        this.#fail(entry, 'filling', `${detail}: ${STILL_FILLING}`);
+      else this.#fail(entry, 'unreachable', detail);
     }
   }
 

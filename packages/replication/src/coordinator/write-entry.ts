@@ -131,6 +131,8 @@ export class WriteEntry {
   readAgain: number = 0;
   /** An owner that was asked for its context is in another generation of the database, or uses another ring. */
   isOutdated: boolean = false;
+  /** The number of owners that do not answer the pre-read because they are being filled. This node may be one of them. */
+  filling: number = 0;
   /** The next fallback that has no role in this request yet. */
   nextFallback: number = 0;
   state: Uint8Array = NO_BYTES;
@@ -164,6 +166,7 @@ export class WriteEntry {
     this.selfState = 'none';
     this.engineError = undefined;
     this.isOutdated = false;
+    this.filling = request.isMute === true ? 1 : 0;
     this.isOvertaken = false;
     this.doubtUntil = -Infinity;
     this.readAgain = 0;

@@ -237,7 +237,7 @@ describe('a write', () => {
       return scene.transcript;
     };
     expect(told(false)).toContain('coordinate');
-    expect(told(true)).toContain('finish: failed (unreachable)');
+    expect(told(true)).toContain('finish: failed (filling)');
     expect(told(true)).not.toContain('coordinate');
   });
 
