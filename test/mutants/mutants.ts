@@ -434,7 +434,7 @@ export const MUTANTS: readonly Mutant[] = [
 export const NOT_APPLICABLE: readonly { readonly bug: string; readonly why: string }[] = [
   {
     bug: 'B18',
-    why: 'of deletes: each step of membership/stability.ts makes up for another one nearly always; its tests leave out each of them',
+    why: 'of deletes: few seeds meet it: tests that hold an older value back find it, ring-mutants.ts',
   },
   { bug: 'B17', why: 'counters of a node never begin again, so that no new write can have an old name' },
   { bug: 'B25', why: 'few seeds meet it: tests that change the members find it, ring-mutants.ts' },

@@ -1,4 +1,4 @@
-/** Bugs of changing rings that few seeds meet. A test that says itself what happens finds each of them. */
+/** Bugs of changing rings and of forgotten deletes that few seeds meet. A test that says itself what happens finds each of them. */
 import type { Edit } from './mutants.ts';
 
 export interface TestMutant {
@@ -73,5 +73,53 @@ export const RING_MUTANTS: readonly TestMutant[] = [
       },
     ],
     test: 'packages/replication/test/membership/ring-decision',
+  },
+  {
+    name: 'vote-forgotten-with-its-disk',
+    bug: 'B26: a member with a new disk votes again in an epoch in which it has voted before',
+    edits: [
+      {
+        file: 'packages/node/src/placement/ring-votes.ts',
+        find: "named === undefined ? this.#directory.standing === 'first' : named === this.#directory.number",
+        replace: 'true',
+      },
+      {
+        file: 'packages/node/src/placement/ring-votes.ts',
+        find: "named === undefined ? this.#directory.standing === 'later' : named !== this.#directory.number",
+        replace: 'false',
+      },
+    ],
+    test: 'test/simulation/ring-changes.test.ts',
+    only: 'lost its vote with its disk',
+  },
+  {
+    name: 'tombstone-before-hint',
+    bug: 'B18: a tombstone is removed while a hint holds an older value',
+    edits: [
+      {
+        file: 'packages/node/src/background/stable-time.ts',
+        find: 'isSettled && keeping().length === 0',
+        replace: 'isSettled',
+      },
+    ],
+    test: 'packages/node/test/background/stable-time.test.ts',
+  },
+  {
+    name: 'tombstone-before-request',
+    bug: 'B18: a tombstone is removed while an older request may be under way',
+    edits: [
+      {
+        file: 'packages/replication/src/membership/stability.ts',
+        find: ' && now >= toSettle.sinceMs + this.#deps.underWayMs',
+        replace: '',
+      },
+    ],
+    test: 'packages/replication/test/membership/stability.test.ts',
+  },
+  {
+    name: 'tombstone-before-left-copy',
+    bug: 'B18: a tombstone is removed while a former owner still has its copy',
+    edits: [{ file: 'packages/node/src/background/stable-time.ts', find: ' && copies.leaving === 0', replace: '' }],
+    test: 'packages/node/test/background/stable-time.test.ts',
   },
 ];

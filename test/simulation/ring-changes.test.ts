@@ -215,6 +215,26 @@ it('two members of which one has a new disk take in a third', async () => {
   await scenario.heal();
 });
 
+it('a member that has lost its vote with its disk does not help to decide a second ring of that epoch', async () => {
+  await boot(3, 0);
+  await scenario.wait(3000);
+  const [a, b, c] = scenario.cluster.machines as [Machine, Machine, Machine];
+  scenario.cut([a], [b, c]);
+  await scenario.wait(5000);
+  await change(c, 'WEIGHT', c.id, '2');
+  // Only c knows of that ring now.
+  scenario.cluster.crash(b, 'drop-all', false);
+  scenario.cluster.replaceDisk(b);
+  scenario.network.mendAll();
+  scenario.cut([c], [a, b]);
+  scenario.cluster.start(b);
+  await scenario.wait(30_000);
+  const { epoch } = (c.node as NonNullable<Machine['node']>).services.ring();
+  expect(textOf(await scenario.send(a, 'KVD.CLUSTER', 'WEIGHT', a.id, '3'))).toContain('error');
+  for (const { node } of [a, b]) expect(node?.services.ring().epoch).toBeLessThan(epoch);
+  await scenario.heal();
+});
+
 it('disks are replaced one after the other, as soon as all is well, and the cluster can still grow', async () => {
   await boot(3, 1);
   await write('a');
