@@ -34,6 +34,7 @@ const kvdProgram = join(rootDirectory, 'packages/cli/src/bin/kvd.ts');
 export const SERVER_SUBJECTS: readonly ServerSubject[] = [
   kvdSubject('kvd, one node', 1),
   { ...kvdSubject('kvd, interval', 1), setUp: 'KVD.KEYSPACE SET DEFAULT DURABILITY interval' },
+  kvdSubject('kvd, two cores', 1, 2),
   kvdSubject('kvd, three nodes', 3),
   redisSubject('redis, always', 'always'),
   redisSubject('redis, everysec', 'everysec'),
@@ -47,14 +48,15 @@ export const SERVER_SUBJECTS: readonly ServerSubject[] = [
   },
 ];
 
-function kvdSubject(name: string, nodes: number): ServerSubject {
+function kvdSubject(name: string, nodes: number, cores = 1): ServerSubject {
   return {
     name,
     isOurs: true,
     ports: nodes,
     needs: undefined,
     start: ({ port, directory, isProfiled }) => {
-      const flags = ['--supervised', '--nodes', `${nodes}`, '--host', HOST, '--port', `${port}`, '--data', directory];
+      const size = cores === 1 ? ['--nodes', `${nodes}`] : ['--hosts', `${nodes}`, '--cores', `${cores}`];
+      const flags = ['--supervised', ...size, '--host', HOST, '--port', `${port}`, '--data', directory];
       return serve(process.execPath, [...sourceArguments(kvdProgram, isProfiled), 'dev', ...flags]);
     },
   };

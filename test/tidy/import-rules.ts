@@ -21,7 +21,6 @@ export const SEAMS: readonly string[] = [
   'packages/lsm/src/runtime/node-timers.ts',
   'packages/lsm/src/task-runner/worker-runner.ts',
   'packages/lsm/src/task-runner/lsm-worker.ts',
-  'packages/node/src/runtime/node-clock.ts',
   'packages/node/src/runtime/node-http.ts',
   'packages/node/src/runtime/node-log.ts',
   'packages/node/src/runtime/node-mac.ts',
@@ -113,7 +112,7 @@ function impureGlobals({ path, code }: SourceFile): string[] {
 
 /** The command line starts nodes and reads settings; data is the engine's. */
 const CLI_FILE_READERS = [
-  ...['config-file.ts', 'version.ts', 'kvd/dev.ts', 'kvd/growth.ts', 'kvd/pid-file.ts'],
+  ...['setting-flags.ts', 'version.ts', 'kvd/dev.ts', 'kvd/growth.ts', 'kvd/pid-file.ts'],
   'scaling/provisioners.ts',
 ];
 

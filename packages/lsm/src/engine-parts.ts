@@ -31,8 +31,7 @@ import type { Random, Timers } from './runtime/timers.ts';
 import { Tree } from './reads/tree.ts';
 import type { VersionEdit } from './version/version-edit.ts';
 import { VersionSet } from './version/version-set.ts';
-import { LogQueue, type Logs } from './wal/log-queue.ts';
-import { NO_LOGS } from './wal/no-logs.ts';
+import { LogQueue, type Logs, NO_LOGS } from './wal/log-queue.ts';
 import { WritePath } from './writes/write-path.ts';
 import { WriteStall } from './writes/write-stall.ts';
 
@@ -346,7 +345,7 @@ function assemble(base: Base, writers: Writers, { state, memtables, report }: Re
   const rows = options.rowCacheSizeBytes === 0 ? undefined : new RowCache(options.rowCacheSizeBytes);
   // What a filter drops reads as deleted from then on.
   if (options.compactionFilterName !== '') events.subscribe(({ type }) => type === 'compaction' && rows?.clear());
-  const leaks = new LeakWatch(base.dependencies.log, options.leakWarningMs);
+  const leaks = new LeakWatch(base.dependencies.log);
   const { log } = base.dependencies;
   const onRoom = () => patientWrites.resume();
   const space = new SpaceWatch({

@@ -5,7 +5,6 @@
  */
 import { compactionFilter } from './compaction/compaction-filter.ts';
 import { LsmError } from './errors.ts';
-import { memoryShares } from './memory-budget.ts';
 import { mergeOperator } from './merge-operator.ts';
 
 export type CodecName = 'none' | 'snappy' | 'zstd';
@@ -113,12 +112,6 @@ export interface EngineOptions {
    */
   readonly memoryBytes?: number;
   /**
-   * A snapshot or cursor held for longer is reported once in the log: it keeps deleted data and old tables on the disk.
-   * 0 reports none.
-   * @default 600000
-   */
-  readonly leakWarningMs?: number;
-  /**
    * Durability of `put`, `delete`, `merge` and `write` that name none. The default is what LevelDB does: a write
    * survives a killed process, not a power failure.
    * @default 'os'
@@ -187,7 +180,6 @@ export const DEFAULTS: ResolvedOptions = Object.freeze({
   writeDelayMaxMs: 50,
   syncIntervalMs: 1000,
   memoryBytes: 0,
-  leakWarningMs: 600_000,
   durability: 'os',
   spaceReserveBytes: 0,
   readOnly: false,
@@ -215,7 +207,6 @@ const RANGES = {
   writeDelayMaxMs: [0, 60_000],
   syncIntervalMs: [1, 3_600_000],
   memoryBytes: [0, 2 ** 42],
-  leakWarningMs: [0, 2 ** 31],
   rowCacheSizeBytes: [0, 2 ** 40],
   spaceReserveBytes: [0, 2 ** 50],
   compactionBytesPerSecond: [0, 2 ** 40],
@@ -299,4 +290,21 @@ function checkName(option: string, name: unknown, find: (name: string) => unknow
 
 function refuse(name: string, problem: string): never {
   throw new LsmError('LSM_OPTIONS', `option ${name} ${problem}`);
+}
+
+const MEMTABLES = 4;
+const MEMTABLE_BYTES_MAX = 64 * 1024 * 1024;
+const MEMORY_BYTES_MIN = 8 * 1024 * 1024;
+
+/**
+ * The options that follow from `memoryBytes`: a quarter each for memtables and open tables, the rest for blocks. Undefined
+ * for 0, which leaves the defaults.
+ */
+function memoryShares(memoryBytes: number): EngineOptions | undefined {
+  if (!(memoryBytes > 0)) return undefined;
+  const quarter = Math.floor(Math.max(memoryBytes, MEMORY_BYTES_MIN) / 4);
+  const memtableSizeBytes = Math.min(MEMTABLE_BYTES_MAX, Math.floor(quarter / MEMTABLES));
+  const used = memtableSizeBytes * MEMTABLES + quarter;
+  const blockCacheSizeBytes = Math.max(memoryBytes, MEMORY_BYTES_MIN) - used;
+  return { memtableSizeBytes, sealedMemtablesMax: MEMTABLES - 1, blockCacheSizeBytes, openTablesSizeBytes: quarter };
 }

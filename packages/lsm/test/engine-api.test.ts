@@ -379,7 +379,7 @@ describe('the engine tells', () => {
 
   it('of what is held for long, once, and of what is left open at close', async () => {
     const machine = new Machine();
-    const engine = await machine.open({ ...TINY, leakWarningMs: 3_600_000 });
+    const engine = await machine.open(TINY);
     const snapshot = engine.snapshot();
     const cursor = engine.cursor();
     for (let round = 0; round < 3; round++) {

@@ -82,7 +82,7 @@ import {
   refuseOtherConfigThanStored,
   refuseOtherPlaceThanGiven,
 } from './placement/stored-ring.ts';
-import { TRANSPORT_DEFAULTS } from './peers/options.ts';
+import { RECONNECT_MAX_MS } from './peers/peer-link.ts';
 import { refusedByAll } from './peers/membership-check.ts';
 import { Transport } from './peers/transport.ts';
 
@@ -97,7 +97,7 @@ const HINT_IDS_PER_INCARNATION = 2 ** 32;
 const HEAR_MS_MAX = 3000;
 const HEAR_EVERY_MS = 5;
 /** The longest wait between two connection attempts of a peer, with jitter, plus time to connect. */
-const CALLED_MS_MAX = 1.5 * TRANSPORT_DEFAULTS.reconnectMaxMs + 250;
+const CALLED_MS_MAX = 1.5 * RECONNECT_MAX_MS + 250;
 /** Writes that take longer than this are left to their entry nodes, which look for another coordinator. */
 const DISMISS_MS = 2000;
 /** Data that is unreadable for this long counts as damaged. A shorter failure may be a cable or a controller reset. */
@@ -890,6 +890,7 @@ export class KvdNode {
       budget: this.#budget,
       peerSecret: config.peerSecret,
       isFar: (node) => placement.near !== placement.ring && placement.near.member(node) === undefined,
+      isSameHost: (node) => placement.ring.cores.get(config.id)?.includes(node) === true,
       farBytesPerSecond: config.linkBytesPerSecond,
       peers: () => presentAddresses(placement.ring.members, this.#driver?.membership.members() ?? []),
       clock,

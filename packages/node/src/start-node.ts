@@ -1,7 +1,7 @@
 /** A node on the real runtime, with its admin port. */
 import { Buffer } from 'node:buffer';
 import { type NodeConfig, resolveConfig } from './settings/config.ts';
-import { isLoopback } from './runtime/loopback.ts';
+import { isLoopback } from './runtime/address.ts';
 import { KvdNode } from './node.ts';
 import { memoryShares } from './settings/memory-shares.ts';
 import { checkPorts } from './port-check.ts';

@@ -3,20 +3,13 @@
  */
 import type { Consistency, DatacenterScope } from './messages.ts';
 
+/**
+ * When an owner that seemed reachable is silent for this long, a sloppy request turns to a fallback. Never more than half
+ * of the request's time.
+ */
+export const STAND_IN_AFTER_MS = 500;
+
 export interface CoordinatorOptions {
-  /**
-   * Silence after which a read asks one owner more, and again after each such time; longer where all answers take long. Smaller: a slow replica is felt less.
-   * Costs: more reads than R.
-   * @default 20
-   */
-  readonly hedgeAfterMs?: number;
-  /**
-   * Silence of an owner that seemed reachable, after which a sloppy request that is not yet answered turns to a fallback.
-   * Never more than half of the request's time. Smaller: paused nodes are felt less. Costs: hints for nodes that were only
-   * slow.
-   * @default 500
-   */
-  readonly standInAfterMs?: number;
   /**
    * Bytes of records that answers to reads in flight may hold here, all together. Once a quarter of that is held, further reads wait; one whose answer
    * would pass it fails as `overload`, unless it is alone. Larger: more large reads side by side. Costs: that much memory.
@@ -32,8 +25,6 @@ export interface CoordinatorOptions {
 }
 
 export const DEFAULT_COORDINATOR_OPTIONS: Required<CoordinatorOptions> = Object.freeze({
-  hedgeAfterMs: 20,
-  standInAfterMs: 500,
   readBytesMax: 1024 * 1024 * 1024,
   awaitingBytesMax: 256 * 1024 * 1024,
 });

@@ -11,11 +11,11 @@ import { QUORUM } from './coordinator/fixtures.ts';
 
 describe('coordinator options', () => {
   test('are filled with defaults and refused when senseless', () => {
-    expect(resolveCoordinatorOptions({ hedgeAfterMs: 5 })).toEqual({ ...DEFAULT_COORDINATOR_OPTIONS, hedgeAfterMs: 5 });
-    expect(() => resolveCoordinatorOptions({ hedgeAfterMs: 0 })).toThrow(
-      'hedgeAfterMs must be a positive number, got 0',
+    expect(resolveCoordinatorOptions({ readBytesMax: 5 })).toEqual({ ...DEFAULT_COORDINATOR_OPTIONS, readBytesMax: 5 });
+    expect(() => resolveCoordinatorOptions({ readBytesMax: 0 })).toThrow(
+      'readBytesMax must be a positive number, got 0',
     );
-    expect(() => resolveCoordinatorOptions({ standInAfterMs: Number.NaN })).toThrow(RangeError);
+    expect(() => resolveCoordinatorOptions({ awaitingBytesMax: Number.NaN })).toThrow(RangeError);
   });
 });
 

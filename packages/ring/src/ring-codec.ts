@@ -8,17 +8,26 @@ import { type Standing, STANDINGS } from './datacenters.ts';
 import { RingError } from './errors.ts';
 import type { Member } from './member.ts';
 import type { Ring, RingChange, RingParts, RingRun } from './ring.ts';
-import {
-  CHANGE_STATES,
-  CHECKSUM_BYTES,
-  HEADER_BYTES,
-  MOVE_PHASES,
-  RING_FORMAT_CHANGING,
-  RING_FORMAT_DATACENTERS,
-  RING_FORMAT_PLAIN,
-  RING_MAGIC,
-  SHORT_HEADER_BYTES,
-} from './ring-format.ts';
+
+/** "KVDR" */
+const RING_MAGIC = 0x4b564452;
+/** The format of a ring with no change under way. */
+const RING_FORMAT_PLAIN = 1;
+/**
+ * The format of a ring that format 1 cannot express: it has a change, a move, a directory id, or numbers of members
+ * that have left.
+ */
+const RING_FORMAT_CHANGING = 2;
+/** The format of a ring that is made of the rings of several data centres. */
+const RING_FORMAT_DATACENTERS = 3;
+const HEADER_BYTES = 20;
+/** The header size of format 3. */
+const SHORT_HEADER_BYTES = 16;
+const CHECKSUM_BYTES = 4;
+
+/** A state is encoded as its index in this list plus one. 0: there is no change. */
+const CHANGE_STATES = ['staged', 'moving', 'paused'] as const;
+const MOVE_PHASES = ['filling', 'leaving'] as const;
 
 /** As `Ring` has them: nothing is left to a default. */
 type AllParts = Required<Omit<RingParts, 'change'>> & { readonly change: RingChange | undefined };

@@ -3,22 +3,20 @@
  */
 import type { EngineLog } from '../engine-log.ts';
 
+const WARN_AFTER_MS = 600_000;
+
 export class LeakWatch {
   readonly #log: EngineLog | undefined;
-  readonly #warningMs: number;
   readonly #told = new WeakSet<object>();
 
-  /** 0 ms turns the warnings off. */
-  constructor(log: EngineLog | undefined, warningMs: number) {
+  constructor(log: EngineLog | undefined) {
     this.#log = log;
-    this.#warningMs = warningMs;
   }
 
   /** `open`: since when each is open. */
   look(what: string, open: Iterable<readonly [object, number]>, nowMs: number): void {
-    if (this.#warningMs === 0) return;
     for (const [one, openedAtMs] of open) {
-      if (nowMs - openedAtMs < this.#warningMs || this.#told.has(one)) continue;
+      if (nowMs - openedAtMs < WARN_AFTER_MS || this.#told.has(one)) continue;
       this.#told.add(one);
       const seconds = Math.round((nowMs - openedAtMs) / 1000);
       this.#log?.(`a ${what} has been open for ${seconds} s: close it, or declare it with using`, 'warning');
@@ -27,7 +25,7 @@ export class LeakWatch {
 
   /** Reports what is still open at close. */
   atClose(cursors: number, snapshots: number): void {
-    if (this.#warningMs === 0 || cursors + snapshots === 0) return;
+    if (cursors + snapshots === 0) return;
     this.#log?.(`closed with ${cursors} cursors and ${snapshots} snapshots still open`, 'warning');
   }
 }

@@ -25,10 +25,8 @@
  * and the connection ends.
  */
 import { Buffer } from 'node:buffer';
-import { RunningCommand } from './running-command.ts';
-import { measure } from './command-measure.ts';
-import { run } from '../commands/dispatch.ts';
-import { isHeldBack } from '../commands/dispatch.ts';
+import { measure, RunningCommand } from './running-command.ts';
+import { isHeldBack, run } from '../commands/dispatch.ts';
 import { readFailed, TOO_MANY_REPLIES, TOO_MANY_REQUESTS } from '../commands/reply-errors.ts';
 import { ConnectionOutput } from './connection-output.ts';
 import { NodeError } from '../errors.ts';

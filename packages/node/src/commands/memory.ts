@@ -1,5 +1,5 @@
 /** MEMORY: what a key takes, and what this node holds. Numbers that a node does not have are left out. */
-import { mapOf, OK, type RespValue, verbatim } from '../resp/value.ts';
+import { mapOf, OK, type RespValue } from '../resp/value.ts';
 import { readInt64 } from '../resp/decimal.ts';
 import type { NodeServices } from '../requests/services.ts';
 import { allocatedBytes, type MemoryParts, memoryParts } from '../stats/memory-parts.ts';
@@ -75,32 +75,9 @@ function stats(call: Call): void {
   call.reply(mapOf(entries));
 }
 
-function doctor(call: Call): void {
-  call.reply(verbatim(diagnosis(call.services)));
-}
-
-function diagnosis(services: NodeServices): string {
-  const parts = partsOf(services);
-  const { heap, memtables, blockCache, buffers, threads, program } = parts;
-  const resident = allocatedBytes(parts) + program;
-  const limit = services.config.maxMemoryBytes;
-  const told = `The process takes ${megabytes(resident)} MB; --max-memory-bytes is ${megabytes(limit)} MB. Heap ${megabytes(heap)}, memtables ${megabytes(memtables)}, block cache ${megabytes(blockCache)}, buffers ${megabytes(buffers)}, the compacting thread ${megabytes(threads)}, program ${megabytes(program)}.`;
-  if (resident <= limit) return `${told} There is nothing to report.\n`;
-  return `${told} It is above its limit: CLIENT LIST shows clients that send or leave much unread; a node that was not started by kvd needs the heap flags of Node.\n`;
-}
-
-function megabytes(bytes: number): string {
-  return (bytes / (1024 * 1024)).toFixed(1);
-}
-
 const SERVER = { arity: 2, flags: [], group: 'server' } as const;
 
 export const MEMORY_ROWS: readonly CommandRow[] = [
-  {
-    name: 'doctor',
-    ...SERVER,
-    handler: doctor,
-  },
   {
     name: 'malloc-stats',
     ...SERVER,

@@ -7,16 +7,6 @@ export interface TransportOptions {
    */
   readonly heartbeatMs?: number;
   /**
-   * Milliseconds before the first new attempt to reach a peer; each further one waits twice as long.
-   * @default 50
-   */
-  readonly reconnectMinMs?: number;
-  /**
-   * The longest wait between two attempts. Shorter: a returned peer is found sooner. Costs: connection attempts while it is away.
-   * @default 500
-   */
-  readonly reconnectMaxMs?: number;
-  /**
    * Bytes of messages that may wait for one peer; what exceeds them is dropped. Larger: longer bursts to a slow peer. Costs: that
    * much memory for each.
    * @default 64 MiB
@@ -32,8 +22,6 @@ export interface TransportOptions {
 
 export const TRANSPORT_DEFAULTS: Required<TransportOptions> = Object.freeze({
   heartbeatMs: 1000,
-  reconnectMinMs: 50,
-  reconnectMaxMs: 500,
   queueBytesMax: 64 * 1024 * 1024,
   holdBytes: 16 * 1024 * 1024,
 });

@@ -3,8 +3,11 @@
  * nodes of a cluster from all dialling a returned peer at the same instant.
  */
 import type { Random, TimerHandle, Timers } from '../runtime/runtime.ts';
-import type { TransportOptions } from './options.ts';
 import type { PeerConnection } from './peer-connection.ts';
+
+/** The wait before the first new attempt. Each further one waits twice as long, up to the maximum. */
+const RECONNECT_MIN_MS = 50;
+export const RECONNECT_MAX_MS = 500;
 
 export interface PeerLinkDependencies {
   readonly timers: Timers;
@@ -17,16 +20,14 @@ export class PeerLink {
   readonly id: string;
   /** Why the last attempt was refused, by either side; `undefined` once one has succeeded. */
   refusal: string | undefined;
-  readonly #options: Required<TransportOptions>;
   readonly #dependencies: PeerLinkDependencies;
   #connection: PeerConnection | undefined;
   #timer: TimerHandle | undefined;
   #attempts = 0;
   #stopped = false;
 
-  constructor(id: string, options: Required<TransportOptions>, dependencies: PeerLinkDependencies) {
+  constructor(id: string, dependencies: PeerLinkDependencies) {
     this.id = id;
-    this.#options = options;
     this.#dependencies = dependencies;
   }
 
@@ -65,7 +66,7 @@ export class PeerLink {
     if (this.#connection !== connection) return;
     this.#connection = undefined;
     // A peer that accepts and breaks at once is not called in a tight loop.
-    if (livedMs >= this.#options.reconnectMaxMs) this.#attempts = 0;
+    if (livedMs >= RECONNECT_MAX_MS) this.#attempts = 0;
     if (!this.#stopped) this.#dialLater();
   }
 
@@ -77,8 +78,7 @@ export class PeerLink {
   }
 
   #dialLater(): void {
-    const { reconnectMinMs, reconnectMaxMs } = this.#options;
-    const waitMs = Math.min(reconnectMaxMs, reconnectMinMs * 2 ** Math.min(this.#attempts++, 16));
+    const waitMs = Math.min(RECONNECT_MAX_MS, RECONNECT_MIN_MS * 2 ** Math.min(this.#attempts++, 16));
     const spread = 0.5 + this.#dependencies.random.uint32() / 0x200000000;
     this.#timer = this.#dependencies.timers.set(waitMs * spread, () => {
       this.#timer = undefined;

@@ -3,6 +3,8 @@
  * replies come back on it, so between two nodes there are two connections, one for each who asks. A peer is reachable while
  * the connection that this node has dialled is open; nothing else decides it.
  *
+ * The cores of one host dial each other by local sockets, where the system has them (docs/decisions/0033).
+ *
  * Nothing here is reliable: a message may be dropped (counted) or lost with its connection, and what sent it has a timeout.
  * But a reply goes only to the connection that its request came on, so it can never meet a later incarnation of the asker,
  * which gives the same stream numbers to other requests: inside this node a request has a stream number that no other one has
@@ -11,9 +13,16 @@
 import { Buffer } from 'node:buffer';
 import { decodeMessage, encodeMessage, type Message, messageType, type NodeId } from '@kvd/replication';
 import { NodeError } from '../errors.ts';
-import { hostOf } from '../runtime/address.ts';
+import { hostOf, isLoopback } from '../runtime/address.ts';
 import type { AgreedClock, ClockReading } from './agreed-clock.ts';
-import type { Listener, Runtime, Socket, SocketHandlers, TimerHandle } from '../runtime/runtime.ts';
+import {
+  type Listener,
+  LOCAL_ADDRESS,
+  type Runtime,
+  type Socket,
+  type SocketHandlers,
+  type TimerHandle,
+} from '../runtime/runtime.ts';
 import type { TurnBudget } from '../runtime/turn-budget.ts';
 import { ConnectionReport } from './connection-report.ts';
 import { MESSAGE_BYTES_MAX } from './frame.ts';
@@ -59,6 +68,8 @@ export interface TransportSetup {
   readonly options?: TransportOptions;
   /** Whether the node is in another data centre. Absent: none is. */
   readonly isFar?: (node: NodeId) => boolean;
+  /** Whether the node is another core of this host. Absent: none is. */
+  readonly isSameHost?: (node: NodeId) => boolean;
   /** Bytes per second that may be sent to other data centres; 0 or absent: no limit. */
   readonly farBytesPerSecond?: number;
   /** The secret that all nodes of the cluster must prove to have; '' or absent: no proof is asked for. */
@@ -78,6 +89,8 @@ const STOP_MS = 500;
 const QUEUE_MS = 10_000;
 /** The most connections that have not finished their handshake. For one more, the oldest is closed. */
 const UNAUTHENTICATED_MAX = 64;
+/** Of this many attempts to reach a silent core of this host, one goes by TCP. */
+const TCP_EVERY = 4;
 
 export class Transport implements ConnectionOwner {
   readonly #setup: TransportSetup;
@@ -103,6 +116,7 @@ export class Transport implements ConnectionOwner {
   readonly #toCross = new Set<PeerConnection>();
   #paceTimer: TimerHandle | undefined;
   #listener: Listener | undefined;
+  #localListener: Listener | undefined;
   #heartbeat: TimerHandle | undefined;
   #stopped: (() => void) | undefined;
   #lastStream = 0;
@@ -148,10 +162,37 @@ export class Transport implements ConnectionOwner {
         if (error) return done(listenError(error, address));
         if (this.#stopped) return listener?.close(() => {});
         this.#listener = listener;
-        this.#tick();
+        this.#listenLocally((problem) => {
+          if (problem === undefined) this.#tick();
+          done(problem);
+        });
+      },
+    );
+  }
+
+  /** Without a local socket the cores use TCP. But a name that is taken stops the start: the other cores would dial its owner. */
+  #listenLocally(done: (error?: NodeError) => void): void {
+    const { network, log } = this.#setup.runtime;
+    if (network.local === undefined) return done();
+    const name = this.#localName(this.#identity.id);
+    network.local.listen(
+      name,
+      (socket) => this.#accept(socket),
+      (error, listener) => {
+        if (this.#stopped) return listener?.close(() => {});
+        if ((error as { code?: unknown } | undefined)?.code === 'EADDRINUSE') {
+          const text = `the unix socket @${name} is in use; 'ss -xlp' shows by which process`;
+          return done(new NodeError('NODE_LISTEN', text, { cause: error }));
+        }
+        if (error) log('warn', 'local-socket-failed', { error, next: 'the cores of this host use TCP' });
+        this.#localListener = listener;
         done();
       },
     );
+  }
+
+  #localName(id: NodeId): string {
+    return `kvd/${Buffer.from(this.#identity.clusterId).toString('hex')}/${id}`;
   }
 
   /**
@@ -263,6 +304,7 @@ export class Transport implements ConnectionOwner {
     for (const timer of [this.#heartbeat, this.#paceTimer]) if (timer !== undefined) timers.clear(timer);
     for (const link of this.#links.values()) link.stop();
     for (const connection of this.#connections) connection.finish();
+    this.#localListener?.close(() => {});
     this.#listener?.close(finished);
     if (this.#connections.size === 0) timers.defer(this.#stopped);
   }
@@ -430,28 +472,46 @@ export class Transport implements ConnectionOwner {
 
   #link(id: NodeId): void {
     const { timers, random } = this.#setup.runtime;
-    const link = new PeerLink(id, this.#options, { timers, random, dial: () => this.#dial(id) });
+    const link = new PeerLink(id, { timers, random, dial: () => this.#dial(id) });
     this.#links.set(id, link);
     link.dial();
   }
 
   #dial(id: NodeId): PeerConnection {
     const connection = this.#connection(id);
+    const { network } = this.#setup.runtime;
+    if (network.local !== undefined && this.#isLocal(id)) {
+      connection.attach(network.local.connect(this.#localName(id), connection));
+      return connection;
+    }
     const peer = this.#setup.peers().find((candidate) => candidate.id === id);
     const places =
       peer === undefined ? [] : [peer, peer.elsewhere, this.#callerOf(peer)].filter((at) => at !== undefined);
     const at = places[(this.#links.get(id)?.attempts ?? 0) % places.length];
     const address = { host: at?.host ?? '', port: at?.peerPort ?? 0 };
-    connection.attach(this.#setup.runtime.network.connect(address, connection));
+    connection.attach(network.connect(address, connection));
     return connection;
+  }
+
+  /**
+   * Whether to dial the peer's local socket. A core that has called is called back in the same way. A silent one is
+   * tried by TCP now and then, since it may have no local socket.
+   */
+  #isLocal(id: NodeId): boolean {
+    if (this.#localListener === undefined || this.#setup.isSameHost?.(id) !== true) return false;
+    const caller = this.#accepted.get(id);
+    if (caller !== undefined) return caller.remoteAddress === LOCAL_ADDRESS;
+    return ((this.#links.get(id)?.attempts ?? 0) + 1) % TCP_EVERY !== 0;
   }
 
   /**
    * The address that the peer dials from. Its host name may resolve to its old address while a DNS cache keeps that.
    */
-  #callerOf({ id, peerPort }: PeerAddress): Pick<PeerAddress, 'host' | 'peerPort'> | undefined {
+  #callerOf({ id, host, peerPort }: PeerAddress): Pick<PeerAddress, 'host' | 'peerPort'> | undefined {
     const caller = this.#accepted.get(id);
-    return caller && { host: hostOf(caller.remoteAddress), peerPort };
+    if (caller === undefined || caller.remoteAddress === LOCAL_ADDRESS) return undefined;
+    // All loopback addresses are dialled from 127.0.0.1, where that port may be another node's.
+    return isLoopback(host) ? undefined : { host: hostOf(caller.remoteAddress), peerPort };
   }
 
   #accept(socket: Socket): void {

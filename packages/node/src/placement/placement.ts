@@ -10,7 +10,7 @@
 import { Buffer } from 'node:buffer';
 import { type Engine, WriteBatch } from '@kvd/lsm';
 import { datacenterOf, FAMILY, localKey } from '@kvd/replication';
-import { type ChangedRun, changedRuns, type Ring } from '@kvd/ring';
+import { type ChangedRun, changedRuns, preferenceList, type Ring } from '@kvd/ring';
 
 export const RING_KEY = localKey(FAMILY.nodeState, Buffer.from('ring'));
 /** Exists once a ring has given this node's name to another node. The next start could not tell from the ring alone. */
@@ -233,4 +233,24 @@ export class Placement {
 
 function shortestRow(ring: Ring): number {
   return Math.min(...ring.runs().map(({ row }) => row.length));
+}
+
+/** The nodes that must hold a write, according to one ring. */
+export interface WriteHolders {
+  /** The owners; while the slot moves, those of both rows. */
+  readonly row: readonly string[];
+  /** Rows in each of which the quorum must be met. Absent: `row` is the only one, and as long as was asked. */
+  readonly rows?: readonly (readonly string[])[];
+  /** The nodes that may stand in for the owners, nearest first. */
+  readonly fallbacks: readonly string[];
+}
+
+/** The holders for `n` copies. If the cluster has only just grown to that size, some rows are still shorter. */
+export function writeHolders(ring: Ring, slot: number, n: number): WriteHolders {
+  const { owners, fallbacks } = preferenceList(ring, slot, n);
+  const { move } = ring.run(slot);
+  if (move === undefined)
+    return owners.length === n ? { row: owners, fallbacks } : { row: owners, rows: [owners], fallbacks };
+  const others = move.row.slice(0, n);
+  return { row: [...new Set([...owners, ...others])], rows: [owners, others], fallbacks };
 }

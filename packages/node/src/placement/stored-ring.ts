@@ -5,9 +5,8 @@
  * elsewhere, or that was told of other members, would be alive and serve nothing, or be half of a second cluster.
  */
 import type { Member, Ring } from '@kvd/ring';
-import { addressText } from '../runtime/address.ts';
+import { addressText, isLoopback } from '../runtime/address.ts';
 import { NodeError } from '../errors.ts';
-import { isLoopback } from '../runtime/loopback.ts';
 import type { MemberRefusal } from '../peers/membership-check.ts';
 import { REFUSAL } from '../peers/hello.ts';
 

@@ -56,8 +56,7 @@ import { KeyspaceSpread } from '../keyspaces/spread.ts';
 import { RingChanges } from '../background/ring-changes.ts';
 import { CLOCKS_APART_MS } from '../peers/agreed-clock.ts';
 import type { ForcedPlan } from '../placement/forced-ring.ts';
-import type { PlacementChanged } from '../placement/placement.ts';
-import { type WriteHolders, writeHolders } from '../placement/write-holders.ts';
+import { type PlacementChanged, type WriteHolders, writeHolders } from '../placement/placement.ts';
 import { isAddress, isCurrent } from '../shard/known-address.ts';
 import { refusedFetch, refusedScan } from '../shard/replica-contract.ts';
 import { AcrossDatacenters } from './across-datacenters.ts';
@@ -524,19 +523,16 @@ export class Driver {
   #route(write: Omit<RoutedWrite, 'stream'>): void {
     const stream = this.#streams.next(STREAM_FORWARD);
     this.#events.run(() => {
-      if (this.#isPlainAndOwn(write)) this.#coordinateOwn(write, stream);
+      const { self } = this.#parts;
+      if (write.candidates[0] === self && this.reachable(self)) this.#coordinateOwn(write, stream);
       else this.router.start({ ...write, stream }, this.now());
     });
   }
 
-  /** Whether this node coordinates the write, and begins at once: it waits for no collection and no other data centre. */
-  #isPlainAndOwn({ candidates, operation, consistency, address }: Omit<RoutedWrite, 'stream'>): boolean {
-    const { self } = this.#parts;
-    if (candidates[0] !== self || operation.type === 'commands') return false;
-    return this.reachable(self) && !this.across.crosses('write', consistency, address);
-  }
-
-  /** The coordinator's entry is the only one of such a write, and ends it in time. The router gets it only if it fails. */
+  /**
+   * Runs a write that this node is first to coordinate. The router gets it only if it fails. So each wait on its way
+   * must end by the write's deadline, and when the node stops.
+   */
   #coordinateOwn(write: Omit<RoutedWrite, 'stream'>, stream: number): void {
     const { header, consistency, address, operation } = write;
     const begunMs = this.now();
@@ -766,6 +762,7 @@ export class Driver {
     if (this.#stopped) return;
     this.#events.run(() => {
       this.across.stop();
+      this.whole.stop();
       this.writes.stop(this.now());
       this.reads.stop(this.now());
       this.router.stop();
@@ -1199,7 +1196,7 @@ export class Driver {
   /** Brings collections up to date before commands read them: other nodes may have written to them without this one. */
   #makeWhole(
     collections: readonly Uint8Array[],
-    { address: asked, consistency: wanted, operation, isQuorumRead, done }: WriteRequest,
+    { address: asked, header, consistency: wanted, operation, isQuorumRead, done }: WriteRequest,
     go: (isPartial: boolean) => void,
   ): void {
     const consistency = fitted(wanted, this.#parts.placement.near.row(slotOfAddress(asked)).length);
@@ -1207,7 +1204,7 @@ export class Driver {
     let open = collections.length;
     let [least, leastWhole] = [Infinity, Infinity];
     for (const address of collections) {
-      this.whole.ensure(address, consistency.r, (compared) => {
+      this.whole.ensure(address, { enough: consistency.r, withinMs: header.remainingMs }, (compared) => {
         least = Math.min(least, compared.nodes);
         leastWhole = Math.min(leastWhole, compared.whole);
         if (--open > 0) return;

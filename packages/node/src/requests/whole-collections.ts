@@ -73,9 +73,14 @@ const NOT_YET: Compared = { nodes: 0, whole: 0 };
 
 type Done = (compared: Compared) => void;
 
-interface Waiting {
+interface Wanted {
   /** The number of compared nodes that this request needs. */
   readonly enough: number;
+  /** The time that the request has left. */
+  readonly withinMs: Millis;
+}
+
+interface Waiting extends Pick<Wanted, 'enough'> {
   readonly done: Done;
   readonly untilMs: Millis;
 }
@@ -118,27 +123,35 @@ export class WholeCollections {
   readonly #known = new Map<string, Pick<Job, 'compared' | 'by'>>();
   /** Keys of which others were seen to know more. */
   readonly #behind = new Set<string>();
+  #isStopped = false;
 
   constructor(dependencies: WholeCollectionsDependencies) {
     this.#deps = dependencies;
   }
 
   /**
-   * Calls back once the copy of the collection is up to date with the reachable owners, or after a second with NOT_YET.
-   * `address` is the key's address.
+   * Calls back once the copy of the collection is up to date with the reachable owners, or with NOT_YET when the request's
+   * time is over, a second at most. `address` is the key's address.
    */
-  ensure(address: Uint8Array, enough: number, done: Done): void {
+  ensure(address: Uint8Array, { enough, withinMs }: Wanted, done: Done): void {
     const name = nameOf(address);
     const known = this.#known.get(name);
     const isEnough = known !== undefined && (known.compared.nodes >= enough || this.#wereAllAsked(address, known.by));
     // What a damaged copy was found to hold may be what it has lost.
     if (isEnough && !this.#isDamaged(address)) return done(known.compared);
-    const untilMs = this.#deps.now() + WAIT_MS;
+    if (this.#isStopped) return done(NOT_YET);
+    const untilMs = this.#deps.now() + Math.min(WAIT_MS, withinMs);
+    this.#deps.out.wakeAt(untilMs);
     const running = this.#jobs.get(name);
     if (running === undefined) return this.#begin(address, [{ enough, done, untilMs }]);
     running.waiting.push({ enough, done, untilMs });
-    this.#deps.out.wakeAt(untilMs);
     this.#passSilent(running);
+  }
+
+  /** Ends all waits with NOT_YET. */
+  stop(): void {
+    this.#isStopped = true;
+    for (const job of [...this.#jobs.values()]) for (const { done } of job.waiting.splice(0)) done(NOT_YET);
   }
 
   /**
@@ -176,7 +189,6 @@ export class WholeCollections {
     };
     this.#jobs.set(name, job);
     out.wakeAt(begunMs + SILENT_MS);
-    out.wakeAt(begunMs + WAIT_MS);
     out.wakeAt(begunMs + PATIENCE_MS);
     probe('collection-compared');
     const others = owners(slotOfAddress(address)).filter((node) => node !== self && reachable(node));

@@ -3,7 +3,7 @@
  * it; when that node is lost or silent before it has answered, to the next one, under the same request id and with the time of its
  * first sending: by that the next one finds out whether it may run the write (replication repeated.ts).
  *
- * A plain write that its entry node coordinates comes here only if it has failed there (`takeOver`).
+ * A write that its entry node coordinates comes here only if it has failed there (`takeOver`).
  *
  * - Every request ends with exactly one outcome. Once a coordinator may have begun, a request without an answer is
  *   `indeterminate`, never `failed`.

@@ -1,15 +1,29 @@
 /**
- * The network of the machine: TCP by node:net. Every error of a socket ends in one `closed(error)`. The ends close
+ * The network of the machine: TCP and unix sockets by node:net. Every error of a socket ends in one `closed(error)`. The ends close
  * separately (`allowHalfOpen`): a handler that does not care about `ended` gets the usual answer, an end in return.
  */
+import { Buffer } from 'node:buffer';
 import net from 'node:net';
 import { addressText } from './address.ts';
-import type { Address, Listener, Network, SharedSettings, Socket, SocketHandlers } from './runtime.ts';
+import {
+  type Address,
+  type Listener,
+  LOCAL_ADDRESS,
+  type Network,
+  type SharedSettings,
+  type Socket,
+  type SocketHandlers,
+  type Sockets,
+} from './runtime.ts';
 
 /** First keep-alive probe after this silence; finds dead clients. Peers have a heartbeat of their own. */
 const KEEP_ALIVE_MS = 30_000;
 /** Unaccepted connections that the kernel may keep. */
 const BACKLOG = 511;
+
+const TCP = { allowHalfOpen: true, noDelay: true, keepAlive: true, keepAliveInitialDelay: KEEP_ALIVE_MS } as const;
+/** As much as libuv reads at once. */
+const READ_BYTES = 64 * 1024;
 
 const NO_HANDLERS: SocketHandlers = { data() {}, closed() {} };
 
@@ -31,10 +45,19 @@ export interface HandedConnections {
 
 export class NodeNetwork implements Network {
   readonly arrivals: Arrivals = { count: 0 };
+  readonly local: Sockets<string> | undefined;
   readonly #handed: HandedConnections | undefined;
+  /** All dialled sockets read into it: a chunk is valid only during its call. */
+  readonly #readBuffer = Buffer.allocUnsafeSlow(READ_BYTES);
 
   constructor(handed?: HandedConnections) {
     this.#handed = handed;
+    if (handed === undefined || process.platform !== 'linux') return;
+    // Names in Linux's abstract namespace are no files, so a killed process leaves nothing behind.
+    this.local = {
+      listen: (name, accept, done) => this.#listen({ path: `\0${name}` }, LOCAL_ADDRESS, accept, done),
+      connect: (name, handlers) => this.#connect({ path: `\0${name}`, allowHalfOpen: true }, LOCAL_ADDRESS, handlers),
+    };
   }
 
   listen(address: Address, accept: (socket: Socket) => void, done: (error?: Error, listener?: Listener) => void): void {
@@ -57,16 +80,25 @@ export class NodeNetwork implements Network {
       });
       return;
     }
-    const server = net.createServer({
-      allowHalfOpen: true,
-      noDelay: true,
-      keepAlive: true,
-      keepAliveInitialDelay: KEEP_ALIVE_MS,
-    });
-    server.on('connection', (socket) => accept(new NodeSocket(socket, this.arrivals)));
+    this.#listen({ host: address.host, port: address.port }, undefined, accept, done);
+  }
+
+  connect({ host, port }: Address, handlers: SocketHandlers): Socket {
+    return this.#connect({ host, port, ...TCP }, addressText(host, port), handlers);
+  }
+
+  /** `remoteAddress`: that of all accepted sockets; undefined if each has its own. */
+  #listen(
+    where: net.ListenOptions,
+    remoteAddress: string | undefined,
+    accept: (socket: Socket) => void,
+    done: (error?: Error, listener?: Listener) => void,
+  ): void {
+    const server = net.createServer(TCP);
+    server.on('connection', (socket) => accept(new NodeSocket(socket, this.arrivals, { remoteAddress })));
     const failed = (error: Error): void => done(error);
     server.once('error', failed);
-    server.listen({ host: address.host, port: address.port, backlog: BACKLOG }, () => {
+    server.listen({ ...where, backlog: BACKLOG }, () => {
       server.off('error', failed);
       // An error of accept (EMFILE) concerns that connection only: the listener lives on.
       server.on('error', () => {});
@@ -74,17 +106,15 @@ export class NodeNetwork implements Network {
     });
   }
 
-  connect(address: Address, handlers: SocketHandlers): Socket {
-    const socket = net.connect({
-      host: address.host,
-      port: address.port,
-      allowHalfOpen: true,
-      noDelay: true,
-      keepAlive: true,
-      keepAliveInitialDelay: KEEP_ALIVE_MS,
-    });
-    const connection = new NodeSocket(socket, this.arrivals, {
-      remoteAddress: addressText(address.host, address.port),
+  /** `onread` passes by Node's stream and its new buffer for each read. Accepted sockets have no such option. */
+  #connect(where: net.NetConnectOpts, remoteAddress: string, handlers: SocketHandlers): Socket {
+    const buffer = this.#readBuffer;
+    const callback = (bytes: number): boolean => {
+      connection.received(buffer.subarray(0, bytes));
+      return true;
+    };
+    const connection = new NodeSocket(net.connect({ ...where, onread: { buffer, callback } }), this.arrivals, {
+      remoteAddress,
     });
     connection.handle(handlers);
     return connection;
@@ -119,7 +149,7 @@ class NodeSocket implements Socket {
   constructor(
     socket: net.Socket,
     arrivals: Arrivals,
-    { remoteAddress, number }: { readonly remoteAddress?: string; readonly number?: number } = {},
+    { remoteAddress, number }: { readonly remoteAddress?: string | undefined; readonly number?: number } = {},
   ) {
     this.number = number;
     this.#socket = socket;
@@ -142,11 +172,12 @@ class NodeSocket implements Socket {
     const first = this.#handlers === NO_HANDLERS;
     this.#handlers = handlers;
     // Listening to 'data' starts the flow, so it is done when somebody takes the bytes.
-    if (!first) return;
-    this.#socket.on('data', (chunk: Buffer) => {
-      this.#arrivals.count++;
-      this.#handlers.data(chunk);
-    });
+    if (first) this.#socket.on('data', (chunk: Buffer) => this.received(chunk));
+  }
+
+  received(chunk: Buffer): void {
+    this.#arrivals.count++;
+    this.#handlers.data(chunk);
   }
 
   write(bytes: Uint8Array): boolean {

@@ -1,5 +1,5 @@
 /**
- * Timers of the event loop. They keep the process alive: what stops a node clears its own.
+ * The clock of the process, and the timers of its event loop. Timers keep the process alive: what stops a node clears its own.
  *
  * When the process has stood still, the loop runs the timers that are due before it reads what has come over the
  * network meanwhile. A timer would then blame others for this node's own silence. So a late timer waits until a whole
@@ -7,7 +7,7 @@
  * read all that had arrived by then.
  */
 import { performance } from 'node:perf_hooks';
-import type { TimerHandle, Timers } from './runtime.ts';
+import type { Clock, TimerHandle, Timers } from './runtime.ts';
 import type { Arrivals } from './node-network.ts';
 
 /** Node fires longer timers after 1 ms. */
@@ -70,4 +70,15 @@ function run(waiting: Waiting): void {
   const { callback } = waiting;
   waiting.callback = undefined;
   callback?.();
+}
+
+/** The clock of the process. */
+export class NodeClock implements Clock {
+  monotonicMs(): number {
+    return performance.now();
+  }
+
+  wallMs(): number {
+    return Date.now();
+  }
 }

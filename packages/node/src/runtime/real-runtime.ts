@@ -1,13 +1,12 @@
 /** The real runtime: what a node uses outside of tests. */
 import { NodeFileSystem, WorkerRunner } from '@kvd/lsm';
 import type { LogLevel, Runtime } from './runtime.ts';
-import { NodeClock } from './node-clock.ts';
+import { NodeClock, NodeTimers } from './node-timers.ts';
 import { stderrLog } from './node-log.ts';
 import { nodeMac } from './node-mac.ts';
 import { type HandedConnections, NodeNetwork } from './node-network.ts';
 import { nodeOpenFilesMax, nodeProcessUsage } from './node-usage.ts';
 import { NodeRandom, NodeSecrets } from './node-random.ts';
-import { NodeTimers } from './node-timers.ts';
 
 export interface RealRuntimeOptions {
   /** The least level that is logged. */

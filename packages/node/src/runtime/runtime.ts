@@ -97,11 +97,23 @@ export interface Listener {
   close(done: () => void): void;
 }
 
-export interface Network {
+/** Stream sockets, found by addresses of type `At`. */
+export interface Sockets<At> {
   /** `done(error)` with code EADDRINUSE, EADDRNOTAVAIL, EACCES, …; or with the listener. `accept` must call `handle`. */
-  listen(address: Address, accept: (socket: Socket) => void, done: (error?: Error, listener?: Listener) => void): void;
+  listen(address: At, accept: (socket: Socket) => void, done: (error?: Error, listener?: Listener) => void): void;
   /** Never fails here: a connection that cannot be made ends in `handlers.closed(error)`, code ECONNREFUSED, … */
-  connect(address: Address, handlers: SocketHandlers): Socket;
+  connect(address: At, handlers: SocketHandlers): Socket;
+}
+
+/** The `remoteAddress` of every local socket. */
+export const LOCAL_ADDRESS = 'local';
+
+export interface Network extends Sockets<Address> {
+  /**
+   * Sockets between the processes of one host, found by a name of at most 107 bytes. They cost less than TCP. Present
+   * where this process is one of several cores, and the system has them.
+   */
+  readonly local?: Sockets<string> | undefined;
 }
 
 export type LogLevel = 'debug' | 'info' | 'warn' | 'error';

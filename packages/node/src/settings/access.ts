@@ -7,7 +7,7 @@
 import { Buffer } from 'node:buffer';
 import type { NodeConfig } from './config.ts';
 import { isSameSecret } from '../runtime/constant-time.ts';
-import { isLoopbackPeer } from '../runtime/loopback.ts';
+import { isLoopbackPeer } from '../runtime/address.ts';
 import type { Runtime } from '../runtime/runtime.ts';
 
 const KEY_BYTES = 32;

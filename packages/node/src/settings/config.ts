@@ -6,7 +6,7 @@ import type { EngineOptions } from '@kvd/lsm';
 import { type Consistency, checkConsistency, type MemberAddress } from '@kvd/replication';
 import { isDatacenterName, isZoneName, parseInitialMembers, parseReplicas, type Ring, RingError } from '@kvd/ring';
 import { NodeError } from '../errors.ts';
-import { isLoopback } from '../runtime/loopback.ts';
+import { isLoopback } from '../runtime/address.ts';
 import { MAX_MEMORY_BYTES, MAX_MEMORY_BYTES_LEAST } from './memory-shares.ts';
 
 export interface NodeConfig {

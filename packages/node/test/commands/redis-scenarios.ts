@@ -575,7 +575,6 @@ export const REDIS_SCENARIOS: Readonly<Record<string, readonly string[]>> = {
     'MEMORY USAGE n BAD 1',
     'MEMORY USAGE n x',
     'MEMORY STATS x',
-    'MEMORY DOCTOR x',
     'MEMORY PURGE',
     'MEMORY PURGE x',
     'MEMORY MALLOC-STATS x',
@@ -684,7 +683,7 @@ export const REDIS_ROWS = [
   'client|help cluster|countkeysinslot cluster|getkeysinslot cluster|links cluster|info cluster|keyslot cluster|myid cluster|nodes',
   'cluster|shards cluster|slots command|count command|docs command|getkeys command|getkeysandflags command|info command|list',
   'config|get config|set config|resetstat config|rewrite latency|histogram latency|history',
-  'latency|latest latency|reset memory|doctor memory|malloc-stats memory|purge memory|stats memory|usage object|encoding',
+  'latency|latest latency|reset memory|malloc-stats memory|purge memory|stats memory|usage object|encoding',
   'object|freq object|idletime object|refcount slowlog|get slowlog|len slowlog|reset',
 ]
   .join(' ')

@@ -234,7 +234,6 @@ describe('small answers', () => {
     expect(wire('MEMORY STATS')).toMatch(
       /^\*18 \$15 total\.allocated :2048 .* \$10 keys\.count :\d+ \$5 limit :536870912$/,
     );
-    expect(wire('MEMORY DOCTOR')).toContain('There is nothing to report');
     expect(wire('MEMORY MALLOC-STATS')).toBe('$45 Stats not supported for the current allocator');
   });
 

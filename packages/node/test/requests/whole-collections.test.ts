@@ -34,7 +34,8 @@ function start(owners: readonly string[], changes: object = {}): WholeCollection
 it('a copy that was up to date is compared again once it has been damaged', () => {
   const whole = start(['n1']);
   const told: unknown[] = [];
-  const ensure = (): void => whole.ensure(ADDRESS, 1, (compared) => void told.push(compared));
+  const ensure = (): void =>
+    whole.ensure(ADDRESS, { enough: 1, withinMs: 5000 }, (compared) => void told.push(compared));
   ensure();
   ensure();
   expect(world.comparisons).toBe(1);
@@ -51,7 +52,7 @@ it('a copy that was up to date is compared again once it has been damaged', () =
 it('a copy that is damaged while it is being compared is compared from the beginning', () => {
   const whole = start(['n1', 'n2']);
   const told: unknown[] = [];
-  whole.ensure(ADDRESS, 1, (compared) => void told.push(compared));
+  whole.ensure(ADDRESS, { enough: 1, withinMs: 5000 }, (compared) => void told.push(compared));
   world.isDamaged = true;
   // The other node is silent, and one is enough.
   whole.tick((world.now = 200));
@@ -80,7 +81,7 @@ function startLarge(pages: number): WholeCollections {
 it('a large collection whose slot is the same elsewhere is not looked through', () => {
   const whole = startLarge(8);
   const told: unknown[] = [];
-  whole.ensure(ADDRESS, 2, (compared) => void told.push(compared.nodes));
+  whole.ensure(ADDRESS, { enough: 2, withinMs: 5000 }, (compared) => void told.push(compared.nodes));
   whole.receive('n2', { kind: 'exchange-leaves-reply', stream: world.streams, status: 'ok', differing: [1] });
   const reply = { kind: 'exchange-keys-reply', stream: world.streams, status: 'ok', wanted: [], items: [] } as const;
   whole.receive('n2', { ...reply, covered: Buffer.alloc(0) });
@@ -93,7 +94,8 @@ it('a large collection whose slot is the same elsewhere is not looked through', 
 it('a comparison that takes longer than a request may wait goes on, and a later request finds it done', () => {
   const whole = startLarge(8);
   const told: unknown[] = [];
-  const ensure = (): void => whole.ensure(ADDRESS, 2, (compared) => void told.push(compared.nodes));
+  const ensure = (): void =>
+    whole.ensure(ADDRESS, { enough: 2, withinMs: 5000 }, (compared) => void told.push(compared.nodes));
   ensure();
   // Each page takes three seconds.
   for (let page = 0; page < 8; page++) {
@@ -109,9 +111,9 @@ it('a comparison that takes longer than a request may wait goes on, and a later 
 
 it('an owner that was silent is asked again by the next request that needs it', () => {
   const whole = start(['n1', 'n2']);
-  whole.ensure(ADDRESS, 2, () => {});
+  whole.ensure(ADDRESS, { enough: 2, withinMs: 5000 }, () => {});
   whole.tick((world.now = 10_000));
-  whole.ensure(ADDRESS, 2, () => {});
+  whole.ensure(ADDRESS, { enough: 2, withinMs: 5000 }, () => {});
   expect(world.asked).toEqual(['n2', 'n2']);
 });
 
@@ -135,7 +137,11 @@ it('what was compared is known of so many keys at most, and a question ends with
   const whole = start(['n1']);
   const ensure = (i: number): void => {
     const key = Buffer.from(`k${i}`);
-    whole.ensure(encodeAddress({ slot: 1, keyspace: 0, generation: 0, key, subkey: Buffer.alloc(0) }), 1, () => {});
+    whole.ensure(
+      encodeAddress({ slot: 1, keyspace: 0, generation: 0, key, subkey: Buffer.alloc(0) }),
+      { enough: 1, withinMs: 5000 },
+      () => {},
+    );
   };
   for (let i = 0; i < 10_001; i++) ensure(i);
   ensure(10_000);
@@ -144,7 +150,7 @@ it('what was compared is known of so many keys at most, and a question ends with
   expect(world.comparisons).toBe(10_002);
 
   const asking = start(['n1', 'n2']);
-  asking.ensure(ADDRESS, 2, () => {});
+  asking.ensure(ADDRESS, { enough: 2, withinMs: 5000 }, () => {});
   const reply = { kind: 'exchange-leaves-reply', stream: world.streams, status: 'ok', differing: [] } as const;
   asking.tick((world.now = 10_000));
   expect(asking.receive('n2', reply)).toBe(false);
@@ -155,7 +161,8 @@ it('who waited is answered once, also when the last page is merged after its own
   const merge = (_: unknown, done: () => void): void => void merges.push(done);
   const whole = start(['n1', 'n2', 'n3'], { store: { list: () => ({ keys: [], complete: true }), merge } });
   const told: number[] = [];
-  const ensure = (enough: number): void => whole.ensure(ADDRESS, enough, ({ nodes }) => void told.push(nodes));
+  const ensure = (enough: number): void =>
+    whole.ensure(ADDRESS, { enough: enough, withinMs: 5000 }, ({ nodes }) => void told.push(nodes));
   const answer = (node: string, stream: number): void => {
     const reply = { kind: 'exchange-keys-reply', status: 'ok', wanted: [], items: [] } as const;
     whole.receive(node, { ...reply, stream, covered: Buffer.alloc(0) });
@@ -185,11 +192,24 @@ it('an owner that is being filled is not asked again before it is whole (each co
   whole.foundBehind(ADDRESS);
   for (let command = 0; command < 3; command++) {
     whole.catchUp(ADDRESS);
-    whole.ensure(ADDRESS, 2, () => {});
+    whole.ensure(ADDRESS, { enough: 2, withinMs: 5000 }, () => {});
     refuse();
   }
   expect(world.comparisons).toBe(1);
   isFilling = false;
-  whole.ensure(ADDRESS, 2, () => {});
+  whole.ensure(ADDRESS, { enough: 2, withinMs: 5000 }, () => {});
   expect(world.comparisons).toBe(2);
+});
+
+it('a request waits no longer than its time, and not beyond a stop: nothing else ends it', () => {
+  const whole = start(['n1', 'n2']);
+  const told: string[] = [];
+  whole.ensure(ADDRESS, { enough: 2, withinMs: 300 }, ({ nodes }) => void told.push(`short: ${nodes}`));
+  whole.ensure(ADDRESS, { enough: 2, withinMs: 5000 }, ({ nodes }) => void told.push(`long: ${nodes}`));
+  whole.tick((world.now = 299));
+  expect(told).toEqual([]);
+  whole.tick((world.now = 300));
+  expect(told).toEqual(['short: 0']);
+  whole.stop();
+  expect(told).toEqual(['short: 0', 'long: 0']);
 });

@@ -1,9 +1,8 @@
 import type { Listener, Socket } from '../../src/runtime/runtime.ts';
 import { NodeNetwork } from '../../src/runtime/node-network.ts';
 import { describe, expect, it, test } from 'vitest';
-import { NodeClock } from '../../src/runtime/node-clock.ts';
+import { NodeClock, NodeTimers } from '../../src/runtime/node-timers.ts';
 import { NodeRandom, NodeSecrets } from '../../src/runtime/node-random.ts';
-import { NodeTimers } from '../../src/runtime/node-timers.ts';
 
 test('timers fire in their order, unless they are cleared, and never at once', async () => {
   const timers = new NodeTimers({ count: 0 });

@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import { Access } from '../../src/settings/access.ts';
-import { isLoopback, isLoopbackPeer } from '../../src/runtime/loopback.ts';
+import { isLoopback, isLoopbackPeer } from '../../src/runtime/address.ts';
 import { nodeMac } from '../../src/runtime/node-mac.ts';
 
 const runtime = { mac: nodeMac, secrets: { fill: (bytes: Uint8Array) => void bytes.fill(5) } };

@@ -34,8 +34,8 @@ import { newReadCounters, type ReadCounters } from './counters.ts';
 import { EntryTable } from './entry-table.ts';
 import { mergeAnswers } from './merge-answers.ts';
 import { type Asked, ReadEntry, type ReadRequest } from './read-entry.ts';
-import { STILL_FILLING } from './write-failure.ts';
 import { holdsState, staleOwners } from './read-repair.ts';
+import { STILL_FILLING } from './write-failure.ts';
 import { decodeRecordContext } from '../record-codec.ts';
 import type { VersionVector } from '../version-vector.ts';
 
@@ -44,6 +44,8 @@ export type { ReadRequest } from './read-entry.ts';
 /** The stream of requests whose replies nobody waits for. */
 export const NO_STREAM = 0;
 
+/** The shortest silence after which a read asks one more owner. */
+const HEDGE_AFTER_MS = 20;
 /**
  * An answer is late when it takes this many times the current mean. When all nodes are slow, more requests would only
  * make them slower.
@@ -150,7 +152,7 @@ export class ReadCoordinator {
 
   #begin(request: ReadRequest, now: Millis): void {
     const entry = this.#entries.take(request.stream);
-    entry.begin(request, this.#options, now, this.#hedgeAfterMs);
+    entry.begin(request, now, this.#hedgeAfterMs);
     if (this.#stopped) return this.#fail(entry, 'stopping', 'the node is stopping');
     if (entry.deadline <= now) return this.#fail(entry, 'quorum', 'no time left when the read reached its coordinator');
     this.#chooseFirst(entry);
@@ -260,7 +262,7 @@ export class ReadCoordinator {
   }
 
   get #hedgeAfterMs(): Millis {
-    return Math.max(this.#options.hedgeAfterMs, LATE * this.#answerMs);
+    return Math.max(HEDGE_AFTER_MS, LATE * this.#answerMs);
   }
 
   #hedge(entry: ReadEntry, now: Millis): void {

@@ -70,7 +70,6 @@ export interface WriteCoordinatorDependencies {
 export class WriteCoordinator {
   readonly counters: WriteCounters = newWriteCounters();
   readonly #self: NodeId;
-  readonly #options: Required<CoordinatorOptions>;
   readonly #reach: Reachability;
   readonly #out: WriteEffects;
   readonly #newRoute: (request: WriteRequest) => WriteRequest | undefined;
@@ -80,8 +79,7 @@ export class WriteCoordinator {
 
   constructor(dependencies: WriteCoordinatorDependencies) {
     this.#self = dependencies.self;
-    this.#options = resolveCoordinatorOptions(dependencies.options);
-    const awaiting = new ByteBudget(this.#options.awaitingBytesMax);
+    const awaiting = new ByteBudget(resolveCoordinatorOptions(dependencies.options).awaitingBytesMax);
     this.#entries = new EntryTable(() => new WriteEntry(awaiting));
     this.#reach = dependencies.reach;
     this.#out = dependencies.out;
@@ -98,7 +96,7 @@ export class WriteCoordinator {
   start(request: WriteRequest, now: Millis): void {
     if (request.row.length === 0) throw new RangeError('a write needs a row of owners');
     const entry = this.#entries.take(request.stream);
-    entry.begin(request, this.#options, now);
+    entry.begin(request, now);
     if (this.#stopped) return this.#fail(entry, 'stopping', 'the node is stopping');
     if (entry.deadline <= now)
       return this.#fail(entry, 'quorum', 'no time left when the write reached its coordinator');

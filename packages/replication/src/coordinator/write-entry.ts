@@ -16,7 +16,7 @@ import type {
   WriteOperation,
   WriteOutcome,
 } from '../messages.ts';
-import type { CoordinatorOptions } from '../options.ts';
+import { STAND_IN_AFTER_MS } from '../options.ts';
 import { restsOnHeld } from '../operation.ts';
 import { ReadTally, type RowPlaces, WriteTally } from '../quorum.ts';
 import type { ByteBudget } from './byte-budget.ts';
@@ -158,7 +158,7 @@ export class WriteEntry {
     this.#awaiting = awaiting;
   }
 
-  begin(request: WriteRequest, options: Required<CoordinatorOptions>, now: Millis): void {
+  begin(request: WriteRequest, now: Millis): void {
     this.request = request;
     this.startedAt = now;
     this.finished = false;
@@ -172,7 +172,7 @@ export class WriteEntry {
     this.readAgain = 0;
     this.wakeAt = Infinity;
     if (request.seen !== undefined && request.seen.length > 0) this.seen = [...request.seen];
-    this.#setDeadlines(options);
+    this.#setDeadlines();
     this.#setPlaces();
   }
 
@@ -336,7 +336,7 @@ export class WriteEntry {
     return true;
   }
 
-  #setDeadlines(options: Required<CoordinatorOptions>): void {
+  #setDeadlines(): void {
     const { header, consistency, fallbacks } = this.request;
     const timeoutMs = Math.min(header.remainingMs, consistency.timeoutMs);
     const mayStandIn = this.sloppy && fallbacks.length > 0;
@@ -345,7 +345,7 @@ export class WriteEntry {
     this.readBy = Math.min(this.deadline, this.startedAt + (this.mayGoOnUnread ? preReadMs + LATE_MS : READ_MAX_MS));
     const hasPatience = this.mayGoOnUnread || this.request.suspects !== undefined;
     this.preReadUntil = hasPatience ? this.startedAt + preReadMs : this.readBy;
-    this.standInAt = mayStandIn ? this.startedAt + Math.min(options.standInAfterMs, timeoutMs / 2) : Infinity;
+    this.standInAt = mayStandIn ? this.startedAt + Math.min(STAND_IN_AFTER_MS, timeoutMs / 2) : Infinity;
   }
 
   #addPlace(owner: NodeId): void {

@@ -17,6 +17,9 @@ import type { Hint } from '../replica-store.ts';
 import { backoffMs, type Delivery, itemsOf, newDelivery, nextBatch } from './hint.ts';
 import { type HandoffOptions, resolveHandoffOptions } from './options.ts';
 
+/** The time between looks for hints whose target is reachable but has no delivery under way. */
+const SWEEP_INTERVAL_MS = 10_000;
+
 export interface HandoffDependencies extends RecordSenderDependencies {
   readonly options?: HandoffOptions;
 }
@@ -154,7 +157,7 @@ export class HintedHandoff {
 
   /** Looks for hints that no delivery covers, such as hints kept after the target's last delivery ended. */
   #sweep(now: Millis): void {
-    this.#sweepMs = now + this.#options.sweepIntervalMs;
+    this.#sweepMs = now + SWEEP_INTERVAL_MS;
     const targets = this.#attempt(() => this.#deps.store.hintTargets()) ?? [];
     for (const target of targets) this.added(target, now);
   }

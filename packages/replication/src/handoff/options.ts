@@ -37,11 +37,6 @@ export interface HandoffOptions {
    * @default 60000
    */
   readonly retryAfterMsMax?: number;
-  /**
-   * Milliseconds between looks for hints whose target is reachable but has no delivery under way.
-   * @default 10000
-   */
-  readonly sweepIntervalMs?: number;
 }
 
 export const HANDOFF_DEFAULTS: Readonly<Required<HandoffOptions>> = Object.freeze({
@@ -52,7 +47,6 @@ export const HANDOFF_DEFAULTS: Readonly<Required<HandoffOptions>> = Object.freez
   replyTimeoutMs: 10_000,
   retryAfterMs: 1000,
   retryAfterMsMax: 60_000,
-  sweepIntervalMs: 10_000,
 });
 
 /** Fills in the defaults. Throws RangeError when a value is negative or a batch would be empty. */

@@ -10,6 +10,9 @@ import type { Millis } from '../effects.ts';
 import type { NodeId } from '../messages.ts';
 import { type Evidence, type MemberView, suspectedToo } from './member.ts';
 
+const SUSPECT_AFTER_MS = 5000;
+const DEAD_AFTER_MS = 15_000;
+
 export interface Judgement {
   readonly now: Millis;
   readonly self: NodeId;
@@ -23,9 +26,13 @@ export function confirmationsNeeded(members: number): number {
   return Math.max(1, Math.min(2, members - 1));
 }
 
-/** How much longer to wait in a larger cluster, where news takes more rounds to arrive: 1 up to ten members, 2 for a hundred. */
-export function patience(members: number): number {
-  return Math.max(1, Math.log10(members));
+/**
+ * How long a member may be silent. News takes several rounds to arrive, so the times grow with rounds of more than a
+ * second, and with the cluster: not at all up to ten members, to twice as long for a hundred.
+ */
+export function patience(members: number, gossipIntervalMs: number): Pick<Judgement, 'suspectAfterMs' | 'deadAfterMs'> {
+  const factor = Math.max(1, Math.log10(members)) * Math.max(1, gossipIntervalMs / 1000);
+  return { suspectAfterMs: SUSPECT_AFTER_MS * factor, deadAfterMs: DEAD_AFTER_MS * factor };
 }
 
 /**

@@ -68,6 +68,8 @@ export interface MembershipDependencies extends BackgroundDependencies {
 const SEED_EVERY_ROUNDS = 5;
 /** Once in this many rounds a suspect or dead member is also tried, so that it is found when it returns. */
 const SILENT_EVERY_ROUNDS = 3;
+/** The most names kept of those who suspect a member. Two are enough for a verdict; more only inform. */
+const SUSPECTED_BY_MAX = 8;
 const LIVES = 0xffff_ffff;
 const UNTOLD: ToldStability = { ringEpoch: 0, steps: [], stable: 0 };
 
@@ -255,12 +257,10 @@ export class Membership {
   }
 
   #judgeAll(now: Millis): void {
-    const factor = patience(this.#table.size + 1);
     const judgement = {
       now,
       self: this.#self.id,
-      suspectAfterMs: this.#options.suspectAfterMs * factor,
-      deadAfterMs: this.#options.deadAfterMs * factor,
+      ...patience(this.#table.size + 1, this.#options.gossipIntervalMs),
       evidence: this.#evidence,
     };
     for (const member of this.#table.values()) this.#put(judge(member, judgement));
@@ -282,7 +282,7 @@ export class Membership {
     for (const member of this.#table.values()) if (member.state !== 'left') members++;
     return {
       confirmations: confirmationsNeeded(members),
-      suspectedByMax: this.#options.suspectedByMax,
+      suspectedByMax: SUSPECTED_BY_MAX,
       known: (id) => id === this.#self.id || this.#table.has(id),
     };
   }

@@ -231,7 +231,7 @@ describe('delivery of hints', () => {
   });
 
   test('a hint kept while the target is reachable is delivered after retryAfterMs; the sweep finds one nobody told of', () => {
-    const { store, handoff, sent, reply } = byHand({ retryAfterMs: 1000, sweepIntervalMs: 10_000 });
+    const { store, handoff, sent, reply } = byHand({ retryAfterMs: 1000 });
     handoff.reachable('b', 0);
     handoff.tick(0);
     store.keepHint('b', item(1, 'k', 'x'));

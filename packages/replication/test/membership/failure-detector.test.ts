@@ -43,6 +43,11 @@ describe('failure detector', () => {
   });
 
   test('larger clusters are judged more patiently', () => {
-    expect([3, 10, 100].map(patience)).toEqual([1, 1, 2]);
+    expect([3, 10, 100].map((members) => patience(members, 1000).suspectAfterMs)).toEqual([5000, 5000, 10_000]);
+  });
+
+  test('with rare gossip a member is waited for as many rounds, with frequent gossip no shorter', () => {
+    expect(patience(3, 5000)).toEqual({ suspectAfterMs: 25_000, deadAfterMs: 75_000 });
+    expect(patience(3, 50)).toEqual({ suspectAfterMs: 5000, deadAfterMs: 15_000 });
   });
 });
