@@ -3,8 +3,10 @@
  * acknowledged value.
  */
 import { Cluster, Redis } from 'ioredis';
+import { createCluster } from 'redis';
 import { expect, onTestFailed, onTestFinished, test } from 'vitest';
 import { ElasticCluster, nameOf } from './support/elastic-cluster.ts';
+import { python, RedisPyLoop } from './support/python.ts';
 import { SteadyLoad } from './support/steady-load.ts';
 
 const LOAD = { valueBytes: 1000, rate: 300, underWayMax: 16 };
@@ -21,6 +23,37 @@ test('from three nodes to five, and to three others', async () => {
   // Until then it has answered.
   expect(await toldByLeaver).toBe('Connection is closed.');
   await expectNothingLost([2, 4, 5]);
+});
+
+test('the cluster clients of node-redis and redis-py go on while a node joins and the one that they began with leaves', async () => {
+  const cluster = await ElasticCluster.start(3);
+  onTestFailed(() => console.error(cluster.log()));
+  onTestFinished(() => cluster.stop());
+  const load = new SteadyLoad({ ...LOAD, rate: 100, keys: 2000 });
+  await load.fill(connect(cluster, 2));
+  const nodeRedis = createCluster({ rootNodes: [{ url: `redis://127.0.0.1:${cluster.portOf(1)}` }] });
+  nodeRedis.on('error', () => {});
+  await nodeRedis.connect();
+  onTestFinished(() => nodeRedis.destroy());
+  load.begin([nodeRedis]);
+  onTestFinished(() => void load.end());
+  const redisPy = python === undefined ? undefined : new RedisPyLoop('cluster', cluster.portOf(1));
+  onTestFinished(() => redisPy?.kill());
+  await expect.poll(() => redisPy?.isSteady ?? true).toBe(true);
+
+  await cluster.apply(2, 4);
+  for (const words of [['join', nameOf(4)], ['commit'], ['watch'], ['leave', nameOf(1)], ['commit'], ['watch']]) {
+    await cluster.operate(2, ...words);
+  }
+  await cluster.ended(1);
+  const { length } = load.answered;
+  await expect.poll(() => load.answered.length).toBeGreaterThan(length + 300);
+
+  await load.end();
+  const { wrong = [], errors = [] } = (await redisPy?.stop()) ?? {};
+  expect([...load.wrong, ...wrong]).toEqual([]);
+  expect({ nodeRedis: load.failures, redisPy: errors }).toEqual({ nodeRedis: [], redisPy: [] });
+  expect(await load.missing(connect(cluster, 4))).toEqual([]);
 });
 
 test('the member that takes the change on is killed in the middle, and comes back', async () => {

@@ -95,8 +95,8 @@ export async function waitToJoin(options: JoinOptions): Promise<Accepted> {
         members = [at, ...answer.members.filter(({ host, port }) => host !== at.host || port !== at.port)];
     }
     if (isStopped()) break;
-    const todo =
-      obstacle ?? `kvctl -p ${at.port} cluster join ${applicant.id}, then kvctl -p ${at.port} cluster commit`;
+    const kvctl = `kvctl${at.host === '127.0.0.1' ? '' : ` -h ${at.host}`} -p ${at.port}`;
+    const todo = obstacle ?? `${kvctl} cluster join ${applicant.id}, then ${kvctl} cluster commit`;
     if (answered > 0) {
       tell('waits-to-join', { id: applicant.id, cluster: `${at.host}:${at.port}`, todo });
       runtime.waitsToJoin?.();

@@ -812,6 +812,7 @@ export class KvdNode {
     placement.onChange((change) => {
       copies.ringChanged(change.near);
       this.#driver?.ringChanged(change);
+      this.#server?.ringChanged(change);
       leftSlots.wake();
       this.#fillWatch?.wake();
       // The delay lets its last messages to the others go out.

@@ -159,6 +159,8 @@ export class Connection {
   /** The command in `#alone` has not begun yet. */
   #aloneWaits = false;
   #lastWords: RespValue | undefined;
+  /** A push that waits for the gap between two replies. */
+  #notice: RespValue | undefined;
   /** Whether the owner counts this client as one that has given its password. */
   #isAuthenticated: boolean;
 
@@ -181,6 +183,13 @@ export class Connection {
   /** Commands that are not answered or whose answer is not on its way. */
   get inFlight(): number {
     return this.#entries.length - this.#head;
+  }
+
+  /** Sends a push, if the client has asked for notices. It replaces one that still waits. */
+  notify(notice: RespValue): void {
+    if (!this.session.wantsNotices || this.session.protocol !== 3 || this.session.closing) return;
+    this.#notice = notice;
+    this.#owner.flushLater(this);
   }
 
   /** Takes no more commands, answers those already taken, then closes. */
@@ -534,6 +543,7 @@ export class Connection {
     const { writer } = this.#owner;
     const pieces: Uint8Array[] = [];
     let bytes = 0;
+    if (this.#notice !== undefined) this.#writeNotice(this.#notice);
     while (this.#head < this.#entries.length && bytes + writer.lengthBytes < OUTPUT_PAUSE_BYTES) {
       const entry = this.#entries[this.#head] as RunningCommand;
       const { value } = entry;
@@ -565,6 +575,14 @@ export class Connection {
     this.session.clients.bytesSent += bytes;
     this.#output.send(pieces);
     return true;
+  }
+
+  /** Does nothing while a long reply may be half sent. */
+  #writeNotice(notice: RespValue): void {
+    const next = this.#entries[this.#head];
+    if (next?.pieces !== undefined || next?.rest !== undefined) return;
+    if (this.session.protocol === 3) this.#owner.writer.write(notice, 3);
+    this.#notice = undefined;
   }
 
   /** Writes as much of a long reply as this turn has time for. True when the whole reply has been written. */

@@ -10,6 +10,8 @@ import { failure } from '../resp/value.ts';
 import type { Listener, Socket, TimerHandle } from '../runtime/runtime.ts';
 import type { NodeServices } from '../requests/services.ts';
 import { Session } from '../sessions/session.ts';
+import type { RingChanged } from '../placement/placement.ts';
+import { isAboutToLeave, leaveNotice } from './leave-notice.ts';
 
 /** How long commands in flight may still be answered when the node stops. */
 const STOP_GRACE_MS = 2000;
@@ -92,6 +94,13 @@ export class RespServer implements ConnectionOwner {
       if (this.#connections.size === 0) resolve();
     });
     timers.clear(timer);
+  }
+
+  /** Tells the clients that have asked for it when this node is about to leave the cluster. */
+  ringChanged({ before, after }: RingChanged): void {
+    const { id } = this.services.config;
+    const notice = isAboutToLeave(after, id) && !isAboutToLeave(before, id) ? leaveNotice(this.services) : undefined;
+    if (notice !== undefined) for (const connection of this.#connections) connection.notify(notice);
   }
 
   /** Each connection that has output is flushed once per turn. */

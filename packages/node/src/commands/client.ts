@@ -115,6 +115,15 @@ function toggle(set: (session: Session, on: boolean) => void): (call: Call) => v
   };
 }
 
+/** `CLIENT MAINT_NOTIFICATIONS ON|OFF [name value …]`. The pairs say how to name a node; kvd has one address for each. */
+function maintNotifications(call: Call): void {
+  if (call.args.length % 2 === 0) return call.reply(SYNTAX_ERROR);
+  if (call.session.protocol !== 3) return call.reply(failure('ERR kvd: notifications need RESP3; send HELLO 3 first'));
+  toggle((session, on) => {
+    session.wantsNotices = on;
+  })(call);
+}
+
 const CONNECTION = { group: 'connection', flags: ['noscript', 'loading', 'stale'] } as const;
 
 const SUBCOMMANDS: readonly CommandRow[] = [
@@ -193,6 +202,12 @@ const SUBCOMMANDS: readonly CommandRow[] = [
     handler: toggle((session, on) => {
       session.noTouch = on;
     }),
+  },
+  {
+    name: 'maint_notifications',
+    arity: -3,
+    ...CONNECTION,
+    handler: maintNotifications,
   },
 ];
 

@@ -63,8 +63,12 @@ function stage(call: Call, edit: (members: readonly Member[], ring: Ring) => rea
   change(call, (ring) => stageMembers(ring, edit(wanted(ring), ring)));
 }
 
+function noMember(id: string, members: readonly Member[]): Error {
+  return new Error(`there is no member '${id}', only ${members.map((member) => member.id).join(', ')}`);
+}
+
 function edited(members: readonly Member[], id: string, change: Partial<Member>): readonly Member[] {
-  if (!members.some((member) => member.id === id)) throw new Error(`there is no member '${id}'`);
+  if (!members.some((member) => member.id === id)) throw noMember(id, members);
   return members.map((member) => (member.id === id ? { ...member, ...change } : member));
 }
 
@@ -145,7 +149,7 @@ function leave(call: Call): void {
   const leavers = call.args.slice(2).map((id) => id.toString('utf8'));
   stage(call, (members, ring) => {
     const unknown = leavers.find((id) => ring.member(id) === undefined && !members.some((member) => member.id === id));
-    if (unknown !== undefined) throw new Error(`there is no member '${unknown}'`);
+    if (unknown !== undefined) throw noMember(unknown, members);
     return members.filter(({ id }) => !leavers.includes(id));
   });
 }
@@ -161,7 +165,7 @@ function replace(call: Call): void {
   const [old, id] = [textAt(call, 2), textAt(call, 3)];
   stage(call, (members, ring) => {
     const before = members.find((member) => member.id === old) ?? ring.member(old);
-    if (before === undefined) throw new Error(`there is no member '${old}'`);
+    if (before === undefined) throw noMember(old, members);
     if (ring.member(id) !== undefined) throw new Error(`'${id}' is a member already`);
     const newcomer = applicant(call.services, id);
     const { weight, datacenter } = before;

@@ -41,6 +41,8 @@ export class Session {
   libraryVersion = '';
   noEvict = false;
   noTouch = false;
+  /** CLIENT MAINT_NOTIFICATIONS ON: the client is told before this node leaves the cluster. */
+  wantsNotices = false;
   /** Set by SELECT: the database of the commands that are taken from now on. */
   database = 0;
   /** Set over the keyspace's settings, for every command of this connection. Replaced, never changed. */
@@ -115,6 +117,7 @@ export class Session {
     this.name = '';
     this.noEvict = false;
     this.noTouch = false;
+    this.wantsNotices = false;
     this.database = 0;
     this.overrides = {};
     this.causal = undefined;

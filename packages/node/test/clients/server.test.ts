@@ -1,5 +1,6 @@
 /** A server over a network in memory, where bytes arrive in small pieces, and a store that answers when the test says so. */
 import { type CommandsOperation, encodeResults, type WriteOperation } from '@kvd/replication';
+import { beginChange, nextStep, type Ring, stageMembers } from '@kvd/ring';
 import { beforeEach, describe, expect, test } from 'vitest';
 import { ARGUMENT_OVERHEAD_BYTES, CONNECTIONS_MAX, IN_FLIGHT_MAX } from '../../src/resp/limits.ts';
 import type { NodeServices } from '../../src/requests/services.ts';
@@ -886,6 +887,44 @@ describe('ends', () => {
     asked[1]?.tell('$1\r\n', 'n1 2');
     const words = ['HGETALL h', 'next-piece 1', 'next-piece 1 DROP', 'next-piece 2 DROP'];
     expect(asked.map((each) => each.words)).toEqual(words);
+  });
+
+  test('who has asked for it is told once that the node is about to leave, and not in the middle of a reply', () => {
+    const pieces: ((...told: string[]) => void)[] = [];
+    services.write = (_key, _operation, _consistency, done) => {
+      pieces.push((...told) => {
+        const value = encodeResults(told.map((word) => ({ applied: true, value: Buffer.from(word) })));
+        done({ status: 'ok', context: Buffer.alloc(0), acknowledged: 1, hinted: 0, result: { applied: true, value } });
+      });
+    };
+    const ask = 'CLIENT MAINT_NOTIFICATIONS ON moving-endpoint-type none\r\n';
+    const [idle, reading, other] = [ask, ask, ''].map((words) => new Client().send(`HELLO 3\r\n${words}`)) as [
+      Client,
+      Client,
+      Client,
+    ];
+    for (const client of [idle, reading, other]) client.take();
+    reading.send('HGETALL h\r\n');
+    pieces[0]?.('%1\r\n$1\r\nf\r\n', 'n1 1');
+
+    const progress = { hasRing: () => true, isFilled: () => true, isEmptied: () => true };
+    const others = services.ring().members.filter(({ id }) => id !== 'n1');
+    let after: Ring | undefined = beginChange(stageMembers(services.ring(), others));
+    for (; after !== undefined; after = nextStep(after, progress, 8192).next) {
+      const [before, next] = [services.ring(), after];
+      services.changeRing(
+        () => next,
+        () => {},
+      );
+      server.ringChanged({ before, after, runs: [] });
+    }
+    const notice = idle.take();
+    expect(notice).toMatch(/^>3\r\n\$9\r\nSMIGRATED\r\n:\d+\r\n\*2\r\n[^>]*$/);
+    const slots = [...notice.matchAll(/(\d+)-(\d+)/g)].map(([, from, to]) => Number(to) - Number(from) + 1);
+    expect(slots.reduce((sum, count) => sum + count)).toBe(16_384);
+    expect(other.take()).toBe('');
+    pieces[1]?.('$1\r\nv\r\n');
+    expect(reading.take()).toBe(`%1\r\n$1\r\nf\r\n$1\r\nv\r\n${notice}`);
   });
 
   /** Writes of one connection to one key wait for each other, as they do at a node. */

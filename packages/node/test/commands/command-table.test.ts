@@ -132,7 +132,7 @@ describe('COMMAND, in the bytes of Redis', () => {
 
   test('HELP lists the subcommands', () => {
     expect(wire('CLIENT HELP')).toMatch(
-      /^\*37 \+CLIENT <subcommand> \[<arg> \[value\] \[opt\] \.\.\.\]\. Subcommands are:/,
+      /^\*39 \+CLIENT <subcommand> \[<arg> \[value\] \[opt\] \.\.\.\]\. Subcommands are:/,
     );
     expect(wire('CLUSTER HELP')).toContain('+KEYSLOT <key>');
   });
