@@ -417,3 +417,57 @@ describe('a data centre', () => {
     await scenario.heal();
   });
 });
+
+test.for([
+  { datacenters: 2, nodes: 5 },
+  { datacenters: 3, nodes: 6 },
+])(
+  'one of $datacenters is cut off for hours, over links that lose 1 %, while the ring of another changes',
+  async (size) => {
+    await begin({ ...size, n: 2, antiEntropyIntervalMs: 60_000, gossipIntervalMs: 5000 });
+    const [near, away] = [there('dc1'), there('dc2')] as [Machine[], Machine[]];
+    const [here, afar] = [near[0], away[0]] as [Machine, Machine];
+    const keys = Array.from({ length: 20 }, (_, i) => `k${i}`);
+    /** A request may fail where a segment is lost. */
+    const insist = async (at: Machine, ...words: string[]): Promise<string> => {
+      for (; ; await scenario.wait(500)) {
+        const reply = await send(at, ...words);
+        if (!reply.includes('"kind":"error"')) return reply;
+      }
+    };
+    const lossy = async (work: () => Promise<void>): Promise<void> => {
+      Object.assign(scenario.network.faults, { loss: 0.01, reset: 0.3 });
+      await work();
+      Object.assign(scenario.network.faults, { loss: 0, reset: 0 });
+    };
+    await lossy(async () => {
+      for (const key of keys) await insist(here, 'SET', key, `${key}.before.`);
+      await scenario.wait(20_000);
+      scenario.cut(
+        away,
+        scenario.cluster.machines.filter((machine) => !away.includes(machine)),
+      );
+      for (const key of keys.slice(0, 5)) await insist(here, 'DEL', key);
+      for (const key of keys.slice(5, 10)) await insist(here, 'SET', key, `${key}.here.`);
+      for (const key of keys.slice(10, 15)) await insist(afar, 'SET', key, `${key}.afar.`);
+      await insist(here, 'KVD.CLUSTER', 'WEIGHT', here.id, '2');
+      await insist(here, 'KVD.CLUSTER', 'COMMIT');
+    });
+    for (let minutes = 0; minutes < 120; minutes += 5) await scenario.wait(300_000);
+    const returnedMs = scenario.nowMs;
+    await lossy(async () => {
+      scenario.network.mendAll();
+      await scenario.wait(30_000);
+    });
+    await scenario.heal();
+    expect(scenario.nowMs - returnedMs).toBeLessThan(5 * 60_000);
+    expect(afar.node?.services.ring().member(here.id)?.weight).toBe(2);
+    for (const at of [here, afar]) {
+      const held: string[] = [];
+      for (const key of keys) held.push(await send(at, 'GET', key));
+      expect(held).toEqual(
+        keys.map((key, i) => (i < 5 ? 'null' : `${key}.${['here', 'afar', 'before'][Math.floor(i / 5) - 1]}.`)),
+      );
+    }
+  },
+);

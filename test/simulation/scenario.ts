@@ -96,6 +96,11 @@ export class Scenario {
     return (reply as unknown as { readonly value: Reply }).value;
   }
 
+  /** Sends a command, and does not wait for its reply. */
+  begin(machine: Machine, ...words: string[]): void {
+    this.#clients.command(machine, words, () => {});
+  }
+
   /** Nobody on one side hears the other. */
   cut(one: readonly Machine[], other: readonly Machine[]): void {
     for (const a of one) {
