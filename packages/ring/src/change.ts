@@ -56,7 +56,7 @@ export interface Step {
  */
 export function stageMembers(ring: Ring, members: readonly Member[], mibPerSecond = ring.change?.mibPerSecond): Ring {
   if (ring.change !== undefined && ring.change.state !== 'staged') {
-    throw new RingError('RING_CHANGE', 'another change is under way; wait for its end, or abort it');
+    throw underWay(ring.change);
   }
   if (ring.datacenters.size > 0) return stageInEach(ring, members);
   refuseTooFew(ring, members);
@@ -124,6 +124,7 @@ export function unstage(ring: Ring): Ring {
 
 /** Plans the rows, and lets the newcomers in. Takes as long as `planRing`. */
 export function beginChange(ring: Ring): Ring {
+  if (ring.change !== undefined && ring.change.state !== 'staged') throw underWay(ring.change);
   const change = changeOf(ring, ['staged'], NOTHING_STAGED);
   if (ring.datacenters.size > 0) return beginInEach(ring);
   refuseTooFew(ring, change.members);
@@ -335,6 +336,11 @@ export function changeProgress(ring: Ring): ChangeProgress {
     if (move?.phase === 'filling') moving += slots;
   }
   return { left, moving };
+}
+
+function underWay({ state }: RingChange): RingError {
+  const todo = state === 'paused' ? ', and paused; resume it' : '; wait for its end';
+  return new RingError('RING_CHANGE', `another change is under way${todo}, or abort it`);
 }
 
 function changeOf(ring: Ring, states: readonly RingChange['state'][], otherwise: string): RingChange {

@@ -7,12 +7,14 @@ import type { ConnectionTarget } from '../connection.ts';
 import { type CommandContext, print } from '../context.ts';
 import type { ClusterState } from './cluster.ts';
 
+const CHANGING = 'but a change is under way, and it must end first; kvctl cluster status shows it';
+
 const MEASURED_MS = 5000;
 
 export async function runAdvise(
   context: CommandContext,
   access: ConnectionTarget,
-  { members, replicas }: ClusterState,
+  { members, replicas, change }: ClusterState,
 ): Promise<number> {
   const { terminal, json } = context;
   if (!json) terminal.err(`measuring for ${MEASURED_MS / 1000} s`);
@@ -21,7 +23,8 @@ export async function runAdvise(
   const advice = advise(loads, limits);
   const leaver = advice.action === 'leave' ? memberToLeave(loads) : undefined;
   const value = { ...advice, ...(leaver !== undefined && { leaver }), members: loads };
-  print(context, value, [...formatTable(rowsOf(loads)), ...inWords(advice, leaver)]);
+  const isChanging = change !== undefined && change.state !== 'staged';
+  print(context, value, [...formatTable(rowsOf(loads)), ...inWords(advice, leaver), ...(isChanging ? [CHANGING] : [])]);
   return EXIT_CODES.ok;
 }
 
@@ -40,7 +43,7 @@ function rowsOf(loads: readonly MemberLoad[]): readonly (readonly string[])[] {
 
 function inWords({ action, nodes, reasons }: Advice, leaver: string | undefined): readonly string[] {
   const why = reasons.map((reason) => `  ${reason}`);
-  if (action === 'none') return ['as many nodes as the load asks for', ...why];
+  if (action === 'none') return ['no change is needed: the number of nodes fits the load', ...why];
   if (action === 'leave') return [`${leaver} could leave`, ...why, `  next: kvctl cluster leave ${leaver}`];
   const what = nodes === 1 ? 'one more node is wanted' : `${nodes} more nodes are wanted`;
   return [what, ...why, '  next: start it with kvd start --join HOST:PORT, then kvctl cluster join NODE'];

@@ -18,8 +18,8 @@ const BAR_WIDTH = 30;
 /** What a node fetches in a second beside its requests, measured on a small machine (docs/decisions/0027). */
 const MIB_PER_SECOND = 10;
 const MIB = 1024 * 1024;
-/** A change takes this long even without data, because it goes through several rings. */
-const LEAST_MS = 60_000;
+/** A change may take this long even without data, because it goes through several rings. */
+const STEPS_MS = 60_000;
 
 /** What is said of a data centre that comes or goes. */
 const STANDINGS = {
@@ -182,6 +182,12 @@ async function runCluster(
       for (const name of names) state = await ask('JOIN', name);
       return printState(context, state as ClusterState);
     }
+    case 'abort': {
+      const state = (await ask('ABORT')) as ClusterState;
+      const how = state.change === undefined ? '' : '; the cluster goes back to its members from before';
+      print(context, state, [`aborted${how}`, ...describe(state)]);
+      return EXIT_CODES.ok;
+    }
     case 'force':
       return printForced(context, (await ask('FORCE', ...names)) as Forced);
     default:
@@ -240,13 +246,13 @@ function describeChange(members: readonly MemberOfRing[], change: ClusterState['
   ];
   const whole = Object.entries(change.datacenters ?? {}).map(([name, standing]) => `  ${name} ${STANDINGS[standing]}`);
   const what = words.length === 0 ? 'the members stay as they are' : words.join(', ');
+  const pace = change.mibPerSecond === 0 ? '' : `, ${change.mibPerSecond} MiB a second for each node at most`;
   if (change.state === 'staged')
-    return [`staged: ${what}`, ...whole, '  next: kvctl cluster plan, then kvctl cluster commit'];
+    return [`staged: ${what}${pace}`, ...whole, '  next: kvctl cluster plan, then kvctl cluster commit'];
   const waits = change.waitsFor.length === 0 ? '' : `; waits for ${awaited(change)}`;
   const how = change.state === 'paused' ? 'paused' : 'under way';
   const leavers = members.filter(({ id, isLost }) => !wanted.has(id) && isLost !== true).map(({ id }) => id);
   const isReplacement = (id: string): boolean => wanted.has(id) && !known.has(id) && leavers.length > 0;
-  const pace = change.mibPerSecond === 0 ? '' : `, ${change.mibPerSecond} MiB a second for each node at most`;
   return [
     `${how}: ${what}`,
     ...whole,
@@ -303,8 +309,9 @@ function timeOf({ copies, bytes, members, mibPerSecond = 0 }: Plan): readonly st
   if (copies === 0) return [];
   const most = (bytes / copies) * Math.max(...members.map(({ gains }) => gains));
   const rate = mibPerSecond === 0 ? MIB_PER_SECOND : Math.min(mibPerSecond, MIB_PER_SECOND);
-  const time = roughly(Math.max(LEAST_MS, (1000 * most) / (rate * MIB)));
-  return [`that takes about ${time}, if each node fetches ${rate} MiB a second`];
+  const fetchMs = (1000 * most) / (rate * MIB);
+  if (fetchMs < STEPS_MS) return ['that takes about a minute at most: there is little to fetch'];
+  return [`that takes about ${roughly(fetchMs)}, if each node fetches ${rate} MiB a second`];
 }
 
 function dangersOf({ members, replicas = 0, slotsSharingZone = 0 }: Plan): readonly string[] {
@@ -352,7 +359,7 @@ export function progressLine({ moved, all, elapsedMs, change }: Progress): strin
   const left =
     share > 0.02 ? `, ${Math.round(perSecond)} slots/s, about ${Math.ceil((all - moved) / perSecond)} s left` : '';
   const waits = change.waitsFor.length === 0 ? '' : `, waits for ${awaited(change)}`;
-  return `${bar} ${Math.floor(share * 100)} %${change.state === 'paused' ? ', paused' : `${left}${waits}`}`;
+  return `${bar} ${Math.floor(share * 100)} %${change.state === 'paused' ? ', paused until kvctl cluster resume' : `${left}${waits}`}`;
 }
 
 function percent(slots: number): string {

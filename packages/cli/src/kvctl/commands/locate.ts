@@ -12,8 +12,8 @@ export async function runLocate(context: CommandContext, key: string): Promise<n
   const lines = formatFields([
     ['slot', String(slot)],
     ['primary', primary],
-    ['owners', withZones(row)],
-    ...[...datacenters].map(([name, ids]) => [`in ${name}`, withZones(ids)] as const),
+    ...(datacenters.size === 0 ? [['owners', withZones(row)] as const] : []),
+    ...[...datacenters].map(([name, ids]) => [`owners in ${name}`, withZones(ids)] as const),
     ['fallbacks', fallbacks.length === 0 ? 'none' : withZones(fallbacks)],
   ]);
   print(context, answer, lines);
