@@ -55,7 +55,7 @@ export const MUTANTS: readonly Mutant[] = [
       },
     ],
     foundBy: ['I4', 'I13', 'I16'],
-    seed: 26,
+    seed: 21,
   },
   {
     name: 'hint-overwrites',
