@@ -182,6 +182,15 @@ it('every member says for whom the change waits', async () => {
   for (const { node } of members) expect(node?.services.ringWaitsFor()).toEqual([]);
 });
 
+it('what one member has staged, another knows as soon as the operator has the reply (it said that nothing was staged)', async () => {
+  await boot(3, 0);
+  await scenario.wait(3000);
+  const [first, , slow] = scenario.cluster.machines as [Machine, Machine, Machine];
+  scenario.network.slowness.set(slow.host, 100);
+  await change(first, 'WEIGHT', first.id, '2');
+  expect(slow.node?.services.ring().change?.state).toBe('staged');
+});
+
 it('nothing begins for a newcomer that has gone', async () => {
   await boot(3, 1);
   const newcomer = await applicant();

@@ -52,6 +52,8 @@ const ON_THEIR_WAY_MS = 6000;
 const SLOTS = 16_384;
 /** How long an operator's change is retried when another ring was decided first. */
 const CHANGE_MS = 4000;
+/** How long an operator's reply waits for the other members to use the new ring. */
+const ANNOUNCE_MS = 1000;
 const RETRY_MS = 50;
 const ADOPT_AGAIN_MS = 500;
 /** The delay after too few members agreed, or could be asked. */
@@ -85,6 +87,11 @@ interface Wanted {
   readonly done: (error?: Error) => void;
 }
 
+/** An operator's change that is decided. The reply waits, because the operator's next command may go to another member. */
+interface Announced extends Pick<Wanted, 'untilMs' | 'done'> {
+  readonly epoch: number;
+}
+
 /** A member's request, with the epoch of its ring. */
 interface Question {
   readonly from: string;
@@ -106,6 +113,7 @@ export class RingChanges {
   /** Questions that are answered once this node uses the ring that came with them. */
   #questions: Question[] = [];
   #wanted: Wanted[] = [];
+  #announced: Announced[] = [];
   #waitsFor: readonly string[] = [];
   #lookAtMs: Millis = 0;
   #retryAtMs: Millis = 0;
@@ -146,7 +154,7 @@ export class RingChanges {
 
   /**
    * Replaces the ring with the result of `make`, applied to whichever ring is current by then. Calls `done` once this
-   * node uses the result.
+   * node uses the result, and the members that it can reach do too or have had a second for it.
    */
   change(make: (ring: Ring) => Ring, now: Millis, done: (error?: Error) => void): void {
     this.#wanted.push({ make, untilMs: now + CHANGE_MS, done });
@@ -276,6 +284,7 @@ export class RingChanges {
     this.#decision.stop();
     for (const { done } of this.#wanted) done(new Error('the node is stopping'));
     this.#wanted = [];
+    for (const { done } of this.#announced.splice(0)) done();
   }
 
   #tell(to: string, withRing: boolean, now: Millis): void {
@@ -365,7 +374,17 @@ export class RingChanges {
     return this.#first() === this.#deps.parts.self;
   }
 
+  #endAnnounced(now: Millis): void {
+    const { parts, reachable } = this.#deps;
+    const others = parts.placement.ring.members.filter(({ id }) => id !== parts.self && reachable(id));
+    const least = Math.min(...others.map(({ id }) => this.#reports.get(id)?.epoch ?? 0));
+    const over = this.#announced.filter(({ epoch, untilMs }) => epoch <= least || now >= untilMs);
+    this.#announced = this.#announced.filter((each) => !over.includes(each));
+    for (const { done } of over) done();
+  }
+
   #proceed(now: Millis): void {
+    if (this.#announced.length > 0) this.#endAnnounced(now);
     const [wanted] = this.#wanted;
     let wakeAt = Infinity;
     if (this.#isFirst()) {
@@ -402,19 +421,23 @@ export class RingChanges {
 
   /** Proposes a change that an operator has asked for. */
   #grant(wanted: Wanted, now: Millis): void {
+    const { placement, runtime } = this.#deps.parts;
     const end = (error: Error | undefined): void => {
       this.#wanted = this.#wanted.filter((each) => each !== wanted);
-      wanted.done(error);
+      if (error !== undefined) return wanted.done(error);
+      const untilMs = runtime.clock.monotonicMs() + ANNOUNCE_MS;
+      this.#announced.push({ epoch: placement.ring.epoch, untilMs, done: wanted.done });
+      this.#deps.out.wakeAt(untilMs);
     };
     let next: Ring;
     try {
-      next = wanted.make(this.#deps.parts.placement.ring);
+      next = wanted.make(placement.ring);
     } catch (error) {
       return end(error as Error);
     }
     this.#propose(next, now, (problem) => {
       if (problem === undefined) end(undefined);
-      else if (this.#deps.parts.runtime.clock.monotonicMs() >= wanted.untilMs) end(new Error(problem));
+      else if (runtime.clock.monotonicMs() >= wanted.untilMs) end(new Error(problem));
     });
   }
 
