@@ -41,11 +41,13 @@ async function standStill(node: number, ms: number, meanwhile: () => void): Prom
   }
 }
 
-test.each([
-  { how: [], node: 1, ms: 1900 },
-  { how: ['KVD.WITH', 'STRICT'], node: 2, ms: 1200 },
-  { how: ['KVD.WITH', 'STRICT'], node: 3, ms: 3500 },
-])('a value that was read and replaced does not come back: $how, node $node, $ms ms', async ({ how, node, ms }) => {
+interface Round {
+  readonly how: readonly string[];
+  readonly node: number;
+  readonly ms: number;
+}
+
+async function replaceDuringStandstill({ how, node, ms }: Round): Promise<void> {
   const name = `${node}:${ms}`;
   const say = (client: Redis, ...words: string[]) => {
     const [command, ...rest] = [...how, ...words];
@@ -83,9 +85,17 @@ test.each([
   for (const key of acknowledged) if ((await say(other, 'GET', key)) !== 'new') returned.push(key);
   expect(returned).toEqual([]);
   replaced += acknowledged.length;
-});
+}
 
-test('some values were replaced at all', () => {
+test.each([
+  { how: [], node: 1, ms: 1900 },
+  { how: ['KVD.WITH', 'STRICT'], node: 2, ms: 1200 },
+  { how: ['KVD.WITH', 'STRICT'], node: 3, ms: 3500 },
+])('a value that was read and replaced does not come back: $how, node $node, $ms ms', replaceDuringStandstill);
+
+test('some values were replaced at all', async () => {
+  // On a busy machine the other nodes may need longer.
+  for (let ms = 4000; replaced === 0 && ms <= 8000; ms += 1000) await replaceDuringStandstill({ how: [], node: 1, ms });
   expect(replaced).toBeGreaterThan(0);
 });
 

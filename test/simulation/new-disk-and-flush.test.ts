@@ -37,6 +37,20 @@ it.each([3, 1])('with N %i it refuses to write alone until it has heard from ano
   expect(await send(others[0] as Machine, 'GET', 'k')).toBe('v2.');
 });
 
+it.each([[['KVD.WITH', 'R', '1', 'GET', 'k']], [['KVD.WITH', 'R', '1', 'SCAN', '0']], [['DBSIZE']]])(
+  'it does not say alone that there are no keys: %j',
+  async (words) => {
+    const [first, others] = await begin(3);
+    expect(await send(first, 'KVD.WITH', 'W', '3', 'SET', 'k', 'v1.')).toContain('OK');
+    scenario.cut([first], others);
+    await restart(first, 'new');
+    await scenario.wait(5000);
+    expect(await send(first, ...words)).toMatch(/TRYAGAIN .* has a new or damaged directory/);
+    await scenario.heal();
+    expect(await send(first, ...words)).not.toContain('error');
+  },
+);
+
 it('a second start does not make it sure', async () => {
   const [first, others] = await begin(3);
   scenario.cut([first], others);

@@ -131,7 +131,7 @@ const NOT_WHOLE: WriteOutcome = {
   status: 'failed',
   reason: 'quorum',
   detail:
-    'the coordinator is still comparing its copy of the collection with those of other owners; try again in a few seconds',
+    'the coordinator is still comparing its copy of the collection with those of other owners, or they do not answer; try again in a few seconds',
 };
 const NOT_UNDERSTOOD: WriteOutcome = {
   status: 'failed',
@@ -156,6 +156,13 @@ const UNSURE_AND_ALONE: WriteOutcome = {
     'this node has a new or damaged directory and has not heard from another member yet, so it cannot know ' +
     'whether the database was flushed; nothing was done; try again when another member is up',
 };
+const NEW_AND_ALONE = {
+  status: 'failed',
+  reason: 'outdated',
+  detail:
+    'this node has a new or damaged directory and has not heard from another member yet, so it cannot know ' +
+    'which keys there are; try again when another member is up',
+} as const;
 const STOPPING = { status: 'failed', reason: 'stopping', detail: 'the node is stopping' } as const;
 
 /** Requests are remembered this long after they began: longer than any of them may take. */
@@ -473,8 +480,17 @@ export class Driver {
   read(request: Omit<ReadRequest, 'stream'>): void {
     const refusal = this.#refusal();
     if (refusal !== undefined) return request.done(refusal);
+    if (request.consistency.r <= 1 && this.keyspaces.mayHaveMissedFlush()) return this.#refuseAlone(request.done);
     if (!this.across.crosses('read', request.consistency, request.address)) return this.#readHere(request);
     this.#events.run(() => this.across.read(request, (near) => this.#readHere(near)));
+  }
+
+  /** Refuses a read that this node would answer from its own copy alone, while that may be empty only because it is new. */
+  #refuseAlone(done: (outcome: typeof NEW_AND_ALONE) => void): void {
+    this.#events.run(() => {
+      this.keyspaces.exchangeWithAll();
+      done(NEW_AND_ALONE);
+    });
   }
 
   /** Reads from the owners in this data centre. */
@@ -489,12 +505,14 @@ export class Driver {
   /** Reads a page of keys from R owners. */
   scan(request: DatabaseScan, done: (outcome: ScanOutcome) => void): void {
     if (this.#stopped) return done(STOPPING);
+    if (request.consistency.r <= 1 && this.keyspaces.mayHaveMissedFlush()) return this.#refuseAlone(done);
     this.#events.run(() => this.scans.start(request, this.now(), done));
   }
 
   /** The keys of a database in the whole cluster. */
   countKeys(request: KeyCountRequest, done: (outcome: KeyCountOutcome) => void): void {
     if (this.#stopped) return done(STOPPING);
+    if (this.keyspaces.mayHaveMissedFlush()) return this.#refuseAlone(done);
     this.#events.run(() => this.keys.start(request, this.now(), done));
   }
 

@@ -190,7 +190,7 @@ export class WriteRouter {
       const routed = this.#routed.get(stream);
       if (routed === undefined) return;
       if (now < routed.deadline) this.#reroute(routed, now);
-      else this.#end(routed, `no coordinator answered in ${routed.write.header.remainingMs} ms`);
+      else this.#end(routed, `no coordinator answered in ${Math.round(routed.write.header.remainingMs)} ms`);
     });
   }
 

@@ -142,7 +142,11 @@ describe('a write', () => {
     cluster.node(first).local.copies.lost([slotOf(Buffer.from('a'))]);
     cluster.cut(second);
     const outcomes = [first, third].map((id) => cluster.node(id).write('a', '1', { mode: 'strict' }));
-    cluster.settle();
+    // It is tried again for a moment, in case the copy is about to be whole.
+    for (let ms = 0; ms < 1000; ms += 20) {
+      cluster.settle();
+      cluster.advance(20);
+    }
     expect(outcomes).toMatchObject([[{ status: 'failed' }], [{ status: 'failed' }]]);
     cluster.join(second);
     const whole = cluster.node(third).write('a', '1', { mode: 'strict' });
