@@ -14,7 +14,7 @@ import { textOf } from './workloads/kind.ts';
 const EVERY = Number(process.env['KVD_CRASH_EVERY'] ?? 16);
 const KEYS = 60;
 /** The messages are divided among so many tests, so that none takes too long. */
-const PARTS = Math.ceil(32 / EVERY);
+const PARTS = Math.ceil(64 / EVERY);
 
 interface Arrival {
   readonly kind: Message['kind'];
