@@ -1,5 +1,5 @@
 /** A node of several cores is one node to its clients: they are dealt out evenly, and go on when one of its processes dies. */
-import { mkdtempSync, rmSync } from 'node:fs';
+import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -40,6 +40,36 @@ async function coreOf(client: Redis): Promise<string> {
 async function pidOf(client: Redis): Promise<number> {
   return Number(/process_id:(\d+)/.exec(await client.info('server'))?.[1]);
 }
+
+it.runIf(process.platform === 'linux')(
+  'has one admin port for the metrics and the readiness of all its cores (it was ready while one of them stood still)',
+  async () => {
+    const get = async (path: string): Promise<string> => {
+      const answer = await fetch(`http://127.0.0.1:${port + 20_000}${path}`);
+      return `${answer.status} ${await answer.text()}`;
+    };
+    await expect.poll(() => get('/readyz')).toBe('200 ready\n');
+    await expect.poll(() => get('/metrics')).toContain('kvd_core_up{core="a.2"} 1');
+    const lines = (await get('/metrics')).slice(4).trimEnd().split('\n');
+    expect(new Set(lines).size).toBe(lines.length);
+    expect(
+      lines.filter((line) => !/^(?:# (?:HELP|TYPE) \w+ .*|\w+\{core="a(?:\.2)?"(?:,\w+="[^"]*")*\} \S+)$/.test(line)),
+    ).toEqual([]);
+
+    const children = readFileSync(`/proc/${node.child.pid}/task/${node.child.pid}/children`, 'latin1')
+      .trim()
+      .split(' ');
+    const pid = Number(children.find((child) => readFileSync(`/proc/${child}/cmdline`, 'latin1').includes('core-2')));
+    process.kill(pid, 'SIGSTOP');
+    try {
+      expect(await get('/readyz')).toBe('503 a.2: no answer\n');
+      expect(await get('/metrics')).toContain('kvd_core_up{core="a.2"} 0');
+    } finally {
+      process.kill(pid, 'SIGCONT');
+    }
+    await expect.poll(() => get('/readyz')).toBe('200 ready\n');
+  },
+);
 
 it('deals its clients out to its cores, and goes on when one of them is killed', async () => {
   const clients = Array.from({ length: CLIENTS }, () =>

@@ -24,10 +24,21 @@ export function findProblems(view: ClusterView): readonly Problem[] {
   const isAnyWhole = view.members.some(({ health, filling }) => health !== 'UNKNOWN' && filling === undefined);
   const away = (view.datacenters ?? []).filter(({ awayMs }) => awayMs !== undefined);
   const isAway = ({ datacenter }: MemberStatus): boolean => away.some(({ name }) => name === datacenter);
-  const ofMembers = view.members
-    .filter((member) => !isAway(member))
-    .flatMap((member) => memberProblems(member, { isServed, isAnyWhole, isChanging: view.isChanging === true }));
+  const ofMembers = withNodesAway(view.members.filter((member) => !isAway(member))).flatMap((member) =>
+    memberProblems(member, { isServed, isAnyWhole, isChanging: view.isChanging === true }),
+  );
   return [...away.map(datacenterProblem), ...ofMembers, ...clusterProblems(view), ...hintProblems(view)];
+}
+
+/** A node whose cores are all away is one problem. Its first core stands for it. */
+function withNodesAway(members: readonly MemberStatus[]): readonly MemberStatus[] {
+  const isAway = ({ state, reachable, isLost }: MemberStatus): boolean =>
+    !isLost && (state !== 'alive' || reachable === false);
+  return [...Map.groupBy(members, ({ host, port }) => `${host}:${port}`).values()].flatMap((cores) => {
+    const [first] = cores;
+    if (first === undefined || cores.length === 1 || !cores.every(isAway)) return cores;
+    return [{ ...first, id: `${first.id} (all ${cores.length} cores)` }];
+  });
 }
 
 function datacenterProblem({ name, awayMs = 0 }: RemoteDatacenter): Problem {

@@ -152,3 +152,14 @@ test('every problem says what to do next', () => {
   for (const { advice } of found) expect(advice.length).toBeGreaterThan(20);
   expect(found[0]?.advice).toContain('start node-1 again at 127.0.0.1:7379');
 });
+
+test('a node whose cores are all away is one problem, and a core that alone is away is its own', () => {
+  const ofCores = (...states: MemberStatus['state'][]) =>
+    told({
+      members: states.map((state, i) => ({ ...well, id: i === 0 ? 'a' : `a.${i + 1}`, state })),
+      cluster: {},
+      hints: [],
+    });
+  expect(ofCores('dead', 'suspect', 'dead')).toEqual(['a (all 3 cores) is dead']);
+  expect(ofCores('alive', 'dead', 'alive')).toEqual(['a.2 is dead']);
+});

@@ -1,15 +1,26 @@
 /** The admin port of a node: metrics and health over HTTP, on loopback. Started by the real entry only. */
+import type { Ring } from '@kvd/ring';
 import { NodeError } from '../errors.ts';
-import { type HttpListener, listenHttp } from '../runtime/node-http.ts';
+import { getHttp, type HttpAnswer, type HttpListener, listenHttp } from '../runtime/node-http.ts';
 import type { TimeHistogram } from '../stats/histograms.ts';
+import { type CoreAnswer, metricsOfAll, otherCores, readinessOfAll } from './all-cores.ts';
 import { type AdminSources, answer, type Phase } from './http.ts';
 import { type MetricSources, Metrics } from './metrics.ts';
 
 /** Other machines reach the port through a proxy or an agent on this machine, which also controls access. */
 const HOST = '127.0.0.1';
+/** How long the first core waits for the admin port of another. */
+const CORE_MS = 2000;
+const OF_ALL_CORES = new Map([
+  ['/metrics', metricsOfAll],
+  ['/readyz', readinessOfAll],
+]);
 
 /** What the port asks of the node. */
 export interface Administered {
+  readonly config: { readonly id: string };
+  /** May be used while the node is ready. */
+  readonly services: { ring(): Ring };
   readonly phase: Phase;
   readonly failure: Error | undefined;
   readonly filling: string | undefined;
@@ -24,8 +35,18 @@ export async function startAdmin(node: Administered, port: number, turns: TimeHi
     filling: () => node.filling,
     metrics: new Metrics(() => node.metricSources(), turns),
   };
+  const answerForAll = async (method: string, path: string): Promise<HttpAnswer> => {
+    const { id } = node.config;
+    const join = method === 'GET' || method === 'HEAD' ? OF_ALL_CORES.get(path) : undefined;
+    const others = join !== undefined && node.phase === 'ready' ? otherCores(node.services.ring(), id) : [];
+    const asked = others.map(
+      async (other): Promise<CoreAnswer> => [other.id, await getHttp(HOST, port + other.portOffset, path, CORE_MS)],
+    );
+    const own = await answer(sources, method, path);
+    return join === undefined || others.length === 0 ? own : join(own, [[id, own], ...(await Promise.all(asked))]);
+  };
   try {
-    return await listenHttp(HOST, port, (method, path) => answer(sources, method, path));
+    return await listenHttp(HOST, port, answerForAll);
   } catch (cause) {
     if ((cause as { code?: unknown }).code === 'EADDRINUSE') {
       const text = `admin port ${HOST}:${port} is in use; --admin-port chooses another (0: none), and --port moves it along`;

@@ -1,5 +1,6 @@
-/** The HTTP server of the machine, for the admin port: node:http with small bounds. */
+/** HTTP for the admin port: node:http with small bounds. */
 import http from 'node:http';
+import { text } from 'node:stream/consumers';
 
 export interface HttpAnswer {
   readonly status: number;
@@ -33,6 +34,20 @@ export function listenHttp(host: string, port: number, answerer: Answerer): Prom
       server.on('error', () => {});
       resolve({ close: () => closed(server) });
     });
+  });
+}
+
+/** Undefined if there is no whole answer within `timeoutMs`. */
+export function getHttp(host: string, port: number, path: string, timeoutMs: number): Promise<HttpAnswer | undefined> {
+  return new Promise((resolve) => {
+    const request = http.get({ host, port, path, agent: false, signal: AbortSignal.timeout(timeoutMs) }, (response) => {
+      const told = { status: response.statusCode ?? 0, contentType: response.headers['content-type'] ?? '' };
+      text(response).then(
+        (body) => resolve({ ...told, body }),
+        () => resolve(undefined),
+      );
+    });
+    request.on('error', () => resolve(undefined));
   });
 }
 

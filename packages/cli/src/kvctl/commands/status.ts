@@ -26,7 +26,9 @@ export async function runStatus(context: CommandContext): Promise<number> {
 function lines({ members, cluster }: ClusterView, problems: readonly Problem[]): readonly string[] {
   const alive = members.filter(({ state, reachable }) => state === 'alive' && reachable !== false).length;
   const epoch = cluster['cluster_current_epoch'];
-  const summary = `${alive} of ${members.length} members alive and reachable${epoch === undefined ? '' : `, ring epoch ${epoch}`}`;
+  const nodes = new Set(members.map(({ host, port }) => `${host}:${port}`)).size;
+  const ofNodes = nodes === members.length ? '' : ` (the cores of ${nodes} node${nodes === 1 ? '' : 's'})`;
+  const summary = `${alive} of ${members.length} members${ofNodes} alive and reachable${epoch === undefined ? '' : `, ring epoch ${epoch}`}`;
   const told = problems.flatMap(({ problem, advice }) => [`wrong: ${problem}`, `  next: ${advice}`]);
   return [summary, ...memberTable(members), ...told, ...(problems.length === 0 ? ['all is well'] : [])];
 }
