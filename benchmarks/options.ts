@@ -32,7 +32,7 @@ export const HELP = `npm run bench -- [flags]
   --subject TEXT  only subjects with this in their name
   --json FILE     also write the result there
   --cpu-prof      write CPU profiles of kvd to benchmarks/.profiles (slower; never quote such a run)
-A run of everything is kept in benchmarks/results; benchmarks/README.md says how to read it.`;
+A run of everything is kept in benchmarks/results; docs/performance.md says how to read it.`;
 
 /** Answers the options, or `undefined` when help was asked for. Throws with a line for people. */
 export function parseOptions(args: readonly string[]): BenchmarkOptions | undefined {

@@ -6,6 +6,7 @@ import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
 import {
+  checkCitations,
   checkDefaults,
   checkErrorCodes,
   checkLinks,
@@ -23,7 +24,7 @@ import {
   SEAMS,
 } from './tidy/import-rules.ts';
 import { checkLockfile, type Lockfile } from './tidy/lockfile-rules.ts';
-import { readDocuments, readSources, rootDirectory, toSource } from './tidy/sources.ts';
+import { listFiles, readDocuments, readSources, rootDirectory, toSource } from './tidy/sources.ts';
 
 const sources = readSources('packages').filter(({ path }) => path.split('/')[2] === 'src');
 const exists = (path: string) => existsSync(join(rootDirectory, path));
@@ -114,7 +115,7 @@ describe('documents', () => {
     const planted = { path: 'a.md', text: '`a/b.ts` `c.ts` `Driver.#run` `gone` `docs/x` `a b`' };
     const code = [toSource('packages/x/src/a/b.ts', 'class Driver { #run() {} } // gone')];
     expect(checkNames(planted, code)).toEqual(['a.md: there is no c.ts', 'a.md: there is no gone']);
-    for (const path of ['docs/ARCHITECTURE.md', 'docs/glossary.md']) {
+    for (const path of ['docs/internals.md', 'docs/reference.md']) {
       expect(checkNames({ path, text: readText(path) }, sources)).toEqual([]);
     }
   });
@@ -123,16 +124,16 @@ describe('documents', () => {
     expect([...headingAnchors('# One\n## One\n')]).toEqual(['one', 'one-1']);
   });
 
-  test('every error code has its heading in docs/errors.md', () => {
+  test('every error code has its heading in docs/reference/errors.md', () => {
     const planted = toSource('a.ts', "export type ACode =\n  | 'A_B' // why\n  | 'A_C';\n");
     expect(checkErrorCodes([planted], '## `A_B`\n## A_D\n## A_B\n')).toEqual([
-      'docs/errors.md has no heading A_C',
-      'docs/errors.md explains A_D, which no errors.ts has',
-      'docs/errors.md explains A_B twice',
+      'docs/reference/errors.md has no heading A_C',
+      'docs/reference/errors.md explains A_D, which no errors.ts has',
+      'docs/reference/errors.md explains A_B twice',
     ]);
     const errorFiles = sources.filter(({ path }) => path.endsWith('/errors.ts'));
     expect(errorFiles).toHaveLength(5);
-    expect(checkErrorCodes(errorFiles, readText('docs/errors.md'))).toEqual([]);
+    expect(checkErrorCodes(errorFiles, readText('docs/reference/errors.md'))).toEqual([]);
   });
 });
 
@@ -151,6 +152,27 @@ describe('sources', () => {
       expect(checkDefaults(source, exported)).toEqual([]);
     }
     expect(files.length).toBeGreaterThan(0);
+  });
+
+  test('nothing cites notes outside the repository, or a page that is gone', () => {
+    const check = (text: string) => checkCitations({ path: 'a.ts', text }, (path) => path === 'docs/a.md');
+    for (const text of [
+      '(FAULTS E12)',
+      '(FAULTS\n * E20)',
+      'DESIGN §12',
+      'STYLE.md',
+      'as in FEATURES.',
+      '../docs/b.md',
+    ]) {
+      expect(check(text)).toHaveLength(1);
+    }
+    expect(check('for (const a of FAULTS.filter(f)) share(REQUESTS); // docs/a.md, https://x.y/docs/b')).toEqual([]);
+    const code = ['packages', 'test', 'benchmarks', 'scripts'].flatMap((folder) =>
+      ['.ts', '.mjs'].flatMap((ending) => listFiles(folder, ending)),
+    );
+    // These two hold the rule and the breaches that are planted for it.
+    const paths = code.filter((path) => !['test/tidy.test.ts', 'test/tidy/document-rules.ts'].includes(path));
+    expect(paths.flatMap((path) => checkCitations({ path, text: readText(path) }, exists))).toEqual([]);
   });
 
   test('nothing is left to do later', () => {

@@ -22,7 +22,7 @@ const HELP = `npm run chaos:autoscale -- [flags]
   --busy N     requests a second between (default 3000)
   --cpu N      percent of a core that a node may keep busy before another one joins (default 30)
   --port N     the first of eleven ports (default 7479)
-  --out FILE   the drawing (default docs/autoscale.svg)
+  --out FILE   the drawing (default docs/images/autoscale.svg)
 It ends with code 1 when a request failed, something is lost, or no node came and went.`;
 
 const KEYS = 100_000;
@@ -39,7 +39,7 @@ const { values: flags } = parseArgs({
     busy: { type: 'string', default: '3000' },
     cpu: { type: 'string', default: '30' },
     port: { type: 'string', default: '7479' },
-    out: { type: 'string', default: join(rootDirectory, 'docs/autoscale.svg') },
+    out: { type: 'string', default: join(rootDirectory, 'docs/images/autoscale.svg') },
     help: { type: 'boolean', default: false },
   },
 });

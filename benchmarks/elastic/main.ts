@@ -22,7 +22,7 @@ const HELP = `npm run chaos:elastic -- [flags]
   --rate N       requests a second, half of them writes (default 1000)
   --port N       the first of eight ports (default 7479)
   --data FOLDER  where the nodes keep their data (default benchmarks/.data)
-  --out FILE     the drawing (default docs/elastic.svg)
+  --out FILE     the drawing (default docs/images/elastic.svg)
 It ends with code 1 when anything is not as it must be.`;
 
 const VALUE_BYTES = 1024;
@@ -38,7 +38,7 @@ const { values: flags } = parseArgs({
     rate: { type: 'string', default: '1000' },
     port: { type: 'string', default: '7479' },
     data: { type: 'string' },
-    out: { type: 'string', default: join(rootDirectory, 'docs/elastic.svg') },
+    out: { type: 'string', default: join(rootDirectory, 'docs/images/elastic.svg') },
     help: { type: 'boolean', default: false },
   },
 });

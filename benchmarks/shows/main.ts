@@ -1,4 +1,4 @@
-/** `node --conditions=source benchmarks/shows/main.ts [NAME…]`: what the engine must show, measured; benchmarks/README.md explains them. */
+/** `node --conditions=source benchmarks/shows/main.ts [NAME…]`: what the engine must show, measured; docs/performance.md explains them. */
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join, relative } from 'node:path';
 import { describeMachine, machineLine } from '../machine.ts';

@@ -70,7 +70,7 @@ const CODE_RUN_BY: Readonly<Record<string, string | readonly string[]>> = {
   'packages/replication/README.md': 'packages/replication/test/readme.test.ts',
   'packages/ring/README.md': 'packages/ring/test/readme.test.ts',
 };
-/** Blocks of `sh task` are those of docs/tasks.md, which tasks.test.ts runs; the other kinds hold nothing to run. */
+/** Blocks of `sh task` are those of docs/guide.md, which tasks.test.ts runs; the other kinds hold nothing to run. */
 const KINDS = ['console', 'sh', 'sh task', 'ts', 'ts recipe', 'js', 'json', 'hex table', ''];
 const COMMAND = /^(?:\$ )?(?:npm|npx|kvd|kvctl|redis-cli|curl|kill) /m;
 
@@ -81,6 +81,7 @@ const inFolder = (folder: string, name: RegExp) =>
 const paths = [
   'README.md',
   ...inFolder('docs', /\.md$/),
+  ...inFolder('docs/reference', /\.md$/),
   ...inFolder('packages', /^/)
     .map((folder) => `${folder}/README.md`)
     .filter((path) => existsSync(join(rootDirectory, path))),
@@ -127,8 +128,8 @@ describe('the documents', () => {
     expect(blocks.filter(({ text }) => /kill .*(?:\$!|jobs)/.test(text)).map(({ name }) => name)).toEqual([]);
   });
 
-  test('tasks are in docs/tasks.md alone, and every document with code has a test that reads it', () => {
-    expect(new Set(of('sh task').map(({ path }) => path))).toEqual(new Set(['docs/tasks.md']));
+  test('tasks are in docs/guide.md alone, and every document with code has a test that reads it', () => {
+    expect(new Set(of('sh task').map(({ path }) => path))).toEqual(new Set(['docs/guide.md']));
     expect(Object.keys(CODE_RUN_BY).sort()).toEqual(
       [...new Set(of('ts', 'ts recipe', 'js').map(({ path }) => path))].sort(),
     );

@@ -1,4 +1,4 @@
-/** The command blocks of docs/tasks.md, as they stand there, in their order, against one three-node cluster. */
+/** The command blocks of docs/guide.md, as they stand there, in their order, against one three-node cluster. */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
@@ -6,7 +6,7 @@ import { rootDirectory } from '../tidy/sources.ts';
 import { DevCluster } from './support/dev-cluster.ts';
 import { DocumentShell } from './support/document-shell.ts';
 
-const text = readFileSync(join(rootDirectory, 'docs/tasks.md'), 'utf8');
+const text = readFileSync(join(rootDirectory, 'docs/guide.md'), 'utf8');
 const tasks = [...text.matchAll(/^## (\d+\. .*)\n[^#]*?```sh task\n([\s\S]*?)```/gm)].map(([, name, script]) => ({
   name: name ?? '',
   script: script ?? '',

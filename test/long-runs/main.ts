@@ -1,31 +1,31 @@
 /**
  * npm run long-runs -- --minutes 60 [--only test:crash,sim] [--workers 1] [--piece 4]
  *
- * Runs the campaigns of the engine and the simulator in turn, in pieces, on seeds that were never used before, and keeps what they
- * explored in docs/long-runs.jsonl and docs/long-runs.md. Exit code 1 when anything was violated.
+ * Runs the campaigns of the engine and the simulator in turn, in pieces, on seeds that were never used before, logs what they
+ * explored in explored.jsonl, and prints the totals. Exit code 1 when anything was violated.
  */
 import { execFileSync, spawnSync } from 'node:child_process';
-import { appendFileSync, existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { appendFileSync, existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 import { rootDirectory } from '../tidy/sources.ts';
-import { pageText } from './page.ts';
 import { ofCampaign, ofSimulator, type Piece, readPieces } from './piece.ts';
+import { totalsText } from './totals.ts';
 
 const HELP = `npm run long-runs -- [flags]
   --minutes M    how long, altogether (60)
   --only NAMES   of test:crash, test:faults, test:corrupt, test:metamorphic, chaos:kill, sim; with commas between them (all)
   --piece M      minutes of each piece (4)
   --workers W    processes of a piece (1)
-  --from SEED    seeds from here on, when several run side by side (1000000)`;
+  --from SEED    seeds from here on, when several run side by side (1000000)
+  --totals       runs nothing, and prints the totals of the runs so far`;
 
-/** Seeds below it are those of CI and of people. */
+/** Seeds below it are those of CI and of runs by hand. */
 const FIRST_SEED = '1000000';
 /** Who runs beside another begins so far from it. */
 const APART = 1_000_000;
-const PIECES = join(rootDirectory, 'docs/long-runs.jsonl');
-const PAGE = join(rootDirectory, 'docs/long-runs.md');
+const PIECES = join(rootDirectory, 'test/long-runs/explored.jsonl');
 
 const CAMPAIGN = 'packages/lsm/test/faults/run/main.ts';
 /** By npm script: the program, and the flag that names its report. Campaigns go deep. */
@@ -44,10 +44,9 @@ let violated = 0;
 for (let i = 0; performance.now() < endMs; i++) {
   const piece = runPiece(flags.commands[i % flags.commands.length] as string);
   appendFileSync(PIECES, `${JSON.stringify(piece)}\n`);
-  writeFileSync(PAGE, pageText(readPieces(PIECES)));
   violated += piece.violations.length;
 }
-console.log(`${violated} violations; docs/long-runs.md has what was explored`);
+console.log(`${totalsText(readPieces(PIECES))}\n\n${violated} violations in this run`);
 process.exitCode = violated === 0 ? 0 : 1;
 
 function runPiece(command: string): Piece {
@@ -93,11 +92,16 @@ function readFlags() {
       piece: { type: 'string', default: '4' },
       workers: { type: 'string', default: '1' },
       from: { type: 'string', default: FIRST_SEED },
+      totals: { type: 'boolean', default: false },
       help: { type: 'boolean', short: 'h', default: false },
     },
   });
   if (values.help) {
     console.log(HELP);
+    process.exit(0);
+  }
+  if (values.totals) {
+    console.log(totalsText(readPieces(PIECES)));
     process.exit(0);
   }
   const commands = values.only.split(',');

@@ -12,7 +12,7 @@ export interface Edit {
 
 export interface Mutant {
   readonly name: string;
-  /** The bug of FAULTS §5. */
+  /** The label of the bug, and what goes wrong. */
   readonly bug: string;
   readonly edits: readonly Edit[];
   /** The invariants that may find it, by their first word: a mutant that breaks anything else is a broken mutant. */
@@ -430,7 +430,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
 ];
 
-/** Bugs of FAULTS §5 that are not planted, since the feature does not exist, or the seeds of CI are too few to find them. */
+/** Known kinds of bugs that are not planted, since the feature does not exist, or the seeds of CI are too few to find them. */
 export const NOT_APPLICABLE: readonly { readonly bug: string; readonly why: string }[] = [
   {
     bug: 'B18',

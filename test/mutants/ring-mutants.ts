@@ -3,7 +3,7 @@ import type { Edit } from './mutants.ts';
 
 export interface TestMutant {
   readonly name: string;
-  /** The bug of FAULTS §5. */
+  /** The label of the bug, and what goes wrong. */
   readonly bug: string;
   readonly edits: readonly Edit[];
   /** The file whose tests find it. */

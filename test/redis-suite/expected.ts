@@ -1,9 +1,9 @@
-/** Units that are run, and the tests in them that do not pass, with the reason. A difference by design stands in docs/commands.md too. */
+/** Units that are run, and the tests in them that do not pass, with the reason. A difference by design stands in docs/reference/commands.md too. */
 
 export interface Reason {
   /** `missing`: the test is about something that kvd does not have. `different`: kvd has the command, and answers in another way. */
   readonly kind: 'missing' | 'different';
-  /** A sentence for docs/redis-suite.md. */
+  /** A sentence for docs/reference/redis-suite.md. */
   readonly why: string;
 }
 

@@ -20,13 +20,13 @@ Runs Redis's own test suite against one kvd node. It needs tclsh (apt-get instal
 
   --suite PATH   the unpacked sources; they are not changed
   --only UNIT    one unit, such as unit/type/hash; may be given again. Without it all units are run, which takes
-                 half an hour, and docs/redis-suite.md is written
+                 half an hour, and docs/reference/redis-suite.md is written
   --port N       port of the node, and the next one for its peers (default: free ones)
   --verbose      tells of each test that does not pass, also where a reason is known
 
 Ends with 1 when a test fails that is not in test/redis-suite/expected.ts, or one passes that is.`;
 
-const PAGE = new URL('../../docs/redis-suite.md', import.meta.url);
+const PAGE = new URL('../../docs/reference/redis-suite.md', import.meta.url);
 
 function stop(why: string): never {
   console.error(`${why}\n\n${HELP}`);

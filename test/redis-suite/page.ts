@@ -1,4 +1,4 @@
-/** docs/redis-suite.md: the outcome as a table, and each test that does not pass under its reason. */
+/** docs/reference/redis-suite.md: the outcome as a table, and each test that does not pass under its reason. */
 import type { Reason } from './expected.ts';
 import type { Judged } from './judge.ts';
 

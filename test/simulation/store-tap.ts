@@ -42,7 +42,7 @@ import { isCollection, nameOfAddress, placeOf } from './key-names.ts';
 import { hasLost } from './last-write-wins.ts';
 import { mark, type Probes } from './probes.ts';
 
-/** Entry kinds of the engine (docs/formats.md). */
+/** Entry kinds of the engine (docs/reference/formats.md). */
 const KIND_DELETE = 0;
 const KIND_PUT = 1;
 const KIND_RANGE_DELETE = 3;

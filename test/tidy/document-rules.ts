@@ -67,7 +67,7 @@ export function checkNames({ path, text }: MarkdownFile, sources: readonly Sourc
   });
 }
 
-/** Every code of every errors.ts has a heading of its own in docs/errors.md, and no heading outlives its code. */
+/** Every code of every errors.ts has a heading of its own in docs/reference/errors.md, and no heading outlives its code. */
 export function checkErrorCodes(errorFiles: readonly SourceFile[], documentation: string): string[] {
   const codes = errorFiles.flatMap(({ code }) => [...code.matchAll(/^\s*\|?.*'([A-Z]+_[A-Z0-9_]+)'/gm)]);
   const known = new Set(codes.map((match) => match[1] ?? ''));
@@ -77,9 +77,9 @@ export function checkErrorCodes(errorFiles: readonly SourceFile[], documentation
   const missing = [...known].filter((code) => !documented.has(code));
   const stale = [...documented].filter((heading) => /^[A-Z]+_[A-Z0-9_]+$/.test(heading) && !known.has(heading));
   return [
-    ...missing.map((code) => `docs/errors.md has no heading ${code}`),
-    ...stale.map((code) => `docs/errors.md explains ${code}, which no errors.ts has`),
-    ...twice.map((code) => `docs/errors.md explains ${code} twice`),
+    ...missing.map((code) => `docs/reference/errors.md has no heading ${code}`),
+    ...stale.map((code) => `docs/reference/errors.md explains ${code}, which no errors.ts has`),
+    ...twice.map((code) => `docs/reference/errors.md explains ${code} twice`),
   ];
 }
 
@@ -108,4 +108,18 @@ function parseDefault(written: string): unknown {
 export function checkUnfinished({ path, text }: SourceFile): string[] {
   const mark = /\b(?:TODO|FIXME|XXX)\b/.exec(text);
   return mark === null ? [] : [`${path} is unfinished: ${mark[0]}`];
+}
+
+/** Working notes that are not part of the repository. A constant of the same name is followed by code, not by a label. */
+const OUTSIDE_NOTES =
+  /\b(?:FAULTS|DESIGN|FEATURES|STYLE|REQUESTS|MEASURED|COMMANDS)(?:\.md\b|[\s*]+(?:§|[A-Z]?\d))|\b(?:in|of|see|See) (?:FAULTS|DESIGN|FEATURES|STYLE|MEASURED)\b(?![.(]\w|\))/g;
+
+/** A file cites only what a reader of the repository can open: no outside notes, and no page under docs/ that is gone. */
+export function checkCitations({ path, text }: MarkdownFile, exists: (path: string) => boolean): string[] {
+  const outside = [...text.matchAll(OUTSIDE_NOTES)].map(([citation]) => citation.replace(/[\s*]+/g, ' '));
+  const pages = [...text.matchAll(/(?<![\w-]\/|[\w-])docs\/[\w./-]*\w/g)].map(([page]) => page);
+  return [
+    ...outside.map((citation) => `${path} cites "${citation}", which is outside the repository`),
+    ...pages.filter((page) => !exists(page)).map((page) => `${path}: there is no ${page}`),
+  ];
 }

@@ -1,5 +1,5 @@
 /**
- * What `kvd` and `kvctl` say to a shell. The numbers are an interface: scripts test them. README.md has the same table.
+ * What `kvd` and `kvctl` say to a shell. The numbers are an interface: scripts test them. docs/reference.md has the same table.
  */
 export const EXIT_CODES = Object.freeze({
   /** Done; a node or cluster that was stopped on request has stopped cleanly. */

@@ -1,4 +1,4 @@
-/** KVD.EXPLAIN: what was done for a command, and by whom. Field for field as docs/commands.md has it, in camelCase. */
+/** KVD.EXPLAIN: what was done for a command, and by whom. Field for field as docs/reference/commands.md has it, in camelCase. */
 import type { CommandParser, ModuleCommands, RedisArgument } from './redis-client.ts';
 import { type Fields, fieldsOf, listOf, numberOf, numberOrNull, textOf, textOrNull } from './reply-shapes.ts';
 

@@ -1,6 +1,6 @@
 /**
  * Whether the engine takes writes. `failed` is for good: after a failed write or sync of a log or MANIFEST nothing may
- * be assumed of what was not yet acknowledged, and nothing is tried again (FAULTS E7). Reads go on. `full` ends by itself:
+ * be assumed of what was not yet acknowledged, and nothing is tried again. Reads go on. `full` ends by itself:
  * the disk had no room for a log when the engine was opened (resumption.ts).
  */
 import { LsmError } from './errors.ts';

@@ -1,4 +1,4 @@
-/** A table of which only the filter is damaged: nothing is lost, so it is read as it is and written anew (FAULTS E12). */
+/** A table of which only the filter is damaged: nothing is lost, so it is read as it is and written anew. */
 import { describe, expect, it } from 'vitest';
 import type { EngineOptions } from '../src/options.ts';
 import { footerOf } from '../src/sstable/table-check.ts';

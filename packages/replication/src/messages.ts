@@ -1,5 +1,5 @@
 /**
- * Everything nodes say to each other. Plain data; message-codec.ts gives the bytes (docs/protocol.md "Messages").
+ * Everything nodes say to each other. Plain data; message-codec.ts gives the bytes (docs/reference/protocol.md "Messages").
  *
  * A request carries `stream`, chosen by the sender and unique among its requests in flight to anybody; the reply repeats it.
  * Every message travels with the sender's hybrid time (in the envelope, not here). Every handler is idempotent: messages may
@@ -227,7 +227,7 @@ export interface MemberDigest {
   readonly state: 'alive' | 'suspect' | 'dead' | 'left';
   /** Distinct nodes that have said independently that they do not hear from it in this incarnation, sorted. */
   readonly suspectedBy: readonly NodeId[];
-  /** Failure state of the node itself (FAULTS A4): 'OK', 'FAILED', … */
+  /** Failure state of the node itself: 'OK', 'FAILED', … */
   readonly health: string;
 }
 

@@ -1,4 +1,4 @@
-/** Operations and their outcomes in bytes. docs/protocol.md "Messages", "Operations". Variants and words are only ever appended. */
+/** Operations and their outcomes in bytes. docs/reference/protocol.md "Messages", "Operations". Variants and words are only ever appended. */
 import {
   byte,
   bytes,

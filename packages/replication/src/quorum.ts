@@ -2,7 +2,7 @@
  * Tallies of one request: has a quorum been met, may it still be, or can it no more?
  *
  * Invariants: they count DISTINCT nodes. A node has one mark here however often it is named in a list and however often
- * it answers (FAULTS B23). A write counts the places in the row that are filled: an owner and the fallback that keeps a
+ * it answers. A write counts the places in the row that are filled: an owner and the fallback that keeps a
  * hint for it are one, since the fallback drops the hint once the owner has it. A fallback counts in sloppy mode only,
  * and never as a primary. A node that was never expected counts for nothing. Where a slot is on its way to other
  * owners, a write meets its quorum among the places of both rows. Tallies are reused: `reset` begins a new request.

@@ -66,7 +66,7 @@ export interface DottedValue {
   readonly lengthBytes: number;
   /** Undefined: a tombstone, or stripped after expiry. May be a view of what the record was decoded from. */
   readonly bytes: Uint8Array | undefined;
-  /** Set by later versions (docs/formats.md "Records"); carried unchanged. */
+  /** Set by later versions (docs/reference/formats.md "Records"); carried unchanged. */
   readonly extensions: Uint8Array | undefined;
 }
 

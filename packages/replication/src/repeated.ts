@@ -1,6 +1,6 @@
 /**
  * A write that another coordinator may have run already, and has not answered: what the record tells of it. A write takes effect
- * once (docs/decisions/0018).
+ * once (decision 0018).
  *
  * Hybrid time respects causality: whoever has seen the write, wherever it was run, has a later time than its first sending. So
  * where everything held is older, nobody has seen it or built on it, and it may be run here. Where something is newer, running it

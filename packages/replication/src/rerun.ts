@@ -16,7 +16,7 @@ import { type HybridTime, hybridTimeOf } from './hybrid-clock.ts';
 import { murmur3 } from './murmur3.ts';
 import type { DottedRecord, DottedValue } from './record.ts';
 
-/** In the bag of extensions of a value; on disk and on the wire: docs/formats.md "Collections". */
+/** In the bag of extensions of a value; on disk and on the wire: docs/reference/formats.md "Collections". */
 const RERUNS_TAG = 3;
 const REQUEST_BYTES = 4;
 const ENTRY_BYTES_MIN = 4 + ACTOR_BYTES;

@@ -18,7 +18,7 @@
  *
  * Invariants: an actor that was retired never becomes current again. A slot has no current actor, or one minted in the
  * table's era. This table is pure: the node stores `encode(slot)` in the same batch as what the change goes with (the
- * first dot of a new tenure; the drop), and the era, synced, before the first dot after `retireAll`. docs/formats.md
+ * first dot of a new tenure; the drop), and the era, synced, before the first dot after `retireAll`. docs/reference/formats.md
  * "Node-local area".
  */
 import { Buffer } from 'node:buffer';

@@ -242,7 +242,7 @@ export class VersionVector {
     return length;
   }
 
-  /** docs/formats.md "Records": version vector. */
+  /** docs/reference/formats.md "Records": version vector. */
   encode(): Buffer {
     const bytes = Buffer.allocUnsafe(this.encodedLength);
     this.writeTo(bytes, 0);

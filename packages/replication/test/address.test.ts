@@ -103,7 +103,7 @@ describe('addresses', () => {
     }
   });
 
-  it('are the bytes of docs/formats.md', () => {
+  it('are the bytes of docs/reference/formats.md', () => {
     const bytes = encodeAddress({
       slot: 12739,
       keyspace: 0,

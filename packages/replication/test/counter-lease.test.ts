@@ -82,7 +82,7 @@ describe('CounterLease', () => {
     expect(() => lease.extension(0)).toThrow(RangeError);
   });
 
-  it('decodes what it encoded, and the bytes of docs/formats.md', () => {
+  it('decodes what it encoded, and the bytes of docs/reference/formats.md', () => {
     const amount = fc.integer({ min: 0, max: Number.MAX_SAFE_INTEGER });
     fc.assert(
       fc.property(fc.record({ counterEnd: amount, hybridEnd: amount }), (state) => {

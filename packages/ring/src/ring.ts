@@ -51,7 +51,7 @@ export interface Move {
   readonly row: readonly string[];
 }
 
-/** What the cluster is to become. docs/decisions/0022. */
+/** What the cluster is to become. See decision 0022. */
 export interface RingChange {
   /** `staged`: not begun. `paused`: no further move begins. */
   readonly state: 'staged' | 'moving' | 'paused';

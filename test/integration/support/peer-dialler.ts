@@ -1,4 +1,4 @@
-/** Whose connection between nodes this is: the node that dials says so first, in its hello (docs/protocol.md "Handshake"). */
+/** Whose connection between nodes this is: the node that dials says so first, in its hello (docs/reference/protocol.md "Handshake"). */
 import { TYPE_HELLO } from '../../../packages/node/src/peers/frame.ts';
 import { FrameDecoder } from '../../../packages/node/src/peers/frame-decoder.ts';
 import { decodeHello } from '../../../packages/node/src/peers/hello.ts';

@@ -7,7 +7,7 @@ import type { Edit } from '../mutants.ts';
 
 export interface EngineMutant {
   readonly name: string;
-  /** B1 to B15 of FAULTS §5, and what goes wrong. */
+  /** The label of the bug (B1 to B15), and what goes wrong. */
   readonly bug: string;
   readonly edits: readonly Edit[];
   /** The campaign that finds it, and from which seed on, for so many. */

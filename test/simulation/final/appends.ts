@@ -1,6 +1,6 @@
 /**
  * I34: while all nodes can reach each other, whoever stands still and for how long, no APPEND that was acknowledged is lost. (On the two sides of a
- * partition two coordinators may run them, and one value counts: docs/commands.md.)
+ * partition two coordinators may run them, and one value counts: docs/reference/commands.md.)
  */
 import { winner } from '@kvd/replication';
 import { cellsOf } from '../cells.ts';

@@ -24,7 +24,7 @@ const RESTART_DELAY_MS = 1000;
 const STOP_TIMEOUT_MS = 10_000;
 const ADMIN_PORT_OFFSET = 20_000;
 const PORT_MAX = 65_535;
-/** No process takes a lower limit (docs/configuration.md). */
+/** No process takes a lower limit (docs/reference/configuration.md). */
 const LINK_BYTES_PER_SECOND_LEAST = 64 * 1024;
 
 export interface PlannedCore {

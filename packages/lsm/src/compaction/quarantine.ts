@@ -1,5 +1,5 @@
 /**
- * Tables that were found damaged, and how compaction goes on around them (docs/decisions/0013). A damaged table is never
+ * Tables that were found damaged, and how compaction goes on around them (decision 0013). A damaged table is never
  * read and stays in its level; what is newer and lies within its keys must stay above it, so that every read finds what
  * it would have found, or the damage.
  *
@@ -10,7 +10,7 @@
  * overlap no other; those that do are merged into one again and again, as if the level ended there, so that their number
  * stays bounded by what is in them.
  *
- * The MANIFEST keeps the damage as a property of the table, so that the next open knows of it (docs/decisions/0015).
+ * The MANIFEST keeps the damage as a property of the table, so that the next open knows of it (decision 0015).
  */
 import { Buffer } from 'node:buffer';
 import { LsmError } from '../errors.ts';

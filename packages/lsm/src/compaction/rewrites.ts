@@ -1,6 +1,6 @@
 /**
  * Tables to write anew where they are: all that they hold can be read, but something beside it is spoilt, such as the
- * filter, without which each read of an absent key costs a block (FAULTS E12).
+ * filter, without which each read of an absent key costs a block.
  */
 import type { Version } from '../version/version.ts';
 import { type CompactionPlan, type PickerOptions, planOf } from './picker.ts';

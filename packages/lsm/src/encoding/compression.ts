@@ -1,5 +1,5 @@
 /**
- * Codecs of blocks. The codec byte is in every block's trailer (docs/formats.md "Block trailer"), so that a reader needs
+ * Codecs of blocks. The codec byte is in every block's trailer (docs/reference/formats.md "Block trailer"), so that a reader needs
  * no option, and a block that hardly shrinks is stored as it is.
  *
  * The addon is told to copy its result: memory that it hands over itself is freed late in a loop that never yields, and

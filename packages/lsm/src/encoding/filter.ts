@@ -1,7 +1,7 @@
 /**
  * Bloom filters: "this table certainly does not hold the key" without a read. Wraps bloom-filters through its Hashing
  * extension point: a key is hashed once, whatever the number of filters asked, and the bits are those of the library's
- * filter over our own block bytes (docs/formats.md "Filter block").
+ * filter over our own block bytes (docs/reference/formats.md "Filter block").
  *
  * A filter that cannot be read answers "maybe", never "no": it only ever costs a read.
  */

@@ -1,6 +1,6 @@
 /**
  * Names of the files in an engine's directory. A number is issued once, ever, for tables, logs and MANIFESTs alike, so
- * a name never comes back with another meaning (docs/formats.md "Conventions").
+ * a name never comes back with another meaning (docs/reference/formats.md "Conventions").
  */
 
 export const CURRENT_FILE = 'CURRENT';

@@ -5,7 +5,7 @@
  *   → what they held is flushed to synced tables → a new log → a new MANIFEST, put in force → old logs and orphans go
  *
  * Nothing is removed before its successor is durable. What was read from a log counts only when it is in a table: bytes
- * that a read returns may be in the page cache alone (the re-persist rule of docs/formats.md).
+ * that a read returns may be in the page cache alone (the re-persist rule of docs/reference/formats.md).
  */
 import { Buffer } from 'node:buffer';
 import { LsmError } from '../errors.ts';

@@ -1,6 +1,6 @@
 /**
  * Replays logs: their batches go into memtables, and each full memtable into a table, so that what a log held is served
- * from a synced table only (the re-persist rule of docs/formats.md).
+ * from a synced table only (the re-persist rule of docs/reference/formats.md).
  */
 import { runChecked } from '../compaction/checked-run.ts';
 import { expectedOf } from '../compaction/job-check.ts';

@@ -1,5 +1,5 @@
 /**
- * Constants and fixed structures of tables: what writer and reader share. docs/formats.md "Tables" is normative.
+ * Constants and fixed structures of tables: what writer and reader share. docs/reference/formats.md "Tables" is normative.
  *
  *   data block* | filter block? | range-delete block? | properties block | index partition* | top index? | footer
  *

@@ -1,6 +1,6 @@
 /**
  * A runner whose jobs must answer in time: one that does not is given up, with the thread that it hangs in, and fails
- * like any other (FAULTS E22). The time grows with what the job reads, and doubles while jobs of its kind fail for it, so that a slow
+ * like any other. The time grows with what the job reads, and doubles while jobs of its kind fail for it, so that a slow
  * disk ends in slow jobs, not in none. An answer that comes too late is not heard.
  *
  * Jobs that are not urgent are done one after another, so each also has the time of those that it waits for.

@@ -1,5 +1,5 @@
 /**
- * Bytes of the write-ahead log, shared by its writer and its reader. On disk: docs/formats.md "WAL".
+ * Bytes of the write-ahead log, shared by its writer and its reader. On disk: docs/reference/formats.md "WAL".
  *
  *   file    header | record*
  *   header  magic 8 | format u32 | compatible u32 | incompatible u32 | zero u32 | log number u64
@@ -8,7 +8,7 @@
  *           | count u32 | durable up to u64 | payload
  *
  * Each record names its log and its place in it, under the checksum: what an older log or another place left behind is
- * never taken for a record (FAULTS A1).
+ * never taken for a record.
  */
 import { Buffer } from 'node:buffer';
 import { crc32 } from '../encoding/checksum.ts';

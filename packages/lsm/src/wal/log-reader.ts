@@ -1,5 +1,5 @@
 /**
- * Reads one log and judges its end by the doubt rule of FAULTS A1. The records up to the first bad one are what may be
+ * Reads one log and judges its end as a torn tail or as corruption. The records up to the first bad one are what may be
  * replayed; what is found behind it is never replayed, but it bears witness: a record there that says "durable up to D"
  * turns a bad record below D from a torn tail into damage.
  */

@@ -1,6 +1,6 @@
 /**
  * Writes one log: records are framed into a group buffer and reach the file with one write for the whole group. A log
- * that exists is never appended to, and one whose write or sync failed is never touched again (FAULTS E6, E7).
+ * that exists is never appended to, and one whose write or sync failed is never touched again.
  *
  *   0 ────── durable ────── written ────── end
  *            on disk        in the file    in the group buffer up to here

@@ -1,5 +1,5 @@
 /**
- * Writes that are applied together or not at all. The batch keeps the encoded WAL payload (docs/formats.md "Batch"):
+ * Writes that are applied together or not at all. The batch keeps the encoded WAL payload (docs/reference/formats.md "Batch"):
  *
  *   entry*: kind u8 | key length varint | key | (all but delete) value length varint | value
  *

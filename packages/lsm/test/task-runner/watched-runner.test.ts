@@ -1,4 +1,4 @@
-/** A job that does not answer: given up after a time that grows with its input, and its thread with it (FAULTS E22). */
+/** A job that does not answer: given up after a time that grows with its input, and its thread with it. */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';

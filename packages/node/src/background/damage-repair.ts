@@ -1,5 +1,5 @@
 /**
- * Finds and repairs unreadable data (FAULTS E12, C16). Any reader that hits damage reports it to the engine. All tables
+ * Finds and repairs unreadable data. Any reader that hits damage reports it to the engine. All tables
  * are also scrubbed periodically, to find damage in data that nobody reads.
  *
  *   damage ─► the engine finds which keys cannot be read ─► their slots are missing copies, durably ─► it writes the table anew without them
@@ -32,7 +32,7 @@ const DIRECTORY_LOOK_MS = 1000;
  * learns that a disk is failing.
  */
 const MENDED_MS = 15_000;
-/** Where the name begins in an engine key (docs/formats.md "Keys"). */
+/** Where the name begins in an engine key (docs/reference/formats.md "Keys"). */
 const NAME_AT = 9;
 
 export interface DamageRepairDependencies {

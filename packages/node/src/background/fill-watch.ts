@@ -1,6 +1,6 @@
 /**
  * Reports on copies that are being filled: in the log when filling begins and ends, and to other nodes through this
- * node's health, which travels with gossip (docs/protocol.md "Health"). Only this file knows the format of that health.
+ * node's health, which travels with gossip (docs/reference/protocol.md "Health"). Only this file knows the format of that health.
  *
  *   FILLING 34% 40s   copies here lack data: another node must not be stopped. The seconds are left out while none can be told
  *   FILLING 34% 40s damaged 12-14   since data in these slots were damaged

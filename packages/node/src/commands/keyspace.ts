@@ -1,4 +1,4 @@
-/** KVD.KEYSPACE: what is set for keys by their prefix, at all members. Grammar and replies: docs/commands.md "KVD.KEYSPACE". */
+/** KVD.KEYSPACE: what is set for keys by their prefix, at all members. Grammar and replies: docs/reference/commands.md "KVD.KEYSPACE". */
 import { Buffer } from 'node:buffer';
 import {
   applyPreset,

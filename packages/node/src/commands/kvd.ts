@@ -161,7 +161,9 @@ function lines(): readonly RespValue[] {
     const { arguments: words = [], summary } = commandDocs(name);
     return [[name.toUpperCase(), ...words.map(usage)].join(' '), `    ${summary}.`];
   });
-  return ['Commands of kvd beside those of Redis; docs/commands.md says more. They are:', ...told].map(simple);
+  return ['Commands of kvd beside those of Redis; docs/reference/commands.md says more. They are:', ...told].map(
+    simple,
+  );
 }
 
 export const KVD_ROWS: readonly CommandRow[] = [

@@ -1,6 +1,6 @@
 /**
  * What clients are told when something is wrong: the exact words of Redis where Redis has them, since clients match on them;
- * elsewhere what happened, and what to do instead. Prefixes are chosen so that clients do the right thing (docs/protocol.md "Error replies").
+ * elsewhere what happened, and what to do instead. Prefixes are chosen so that clients do the right thing (docs/reference/protocol.md "Error replies").
  */
 import { Buffer } from 'node:buffer';
 import type { MemberView, ReadOutcome, WriteOutcome } from '@kvd/replication';
@@ -169,7 +169,7 @@ export const NOT_HERE_YET = failure(
   'TRYAGAIN kvd: the copy of this node is being filled, and has nothing of this key yet',
 );
 
-/** The reply for a thrown error, usually from the engine. Its code is in docs/errors.md. */
+/** The reply for a thrown error, usually from the engine. Its code is in docs/reference/errors.md. */
 export function internalError(error: Error & { readonly code: string }): RespValue {
   return failure(`ERR kvd: ${error.code}: ${error.message}`);
 }

@@ -10,7 +10,7 @@
  * So one wrong clock affects no node, not even its own, and it counts again once it has been set right. What a clock
  * showed is kept as its distance from this machine's monotonic clock, so it stays good while its member is away. But
  * the clocks of a majority that changes the time must have shown the new time at the same moment: a clock that was
- * wrong when its member went away may have been set right since. Why: docs/decisions/0017.
+ * wrong when its member went away may have been set right since. Why: decision 0017.
  */
 import type { Clock, Log } from '../runtime/runtime.ts';
 

@@ -1,5 +1,5 @@
 /**
- * Which of this node's copies of slots are whole; kept in the node-local area (docs/formats.md "Node-local area").
+ * Which of this node's copies of slots are whole; kept in the node-local area (docs/reference/formats.md "Node-local area").
  *
  *   whole      the copy holds everything that this node has ever acknowledged
  *   doubtful   it may lack the last of it: the end of the log was in doubt. It answers reads, and counts for no strict quorum

@@ -1,6 +1,6 @@
 /**
  * Tracks the slots for which this node's copy is current: it lacks no write that was acknowledged elsewhere, so a write
- * may build on the local copy alone. See docs/decisions/0010.
+ * may build on the local copy alone. See decision 0010.
  *
  * A write misses this node only if its coordinator cannot reach this node, or gets no answer in time. Then a hint for
  * it is kept somewhere, unless the coordinator was lost first; and other owners may hold the write. So a slot is

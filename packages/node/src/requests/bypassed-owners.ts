@@ -2,7 +2,7 @@
  * Tracks writes that this node coordinates instead of a reachable first owner, because the entry node could not reach
  * that owner or found it slow. The first owner is told before any client is answered, as if a hint for it were kept
  * here. Otherwise it would build on its own copy, which may lack these writes for as long as this node is slow. See
- * docs/decisions/0010.
+ * See decision 0010.
  */
 import type { Millis } from '@kvd/replication';
 

@@ -1,4 +1,4 @@
-/** One traced request as KVD.EXPLAIN tells it. Shapes are documented in docs/commands.md, "KVD.EXPLAIN". */
+/** One traced request as KVD.EXPLAIN tells it. Shapes are documented in docs/reference/commands.md, "KVD.EXPLAIN". */
 import { Buffer } from 'node:buffer';
 import { type TraceStep, VersionVector } from '@kvd/replication';
 import { preferenceList, slotOf } from '@kvd/ring';

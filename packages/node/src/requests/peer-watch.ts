@@ -1,6 +1,6 @@
 /**
  * Reacts to events that affect this node's own copies: links going up or down, hints, and pauses. It informs
- * CurrentSlots, asks peers which hints they keep, and notifies the targets of hints kept here. See docs/decisions/0010.
+ * CurrentSlots, asks peers which hints they keep, and notifies the targets of hints kept here. See decision 0010.
  */
 import {
   datacenterOf,

@@ -53,7 +53,7 @@ export interface NodeStats {
   readonly clusterId: string;
   /** Rises when the cluster is forced to go on without most members (placement/forced-ring.ts). */
   readonly generation: number;
-  /** As the other members are told: background/fill-watch.ts, docs/protocol.md "Health". */
+  /** As the other members are told: background/fill-watch.ts, docs/reference/protocol.md "Health". */
   readonly health: string;
   /** Copies of slots here that are not whole. */
   readonly copies: FillProgress;

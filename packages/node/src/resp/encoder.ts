@@ -1,5 +1,5 @@
 /**
- * Replies as bytes, in RESP2 and RESP3 (docs/protocol.md "RESP"). One writer serves all connections of a server: it appends to
+ * Replies as bytes, in RESP2 and RESP3 (docs/reference/protocol.md "RESP"). One writer serves all connections of a server: it appends to
  * a chunk, and `take` hands out what was written since the last `take`. Bytes once handed out are never written again (a
  * socket may still hold them), so a chunk is used up and then replaced.
  */

@@ -3,7 +3,7 @@
  *
  * - A counter is given out only from a block that was leased durably (CounterLease); so is hybrid time.
  * - A tenure found in the directory is not used before `vouched`: the directory may be an old copy that lacks later
- *   dots of that tenure (FAULTS E20). A slot that is written before then gets a new tenure.
+ *   dots of that tenure. A slot that is written before then gets a new tenure.
  * - An actor is a tenure of one slot (TenureTable). A change of tenure goes into the batch of what it comes with: the first
  *   dot of a new one, the merge or the drop that ended one. If that write is lost in a crash, so is the tenure, and the doubt
  *   about the log's tail begins a new era, so that it is never used again.

@@ -1,5 +1,5 @@
 /**
- * What a node knows of itself, kept in the engine's node-local area (docs/formats.md "Node-local area"): its identity, the
+ * What a node knows of itself, kept in the engine's node-local area (docs/reference/formats.md "Node-local area"): its identity, the
  * ring, its incarnation, and the era of its tenures.
  *
  * - The identity is written once, with the first ring, in one synced batch; a directory of another node, or of another
@@ -12,7 +12,7 @@
  * - Tenures are stored with an era. It ends when the node may no longer hold all that it has issued: what was stored under an
  *   older era is not taken up again. Era 0: a new one must begin at the next start.
  * - The directory has a random number. It gets a new one when any of this node's votes may be lost. The other nodes
- *   must then name the new number in a ring first (docs/decisions/0022).
+ *   must then name the new number in a ring first (decision 0022).
  * - Anything that makes a copy less than whole is recorded with the copy (placement/copies.ts), so it survives both a
  *   refused start and a clean restart.
  */

@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import { CHUNK_BYTES, controlFrame, partBytes, partCount, TYPE_PING, writeWhole } from '../../src/peers/frame.ts';
 import { framesOf, pattern, writesOf } from './frames.ts';
 
-test('a frame has the bytes that docs/protocol.md shows', () => {
+test('a frame has the bytes that docs/reference/protocol.md shows', () => {
   const target = Buffer.alloc(22);
   expect(writeWhole(target, 0, 7, 258, Buffer.from('hi'))).toBe(22);
   expect(target.toString('hex')).toBe(

@@ -25,7 +25,7 @@ export function hashOfCluster(clusterId: Uint8Array): number {
   return murmur3(clusterId, clusterId.length, 0)[0];
 }
 
-/** docs/formats.md "Records": record hash. Throws REPLICATION_BAD_RECORD when the header is malformed. */
+/** docs/reference/formats.md "Records": record hash. Throws REPLICATION_BAD_RECORD when the header is malformed. */
 export function recordHash(seed: number, address: Uint8Array, recordBytes: Uint8Array): Hash128 {
   return hashOfHeader(seed, address, recordHeaderBytes(recordBytes));
 }

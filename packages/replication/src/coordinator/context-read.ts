@@ -80,7 +80,7 @@ export function contextFetch(entry: WriteEntry, now: Millis): FetchMessage {
   return { kind: 'fetch', stream, header: { ...header, remainingMs: left }, addresses: [address, ...parts] };
 }
 
-/** Takes one reply in. A record that cannot be decoded is a refusal: it must never be merged (FAULTS C16). */
+/** Takes one reply in. A record that cannot be decoded is a refusal: it must never be merged. */
 export function noteContext(entry: WriteEntry, from: NodeId, reply: FetchReplyMessage): void {
   const { address, parts = [] } = entry.request;
   const records = reply.records.filter((each) => each !== undefined);

@@ -7,7 +7,7 @@
  * - only this node moves its own heartbeat, and only up; its incarnation is durable, greater after each boot, and given to it;
  * - a node that hears that it is suspected answers with a newer heartbeat at once;
  * - names that are not allowed (not in the ring) never enter the table, and the table is bounded;
- * - time in which this node did not run is no evidence against others (FAULTS C8).
+ * - time in which this node did not run is no evidence against others.
  * Nothing here routes a request.
  */
 import type { BackgroundDependencies } from '../background.ts';
@@ -46,7 +46,7 @@ export interface MembershipDependencies extends BackgroundDependencies {
   readonly onChange?: (member: MemberView, before: MemberView | undefined) => void;
   /**
    * Somebody has heard of a later incarnation of this node than the one it runs with, or of another life with the same one: its directory
-   * is an old copy, or it has a twin (FAULTS E20); or that it left in this one. The others ignore it until it takes a greater one.
+   * is an old copy, or it has a twin; or that it left in this one. The others ignore it until it takes a greater one.
    */
   readonly onNewerSelf?: (incarnation: number, life: number) => void;
   /** The latest life of a member that this node knew of before it started. It is told to the others, and to the member. */
@@ -126,7 +126,7 @@ export class Membership {
     return id === this.#self.id ? this.#self : this.#table.get(id);
   }
 
-  /** Tells the others of this node's own failure state (FAULTS A4). */
+  /** Tells the others of this node's own failure state. */
   setHealth(health: string): void {
     if (health === this.#self.health) return;
     const before = this.#self;

@@ -4,7 +4,7 @@
  * Age first: a higher incarnation is newer, then a higher heartbeat, and the newer account replaces the older with all that was
  * suspected of it. Accounts of one age are joined: the names of those who suspect it are united, the graver state holds. Within
  * one incarnation `left` is final, since a node that has left beats no more. So the join is associative, commutative and
- * idempotent, old news never beats new, and a delayed "alive" never revives a member (FAULTS B27).
+ * idempotent, old news never beats new, and a delayed "alive" never revives a member.
  *
  * A state is never believed without its evidence: see `vetted`.
  */

@@ -15,7 +15,7 @@ import { runAdvise } from './advise.ts';
 const SLOTS = 16_384;
 const LOOK_EVERY_MS = 500;
 const BAR_WIDTH = 30;
-/** What a node fetches in a second beside its requests, measured on a small machine (docs/decisions/0027). */
+/** What a node fetches in a second beside its requests, measured on a small machine (decision 0027). */
 const MIB_PER_SECOND = 10;
 const MIB = 1024 * 1024;
 /** A change may take this long even without data, because it goes through several rings. */

@@ -1,37 +1,22 @@
-/** docs/long-runs.md, made from the pieces: no figure in it is typed by hand. */
+/** What the logged long runs add up to, as text: the totals since the last violation of each command, and that violation. */
 import type { Piece } from './piece.ts';
-
-const HEAD = `# Long runs
-
-What the engine's campaigns and the simulator explored beyond CI, with seeds that CI does not run. CI runs the same seeds each
-time and takes minutes; these runs go on until something breaks, or nothing does. What each command does and what must hold:
-[testing.md](testing.md). \`npm run long-runs -- --minutes 60\` explores more, adds it to \`long-runs.jsonl\` and writes this page.
-
-A violation stays in the list of pieces, mended or not. A piece that was broken off is not listed. The table before the list
-counts what was explored since. Times are those of each run; some ran side by side, on the two cores of a small virtual machine. Real time counts
-a minute once, whatever ran in it; the oldest pieces do not say when they ran, and are not in it.
-`;
 
 /** Of one piece: a single fault is often met hundreds of times. */
 const VIOLATIONS_SHOWN = 3;
 /** Counts that do not add up: the largest is told. */
 const LARGEST = new Set(['kindsOfFaults']);
 
-export function pageText(pieces: readonly Piece[]): string {
+export function totalsText(pieces: readonly Piece[]): string {
   const commands = [...new Set(pieces.map(({ command }) => command))];
-  const totals = commands.map((command) => totalRow(command, sinceViolation(pieces, command)));
+  const engine = realTime(pieces, (command) => command !== 'sim');
+  const simulator = realTime(pieces, (command) => command === 'sim');
   return [
-    HEAD,
-    '## Explored since the last violation\n',
+    'Explored since the last violation:\n',
     '| command | time | seeds | explored |',
     '|---|---:|---:|---|',
-    ...totals,
-    `\nReal time without a violation: the engine's campaigns ${realTime(pieces, (command) => command !== 'sim')}, the simulator ${realTime(pieces, (command) => command === 'sim')}.`,
-    '\n## Piece by piece\n',
-    '| ended, UTC | commit | command | seeds | time | violations |',
-    '|---|---|---|---|---:|---|',
-    ...pieces.map(pieceRow),
-    '',
+    ...commands.map((command) => totalRow(command, sinceViolation(pieces, command))),
+    `\nReal time without a violation: the engine's campaigns ${engine}, the simulator ${simulator}.`,
+    ...commands.flatMap((command) => lastViolation(pieces, command)),
   ].join('\n');
 }
 
@@ -73,20 +58,17 @@ function realTime(pieces: readonly Piece[], isOfThem: (command: string) => boole
   return minutes(total);
 }
 
-function pieceRow({ date, ended = date, commit, command, firstSeed, lastSeed, seconds, violations }: Piece): string {
-  const shown = violations.slice(0, VIOLATIONS_SHOWN);
+function lastViolation(pieces: readonly Piece[], command: string): readonly string[] {
+  const piece = pieces.findLast((each) => each.command === command && each.violations.length > 0);
+  if (piece === undefined) return [];
+  const { commit, firstSeed, lastSeed, violations } = piece;
+  const shown = violations.slice(0, VIOLATIONS_SHOWN).map((text) => `  ${text.split('\n', 1)[0]?.slice(0, 160)}`);
   const more = violations.length - shown.length;
-  const found = shown.map((violation) => violation.split('\n', 1)[0]?.replaceAll('|', '\\|').slice(0, 160));
-  if (more > 0) found.push(`and ${more} more`);
-  const seeds = `${firstSeed} to ${lastSeed}`;
-  return row([
-    ended.slice(0, 16).replace('T', ' '),
-    `\`${commit}\``,
-    `\`${command}\``,
-    seeds,
-    minutes(seconds),
-    found.join('<br>') || 'none',
-  ]);
+  return [
+    `\nLast violation of ${command}, in seeds ${firstSeed} to ${lastSeed} at commit ${commit}:`,
+    ...shown,
+    ...(more > 0 ? [`  and ${more} more`] : []),
+  ];
 }
 
 function row(cells: readonly string[]): string {
