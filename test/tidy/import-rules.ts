@@ -113,6 +113,7 @@ function impureGlobals({ path, code }: SourceFile): string[] {
 /** The command line starts nodes and reads settings; data is the engine's. */
 const CLI_FILE_READERS = [
   ...['setting-flags.ts', 'version.ts', 'kvd/dev.ts', 'kvd/growth.ts', 'kvd/pid-file.ts'],
+  'kvd/format-check.ts',
   'scaling/provisioners.ts',
 ];
 

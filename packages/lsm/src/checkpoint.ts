@@ -68,7 +68,7 @@ function writeState({ fileSystem, state, lastSequence }: CheckpointSource, targe
   try {
     const logs = [{ number: logNumber, durableLength }];
     const edit = snapshotEdit({ ...state, nextFileNumber: number + 1, lastSequence, logs });
-    const manifest = new ManifestWriter(file, number);
+    const manifest = new ManifestWriter(file, number, state.features);
     manifest.appendNow(edit);
   } finally {
     file.close();

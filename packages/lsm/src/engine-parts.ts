@@ -79,11 +79,12 @@ export async function openParts(
   directory: string,
   options: ResolvedOptions,
   dependencies: EngineDependencies,
+  features: number,
 ): Promise<EngineParts> {
   const lock = await takeLock(directory, dependencies, options.readOnly);
   const tasks = new WatchedRunner(dependencies.tasks, dependencies.timers);
   try {
-    return await openLocked(directory, options, { ...dependencies, tasks }, lock);
+    return await openLocked({ directory, options, dependencies: { ...dependencies, tasks }, lock, features });
   } catch (error) {
     // The reason why the open failed matters more than the reason why the lock file stays.
     await problemOf(() => lock.release());
@@ -135,12 +136,8 @@ function asLsmError(error: unknown, directory: string): unknown {
   });
 }
 
-async function openLocked(
-  directory: string,
-  options: ResolvedOptions,
-  dependencies: EngineDependencies,
-  lock: DirectoryLock,
-): Promise<EngineParts> {
+async function openLocked(locked: Locked): Promise<EngineParts> {
+  const { directory, options, dependencies } = locked;
   const { fileSystem } = dependencies;
   const blocks = new BlockCache(options.blockCacheSizeBytes);
   const counters = createReadCounters();
@@ -156,7 +153,7 @@ async function openLocked(
   ];
   health.onFailure((error) => events.emit({ type: 'error', error }));
   const kept = { blocks, tables, counters, open, rewrites, health, events, snapshots };
-  const base = { directory, options, dependencies, lock, ...kept, fileNumberMin: 1 };
+  const base = { ...locked, ...kept, fileNumberMin: 1 };
   try {
     return await openOnce(base).catch((error) => openFull(base, error));
   } catch (error) {
@@ -165,11 +162,16 @@ async function openLocked(
   }
 }
 
-interface Base {
+interface Locked {
   readonly directory: string;
   readonly options: ResolvedOptions;
   readonly dependencies: EngineDependencies;
   readonly lock: DirectoryLock;
+  /** Incompatible feature bits to add to those that the directory has. */
+  readonly features: number;
+}
+
+interface Base extends Locked {
   readonly blocks: BlockCache;
   readonly tables: TableCache;
   readonly counters: ReadCounters;
@@ -306,7 +308,7 @@ function readersOnly({ directory, dependencies, lock, health }: Base, { state, m
 }
 
 async function startWriters(
-  { directory, dependencies, options, lock, tables, health }: Base,
+  { directory, dependencies, options, lock, tables, health, features }: Base,
   { state, report }: Recovered,
 ): Promise<Writers> {
   const { fileSystem, timers } = dependencies;
@@ -316,7 +318,8 @@ async function startWriters(
     // After close the directory may belong to another opener, who finds the file an orphan.
     if (health.status !== 'closed') remover.remove(tableFileName(number), () => tables.remove(number));
   };
-  const versions = new VersionSet({ ...state, logs: [] }, { fileSystem, directory, lock, remover, onTableUnused });
+  const first = { ...state, logs: [], features: state.features | features };
+  const versions = new VersionSet(first, { fileSystem, directory, lock, remover, onTableUnused });
   let logs: LogQueue | undefined;
   try {
     // A log may only exist once CURRENT does: without CURRENT it would mean that CURRENT was lost.

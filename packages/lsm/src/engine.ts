@@ -18,6 +18,7 @@ import { loadExtensions } from './extensions.ts';
 import { ingestTables } from './writes/ingestion.ts';
 import { lostRanges } from './checks/table-damage.ts';
 import { verifyAll, type VerifyOptions, type VerifyReport } from './checks/verification.ts';
+import { featuresOf } from './version/features.ts';
 import type { Version } from './version/version.ts';
 import { engineStats, type EngineStats } from './engine-stats.ts';
 import { LsmError } from './errors.ts';
@@ -102,7 +103,8 @@ export class Engine {
       log: dependencies.log,
     };
     try {
-      const engine = new Engine(await openParts(lastingPath(path, all.fileSystem), resolved, all), ownTasks);
+      const parts = await openParts(lastingPath(path, all.fileSystem), resolved, all, featuresOf(options));
+      const engine = new Engine(parts, ownTasks);
       engine.events.subscribe((event) => event.type === 'flush' && engine.#lookForLeaks());
       return engine;
     } catch (error) {

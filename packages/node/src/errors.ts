@@ -6,6 +6,7 @@ export type NodeErrorCode =
   | 'NODE_NOT_STARTED' // used before start
   | 'NODE_STOPPED' // stopped while it started, or waited to join a cluster
   | 'NODE_WRONG_DIRECTORY' // the data directory belongs to another node
+  | 'NODE_NEWER_FORMAT' // the data directory has a format that this release does not know
   | 'NODE_BAD_STATE' // the node's own state cannot be read
   | 'NODE_IDENTITY_CONFLICT' // others know a later incarnation of this node
   | 'NODE_BAD_KEYSPACE' // what is set for a keyspace makes no sense

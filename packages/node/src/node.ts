@@ -3,7 +3,7 @@
  *
  *   engine ─► local state (identity, ring, incarnation) ─► replica ─► transport ─► driver ─► RESP server
  */
-import { DEFAULTS, Engine, type EngineStats } from '@kvd/lsm';
+import { DEFAULTS, type Engine, type EngineStats } from '@kvd/lsm';
 import {
   type Consistency,
   type HybridClock,
@@ -37,6 +37,8 @@ import { Expiry } from './background/tombstones-and-expiry.ts';
 import { ALL_SLOTS, CountWalk } from './shard/count-walk.ts';
 import { AgreedClock } from './peers/agreed-clock.ts';
 import { DatabasesInUse } from './shard/databases-in-use.ts';
+import { checkFormat } from './shard/directory-format.ts';
+import { openNodeEngine } from './shard/node-engine.ts';
 import { DotIssuer } from './shard/dot-issuer.ts';
 import { ExpiryIndex } from './shard/expiry-index.ts';
 import { GenerationSweeper } from './background/generation-sweeper.ts';
@@ -222,7 +224,8 @@ export class KvdNode {
 
   /**
    * Opens the data, joins the cluster, serves clients. Rejects with NodeError (NODE_PORT_IN_USE, NODE_WRONG_DIRECTORY,
-   * NODE_BAD_CONFIG) or LsmError (LSM_LOCKED, LSM_INCOMPATIBLE_FORMAT, LSM_CORRUPTION, …), with everything closed again.
+   * NODE_NEWER_FORMAT, NODE_BAD_CONFIG) or LsmError (LSM_LOCKED, LSM_INCOMPATIBLE_FORMAT, LSM_CORRUPTION, …), with
+   * everything closed again.
    */
   async start(): Promise<void> {
     const opened = this.#open();
@@ -284,6 +287,7 @@ export class KvdNode {
 
   async #open(): Promise<void> {
     this.#startedMs = this.#runtime.clock.monotonicMs();
+    checkFormat({ fileSystem: this.#runtime.fileSystem, path: this.config.dataDirectory });
     this.#files = this.#shareFiles();
     const begun = this.#runtime.fileSystem.size(`${this.config.dataDirectory}/engine/CURRENT`) !== undefined;
     if (this.config.join !== '') return this.#run(begun ? undefined : await this.#waitToJoin());
@@ -637,8 +641,8 @@ export class KvdNode {
       work();
       doing?.('');
     };
-    this.#engine = await Engine.open(
-      `${this.config.dataDirectory}/engine`,
+    this.#engine = await openNodeEngine(
+      { fileSystem, path: this.config.dataDirectory },
       {
         mergeOperatorName: MERGE_OPERATOR,
         // Twice the engine's default. Keys are spread by their hash, so each compaction of level 0 rewrites all of level 1.
@@ -648,7 +652,6 @@ export class KvdNode {
         openTablesMax: this.#files.tables,
       },
       {
-        fileSystem,
         tasks,
         random,
         timers: {

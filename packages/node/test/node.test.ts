@@ -537,7 +537,7 @@ describe('a node', () => {
     await untilWell(world, again);
     expect(keys.map((key) => readHere(again, key))).toEqual(keys.map((key) => `value of ${key}`));
     expect(readHere(again, 'only here')).toBe('1');
-    expect(disk.readdir('/data')).toEqual(['engine', expect.stringMatching(/^engine\.refused-\d+$/)]);
+    expect(disk.readdir('/data')).toEqual(['FORMAT', 'engine', expect.stringMatching(/^engine\.refused-\d+$/)]);
     await world.run(again.stop());
     // That was done once and for all.
     world.log.length = 0;
@@ -665,7 +665,37 @@ describe('a node', () => {
     disk.unlink('/data/engine/CURRENT');
     const names = disk.readdir('/data/engine');
     await expect(world.start(['n1'], 'n1', disk)).rejects.toMatchObject({ code: 'LSM_CORRUPTION' });
-    expect([disk.readdir('/data'), disk.readdir('/data/engine')]).toEqual([['engine'], names]);
+    expect([disk.readdir('/data'), disk.readdir('/data/engine')]).toEqual([['FORMAT', 'engine'], names]);
+  });
+
+  it.each([
+    ['4\nmore to come', /has data format 4, and this release of kvd supports formats up to 3/],
+    ['?', /FORMAT holds no format number/],
+  ])('only reads a directory whose FORMAT file says %j, and refuses it', async (text, message) => {
+    const world = new World();
+    const disk = world.newDisk();
+    await world.run((await world.start(['n1'], 'n1', disk)).stop());
+    const file = disk.open('/data/FORMAT', 'read-write');
+    file.write(Buffer.from(text), 0);
+    file.close();
+    const calls = new Set<string>();
+    disk.onCall = ({ path }) => void calls.add(path);
+    const { writes } = disk.counters;
+    const refusal = { code: 'NODE_NEWER_FORMAT', message: expect.stringMatching(message) };
+    await expect(world.start(['n1'], 'n1', disk)).rejects.toMatchObject(refusal);
+    expect([[...calls], disk.counters.writes]).toEqual([['/data/FORMAT'], writes]);
+  });
+
+  it('serves if it cannot write its FORMAT file, and writes it at the next start', async () => {
+    const world = new World();
+    const disk = world.newDisk();
+    disk.onCall = ({ operation, path }) =>
+      operation === 'write' && path.includes('FORMAT') ? new Error('EIO') : undefined;
+    await world.run((await world.start(['n1'], 'n1', disk)).stop());
+    expect(disk.readdir('/data')).not.toContain('FORMAT');
+    disk.onCall = undefined;
+    await world.run((await world.start(['n1'], 'n1', disk)).stop());
+    expect(disk.readdir('/data')).toEqual(['FORMAT', 'engine']);
   });
 
   it('killed on a full disk starts on it, is read, refuses writes, and takes them once there is room', async () => {

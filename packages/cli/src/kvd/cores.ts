@@ -14,6 +14,7 @@ import type { NodeSettings } from '../settings.ts';
 import type { Terminal } from '../terminal.ts';
 import { ClientPort } from './client-port.ts';
 import { type CoreProcess, spawnNode } from './node-process.ts';
+import { refuseNewerFormat } from './format-check.ts';
 import { hasLeftLine, putAsideOrTell } from './growth.ts';
 import { removePidFile, writePidFile, writePidFileToJoin } from './pid-file.ts';
 import { describeStartError, peerPortOf } from './start-error.ts';
@@ -76,13 +77,17 @@ export function planCores(settings: NodeSettings): readonly PlannedCore[] {
       id,
       'peer-port': peerPortOf(settings) + i,
       'admin-port': adminPort === 0 ? 0 : adminPort + i,
-      data: i === 0 ? data : join(data, `core-${i + 1}`),
+      data: coreDirectory(data, i),
       'initial-members': settings.join === undefined ? members : undefined,
       advertise: advertised(settings.advertise, i),
       'link-bytes-per-second': linkShare(settings['link-bytes-per-second'], cores),
     });
     return { id, flags: [...flags, '--handed'] };
   });
+}
+
+function coreDirectory(data: string, i: number): string {
+  return i === 0 ? data : join(data, `core-${i + 1}`);
 }
 
 /**
@@ -119,6 +124,8 @@ export async function startCores(
   await clients.listen(host, port);
   let removeEarlyPidFile: () => void;
   try {
+    // Check all cores first: otherwise some would write to their directories while another refuses its own.
+    for (let i = 0; i < count; i++) refuseNewerFormat(coreDirectory(data, i));
     removeEarlyPidFile = writePidFileToJoin(settings);
   } catch (error) {
     clients.close();

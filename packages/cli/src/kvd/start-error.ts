@@ -25,6 +25,10 @@ export function describeStartError(error: unknown, settings: NodeSettings): CliE
   if (code === 'NODE_BAD_CONFIG' || code === 'NODE_IDENTITY_CONFLICT') {
     return new CliError('CLI_BAD_CONFIG', `${message}`, { ...cause, advice: textField(error, 'advice') });
   }
+  if (code === 'NODE_NEWER_FORMAT') {
+    const text = `${settings.id} cannot start: ${message} (${code})`;
+    return new CliError('CLI_CANNOT_START', text, { ...cause, exitCode: EXIT_CODES.dataDirectory });
+  }
   if (code === 'RING_MEMBERS') return new CliError('CLI_BAD_CONFIG', `--initial-members: ${message}`, cause);
   if (code === 'NODE_PORT_IN_USE' || code === 'EADDRINUSE') {
     const hint = message?.includes('--') ? '' : `; --port and --peer-port choose others than ${portsOf(settings)}`;

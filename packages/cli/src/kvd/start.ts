@@ -6,6 +6,7 @@ import { CliError } from '../errors.ts';
 import { EXIT_CODES } from '../exit-codes.ts';
 import type { NodeSettings } from '../settings.ts';
 import type { Terminal } from '../terminal.ts';
+import { refuseNewerFormat } from './format-check.ts';
 import { hasLeftLine, putAsideOrTell } from './growth.ts';
 import { removePidFile, writePidFile, writePidFileToJoin } from './pid-file.ts';
 import { describeStartError, peerPortOf } from './start-error.ts';
@@ -83,6 +84,7 @@ async function startOrExplain(
   let removeEarlyPidFile = (): void => {};
   try {
     requirePeerPort(settings);
+    refuseNewerFormat(settings.data);
     if (handed === undefined) removeEarlyPidFile = writePidFileToJoin(settings);
     node = await dependencies.startNode(toNodeConfig(settings), {
       stopped,

@@ -130,8 +130,8 @@ export function recordedState(path: string, fileSystem: FileSystem): RecordedSta
   const manifestNumber = decodeCurrent(current, CURRENT_FILE);
   const name = manifestFileName(manifestNumber);
   return readFileOf(fileSystem, path, name, (file) => {
-    const { edits, bytesTruncated } = readManifest(file, name, manifestNumber);
-    const state = stateOf(edits);
+    const { edits, features, bytesTruncated } = readManifest(file, name, manifestNumber);
+    const state = stateOf(edits, features);
     return { manifestNumber, sizeBytes: file.size(), edits: edits.length, bytesTruncated, state };
   });
 }

@@ -119,8 +119,8 @@ function readState({ fileSystem, directory, options }: RecoveryDependencies, nam
   if (!names.includes(name)) throw missing(name);
   const file = openFile(fileSystem, `${directory}/${name}`, name);
   try {
-    const { edits, bytesTruncated } = readManifest(file, name, number);
-    const state = stateOf(edits);
+    const { edits, features, bytesTruncated } = readManifest(file, name, number);
+    const state = stateOf(edits, features);
     const mergeOperatorName = agreeOnMergeOperator(state.mergeOperatorName, options.mergeOperatorName);
     return { state: { ...state, mergeOperatorName }, isNew: false, manifestNumber: number, bytesTruncated };
   } finally {

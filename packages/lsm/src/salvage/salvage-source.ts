@@ -78,7 +78,8 @@ export class SalvageSource {
       const file = this.#fileSystem.open(`${this.#directory}/${name}`, 'read');
       try {
         const number = Number(name.slice('MANIFEST-'.length));
-        return stateOf(readManifest(file, name, number).edits);
+        const { edits, features } = readManifest(file, name, number);
+        return stateOf(edits, features);
       } finally {
         file.close();
       }
@@ -181,6 +182,8 @@ export class SalvageSource {
     } catch (thrown) {
       const error = typed(thrown, 'read', file);
       if (!(error instanceof LsmError)) throw error;
+      // The directory is from a newer release. It is not corrupt, and this release may misread it.
+      if (error.code === 'LSM_INCOMPATIBLE_FORMAT' && parseFileName(file).type === 'manifest') throw error;
       const isLost = error.code !== 'LSM_IO' || isLostForGood(error) || NO_FILE.has(errorCode(error.cause) ?? '');
       if (!isLost) throw error;
       this.lose({ file, error, after, upTo });

@@ -18,6 +18,7 @@ import { fragmentsOf } from '../range-delete/fragment.ts';
 import { FragmentList, type Span } from '../range-delete/fragment-list.ts';
 import { SpanCover } from '../range-delete/span-cover.ts';
 import { resolverOf } from '../reads/read-path.ts';
+import { withFeatures } from '../version/features.ts';
 import { WriteBatch } from '../writes/write-batch.ts';
 import { SalvageSource } from './salvage-source.ts';
 import { DistinctIterator, type Loss } from './tolerant-iterator.ts';
@@ -45,7 +46,7 @@ export interface SalvageReport {
 
 /**
  * `target` must be missing or empty. Throws LSM_LOCKED when the directory is in use, LSM_OPTIONS for a target that is
- * not empty or a merge operator that is not known, LSM_IO, LSM_NO_SPACE.
+ * not empty or a merge operator that is not known, LSM_INCOMPATIBLE_FORMAT, LSM_IO, LSM_NO_SPACE.
  */
 export async function salvage(
   directory: string,
@@ -58,11 +59,11 @@ export async function salvage(
   await loadExtensions(options.engine?.extensionModules ?? []);
   resolveOptions(options.engine);
   return whileLocked(directory, { fileSystem, random }, async () => {
-    fileSystem.mkdir(target);
-    if (fileSystem.readdir(target).length > 0)
-      throw new LsmError('LSM_OPTIONS', `${target} is not empty`, { file: target });
     const source = new SalvageSource(fileSystem, directory);
     try {
+      fileSystem.mkdir(target);
+      if (fileSystem.readdir(target).length > 0)
+        throw new LsmError('LSM_OPTIONS', `${target} is not empty`, { file: target });
       return await copy(source, target, options, dependencies);
     } finally {
       source.close();
@@ -98,7 +99,8 @@ async function copy(
   dependencies: Partial<EngineDependencies>,
 ): Promise<SalvageReport> {
   const mergeOperatorName = engineOptions.mergeOperatorName ?? source.state?.mergeOperatorName ?? '';
-  const engine = await Engine.open(target, { ...engineOptions, mergeOperatorName }, dependencies);
+  const options = withFeatures({ ...engineOptions, mergeOperatorName }, source.state?.features ?? 0);
+  const engine = await Engine.open(target, options, dependencies);
   try {
     return await pour(source, engine, mergeOperatorName, (key, value, batch) => batch.put(key, value), onProgress);
   } finally {

@@ -12,6 +12,8 @@ export interface EngineState {
   /** Logs whose entries are not all in tables, ascending. */
   readonly logs: readonly LogState[];
   readonly mergeOperatorName: string;
+  /** Incompatible feature bits. They are in the header of the MANIFEST, so no edit changes them. */
+  readonly features: number;
   /** Per level, the internal key behind which the next compaction begins. */
   readonly pointers: readonly (Buffer | undefined)[];
 }
@@ -22,6 +24,7 @@ export const EMPTY_STATE: EngineState = {
   lastSequence: 0,
   logs: [],
   mergeOperatorName: '',
+  features: 0,
   pointers: Array.from({ length: LEVELS }, () => undefined),
 };
 
@@ -35,15 +38,16 @@ export function applyEdit(state: EngineState, edit: VersionEdit): EngineState {
     lastSequence: Math.max(state.lastSequence, edit.lastSequence ?? 0),
     logs: edit.logs ?? state.logs,
     mergeOperatorName: edit.mergeOperatorName ?? state.mergeOperatorName,
+    features: state.features,
     pointers,
   };
 }
 
 /** What a MANIFEST holds: the sum of its edits. One version is made of all of them, because each costs time for every table. */
-export function stateOf(edits: readonly VersionEdit[]): EngineState {
+export function stateOf(edits: readonly VersionEdit[], features = 0): EngineState {
   const levels = Array.from({ length: LEVELS }, () => new Map<number, TableMeta>());
   const tablesOf = (level: number) => levels[level] as Map<number, TableMeta>;
-  let state = EMPTY_STATE;
+  let state: EngineState = { ...EMPTY_STATE, features };
   for (const edit of edits) {
     for (const { level, number } of edit.removed ?? [])
       assert.ok(tablesOf(level).delete(number), `table ${number} is not in level ${level}`);

@@ -13,19 +13,20 @@ import { crc32 } from '../encoding/checksum.ts';
 import { readUInt64LE, writeUInt64LE } from '../encoding/encoding.ts';
 import { LsmError } from '../errors.ts';
 import type { Done, File } from '../file-system/file-system.ts';
+import { MANIFEST_FEATURES_KNOWN } from './features.ts';
 import { decodeEdit, encodeEdit, type VersionEdit } from './version-edit.ts';
 
 export const MANIFEST_MAGIC = Buffer.from('KVDMAN\r\n', 'latin1');
 export const MANIFEST_FORMAT = 1;
-/** Incompatible feature bits that this version understands. */
-export const MANIFEST_FEATURES_KNOWN = 0;
 export const MANIFEST_HEADER_BYTES = 36;
 export const EDIT_HEADER_BYTES = 28;
+const FEATURES_AT = 16;
 
-export function encodeManifestHeader(number: number): Buffer {
+export function encodeManifestHeader(number: number, features: number): Buffer {
   const bytes = Buffer.alloc(MANIFEST_HEADER_BYTES);
   MANIFEST_MAGIC.copy(bytes);
   bytes.writeUInt32LE(MANIFEST_FORMAT, 8);
+  bytes.writeUInt32LE(features, FEATURES_AT);
   writeUInt64LE(bytes, 24, number);
   bytes.writeUInt32LE(crc32(bytes.subarray(0, 32)), 32);
   return bytes;
@@ -58,8 +59,8 @@ export class ManifestWriter {
   #previousCrc = 0;
 
   /** `file` must be new and empty. */
-  constructor(file: File, number: number) {
-    const header = encodeManifestHeader(number);
+  constructor(file: File, number: number, features: number) {
+    const header = encodeManifestHeader(number, features);
     file.write(header, 0);
     this.number = number;
     this.#file = file;
@@ -101,6 +102,8 @@ export class ManifestWriter {
 
 export interface ManifestContents {
   readonly edits: readonly VersionEdit[];
+  /** The incompatible feature bits of the header. */
+  readonly features: number;
   /** Bytes of an append that was never acknowledged. */
   readonly bytesTruncated: number;
 }
@@ -129,7 +132,7 @@ export function readManifest(file: File, name: string, number: number): Manifest
   for (let behind = at; behind < bytes.length; behind++) {
     if (isEditAt(bytes, behind)) throw damaged(name, at, `a bad edit before a good one at ${behind}`);
   }
-  return { edits, bytesTruncated: bytes.length - at };
+  return { edits, features: bytes.readUInt32LE(FEATURES_AT), bytesTruncated: bytes.length - at };
 }
 
 function isEditAt(bytes: Buffer, at: number): boolean {
@@ -145,7 +148,7 @@ function checkHeader(bytes: Buffer, name: string, number: number): void {
   }
   if (crc32(bytes.subarray(0, 32)) !== bytes.readUInt32LE(32)) throw damaged(name, 0, 'a damaged header');
   const format = bytes.readUInt32LE(8);
-  const incompatible = bytes.readUInt32LE(16);
+  const incompatible = bytes.readUInt32LE(FEATURES_AT);
   if (format !== MANIFEST_FORMAT || (incompatible & ~MANIFEST_FEATURES_KNOWN) !== 0) {
     const found = `format ${format}, incompatible features 0x${incompatible.toString(16)}`;
     throw new LsmError('LSM_INCOMPATIBLE_FORMAT', `${name} was written by a newer version (${found})`, { file: name });

@@ -201,7 +201,7 @@ export class VersionSet {
     try {
       const file = fileSystem.open(`${directory}/${name}`, 'create');
       this.#unfinished = { name, file };
-      const manifest = new ManifestWriter(file, number);
+      const manifest = new ManifestWriter(file, number, next.features);
       manifest.append(snapshotEdit({ ...next, nextFileNumber: this.#nextFileNumber }), (error) => {
         if (error !== undefined) return fail(error);
         try {

@@ -14,7 +14,7 @@ const EDITS: VersionEdit[] = [
 
 function write(edits: readonly VersionEdit[]): { bytes: Buffer; ends: number[] } {
   const { disk, timers } = newBench();
-  const writer = new ManifestWriter(disk.open('/db/m', 'create'), 2);
+  const writer = new ManifestWriter(disk.open('/db/m', 'create'), 2, 0);
   const ends = edits.map((edit) => {
     writer.append(edit, (error) => expect(error).toBeUndefined());
     timers.drain();

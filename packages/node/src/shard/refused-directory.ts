@@ -17,7 +17,7 @@
  */
 import { Buffer } from 'node:buffer';
 import {
-  Engine,
+  type Engine,
   type FileSystem,
   inspect,
   LsmError,
@@ -31,8 +31,10 @@ import { databaseOfAddress, FAMILY, LOCAL_SLOT, localKey, parseHintKey, slotOfAd
 import { noteTakenOver } from '../placement/copies.ts';
 import { countAnew } from './count-walk.ts';
 import { DatabasesInUse } from './databases-in-use.ts';
+import { checkFormat, type DataDirectory } from './directory-format.ts';
 import { HintStore, recordOfHint } from './hint-store.ts';
 import { beginAsEmptied } from './local-state.ts';
+import { openNodeEngine } from './node-engine.ts';
 import { MERGE_OPERATOR } from './slot-sums.ts';
 import type { Random } from '../runtime/runtime.ts';
 
@@ -45,11 +47,6 @@ const FAMILY_AT = 8;
 const KEPT = ['identity', 'ring', 'boot', 'keyspaces', 'lease', 'member/'].map((name) =>
   localKey(FAMILY.nodeState, Buffer.from(name)),
 );
-
-export interface DataDirectory {
-  readonly fileSystem: FileSystem;
-  readonly path: string;
-}
 
 /** The name of a directory that was moved aside, or was to be, and is not taken over yet. */
 export function unfinishedRefusal({ fileSystem, path }: DataDirectory): string | undefined {
@@ -125,20 +122,20 @@ export interface SalvagedNode {
 }
 
 /**
- * For an operator, while the node is stopped. The next start goes on with what is not finished. Rejects with LSM_LOCKED,
- * LSM_INCOMPATIBLE_FORMAT, LSM_IO, LSM_NO_SPACE.
+ * For an operator, while the node is stopped. The next start goes on with what is not finished. Rejects with
+ * NODE_NEWER_FORMAT, LSM_LOCKED, LSM_INCOMPATIBLE_FORMAT, LSM_IO, LSM_NO_SPACE.
  */
 export async function salvageNode(path: string, wallMs: number): Promise<SalvagedNode> {
   const directory = { fileSystem: new NodeFileSystem(), path };
-  const place = `${path}/engine`;
-  await inspect(place).catch((error: unknown) => {
+  checkFormat(directory);
+  await inspect(`${path}/engine`).catch((error: unknown) => {
     // Damaged or unreadable data is expected: that is what salvage is for.
     const isExpected = error instanceof LsmError && ['LSM_CORRUPTION', 'LSM_IO'].includes(error.code);
     if (!isExpected) throw error;
   });
   const name = unfinishedRefusal(directory) ?? refuse(directory, wallMs);
   const mergeOperatorName = MERGE_OPERATOR;
-  const open = (): Promise<Engine> => Engine.open(place, { mergeOperatorName });
+  const open = (): Promise<Engine> => openNodeEngine(directory, { mergeOperatorName });
   const { engine, report } = await takeOver(name, directory, { random: new NodeRandom(), mergeOperatorName }, open);
   await engine.close();
   return { report, aside: `${path}/${name}` };

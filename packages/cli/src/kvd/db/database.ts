@@ -1,8 +1,10 @@
 /** Finds an engine directory for the tools, opens it with what it was written with, and explains errors. */
+import { basename, dirname, resolve } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { directoryKind, Engine, type EngineOptions, inspect, LsmError } from '@kvd/node/engine';
 import { CliError } from '../../errors.ts';
 import { EXIT_CODES } from '../../exit-codes.ts';
+import { refuseNewerFormat } from '../format-check.ts';
 
 /** System errors for a directory that a retry cannot fix. */
 const UNUSABLE: Readonly<Record<string, string>> = {
@@ -19,6 +21,7 @@ const UNUSABLE: Readonly<Record<string, string>> = {
  * Throws CliError CLI_DATABASE_UNUSABLE.
  */
 export function findDatabase(directory: string): string {
+  refuseNewerNode(directory);
   return guardedSync(directory, () => {
     const kind = directoryKind(directory);
     if (kind === 'engine') return directory;
@@ -33,6 +36,17 @@ export function findDatabase(directory: string): string {
     };
     throw new CliError('CLI_DATABASE_UNUSABLE', `${directory} is no database: ${what[kind]}`);
   });
+}
+
+/** `directory` may be a node's data directory or the engine in it. */
+function refuseNewerNode(directory: string): void {
+  const path = resolve(directory);
+  try {
+    refuseNewerFormat(withoutSlash(directory));
+    if (basename(path) === 'engine') refuseNewerFormat(dirname(path));
+  } catch (cause) {
+    throw new CliError('CLI_DATABASE_UNUSABLE', `${(cause as Error).message} (NODE_NEWER_FORMAT)`, { cause });
+  }
 }
 
 /** The data directory of a node was named, and `path` is the engine in it. */

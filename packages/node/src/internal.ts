@@ -1,0 +1,2 @@
+/** What other kvd packages need from the node. Any release may change or remove these exports. */
+export { FORMAT_FILE, parseFormat } from './shard/directory-format.ts';
