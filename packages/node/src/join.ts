@@ -8,6 +8,7 @@ import { Buffer } from 'node:buffer';
 import { KeyspaceTable } from '@kvd/replication';
 import { Ring } from '@kvd/ring';
 import { NodeError } from './errors.ts';
+import { JOIN_VERSIONS, type Speaker, speakerOf, versionMismatch } from './peers/protocol-version.ts';
 import type { Applicant } from './placement/applicants.ts';
 import type { Runtime } from './runtime/runtime.ts';
 
@@ -88,6 +89,10 @@ export async function waitToJoin(options: JoinOptions): Promise<Accepted> {
         why ||= answer.message;
         continue;
       }
+      const mismatch = versionMismatch(applicant.id, answer.speaker);
+      // Members of version 1 do not check the version, and would admit a node that they cannot talk to.
+      if (mismatch !== undefined && answer.speaker.versionMin === 1)
+        throw new NodeError('NODE_BAD_CONFIG', `${applicant.id} cannot join: ${mismatch}`);
       answered++;
       obstacle = answer.obstacle;
       if (answer.accepted !== undefined) return answer.accepted;
@@ -107,6 +112,7 @@ export async function waitToJoin(options: JoinOptions): Promise<Accepted> {
 }
 
 interface Answer {
+  readonly speaker: Speaker;
   readonly members: readonly ClientAddress[];
   /** Why an operator could not admit the node. */
   readonly obstacle: string | undefined;
@@ -115,14 +121,16 @@ interface Answer {
 }
 
 /** Throws if the text is not a member's answer. */
-function parseAnswer(text: string): Answer {
-  const { clusterId, generation, members, obstacle, ring, keyspaces } = JSON.parse(text) as Answer &
+function parseAnswer(text: string, { host, port }: ClientAddress): Answer {
+  const json: unknown = JSON.parse(text);
+  const speaker = speakerOf(`${host}:${port}`, json);
+  const { clusterId, generation, members, obstacle, ring, keyspaces } = json as Answer &
     Readonly<Record<'clusterId' | 'ring' | 'keyspaces', string | undefined>> & { readonly generation: number };
-  if (ring === undefined || clusterId === undefined) return { members, obstacle };
+  if (ring === undefined || clusterId === undefined) return { speaker, members, obstacle };
   const id = Buffer.from(clusterId, 'hex');
   const table = keyspaces === undefined ? undefined : KeyspaceTable.decode(Buffer.from(keyspaces, 'base64'));
   const accepted = { clusterId: id, generation, ring: Ring.decode(Buffer.from(ring, 'base64')), keyspaces: table };
-  return { members, obstacle, accepted };
+  return { speaker, members, obstacle, accepted };
 }
 
 /** One question on a connection of its own. */
@@ -133,7 +141,7 @@ function ask(
 ): Promise<Answer> {
   const commands = [
     ...(password === '' ? [] : [['AUTH', password]]),
-    ['KVD.CLUSTER', 'APPLY', JSON.stringify({ ...applicant, hasMoved, isMember })],
+    ['KVD.CLUSTER', 'APPLY', JSON.stringify({ ...applicant, hasMoved, isMember, ...JOIN_VERSIONS })],
   ];
   return new Promise((resolve, reject) => {
     let received = Buffer.alloc(0);
@@ -161,7 +169,7 @@ function ask(
         }
         end(() => {
           try {
-            resolve(parseAnswer(reply));
+            resolve(parseAnswer(reply, address));
           } catch {
             reject(new Error('no reply of a member'));
           }

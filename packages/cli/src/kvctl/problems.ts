@@ -49,10 +49,15 @@ function datacenterProblem({ name, awayMs = 0 }: RemoteDatacenter): Problem {
 
 /** A restart does not help: a node that is refused would be refused again. */
 function refusalOf({ id, refusal = '' }: MemberStatus): Problem {
-  const advice = refusal.includes('cluster force')
-    ? 'stop the one that was left behind: nobody else sees what its clients write now'
-    : 'the members of one cluster are started with the same --initial-members and the same --peer-secret; compare theirs';
-  return { problem: `${id} and this node do not take each other: ${refusal}`, advice };
+  return { problem: `the handshake with ${id} was rejected: ${refusal}`, advice: refusalAdvice(refusal) };
+}
+
+function refusalAdvice(refusal: string): string {
+  if (refusal.includes('peer protocol'))
+    return 'run the same kvd release on every node: stop the nodes of the older release and start them with the newer one, on the same data directories';
+  if (refusal.includes('cluster force'))
+    return 'stop the one that was left behind: nobody else sees what its clients write now';
+  return 'the members of one cluster are started with the same --initial-members and the same --peer-secret; compare theirs';
 }
 
 /** The largest allowed offset of a node's clock; see node `peers/agreed-clock.ts`. */

@@ -57,8 +57,16 @@ test('a member that is refused is told of with the reason, and not to be started
   const refusal = 'node-2 is of cluster 01, node-1 is of another one';
   const member = { ...well, state: 'dead', reachable: false, refusal };
   const found = findProblems({ members: [member], cluster: {}, hints: [] });
-  expect(found.map(({ problem }) => problem)).toEqual([`node-1 and this node do not take each other: ${refusal}`]);
+  expect(found.map(({ problem }) => problem)).toEqual([`the handshake with node-1 was rejected: ${refusal}`]);
   expect(found[0]?.advice).toContain('--initial-members');
+});
+
+test('a member with another protocol version calls for an upgrade', () => {
+  const refusal = 'node-1 speaks peer protocol 1 and node-2 speaks peer protocol 2';
+  const found = findProblems({ members: [{ ...well, reachable: false, refusal }], cluster: {}, hints: [] });
+  expect(found).toEqual([
+    { problem: expect.stringContaining(refusal), advice: expect.stringContaining('the same kvd release') },
+  ]);
 });
 
 test('a member whose health is not known, or whose copies are not whole, keeps other nodes from being stopped', () => {

@@ -27,6 +27,7 @@ import {
 } from '@kvd/ring';
 import { type Applicant, parseApplication } from '../placement/applicants.ts';
 import type { NodeServices } from '../requests/services.ts';
+import { JOIN_VERSIONS, speakerOf, versionMismatch } from '../peers/protocol-version.ts';
 import { failure } from '../resp/value.ts';
 import type { Call, CommandRow } from './command-row.ts';
 import { helpRow } from './help.ts';
@@ -223,6 +224,9 @@ function apply(call: Call): void {
   const application = parseApplication(textAt(call, 2));
   if (application === undefined) return call.reply(NO_APPLICATION);
   const { applicant: asked, hasMoved, isMember } = application;
+  const mismatch = versionMismatch(services.config.id, speakerOf(asked.id, JSON.parse(textAt(call, 2))));
+  // Without the `kvd:` prefix the applicant logs the reason and asks again, so it joins once the versions agree.
+  if (mismatch !== undefined) return call.reply(failure(`ERR ${mismatch}`));
   const ring = services.ring();
   const member = ring.member(asked.id);
   const isOther = member !== undefined && (member.host !== asked.host || member.peerPort !== asked.peerPort);
@@ -239,7 +243,7 @@ function apply(call: Call): void {
   const keyspaces = table.equals(KeyspaceTable.EMPTY) ? undefined : table.encode().toString('base64');
   const accepted = member && { clusterId, generation, ring: ring.encode().toString('base64'), keyspaces };
   const obstacle = member === undefined ? whyNotToJoin(asked, ring) : undefined;
-  call.reply(JSON.stringify({ members: addresses, ...accepted, ...(obstacle === undefined ? {} : { obstacle }) }));
+  call.reply(JSON.stringify({ members: addresses, ...accepted, obstacle, ...JOIN_VERSIONS }));
 }
 
 /** Why the node cannot join. It may still replace a member. */

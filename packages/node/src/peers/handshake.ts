@@ -20,10 +20,12 @@ import {
   withProof,
 } from './hello.ts';
 import type { PeerSecret, Transcript } from './peer-proof.ts';
-
-/** Versions of the peer protocol that this code speaks. */
-export const PROTOCOL_VERSION_MIN = 1;
-export const PROTOCOL_VERSION_MAX = 1;
+import {
+  completeVersionRefusal,
+  PROTOCOL_VERSION_MAX,
+  PROTOCOL_VERSION_MIN,
+  versionMismatch,
+} from './protocol-version.ts';
 
 /** A pong tells the time. */
 export const CAPABILITY_TIME = 1;
@@ -126,7 +128,7 @@ export class Handshake {
 
   /** Judges the frames of the other end until one is accepted or refused: its hello, and its proof if it must give one. */
   receive(type: number, payload: Buffer): HandshakeResult {
-    if (type === TYPE_REFUSAL) return { status: 'rejected', refusal: decodeRefusal(payload) };
+    if (type === TYPE_REFUSAL) return { status: 'rejected', refusal: this.#readRefusal(payload) };
     if (this.#unproven !== undefined) return this.#judgeProof(this.#unproven, type, payload);
     if (type !== TYPE_HELLO) {
       return { status: 'refused', refusal: refuse('hello', `the first frame has type ${type}`), peer: undefined };
@@ -137,6 +139,12 @@ export class Handshake {
       if (!(error instanceof NodeError)) throw error;
       return { status: 'refused', refusal: refuse('hello', error.message), peer: undefined };
     }
+  }
+
+  #readRefusal(payload: Buffer): Refusal {
+    const { code, reason } = decodeRefusal(payload);
+    const { self, expected } = this.#options;
+    return { code, reason: completeVersionRefusal(reason, { self: self.id, peer: expected || 'the other node' }) };
   }
 
   #judge(hello: Hello, payload: Buffer): HandshakeResult {
@@ -203,7 +211,7 @@ interface Expectation {
 function objectionTo(hello: Hello, { self, auth, expected }: Expectation): Refusal | undefined {
   return (
     objectionToCluster(hello, self) ??
-    objectionToProtocol(hello) ??
+    objectionToProtocol(hello, self) ??
     objectionToAuth(hello, self, auth) ??
     objectionToName(hello, self, expected)
   );
@@ -225,12 +233,10 @@ function objectionToCluster(hello: Hello, self: Identity): Refusal | undefined {
   return undefined;
 }
 
-function objectionToProtocol(hello: Hello): Refusal | undefined {
-  const { versionMin, versionMax } = hello;
-  if (versionMin > PROTOCOL_VERSION_MAX || versionMax < PROTOCOL_VERSION_MIN) {
-    const here = `${PROTOCOL_VERSION_MIN} to ${PROTOCOL_VERSION_MAX}`;
-    return refuse('version', `${hello.from} speaks versions ${versionMin} to ${versionMax}, this node ${here}`);
-  }
+function objectionToProtocol(hello: Hello, self: Identity): Refusal | undefined {
+  const { from: id, versionMin, versionMax } = hello;
+  const mismatch = versionMismatch(self.id, { id, versionMin, versionMax });
+  if (mismatch !== undefined) return refuse('version', mismatch);
   const lacking = hello.required & ~CAPABILITIES;
   if (lacking !== 0)
     return refuse('capability', `${hello.from} asks for capabilities that are unknown here: ${lacking >>> 0}`);

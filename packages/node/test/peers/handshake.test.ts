@@ -31,7 +31,7 @@ test('nodes of one cluster accept each other', () => {
   const acceptor = handshake(identity({ id: 'b', incarnation: 9 }));
   expect(acceptor.receive(TYPE_HELLO, dialler.hello('b'))).toEqual({
     status: 'accepted',
-    peer: { id: 'a', incarnation: 5, version: 1, capabilities: CAPABILITIES },
+    peer: { id: 'a', incarnation: 5, version: 2, capabilities: CAPABILITIES },
   });
   expect(dialler.receive(TYPE_HELLO, acceptor.hello('a'))).toMatchObject({ peer: { id: 'b', incarnation: 9 } });
 });
@@ -79,8 +79,12 @@ describe('refused is', () => {
     return handshake(identity({ id: 'b' })).receive(TYPE_HELLO, encodeHello({ ...hello, ...change }));
   };
   test('a protocol that is too new or too old', () => {
-    expect(altered({ versionMin: 2, versionMax: 3 })).toMatchObject(refused('version', /2 to 3, this node 1 to 1/));
-    expect(altered({ versionMin: 0, versionMax: 0 })).toMatchObject(refused('version', /0 to 0/));
+    expect(altered({ versionMin: 3, versionMax: 4 })).toMatchObject(
+      refused('version', /^b speaks peer protocol 2 and a speaks peer protocol 3 to 4; upgrade b to /),
+    );
+    expect(altered({ versionMin: 1, versionMax: 1 })).toMatchObject(
+      refused('version', /^a speaks peer protocol 1 and b speaks peer protocol 2; upgrade a to /),
+    );
   });
   test('a capability that is unknown here', () => {
     expect(altered({ required: 0x80000001 })).toMatchObject(refused('capability', /2147483648/));
@@ -91,7 +95,7 @@ describe('refused is', () => {
   });
   test('nobody who can also speak this version', () => {
     expect(altered({ versionMin: 1, versionMax: 9, offered: 0xff })).toMatchObject({
-      peer: { version: 1, capabilities: CAPABILITIES },
+      peer: { version: 2, capabilities: CAPABILITIES },
     });
   });
   test('nobody who can do less', () => {
@@ -102,6 +106,12 @@ describe('refused is', () => {
 test('a refusal by the other end is told', () => {
   const refusal = { code: REFUSAL.cluster, reason: 'of another cluster' };
   expect(handshake(identity()).receive(TYPE_REFUSAL, encodeRefusal(refusal))).toEqual({ status: 'rejected', refusal });
+});
+
+test('the refusal of a version 1 node is completed with its name and the way out', () => {
+  const sent = encodeRefusal({ code: REFUSAL.version, reason: 'a speaks versions 2 to 2, this node 1 to 1' });
+  const reason = 'b speaks peer protocol 1 and a speaks peer protocol 2; upgrade b to the kvd release that a runs';
+  expect(handshake(identity(), { expected: 'b' }).receive(TYPE_REFUSAL, sent)).toMatchObject({ refusal: { reason } });
 });
 
 test('what is in a refusal cannot write lines into the log, or more than fits', () => {
@@ -169,8 +179,8 @@ test('a hello has the bytes that docs/reference/protocol.md shows', () => {
   expect(hello.toString('hex')).toBe(
     [
       '6b766470',
-      '0001',
-      '0001',
+      '0002',
+      '0002',
       'c1'.repeat(16),
       '00000001',
       '0000000000000007',

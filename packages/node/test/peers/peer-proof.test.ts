@@ -83,10 +83,10 @@ describe('handshake with a secret', () => {
     const { proof, unproven } = splitProof(answer);
     expect(withProof(unproven, proof)).toEqual(answer);
     expect(proof.toString('hex')).toMatchInlineSnapshot(
-      `"aa392eacd5a92b1129909e278d3c00690c9c0483a28aa79a032539c4e54ce506"`,
+      `"8220afcf1df96896bf46789fc102a2f37f3596fb372c026f03c48689d5bf3edf"`,
     );
     expect(proofOf(dialler.receive(TYPE_HELLO, answer)).toString('hex')).toMatchInlineSnapshot(
-      `"b1353324eb7989d61531e5fb158937bf38e34d1b088f9fa793af15c8f5da57e6"`,
+      `"28646d3b53855c4f448ed6a71579925a9aced297cab9e1a17c935b41ead24ab4"`,
     );
   });
 });

@@ -1,0 +1,114 @@
+/** A sample of every message, operation and outcome. Neighbouring fields differ, so that a swap changes the bytes. */
+import type { Consistency, Message, RequestHeader, WriteOperation, WriteOutcome } from '@kvd/replication';
+
+/** One sample for each variant, with every optional field. The compiler asks for new variants and fields. */
+type Samples<T, Tag extends keyof T> = {
+  readonly [Name in T[Tag] & string]: Required<Omit<T & Readonly<Record<Tag, Name>>, Tag | 'stream'>>;
+};
+
+const [address, record, context, token] = [Buffer.from('a'), Buffer.from('r'), Buffer.from('c'), Buffer.from('t')];
+const hash = [1, 2, 3, 4] as const;
+const items = [{ address, record }];
+const ballot = { round: 1, by: 'b' };
+const runs = [{ from: 1, to: 2 }];
+const header: RequestHeader = {
+  id: { entry: 'e', incarnation: 1, n: 2 },
+  ...{ remainingMs: 300, ringEpoch: 4, slotPhase: 5, keyspace: 6, keyspaceVersion: 7, traceId: 8 },
+};
+const consistency: Consistency = {
+  ...{ n: 6, r: 5, w: 4, pr: 3, pw: 2, dw: 1 },
+  ...{ mode: 'strict', datacenters: 'each', durability: 'sync', timeoutMs: 300 },
+};
+const gossip: Samples<Message, 'kind'>['gossip'] = {
+  members: [
+    {
+      ...{ id: 'm', host: 'h', port: 1, peerPort: 2, incarnation: 3, life: 4, heartbeat: 5 },
+      ...{ state: 'suspect', suspectedBy: ['s'], health: 'OK' },
+    },
+  ],
+  ...{ keeping: ['k'], keyspaces: 'd', ringEpoch: 6, steps: [7], stable: 8 },
+};
+
+const OPERATIONS: Samples<WriteOperation, 'type'> = {
+  put: { value: record, supersedes: context, deadline: 300, condition: 'present', answer: 'presence' },
+  delete: { supersedes: 'nothing', answer: 'presence' },
+  expire: { atMs: 300, condition: 'GT', answer: 'presence' },
+  append: { value: record },
+  'set-range': { offset: 300, value: record },
+  add: { delta: -5n, requestToken: token, repeated: true },
+  'add-float': { delta: '1.5', requestToken: token, repeated: true },
+  sequence: { operations: [{ type: 'append', value: record }] },
+  merge: { record },
+  commands: { commands: [[token]], protocol: 3, isReadOnly: true, watched: [{ address, context }] },
+};
+
+const OUTCOMES: Samples<WriteOutcome, 'status'> = {
+  ok: { context, acknowledged: 2, hinted: 1, result: { applied: true, value: record } },
+  failed: { reason: 'limit', detail: 'd' },
+  indeterminate: { reason: 'late', detail: 'd' },
+};
+
+const MESSAGES: Samples<Message, 'kind'> = {
+  forward: {
+    ...{ header, consistency, address },
+    ...{ operation: { type: 'merge', record }, sending: { since: 300, repeated: true } },
+  },
+  'forward-reply': {
+    outcome: { status: 'failed', ...OUTCOMES.failed },
+    trace: [{ atUs: 300, word: 'asked', node: 'n', role: 'owner', context, siblings: 2, note: 'x' }],
+  },
+  replicate: { header, purpose: 'repair', hintFor: 'h', durability: 'sync', items },
+  'replicate-reply': { status: 'refused', reason: 'x', refused: [{ item: 2, reason: 'y' }] },
+  fetch: { header, addresses: [address], durability: 'sync' },
+  'fetch-reply': { status: 'ok', reason: 'x', role: 'owner', doubt: true, records: [record, undefined] },
+  gossip,
+  'gossip-reply': gossip,
+  'exchange-leaves': { ringEpoch: 1, group: 2, fromSlot: 3, toSlot: 4, width: 5, leaves: [{ slot: 6, leaf: hash }] },
+  'exchange-leaves-reply': { status: 'ok', differing: [300] },
+  'exchange-keys': {
+    ringEpoch: 1,
+    group: 2,
+    slot: 3,
+    after: token,
+    until: context,
+    keys: [{ address, hash }],
+    slots: [4],
+  },
+  'exchange-keys-reply': { status: 'ok', wanted: [token], items, covered: context, slotsDone: 2 },
+  scan: { header, fromSlot: 1, toSlot: 2, after: address, limit: 3, database: 4, generation: 5, counted: runs },
+  'scan-reply': {
+    ...{ status: 'ok', reason: 'x', doubt: true, covered: context, count: 300 },
+    records: [{ address, hash, live: true, expires: false, type: 2 }],
+  },
+  keyspaces: { table: record },
+  'keyspaces-reply': { status: 'stored', table: record },
+  'ring-vote': { epoch: 2, ballot, value: record },
+  'ring-vote-reply': { status: 'granted', epoch: 2, promised: ballot, accepted: { ballot, value: record } },
+  ring: { epoch: 2, ring: record, waitsFor: ['w'] },
+  'ring-reply': {
+    epoch: 2,
+    ring: record,
+    filled: runs,
+    isEmptied: true,
+    directory: 3,
+    mayVote: false,
+    hasForgotten: true,
+  },
+  consult: { header, address, mode: 'strict' },
+  'consult-reply': { status: 'ok', reason: 'x', record },
+  force: { generation: 2, ring: record },
+};
+
+function sample(name: string, kind: string, fields: object): readonly [string, Message] {
+  return [name, { kind, stream: 9, ...fields } as Message];
+}
+
+export const MESSAGE_SAMPLES: readonly (readonly [name: string, message: Message])[] = [
+  ...Object.entries(MESSAGES).map(([kind, fields]) => sample(kind, kind, fields)),
+  ...Object.entries(OPERATIONS).map(([type, fields]) =>
+    sample(`forward/${type}`, 'forward', { ...MESSAGES.forward, operation: { type, ...fields } }),
+  ),
+  ...Object.entries(OUTCOMES).map(([status, fields]) =>
+    sample(`forward-reply/${status}`, 'forward-reply', { outcome: { status, ...fields } }),
+  ),
+];
