@@ -212,8 +212,8 @@ export const MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: 'packages/replication/src/coordinator/write-coordinator.ts',
-        find: "    entry.request.done({ status: 'indeterminate', reason, detail });\n",
-        replace: "    entry.request.done({ status: 'failed', reason, detail });\n",
+        find: "    this.#report(entry.request, { status: 'indeterminate', reason, detail });\n",
+        replace: "    this.#report(entry.request, { status: 'failed', reason, detail });\n",
       },
     ],
     foundBy: ['I9'],

@@ -33,7 +33,6 @@ const MONITOR = missing('`MONITOR`.');
 const TRACKING = missing('`CLIENT TRACKING`.');
 const USERS = missing('Users beside the default one.');
 const MIGRATE = missing('Keys that move to another server by `MIGRATE`.');
-const DOCTOR = missing('`LATENCY DOCTOR`.');
 const SETTINGS = missing('Settings that kvd does not have, or that only `kvd start` takes.');
 const FIGURES = missing('Figures of `INFO` that kvd does not measure.');
 const SLOTS = different('A command takes keys of one slot, as on Redis Cluster; the test names others.');
@@ -452,7 +451,6 @@ export const EXPECTED: readonly Difference[] = [
   { unit: 'unit/dump', reason: MIGRATE, tests: ['MIGRATE cached connections are released after some time'] },
   { unit: 'unit/slowlog', reason: MIGRATE, tests: ['SLOWLOG - Some commands can redact sensitive fields'] },
   { unit: 'unit/introspection-2', reason: MIGRATE, tests: ['MIGRATE command is marked with movablekeys'] },
-  { unit: 'unit/latency-monitor', reason: DOCTOR, tests: ['LATENCY DOCTOR produces some output'] },
   {
     unit: 'unit/slowlog',
     reason: SETTINGS,

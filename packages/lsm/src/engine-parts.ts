@@ -348,7 +348,7 @@ function assemble(base: Base, writers: Writers, { state, memtables, report }: Re
   const rows = options.rowCacheSizeBytes === 0 ? undefined : new RowCache(options.rowCacheSizeBytes);
   // What a filter drops reads as deleted from then on.
   if (options.compactionFilterName !== '') events.subscribe(({ type }) => type === 'compaction' && rows?.clear());
-  const leaks = new LeakWatch(base.dependencies.log);
+  const leaks = new LeakWatch(base.dependencies.log, options.leakWarningMs);
   const { log } = base.dependencies;
   const onRoom = () => patientWrites.resume();
   const space = new SpaceWatch({

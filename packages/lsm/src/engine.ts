@@ -24,6 +24,7 @@ import { engineStats, type EngineStats } from './engine-stats.ts';
 import { LsmError } from './errors.ts';
 import type { Done } from './file-system/file-system.ts';
 import { lastingPath, NodeFileSystem } from './file-system/node-file-system.ts';
+import { withAsyncCalls } from './file-system/older-file-system.ts';
 import type { EngineStatus, FailureListener } from './health.ts';
 import { errorCode } from './file-system/file-error.ts';
 import { typed } from './file-system/io-error.ts';
@@ -95,9 +96,10 @@ export class Engine {
     if (options?.extensionModules !== undefined) await loadExtensions(options.extensionModules);
     const resolved = resolveOptions(options);
     const ownTasks = dependencies.tasks === undefined ? new WorkerRunner() : undefined;
+    const timers = dependencies.timers ?? nodeTimers;
     const all: EngineDependencies = {
-      fileSystem: dependencies.fileSystem ?? new NodeFileSystem(),
-      timers: dependencies.timers ?? nodeTimers,
+      fileSystem: withAsyncCalls(dependencies.fileSystem ?? new NodeFileSystem(), timers),
+      timers,
       random: dependencies.random ?? new NodeRandom(),
       tasks: dependencies.tasks ?? (ownTasks as WorkerRunner),
       log: dependencies.log,

@@ -112,6 +112,12 @@ export interface EngineOptions {
    */
   readonly memoryBytes?: number;
   /**
+   * A snapshot or cursor that stays open for longer is reported once in the log, because it keeps deleted data and old
+   * tables on the disk. 0 turns the reports off.
+   * @default 600000
+   */
+  readonly leakWarningMs?: number;
+  /**
    * Durability of `put`, `delete`, `merge` and `write` that name none. The default is what LevelDB does: a write
    * survives a killed process, not a power failure.
    * @default 'os'
@@ -180,6 +186,7 @@ export const DEFAULTS: ResolvedOptions = Object.freeze({
   writeDelayMaxMs: 50,
   syncIntervalMs: 1000,
   memoryBytes: 0,
+  leakWarningMs: 600_000,
   durability: 'os',
   spaceReserveBytes: 0,
   readOnly: false,
@@ -207,6 +214,7 @@ const RANGES = {
   writeDelayMaxMs: [0, 60_000],
   syncIntervalMs: [1, 3_600_000],
   memoryBytes: [0, 2 ** 42],
+  leakWarningMs: [0, 2 ** 31],
   rowCacheSizeBytes: [0, 2 ** 40],
   spaceReserveBytes: [0, 2 ** 50],
   compactionBytesPerSecond: [0, 2 ** 40],

@@ -377,6 +377,22 @@ describe('the engine tells', () => {
     await engine.close();
   });
 
+  it.each([
+    [5000, 2],
+    [0, 0],
+  ])('of a snapshot after a leakWarningMs of %i', async (leakWarningMs, warnings) => {
+    const machine = new Machine();
+    const engine = await machine.open({ ...TINY, leakWarningMs });
+    engine.snapshot();
+    machine.skippedMs += 5001;
+    await engine.put(key(0), bytes('v'));
+    await engine.flush();
+    await engine.settled();
+    await expect.poll(() => machine.logged.length).toBe(warnings / 2);
+    await engine.close();
+    expect(machine.logged).toHaveLength(warnings);
+  });
+
   it('of what is held for long, once, and of what is left open at close', async () => {
     const machine = new Machine();
     const engine = await machine.open(TINY);

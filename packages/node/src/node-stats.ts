@@ -38,6 +38,8 @@ export function nodeStats({ uptimeMs, health, engine, parts, driver, damage }: S
       ...prefixed('replica', parts.replica.counters),
       ...prefixed('damaged', damage),
       ...prefixed('lww', parts.rules.counters),
+      // Deprecated. A node with a wrong clock uses the time of the others, so it refuses no write.
+      lww_clock_refusals: 0,
       ...prefixed('keyspaces', driver.keyspaces.counters),
       ...prefixed('swept', { ...parts.sweeper.counters, databasesPending: parts.sweeper.pending }),
       ...prefixed('expiry', parts.expiry.counters),

@@ -5,7 +5,16 @@
  * A message to oneself is sent like any other; the driver makes it a direct call, under the same rule: the reply to a
  * `replicate` comes when the data is as durable as asked.
  */
-import type { Durability, Message, NodeId, RequestId, Sending, WriteOperation } from './messages.ts';
+import type {
+  Durability,
+  Message,
+  NodeId,
+  ReadOutcome,
+  RequestId,
+  Sending,
+  WriteOperation,
+  WriteOutcome,
+} from './messages.ts';
 
 /** Milliseconds of the node's monotonic clock. */
 export type Millis = number;
@@ -68,6 +77,11 @@ export interface WriteEffects extends Sender, Wakeups {
   coordinate(stream: number, request: CoordinateRequest): void;
   /** Keep a durable hint for `target` here: it has not acknowledged. */
   keepHint(target: NodeId, address: Uint8Array, record: Uint8Array): void;
+  /** @deprecated Use the request's `done`. Gets the outcome of a request that has none. */
+  finish?(stream: number, outcome: WriteOutcome): void;
 }
 
-export type ReadEffects = Sender & Wakeups;
+export interface ReadEffects extends Sender, Wakeups {
+  /** @deprecated Use the request's `done`. Gets the outcome of a request that has none. */
+  finish?(stream: number, outcome: ReadOutcome): void;
+}

@@ -196,6 +196,7 @@ export {
   type Applied,
   applyOperation,
   buildsOnHeld,
+  isRepeatable,
   restsOnHeld,
   type OperationContext,
   type Stamp,

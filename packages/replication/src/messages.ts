@@ -521,6 +521,8 @@ export type WriteOutcome =
       /** How many of the acknowledging nodes are fallbacks, which hold the write as a hint. */
       readonly hinted: number;
       readonly result: OperationResult;
+      /** @deprecated Read the key. The number of values that the write left, if several. Set at the coordinator only. */
+      readonly siblings?: number;
     }
   | { readonly status: 'failed'; readonly reason: FailureReason; readonly detail: string }
   | { readonly status: 'indeterminate'; readonly reason: FailureReason; readonly detail: string };
@@ -557,7 +559,9 @@ export type FailureReason =
   | 'outdated'
   | 'late'
   | 'unclear'
-  | 'filling';
+  | 'filling'
+  // Deprecated: reported as `outdated`.
+  | 'generation';
 
 /** Whether a node refused because its database generation or its ring differs from the sender's. */
 export function isOutdated(reason: string): boolean {

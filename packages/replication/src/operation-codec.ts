@@ -128,7 +128,10 @@ export const operation: Field<WriteOperation> = variants<WriteOperation, 'type'>
 
 const failure = { reason: word(REASONS), detail: text };
 
-export const outcome: Field<WriteOutcome> = variants<WriteOutcome, 'status'>('status', {
+/** The deprecated `siblings` is not sent. */
+type SentOutcome = Exclude<WriteOutcome, { status: 'ok' }> | Omit<Extract<WriteOutcome, { status: 'ok' }>, 'siblings'>;
+
+export const outcome: Field<WriteOutcome> = variants<SentOutcome, 'status'>('status', {
   ok: {
     context: bytes,
     acknowledged: number,

@@ -3,13 +3,25 @@
  */
 import type { Consistency, DatacenterScope } from './messages.ts';
 
-/**
- * When an owner that seemed reachable is silent for this long, a sloppy request turns to a fallback. Never more than half
- * of the request's time.
- */
-export const STAND_IN_AFTER_MS = 500;
-
 export interface CoordinatorOptions {
+  /**
+   * How long a sloppy write waits for the replicas that it reads first, but at most a quarter of the request's time.
+   * Larger: fewer needless siblings while replicas are slow. Costs: latency of those writes.
+   * @default 800
+   */
+  readonly preReadTimeoutMs?: number;
+  /**
+   * The shortest silence after which a read asks one more owner. The wait grows while all answers are slow. Smaller: a
+   * slow replica delays reads less. Costs: more reads than R.
+   * @default 20
+   */
+  readonly hedgeAfterMs?: number;
+  /**
+   * How long a reachable owner may be silent before a sloppy request turns to a fallback, but at most half of the
+   * request's time. Smaller: a paused node delays requests less. Costs: hints for nodes that were only slow.
+   * @default 500
+   */
+  readonly standInAfterMs?: number;
   /**
    * Bytes of records that answers to reads in flight may hold here, all together. Once a quarter of that is held, further reads wait; one whose answer
    * would pass it fails as `overload`, unless it is alone. Larger: more large reads side by side. Costs: that much memory.
@@ -25,6 +37,9 @@ export interface CoordinatorOptions {
 }
 
 export const DEFAULT_COORDINATOR_OPTIONS: Required<CoordinatorOptions> = Object.freeze({
+  preReadTimeoutMs: 800,
+  hedgeAfterMs: 20,
+  standInAfterMs: 500,
   readBytesMax: 1024 * 1024 * 1024,
   awaitingBytesMax: 256 * 1024 * 1024,
 });

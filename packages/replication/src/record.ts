@@ -19,7 +19,7 @@ import { type Bound, encodeBound, isOnlyBound, oneAfterTheOther } from './crdt/b
 import { Buffer } from 'node:buffer';
 import { KEY_TYPES, type KeyType } from './address.ts';
 import { crc32 } from './checksum.ts';
-import { absorb, type SeenAdditions } from './crdt/counter-absorption.ts';
+import { absorb, type AbsorbedByActor, type SeenAdditions } from './crdt/counter-absorption.ts';
 import { startOfDelta } from './crdt/delta.ts';
 import { counterValue, isCounter, withoutRepeats } from './crdt/counter.ts';
 import { type Deadline, deadlineMsOf, FOREVER_MS, isDue, isShown } from './deadline.ts';
@@ -94,6 +94,8 @@ export interface RecordWrite {
   readonly supersedes: 'held' | 'nothing' | VersionVector;
   /** With a context: what its reader has seen of a counter. */
   readonly seen?: SeenAdditions;
+  /** @deprecated Use `seen.additions`. */
+  readonly additions?: AbsorbedByActor;
   /** The value's deadline; not with a tombstone. */
   readonly deadlineMs?: number;
   /** Everything written before this time is on all owners. */
@@ -223,7 +225,7 @@ function absorbing(
   value: DottedValue,
   dropped: readonly DottedValue[],
   kept: readonly DottedValue[],
-  { seen, stable = 0, rerun, bound }: RecordWrite,
+  { additions, seen = additions && { additions }, stable = 0, rerun, bound }: RecordWrite,
 ): DottedValue {
   const isPlain = seen === undefined && rerun === undefined && bound === undefined;
   if (isPlain && dropped.every(({ delta, extensions }) => !delta && extensions === undefined)) return value;

@@ -3,20 +3,21 @@
  */
 import type { EngineLog } from '../engine-log.ts';
 
-const WARN_AFTER_MS = 600_000;
-
 export class LeakWatch {
   readonly #log: EngineLog | undefined;
+  readonly #warningMs: number;
   readonly #told = new WeakSet<object>();
 
-  constructor(log: EngineLog | undefined) {
-    this.#log = log;
+  /** A `warningMs` of 0 turns the warnings off. */
+  constructor(log: EngineLog | undefined, warningMs: number) {
+    this.#log = warningMs === 0 ? undefined : log;
+    this.#warningMs = warningMs;
   }
 
   /** `open`: since when each is open. */
   look(what: string, open: Iterable<readonly [object, number]>, nowMs: number): void {
     for (const [one, openedAtMs] of open) {
-      if (nowMs - openedAtMs < WARN_AFTER_MS || this.#told.has(one)) continue;
+      if (nowMs - openedAtMs < this.#warningMs || this.#told.has(one)) continue;
       this.#told.add(one);
       const seconds = Math.round((nowMs - openedAtMs) / 1000);
       this.#log?.(`a ${what} has been open for ${seconds} s: close it, or declare it with using`, 'warning');

@@ -1,5 +1,5 @@
 /** MEMORY: what a key takes, and what this node holds. Numbers that a node does not have are left out. */
-import { mapOf, OK, type RespValue } from '../resp/value.ts';
+import { mapOf, OK, type RespValue, verbatim } from '../resp/value.ts';
 import { readInt64 } from '../resp/decimal.ts';
 import type { NodeServices } from '../requests/services.ts';
 import { allocatedBytes, type MemoryParts, memoryParts } from '../stats/memory-parts.ts';
@@ -75,9 +75,34 @@ function stats(call: Call): void {
   call.reply(mapOf(entries));
 }
 
+function doctor(call: Call): void {
+  call.reply(verbatim(diagnosis(call.services)));
+}
+
+function diagnosis(services: NodeServices): string {
+  const parts = partsOf(services);
+  const resident = allocatedBytes(parts) + parts.program;
+  const limit = services.config.maxMemoryBytes;
+  const usage = `The process uses ${megabytes(resident)} MB, and --max-memory-bytes is ${megabytes(limit)} MB.`;
+  if (resident <= limit)
+    return `${usage} There is nothing to report.
+`;
+  return `${usage} MEMORY STATS shows what uses it, and CLIENT LIST shows clients with large buffers.
+`;
+}
+
+function megabytes(bytes: number): string {
+  return (bytes / (1024 * 1024)).toFixed(1);
+}
+
 const SERVER = { arity: 2, flags: [], group: 'server' } as const;
 
 export const MEMORY_ROWS: readonly CommandRow[] = [
+  {
+    name: 'doctor',
+    ...SERVER,
+    handler: doctor,
+  },
   {
     name: 'malloc-stats',
     ...SERVER,

@@ -150,6 +150,7 @@ function failed({ reason, detail }: WriteFailure | ReadFailure, more: string): R
       return failure(`CLUSTERDOWN kvd: ${detail}${more}`);
     case 'overload':
     case 'busy':
+    case 'generation':
     case 'outdated':
     case 'late':
       return failure(`TRYAGAIN kvd: ${detail}${more}`);

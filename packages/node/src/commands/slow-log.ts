@@ -1,17 +1,21 @@
 /** SLOWLOG and LATENCY: what this node has noted of commands that took long. */
-import { failure, mapOf, OK, type RespValue } from '../resp/value.ts';
+import { failure, mapOf, OK, type RespValue, verbatim } from '../resp/value.ts';
 import { readDecimal } from '../resp/decimal.ts';
 import type { CommandCount } from '../stats/command-stats.ts';
 import type { SlowCommand } from '../stats/slow-log.ts';
 import type { Call, CommandRow } from './command-row.ts';
 import { commandTable } from './command-table.ts';
 import { helpRow } from './help.ts';
+import { latencyGraph } from './latency-graph.ts';
 import { wrongUse } from './reply-errors.ts';
 
 const COUNT_DEFAULT = 10;
 const COUNT_OUT_OF_RANGE = failure('ERR count should be greater than or equal to -1');
 /** The one kind of latency event that kvd notes. */
 const EVENT = 'command';
+const NO_MONITORING =
+  'Latency monitoring is disabled in this node. Enable it with "CONFIG SET latency-monitor-threshold <milliseconds>".\n';
+
 function get(call: Call): void {
   const [, , word] = call.args;
   if (call.args.length > 3) return call.reply(wrongUse('slowlog', call.args[1] as Buffer));
@@ -45,6 +49,27 @@ function resetLatency(call: Call): void {
   const isMeant = (names.length === 0 || names.includes(EVENT)) && slowLog.events().length > 0;
   if (isMeant) slowLog.clearEvents();
   call.reply(isMeant ? 1 : 0);
+}
+
+function graph(call: Call): void {
+  const { slowLog } = call.session.clients;
+  const name = call.args[2] as Buffer;
+  const events = name.toString('latin1').toLowerCase() === EVENT ? slowLog.events() : [];
+  if (events.length === 0) {
+    return call.reply(failure(`ERR No samples available for event '${name.toString('utf8', 0, 128)}'`));
+  }
+  const nowS = Math.floor(call.services.nowMs() / 1000);
+  call.reply(verbatim(latencyGraph({ event: EVENT, events, nowS, worstMs: slowLog.worstMs })));
+}
+
+function doctor(call: Call): void {
+  const { slowLog, settings } = call.session.clients;
+  if (settings.latencyThresholdMs === 0) return call.reply(verbatim(NO_MONITORING));
+  const times = slowLog.events().map(({ tookMs }) => tookMs);
+  if (times.length === 0) return call.reply(verbatim('This node has observed no latency spike.\n'));
+  const mean = Math.round(times.reduce((sum, ms) => sum + ms, 0) / times.length);
+  const spikes = `${times.length} latency spikes (average ${mean}ms, worst ${Math.max(...times)}ms)`;
+  call.reply(verbatim(`1. ${EVENT}: ${spikes}. SLOWLOG GET lists the commands, and KVD.EXPLAIN traces one.\n`));
 }
 
 /** `LATENCY HISTOGRAM [command …]`. For a command with subcommands, it shows all of them. */
@@ -99,6 +124,8 @@ const SLOWLOG: readonly CommandRow[] = [
 ];
 
 const LATENCY: readonly CommandRow[] = [
+  { name: 'doctor', arity: 2, ...REPORT, handler: doctor },
+  { name: 'graph', arity: 3, ...REPORT, handler: graph },
   {
     name: 'histogram',
     arity: -2,

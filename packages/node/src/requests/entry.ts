@@ -42,6 +42,7 @@ import type { Driver } from './driver.ts';
 import type { KeyCountOutcome } from './key-count.ts';
 import type { NodeParts } from './node-parts.ts';
 import type { Trace } from './request-traces.ts';
+import type { ScanPage, ScanRange } from '../shard/record-scan.ts';
 import type { ScanOutcome, ScanRequest } from './scan-reader.ts';
 import type { Copies, CopiesRequest, KeysHeld, NodeServices, NodeStats, RequestOptions } from './services.ts';
 
@@ -107,6 +108,20 @@ export class Entry implements NodeServices {
 
   nowMs(): number {
     return this.#parts.replica.nowMs();
+  }
+
+  hybridNowMs(): number {
+    return this.nowMs();
+  }
+
+  scanLocal(range: Omit<ScanRange, 'database' | 'generation'>): ScanPage | undefined {
+    const { database } = this;
+    const { status, records, covered } = this.#parts.replica.scan({
+      ...range,
+      database,
+      generation: this.generation(),
+    });
+    return status === 'ok' ? { records, covered } : undefined;
   }
 
   livesFromMs(): number {

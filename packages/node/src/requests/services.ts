@@ -31,6 +31,7 @@ import type { ForcedPlan } from '../placement/forced-ring.ts';
 import type { KeyCountOutcome } from './key-count.ts';
 import type { Runtime } from '../runtime/runtime.ts';
 import type { TurnBudget } from '../runtime/turn-budget.ts';
+import type { ScanPage, ScanRange } from '../shard/record-scan.ts';
 import type { ScanOutcome, ScanRequest } from './scan-reader.ts';
 
 /** Options that only few requests need. */
@@ -109,6 +110,8 @@ export interface NodeServices {
   readonly isCausal?: boolean;
   /** The time that deadlines go by, milliseconds since 1970: most members' clocks agree on it (peers/agreed-clock.ts). */
   nowMs(): number;
+  /** @deprecated Use `nowMs`. */
+  hybridNowMs(): number;
   /** The time from which a time to live counts: now, or later where it is in doubt. */
   livesFromMs(): number;
   /** A mark in time, later than all that this node has seen. */
@@ -161,6 +164,8 @@ export interface NodeServices {
   ): void;
   /** A page of keys of the whole cluster, as R owners of them hold it. */
   scan(request: ScanRequest, done: (outcome: ScanOutcome) => void): void;
+  /** @deprecated Use `scan`. A page of the records that this node holds; undefined if they cannot be read. */
+  scanLocal(range: Omit<ScanRange, 'database' | 'generation'>): ScanPage | undefined;
   /** The number of the database's keys that this node holds. The count is maintained, so it is cheap to call. */
   keysHeld(): KeysHeld;
   /** Keys of the database in the whole cluster, as the first owner of each slot counts them. */

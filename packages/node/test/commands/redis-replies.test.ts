@@ -64,7 +64,7 @@ describe.each([2, 3] as const)('RESP%i', (protocol) => {
       'client|pause client|unpause cluster|countkeysinslot cluster|getkeysinslot cluster|links cluster|info',
       'cluster|nodes cluster|shards cluster|slots command|count command|docs command|getkeys command|getkeysandflags',
       'command|info command|list config|get config|set config|resetstat config|rewrite latency|graph latency|histogram',
-      'latency|history memory|malloc-stats memory|purge memory|stats memory|usage object|encoding',
+      'latency|history memory|doctor memory|malloc-stats memory|purge memory|stats memory|usage object|encoding',
       'object|freq object|idletime object|refcount slowlog|get slowlog|len slowlog|reset',
     ]
       .join(' ')

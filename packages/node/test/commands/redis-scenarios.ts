@@ -540,7 +540,11 @@ export const REDIS_SCENARIOS: Readonly<Record<string, readonly string[]>> = {
     'LATENCY HISTORY nosuch',
     'LATENCY RESET',
     'LATENCY RESET command nosuch',
+    'LATENCY GRAPH',
+    'LATENCY GRAPH command',
+    'LATENCY GRAPH nosuch',
     'LATENCY HISTOGRAM nosuch',
+    'LATENCY DOCTOR x',
     'LATENCY HELP x',
   ],
   'MEMORY and OBJECT': [
@@ -575,6 +579,7 @@ export const REDIS_SCENARIOS: Readonly<Record<string, readonly string[]>> = {
     'MEMORY USAGE n BAD 1',
     'MEMORY USAGE n x',
     'MEMORY STATS x',
+    'MEMORY DOCTOR x',
     'MEMORY PURGE',
     'MEMORY PURGE x',
     'MEMORY MALLOC-STATS x',
@@ -682,8 +687,8 @@ export const REDIS_ROWS = [
   'client|unblock client|tracking client|caching client|getredir client|trackinginfo client|pause client|unpause client|no-evict',
   'client|help cluster|countkeysinslot cluster|getkeysinslot cluster|links cluster|info cluster|keyslot cluster|myid cluster|nodes',
   'cluster|shards cluster|slots command|count command|docs command|getkeys command|getkeysandflags command|info command|list',
-  'config|get config|set config|resetstat config|rewrite latency|histogram latency|history',
-  'latency|latest latency|reset memory|malloc-stats memory|purge memory|stats memory|usage object|encoding',
+  'config|get config|set config|resetstat config|rewrite latency|doctor latency|graph latency|histogram latency|history',
+  'latency|latest latency|reset memory|doctor memory|malloc-stats memory|purge memory|stats memory|usage object|encoding',
   'object|freq object|idletime object|refcount slowlog|get slowlog|len slowlog|reset',
 ]
   .join(' ')

@@ -193,12 +193,14 @@ describe('the slow log', () => {
 
   test('LATENCY tells of the highest in each second, once it is asked to', () => {
     expect(wire('LATENCY LATEST')).toBe('*0');
+    expect(wire('LATENCY DOCTOR')).toContain('Latency monitoring is disabled');
     wire('CONFIG SET latency-monitor-threshold 50');
     const { slowLog } = session.clients;
     for (const ms of [60, 80, 70]) slowLog.note(finished(ms, 'GET', 'a'));
     expect(wire('LATENCY LATEST')).toBe('*1 *4 $7 command :1700000000 :80 :80');
     expect(wire('LATENCY HISTORY command')).toBe('*1 *2 :1700000000 :80');
     expect(wire('LATENCY HISTORY nosuch')).toBe('*0');
+    expect(wire('LATENCY GRAPH Command')).toMatch(/ command - high 80 ms, low 80 ms \(all time high 80 ms\)/);
     expect(wire('LATENCY RESET nosuch')).toBe(':0');
     expect(wire('LATENCY RESET')).toBe(':1');
     expect(wire('LATENCY LATEST')).toBe('*0');
@@ -234,6 +236,7 @@ describe('small answers', () => {
     expect(wire('MEMORY STATS')).toMatch(
       /^\*18 \$15 total\.allocated :2048 .* \$10 keys\.count :\d+ \$5 limit :536870912$/,
     );
+    expect(wire('MEMORY DOCTOR')).toContain('There is nothing to report');
     expect(wire('MEMORY MALLOC-STATS')).toBe('$45 Stats not supported for the current allocator');
   });
 

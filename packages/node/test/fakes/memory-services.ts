@@ -160,6 +160,14 @@ export class MemoryServices implements NodeServices {
     return this.time.wallMs();
   }
 
+  hybridNowMs(): number {
+    return this.nowMs();
+  }
+
+  scanLocal(): undefined {
+    return undefined;
+  }
+
   livesFromMs(): number {
     return this.nowMs();
   }

@@ -43,7 +43,7 @@ const OPERATIONS: Samples<WriteOperation, 'type'> = {
 };
 
 const OUTCOMES: Samples<WriteOutcome, 'status'> = {
-  ok: { context, acknowledged: 2, hinted: 1, result: { applied: true, value: record } },
+  ok: { context, acknowledged: 2, hinted: 1, siblings: 3, result: { applied: true, value: record } },
   failed: { reason: 'limit', detail: 'd' },
   indeterminate: { reason: 'late', detail: 'd' },
 };

@@ -51,6 +51,11 @@ export class AntiEntropy {
     return this.#context.counters;
   }
 
+  /** @deprecated Two rounds can run at once. The peer of a round in progress, the one in this data centre first. */
+  get peer(): NodeId | undefined {
+    return (this.#rounds.get('near') ?? this.#rounds.get('far'))?.peer;
+  }
+
   /** A peer can be reached again: compare with it soon. */
   memberReturned(node: NodeId, now: Millis): void {
     const { options, deps, alarm } = this.#context;

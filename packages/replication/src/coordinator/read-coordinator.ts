@@ -44,8 +44,6 @@ export type { ReadRequest } from './read-entry.ts';
 /** The stream of requests whose replies nobody waits for. */
 export const NO_STREAM = 0;
 
-/** The shortest silence after which a read asks one more owner. */
-const HEDGE_AFTER_MS = 20;
 /**
  * An answer is late when it takes this many times the current mean. When all nodes are slow, more requests would only
  * make them slower.
@@ -152,7 +150,7 @@ export class ReadCoordinator {
 
   #begin(request: ReadRequest, now: Millis): void {
     const entry = this.#entries.take(request.stream);
-    entry.begin(request, now, this.#hedgeAfterMs);
+    entry.begin(request, now, this.#hedgeAfterMs, this.#options.standInAfterMs);
     if (this.#stopped) return this.#fail(entry, 'stopping', 'the node is stopping');
     if (entry.deadline <= now) return this.#fail(entry, 'quorum', 'no time left when the read reached its coordinator');
     this.#chooseFirst(entry);
@@ -262,7 +260,7 @@ export class ReadCoordinator {
   }
 
   get #hedgeAfterMs(): Millis {
-    return Math.max(HEDGE_AFTER_MS, LATE * this.#answerMs);
+    return Math.max(this.#options.hedgeAfterMs, LATE * this.#answerMs);
   }
 
   #hedge(entry: ReadEntry, now: Millis): void {
@@ -476,9 +474,10 @@ export class ReadCoordinator {
     this.#tell(request, { status: 'failed', reason, detail });
   }
 
-  #tell({ done }: ReadRequest, outcome: ReadOutcome): void {
+  #tell({ done, stream }: ReadRequest, outcome: ReadOutcome): void {
     this.#unanswered--;
-    done(outcome);
+    if (done === undefined) this.#out.finish?.(stream, outcome);
+    else done(outcome);
   }
 
   #settle(entry: ReadEntry, stream: number): void {

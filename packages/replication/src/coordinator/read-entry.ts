@@ -5,7 +5,6 @@
 import type { Millis, Reachability } from '../effects.ts';
 import type { ConflictRule } from '../keyspaces/settings.ts';
 import type { Consistency, NodeId, ReadOutcome, RequestHeader } from '../messages.ts';
-import { STAND_IN_AFTER_MS } from '../options.ts';
 import { ReadTally, type ReplicaRole } from '../quorum.ts';
 import type { VersionVector } from '../version-vector.ts';
 import type { Answer } from './read-repair.ts';
@@ -86,7 +85,7 @@ export class ReadEntry {
   #nextFallback = 0;
 
   /** `hedgeAfterMs`: silence after which one owner more is asked. */
-  begin(request: ReadRequest, now: Millis, hedgeAfterMs: Millis): void {
+  begin(request: ReadRequest, now: Millis, hedgeAfterMs: Millis, standInAfterMs: Millis): void {
     const { header, consistency, fallbacks } = request;
     const timeoutMs = Math.min(header.remainingMs, consistency.timeoutMs);
     this.request = request;
@@ -94,7 +93,7 @@ export class ReadEntry {
     this.deadline = now + timeoutMs;
     this.hedgeAt = now + hedgeAfterMs;
     const mayStandIn = this.sloppy && fallbacks.length > 0;
-    this.standInAt = mayStandIn ? now + Math.min(STAND_IN_AFTER_MS, timeoutMs / 2) : Infinity;
+    this.standInAt = mayStandIn ? now + Math.min(standInAfterMs, timeoutMs / 2) : Infinity;
     this.wakeAt = Infinity;
     this.finished = false;
     this.isSettling = false;

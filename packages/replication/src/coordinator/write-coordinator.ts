@@ -26,6 +26,7 @@ import {
   OVERTAKEN,
   type ReplicateMessage,
   type ReplicateReplyMessage,
+  type WriteOutcome,
 } from '../messages.ts';
 import { restsOnHeld } from '../operation.ts';
 import { type CoordinatorOptions, resolveCoordinatorOptions } from '../options.ts';
@@ -34,6 +35,7 @@ import { contextFetch, contextSources, endPatience, expectContexts, expectNewSou
 import { loseContext, noteContext, readingState } from './context-read.ts';
 import { newWriteCounters, type WriteCounters } from './counters.ts';
 import { EntryTable } from './entry-table.ts';
+import { siblingsLeft } from './siblings-left.ts';
 import { isCovered, isOnItsWay, MADE, type Place, WriteEntry, type WriteRequest } from './write-entry.ts';
 import {
   STILL_FILLING,
@@ -79,8 +81,9 @@ export class WriteCoordinator {
 
   constructor(dependencies: WriteCoordinatorDependencies) {
     this.#self = dependencies.self;
-    const awaiting = new ByteBudget(resolveCoordinatorOptions(dependencies.options).awaitingBytesMax);
-    this.#entries = new EntryTable(() => new WriteEntry(awaiting));
+    const options = resolveCoordinatorOptions(dependencies.options);
+    const awaiting = new ByteBudget(options.awaitingBytesMax);
+    this.#entries = new EntryTable(() => new WriteEntry(awaiting, options));
     this.#reach = dependencies.reach;
     this.#out = dependencies.out;
     this.#newRoute = dependencies.reroute ?? (() => undefined);
@@ -137,7 +140,7 @@ export class WriteCoordinator {
     this.#entries.release(entry, stream);
     if (finished) return;
     this.counters.ok++;
-    request.done({ status: 'ok', context, acknowledged: 0, hinted: 0, result });
+    this.#report(request, { status: 'ok', context, acknowledged: 0, hinted: 0, result });
   }
 
   /**
@@ -435,7 +438,14 @@ export class WriteCoordinator {
     this.counters.ok++;
     const { acknowledged, hinted } = entry.tally;
     const { context, result } = entry;
-    entry.request.done({ status: 'ok', context, acknowledged, hinted, result });
+    const outcome = { status: 'ok', context, acknowledged, hinted, result } as const;
+    const siblings = siblingsLeft(entry.request.operation, entry.state);
+    this.#report(entry.request, siblings === undefined ? outcome : { ...outcome, siblings });
+  }
+
+  #report(request: WriteRequest, outcome: WriteOutcome): void {
+    if (request.done === undefined) this.#out.finish?.(request.stream, outcome);
+    else request.done(outcome);
   }
 
   #giveUp(entry: WriteEntry, now: Millis): void {
@@ -445,7 +455,7 @@ export class WriteCoordinator {
   #indeterminate(entry: WriteEntry, reason: FailureReason, detail: string): void {
     entry.finished = true;
     this.counters.indeterminate++;
-    entry.request.done({ status: 'indeterminate', reason, detail });
+    this.#report(entry.request, { status: 'indeterminate', reason, detail });
   }
 
   /** Certainly nothing happened: no copy has been asked for, or the local one was refused. */
@@ -453,7 +463,7 @@ export class WriteCoordinator {
     const { request } = entry;
     this.counters.failed++;
     this.#entries.release(entry, request.stream);
-    request.done({ status: 'failed', reason, detail });
+    this.#report(request, { status: 'failed', reason, detail });
   }
 
   /** Stops waiting, and keeps a hint for each owner that has not acknowledged. */

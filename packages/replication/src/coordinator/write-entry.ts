@@ -16,7 +16,7 @@ import type {
   WriteOperation,
   WriteOutcome,
 } from '../messages.ts';
-import { STAND_IN_AFTER_MS } from '../options.ts';
+import type { CoordinatorOptions } from '../options.ts';
 import { restsOnHeld } from '../operation.ts';
 import { ReadTally, type RowPlaces, WriteTally } from '../quorum.ts';
 import type { ByteBudget } from './byte-budget.ts';
@@ -84,9 +84,7 @@ export interface Place {
  */
 export type WritePhase = 'free' | 'reading' | 'coordinating' | 'merged';
 
-/** How long a write waits for suspects, but at most a quarter of its timeout. Its entry node waits longer. */
-const SUSPECTS_MS = 800;
-/** The delay that a busy event loop may add to SUSPECTS_MS. */
+/** The delay that a busy event loop may add to `preReadTimeoutMs`. */
 const LATE_MS = 200;
 const DOUBT_MS = 500;
 /**
@@ -151,10 +149,12 @@ export class WriteEntry {
   readonly #places: Place[] = [];
   #placeCount = 0;
   /** The budget shared by all writes that are answered and still await owners. */
+  readonly #options: Required<CoordinatorOptions>;
   readonly #awaiting: ByteBudget;
   #awaitingBytes = 0;
 
-  constructor(awaiting: ByteBudget) {
+  constructor(awaiting: ByteBudget, options: Required<CoordinatorOptions>) {
+    this.#options = options;
     this.#awaiting = awaiting;
   }
 
@@ -341,11 +341,11 @@ export class WriteEntry {
     const timeoutMs = Math.min(header.remainingMs, consistency.timeoutMs);
     const mayStandIn = this.sloppy && fallbacks.length > 0;
     this.deadline = this.startedAt + timeoutMs;
-    const preReadMs = Math.min(SUSPECTS_MS, timeoutMs / 4);
+    const preReadMs = Math.min(this.#options.preReadTimeoutMs, timeoutMs / 4);
     this.readBy = Math.min(this.deadline, this.startedAt + (this.mayGoOnUnread ? preReadMs + LATE_MS : READ_MAX_MS));
     const hasPatience = this.mayGoOnUnread || this.request.suspects !== undefined;
     this.preReadUntil = hasPatience ? this.startedAt + preReadMs : this.readBy;
-    this.standInAt = mayStandIn ? this.startedAt + Math.min(STAND_IN_AFTER_MS, timeoutMs / 2) : Infinity;
+    this.standInAt = mayStandIn ? this.startedAt + Math.min(this.#options.standInAfterMs, timeoutMs / 2) : Infinity;
   }
 
   #addPlace(owner: NodeId): void {

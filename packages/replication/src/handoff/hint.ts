@@ -70,7 +70,7 @@ export function nextBatch(delivery: Delivery, store: ReplicaStore, now: Millis):
   const { target, count, aside } = delivery;
   const { bytes } = delivery.limits;
   for (const [id, until] of aside) if (until <= now) aside.delete(id);
-  const { hints, complete } = store.hints(target, { count, bytes, aside });
+  const { hints, complete } = listHints(store, target, { count, bytes, aside });
   const batch: Hint[] = [];
   let size = 0;
   for (const hint of hints) {
@@ -79,6 +79,15 @@ export function nextBatch(delivery: Delivery, store: ReplicaStore, now: Millis):
     batch.push(hint);
   }
   return { hints: batch, complete };
+}
+
+/** Also supports the deprecated form of `ReplicaStore.hints`, which returns an array and ignores `aside`. */
+function listHints(store: ReplicaStore, target: NodeId, limits: BatchLimits & Pick<Delivery, 'aside'>): HintListing {
+  const listing = store.hints(target, limits);
+  if (!Array.isArray(listing)) return listing;
+  const { count, aside } = limits;
+  const all: unknown = aside.size === 0 ? listing : store.hints(target, { count: count + aside.size, bytes: Infinity });
+  return { hints: (all as readonly Hint[]).filter(({ id }) => !aside.has(id)).slice(0, count), complete: true };
 }
 
 export function itemsOf(batch: readonly Hint[]): readonly ReplicaItem[] {

@@ -17,9 +17,6 @@ import type { Hint } from '../replica-store.ts';
 import { backoffMs, type Delivery, itemsOf, newDelivery, nextBatch } from './hint.ts';
 import { type HandoffOptions, resolveHandoffOptions } from './options.ts';
 
-/** The time between looks for hints whose target is reachable but has no delivery under way. */
-const SWEEP_INTERVAL_MS = 10_000;
-
 export interface HandoffDependencies extends RecordSenderDependencies {
   readonly options?: HandoffOptions;
 }
@@ -37,13 +34,19 @@ export interface HandoffProgress {
   readonly setAside: number;
 }
 
-/** Hints for one target that were refused alone, and wait while the others go on. */
-const SET_ASIDE_MAX = 256;
 /** Refusals that may be the fault of one item; others concern the target as a whole. */
 const ABOUT_THE_ITEMS: ReadonlySet<string> = new Set(['corrupt', 'not-owner', 'failed']);
 
 export class HintedHandoff {
-  readonly counters = { batchesSent: 0, hintsDelivered: 0, refusals: 0, timeouts: 0, storeErrors: 0 };
+  readonly counters = {
+    batchesSent: 0,
+    /** @deprecated Use `batchesSent`. */
+    bunchesSent: 0,
+    hintsDelivered: 0,
+    refusals: 0,
+    timeouts: 0,
+    storeErrors: 0,
+  };
   readonly #deps: HandoffDependencies;
   readonly #options: Required<HandoffOptions>;
   readonly #deliveries = new Map<NodeId, Delivery>();
@@ -157,7 +160,7 @@ export class HintedHandoff {
 
   /** Looks for hints that no delivery covers, such as hints kept after the target's last delivery ended. */
   #sweep(now: Millis): void {
-    this.#sweepMs = now + SWEEP_INTERVAL_MS;
+    this.#sweepMs = now + this.#options.sweepIntervalMs;
     const targets = this.#attempt(() => this.#deps.store.hintTargets()) ?? [];
     for (const target of targets) this.added(target, now);
   }
@@ -179,7 +182,7 @@ export class HintedHandoff {
     delivery.stream = nextStream();
     delivery.deadlineMs = now + this.#options.replyTimeoutMs;
     this.#byStream.set(delivery.stream, delivery);
-    this.counters.batchesSent++;
+    this.counters.bunchesSent = ++this.counters.batchesSent;
     this.#alarm.set(delivery.deadlineMs);
     out.send(delivery.target, {
       kind: 'replicate',
@@ -216,7 +219,7 @@ export class HintedHandoff {
   /** One of the items is to blame: look for it with half as many, and set it aside once it is alone. */
   #narrow(delivery: Delivery, now: Millis): void {
     const { length, 0: first } = delivery.batch;
-    if (length === 1 && delivery.aside.size >= SET_ASIDE_MAX) return this.#fail(delivery, now);
+    if (length === 1 && delivery.aside.size >= this.#options.setAsideMax) return this.#fail(delivery, now);
     if (length === 1 && first !== undefined) delivery.aside.set(first.id, now + this.#options.retryAfterMsMax);
     else delivery.count = Math.ceil(length / 2);
     this.#settle(delivery);

@@ -10,9 +10,6 @@ import type { Millis } from '../effects.ts';
 import type { NodeId } from '../messages.ts';
 import { type Evidence, type MemberView, suspectedToo } from './member.ts';
 
-const SUSPECT_AFTER_MS = 5000;
-const DEAD_AFTER_MS = 15_000;
-
 export interface Judgement {
   readonly now: Millis;
   readonly self: NodeId;
@@ -26,13 +23,15 @@ export function confirmationsNeeded(members: number): number {
   return Math.max(1, Math.min(2, members - 1));
 }
 
+type SilenceLimits = Pick<Judgement, 'suspectAfterMs' | 'deadAfterMs'>;
+
 /**
- * How long a member may be silent. News takes several rounds to arrive, so the times grow with rounds of more than a
- * second, and with the cluster: not at all up to ten members, to twice as long for a hundred.
+ * How long a member may be silent. News takes several rounds to arrive, so the times grow with the cluster: not at all up
+ * to ten members, to twice as long for a hundred.
  */
-export function patience(members: number, gossipIntervalMs: number): Pick<Judgement, 'suspectAfterMs' | 'deadAfterMs'> {
-  const factor = Math.max(1, Math.log10(members)) * Math.max(1, gossipIntervalMs / 1000);
-  return { suspectAfterMs: SUSPECT_AFTER_MS * factor, deadAfterMs: DEAD_AFTER_MS * factor };
+export function patience(members: number, { suspectAfterMs, deadAfterMs }: SilenceLimits): SilenceLimits {
+  const factor = Math.max(1, Math.log10(members));
+  return { suspectAfterMs: suspectAfterMs * factor, deadAfterMs: deadAfterMs * factor };
 }
 
 /**

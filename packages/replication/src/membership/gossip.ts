@@ -51,6 +51,8 @@ export interface MembershipDependencies extends BackgroundDependencies {
   readonly onNewerSelf?: (incarnation: number, life: number) => void;
   /** The latest life of a member that this node knew of before it started. It is told to the others, and to the member. */
   readonly knownLife?: (id: NodeId) => Pick<MemberDigest, 'incarnation' | 'life'> | undefined;
+  /** @deprecated Use `knownLife`. The latest incarnation of a member that this node knew before it started; 0: none. */
+  readonly knownIncarnation?: (id: NodeId) => number;
   /** The nodes for which this node keeps hints. Sent with each message. */
   readonly keeping?: () => readonly NodeId[];
   /** A member has said for whom it keeps hints. */
@@ -64,12 +66,6 @@ export interface MembershipDependencies extends BackgroundDependencies {
   readonly options?: MembershipOptions;
 }
 
-/** Once in this many rounds a seed is also asked, so that groups of nodes that have never met find each other. */
-const SEED_EVERY_ROUNDS = 5;
-/** Once in this many rounds a suspect or dead member is also tried, so that it is found when it returns. */
-const SILENT_EVERY_ROUNDS = 3;
-/** The most names kept of those who suspect a member. Two are enough for a verdict; more only inform. */
-const SUSPECTED_BY_MAX = 8;
 const LIVES = 0xffff_ffff;
 const UNTOLD: ToldStability = { ringEpoch: 0, steps: [], stable: 0 };
 
@@ -105,14 +101,15 @@ export class Membership {
 
   /** The ring has other members. New members start as unknown, and removed ones are forgotten. */
   membersChanged(members: readonly MemberAddress[], now: Millis): void {
-    const { seeds, allowed, knownLife } = this.#deps;
+    const { seeds, allowed, knownLife, knownIncarnation } = this.#deps;
     const ids = new Set(members.map((member) => member.id));
     this.#allowed = allowed ?? ((id) => ids.has(id));
     this.#seeds = (seeds ?? [...ids]).filter((id) => id !== this.#self.id);
     for (const id of [...this.#table.keys()]) if (!this.#allowed(id)) this.#table.delete(id);
     for (const member of members) {
       if (member.id === this.#self.id || this.#table.has(member.id)) continue;
-      this.#table.set(member.id, { ...unheardMember(member, now), ...knownLife?.(member.id) });
+      const known = knownLife?.(member.id) ?? (knownIncarnation && { incarnation: knownIncarnation(member.id) });
+      this.#table.set(member.id, { ...unheardMember(member, now), ...known });
     }
     this.#evidence = this.#weighEvidence();
   }
@@ -177,8 +174,8 @@ export class Membership {
       this.#named((member) => member.state === 'alive'),
       targets,
     );
-    if (round % SEED_EVERY_ROUNDS === 0) this.#pick(this.#seeds, targets);
-    if (targets.size === 0 || round % SILENT_EVERY_ROUNDS === 0) {
+    if (round % this.#options.seedEveryRounds === 0) this.#pick(this.#seeds, targets);
+    if (targets.size === 0 || round % this.#options.silentEveryRounds === 0) {
       this.#pick(
         this.#named((member) => member.state === 'suspect' || member.state === 'dead'),
         targets,
@@ -260,7 +257,7 @@ export class Membership {
     const judgement = {
       now,
       self: this.#self.id,
-      ...patience(this.#table.size + 1, this.#options.gossipIntervalMs),
+      ...patience(this.#table.size + 1, this.#options),
       evidence: this.#evidence,
     };
     for (const member of this.#table.values()) this.#put(judge(member, judgement));
@@ -282,7 +279,7 @@ export class Membership {
     for (const member of this.#table.values()) if (member.state !== 'left') members++;
     return {
       confirmations: confirmationsNeeded(members),
-      suspectedByMax: SUSPECTED_BY_MAX,
+      suspectedByMax: this.#options.suspectedByMax,
       known: (id) => id === this.#self.id || this.#table.has(id),
     };
   }

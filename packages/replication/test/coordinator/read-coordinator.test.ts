@@ -108,6 +108,19 @@ describe('a read', () => {
     await golden(scene, 'read-hedge');
   });
 
+  test.for([
+    [{ hedgeAfterMs: 70 }, 70, 'send C: fetch'],
+    [{ standInAfterMs: 90 }, 90, 'send D: fetch'],
+  ] as const)('asks one more node at the time of %o', ([options, atMs, effect]) => {
+    const scene = new ReadScene('', 'A', options);
+    scene.start({ fallbacks: ['D'] });
+    scene.answers('A', NEW);
+    scene.at(atMs - 1);
+    expect(scene.transcript).not.toContain(effect);
+    scene.at(atMs);
+    expect(scene.transcript).toContain(effect);
+  });
+
   test('replaces at once whom it loses and who refuses', async () => {
     const scene = new ReadScene('B goes and C refuses: the next is asked at once, at last a fallback');
     scene.start({ fallbacks: ['D'] });

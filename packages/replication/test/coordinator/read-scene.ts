@@ -2,6 +2,7 @@
 import { ReadCoordinator, type ReadRequest } from '../../src/coordinator/read-coordinator.ts';
 import type { ReadEffects } from '../../src/effects.ts';
 import type { Consistency, FetchReplyMessage, Message, NodeId, ReadOutcome } from '../../src/messages.ts';
+import type { CoordinatorOptions } from '../../src/options.ts';
 import { ADDRESS, FakeReach, fetchReply, HEADER, QUORUM } from './fixtures.ts';
 import { nameOf } from './records.ts';
 
@@ -12,10 +13,10 @@ export class ReadScene implements ReadEffects {
   readonly #lines: string[];
   now = 0;
 
-  constructor(title: string, self: NodeId = 'A') {
+  constructor(title: string, self: NodeId = 'A', options: CoordinatorOptions = {}) {
     this.#lines = [`# ${title}`, ''];
     this.#self = self;
-    this.coordinator = new ReadCoordinator({ self, reach: this.reach, out: this });
+    this.coordinator = new ReadCoordinator({ self, reach: this.reach, out: this, options });
   }
 
   get transcript(): string {

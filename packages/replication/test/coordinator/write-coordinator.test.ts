@@ -123,6 +123,17 @@ describe('a write', () => {
     await golden(scene, 'write-silent-owners');
   });
 
+  test('turns to a fallback after standInAfterMs', () => {
+    const scene = new WriteScene('', 'A', { standInAfterMs: 90 });
+    scene.start({ fallbacks: ['D'] });
+    scene.merged();
+    scene.stored();
+    scene.at(89);
+    expect(scene.transcript).not.toContain('send D');
+    scene.at(90);
+    expect(scene.transcript).toContain('send D');
+  });
+
   test('counts a node once, whatever it says how often', async () => {
     const scene = new WriteScene('Repeated and foreign replies: W=3 needs three distinct nodes');
     scene.start({ consistency: { w: 3 } });
@@ -185,6 +196,15 @@ describe('a write', () => {
     scene.at(800);
     expect(scene.transcript).toContain('finish: failed (unreachable)');
     expect(scene.transcript).not.toContain('coordinate');
+  });
+
+  test('waits for contexts no longer than preReadTimeoutMs', () => {
+    const scene = new WriteScene('', 'B', { preReadTimeoutMs: 50 });
+    scene.start({ preRead: true });
+    scene.at(49);
+    expect(scene.transcript).not.toContain('finish');
+    scene.at(50);
+    expect(scene.transcript).toContain('finish');
   });
 
   const stoodStill = 'is not made when it stood still while it was read: its client may have written again';

@@ -1,5 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import { confirmationsNeeded, judge, type Judgement, patience } from '../../src/membership/failure-detector.ts';
+import { resolveMembershipOptions } from '../../src/membership/options.ts';
 import { type MemberView, unheardMember } from '../../src/membership/member.ts';
 
 const evidence = { confirmations: 2, suspectedByMax: 8, known: () => true };
@@ -43,11 +44,21 @@ describe('failure detector', () => {
   });
 
   test('larger clusters are judged more patiently', () => {
-    expect([3, 10, 100].map((members) => patience(members, 1000).suspectAfterMs)).toEqual([5000, 5000, 10_000]);
+    expect(
+      [3, 10, 100].map(
+        (members) => patience(members, resolveMembershipOptions({ gossipIntervalMs: 1000 })).suspectAfterMs,
+      ),
+    ).toEqual([5000, 5000, 10_000]);
   });
 
   test('with rare gossip a member is waited for as many rounds, with frequent gossip no shorter', () => {
-    expect(patience(3, 5000)).toEqual({ suspectAfterMs: 25_000, deadAfterMs: 75_000 });
-    expect(patience(3, 50)).toEqual({ suspectAfterMs: 5000, deadAfterMs: 15_000 });
+    expect(patience(3, resolveMembershipOptions({ gossipIntervalMs: 5000 }))).toEqual({
+      suspectAfterMs: 25_000,
+      deadAfterMs: 75_000,
+    });
+    expect(patience(3, resolveMembershipOptions({ gossipIntervalMs: 50 }))).toEqual({
+      suspectAfterMs: 5000,
+      deadAfterMs: 15_000,
+    });
   });
 });

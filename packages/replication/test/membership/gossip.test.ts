@@ -80,6 +80,47 @@ function gossip(...members: MemberDigest[]): Message & { kind: 'gossip' } {
   return { kind: 'gossip', stream: 9, members, keeping: [], keyspaces: '', ringEpoch: 1, steps: [], stable: 0 };
 }
 
+describe('options', () => {
+  test('suspectAfterMs and deadAfterMs are the times of the verdicts', () => {
+    const options = { gossipIntervalMs: 100, suspectAfterMs: 500, deadAfterMs: 900 };
+    const { membership } = alone(['a', 'b'], { options });
+    membership.receive('b', gossip(digest('b')), 0);
+    const since: Record<string, number> = {};
+    for (let now = 0; now < 2000; now += 100) {
+      membership.tick(now);
+      since[membership.member('b')?.state ?? ''] ??= now;
+    }
+    expect(since).toEqual({ alive: 0, suspect: expect.closeTo(550, -2.1), dead: expect.closeTo(950, -2.1) });
+  });
+
+  /** In how many of the rounds 0 to 12 `c` is asked, which never answers, while `b` does. */
+  function roundsWithC(over: Partial<MembershipDependencies>): number {
+    const { membership, sent } = alone(['a', 'b', 'c'], over);
+    membership.receive('b', gossip(digest('c', { state: 'dead' })), 0);
+    sent.length = 0;
+    for (let round = 1; round <= 12; round++) {
+      membership.receive('b', gossip(digest('b', { heartbeat: round })), round * 1000);
+      membership.tick(round * 1000);
+    }
+    return sent.filter(({ to }) => to === 'c').length;
+  }
+
+  test('seedEveryRounds and silentEveryRounds say how often seeds and dead members are asked', () => {
+    expect(roundsWithC({ seeds: ['c'], options: { seedEveryRounds: 2, silentEveryRounds: 100 } })).toBe(7);
+    expect(roundsWithC({ seeds: ['b'], options: { silentEveryRounds: 6 } })).toBe(3);
+  });
+
+  test('suspectedByMax limits the names that are kept', () => {
+    const { membership } = alone([...'abcdef'], { options: { suspectedByMax: 2 } });
+    membership.receive('b', gossip(digest('f', { state: 'suspect', suspectedBy: [...'bcde'] })), 0);
+    expect(membership.member('f')?.suspectedBy).toEqual(['b', 'c']);
+  });
+
+  test('the deprecated knownIncarnation gives members their incarnation', () => {
+    expect(alone(['a', 'b'], { knownIncarnation: () => 7 }).membership.member('b')?.incarnation).toBe(7);
+  });
+});
+
 describe('hints kept', () => {
   test('are told with each message: the names of those for whom', () => {
     const { membership, sent } = alone(['a', 'b', 'c'], { keeping: () => ['c'] });

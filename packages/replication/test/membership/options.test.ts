@@ -7,4 +7,6 @@ test('defaults fill what is not given', () => {
 
 test('senseless values are refused', () => {
   expect(() => resolveMembershipOptions({ gossipIntervalMs: 0 })).toThrow(RangeError);
+  expect(() => resolveMembershipOptions({ deadAfterMs: 10 })).toThrow('deadAfterMs (10) is below');
+  expect(() => resolveMembershipOptions({ suspectedByMax: 1 })).toThrow(RangeError);
 });

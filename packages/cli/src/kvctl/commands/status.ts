@@ -18,8 +18,9 @@ export async function runStatus(context: CommandContext): Promise<number> {
   const found = findProblems(view);
   const problems = found.map(({ problem }) => problem);
   const advice = found.map((problem) => problem.advice);
-  const told = [...lines(view, found), ...changeLines(change)];
-  print(context, { ok: found.length === 0, problems, advice, members, cluster, info, change }, told);
+  const notes = changeLines(change);
+  const told = [...lines(view, found), ...notes];
+  print(context, { ok: found.length === 0, problems, advice, notes, members, cluster, info, change }, told);
   return found.length === 0 ? EXIT_CODES.ok : EXIT_CODES.failed;
 }
 
