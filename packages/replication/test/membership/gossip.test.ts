@@ -93,12 +93,11 @@ describe('options', () => {
     expect(since).toEqual({ alive: 0, suspect: expect.closeTo(550, -2.1), dead: expect.closeTo(950, -2.1) });
   });
 
-  /** In how many of the rounds 0 to 12 `c` is asked, which never answers, while `b` does. */
+  /** How often `c` is asked in 12 rounds, once it has been silent for 20. */
   function roundsWithC(over: Partial<MembershipDependencies>): number {
     const { membership, sent } = alone(['a', 'b', 'c'], over);
-    membership.receive('b', gossip(digest('c', { state: 'dead' })), 0);
-    sent.length = 0;
-    for (let round = 1; round <= 12; round++) {
+    for (let round = 1; round <= 32; round++) {
+      if (round === 21) sent.length = 0;
       membership.receive('b', gossip(digest('b', { heartbeat: round })), round * 1000);
       membership.tick(round * 1000);
     }
@@ -106,8 +105,8 @@ describe('options', () => {
   }
 
   test('seedEveryRounds and silentEveryRounds say how often seeds and dead members are asked', () => {
-    expect(roundsWithC({ seeds: ['c'], options: { seedEveryRounds: 2, silentEveryRounds: 100 } })).toBe(7);
-    expect(roundsWithC({ seeds: ['b'], options: { silentEveryRounds: 6 } })).toBe(3);
+    expect(roundsWithC({ seeds: ['c'], options: { seedEveryRounds: 2, silentEveryRounds: 100 } })).toBe(6);
+    expect(roundsWithC({ seeds: ['b'], options: { silentEveryRounds: 6 } })).toBe(2);
   });
 
   test('suspectedByMax limits the names that are kept', () => {
