@@ -1,0 +1,134 @@
+/**
+ * What the fixture clusters hold: the commands that wrote it, and the replies that reads must give. Arguments are
+ * separated by spaces. Changing a write means making the fixtures again.
+ */
+
+export type Read = readonly [command: string, reply: unknown];
+
+export interface Contents {
+  /** Sent while all members are up. */
+  readonly writes: readonly string[];
+  /** Sent while the member AWAY is down, so they reach it as hints. */
+  readonly laterWrites: readonly string[];
+  /** The order of the elements of a reply that is an `AnyOrder` does not count. */
+  readonly reads: readonly Read[];
+  /** The keys of database 0. */
+  readonly keys: readonly string[];
+}
+
+export class AnyOrder extends Set<string> {}
+
+/** A fixture's cluster.json. */
+export interface FixtureCluster {
+  readonly release: string;
+  readonly dataFormat: number;
+  readonly writtenAtMs: number;
+  readonly ringEpoch: number;
+  readonly initialMembers: string;
+  readonly nodes: readonly { readonly id: string; readonly port: number; readonly peerPort: number }[];
+}
+
+export const AWAY = 'c';
+/** The first moment of the year 2100. */
+const DEADLINE_MS = 4_102_444_800_000;
+/** It does not fit into one block of a table. */
+const LARGE = Array.from({ length: 2000 }, (_, i) => i.toString(36)).join('-');
+const UNICODE = 'ключ:鍵';
+
+const numbered = <T>(count: number, make: (i: number) => T): T[] => Array.from({ length: count }, (_, i) => make(i));
+
+const STRINGS: Contents = {
+  writes: [
+    ...numbered(30, (i) => `SET string:${i} value-${i}`),
+    ...[`SET large ${LARGE}`, `SET ${UNICODE} значение`, 'SET empty ', 'SET appended ab', 'APPEND appended cd'],
+    ...['SET overwritten old', 'SET deleted old', 'DEL deleted', 'SET revived old', 'DEL revived', 'SET revived new'],
+    ...numbered(6, (i) => `SET deleted-later:${i} old`),
+    ...['INCRBY counter 40', 'INCR counter', 'DECRBY counter 2', 'SET based 100', 'INCRBY based 11'],
+    ...['INCRBYFLOAT float 1.25', 'INCRBYFLOAT float 2', 'INCRBY reset 9', 'DEL reset', 'INCR reset'],
+    ...[`SET expires v PXAT ${DEADLINE_MS}`, 'SET expired v EX 3600', 'SET persisted v EX 3600', 'PERSIST persisted'],
+    ...['KVD.PUT siblings one', 'KVD.PUT siblings two'],
+    ...['KVD.KEYSPACE SET PREFIX lww: RULE lww', 'KVD.KEYSPACE SET PREFIX two: N 2 R 1 W 2'],
+    ...['KVD.PUT lww:key first', 'KVD.PUT lww:key last', 'SET two:key v'],
+    ...['SELECT 1', 'SET string:0 in-database-1', 'SELECT 2', 'SET flushed v', 'FLUSHDB', 'SET kept v', 'SELECT 0'],
+  ],
+  laterWrites: [
+    ...numbered(10, (i) => `SET hinted:${i} value-${i}`),
+    ...numbered(6, (i) => `DEL deleted-later:${i}`),
+    ...['SET overwritten new', 'INCRBY counter 3', 'KVD.PUT siblings three'],
+  ],
+  reads: [
+    ...numbered<Read>(30, (i) => [`GET string:${i}`, `value-${i}`]),
+    ...numbered<Read>(10, (i) => [`GET hinted:${i}`, `value-${i}`]),
+    ...numbered<Read>(6, (i) => [`GET deleted-later:${i}`, null]),
+    ['GET large', LARGE],
+    [`GET ${UNICODE}`, 'значение'],
+    ['GET empty', ''],
+    ['GET appended', 'abcd'],
+    ['GET overwritten', 'new'],
+    ['GET deleted', null],
+    ['GET revived', 'new'],
+    ['GET counter', '42'],
+    ['GET based', '111'],
+    ['GET float', '3.25'],
+    ['GET reset', '1'],
+    ['GET expires', 'v'],
+    ['PEXPIRETIME expires', DEADLINE_MS],
+    ['GET expired', null],
+    ['TTL persisted', -1],
+    ['KVD.GET siblings', new AnyOrder(['one', 'two', 'three'])],
+    ['KVD.GET lww:key', new AnyOrder(['last'])],
+    ['GET two:key', 'v'],
+    ['SELECT 1', 'OK'],
+    ['GET string:0', 'in-database-1'],
+    ['SELECT 2', 'OK'],
+    ['GET flushed', null],
+    ['GET kept', 'v'],
+    ['SELECT 0', 'OK'],
+  ],
+  keys: [
+    ...numbered(30, (i) => `string:${i}`),
+    ...numbered(10, (i) => `hinted:${i}`),
+    ...['large', UNICODE, 'empty', 'appended', 'overwritten', 'revived', 'counter', 'based', 'float', 'reset'],
+    ...['expires', 'persisted', 'siblings', 'lww:key', 'two:key'],
+  ],
+};
+
+const COLLECTIONS: Contents = {
+  writes: [
+    ...['HSET hash a 1 b 2 gone 3 timed 4 expired 5', 'HDEL hash gone', 'HINCRBY hash a 10'],
+    ...[`HPEXPIREAT hash ${DEADLINE_MS} FIELDS 1 timed`, 'HEXPIRE hash 3600 FIELDS 1 expired'],
+    ...['SADD set a b gone removed-later', 'SREM set gone'],
+    ...['ZADD zset 1 a 2.5 b 3 gone', 'ZREM zset gone', 'ZINCRBY zset 10 a'],
+    ...['RPUSH list b c gone', 'LPUSH list a', 'RPOP list'],
+    ...['GEOADD geo 13.361389 38.115556 Palermo', 'SETBIT bits 9 1', 'PFADD hll a b c'],
+    ...['SADD recreated old', 'DEL recreated', 'SADD recreated new', 'HSET deleted-hash a 1'],
+    ...['RPUSH expired-list a', 'EXPIRE expired-list 3600'],
+  ],
+  laterWrites: ['HSET hash c 3', 'SREM set removed-later', 'ZADD zset 0 c', 'RPUSH list d', 'DEL deleted-hash'],
+  reads: [
+    ['HGETALL hash', ['a', '11', 'b', '2', 'c', '3', 'timed', '4']],
+    ['HPEXPIRETIME hash FIELDS 1 timed', [DEADLINE_MS]],
+    ['SMEMBERS set', new AnyOrder(['a', 'b'])],
+    ['SCARD set', 2],
+    ['ZRANGE zset 0 -1 WITHSCORES', ['c', '0', 'b', '2.5', 'a', '11']],
+    ['LRANGE list 0 -1', ['a', 'b', 'c', 'd']],
+    ['GEOHASH geo Palermo', ['sqc8b49rny0']],
+    ['BITPOS bits 1', 9],
+    ['PFCOUNT hll', 3],
+    ['SMEMBERS recreated', new AnyOrder(['new'])],
+    ['EXISTS deleted-hash', 0],
+    ['EXISTS expired-list', 0],
+  ],
+  keys: ['hash', 'set', 'zset', 'list', 'geo', 'bits', 'hll', 'recreated'],
+};
+
+/** Data format 1 has no collections. */
+export function contentsOf(dataFormat: number): Contents {
+  const parts = dataFormat === 1 ? [STRINGS] : [STRINGS, COLLECTIONS];
+  return {
+    writes: parts.flatMap(({ writes }) => writes),
+    laterWrites: parts.flatMap(({ laterWrites }) => laterWrites),
+    reads: parts.flatMap(({ reads }) => reads),
+    keys: parts.flatMap(({ keys }) => keys),
+  };
+}
