@@ -46,14 +46,16 @@ function complain(problem: string): number {
 }
 
 function keep(result: BenchmarkResult, options: BenchmarkOptions): void {
-  const json = `${JSON.stringify(result, undefined, 2)}\n`;
-  if (options.jsonFile !== undefined) writeFileSync(options.jsonFile, json);
+  const { jsonFile, ...kept } = options;
+  const write = (file: string, data: unknown) => writeFileSync(file, `${JSON.stringify(data, undefined, 2)}\n`);
+  if (jsonFile !== undefined) write(jsonFile, result);
   if (!isComplete(options)) return;
   mkdirSync(resultsDirectory, { recursive: true });
-  const base = join(resultsDirectory, `${result.machine.date}-${result.machine.commit}`);
-  writeFileSync(`${base}.json`, json);
-  writeFileSync(`${base}.md`, toMarkdown(result));
-  progress(`kept in ${relative(rootDirectory, base)}.json and .md`);
+  for (const section of result.sections) {
+    const file = join(resultsDirectory, `${section.title.toLowerCase()}.json`);
+    write(file, { machine: result.machine, options: kept, sections: [section] });
+    progress(`kept in ${relative(rootDirectory, file)}`);
+  }
 }
 
 /** stdout is for the result. */

@@ -25,14 +25,14 @@ export interface BenchmarkOptions {
 export const HELP = `npm run bench -- [flags]
   --runs N        fresh processes per workload and subject (default 3)
   --entries N     entries of the engine's workloads (default 200000)
-  --full          1000000 entries, as docs quote them
+  --full          1000000 entries
   --requests N    requests per redis-benchmark run (default 50000; four times that when pipelined)
   --only NAME     one section: ${SECTIONS.join(', ')}
   --workload TEXT only workloads with this in their name
   --subject TEXT  only subjects with this in their name
   --json FILE     also write the result there
   --cpu-prof      write CPU profiles of kvd to benchmarks/.profiles (slower; never quote such a run)
-A run of everything is kept in benchmarks/results; docs/performance.md says how to read it.`;
+A run of everything overwrites the files in benchmarks/results; see docs/performance.md.`;
 
 /** Answers the options, or `undefined` when help was asked for. Throws with a line for people. */
 export function parseOptions(args: readonly string[]): BenchmarkOptions | undefined {

@@ -26,7 +26,7 @@ async function main(names: readonly string[]): Promise<number> {
   }
   const text = toMarkdown(machineLine(machine), results);
   console.log(text);
-  if (names.length === 0) keep(`${machine.date}-${machine.commit}-shows`, { machine, results }, text);
+  if (names.length === 0) keep({ machine, results });
   return results.every(({ isMet }) => isMet) ? 0 : 1;
 }
 
@@ -47,12 +47,11 @@ function toMarkdown(machine: string, results: readonly ShowResult[]): string {
 }
 
 /** Only a run of all of them is kept. */
-function keep(name: string, result: unknown, text: string): void {
+function keep(result: unknown): void {
   mkdirSync(resultsDirectory, { recursive: true });
-  const base = join(resultsDirectory, name);
-  writeFileSync(`${base}.json`, `${JSON.stringify(result, undefined, 2)}\n`);
-  writeFileSync(`${base}.md`, text);
-  console.error(`[show] kept in ${relative(rootDirectory, base)}.json and .md`);
+  const file = join(resultsDirectory, 'shows.json');
+  writeFileSync(file, `${JSON.stringify(result, undefined, 2)}\n`);
+  console.error(`[show] kept in ${relative(rootDirectory, file)}`);
 }
 
 process.exit(await main(process.argv.slice(2)));
