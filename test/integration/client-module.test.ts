@@ -35,7 +35,7 @@ async function strictWritesSucceed(): Promise<void> {
 
 test('the recipes of the README run one after the other', async () => {
   const text = readFileSync(join(rootDirectory, 'packages/client/README.md'), 'utf8');
-  const recipes = [...text.matchAll(/```ts recipe\n([\s\S]*?)```/g)].map(([, code]) => code ?? '');
+  const recipes = [...text.matchAll(/```js recipe\n([\s\S]*?)```/g)].map(([, code]) => code ?? '');
   expect(recipes.length).toBeGreaterThan(7);
   const client = createClient({ url: `redis://127.0.0.1:${cluster.port}`, modules: { kvd: kvdModule } });
   await client.connect();

@@ -16,38 +16,32 @@ export interface Difference {
 const missing = (why: string): Reason => ({ kind: 'missing', why });
 const different = (why: string): Reason => ({ kind: 'different', why });
 
-const BLOCKING = missing(
-  'Commands that wait for a write of another client: `BLPOP`, `BLMOVE`, `BZPOPMIN` and their like.',
-);
+const BLOCKING = missing('Blocking commands such as `BLPOP`.');
 const STREAMS = missing('Streams.');
 const SCRIPTS = missing('Scripts.');
-const REPLICA = missing('What a primary sends its replicas, and what those may do: every node of kvd takes writes.');
-const MEMORY_LIMIT = missing(
-  'A limit of memory beyond which keys are dropped or writes refused, and the access times for it.',
-);
-const DATABASES = missing('Keys that change their database: `MOVE`, `SWAPDB`, `COPY` with `DB`.');
-const DEBUG = missing('`DEBUG`, `PFDEBUG`, and settings of how a value lies in the memory of Redis.');
-const FILES = missing('Files of Redis, and commands about them: `SAVE`, `BGSAVE`, `BGREWRITEAOF`.');
-const MESSAGES = missing('Messages between clients: `SUBSCRIBE` and its like.');
+const REPLICA = missing('Redis replication.');
+const MEMORY_LIMIT = missing('`maxmemory`, eviction and access times.');
+const DATABASES = missing('Moving keys between databases: `MOVE`, `SWAPDB`, `COPY` with `DB`.');
+const DEBUG = missing('`DEBUG`, `PFDEBUG`, and encoding settings.');
+const FILES = missing('RDB and AOF files: `SAVE`, `BGSAVE`, `BGREWRITEAOF`.');
+const MESSAGES = missing('Pub/sub.');
 const MONITOR = missing('`MONITOR`.');
 const TRACKING = missing('`CLIENT TRACKING`.');
-const USERS = missing('Users beside the default one.');
-const MIGRATE = missing('Keys that move to another server by `MIGRATE`.');
-const SETTINGS = missing('Settings that kvd does not have, or that only `kvd start` takes.');
-const FIGURES = missing('Figures of `INFO` that kvd does not measure.');
-const SLOTS = different('A command takes keys of one slot, as on Redis Cluster; the test names others.');
-const HASH_ORDER = different('The fields of a hash are told in the order of their names.');
-const SCORES = different('A score is told as the shortest text that is the same number, not with 17 digits.');
+const USERS = missing('ACL users.');
+const MIGRATE = missing('`MIGRATE`.');
+const SETTINGS = missing('Settings that kvd lacks, or reads only at startup.');
+const FIGURES = missing('`INFO` fields that kvd does not measure.');
+const SLOTS = different('The keys must be in one slot, as on Redis Cluster.');
+const HASH_ORDER = different('Hash fields are returned in name order.');
+const SCORES = different('Scores are printed in their shortest form.');
 const REFCOUNT = different('No value is shared between keys: `OBJECT REFCOUNT` is 1.');
-const FAR_TIMES = different('Times beyond the year 287396 are refused.');
-const PLACES_ORDER = different('Without `ASC` or `DESC`, places are told in the order of their geohashes.');
-const SKETCH = different('A HyperLogLog always has its full 12 KB, and keeps no count.');
-const NAMES = different(
-  'Members with different scores are asked for by their names: Redis leaves open what comes of it.',
-);
+const FAR_TIMES = different('Times beyond the year 287396 are rejected.');
+const PLACES_ORDER = different('Unsorted geo results come in geohash order.');
+const SKETCH = different('HyperLogLogs are always dense and cache no count.');
+const NAMES = different('Lexical ranges over different scores, which Redis leaves unspecified.');
 const KEY_FLAGS = different('`COMMAND GETKEYSANDFLAGS` gives all keys of a command the same flags.');
 const CLIENT_FIELDS = different('`CLIENT LIST` and `CLIENT INFO` have the fields of Redis 7.4.');
-const REFUSED_ANYWAY = different('What kvd does not have is refused by that reason, in a transaction too.');
+const REFUSED_ANYWAY = different('Unsupported commands fail with another error inside `MULTI`.');
 
 export const UNITS: readonly string[] = [
   'unit/type/string',

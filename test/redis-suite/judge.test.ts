@@ -26,9 +26,9 @@ test('a test may fail for a reason that is known, and each reason must be needed
   ]);
 });
 
-test('the page has a row for each unit, and each test under its reason', () => {
+test('the page has a row for each unit, and each reason with its units', () => {
   const explained = [{ name: 'ZSCORE', reason }];
   const page = pageOf('7.0.15', [{ unit: 'unit/type/zset', passed: 2, explained, surprises: [] }]);
   expect(page).toContain('\n| type/zset | 2 | 1 | 0 |\n| **all** | 2 | 1 | 0 |\n');
-  expect(page).toContain('**Scores are short.**\n\n- type/zset: `ZSCORE`\n');
+  expect(page).toContain('\n- Scores are short. (type/zset)\n');
 });

@@ -13,10 +13,7 @@ export interface Judged {
 
 /** In the words of the suite: why it leaves tests out itself. */
 const LEFT_OUT: readonly (readonly [pattern: RegExp, reason: Reason])[] = [
-  [
-    /external server/,
-    { kind: 'missing', why: 'The test starts servers itself: with settings, files or replicas of their own.' },
-  ],
+  [/external server/, { kind: 'missing', why: 'The test starts its own Redis servers.' }],
   [/large memory/, { kind: 'missing', why: 'The test writes values of gigabytes.' }],
 ];
 

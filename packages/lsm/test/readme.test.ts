@@ -6,12 +6,12 @@ import { expect, it, vi } from 'vitest';
 
 it('the example of the README runs as it stands', async () => {
   const readme = readFileSync(new URL('../README.md', import.meta.url), 'utf8');
-  const example = /```ts\n([\s\S]*?)```/.exec(readme)?.[1] ?? '';
+  const example = /```js\n([\s\S]*?)```/.exec(readme)?.[1] ?? '';
   const directory = mkdtempSync(join(tmpdir(), 'kvd-readme-'));
   const printed: string[] = [];
   const log = vi.spyOn(console, 'log').mockImplementation((line: string) => void printed.push(line));
   try {
-    const file = join(directory, 'example.ts');
+    const file = join(directory, 'example.mjs');
     const index = new URL('../src/index.ts', import.meta.url).href;
     writeFileSync(
       file,

@@ -24,14 +24,13 @@ describe('a recipe of the README', () => {
       .mockImplementation((...parts) => void printed.push(parts.map(String).join(' ')));
     try {
       for (const [file, text] of blocks('file')) writeFileSync(join(directory, file), text);
-      writeFileSync(join(directory, 'package.json'), '{"type":"module"}');
       mkdirSync(join(directory, 'data'));
-      const path = join(directory, `${name}.ts`);
+      const path = join(directory, `recipe-${name}.mjs`);
       const inDirectory = (_: string, folder: string) => JSON.stringify(join(directory, 'data', folder));
       // Data goes to a folder of its own; modules beside the recipe stay.
       const runnable = code
         .replace("'@kvd/lsm'", JSON.stringify(index))
-        .replace(/'\.\/((?!\w+\.js')[^']+)'/g, inDirectory);
+        .replace(/'\.\/((?!\w+\.mjs')[^']+)'/g, inDirectory);
       writeFileSync(path, runnable);
       await import(/* @vite-ignore */ pathToFileURL(path).href);
     } finally {

@@ -22,12 +22,12 @@ function isFree(port: number): Promise<boolean> {
 
 test('the example of the README runs as it stands', async () => {
   const readme = readFileSync(new URL('../README.md', import.meta.url), 'utf8');
-  const example = /```ts\n([\s\S]*?)```/.exec(readme)?.[1] ?? '';
+  const example = /```js\n([\s\S]*?)```/.exec(readme)?.[1] ?? '';
   const directory = mkdtempSync(join(tmpdir(), 'kvd-readme-'));
   const port = await freePort();
   const log = vi.spyOn(console, 'log').mockImplementation(() => {});
   try {
-    const file = join(directory, 'example.ts');
+    const file = join(directory, 'example.mjs');
     const index = new URL('../src/index.ts', import.meta.url).href;
     const text = example.replace("'@kvd/node'", JSON.stringify(index)).replaceAll('7379', String(port));
     writeFileSync(file, text.replace("'./data/node-1'", JSON.stringify(join(directory, 'data'))));

@@ -1,25 +1,22 @@
-import { expect, it } from 'vitest';
-import { JumpHash, RendezvousHash, SlotRing, TokenRing } from '../src/consistent-hashing/index.ts';
-import { parseInitialMembers, planRing, preferenceList, Ring, slotOf } from '../src/index.ts';
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { pathToFileURL } from 'node:url';
+import { expect, it, vi } from 'vitest';
 
-it('the examples of README.md run', () => {
-  const members = parseInitialMembers('a=10.0.0.1:7379,b=10.0.0.2:7379,c=10.0.0.3:7379,d=10.0.0.4:7379');
-  const ring = Ring.initial(members, { replicas: 3 });
-  const slot = slotOf(Buffer.from('{user1000}.following'));
-  const { owners, fallbacks } = preferenceList(ring, slot, 3);
-  expect([slot, owners.length, fallbacks.length]).toEqual([3443, 3, 1]);
-  expect(Ring.decode(ring.encode()).hash).toBe(ring.hash);
-  const newcomer = { id: 'e', number: 5, host: '10.0.0.5', port: 7379, peerPort: 17379, weight: 1 };
-  expect(planRing(ring, { members: [...members, newcomer] })).toMatchObject({ epoch: 2 });
-});
-
-it('the example of other methods runs', () => {
-  const members = parseInitialMembers('a=10.0.0.1:7379,b=10.0.0.2:7379,c=10.0.0.3:7379,d=10.0.0.4:7379');
-  const ring = Ring.initial(members, { replicas: 3 });
-  const methods = [new SlotRing(ring), new RendezvousHash(members), new JumpHash(members), new TokenRing(members)];
-  const key = Buffer.from('greeting');
-  for (const method of methods) {
-    expect(method.owners(key)).toHaveLength(3);
-    expect([...method.withMembers(members.slice(1)).owners(key)].sort()).toEqual(['b', 'c', 'd']);
+it('the examples of the README run as they stand, one after the other', async () => {
+  const readme = readFileSync(new URL('../README.md', import.meta.url), 'utf8');
+  const examples = [...readme.matchAll(/```js\n([\s\S]*?)```/g)].map(([, code]) => code).join('\n');
+  const sources = new URL('../src', import.meta.url).href;
+  const directory = mkdtempSync(join(tmpdir(), 'kvd-readme-'));
+  const log = vi.spyOn(console, 'log').mockImplementation(() => {});
+  try {
+    const file = join(directory, 'example.mjs');
+    writeFileSync(file, examples.replace(/'@kvd\/ring([^']*)'/g, `'${sources}$1/index.ts'`));
+    await import(/* @vite-ignore */ pathToFileURL(file).href);
+    expect(log.mock.calls).toEqual([[3443, 3, 1], [true], [2], ...Array(4).fill([3, 'b,c,d'])]);
+  } finally {
+    log.mockRestore();
+    rmSync(directory, { recursive: true, force: true });
   }
 });

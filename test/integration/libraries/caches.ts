@@ -60,7 +60,7 @@ export const caches: readonly Example[] = [
     does: 'the same: `setMany`, `deleteMany`',
     failsWith: 'CROSSSLOT',
     worksPerSlot: true,
-    note: 'it sends them as one transaction. **Nothing is thrown**: the answer is `false` for each key, and Keyv emits `error`. Give `rootNodes`, as in the next row',
+    note: '**Nothing is thrown**: each key returns `false`, and Keyv emits `error`. Pass `rootNodes`, as in the next row',
     run({ port }) {
       const keyv = new Keyv(new KeyvRedis(`redis://127.0.0.1:${port}`));
       return withoutErrors(keyv, () => manyAtOnce(keyv));
@@ -69,7 +69,7 @@ export const caches: readonly Example[] = [
   {
     library: '@keyv/redis',
     does: '`createKeyv({ rootNodes: [{ url }] })`: `setMany`, `getMany`, `deleteMany`',
-    note: '`iterator` gives each key once for every node',
+    note: '`iterator` returns each key once per node',
     run({ port }) {
       const keyv = createKeyv({ rootNodes: [{ url: `redis://127.0.0.1:${port}` }] });
       return withoutErrors(keyv, async () => {
@@ -84,7 +84,7 @@ export const caches: readonly Example[] = [
     library: 'redis',
     does: '`createClient` with `clientSideCache`',
     failsWith: 'CLIENT TRACKING ON is not available',
-    note: 'the client emits this as `error`, and goes on trying: **`connect()` never ends**. Leave the option out',
+    note: 'The client emits `error` and keeps retrying, so **`connect()` never resolves**. Omit the option',
     async run({ port }) {
       const clientSideCache = { ttl: 0, maxEntries: 0, evictPolicy: 'LRU' } as const;
       const client = createClient({ url: `redis://127.0.0.1:${port}`, RESP: 3, clientSideCache });

@@ -26,7 +26,7 @@ export interface Example {
 /** Of Debian's python3-redis. */
 export const REDIS_PY_VERSION = '4.3.4';
 const KNOWN_AS: Readonly<Record<string, string>> = { redis: 'node-redis' };
-const HEADER = '| library | what is run | outcome | to know |';
+const HEADER = '| library | what is run | outcome | notes |';
 
 const dependenciesOf = (manifest: string): Readonly<Record<string, string>> =>
   JSON.parse(readFileSync(new URL(manifest, import.meta.url), 'utf8')).devDependencies;

@@ -34,7 +34,7 @@ export const patterns: readonly Example[] = [
     library: 'ioredis',
     does: 'a job list: `LPUSH jobs`, `LMOVE jobs jobs:processing`',
     failsWith: 'CROSSSLOT',
-    note: 'both lists must be in one slot: give them a hash tag, as in the next row',
+    note: 'Give both lists a hash tag, as in the next row',
     run: ({ port }) =>
       withRedis(port, async (redis) => {
         await redis.lpush('jobs', 'job 1');
@@ -43,8 +43,8 @@ export const patterns: readonly Example[] = [
   },
   {
     library: 'ioredis',
-    does: 'the same with `{jobs}:waiting`, `{jobs}:worker:1`, and `LREM` when a job is done. A worker is killed with a job in hand; another one takes it over, and no job is lost',
-    note: '`BLMOVE` is not available: ask again after a while',
+    does: 'the same with `{jobs}:waiting`, `{jobs}:worker:1`, and `LREM` when a job is done. Another worker takes over the job of a killed one',
+    note: '`BLMOVE` is not available, so poll instead',
     run: ({ port }) =>
       withRedis(port, async (redis) => {
         const jobs = Array.from({ length: 40 }, (_, i) => `job ${i}`);

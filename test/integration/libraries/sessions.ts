@@ -66,7 +66,7 @@ export const sessions: readonly Example[] = [
   {
     library: 'connect-redis',
     does: '`express-session` with a `RedisStore`: log in, visit an application that uses another node, log out',
-    note: 'a session outlives the node that took it',
+    note: 'A session survives the death of its node',
     async run({ port, otherPort }) {
       const [one, other] = await Promise.all([Application.start(port), Application.start(otherPort)]);
       try {

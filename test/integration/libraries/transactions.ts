@@ -21,7 +21,7 @@ export const transactions: readonly Example[] = [
     does: '`createClient`: `multi()` with `SET key`, `GET another-key`',
     failsWith: 'CROSSSLOT',
     worksPerSlot: true,
-    note: 'take keys of one slot, such as `{user:1}:name` and `{user:1}:visits`, or `execAsPipeline()`',
+    note: 'Use keys of one slot, such as `{user:1}:name` and `{user:1}:visits`, or `execAsPipeline()`',
     async run({ port }) {
       const client = await createClient({ url: urlOf(port) }).connect();
       try {
@@ -72,7 +72,7 @@ export const transactions: readonly Example[] = [
   {
     library: 'ioredis',
     does: '`Redis`: `multi()` with `SET foo`, `GET foo`, also `{ pipeline: false }`; `watch()`',
-    note: 'keys of several slots: `CROSSSLOT`; `pipeline()` takes them',
+    note: 'For keys of several slots, use `pipeline()`',
     async run({ port, otherPort }) {
       const [redis, other] = [new Redis(port), new Redis(otherPort)];
       const done = [
@@ -101,7 +101,7 @@ export const transactions: readonly Example[] = [
   {
     library: 'ioredis',
     does: '`Cluster`: `multi()` and `pipeline()` with keys of one slot',
-    note: 'the library itself refuses a `pipeline()` whose keys are of several nodes: send the commands without one',
+    note: 'The library rejects a `pipeline()` that spans nodes',
     async run({ port }) {
       const cluster = new Cluster([{ port }]);
       const commands = () => [
@@ -126,7 +126,7 @@ export const transactions: readonly Example[] = [
     does: '`Redis`: `pipeline()` with `SET a`, `SET b`, `GET a`',
     failsWith: 'CROSSSLOT',
     worksPerSlot: true,
-    note: 'it sends `MULTI` unless told not to: `pipeline(transaction=False)`. Or take keys of one slot',
+    note: 'It sends `MULTI` by default. Use `pipeline(transaction=False)`, or keys of one slot',
     run: redisPy('pipeline'),
   },
   {
@@ -138,7 +138,7 @@ export const transactions: readonly Example[] = [
   {
     library: 'redis-py',
     does: '`RedisCluster`: `pipeline()` with `SET a`, `SET b`, `GET a`',
-    note: 'it sends no `MULTI`; this version has no transactions for clusters. `scan_iter()` gives each key once for every node',
+    note: 'This version has no cluster transactions. `scan_iter()` returns each key once per node',
     run: redisPy('cluster_pipeline'),
   },
 ];

@@ -172,7 +172,7 @@ export class DamageRepair {
     const news = ranges.filter((range) => !isKnown(range));
     this.#lost = ranges;
     this.#placesFound += news.length;
-    for (const range of news) this.#log(range, 'no other node has these keys: docs/operations.md "Damaged data"');
+    for (const range of news) this.#log(range, 'no other node has these keys: docs/operations.md "Corrupted data"');
     return news.length > 0 || ranges.length !== before.length;
   }
 

@@ -1,6 +1,6 @@
 /**
  * What clients are told when something is wrong: the exact words of Redis where Redis has them, since clients match on them;
- * elsewhere what happened, and what to do instead. Prefixes are chosen so that clients do the right thing (docs/reference/protocol.md "Error replies").
+ * elsewhere what happened, and what to do instead. Prefixes are chosen so that clients do the right thing (docs/reference/errors.md "Error replies").
  */
 import { Buffer } from 'node:buffer';
 import type { MemberView, ReadOutcome, WriteOutcome } from '@kvd/replication';

@@ -28,7 +28,7 @@ export const olderCaches: readonly Example[] = [
   {
     library: 'cache-manager',
     does: '`createCache` with `@keyv/redis` 5: `set`, `get`, `ttl`, `wrap`, `mget`, `del`, `mdel`, `clear`',
-    note: 'with `@keyv/redis` 6 `wrap` calls its function each time, on Redis too',
+    note: 'With `@keyv/redis` 6, `wrap` never caches, even on Redis',
     async run({ port }) {
       const store = new KeyvRedis(`redis://127.0.0.1:${port}`);
       const cache = createCache({ stores: [new Keyv({ store })], ttl: 60_000 });
@@ -56,7 +56,7 @@ export const olderCaches: readonly Example[] = [
     does: 'the same: `mset` of several keys',
     failsWith: 'CROSSSLOT',
     worksPerSlot: true,
-    note: 'it is `setMany` of Keyv. **Nothing is thrown and nothing is stored**; only Keyv emits `error`. Give `rootNodes`, as in the next row',
+    note: '**Nothing is thrown and nothing is stored**; only Keyv emits `error`. Pass `rootNodes`, as in the next row',
     run: ({ port }) => setsManyAtOnce(new Keyv({ store: new KeyvRedis(`redis://127.0.0.1:${port}`) })),
   },
   {
