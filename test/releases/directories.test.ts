@@ -53,7 +53,7 @@ describe.each([1, 2])('a cluster with data format %i', (dataFormat) => {
     await cluster.start([AWAY]);
     await cluster.until('all hints are delivered', () => slotsWithHints() === 0);
     const delivered = stats().reduce((sum, { counters }) => sum + (counters['handoff_hints_delivered'] ?? 0), 0);
-    expect(delivered).toBeGreaterThanOrEqual(hints);
+    expect(delivered, 'hints delivered').toBeGreaterThanOrEqual(hints);
     await inSync();
     for (const id of ids) {
       const send = cluster.connect(id);
