@@ -294,7 +294,7 @@ export class Ring {
     const least = isChanging ? 1 : most;
     const ids = new Set(members.map(({ id }) => id));
     const isRow = (row: readonly string[]): boolean =>
-      row.length >= least && row.length <= most && new Set(row).size === row.length && row.every((id) => ids.has(id));
+      row.length >= least && row.length <= most && areDistinctAmong(row, ids);
     let next = 0;
     for (const { from, to, row, move } of runs) {
       if (from !== next || to < from) throw new RingError('RING_OPTIONS', `a run begins at slot ${from}, not ${next}`);
@@ -317,9 +317,19 @@ function mergeRuns(runs: readonly RingRun[]): RingRun[] {
   for (const run of runs) {
     const last = merged.at(-1);
     if (last !== undefined && isAlike(last, run)) merged[merged.length - 1] = Object.freeze({ ...last, to: run.to });
-    else merged.push(Object.freeze({ ...run, row: Object.freeze([...run.row]) }));
+    else merged.push(Object.freeze({ ...run, row: Object.isFrozen(run.row) ? run.row : Object.freeze([...run.row]) }));
   }
   return merged;
+}
+
+// This function and `isSameRow` run for every run of every ring. They use plain loops because V8 does not inline
+// `every` on frozen arrays.
+function areDistinctAmong(row: readonly string[], ids: ReadonlySet<string>): boolean {
+  for (let i = 0; i < row.length; i++) {
+    if (!ids.has(row[i] as string)) return false;
+    for (let j = 0; j < i; j++) if (row[j] === row[i]) return false;
+  }
+  return true;
 }
 
 /** Whether the slots of two runs have the same owners, and are on the same way. */
@@ -328,7 +338,10 @@ export function isAlike({ row, move }: RingRun, other: RingRun): boolean {
 }
 
 export function isSameRow(a: readonly string[], b: readonly string[]): boolean {
-  return a.length === b.length && a.every((id, i) => id === b[i]);
+  if (a === b) return true;
+  if (a.length !== b.length) return false;
+  for (let i = 0; i < a.length; i++) if (a[i] !== b[i]) return false;
+  return true;
 }
 
 function isSameMove(a: Move | undefined, b: Move | undefined): boolean {

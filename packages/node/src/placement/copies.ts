@@ -211,7 +211,7 @@ export class Copies implements Filling {
   /** Runs of slots that are others' now, and that none of them is known to have whole. A member that was given up has nothing to bring. */
   *leftRuns(): Generator<readonly [from: number, to: number]> {
     if (this.#leaving === 0 || this.#deps.placement.isOut) return;
-    for (let from = 0; from < SLOTS; from++) {
+    for (let from = this.#states.indexOf(LEFT); from >= 0; from = this.#states.indexOf(LEFT, from + 1)) {
       let to = from;
       while (to < SLOTS && this.#states[to] === LEFT && !this.#handedOver.has(to)) to++;
       if (to > from) yield [from, to - 1];

@@ -33,6 +33,13 @@ interface Peer {
   upsetMs: number;
 }
 
+/** The times of the last exchanges under an earlier ring: `width` entries per slot, in the order of `holders`. */
+interface Agreements {
+  readonly holders: readonly string[];
+  readonly agreedMs: Float64Array;
+  readonly width: number;
+}
+
 export class CurrentSlots {
   #ring: Ring;
   readonly #self: string;
@@ -69,9 +76,10 @@ export class CurrentSlots {
     if (this.#width !== width) this.#agreedMs = new Float64Array(SLOTS * this.#width).fill(-Infinity);
     const changed = this.#width === width ? runs : [{ from: 0, to: SLOTS - 1 }];
     for (const { from, to } of changed) {
-      for (let slot = from; slot <= to; slot++) {
-        const known = before.holders(slot).map((id, i) => [id, agreedMs[slot * width + i] as number] as const);
-        this.#carryOver(slot, known);
+      for (let slot = from; slot <= to; ) {
+        const last = Math.min(to, before.run(slot).to, after.run(slot).to);
+        this.#carryOver(slot, last, { holders: before.holders(slot), agreedMs, width });
+        slot = last + 1;
       }
     }
     for (const { from, to, after: run } of runs)
@@ -82,14 +90,23 @@ export class CurrentSlots {
     this.#findTroubled();
   }
 
-  #carryOver(slot: number, known: readonly (readonly [string, number])[]): void {
-    const others = known.filter(([id]) => id !== this.#self);
-    const wasOwner = others.length < known.length;
-    const ofNew = wasOwner ? Math.min(Infinity, ...others.map(([, agreedMs]) => agreedMs)) : -Infinity;
-    const byId = new Map(known);
-    this.#ring.holders(slot).forEach((id, i) => {
-      this.#agreedMs[slot * this.#width + i] = byId.get(id) ?? ofNew;
-    });
+  /** For slots that share their holders, both before and after the change. */
+  #carryOver(fromSlot: number, toSlot: number, before: Agreements): void {
+    const ownPosition = before.holders.indexOf(this.#self);
+    const positions = this.#ring.holders(fromSlot).map((id) => before.holders.indexOf(id));
+    // A copy, because the old and the new times may be in the same array.
+    const known = new Float64Array(before.holders.length);
+    for (let slot = fromSlot; slot <= toSlot; slot++) {
+      let ofNew = ownPosition < 0 ? -Infinity : Infinity;
+      for (let i = 0; i < known.length; i++) {
+        known[i] = before.agreedMs[slot * before.width + i] as number;
+        if (i !== ownPosition) ofNew = Math.min(ofNew, known[i] as number);
+      }
+      for (let i = 0; i < positions.length; i++) {
+        const position = positions[i] as number;
+        this.#agreedMs[slot * this.#width + i] = position < 0 ? ofNew : (known[position] as number);
+      }
+    }
   }
 
   /** All holders of these slots have been compared with since they began to move. */
