@@ -104,6 +104,8 @@ export class RingChanges {
   readonly #deps: RingChangesDependencies;
   readonly #decision: RingDecision;
   readonly #reports = new Map<string, Report>();
+  /** By member: when its latest report arrived. */
+  readonly #reportedAtMs = new Map<string, Millis>();
   /** The epoch of the latest ring that any member uses. */
   #latestEpoch = 0;
   /** By member: when its first report came since it can be reached. */
@@ -211,6 +213,7 @@ export class RingChanges {
   unreachable(node: string, now: Millis): void {
     this.#told.delete(node);
     this.#reports.delete(node);
+    this.#reportedAtMs.delete(node);
     this.#presentSinceMs.delete(node);
     this.#votelessSinceMs.delete(node);
     this.#decision.unreachable(node, now);
@@ -319,6 +322,7 @@ export class RingChanges {
     if (ring !== undefined) this.#adopt(ring);
     const before = this.#reports.get(from);
     this.#reports.set(from, report);
+    this.#reportedAtMs.set(from, now);
     if (!this.#presentSinceMs.has(from)) this.#presentSinceMs.set(from, now);
     if (report.epoch < this.#deps.parts.placement.ring.epoch) this.teach(from, now);
     if (before !== undefined && isDeepStrictEqual(before, report)) return;
@@ -486,12 +490,21 @@ export class RingChanges {
       .map(({ member, at: { host, port, peerPort } }) => [member.id, { host, port, peerPort }] as const);
   }
 
-  /** The directory numbers of members whose disk has changed since they last voted. */
+  /**
+   * The directory numbers of members that may not vote until a ring names their directory.
+   *
+   * A member with a new directory gets its vote by itself once it has heard all others. In a new cluster nobody may vote
+   * until the last member has started, however long that takes. So the wait for such a member begins only when a
+   * majority may vote, and only a report sent after the wait counts.
+   */
   #newDirectories(ring: Ring, now: Millis): ReadonlyMap<string, number> {
     const renamed = new Map<string, number>();
     const { self } = this.#deps.parts;
-    for (const [id, { directory, mayVote, hasForgotten }] of [...this.#reports, [self, this.#report()] as const]) {
-      if (mayVote || ring.member(id) === undefined) {
+    const reports = [...this.#reports, [self, this.#report()] as const];
+    const voters = reports.filter(([id, { mayVote }]) => mayVote && ring.member(id) !== undefined);
+    const hasMajority = voters.length * 2 > ring.members.length;
+    for (const [id, { directory, mayVote, hasForgotten }] of reports) {
+      if (mayVote || ring.member(id) === undefined || !(hasForgotten || hasMajority)) {
         this.#votelessSinceMs.delete(id);
         continue;
       }
@@ -499,7 +512,7 @@ export class RingChanges {
       this.#votelessSinceMs.set(id, sinceMs);
       // Do not wait if it is certain: the next disk may be replaced as soon as all is well, and the cluster must not
       // run out of voters.
-      if (hasForgotten || now - sinceMs >= NAMED_AFTER_MS) renamed.set(id, directory);
+      if (hasForgotten || (this.#reportedAtMs.get(id) ?? now) - sinceMs >= NAMED_AFTER_MS) renamed.set(id, directory);
     }
     return renamed;
   }
