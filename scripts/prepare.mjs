@@ -2,7 +2,7 @@
 //
 // Plain JavaScript for Node 20, without a dependency: it runs in a fresh clone. Freshness is judged by content stamps kept
 // in node_modules, with file times only as the quick way out, so that a checkout that moves times back is noticed too.
-import { spawnSync } from 'node:child_process';
+import { execFileSync, spawnSync } from 'node:child_process';
 import { createHash } from 'node:crypto';
 import { existsSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { join, relative } from 'node:path';
@@ -52,7 +52,7 @@ function manifestsDigest() {
   return hash.digest('hex');
 }
 
-function packageDirectories() {
+export function packageDirectories() {
   const parent = join(rootDirectory, 'packages');
   const names = readdirSync(parent).sort();
   return names.map((name) => join(parent, name)).filter((directory) => existsSync(join(directory, 'package.json')));
@@ -91,11 +91,19 @@ function scriptEnvironment() {
   };
 }
 
-function runNpm(args) {
-  // Under `npm start` npm says where it is, so that the same npm is used and no shell is needed.
+/** Under `npm start` npm says where it is, so that the same npm is used and no shell is needed. */
+function npmCommand(args) {
   const path = process.env.npm_execpath;
-  if (path?.endsWith('.js')) return run(process.execPath, [path, ...args]);
-  return run('npm', args);
+  return path?.endsWith('.js') ? [process.execPath, [path, ...args]] : ['npm', args];
+}
+
+export function runNpm(args) {
+  return run(...npmCommand(args));
+}
+
+/** Returns what npm printed, and throws if it fails. */
+export function readNpm(args) {
+  return execFileSync(...npmCommand(args), { cwd: rootDirectory, encoding: 'utf8', maxBuffer: 2 ** 26 });
 }
 
 export function ensureInstalled() {
