@@ -1,21 +1,24 @@
-/** The simulator finds each planted bug, by an invariant, over few seeds. */
-import { describe, expect, test } from 'vitest';
-import { COLLECTION_MUTANTS } from './collection-mutants.ts';
-import { DATACENTER_MUTANTS } from './datacenter-mutants.ts';
-import { MUTANTS } from './mutants.ts';
-import { RING_MUTANTS } from './ring-mutants.ts';
-import { runMutant, runTestMutant } from './run-mutant.ts';
+/** Every planted bug still fits the source. Whether it is found takes longer to check: npm run sim:mutants. */
+import { readFileSync } from 'node:fs';
+import { expect, test } from 'vitest';
+import { ENGINE_MUTANTS } from './engine/engine-mutants.ts';
+import { planted } from './edit.ts';
+import { PLANTED_BUGS } from './planted-bugs.ts';
 
-describe('the simulator finds a planted bug', () => {
-  test.for(MUTANTS)('$name', async (mutant) => {
-    const { caught, invariant, seed, output } = await runMutant(mutant);
-    expect(caught, output.slice(-2000)).toBe(true);
-    console.log(`${mutant.name}: ${invariant}, seed ${seed}`);
-  });
+test('there is a bug for each of B1 to B15', () => {
+  const numbers = ENGINE_MUTANTS.map(({ bug }) => bug.split(':')[0]);
+  expect(numbers).toEqual(Array.from({ length: 15 }, (_, i) => `B${i + 1}`));
 });
 
-describe('a test finds a planted bug of changing rings, between data centres, or of collections', () => {
-  test.for([...RING_MUTANTS, ...DATACENTER_MUTANTS, ...COLLECTION_MUTANTS])('$name', async (mutant) => {
-    expect(await runTestMutant(mutant)).not.toEqual([]);
-  });
+test('each bug has a name of its own', () => {
+  expect(new Set(PLANTED_BUGS.map(({ name }) => name)).size).toBe(PLANTED_BUGS.length);
+});
+
+test.each(PLANTED_BUGS)('the place for $name is in the source, once', ({ edits }) => {
+  const sources = new Map<string, string>();
+  for (const edit of edits) {
+    const before = sources.get(edit.file) ?? readFileSync(new URL(`../../${edit.file}`, import.meta.url), 'utf8');
+    sources.set(edit.file, planted(before, edit));
+    expect(sources.get(edit.file)).not.toBe(before);
+  }
 });

@@ -1,14 +1,8 @@
 /**
  * Bugs that a first implementation is likely to have, as changes to the source. The simulator must find each of them; one that it
  * does not find means that it is weaker than it claims. They are applied to copies only (run-mutant.ts).
- *
- * `find` must occur exactly once, so that a mutant never turns into a no-op unseen when the source changes.
  */
-export interface Edit {
-  readonly file: string;
-  readonly find: string;
-  readonly replace: string;
-}
+import type { Edit } from './edit.ts';
 
 export interface Mutant {
   readonly name: string;
@@ -17,7 +11,7 @@ export interface Mutant {
   readonly edits: readonly Edit[];
   /** The invariants that may find it, by their first word: a mutant that breaks anything else is a broken mutant. */
   readonly foundBy: readonly string[];
-  /** Found it last, and is tried first. What seeds draw changes with the simulator; when this one fails no more, all those of CI are. */
+  /** Finds it. After a change to the node or the simulator, `npm run sim:mutants -- --find-seed NAME` pins a new one. */
   readonly seed: number;
   /** Settings of the seeds: what is rare in the usual mix is found in few of them. */
   readonly flags?: readonly string[];

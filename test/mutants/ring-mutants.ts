@@ -1,5 +1,5 @@
 /** Bugs of changing rings and of forgotten deletes that few seeds meet. A test that says itself what happens finds each of them. */
-import type { Edit } from './mutants.ts';
+import type { Edit } from './edit.ts';
 
 export interface TestMutant {
   readonly name: string;

@@ -4,11 +4,12 @@
  */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { cpSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { dirname, join } from 'node:path';
+import { cpSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, symlinkSync } from 'node:fs';
+import { availableParallelism, tmpdir } from 'node:os';
+import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import type { Edit, Mutant } from './mutants.ts';
+import { plant } from './edit.ts';
+import type { Mutant } from './mutants.ts';
 import type { TestMutant } from './ring-mutants.ts';
 
 const ROOT = fileURLToPath(new URL('../..', import.meta.url));
@@ -23,32 +24,50 @@ export interface Verdict {
   readonly output: string;
 }
 
-/** Seeds that are tried, with the same members, when the known one does not find the bug. */
-export const CI_SEEDS = 400;
+export const SEEDS_SEARCHED = 400;
 
-/** Runs the seed that is known to find it, then all others until one fails. */
-export async function runMutant(mutant: Mutant): Promise<Verdict> {
-  const directory = mkdtempSync(join(tmpdir(), `kvd-mutant-${mutant.name}-`));
+/** Runs the pinned seed, and no other. */
+export function runMutant(mutant: Mutant): Promise<Verdict> {
+  return withBug(mutant, (directory) => run(directory, mutant, ['--seed', `${mutant.seed}`]));
+}
+
+/** A seed that finds the bug by one of its invariants; undefined if there is none. */
+export function findSeed(mutant: Mutant): Promise<number | undefined> {
+  return withBug(mutant, async (directory) => {
+    const flags = ['--workers', `${availableParallelism()}`, '--rerun', '0', '--stop-at-failure'];
+    for (let first = 1; first <= SEEDS_SEARCHED; ) {
+      const range = ['--first-seed', `${first}`, '--seeds', `${SEEDS_SEARCHED - first + 1}`];
+      const { caught, seed } = await run(directory, mutant, [...range, ...flags]);
+      if (caught || seed === undefined) return seed;
+      first = seed + 1;
+    }
+    return undefined;
+  });
+}
+
+async function withBug<T>({ name, edits }: Mutant | TestMutant, use: (directory: string) => Promise<T>): Promise<T> {
+  const directory = mkdtempSync(join(tmpdir(), `kvd-mutant-${name}-`));
   try {
     copyTree(directory);
-    for (const edit of mutant.edits) plant(directory, edit);
-    const first = await run(directory, mutant, ['--seed', `${mutant.seed}`]);
-    if (first.seed !== undefined) return first;
-    const all = ['--seeds', `${CI_SEEDS}`, '--workers', '2', '--rerun', '0', '--stop-at-failure'];
-    return await run(directory, mutant, all);
+    for (const edit of edits) plant(directory, edit);
+    return await use(directory);
   } finally {
     rmSync(directory, { recursive: true, force: true });
   }
 }
 
 /** Runs one file of tests over the tree with the bug. Answers the names of those that failed an expectation. */
-export async function runTestMutant({ name, edits, test, only }: TestMutant): Promise<readonly string[]> {
-  const directory = mkdtempSync(join(tmpdir(), `kvd-mutant-${name}-`));
-  try {
-    copyTree(directory);
-    const besides = ['vitest.config.ts', 'test/quick-buffers.ts', 'packages/node/test', 'packages/replication/test'];
+export function runTestMutant(mutant: TestMutant): Promise<readonly string[]> {
+  const { test, only } = mutant;
+  return withBug(mutant, async (directory) => {
+    const besides = [
+      'vitest.config.ts',
+      'test/quick-buffers.ts',
+      'test/size.ts',
+      'packages/node/test',
+      'packages/replication/test',
+    ];
     for (const path of besides) cpSync(join(ROOT, path), join(directory, path), { recursive: true });
-    for (const edit of edits) plant(directory, edit);
     const report = join(directory, 'report.json');
     const some = only === undefined ? [] : ['-t', only];
     const args = ['run', test, ...some, '--reporter=json', `--outputFile=${report}`];
@@ -58,9 +77,7 @@ export async function runTestMutant({ name, edits, test, only }: TestMutant): Pr
     });
     await once(child, 'close');
     return failuresOf(JSON.parse(readFileSync(report, 'utf8')) as TestReport);
-  } finally {
-    rmSync(directory, { recursive: true, force: true });
-  }
+  });
 }
 
 interface TestReport {
@@ -98,17 +115,6 @@ function linkModules(directory: string): void {
     if (name !== '@kvd' && !name.startsWith('.')) symlinkSync(join(ROOT, 'node_modules', name), join(modules, name));
   }
   for (const name of PACKAGES) symlinkSync(join(directory, 'packages', name), join(modules, '@kvd', name));
-}
-
-function plant(directory: string, { file, find, replace }: Edit): void {
-  const path = join(directory, file);
-  const source = readFileSync(path, 'utf8');
-  const parts = source.split(find);
-  if (parts.length !== 2) {
-    throw new Error(`${file}: the place for the bug occurs ${parts.length - 1} times, must once: ${find.trim()}`);
-  }
-  mkdirSync(dirname(path), { recursive: true });
-  writeFileSync(path, parts.join(replace));
 }
 
 function run(

@@ -3,7 +3,7 @@
  * the engine's fault proof; one that is not means that the proof is weaker than it claims. They are applied to copies only
  * (run-engine-mutant.ts). `find` must occur exactly once, so that none turns into a no-op unseen when the source changes.
  */
-import type { Edit } from '../mutants.ts';
+import type { Edit } from '../edit.ts';
 
 export interface EngineMutant {
   readonly name: string;

@@ -1,10 +1,10 @@
 /** Runs a campaign over a copy of the engine with one bug planted. The tree itself is never touched. */
 import { spawn } from 'node:child_process';
-import { cpSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import { cpSync, mkdtempSync, rmSync, symlinkSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import type { Edit } from '../mutants.ts';
+import { plant } from '../edit.ts';
 import type { EngineMutant } from './engine-mutants.ts';
 
 const ROOT = fileURLToPath(new URL('../../..', import.meta.url));
@@ -28,22 +28,6 @@ export async function runEngineMutant(mutant: EngineMutant): Promise<Verdict> {
   } finally {
     rmSync(directory, { recursive: true, force: true });
   }
-}
-
-/** The source with the bug in it. Throws when the place for it is not there exactly once. */
-export function planted(source: string, { file, find, replace }: Edit): string {
-  const parts = source.split(find);
-  if (parts.length === 2) return parts.join(replace);
-  throw new Error(`${file}: the place for the bug occurs ${parts.length - 1} times, must once: ${find.trim()}`);
-}
-
-export function sourceOf(edit: Edit): string {
-  return readFileSync(join(ROOT, edit.file), 'utf8');
-}
-
-function plant(directory: string, edit: Edit): void {
-  const path = join(directory, edit.file);
-  writeFileSync(path, planted(readFileSync(path, 'utf8'), edit));
 }
 
 function run(directory: string, { campaign, seeds }: EngineMutant): Promise<Verdict> {

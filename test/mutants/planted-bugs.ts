@@ -1,0 +1,62 @@
+/** All planted bugs in one form, whatever finds them: a seed of the simulator, a test, or a campaign of the engine. */
+import { COLLECTION_MUTANTS } from './collection-mutants.ts';
+import { DATACENTER_MUTANTS } from './datacenter-mutants.ts';
+import { ENGINE_MUTANTS, type EngineMutant } from './engine/engine-mutants.ts';
+import { runEngineMutant } from './engine/run-engine-mutant.ts';
+import type { Edit } from './edit.ts';
+import { MUTANTS, type Mutant } from './mutants.ts';
+import { RING_MUTANTS, type TestMutant } from './ring-mutants.ts';
+import { runMutant, runTestMutant } from './run-mutant.ts';
+
+export interface Outcome {
+  readonly isCaught: boolean;
+  /** What caught it, or what to do because nothing did. */
+  readonly text: string;
+}
+
+export interface PlantedBug {
+  readonly name: string;
+  readonly edits: readonly Edit[];
+  /** Plants the bug in a copy of the sources, and runs what should find it. */
+  check(): Promise<Outcome>;
+}
+
+export const CLUSTER_BUGS: readonly PlantedBug[] = [
+  ...MUTANTS.map(foundBySeed),
+  ...[...RING_MUTANTS, ...DATACENTER_MUTANTS, ...COLLECTION_MUTANTS].map(foundByTest),
+];
+export const ENGINE_BUGS: readonly PlantedBug[] = ENGINE_MUTANTS.map(foundByCampaign);
+export const PLANTED_BUGS: readonly PlantedBug[] = [...CLUSTER_BUGS, ...ENGINE_BUGS];
+
+export function foundBySeed(mutant: Mutant): PlantedBug {
+  const { name, edits, seed } = mutant;
+  const check = async (): Promise<Outcome> => {
+    const { caught, invariant, output } = await runMutant(mutant);
+    if (caught) return { isCaught: true, text: `${invariant}, seed ${seed}` };
+    const seen = invariant === undefined ? lastLines(output, 2) : `it broke ${invariant} instead`;
+    const advice = `Find a new seed with: npm run sim:mutants -- --find-seed ${name}`;
+    return { isCaught: false, text: `the pinned seed ${seed} is stale. ${advice}\n${seen}` };
+  };
+  return { name, edits, check };
+}
+
+function foundByTest(mutant: TestMutant): PlantedBug {
+  const check = async (): Promise<Outcome> => {
+    const [failed] = await runTestMutant(mutant);
+    return { isCaught: failed !== undefined, text: failed ?? `no expectation of ${mutant.test} fails` };
+  };
+  return { name: mutant.name, edits: mutant.edits, check };
+}
+
+function foundByCampaign(mutant: EngineMutant): PlantedBug {
+  const check = async (): Promise<Outcome> => {
+    const { caught, violation, output } = await runEngineMutant(mutant);
+    const seen = caught ? violation?.slice(0, 100) : `finds nothing\n${lastLines(output, 5)}`;
+    return { isCaught: caught, text: `test:${mutant.campaign} ${seen}` };
+  };
+  return { name: mutant.name, edits: mutant.edits, check };
+}
+
+function lastLines(text: string, count: number): string {
+  return text.trimEnd().split('\n').slice(-count).join('\n');
+}
