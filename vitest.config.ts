@@ -1,22 +1,43 @@
-import { configDefaults, defineConfig } from 'vitest/config';
+/**
+ * The tests by project. `npm test` runs all projects but `integration`, within five minutes on two cores. A new test
+ * file belongs to `npm test` unless it is in test/integration or listed in SLOW.
+ */
+import { configDefaults, defineConfig, type TestProjectInlineConfiguration } from 'vitest/config';
 import { BaseSequencer, type TestSpecification } from 'vitest/node';
 
-/** Where files take longest comes first: one that begins last and takes minutes would leave the other cores idle. */
-const LONG = ['test/mutants/', 'test/integration/', 'test/simulation/'];
+/** The tests with real processes that `npm test` runs: a cluster that loses a node, and the README's commands. */
+const SMOKE = ['test/integration/node-death.test.ts', 'test/integration/readme.test.ts'];
+/** Long scenarios outside test/integration. */
+const SLOW = [
+  'test/mutants/caught.test.ts',
+  'test/simulation/crash-at-each-message.test.ts',
+  'test/simulation/datacenters.test.ts',
+  'test/simulation/many-members.test.ts',
+  'test/simulation/ring-changes.test.ts',
+];
+/** It replaces a built-in module, which needs Vite's module runner and a process of its own. */
+const MOCKING = ['packages/lsm/test/without-snappy.test.ts'];
+/** Long files start first, so that no core is idle at the end. */
+const LONG_FIRST = ['test/integration/', 'test/simulation/', 'test/mutants/', 'test/releases/'];
 
 class LongFirst extends BaseSequencer {
   override async sort(files: TestSpecification[]): Promise<TestSpecification[]> {
     const rank = ({ moduleId }: TestSpecification): number => {
-      const place = LONG.findIndex((folder) => moduleId.includes(`/${folder}`));
-      return place === -1 ? LONG.length : place;
+      const place = LONG_FIRST.findIndex((folder) => moduleId.includes(`/${folder}`));
+      return place === -1 ? LONG_FIRST.length : place;
     };
     return (await super.sort(files)).sort((a, b) => rank(a) - rank(b));
   }
 }
 
-const PACKAGES = 'packages/*/test/**/*.test.ts';
-/** It takes a module away from all that is loaded behind it. */
-const APART = 'packages/lsm/test/without-snappy.test.ts';
+/** Node imports the sources itself. Vite's module runner would transform them and add a getter to every imported name. */
+function project(name: string, include: string[], exclude: string[], isolate: boolean): TestProjectInlineConfiguration {
+  const experimental = { viteModuleRunner: false, nodeLoader: false };
+  return {
+    extends: true,
+    test: { name, include, exclude: [...configDefaults.exclude, ...exclude], isolate, experimental },
+  };
+}
 
 export default defineConfig({
   resolve: { conditions: ['source'] },
@@ -24,16 +45,17 @@ export default defineConfig({
   test: {
     // CommonJS as Node itself imports it.
     deps: { interopDefault: false },
-    // Those of packages share their processes: to load all modules anew takes as long as most of their files.
     projects: [
-      {
-        extends: true,
-        test: { name: 'packages', include: [PACKAGES], exclude: [...configDefaults.exclude, APART], isolate: false },
-      },
-      { extends: true, test: { name: 'whole', include: ['test/**/*.test.ts', APART] } },
+      // These files share their processes: loading and optimizing the modules again takes longer than most of them.
+      project('unit', ['packages/*/test/**/*.test.ts'], MOCKING, false),
+      project('system', ['test/**/*.test.ts'], ['test/integration/**', ...SLOW], false),
+      project('smoke', SMOKE, [], true),
+      project('integration', ['test/integration/**/*.test.ts', ...SLOW], SMOKE, true),
+      { extends: true, test: { name: 'mocking', include: MOCKING } },
     ],
     setupFiles: ['test/quick-buffers.ts'],
-    execArgv: ['--conditions=source'],
+    // Most tests make short-lived garbage: a larger young generation is collected less often.
+    execArgv: ['--conditions=source', '--min-semi-space-size=32', '--max-semi-space-size=64'],
     pool: 'forks',
     // vitest would leave one core idle.
     maxWorkers: '100%',

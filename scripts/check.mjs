@@ -1,4 +1,5 @@
-// npm run check: format and lint, types, and the tidy test. Every step runs, so that one call shows all there is to repair.
+// npm run check: format and lint of all code, types of the source, and the tidy test.
+// Every step runs, so that one call shows all there is to repair.
 import { join } from 'node:path';
 import { ensureInstalled, nodeBinary, rootDirectory, run } from './prepare.mjs';
 

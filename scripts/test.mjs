@@ -1,10 +1,10 @@
-// npm test [-- files or vitest flags]: every test of every package and of test/.
+// npm test: the fast tests (vitest.config.ts). With files or vitest flags after `--`, it chooses among all tests.
 //
 // The last line is plain, for people and machines alike: `N passed, N failed`; how many were skipped stands before it. The
 // exit code is 1 when a test failed, when a file could not even be loaded, when vitest itself broke, or when no test ran.
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { join, relative } from 'node:path';
 import { ensureBuilt, ensureInstalled, nodeBinary, rootDirectory, run } from './prepare.mjs';
 
 /** Counts from vitest's JSON report; undefined when it wrote none. */
@@ -15,6 +15,10 @@ function readCounts(path) {
       (file) => file.status === 'failed' && !file.assertionResults.some(isFailed),
     );
     return {
+      slowest: report.testResults
+        .map(({ name, startTime, endTime }) => ({ name, seconds: (endTime - startTime) / 1000 }))
+        .sort((a, b) => b.seconds - a.seconds)
+        .slice(0, 10),
       passed: report.numPassedTests,
       // A file that could not be loaded holds no failed test and is a failure all the same.
       failed: report.numFailedTests + broken.length,
@@ -36,9 +40,17 @@ const reporters = ['--reporter=default', '--reporter=json', `--outputFile.json=$
 const vitest = join(rootDirectory, 'node_modules/vitest/vitest.mjs');
 // Hundreds of processes are started from the same sources: compiled once, they cost half as much.
 const env = { NODE_COMPILE_CACHE: join(directory, 'compiled') };
-const status = run(nodeBinary(), [vitest, 'run', ...reporters, ...process.argv.slice(2)], { env });
-const counts = readCounts(reportPath) ?? { passed: 0, failed: 1, skipped: 0 };
+const chosen = process.argv.length > 2 ? process.argv.slice(2) : ['--project=!integration'];
+const status = run(nodeBinary(), [vitest, 'run', ...reporters, ...chosen], { env });
+const counts = readCounts(reportPath) ?? { slowest: [], passed: 0, failed: 1, skipped: 0 };
 rmSync(directory, { recursive: true, force: true });
+
+if (counts.slowest.length === 10) {
+  console.log('slowest files:');
+  for (const { name, seconds } of counts.slowest) {
+    console.log(`${seconds.toFixed(1).padStart(7)} s  ${relative(rootDirectory, name)}`);
+  }
+}
 
 // An error outside any test (an unhandled rejection) fails the run though every test passed.
 if (status !== 0 && counts.failed === 0) counts.failed = counts.passed === 0 ? 0 : 1;

@@ -6,8 +6,8 @@ import { NODE_HOST, ProxiedCluster } from './support/proxied-cluster.ts';
 import { SteadyLoad } from './support/steady-load.ts';
 
 const LINK = { kind: 'delay', ms: 40 } as const;
+/** The length of the fault: longer than the nodes wait for a silent peer. */
 const CUT_MS = 6000;
-const CONVERGED_MS_MAX = 20_000;
 
 describe.runIf(process.platform === 'linux')('two data centres', () => {
   let cluster: ProxiedCluster;
@@ -18,13 +18,13 @@ describe.runIf(process.platform === 'linux')('two data centres', () => {
     cluster.proxy.between(cluster.membersOf('eu'), cluster.membersOf('us'), LINK);
     clients = cluster.numbers.map((node) => new Redis({ host: NODE_HOST, port: cluster.portOf(node) }));
     // A new member that is cut off before it has compared with the other data centre cannot know that there are no data.
-    for (const client of clients) while (!(await client.info()).includes('health:OK')) await sleep(50);
-  }, 60_000);
+    for (const client of clients) await expect.poll(() => client.info()).toContain('health:OK');
+  });
 
   afterAll(async () => {
     for (const client of clients) client.disconnect();
     await cluster.stop();
-  }, 60_000);
+  });
 
   test('while the link is cut nobody in either data centre notices, and afterwards both have everything', async () => {
     const [eu, us] = [cluster.membersOf('eu'), cluster.membersOf('us')];
@@ -32,7 +32,7 @@ describe.runIf(process.platform === 'linux')('two data centres', () => {
     const load = new SteadyLoad({ keys: 200, valueBytes: 200, rate: 60, underWayMax: 60 });
     await load.fill(inEu);
     load.begin([inEu, alsoInEu]);
-    await sleep(1000);
+    await expect.poll(() => load.answered.length).toBeGreaterThan(60);
     cluster.proxy.between(eu, us, { kind: 'drop' });
     await inUs.set('written in us', 'meanwhile');
     await sleep(CUT_MS);
@@ -45,12 +45,6 @@ describe.runIf(process.platform === 'linux')('two data centres', () => {
       ...(await load.missing(inUs)),
       ...((await inEu.get('written in us')) === 'meanwhile' ? [] : ['what was written in us']),
     ];
-    const untilMs = performance.now() + CONVERGED_MS_MAX;
-    let left = await missing();
-    while (left.length > 0 && performance.now() < untilMs) {
-      await sleep(100);
-      left = await missing();
-    }
-    expect(left).toEqual([]);
-  }, 90_000);
+    await expect.poll(missing).toEqual([]);
+  });
 });

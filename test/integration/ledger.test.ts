@@ -1,21 +1,22 @@
 /**
  * Nothing that was acknowledged is lost, and every replica gets it.
  *
- * A writer outside the cluster puts 100 000 distinct keys with unique values through all three nodes and notes each
+ * A writer outside the cluster puts distinct keys with unique values through all three nodes and notes each
  * acknowledgement, while node 2 is killed (-9) twice and node 3 once; at the end all three are killed at the same moment.
- * After they are back, and within 60 seconds, every acknowledged value must be in each node's own store.
+ * After they are back, every acknowledged value must be in each node's own store.
  */
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import type { Redis } from 'ioredis';
 import { DevCluster } from './support/dev-cluster.ts';
 import { Clients, missingLocally, writeLedger } from './support/ledger.ts';
+import { sized } from '../size.ts';
 
-const KEYS = 100_000;
+const KEYS = sized({ full: 100_000, short: 20_000 });
 /** Acknowledgements after which a node is killed. */
 const KILLS = new Map([
-  [15_000, 2],
-  [45_000, 3],
-  [75_000, 2],
+  [(KEYS * 15) / 100, 2],
+  [(KEYS * 45) / 100, 3],
+  [(KEYS * 75) / 100, 2],
 ]);
 
 let cluster: DevCluster;
@@ -50,11 +51,10 @@ test('every acknowledged value is on every node after kills', async () => {
   for (const node of [1, 2, 3]) await cluster.program.line(`node-${node} ready`, before);
   await clients.ready();
 
-  const deadline = performance.now() + 60_000;
-  for (const client of clients.all) {
-    let missing = await missingLocally(client, acknowledged);
-    while (missing.length > 0 && performance.now() < deadline) missing = await missingLocally(client, pick(missing));
-    expect(missing.slice(0, 10), `of node ${clients.all.indexOf(client) + 1}, ${missing.length} in all`).toEqual([]);
+  for (const [index, client] of clients.all.entries()) {
+    let missing = [...acknowledged.keys()];
+    const someMissing = async () => (missing = await missingLocally(client, pick(missing))).slice(0, 10);
+    await expect.poll(someMissing, { message: `of node ${index + 1}` }).toEqual([]);
   }
 
   function pick(keys: readonly string[]): Map<string, string> {

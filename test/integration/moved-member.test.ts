@@ -70,12 +70,12 @@ test('a member that has moved is found where it says, with its data or without, 
     const refused = await start('node-3', moves, members).ended;
     expect(refused.code).toBe(2);
     await start('node-3', moves, members, '--advertise', `127.0.0.1:${moves}`).line('node-3 ready');
-    await expect.poll(() => portsInSlots(client), { timeout: 15_000 }).toEqual([port, port + 1, moves]);
-    await expect.poll(() => answersAll(client), { timeout: 15_000 }).toBe(true);
+    await expect.poll(() => portsInSlots(client)).toEqual([port, port + 1, moves]);
+    await expect.poll(() => answersAll(client)).toBe(true);
     // Nobody else need be told: the ring lies in each directory.
     await stop('node-2');
     await start('node-2', port + 1, members).line('node-2 ready');
-    await expect.poll(() => answersAll(connect(port + 1)), { timeout: 15_000 }).toBe(true);
+    await expect.poll(() => answersAll(connect(port + 1))).toBe(true);
     expect(await connect(moves).get('a')).toBe('1');
   }
   await stop('node-3');
@@ -116,6 +116,6 @@ test('members that have all moved at once find each other by the new list', asyn
   const flags = (i: number) => ['--advertise', `127.0.0.1:${port + 3 + i}`];
   await Promise.all(IDS.map((id, i) => start(id, port + 3 + i, now, ...flags(i)).line(`${id} ready`)));
   const client = connect(port + 3);
-  await expect.poll(() => portsInSlots(client), { timeout: 15_000 }).toEqual([port + 3, port + 4, port + 5]);
+  await expect.poll(() => portsInSlots(client)).toEqual([port + 3, port + 4, port + 5]);
   expect(await client.get('a')).toBe('1');
 });

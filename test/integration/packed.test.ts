@@ -40,7 +40,7 @@ function unpack(name: string): void {
   execFileSync('mv', [join(folder, 'package'), join(modules, '@kvd', name)]);
 }
 
-beforeAll(install, 60_000);
+beforeAll(install);
 afterAll(() => rmSync(folder, { recursive: true, force: true }));
 
 test('every package ships what it compiled and nothing of its sources', () => {

@@ -67,7 +67,7 @@ async function replaceDuringStandstill({ how, node, ms }: Round): Promise<void> 
   };
   const clients = Array.from({ length: CLIENTS }, () => connect(node));
   const writers = clients.flatMap((client) => Array.from({ length: IN_FLIGHT }, () => write(client)));
-  await sleep(500);
+  await expect.poll(() => count).toBeGreaterThan(10 * writers.length);
   const acknowledged: string[] = [];
   let isAsleep = true;
   let replacing: Promise<void>[] = [];
@@ -80,7 +80,8 @@ async function replaceDuringStandstill({ how, node, ms }: Round): Promise<void> 
   });
   isAsleep = false;
   await Promise.all([...writers, ...replacing]);
-  await sleep(500);
+  // What the node still had to send is delivered once it reports no hints and reaches all others.
+  await expect.poll(async () => (await cluster.kvctl(node, 'status')).code).toBe(0);
   const returned: string[] = [];
   for (const key of acknowledged) if ((await say(other, 'GET', key)) !== 'new') returned.push(key);
   expect(returned).toEqual([]);
@@ -116,11 +117,13 @@ test.each([6, 100])('an addition counts once: %i clients at each node', async (c
   };
   const clients = [1, 2, 3].flatMap((node) => Array.from({ length: clientsEach }, () => connect(node)));
   const adding = clients.map(add);
+  const moreAdditions = (): Promise<void> =>
+    expect.poll(() => tally.acknowledged).toBeGreaterThan(tally.acknowledged + 300);
   for (const node of [1, 2, 3]) {
-    await sleep(300);
+    await moreAdditions();
     await standStill(node, 1500, () => {});
   }
-  await sleep(500);
+  await moreAdditions();
   isAdding = false;
   await Promise.all(adding);
   const value = Number(await connect(1).call('KVD.WITH', 'R', '3', 'GET', key));

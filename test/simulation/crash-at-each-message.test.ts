@@ -2,7 +2,7 @@
  * A node joins, and the machine that receives one of the messages of that change loses its power, with all that it has not
  * synced. The change goes on once it is back, and nothing is lost.
  *
- * `npm test` tries every 16th message. `KVD_CRASH_EVERY=1 npm test -- crash-at-each-message` tries each.
+ * `npm run test:full` tries every 16th message. `KVD_CRASH_EVERY=1 npm test -- crash-at-each-message` tries each.
  */
 import type { Message } from '@kvd/replication';
 import { beforeAll, expect, test, vi } from 'vitest';
@@ -10,8 +10,9 @@ import { Driver } from '../../packages/node/src/requests/driver.ts';
 import type { Machine } from './cluster.ts';
 import { Scenario } from './scenario.ts';
 import { textOf } from './workloads/kind.ts';
+import { sized } from '../size.ts';
 
-const EVERY = Number(process.env['KVD_CRASH_EVERY'] ?? 16);
+const EVERY = Number(process.env['KVD_CRASH_EVERY'] ?? sized({ full: 16, short: 64 }));
 const KEYS = 60;
 /** The messages are divided among so many tests, so that none takes too long. */
 const PARTS = Math.ceil(64 / EVERY);

@@ -24,7 +24,7 @@ import { WORKLOADS } from './workloads/index.ts';
 const HELP = `npm run sim -- [flags]
   --seeds N            seeds to run (20)
   --first-seed S       the first of them (1)
-  --minutes M          as many seeds as fit into so many minutes, instead of --seeds
+  --minutes M          as many seeds as fit into so many minutes; with --seeds, at most those
   --workers W          threads (1)
   --seed N             one seed, told in full
   --trace              with --seed: what happened, by virtual time and node
@@ -102,8 +102,9 @@ async function shrinkInto(file: string, failing: Schedule, { invariant, message 
 
 async function runMany(): Promise<number> {
   const first = whole('first-seed', 0, 2 ** 48);
-  const endMs = values.minutes === undefined ? undefined : performance.now() + whole('minutes', 1, 10_000) * 60_000;
-  const count = endMs === undefined ? whole('seeds', 1, 1e7) : Number.POSITIVE_INFINITY;
+  const endMs = values.minutes === undefined ? undefined : performance.now() + minutes() * 60_000;
+  const countByDefault = endMs === undefined ? 20 : Number.POSITIVE_INFINITY;
+  const count = values.seeds === undefined ? countByDefault : whole('seeds', 1, 1e7);
   const totals = emptyTotals();
   const startedMs = performance.now();
   let seed = first;
@@ -175,6 +176,13 @@ function whole(name: keyof typeof values, least: number, most: number): number {
   process.exit(2);
 }
 
+function minutes(): number {
+  const value = Number(values.minutes);
+  if (value > 0) return value;
+  console.error(`--minutes is '${values.minutes}': it must be a number above 0`);
+  process.exit(2);
+}
+
 function names(flag: 'workloads' | 'faults', known: readonly string[]): readonly string[] {
   const wanted = String(values[flag]).split(',').filter(Boolean);
   const unknown = wanted.filter((name) => !known.includes(name));
@@ -200,7 +208,7 @@ function readFlags() {
     const flags = parseArgs({
       options: {
         seed: { type: 'string' },
-        seeds: { type: 'string', default: '20' },
+        seeds: { type: 'string' },
         'first-seed': { type: 'string', default: '1' },
         minutes: { type: 'string' },
         workers: { type: 'string', default: '1' },

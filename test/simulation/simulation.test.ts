@@ -2,22 +2,23 @@ import { describe, expect, test } from 'vitest';
 import { failureText } from './report.ts';
 import { simulate } from './simulator.ts';
 import { sumOf } from './totals.ts';
+import { sized } from '../size.ts';
 
 describe('the simulated cluster', () => {
-  test.for([1, 2, 3, 4])('keeps its promises under the faults of seed %i', async (seed) => {
-    const report = await simulate({ seed });
-    expect(failureText(report, 'this tree', `--seed ${seed}`)).toBe('');
-    expect(sumOf(report.operations)).toBeGreaterThanOrEqual(300);
-    expect(report.operations['ok'] ?? 0).toBeGreaterThan(100);
-    expect(sumOf(report.faults.byKind)).toBeGreaterThan(0);
-  });
+  test.for(sized({ full: [1, 2, 3, 4], short: [1, 2, 4] }))(
+    'keeps its promises under the faults of seed %i',
+    async (seed) => {
+      const report = await simulate({ seed });
+      expect(failureText(report, 'this tree', `--seed ${seed}`)).toBe('');
+      expect(sumOf(report.operations)).toBeGreaterThanOrEqual(300);
+      expect(report.operations['ok'] ?? 0).toBeGreaterThan(100);
+      expect(sumOf(report.faults.byKind)).toBeGreaterThan(0);
+    },
+  );
 
   test('a seed gives the same run again, and another seed another one', async () => {
-    const [first, again, other] = [
-      await simulate({ seed: 77 }),
-      await simulate({ seed: 77 }),
-      await simulate({ seed: 78 }),
-    ];
+    const run = (seed: number) => simulate({ seed, ...sized({ full: {}, short: { nodes: 3, operations: 100 } }) });
+    const [first, again, other] = [await run(77), await run(77), await run(78)];
     expect(again).toEqual(first);
     expect(other.traceHash).not.toBe(first.traceHash);
   });

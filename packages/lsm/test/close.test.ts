@@ -7,11 +7,13 @@ import type { Engine } from '../src/engine.ts';
 import { SeededRandom } from '../src/testing/seeded-random.ts';
 import { TableBuilder } from '../src/sstable/table-builder.ts';
 import { Machine, turns } from './machine.ts';
+import { sized } from '../../../test/size.ts';
 
 const TINY = { memtableSizeBytes: 8192, tableSizeBytes: 2048, level1SizeBytes: 4096, level0CompactionTables: 2 };
 const KEYS = 300;
 const key = (i: number) => Buffer.from(`k${String(i).padStart(4, '0')}`);
 const value = (i: number) => Buffer.alloc(60, `${i} `);
+const TURNS = sized({ full: [0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 13, 21, 34, 55], short: [0, 1, 3, 8, 21] });
 const OUTCOMES = ['done', 'LSM_CLOSED'];
 
 const CALLS: Record<string, (engine: Engine, machine: Machine) => Promise<unknown>> = {
@@ -55,7 +57,7 @@ async function expectWhole(machine: Machine, directory?: string): Promise<void> 
 
 describe('a close', () => {
   it.each(Object.keys(CALLS))('during %s', async (name) => {
-    for (const turnsBefore of [0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 13, 21, 34, 55]) {
+    for (const turnsBefore of TURNS) {
       const [machine, engine] = await filled();
       let outcome = 'no answer';
       const call = (CALLS[name] as (typeof CALLS)[string])(engine, machine).then(

@@ -10,6 +10,7 @@ import type { Engine } from '../src/engine.ts';
 import type { CrashOptions } from '../src/testing/memory-file-system.ts';
 import { WriteBatch } from '../src/writes/write-batch.ts';
 import { Machine, turns } from './machine.ts';
+import { sized } from '../../../test/size.ts';
 
 const OPTIONS = {
   memtableSizeBytes: 4096,
@@ -103,7 +104,7 @@ describe('a crash', () => {
   it.each([
     ['drop-all', 1],
     ['keep-all', 1],
-    ['random', 5],
+    ['random', sized({ full: 5, short: 1 })],
   ] as const)('at any call to the disk, and again in the open after it, leaves a prefix (%s)', async (mode, rounds) => {
     const total = await callsOf();
     expect(total).toBeGreaterThan(150);

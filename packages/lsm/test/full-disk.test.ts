@@ -6,7 +6,7 @@ import { describe, expect, it } from 'vitest';
 import type { Engine } from '../src/engine.ts';
 import type { FileCall } from '../src/testing/memory-file.ts';
 import { fileError } from '../src/file-system/file-error.ts';
-import { Machine, turns } from './machine.ts';
+import { Machine, timerRounds, turns } from './machine.ts';
 
 const TINY = { memtableSizeBytes: 16_384, tableSizeBytes: 4096, level1SizeBytes: 8192, level0CompactionTables: 2 };
 const KEYS = 300;
@@ -48,8 +48,7 @@ function expectWhole(engine: Engine): void {
 
 async function resumed(engine: Engine): Promise<void> {
   for (let i = 0; i < 2000 && engine.state === 'full'; i++) await turns(1);
-  for (let i = 0; i < 200 && engine.state === 'full'; i++) await new Promise((resolve) => setTimeout(resolve, 5));
-  expect(engine.state).toBe('open');
+  await expect.poll(() => engine.state, { interval: 1 }).toBe('open');
 }
 
 describe('a disk that is full when the engine is opened', () => {
@@ -134,7 +133,7 @@ describe('a disk that is full when the engine is opened', () => {
     fill(machine, ({ path }) => path.includes('MANIFEST'));
     const before = machine.disk.readdir('/db').filter((name) => name !== 'LOCK');
     const engine = await machine.open(TINY);
-    await new Promise((resolve) => setTimeout(resolve, 30));
+    await timerRounds(30);
     await engine.close();
     expect(machine.disk.readdir('/db').filter((name) => name !== 'LOCK')).toEqual(before);
   });
@@ -198,7 +197,7 @@ describe('a disk that is full when the engine is opened', () => {
       fill(machine);
       const engine = await machine.open(TINY);
       machine.disk.onCall = undefined;
-      await new Promise((resolve) => setTimeout(resolve, 1));
+      await timerRounds(1);
       await turns(turnsBefore);
       const wasFull = engine.state === 'full';
       await engine.close();

@@ -4,7 +4,9 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
+import { sized } from '../../../test/size.ts';
 
+const MEMTABLE_SIZES = sized({ full: [1 << 20, 1 << 22, 1 << 26], short: [1 << 22] });
 const IN_NAMESPACE = ['--user', '--map-root-user', '--mount', 'sh', '-c'];
 const mount = (bytes: number) => `mount -t tmpfs -o size=${bytes} tmpfs "$0" && exec "$@"`;
 const canMount = spawnSync('unshare', [...IN_NAMESPACE, mount(4_000_000), tmpdir(), 'true']).status === 0;
@@ -35,7 +37,6 @@ console.log(JSON.stringify(told));
 /** Writes faster than anybody looks at the disk, until it is refused again and again; then reads all that was taken. */
 const FILLING = `
 import { randomBytes } from 'node:crypto';
-import { setTimeout } from 'node:timers/promises';
 const { Engine } = await import(process.argv[1]);
 const engine = await Engine.open(process.argv[2] + '/db', { memtableSizeBytes: Number(process.argv[3]) });
 const taken = [];
@@ -46,7 +47,7 @@ for (let round = 0, refused = 0; refused < 200; round++) {
     try { await engine.put(key, randomBytes(60_000)); taken.push(key); } catch (error) { codes.add(error.code); refused++; }
   }));
 }
-await setTimeout(1500);
+await engine.settled().catch((error) => { if (error.code !== 'LSM_NO_SPACE') throw error; });
 await engine.delete(taken.pop());
 const lost = taken.filter((key) => engine.getSync(key)?.length !== 60_000).length;
 console.log(JSON.stringify({ state: engine.state, codes: [...codes], lost, taken: taken.length }));
@@ -91,17 +92,14 @@ describe.skipIf(!canMount)('on a small tmpfs', () => {
     ]);
   });
 
-  it.each([1 << 20, 1 << 22, 1 << 26])(
-    'that is filled at full speed the log never meets its end: memtable %i',
-    (size) => {
-      const result = runOn(50_000_000, FILLING, String(size)) as { taken: number };
-      expect(result).toMatchObject({ state: 'open', codes: ['LSM_NO_SPACE'], lost: 0 });
-      // A compaction that is under way just then takes up to half of the room.
-      expect(result.taken * 60_000).toBeGreaterThan(20_000_000);
-    },
-  );
+  it.each(MEMTABLE_SIZES)('that is filled at full speed the log never meets its end: memtable %i', (size) => {
+    const result = runOn(50_000_000, FILLING, String(size)) as { taken: number };
+    expect(result).toMatchObject({ state: 'open', codes: ['LSM_NO_SPACE'], lost: 0 });
+    // A compaction that is under way just then takes up to half of the room.
+    expect(result.taken * 60_000).toBeGreaterThan(20_000_000);
+  });
 
-  it.each([1 << 20, 1 << 22, 1 << 26])('that was filled deletes make room, memtable %i', (size) => {
+  it.each(MEMTABLE_SIZES)('that was filled deletes make room, memtable %i', (size) => {
     expect(runOn(60_000_000, EMPTYING, String(size))).toEqual({ state: 'open', isWritable: true });
   });
 });

@@ -18,6 +18,7 @@ import { InlineRunner } from '../src/task-runner/inline-runner.ts';
 import { LogQueue } from '../src/wal/log-queue.ts';
 import { WriteBatch } from '../src/writes/write-batch.ts';
 import { WriteStall } from '../src/writes/write-stall.ts';
+import { sized } from '../../../test/size.ts';
 
 const MIB = 1024 * 1024;
 const bytes = (text: string) => Buffer.from(text);
@@ -186,15 +187,16 @@ describe('values of 1 to 8 MiB on the real disk', () => {
 
   it('in any order, some pipelined, are all acknowledged, read back, and read back after an open', async () => {
     const random = new SeededRandom(11);
-    const sizes = Array.from({ length: 40 }, (_, i) => [1, 3, 4, 5, 8][i % 5] as number);
+    const count = sized({ full: 40, short: 15 });
+    const sizes = Array.from({ length: count }, (_, i) => [1, 3, 4, 5, 8][i % 5] as number);
     const order = sizes.map((size) => ({ size, at: random.uint32() })).sort((a, b) => a.at - b.at);
     const written = (i: number) => Buffer.alloc((order[i]?.size as number) * MIB, `value ${i} `);
     const check = (engine: Engine) => {
-      for (let i = 0; i < 40; i++) expect(engine.getSync(bytes(`k${i}`))?.equals(written(i)), `k${i}`).toBe(true);
+      for (let i = 0; i < count; i++) expect(engine.getSync(bytes(`k${i}`))?.equals(written(i)), `k${i}`).toBe(true);
     };
     const engine = await Engine.open(join(directory, 'db'));
     let pipelined: Promise<void>[] = [];
-    for (let i = 0; i < 40; i++) {
+    for (let i = 0; i < count; i++) {
       pipelined.push(engine.put(bytes(`k${i}`), written(i)));
       if (random.uint32() % 3 === 0) continue;
       await Promise.all(pipelined);

@@ -121,3 +121,8 @@ function timersOf(process: { readonly isDead: boolean }, skippedMs: () => number
 export async function turns(count: number): Promise<void> {
   for (let i = 0; i < count; i++) await new Promise((resolve) => setImmediate(resolve));
 }
+
+/** Lets the timers of a machine fire `count` times in a row, however long that takes. */
+export async function timerRounds(count: number): Promise<void> {
+  for (let i = 0; i < count; i++) await new Promise<void>((resolve) => nodeTimers.setTimer(1, resolve));
+}

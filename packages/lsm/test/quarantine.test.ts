@@ -13,7 +13,7 @@ import { recordedState } from '../src/checks/inspection.ts';
 import { SeededRandom } from '../src/testing/seeded-random.ts';
 import type { TableMeta } from '../src/version/version.ts';
 import { WriteBatch } from '../src/writes/write-batch.ts';
-import { Machine } from './machine.ts';
+import { Machine, timerRounds } from './machine.ts';
 import { readFile, writeFile } from './memory-disk.ts';
 
 const KEYS = 400;
@@ -209,7 +209,7 @@ describe.each([
     expect(failed).toMatchObject({ code: 'LSM_IO' });
     one.engine.report(failed);
     expect(one.engine.stats().damagedTables).toEqual([]);
-    await new Promise((resolve) => setTimeout(resolve, 50));
+    await timerRounds(50);
     expect(one.engine.stats().damagedTables).toEqual(code === 'EIO' ? [number] : []);
     await one.engine.close();
   });

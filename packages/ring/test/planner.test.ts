@@ -6,6 +6,7 @@ import { Ring } from '../src/ring.ts';
 import { SLOT_COUNT } from '../src/slot.ts';
 import { someMembers } from './members.ts';
 import { expectSpread, membersAnywhere } from './spread.ts';
+import { sized } from '../../../test/size.ts';
 
 /** Slots by member, and by member as primary. */
 function loads(ring: Ring) {
@@ -116,7 +117,7 @@ describe('The next ring', () => {
           expect(Math.abs((held.get(id) as number) - share)).toBeLessThanOrEqual(1 + share * 0.002);
         }
       }),
-      { numRuns: 40 },
+      { numRuns: sized({ full: 40, short: 10 }) },
     );
   });
 
@@ -134,7 +135,7 @@ describe('The next ring', () => {
           expectSpread(ring);
         }
       }),
-      { numRuns: 25 },
+      { numRuns: sized({ full: 25, short: 6 }) },
     );
   });
 });

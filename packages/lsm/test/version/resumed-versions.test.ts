@@ -39,11 +39,10 @@ it('a table that could not be read for a moment while the disk was full costs no
   isUnreadable = true;
   expect((await engine.verify()).problems.length).toBe(1);
   disk.onCall = undefined;
-  for (let i = 0; i < 100 && engine.state === 'full'; i++) await new Promise((resolve) => setTimeout(resolve, 2));
-  expect(engine.state).toBe('open');
+  await expect.poll(() => engine.state, { interval: 2 }).toBe('open');
   expect(tables()).toEqual([table]);
-  await new Promise((resolve) => setTimeout(resolve, 400));
-  expect(tables(), 'tables of the engine, ten seconds later').toEqual([table]);
+  await new Promise<void>((resolve) => timers.setTimer(20_000, resolve));
+  expect(tables(), 'tables of the engine, twenty seconds later on its clock').toEqual([table]);
   for (let i = 0; i < 300; i++) expect(engine.getSync(key(i))).toEqual(value(i));
   await engine.close();
 });

@@ -1,0 +1,23 @@
+/** The long work: what `npm run test:full` runs completely, and `npm run test:sample` in part. */
+import { CAMPAIGNS } from '../../packages/lsm/test/faults/run/campaigns.ts';
+
+/** Seeds 1 to `seeds` of a program that takes `--first-seed`, `--seeds`, `--minutes` and `--workers`. */
+export interface SeedRange {
+  readonly script: string;
+  readonly flags: readonly string[];
+  readonly seeds: number;
+}
+
+export const SIMULATIONS: readonly SeedRange[] = [
+  // Members join, leave or are replaced while everything else goes wrong.
+  { script: 'sim', flags: ['--operations', '120'], seeds: 400 },
+  { script: 'sim', flags: ['--same-members'], seeds: 60 },
+  { script: 'sim', flags: ['--datacenters', '2'], seeds: 20 },
+  { script: 'sim', flags: ['--datacenters', '3'], seeds: 10 },
+  // Each client has keys of its own, and gets the same replies as from Redis.
+  { script: 'sim', flags: ['--same-members', '--nodes', '3', '--workloads', 'owned,registers'], seeds: 40 },
+];
+
+export const ENGINE_CAMPAIGNS: readonly SeedRange[] = Object.values(CAMPAIGNS).map(({ command, seeds }) => {
+  return { script: command, flags: [], seeds: seeds.ci };
+});
