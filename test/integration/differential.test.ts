@@ -10,8 +10,9 @@ import { largeCollections, onLargeCollections } from './support/large-collection
 import { RawClient } from './support/raw-resp.ts';
 import { RedisServer, redisServerVersion } from './support/redis-server.ts';
 import { startSingleNode } from './support/single-node.ts';
+import { sized } from '../size.ts';
 
-const COMMANDS = Number(process.env['KVD_DIFFERENTIAL_COMMANDS'] ?? 60_000);
+const COMMANDS = Number(process.env['KVD_DIFFERENTIAL_COMMANDS'] ?? sized({ full: 60_000, short: 15_000 }));
 const SEED = Number(process.env['KVD_DIFFERENTIAL_SEED'] ?? 20_261_121);
 /** Of each large collection. */
 const PARTS = Number(process.env['KVD_DIFFERENTIAL_PARTS'] ?? 20_000);

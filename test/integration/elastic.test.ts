@@ -8,11 +8,12 @@ import { expect, onTestFailed, onTestFinished, test } from 'vitest';
 import { ElasticCluster, nameOf } from './support/elastic-cluster.ts';
 import { python, RedisPyLoop } from './support/python.ts';
 import { SteadyLoad } from './support/steady-load.ts';
+import { sized } from '../size.ts';
 
 const LOAD = { valueBytes: 1000, rate: 300, underWayMax: 16 };
 
 test('from three nodes to five, and to three others', async () => {
-  const { cluster, change, expectNothingLost } = await scene(20_000);
+  const { cluster, change, expectNothingLost } = await scene(sized({ full: 20_000, short: 3000 }));
   await cluster.apply(2, 4, 5);
   await change(1, ['join', nameOf(4), nameOf(5)]);
 
@@ -57,7 +58,7 @@ test('the cluster clients of node-redis and redis-py go on while a node joins an
 });
 
 test('the member that takes the change on is killed in the middle, and comes back', async () => {
-  const { cluster, change, expectNothingLost } = await scene(5000);
+  const { cluster, change, expectNothingLost } = await scene(sized({ full: 5000, short: 1500 }));
   await cluster.apply(2, 4);
   const changed = change(2, ['join', nameOf(4)]);
   await halfWay(connect(cluster, 2));
@@ -68,7 +69,7 @@ test('the member that takes the change on is killed in the middle, and comes bac
 });
 
 test('a new node takes the place of one whose disk is gone', async () => {
-  const { cluster, change, expectNothingLost } = await scene(5000);
+  const { cluster, change, expectNothingLost } = await scene(sized({ full: 5000, short: 1500 }));
   await cluster.kill(3);
   cluster.loseDisk(3);
   await cluster.apply(2, 4);
