@@ -33,10 +33,14 @@ export function describeMachine(): Machine {
   };
 }
 
+/** For the captions of pictures. */
+export function hardwareLine({ cpu, cores, memoryGiB, system, node }: Machine): string {
+  return `${cpu}, ${cores} cores, ${memoryGiB} GiB, ${system}, Node ${node}`;
+}
+
 export function machineLine(machine: Machine): string {
-  const { cpu, cores, memoryGiB, system, node, commit: hash, date, loadBefore } = machine;
-  const hardware = `${cpu}, ${cores} cores, ${memoryGiB} GiB`;
-  return `${hardware}, ${system}, Node ${node}, commit ${hash}, ${date}, load before ${loadBefore.toFixed(2)}`;
+  const { commit: hash, date, loadBefore } = machine;
+  return `${hardwareLine(machine)}, commit ${hash}, ${date}, load before ${loadBefore.toFixed(2)}`;
 }
 
 /** A warning for people, `undefined` on a quiet machine. */

@@ -10,7 +10,7 @@ import { parseArgs } from 'node:util';
 import { Redis } from 'ioredis';
 import { NODE_HOST, ProxiedCluster } from '../../test/integration/support/proxied-cluster.ts';
 import { type Answered, SteadyLoad } from '../../test/integration/support/steady-load.ts';
-import { describeMachine, machineLine } from '../machine.ts';
+import { describeMachine, hardwareLine, machineLine } from '../machine.ts';
 import { drawPanels, type Panel } from '../panels.ts';
 import type { Mark } from '../svg.ts';
 import { rootDirectory } from '../places.ts';
@@ -197,7 +197,7 @@ async function measure(cluster: ProxiedCluster): Promise<readonly Finding[]> {
   if (failures.length > 0) console.error(cluster.log());
   for (const each of [...sides, ...readers.map((reader) => ({ end: () => reader.disconnect() }))]) each.end();
 
-  const title = `${rate} requests a second on each side, ${delayMs} ms each way. ${machineLine(describeMachine()).replace(/, load before.*/, '')}`;
+  const title = `${rate} requests a second on each side, ${delayMs} ms each way. ${hardwareLine(describeMachine())}`;
   writeFileSync(flags.out, drawPanels(PANELS, moments, marks, title));
   console.error(`drawn to ${relative(process.cwd(), flags.out)}`);
   const [upMs, downMs] = [p99Of(answered(0, cutAtS)), p99Of(answered(cutAtS, healedAtS))];

@@ -10,7 +10,7 @@ import { Redis } from 'ioredis';
 import { ElasticCluster, nameOf } from '../../test/integration/support/elastic-cluster.ts';
 import { fromSources, Program } from '../../test/integration/support/program.ts';
 import { SteadyLoad } from '../../test/integration/support/steady-load.ts';
-import { describeMachine, machineLine } from '../machine.ts';
+import { describeMachine, hardwareLine, machineLine } from '../machine.ts';
 import { removeDataAtExit, rootDirectory, withDirectory } from '../places.ts';
 import { table } from '../report.ts';
 import type { Mark } from '../svg.ts';
@@ -80,7 +80,7 @@ async function measure(cluster: ElasticCluster, data: string): Promise<readonly 
     scaler.child.kill('SIGTERM');
     await scaler.ended;
   }
-  const machine = machineLine(describeMachine()).replace(/, load before.*/, '');
+  const machine = hardwareLine(describeMachine());
   writeFileSync(flags.out, draw(observer.end(), marks, `kvd autoscale while the load rises and falls. ${machine}`));
   console.error(`drawn to ${relative(process.cwd(), flags.out)}`);
   const missing = await load.missing(clients[1] as Redis);

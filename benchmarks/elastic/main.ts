@@ -10,7 +10,7 @@ import { parseArgs } from 'node:util';
 import { Cluster, Redis } from 'ioredis';
 import { ElasticCluster, nameOf } from '../../test/integration/support/elastic-cluster.ts';
 import { SteadyLoad } from '../../test/integration/support/steady-load.ts';
-import { describeMachine, machineLine } from '../machine.ts';
+import { describeMachine, hardwareLine, machineLine } from '../machine.ts';
 import { removeDataAtExit, rootDirectory, withDirectory } from '../places.ts';
 import { table } from '../report.ts';
 import type { Mark } from '../svg.ts';
@@ -138,7 +138,7 @@ async function measure(cluster: ElasticCluster): Promise<readonly Finding[]> {
 }
 
 function write(moments: readonly Moment[], marks: readonly Mark[]): void {
-  const machine = machineLine(describeMachine()).replace(/, load before.*/, '');
+  const machine = hardwareLine(describeMachine());
   const title = `${flags.mib} MiB, ${flags.rate} requests a second. ${machine}`;
   writeFileSync(flags.out, draw(moments, marks, title));
   console.error(`drawn to ${relative(process.cwd(), flags.out)}`);

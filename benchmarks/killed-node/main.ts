@@ -8,7 +8,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
 import { Redis } from 'ioredis';
 import { withCluster } from '../dev-cluster.ts';
-import { describeMachine, machineLine } from '../machine.ts';
+import { describeMachine, hardwareLine } from '../machine.ts';
 import { rootDirectory } from '../places.ts';
 import { draw, type Moment } from './drawing.ts';
 
@@ -102,7 +102,7 @@ async function measureAndDraw(data: string): Promise<void> {
     { atS: KILLED_S, text: 'node-2 is killed' },
     { atS: KILLED_S + RESTART_DELAY_S, text: 'and started again' },
   ];
-  const machine = machineLine(describeMachine()).replace(/, load before.*/, '');
+  const machine = hardwareLine(describeMachine());
   writeFileSync(flags.out, draw(moments, marks, `${flags.clients} clients, three nodes on one machine. ${machine}`));
   const failed = moments.reduce((sum, moment) => sum + moment.failed, 0);
   const answered = moments.reduce((sum, moment) => sum + moment.answered / MOMENTS_PER_SECOND, 0);
