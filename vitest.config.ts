@@ -10,6 +10,7 @@ const SMOKE = ['test/integration/node-death.test.ts', 'test/integration/readme.t
 /** Long scenarios outside test/integration. */
 const SLOW = [
   'test/mutants/caught.test.ts',
+  'test/simulation/collections.test.ts',
   'test/simulation/crash-at-each-message.test.ts',
   'test/simulation/datacenters.test.ts',
   'test/simulation/many-members.test.ts',

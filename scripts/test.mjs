@@ -3,7 +3,7 @@
 // The last line is plain, for people and machines alike: `N passed, N failed`; how many were skipped stands before it. The
 // exit code is 1 when a test failed, when a file could not even be loaded, when vitest itself broke, or when no test ran.
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { availableParallelism, tmpdir } from 'node:os';
 import { join, relative } from 'node:path';
 import { ensureBuilt, ensureInstalled, nodeBinary, rootDirectory, run } from './prepare.mjs';
 
@@ -40,7 +40,9 @@ const reporters = ['--reporter=default', '--reporter=json', `--outputFile.json=$
 const vitest = join(rootDirectory, 'node_modules/vitest/vitest.mjs');
 // Hundreds of processes are started from the same sources: compiled once, they cost half as much.
 const env = { NODE_COMPILE_CACHE: join(directory, 'compiled') };
-const chosen = process.argv.length > 2 ? process.argv.slice(2) : ['--project=!integration'];
+// One more worker than cores uses the time in which a test waits for a disk or a process.
+const fast = ['--project=!integration', `--maxWorkers=${availableParallelism() + 1}`];
+const chosen = process.argv.length > 2 ? process.argv.slice(2) : fast;
 const status = run(nodeBinary(), [vitest, 'run', ...reporters, ...chosen], { env });
 const counts = readCounts(reportPath) ?? { slowest: [], passed: 0, failed: 1, skipped: 0 };
 rmSync(directory, { recursive: true, force: true });

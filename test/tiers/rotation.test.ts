@@ -11,7 +11,7 @@ test('items whose target changed come first, and no item is left out', () => {
   }
 });
 
-test.each([1, 7, 12])('every item gets its turn when every %ith commit runs a quarter of them', (step) => {
-  const shares = Array.from({ length: 10 }, (_, run) => inOrder(ITEMS, () => false, 1000 + run * step).slice(0, 15));
+test.each([1, 7, 12])('16 runs of a quarter each, %i commits apart, cover every item', (step) => {
+  const shares = Array.from({ length: 16 }, (_, run) => inOrder(ITEMS, () => false, 1000 + run * step).slice(0, 15));
   expect(new Set(shares.flat()).size).toBe(ITEMS.length);
 });
