@@ -17,8 +17,6 @@ describe.runIf(process.platform === 'linux')('two data centres', () => {
     cluster = await ProxiedCluster.start(4, ['eu', 'eu', 'us', 'us']);
     cluster.proxy.between(cluster.membersOf('eu'), cluster.membersOf('us'), LINK);
     clients = cluster.numbers.map((node) => new Redis({ host: NODE_HOST, port: cluster.portOf(node) }));
-    // A new member that is cut off before it has compared with the other data centre cannot know that there are no data.
-    for (const client of clients) await expect.poll(() => client.info()).toContain('health:OK');
   });
 
   afterAll(async () => {
@@ -27,6 +25,8 @@ describe.runIf(process.platform === 'linux')('two data centres', () => {
   });
 
   test('while the link is cut nobody in either data centre notices, and afterwards both have everything', async () => {
+    // A new member that is cut off before it has compared with the other data centre cannot know that there are no data.
+    for (const client of clients) await expect.poll(() => client.info()).toContain('health:OK');
     const [eu, us] = [cluster.membersOf('eu'), cluster.membersOf('us')];
     const [inEu, alsoInEu, inUs] = clients as [Redis, Redis, Redis];
     const load = new SteadyLoad({ keys: 200, valueBytes: 200, rate: 60, underWayMax: 60 });

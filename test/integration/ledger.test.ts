@@ -5,7 +5,7 @@
  * acknowledgement, while node 2 is killed (-9) twice and node 3 once; at the end all three are killed at the same moment.
  * After they are back, every acknowledged value must be in each node's own store.
  */
-import { afterAll, beforeAll, expect, test } from 'vitest';
+import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import type { Redis } from 'ioredis';
 import { DevCluster } from './support/dev-cluster.ts';
 import { Clients, missingLocally, writeLedger } from './support/ledger.ts';
@@ -21,6 +21,8 @@ const KILLS = new Map([
 
 let cluster: DevCluster;
 let clients: Clients;
+/** Resolves when every node that was killed so far is ready again. */
+let allBack: Promise<unknown> = Promise.resolve();
 
 beforeAll(async () => {
   cluster = await DevCluster.start(3, ['--restart-delay', '1s']);
@@ -41,14 +43,17 @@ test('every acknowledged value is on every node after kills', async () => {
     onProgress: (count) => {
       const node = KILLS.get(count);
       if (node !== undefined) killed.push(kill(node));
+      // Shortly before the next kill, all writers wait until the nodes are back. The kill then meets a full load.
+      const isKillNear = [...KILLS.keys()].some((at) => count < at && count >= at - 1000);
+      return isKillNear ? allBack : undefined;
     },
   });
   expect(acknowledged.size).toBe(KEYS);
   expect(killed).toHaveLength(3);
 
-  const before = cluster.program.lines.length;
+  await allBack;
   for (const node of [1, 2, 3]) kill(node);
-  for (const node of [1, 2, 3]) await cluster.program.line(`node-${node} ready`, before);
+  await allBack;
   await clients.ready();
 
   for (const [index, client] of clients.all.entries()) {
@@ -64,10 +69,10 @@ test('every acknowledged value is on every node after kills', async () => {
 
 test('with one node killed, no request through the others fails', async () => {
   const others = [clients.all[0], clients.all[2]] as Redis[];
-  const before = cluster.program.lines.length;
   const failures: string[] = [];
   let done = 0;
   let stop = false;
+  onTestFinished(() => void (stop = true));
   const worker = async (client: Redis, id: number): Promise<void> => {
     for (let n = 0; !stop; n++) {
       const [key, value] = [`steady:${id}:${n}`, `v${n}`];
@@ -81,7 +86,7 @@ test('with one node killed, no request through the others fails', async () => {
   const workers = Array.from({ length: 16 }, (_, id) => worker(others[id % 2] as Redis, id));
   await expect.poll(() => done).toBeGreaterThan(500);
   kill(2);
-  await cluster.program.line('node-2 ready', before);
+  await allBack;
   const atReturn = done;
   await expect.poll(() => done).toBeGreaterThan(atReturn + 500);
   stop = true;
@@ -92,5 +97,6 @@ test('with one node killed, no request through the others fails', async () => {
 function kill(node: number): number {
   const pid = cluster.pid(node);
   process.kill(pid, 'SIGKILL');
+  allBack = Promise.all([allBack, cluster.program.line(`node-${node} ready`, cluster.program.lines.length)]);
   return pid;
 }

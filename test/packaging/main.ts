@@ -89,8 +89,8 @@ async function checkEngine(): Promise<void> {
 async function checkLibraries(): Promise<void> {
   const user = project('libraries', [oldestNode]);
   await user.run('npm', 'install', ...packages.map((name) => tarballOf(`kvd-${name}`)));
-  for (const name of ['ring', 'replication', 'node'])
-    await runExamples(user, `packages/${name}`, await freeBasePort(1));
+  for (const name of ['ring', 'replication']) await runExamples(user, `packages/${name}`);
+  await runExamples(user, 'packages/node', await freeBasePort(1));
   await withCluster(user, (port) => runExamples(user, 'packages/client', port));
 }
 

@@ -44,11 +44,11 @@ export interface LedgerReport {
 /**
  * Puts `count` distinct keys with unique values through all clients in turn, `inFlight` at a time, and notes each
  * acknowledgement. A put without an acknowledgement is tried through the next client. `onProgress` gets the number of
- * acknowledgements so far.
+ * acknowledgements so far, and the writer waits for what it returns.
  */
 export async function writeLedger(
   clients: Clients,
-  { count, inFlight, onProgress }: { count: number; inFlight: number; onProgress: (acknowledged: number) => void },
+  { count, inFlight, onProgress }: { count: number; inFlight: number; onProgress: (acknowledged: number) => unknown },
 ): Promise<LedgerReport> {
   const acknowledged = new Map<string, string>();
   let next = 0;
@@ -64,7 +64,7 @@ export async function writeLedger(
       if (attempt % 3 === 2) await new Promise((resolve) => setTimeout(resolve, 50));
     }
     acknowledged.set(key, value);
-    onProgress(acknowledged.size);
+    await onProgress(acknowledged.size);
   };
   const writer = async (): Promise<void> => {
     while (next < count) await put(next++);
