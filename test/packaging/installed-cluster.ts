@@ -32,6 +32,23 @@ export async function expectWorkingPrograms(user: User, version: string): Promis
   });
 }
 
+/** `close` comes when no process holds the output any more. */
+export async function expectStopAfterKill(user: User): Promise<void> {
+  const cluster = await user.start(
+    'kvd ready',
+    'kvd',
+    'dev',
+    '--port',
+    `${await freeBasePort(1)}`,
+    '--nodes',
+    '1',
+    '--data',
+    'killed',
+  );
+  cluster.kill('SIGKILL');
+  await once(cluster, 'close', { signal: AbortSignal.timeout(120_000) });
+}
+
 async function untilSuccess(attempt: () => Promise<unknown>, triesLeft = 200): Promise<void> {
   await attempt().catch((error) => (triesLeft === 0 ? Promise.reject(error) : untilSuccess(attempt, triesLeft - 1)));
 }

@@ -9,7 +9,7 @@ import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { freeBasePort } from '../integration/support/free-ports.ts';
 import { rootDirectory } from '../tidy/sources.ts';
-import { expectWorkingPrograms, withCluster } from './installed-cluster.ts';
+import { expectStopAfterKill, expectWorkingPrograms, withCluster } from './installed-cluster.ts';
 import { examplesOf } from './readme-examples.ts';
 import { User } from './user.ts';
 
@@ -75,6 +75,7 @@ async function installGlobally(name: string, source: string): Promise<void> {
   const user = project(name, [join(prefix, 'bin')]);
   assert.doesNotMatch(await user.run('npm', 'install', '-g', '--prefix', prefix, source), /TAR_ENTRY_ERROR/);
   await expectWorkingPrograms(user, version);
+  await expectStopAfterKill(user);
 }
 
 async function checkEngine(): Promise<void> {
