@@ -151,6 +151,13 @@ const join = text(
   'host:port',
   'any member of a running cluster that this node is to join, in place of --initial-members',
 );
+const clusterStates = ['new', 'existing'] as const;
+const clusterStateMeta: SettingMeta = {
+  description:
+    'with existing, a node whose directory is empty starts, but refuses requests until it has heard from a member that has data',
+  allowed: `one of ${clusterStates.join(', ')}`,
+  placeholder: 'new|existing',
+};
 const advertise = text(
   /^(?:\[[^\]\s]+\]|[^:\s[\]]+):\d{1,5}(?:@\d{1,5})?$/,
   'host:port[@peerPort]',
@@ -194,6 +201,10 @@ export const nodeSettings = z.strictObject({
   data: data.schema.meta({ ...data.meta }),
   'initial-members': initialMembers.schema.optional().meta({ ...initialMembers.meta }),
   join: join.schema.optional().meta({ ...join.meta }),
+  'cluster-state': z
+    .enum(clusterStates)
+    .default('new')
+    .meta({ ...clusterStateMeta }),
   advertise: advertise.schema.optional().meta({ ...advertise.meta }),
   replicas: replicas.schema.default('3').meta({ ...replicas.meta }),
   datacenter: datacenter.schema.optional().meta({ ...datacenter.meta }),

@@ -9,6 +9,7 @@ test('a default that help shows is the default of the node', () => {
   const node = resolveConfig({ id: 'node-1', dataDirectory: './d', initialMembers: flags.initialMembers });
   expect(shown).toEqual({
     weight: node.weight,
+    'cluster-state': node.clusterState,
     // Of the process that starts them.
     cores: 1,
     replicas: String((node.consistency as { readonly n: number }).n),

@@ -117,6 +117,7 @@ function toNodeConfig(settings: NodeSettings): Parameters<typeof startNode>[0] {
     dataDirectory: settings.data,
     initialMembers: settings['initial-members'] ?? '',
     join: settings.join ?? '',
+    clusterState: settings['cluster-state'],
     advertise: settings.advertise ?? '',
     replicas: settings.replicas,
     datacenter: settings.datacenter ?? '',

@@ -37,6 +37,7 @@ test('the flags that a node is given are understood by kvd start, and give every
   const settings = settingsOf(command, nodeSettings, {});
   expect(settings).toEqual({
     weight: 1,
+    'cluster-state': 'new',
     cores: 1,
     replicas: '3',
     id: 'node-2',

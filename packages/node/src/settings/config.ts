@@ -38,6 +38,12 @@ export interface NodeConfig {
    */
   readonly join?: string;
   /**
+   * With `existing`, a node whose directory is empty starts, but refuses requests until it has heard from a member that
+   * has data. With `new`, such a node may found the cluster together with other empty nodes.
+   * @default 'new'
+   */
+  readonly clusterState?: 'new' | 'existing';
+  /**
    * `host:port[@peerPort]` where clients and the other nodes reach this one. A joining node needs it if that is not
    * where it listens. A member needs it if it has moved; the ring then takes the new address. The others may have moved
    * too, so they are also looked for where `initialMembers` says.
@@ -155,6 +161,7 @@ export const DEFAULT_CONSISTENCY: Consistency = Object.freeze({
   timeoutMs: 5000,
 });
 
+const CLUSTER_STATES: readonly unknown[] = ['new', 'existing'];
 const TRANSACTIONS: readonly unknown[] = ['one-slot', 'per-slot'];
 
 export const VALUE_BYTES_MAX = 64 * 1024 * 1024;
@@ -176,6 +183,7 @@ export const DEFAULTS = Object.freeze({
   host: '127.0.0.1',
   port: 7379,
   join: '',
+  clusterState: 'new' as const,
   advertise: '',
   weight: 1,
   replicas: '',
@@ -271,6 +279,9 @@ function check(config: Required<NodeConfig>): void {
   }
   if (config.join !== '' && config.advertise === '' && ['0.0.0.0', '::'].includes(config.host)) {
     bad('host', config.host, 'with --join the address at which others reach this node, unless --advertise says it');
+  }
+  if (!CLUSTER_STATES.includes(config.clusterState)) {
+    bad('cluster-state', String(config.clusterState), `one of ${CLUSTER_STATES.join(', ')}`);
   }
   if (config.advertise !== '') advertisedAddress(config);
   if (!(config.weight > 0 && config.weight <= 1000)) bad('weight', String(config.weight), 'above 0 and at most 1000');
