@@ -9,7 +9,8 @@ import { PASSWORD_CHARACTERS_MAX } from '../settings/config.ts';
 import { failure, mapOf, OK, type RespValue } from '../resp/value.ts';
 import type { ClientRegistry } from '../sessions/client-registry.ts';
 import { BULK_BYTES_MAX } from '../resp/limits.ts';
-import { readDecimal } from '../resp/decimal.ts';
+import { readDecimal, readInt64 } from '../resp/decimal.ts';
+import { ENCODING_THRESHOLDS, type EncodingThreshold, readSize } from '../settings/encoding-thresholds.ts';
 import { LIVE_SETTINGS } from '../settings/live-settings.ts';
 import type { NodeServices } from '../requests/services.ts';
 import type { Call, CommandRow } from './command-row.ts';
@@ -22,6 +23,8 @@ const NOT_WHILE_RUNNING =
 
 const PATTERN = /[*?[]/;
 const NAME_CHARACTERS_SHOWN = 128;
+const NOT_AN_INTEGER = "argument couldn't be parsed into an integer";
+const NOT_A_SIZE = 'argument must be a memory value';
 const PASSWORD_TOO_LONG = failure(`ERR kvd: requirepass has at most ${PASSWORD_CHARACTERS_MAX} bytes`);
 
 const TOO_MANY_NAMES = failure('ERR kvd: more names than there are settings; CONFIG GET * tells all');
@@ -49,6 +52,10 @@ function settings(services: NodeServices, clients: ClientRegistry): ReadonlyMap<
     ['cluster-enabled', 'no'],
     ['dir', config.dataDirectory],
     ['loglevel', config.logLevel],
+    ...[...ENCODING_THRESHOLDS].map(([alias, { name, defaultValue }]): [string, string] => [
+      alias,
+      String(clients.encodingThresholds.get(name) ?? defaultValue),
+    ]),
     ['kvd-id', config.id],
     ['kvd-initial-members', config.initialMembers],
     ['kvd-datacenter', services.ring().member(config.id)?.datacenter ?? ''],
@@ -143,18 +150,29 @@ interface Place {
 function changeOf(place: Place, word: string, value: Buffer): Change {
   const name = word.toLowerCase();
   if (name === 'requirepass') return passwordChange(place, value);
+  const threshold = ENCODING_THRESHOLDS.get(name);
+  if (threshold !== undefined) return thresholdChange(place, { name, threshold, value });
   const { settings: live } = place.clients;
   const setting = LIVE_SETTINGS.get(name);
   if (setting === undefined) return fixedChange(place, word, value);
   const number = readDecimal(value);
-  if (!Number.isSafeInteger(number)) return { refusal: badValue(name, "argument couldn't be parsed into an integer") };
+  if (!Number.isSafeInteger(number)) return { refusal: badValue(name, NOT_AN_INTEGER) };
   const { field, least, most } = setting;
-  if (number < least || number > most) {
-    return { refusal: badValue(name, `argument must be between ${least} and ${most} inclusive`) };
-  }
+  if (number < least || number > most) return { refusal: outOfRange(name, setting) };
   return () => {
     live[field] = number;
   };
+}
+
+function thresholdChange(
+  { clients }: Place,
+  { name, threshold, value }: { readonly name: string; readonly threshold: EncodingThreshold; readonly value: Buffer },
+): Change {
+  const { isSize, least, most } = threshold;
+  const number = isSize ? readSize(value.toString('latin1', 0, NAME_CHARACTERS_SHOWN)) : readInt64(value);
+  if (number === undefined) return { refusal: badValue(name, isSize ? NOT_A_SIZE : NOT_AN_INTEGER) };
+  if (number < least || number > most) return { refusal: outOfRange(name, threshold) };
+  return () => void clients.encodingThresholds.set(threshold.name, number);
 }
 
 /** The password applies to new connections; '' removes it. */
@@ -169,6 +187,10 @@ function passwordChange({ services, client }: Place, password: Buffer): Change {
 
 function badValue(name: string, why: string): RespValue {
   return failure(`ERR CONFIG SET failed (possibly related to argument '${name}') - ${why}`);
+}
+
+function outOfRange(name: string, { least, most }: Readonly<Record<'least' | 'most', number | bigint>>): RespValue {
+  return badValue(name, `argument must be between ${least} and ${most} inclusive`);
 }
 
 /** A fixed setting may be set to its current value: tools set `save` and `appendonly` just to be sure. */

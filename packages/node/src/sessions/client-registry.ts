@@ -45,6 +45,8 @@ export class ClientRegistry {
   authFailures = 0;
   /** What CONFIG SET has set at this node. */
   readonly settings: LiveSettings;
+  /** The encoding thresholds that CONFIG SET has changed, by their current names. */
+  readonly encodingThresholds = new Map<string, bigint>();
   readonly slowLog: SlowLog;
   readonly commandStats = new CommandStats();
   readonly errorCounts = new ErrorCounts();

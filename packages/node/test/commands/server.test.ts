@@ -142,6 +142,18 @@ describe('CONFIG', () => {
     expect(wire('CONFIG REWRITE')).toMatch(/^-ERR kvd: CONFIG REWRITE is not available: what CONFIG SET has set holds/);
   });
 
+  test('the encoding thresholds of Redis are stored under their old and new names', () => {
+    expect(wire('CONFIG GET list-max-ziplist-size')).toBe('*2 $21 list-max-ziplist-size $2 -2');
+    expect(wire('CONFIG SET hash-max-ziplist-value 1kb list-compress-depth 2 hll-sparse-max-bytes 2K')).toBe('+OK');
+    expect(wire('CONFIG GET hash-max-*-value')).toBe(
+      '*4 $23 hash-max-listpack-value $4 1024 $22 hash-max-ziplist-value $4 1024',
+    );
+    expect(wire('CONFIG GET hll-sparse-max-bytes')).toContain('$4 2000');
+    expect(wire('CONFIG SET set-max-intset-entries 1k')).toMatch(/couldn't be parsed into an integer$/);
+    expect(wire('CONFIG SET zset-max-ziplist-value x')).toMatch(/must be a memory value$/);
+    expect(wire('CONFIG SET list-compress-depth -1')).toMatch(/between 0 and 2147483647 inclusive$/);
+  });
+
   test('SET to what is so already is done', () => {
     const empty = [Buffer.from('CONFIG'), Buffer.from('SET'), Buffer.from('save'), Buffer.alloc(0)];
     let told: unknown;
