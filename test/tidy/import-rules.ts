@@ -18,6 +18,7 @@ export const SEAMS: readonly string[] = [
   'packages/lsm/src/file-system/node-file.ts',
   'packages/lsm/src/runtime/node-random.ts',
   'packages/lsm/src/runtime/node-thread-priority.ts',
+  'packages/lsm/src/runtime/node-heap-flags.ts',
   'packages/lsm/src/runtime/node-timers.ts',
   'packages/lsm/src/task-runner/worker-runner.ts',
   'packages/lsm/src/task-runner/lsm-worker.ts',
@@ -112,7 +113,7 @@ function impureGlobals({ path, code }: SourceFile): string[] {
 
 /** The command line starts nodes and reads settings; data is the engine's. */
 const CLI_FILE_READERS = [
-  ...['setting-flags.ts', 'version.ts', 'kvd/dev.ts', 'kvd/growth.ts', 'kvd/pid-file.ts'],
+  ...['input-files.ts', 'version.ts', 'kvd/dev.ts', 'kvd/growth.ts', 'kvd/pid-file.ts'],
   'kvd/format-check.ts',
   'scaling/provisioners.ts',
 ];

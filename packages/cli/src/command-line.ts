@@ -3,6 +3,7 @@
  * error with a suggestion and exit code 2, help says the default of each flag, and no parser calls process.exit.
  */
 import { Argument, Command, CommanderError, Option } from 'commander';
+import { withoutCredentials } from './address.ts';
 import { CliError } from './errors.ts';
 import { EXIT_CODES } from './exit-codes.ts';
 import type { Terminal } from './terminal.ts';
@@ -29,6 +30,14 @@ export function createProgram({ name, description, version }: ProgramDescription
       // `runProgram` prints every failure, so that all look alike.
       outputError: () => {},
     });
+}
+
+/** Restricts an option or an argument to `choices`, in any letter case. */
+export function withChoices<Target extends Option | Argument>(target: Target, choices: readonly string[]): Target {
+  target.choices(choices);
+  const check = target.parseArg;
+  target.argParser((text: string, previous: unknown) => check?.(text.toLowerCase(), previous));
+  return target;
 }
 
 /** The flags that were typed, by camelCase name; defaults are left out. */
@@ -62,11 +71,18 @@ function failureOf(error: unknown, hint: string): Failure {
   // Help and version arrive here too, printed, and with code 0 when they were asked for.
   if (error.exitCode === 0) return { code: error.code, exitCode: EXIT_CODES.ok, message: undefined };
   const isHelp = error.code.startsWith('commander.help');
-  const text = error.message
+  const text = withoutValues(error)
     .replace(/^error: /, '')
     .replaceAll('\n', ' ')
     .replace(/\.$/, '');
   return { code: 'CLI_BAD_USAGE', exitCode: EXIT_CODES.usage, message: isHelp ? undefined : `${text}; ${hint}` };
+}
+
+/** Commander repeats arguments that it does not expect, and they may be a password after a mistyped flag. */
+function withoutValues({ code, message }: CommanderError): string {
+  if (code === 'commander.unknownOption') return message.replace(/^(.*?'(?:--[^=']*=|-[^-]))[^\n]+'/, "$1…'");
+  if (code === 'commander.excessArguments') return message.replace(/(but got \d+):.*/s, '$1');
+  return withoutCredentials(message);
 }
 
 /**

@@ -3,7 +3,9 @@
  * not understood is refused, with the setting's name, where it came from, and what is allowed: a mistyped name must not
  * silently fall back to a default.
  */
+import { withoutCredentials } from './address.ts';
 import { CliError } from './errors.ts';
+import { normalizeValue } from './setting-values.ts';
 import {
   autoscaleSettings,
   fitsSetting,
@@ -14,6 +16,7 @@ import {
   type SettingsOf,
   type SettingsSchema,
 } from './settings.ts';
+import { SIZE_FORM } from './size.ts';
 import { suggest } from './suggest.ts';
 
 /** A config file that has been read and parsed. */
@@ -60,27 +63,22 @@ export function resolveSettings<Schema extends SettingsSchema>(
       if (setting.defaultValue !== undefined) values[setting.name] = setting.defaultValue;
       continue;
     }
-    if (!fitsSetting(schema, setting.name, found.value)) refuseValue(setting, found);
-    values[setting.name] = found.value;
+    const value = normalizeValue(setting, found.value);
+    if (!fitsSetting(schema, setting.name, value)) refuseValue(setting, found);
+    values[setting.name] = value;
   }
   return values as SettingsOf<Schema>;
 }
 
 function find(setting: Setting, sources: ConfigSources, file: Readonly<Record<string, unknown>>): Found | undefined {
   const flag = sources.flags[flagKey(setting.name)];
-  if (flag !== undefined) return { value: fromText(setting, flag), origin: `from the flag --${setting.name}` };
+  if (flag !== undefined) return { value: flag, origin: `from the flag --${setting.name}` };
   const variable = environmentName(setting.name);
   const inherited = sources.environment[variable];
   if (inherited !== undefined && !isServiceLink(variable, inherited))
-    return { value: fromText(setting, inherited), origin: `from the variable ${variable}` };
+    return { value: inherited, origin: `from the variable ${variable}` };
   if (!Object.hasOwn(file, setting.name)) return undefined;
   return { value: file[setting.name], origin: `from "${setting.name}" in ${sources.file?.path}` };
-}
-
-/** Flags and variables are text. Only plain decimal digits become a number, and only `true` or `false` a boolean. */
-function fromText(setting: Setting, value: unknown): unknown {
-  if (setting.isBoolean && (value === 'true' || value === 'false')) return value === 'true';
-  return setting.isNumber && typeof value === 'string' && /^\d+$/.test(value) ? Number(value) : value;
 }
 
 function fileEntries(schema: SettingsSchema, file: ConfigFile | undefined): Readonly<Record<string, unknown>> {
@@ -91,7 +89,8 @@ function fileEntries(schema: SettingsSchema, file: ConfigFile | undefined): Read
   }
   const names = listSettings(schema).map((setting) => setting.name);
   for (const key of Object.keys(content)) {
-    if (!names.includes(key)) refuseUnknown(`"${key}" in ${path}`, key, names);
+    // A misplaced quote can make a password part of the key, so only the leading name is shown.
+    if (!names.includes(key)) refuseUnknown(`"${key.replace(/[^\w.$-].*/s, '…')}" in ${path}`, key, names);
   }
   return content as Readonly<Record<string, unknown>>;
 }
@@ -130,8 +129,23 @@ function refuseMissing({ name, allowed }: Setting): never {
   throw new CliError('CLI_BAD_CONFIG', `${name} is missing: give ${sources}; it must be ${allowed}`);
 }
 
-function refuseValue({ name, allowed, isSecret }: Setting, { value, origin }: Found): never {
-  if (isSecret) throw new CliError('CLI_BAD_CONFIG', `${name} (${origin}) must have ${allowed}`);
-  const shown = typeof value === 'string' ? `'${value}'` : JSON.stringify(value);
-  throw new CliError('CLI_BAD_CONFIG', `${name} is ${shown} (${origin}): it must be ${allowed}`);
+const UNIT_HINTS: Partial<Record<Setting['form'], string>> = {
+  size: `, in bytes or as ${SIZE_FORM}`,
+  milliseconds: ', in milliseconds or as a duration such as 10s or 5m',
+};
+
+function refuseValue({ name, allowed, form, isSecret }: Setting, { value, origin }: Found): never {
+  if (isSecret) {
+    const quotes = typeof value === 'string' ? '' : ', in double quotes';
+    throw new CliError('CLI_BAD_CONFIG', `${name} (${origin}) must have ${allowed}${quotes}`);
+  }
+  const rule = `${allowed}${UNIT_HINTS[form] ?? ''}`;
+  throw new CliError('CLI_BAD_CONFIG', `${name} is ${describeValue(value)} (${origin}): it must be ${rule}`);
+}
+
+/** The content of an object or a list is not shown, because a misplaced bracket may have put a password into it. */
+function describeValue(value: unknown): string {
+  if (typeof value === 'string') return /^\d+$/.test(value) ? value : `'${withoutCredentials(value)}'`;
+  if (typeof value !== 'object' || value === null) return String(value);
+  return Array.isArray(value) ? 'a list' : 'an object';
 }

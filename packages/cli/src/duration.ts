@@ -1,13 +1,12 @@
-/** Durations as people type them: `500ms`, `10s`, `2m`, `1h`, `7d`; a plain number is seconds. */
-const UNITS_MS: Readonly<Record<string, number>> = {
-  ms: 1,
-  s: 1000,
-  m: 60_000,
-  h: 3_600_000,
-  d: 86_400_000,
-  '': 1000,
-};
-const PATTERN = /^(\d+(?:\.\d+)?)(ms|s|m|h|d|)$/;
+/** Durations as people type them: `500ms`, `10s`, `2 min`, `1h30m`, `7d`; a plain number is seconds. */
+const UNITS: readonly (readonly [names: RegExp, milliseconds: number])[] = [
+  [/^(?:ms|milliseconds?)$/, 1],
+  [/^(?:s|secs?|seconds?)$/, 1000],
+  [/^(?:m|mins?|minutes?)$/, 60_000],
+  [/^(?:h|hours?)$/, 3_600_000],
+  [/^(?:d|days?)$/, 86_400_000],
+];
+const TERM = /(\d+(?:\.\d+)?) ?([a-z]+) ?/gy;
 
 /** What is allowed, for messages. */
 export const DURATION_FORM = 'a duration such as 500ms, 10s, 2m, 1h or 7d (a plain number is seconds)';
@@ -17,9 +16,14 @@ const TIMER_MS_MAX = 2 ** 31 - 1;
 
 /** Whole milliseconds; undefined if the text is not a duration or exceeds `mostMs` (by default the longest timer). */
 export function parseDuration(text: string, mostMs: number = TIMER_MS_MAX): number | undefined {
-  const [, amount, unit] = PATTERN.exec(text.trim()) ?? [];
-  if (amount === undefined || unit === undefined) return undefined;
-  const milliseconds = Math.round(Number(amount) * (UNITS_MS[unit] ?? 1));
+  const written = text.trim().toLowerCase();
+  const terms = /\d$/.test(written) && !/[a-z]/.test(written) ? `${written}s` : written;
+  if (terms === '' || terms.replace(TERM, '') !== '') return undefined;
+  let sum = 0;
+  for (const [, amount, unit = ''] of terms.matchAll(TERM)) {
+    sum += Number(amount) * (UNITS.find(([names]) => names.test(unit))?.[1] ?? Number.NaN);
+  }
+  const milliseconds = Math.round(sum);
   return milliseconds <= mostMs ? milliseconds : undefined;
 }
 

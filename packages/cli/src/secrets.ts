@@ -4,7 +4,10 @@ import { fitsSetting, listSettings, type SettingsOf, type SettingsSchema } from 
 
 const SECRETS = ['requirepass', 'peer-secret'] as const;
 
-/** The settings with what the files hold in place of their names. Throws CliError CLI_BAD_CONFIG; never shows a secret. */
+/**
+ * Adds the secrets from their files to the settings, each without the line end that editors add. Throws CliError
+ * CLI_BAD_CONFIG; never shows a secret.
+ */
 export function withSecrets<Schema extends SettingsSchema>(
   schema: Schema,
   settings: SettingsOf<Schema>,
@@ -17,15 +20,39 @@ export function withSecrets<Schema extends SettingsSchema>(
     if (made[name] !== undefined) {
       throw new CliError('CLI_BAD_CONFIG', `${name} and ${name}-file are both given: one of them must go`);
     }
-    made[name] = checked(schema, name, { value: read(path), path });
+    made[name] = checked(schema, name, { value: read(path).replace(/\r?\n$/, ''), path });
   }
   return made as SettingsOf<Schema>;
 }
 
 function checked(schema: SettingsSchema, name: string, { value, path }: { value: string; path: string }): string {
+  const flaw = name === 'requirepass' ? flawOf(value) : undefined;
+  if (flaw !== undefined) {
+    const advice = 'correct the file, or give the password in KVD_REQUIREPASS if it is meant that way';
+    throw new CliError('CLI_BAD_CONFIG', `${name} (from the file ${path}) ${flaw}: ${advice}`);
+  }
   if (fitsSetting(schema, name, value)) return value;
   const allowed = listSettings(schema).find((setting) => setting.name === name)?.allowed;
   throw new CliError('CLI_BAD_CONFIG', `${name} (from the file ${path}) must have ${allowed}`);
+}
+
+/** Describes what is probably an accident in a secret. Decoding has replaced invalid bytes with U+FFFD. */
+function flawOf(secret: string): string | undefined {
+  if (secret.includes('\uFFFD')) return 'has bytes that are not UTF-8';
+  if (/\s$/.test(secret)) return 'ends with white space (a space, a tab or a line end)';
+  return undefined;
+}
+
+/**
+ * Warnings for secrets with a probable accident. Only a password file is refused for one: other secrets may be meant
+ * that way, and a peer secret works if all nodes have the same.
+ */
+export function secretWarnings(settings: SettingsOf<SettingsSchema>): readonly string[] {
+  return SECRETS.flatMap((name) => {
+    const flaw = flawOf(settings[name] ?? '');
+    const others = name === 'requirepass' ? 'clients' : 'the other nodes';
+    return flaw === undefined ? [] : [`warning: ${name} ${flaw}, so it may differ from what ${others} use`];
+  });
 }
 
 /** All settings but the secrets as flags. */

@@ -1,8 +1,8 @@
 /** Where a command gets its settings: flags, variables, the config file, and files that hold secrets. */
-import { readFileSync } from 'node:fs';
 import { type Command, Option, typedFlags } from './command-line.ts';
 import { CONFIG_VARIABLE, type ConfigFile, resolveSettings } from './config.ts';
-import { CliError } from './errors.ts';
+import { parseConfig } from './config-syntax.ts';
+import { expandHome, InputFiles } from './input-files.ts';
 import { withSecrets } from './secrets.ts';
 import { listSettings, type Setting, type SettingsOf, type SettingsSchema } from './settings.ts';
 
@@ -26,37 +26,19 @@ export function settingsOf<Schema extends SettingsSchema>(
   command: Command,
   schema: Schema,
   environment: NodeJS.ProcessEnv,
+  files: InputFiles = new InputFiles(environment),
 ): SettingsOf<Schema> {
   const flags = typedFlags(command);
   const path = flags['config'] ?? environment[CONFIG_VARIABLE];
-  const file = typeof path === 'string' ? readConfigFile(path) : undefined;
-  return withSecrets(schema, resolveSettings(schema, { flags, environment, file }), readSecretFile);
+  const file = typeof path === 'string' ? readConfigFile(expandHome(path), files) : undefined;
+  const settings: Record<string, unknown> = resolveSettings(schema, { flags, environment, file });
+  for (const { name, form } of listSettings(schema)) {
+    const value = settings[name];
+    if (form === 'path' && typeof value === 'string') settings[name] = expandHome(value);
+  }
+  return withSecrets(schema, settings as SettingsOf<Schema>, (secretPath) => files.read(secretPath, 'secret file'));
 }
 
-/** Reads and parses a JSON config file. Throws CliError CLI_BAD_CONFIG that names the file. */
-function readConfigFile(path: string): ConfigFile {
-  let text: string;
-  try {
-    text = readFileSync(path, 'utf8');
-  } catch (error) {
-    throw new CliError('CLI_BAD_CONFIG', `cannot read the config file ${path}: ${reason(error)}`, { cause: error });
-  }
-  try {
-    return { path, content: JSON.parse(text) };
-  } catch (error) {
-    throw new CliError('CLI_BAD_CONFIG', `${path} is not valid JSON: ${reason(error)}`, { cause: error });
-  }
-}
-
-/** The text of a file that holds a secret, without the line end that editors put behind it. */
-function readSecretFile(path: string): string {
-  try {
-    return readFileSync(path, 'utf8').replace(/\r?\n$/, '');
-  } catch (error) {
-    throw new CliError('CLI_BAD_CONFIG', `cannot read the secret file ${path}: ${reason(error)}`, { cause: error });
-  }
-}
-
-function reason(error: unknown): string {
-  return error instanceof Error ? error.message : String(error);
+function readConfigFile(path: string, files: InputFiles): ConfigFile {
+  return { path, content: parseConfig(files.read(path, 'config file'), path) };
 }

@@ -5,11 +5,15 @@
 import { z } from 'zod';
 import { DURATION_FORM, parseDuration } from './duration.ts';
 
+/** The kind of a value, which decides how it may be written; see setting-values.ts. */
+type Form = 'number' | 'size' | 'milliseconds' | 'boolean' | 'yes-no' | 'choice' | 'host' | 'list' | 'path' | 'text';
+
 /** What people are told of a setting: in help, and when a value is refused. */
 interface SettingMeta {
   readonly description: string;
   readonly allowed: string;
   readonly placeholder: string;
+  readonly form: Form;
   /** Its value is never shown, nor given to another process as an argument. */
   readonly isSecret?: boolean;
   /** Another name of its flag. */
@@ -17,58 +21,75 @@ interface SettingMeta {
 }
 
 function wholeNumber(least: number, most: number, placeholder: string, description: string) {
-  const meta: SettingMeta = { description, placeholder, allowed: `a whole number from ${least} to ${most}` };
+  const meta: SettingMeta = {
+    description,
+    placeholder,
+    form: 'number',
+    allowed: `a whole number from ${least} to ${most}`,
+  };
   return { schema: z.number().int().min(least).max(most), meta };
 }
 
 function text(pattern: RegExp, allowed: string, placeholder: string, description: string) {
-  const meta: SettingMeta = { description, placeholder, allowed };
+  const meta: SettingMeta = { description, placeholder, form: 'text', allowed };
   return { schema: z.string().regex(pattern), meta };
+}
+
+/** Gives a number or a text a more specific form. */
+function withForm<Schema>(form: Form, { schema, meta }: { readonly schema: Schema; readonly meta: SettingMeta }) {
+  return { schema, meta: { ...meta, form } };
+}
+
+function size(least: number, most: number, description: string) {
+  return withForm('size', wholeNumber(least, most, 'bytes', description));
+}
+
+function milliseconds(least: number, most: number, description: string) {
+  return withForm('milliseconds', wholeNumber(least, most, 'ms', description));
+}
+
+function path(kind: 'file' | 'directory', description: string) {
+  return withForm('path', text(/\S/, `the path of a ${kind}`, kind, description));
+}
+
+function list(pattern: RegExp, allowed: string, placeholder: string, description: string) {
+  return withForm('list', text(pattern, allowed, placeholder, description));
 }
 
 /** A flag without a value. In the environment and the config file it is `true` or `false`. */
 function yesOrNo(description: string) {
-  const meta: SettingMeta = { description, placeholder: 'yes', allowed: 'true or false' };
+  const meta: SettingMeta = { description, placeholder: 'yes', form: 'boolean', allowed: 'true or false' };
   return { schema: z.boolean(), meta };
 }
 
 function secret(least: number, placeholder: string, description: string) {
-  const meta: SettingMeta = { description, placeholder, allowed: `${least} to 512 characters`, isSecret: true };
+  const allowed = `${least} to 512 characters`;
+  const meta: SettingMeta = { description, placeholder, form: 'text', allowed, isSecret: true };
   return { schema: z.string().min(least).max(512), meta };
 }
 
 function secretFile(of: string) {
-  return text(
-    /\S/,
-    'the path of a file',
-    'file',
-    `file with the ${of} in it, so that it stands in no list of processes`,
-  );
+  return path('file', `file with the ${of} in it, so that it stands in no list of processes`);
 }
 
 const MEBIBYTE = 1024 * 1024;
 const port = wholeNumber(1, 65_535, 'port', 'port for Redis clients');
-const host = text(/^\S+$/, 'a host name or an address', 'host', 'address to listen on');
+const host = withForm('host', text(/^\S+$/, 'a host name or an address', 'host', 'address to listen on'));
 const logLevels = ['debug', 'info', 'warn', 'error'] as const;
 const logLevelMeta: SettingMeta = {
   description: 'how much is logged to stderr',
   allowed: `one of ${logLevels.join(', ')}`,
   placeholder: 'level',
+  form: 'choice',
 };
-const maxValueBytes = wholeNumber(1, 64 * MEBIBYTE, 'bytes', 'largest value that a client may write');
-const maxMemoryBytes = wholeNumber(
-  384 * MEBIBYTE,
-  2 ** 40,
-  'bytes',
-  'memory that the process of a node is to stay below',
-);
-const gossip = wholeNumber(10, 60_000, 'ms', 'time between two rounds of gossip');
-const antiEntropy = wholeNumber(100, 86_400_000, 'ms', 'time between two comparisons with another owner');
-const deleteGrace = wholeNumber(60_000, 2_592_000_000, 'ms', 'time for which deletes are remembered at least');
-const linkBytes = wholeNumber(
+const maxValueBytes = size(1, 64 * MEBIBYTE, 'largest value that a client may write');
+const maxMemoryBytes = size(384 * MEBIBYTE, 2 ** 40, 'memory that the process of a node is to stay below');
+const gossip = milliseconds(10, 60_000, 'time between two rounds of gossip');
+const antiEntropy = milliseconds(100, 86_400_000, 'time between two comparisons with another owner');
+const deleteGrace = milliseconds(60_000, 2_592_000_000, 'time for which deletes are remembered at least');
+const linkBytes = size(
   0,
   2 ** 40,
-  'bytes',
   'what a node sends to other data centres in a second at most; 0: as much as the links take',
 );
 const logLevel = z.enum(logLevels);
@@ -78,6 +99,7 @@ const logFormatMeta: SettingMeta = {
   description: 'log lines for people, or for machines',
   allowed: `one of ${logFormats.join(', ')}`,
   placeholder: 'format',
+  form: 'choice',
 };
 const requirepass = secret(1, 'password', 'password that clients must give');
 const peerSecret = secret(16, 'secret', 'secret that nodes prove to each other, the same at all of them');
@@ -86,12 +108,14 @@ const flushMeta: SettingMeta = {
   description: 'whether FLUSHDB and FLUSHALL are taken',
   allowed: 'yes or no',
   placeholder: 'yes|no',
+  form: 'yes-no',
 };
 const transactionWords = ['one-slot', 'per-slot'] as const;
 const transactionsMeta: SettingMeta = {
   description: 'EXEC on keys of several slots: refused (one-slot), or one transaction for each slot (per-slot)',
   allowed: `one of ${transactionWords.join(', ')}`,
   placeholder: 'one-slot|per-slot',
+  form: 'choice',
 };
 const unsafe = yesOrNo('lets other machines in without a password or a peer secret');
 const passwordFile = secretFile('password of clients');
@@ -138,8 +162,8 @@ const adminPort = wholeNumber(
   'port',
   'port of metrics and health, on loopback; 0: none (default: port + 20000, if that is a port)',
 );
-const data = text(/\S/, 'the path of a directory', 'directory', "directory of this node's data, made when missing");
-const initialMembers = text(
+const data = path('directory', "directory of this node's data, made when missing");
+const initialMembers = list(
   /^[^=\s]+=\S+$/,
   'id=host:port,… with every member of the cluster, this node included',
   'members',
@@ -157,6 +181,7 @@ const clusterStateMeta: SettingMeta = {
     'with existing, a node whose directory is empty starts, but refuses requests until it has heard from a member that has data',
   allowed: `one of ${clusterStates.join(', ')}`,
   placeholder: 'new|existing',
+  form: 'choice',
 };
 const advertise = text(
   /^(?:\[[^\]\s]+\]|[^:\s[\]]+):\d{1,5}(?:@\d{1,5})?$/,
@@ -170,7 +195,7 @@ const datacenter = text(
   'name',
   'data centre that this node is in: it does not start where --initial-members says another',
 );
-const replicas = text(
+const replicas = list(
   /^(?:\d{1,2}|[A-Za-z0-9._-]{1,31}=\d{1,2}(?:,[A-Za-z0-9._-]{1,31}=\d{1,2})*)$/,
   '1 to 16, or datacenter=number,… as in eu=3,us=2',
   'count',
@@ -218,23 +243,19 @@ export type NodeSettings = z.infer<typeof nodeSettings>;
 
 const nodes = wholeNumber(1, 64, 'count', 'how many nodes');
 const zones = wholeNumber(1, 64, 'count', 'how many zones the nodes are in, by turns (default: no zones)');
-const datacenters = text(
+const datacenters = list(
   /^[A-Za-z0-9._-]{1,31}=\d{1,2}(?:,[A-Za-z0-9._-]{1,31}=\d{1,2})+$/,
   'two or more data centres and their nodes, as in eu=3,us=3',
   'name=nodes,…',
   'data centres, each with so many nodes, in place of --nodes',
 );
 const basePort = wholeNumber(1, 55_000, 'port', 'RESP port of node 1; node i has the i-th from there, peers + 10000');
-const parent = text(
-  /\S/,
-  'the path of a directory',
-  'directory',
-  'directory with one folder for each node, kept between runs',
-);
+const parent = path('directory', 'directory with one folder for each node, kept between runs');
 const delayMeta: SettingMeta = {
   description: 'how long a node that died stays down',
   allowed: DURATION_FORM,
   placeholder: 'duration',
+  form: 'text',
 };
 const duration = z.string().refine((value) => parseDuration(value) !== undefined);
 
@@ -329,6 +350,7 @@ export function listSettings(schema: SettingsSchema): readonly Setting[] {
       description: meta.description,
       allowed: meta.allowed,
       placeholder: meta.placeholder,
+      form: meta.form,
       alias: meta.alias,
       isNumber: inner instanceof z.ZodNumber,
       isBoolean: inner instanceof z.ZodBoolean,

@@ -1,4 +1,5 @@
 import { Buffer } from 'node:buffer';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { EXIT_CODES } from './exit-codes.ts';
 
 /** What a command gives back: results to `out`, everything else to `err`, and a code. Tests pass one that remembers. */
@@ -49,6 +50,17 @@ function waitForOutput(): Promise<void> {
   return new Promise((resolve) => {
     for (const event of ['drain', 'close', 'error']) stdout.once(event, () => resolve());
   });
+}
+
+/**
+ * Resolves when everything that was written has left the process, or after `limitMs`. `process.exit` discards what a
+ * pipe has not taken yet.
+ */
+export function outputWritten(limitMs?: number): Promise<unknown> {
+  const written = [process.stdout, process.stderr].map((stream) =>
+    stream.writableLength === 0 ? undefined : new Promise((resolve) => stream.write('', resolve)),
+  );
+  return Promise.race([Promise.all(written), ...(limitMs === undefined ? [] : [sleep(limitMs)])]);
 }
 
 async function readInput(): Promise<Buffer> {

@@ -44,18 +44,11 @@ test('a bad value is refused with its name, its origin and what is allowed', () 
 });
 
 test('numbers in text are plain decimal digits and nothing else', () => {
-  for (const port of ['0x50', '1e3', ' 80', '', '80.0', '-80']) {
+  for (const port of ['0x50', '1e3', '', '80.0', '-80']) {
     expect(messageOf(() => resolveSettings(nodeSettings, { flags: { ...required, port }, environment: {} }))).toContain(
       'port is',
     );
   }
-});
-
-test('a number in quotes in the file is refused, since the file has types', () => {
-  const file = { path: 'f', content: { port: '7379' } };
-  expect(messageOf(() => resolveSettings(nodeSettings, { flags: required, environment: {}, file }))).toContain(
-    '"port" in f',
-  );
 });
 
 test('an unknown key of the file, or an unknown variable, is refused with a suggestion', () => {

@@ -9,12 +9,18 @@ test('units go from milliseconds to days, and a plain number is seconds', () => 
   expect(parseAll(texts)).toEqual([500, 10_000, 120_000, 3000, 0, 1500, 3_600_000, 172_800_000]);
 });
 
+test('units may be spelled out, in any letter case, and combined', () => {
+  const texts = ['10 h', '10MIN', '5 seconds', '1h30m', '1m 30s'];
+  expect(parseAll(texts)).toEqual([36_000_000, 600_000, 5000, 5_400_000, 90_000]);
+  expect(parseAll(['1h30', '10 30s', 'm'])).toEqual([undefined, undefined, undefined]);
+});
+
 test('a duration that no timer waits for may be longer', () => {
   expect(parseDuration('400d', Number.MAX_SAFE_INTEGER)).toBe(400 * 86_400_000);
 });
 
 test('what is no duration, or longer than a timer can wait, is undefined', () => {
-  expect(['', 's', '-1', '10 h', '1e3', '25d', '99999999999'].map((text) => parseDuration(text))).toEqual(
+  expect(['', 's', '-1', '10 x', '1e3', '25d', '99999999999'].map((text) => parseDuration(text))).toEqual(
     Array(7).fill(undefined),
   );
 });

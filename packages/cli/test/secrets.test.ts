@@ -38,5 +38,5 @@ test('yes and no are words in the environment and truths in a file', () => {
   const resolve = (value: string) =>
     resolveSettings(nodeSettings, { flags: LEAST, environment: { KVD_UNSAFE_NO_AUTH: value } })['unsafe-no-auth'];
   expect([resolve('true'), resolve('false')]).toEqual([true, false]);
-  expect(() => resolve('1')).toThrow(/must be true or false/);
+  expect(() => resolve('2')).toThrow(/must be true or false/);
 });

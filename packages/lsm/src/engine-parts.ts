@@ -16,6 +16,7 @@ import type { DirectoryLock, FileSystem } from './file-system/file-system.ts';
 import { Health } from './health.ts';
 import { directoryKind } from './checks/inspection.ts';
 import { isNoSpace, isPassing } from './file-system/io-error.ts';
+import { openTableShares } from './file-system/open-files.ts';
 import { ArenaPool } from './memtable/arena-pool.ts';
 import type { ResolvedOptions } from './options.ts';
 import { PatientWrites } from './writes/patient-writes.ts';
@@ -144,7 +145,8 @@ async function openLocked(locked: Locked): Promise<EngineParts> {
   const rewrites = new Rewrites();
   const onFilterDamaged = (number: number) => rewrites.add(number);
   const cache = { fileSystem, directory, counters, blockCache: blocks, onFilterDamaged };
-  const tables = new TableCache(cache, options.openTablesMax, options.openTablesSizeBytes);
+  const openTablesMax = Math.min(options.openTablesMax, openTableShares(fileSystem).cache);
+  const tables = new TableCache(cache, openTablesMax, options.openTablesSizeBytes);
   const open: OpenTableOf = (table) => tables.get(table);
   const [health, events, snapshots] = [
     new Health(options.readOnly),

@@ -51,7 +51,8 @@ export interface EngineOptions {
    */
   readonly blockCacheSizeBytes?: number;
   /**
-   * Tables kept open. Each costs a file descriptor, its index and its filter.
+   * Tables kept open. Each costs a file descriptor, its index and its filter. The engine keeps fewer open if
+   * they would take more than about half of the process's limit of open files.
    * @default 2048
    */
   readonly openTablesMax?: number;

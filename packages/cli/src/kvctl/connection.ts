@@ -1,6 +1,7 @@
 /** Connections to a node, and what went wrong with them in words. Every failure becomes a CliError. */
 import { kvdModule } from '@kvd/client';
 import type { RedisClientType } from '@redis/client';
+import { formatAddress } from '../address.ts';
 import { CliError } from '../errors.ts';
 import { BasicCommandParser, ErrorReply, Wire } from './wire.ts';
 
@@ -111,7 +112,7 @@ export function explain(error: unknown, { host, port }: ConnectionTarget): CliEr
     const text = `the answer is not from kvd, or from another version of it: ${message}`;
     return new CliError('CLI_BAD_REPLY', text, { cause: error });
   }
-  return new CliError('CLI_CANNOT_CONNECT', `${host}:${port}: ${inWords(message)}`, { cause: error });
+  return new CliError('CLI_CANNOT_CONNECT', `${formatAddress(host, port)}: ${inWords(message)}`, { cause: error });
 }
 
 /** Returns the node's error unchanged, except the one for a missing password, which is long and mentions HELLO. */

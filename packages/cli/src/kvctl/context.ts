@@ -3,9 +3,10 @@ import { type Command, Option, typedFlags } from '../command-line.ts';
 import { DURATION_FORM, parseDuration } from '../duration.ts';
 import { CliError } from '../errors.ts';
 import { formatJson } from '../output.ts';
-import { suggest } from '../suggest.ts';
+import { parseSize, SIZE_FORM } from '../size.ts';
 import type { Terminal } from '../terminal.ts';
 import { type Connection, type ConnectionTarget, connect } from './connection.ts';
+import { type Environment, resolveTarget } from './target.ts';
 
 export interface CommandContext {
   readonly connection: Connection;
@@ -13,25 +14,19 @@ export interface CommandContext {
   readonly terminal: Terminal;
 }
 
-export type Environment = Readonly<Record<string, string | undefined>>;
+export type { Environment };
 type Flags = Readonly<Record<string, unknown>>;
-
-/** Variables that stand for flags; a flag wins. */
-const VARIABLES = {
-  KVCTL_HOST: 'host',
-  KVCTL_PORT: 'port',
-  KVCTL_DATABASE: 'database',
-  KVCTL_PASSWORD: 'password',
-} as const;
-const DATABASE_MAX = 15;
 
 /** Flags that may stand before or behind the command's name. */
 export function addCommonFlags(command: Command): Command {
   return command
-    .addOption(new Option('-h, --host <host>', 'node to talk to (KVCTL_HOST; default: 127.0.0.1)'))
+    .addOption(new Option('-h, --host <host>', 'node to talk to, also as host:port (KVCTL_HOST; default: 127.0.0.1)'))
     .addOption(new Option('-p, --port <port>', 'its port for Redis clients (KVCTL_PORT; default: 7379)'))
     .addOption(new Option('-n, --database <number>', 'database of the keys (KVCTL_DATABASE; default: 0)'))
-    .addOption(new Option('--password <password>', 'of the cluster (better: KVCTL_PASSWORD, which ps does not show)'))
+    .addOption(
+      new Option('-a, --password <password>', 'of the cluster (better: KVCTL_PASSWORD, which ps does not show)'),
+    )
+    .addOption(new Option('-u, --url <url>', 'all of these as redis://:password@host:port/database (KVCTL_URL)'))
     .addOption(new Option('--timeout <duration>', 'longest wait for an answer (default: 5s; of kvctl cluster 15s)'))
     .addOption(new Option('--json', 'print one line of JSON; scan: one for each key'));
 }
@@ -54,34 +49,7 @@ export async function withConnection(
 }
 
 export function targetOf(flags: Flags, environment: Environment, timeout = '5s'): ConnectionTarget {
-  refuseUnknownVariables(environment);
-  const { text: host } = settingOf('KVCTL_HOST', flags, environment, '127.0.0.1');
-  const { text: port, source } = settingOf('KVCTL_PORT', flags, environment, '7379');
-  const portNumber = /^\d+$/.test(port) ? Number(port) : 0;
-  if (portNumber < 1 || portNumber > 65_535) refuse('port', port, source, 'a whole number from 1 to 65535');
-  const { text: number, source: from } = settingOf('KVCTL_DATABASE', flags, environment, '0');
-  const database = /^\d{1,2}$/.test(number) ? Number(number) : -1;
-  if (database < 0 || database > DATABASE_MAX)
-    refuse('database', number, from, `a whole number from 0 to ${DATABASE_MAX}`);
-  const password = flags['password'] ?? environment['KVCTL_PASSWORD'];
-  const timeoutMs = durationFlag(flags, 'timeout', timeout);
-  const target = { host, port: portNumber, database, timeoutMs };
-  return { ...target, password: password === undefined ? undefined : String(password) };
-}
-
-function settingOf(variable: keyof typeof VARIABLES, flags: Flags, environment: Environment, fallback: string) {
-  const flag = flags[VARIABLES[variable]];
-  if (flag !== undefined) return { text: String(flag), source: `the flag --${VARIABLES[variable]}` };
-  return { text: environment[variable] ?? fallback, source: variable };
-}
-
-/** A mistyped variable would otherwise silently ask another cluster. */
-function refuseUnknownVariables(environment: Environment): void {
-  const unknown = Object.keys(environment).find((name) => name.startsWith('KVCTL_') && !Object.hasOwn(VARIABLES, name));
-  if (unknown === undefined) return;
-  const close = suggest(unknown, Object.keys(VARIABLES));
-  const hint = close === undefined ? `there are ${Object.keys(VARIABLES).join(', ')}` : `did you mean ${close}?`;
-  throw new CliError('CLI_BAD_CONFIG', `${unknown} is not a variable of kvctl; ${hint}`);
+  return { ...resolveTarget(flags, environment), timeoutMs: durationFlag(flags, 'timeout', timeout) };
 }
 
 function refuse(name: string, value: unknown, source: string, allowed: string): never {
@@ -95,12 +63,13 @@ export function durationFlag(flags: Flags, name: string, fallback: string, mostM
   return durationMs > 0 ? durationMs : refuse(name, text, `the flag --${name}`, `above 0: ${DURATION_FORM}`);
 }
 
-/** A whole number within bounds. Throws CliError CLI_BAD_CONFIG. */
+/** A whole number within bounds; a size may have a unit. Throws CliError CLI_BAD_CONFIG. */
 export function numberFlag(flags: Flags, name: string, fallback: number, most: number): number {
   const camelCase = name.replace(/-(.)/g, (_, letter: string) => letter.toUpperCase());
   const text = String(flags[camelCase] ?? fallback);
-  const number = /^\d+$/.test(text) ? Number(text) : 0;
-  const allowed = `a whole number from 1 to ${most}`;
+  const isSize = name.endsWith('-bytes');
+  const number = isSize || /^\d+$/.test(text) ? (parseSize(text) ?? 0) : 0;
+  const allowed = `a whole number from 1 to ${most}${isSize ? `, or ${SIZE_FORM}` : ''}`;
   return number >= 1 && number <= most ? number : refuse(name, text, `the flag --${name}`, allowed);
 }
 

@@ -1,4 +1,5 @@
 /** What is wrong with a cluster and what to do about it, in sentences: pure, from the answers of one node. */
+import { formatAddress } from '../address.ts';
 import type { MemberStatus, RemoteDatacenter } from './replies.ts';
 
 export interface ClusterView {
@@ -34,7 +35,7 @@ export function findProblems(view: ClusterView): readonly Problem[] {
 function withNodesAway(members: readonly MemberStatus[]): readonly MemberStatus[] {
   const isAway = ({ state, reachable, isLost }: MemberStatus): boolean =>
     !isLost && (state !== 'alive' || reachable === false);
-  return [...Map.groupBy(members, ({ host, port }) => `${host}:${port}`).values()].flatMap((cores) => {
+  return [...Map.groupBy(members, ({ host, port }) => formatAddress(host, port)).values()].flatMap((cores) => {
     const [first] = cores;
     if (first === undefined || cores.length === 1 || !cores.every(isAway)) return cores;
     return [{ ...first, id: `${first.id} (all ${cores.length} cores)` }];
@@ -100,12 +101,12 @@ function memberProblems(member: MemberStatus, { isServed, isAnyWhole, isChanging
   }
   if (state !== 'alive') {
     const by = suspectedBy.length === 0 ? '' : ` (not heard by ${suspectedBy.join(', ')})`;
-    const advice = `start ${id} again at ${host}:${port}, unless it is starting already (its log and /readyz say so) or a supervisor does it ("npm start" is one, for the nodes that it has started)${isServed ? '; until then others stand in for it' : ''}`;
+    const advice = `start ${id} again at ${formatAddress(host, port)}, unless it is starting already (its log and /readyz say so) or a supervisor does it ("npm start" is one, for the nodes that it has started)${isServed ? '; until then others stand in for it' : ''}`;
     problems.push({ problem: `${id} is ${state}${by}`, advice });
   } else if (reachable === false) {
     const soon =
       'wait: if it has just stopped, the others find out in some seconds, and it is shown as suspect, then dead';
-    const advice = `${soon}.${isServed ? ' Others stand in for it.' : ''} If it stays so, look at the network to ${host}:${port}; "${look}" asks it`;
+    const advice = `${soon}.${isServed ? ' Others stand in for it.' : ''} If it stays so, look at the network to ${formatAddress(host, port)}; "${look}" asks it`;
     problems.push({ problem: `${id} cannot be reached from here, and nobody has called it dead yet`, advice });
   }
   if (health === 'OK') return problems;

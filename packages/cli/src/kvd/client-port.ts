@@ -4,6 +4,7 @@
  * cores would often get 30.
  */
 import { createServer, type Server, type Socket } from 'node:net';
+import { formatAddress } from '../address.ts';
 import { CliError } from '../errors.ts';
 
 const WAITING_MAX = 1000;
@@ -83,6 +84,6 @@ function listenError({ code, message }: NodeJS.ErrnoException, host: string, por
     );
   return new CliError(
     'CLI_BAD_CONFIG',
-    `cannot listen on ${host}:${port}: ${message}; --host and --port choose another`,
+    `cannot listen on ${formatAddress(host, port)}: ${message}; --host and --port choose another`,
   );
 }

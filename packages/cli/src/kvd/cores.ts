@@ -7,6 +7,7 @@
  */
 import { join } from 'node:path';
 import { heapFlags } from '@kvd/node/memory-shares';
+import { formatAddress } from '../address.ts';
 import { CliError } from '../errors.ts';
 import { EXIT_CODES } from '../exit-codes.ts';
 import { plainFlags, secretVariables } from '../secrets.ts';
@@ -69,7 +70,8 @@ export function coreNames(node: string, cores: number): readonly string[] {
 export function planCores(settings: NodeSettings): readonly PlannedCore[] {
   const { id: node, data, host, port, cores } = settings;
   const adminPort = settings['admin-port'] ?? (port + ADMIN_PORT_OFFSET > PORT_MAX ? 0 : port + ADMIN_PORT_OFFSET);
-  const members = settings['initial-members'] ?? `${node}=${host}:${port}@${peerPortOf(settings)}x${cores}`;
+  const members =
+    settings['initial-members'] ?? `${node}=${formatAddress(host, port)}@${peerPortOf(settings)}x${cores}`;
   return coreNames(node, cores).map((id, i) => {
     const flags = plainFlags({
       ...settings,
@@ -186,7 +188,7 @@ export async function startCores(
       after: startTimer,
       report: (line) => terminal.err(settings['log-format'] === 'json' ? jsonLine(node, line) : line),
       allReady: () => {
-        const line = `${node} ready: RESP ${host}:${port}, ${count} cores, peers ${host}:${peerPortOf(settings)} and up, data ${data}`;
+        const line = `${node} ready: RESP ${formatAddress(host, port)}, ${count} cores, peers ${formatAddress(host, peerPortOf(settings))} and up, data ${data}`;
         tell({ kvd: 'ready', line }, line);
       },
       left: (id) => {

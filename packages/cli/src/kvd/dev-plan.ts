@@ -1,5 +1,6 @@
 /** From the settings of `kvd dev` to the nodes that it runs: pure. */
 import { join } from 'node:path';
+import { formatAddress } from '../address.ts';
 import { plainFlags } from '../secrets.ts';
 import { type DevSettings, sharedOf } from '../settings.ts';
 import type { KnownNodes } from './growth.ts';
@@ -31,10 +32,7 @@ const PORT_MAX = 65_535;
 export function planNodes(settings: DevSettings, known?: KnownNodes): readonly PlannedNode[] {
   const { madeWith = settings.nodes, members: present = [] } = known ?? {};
   const numbers = Array.from({ length: settings.nodes }, (_, index) => index + 1);
-  const hostOf = (number: number): string => {
-    const host = hostOfNode(settings, number);
-    return host.includes(':') ? `[${host}]` : host;
-  };
+  const addressOf = (number: number): string => formatAddress(hostOfNode(settings, number), settings.port + number - 1);
   const cores = settings.cores > 1 ? `x${settings.cores}` : '';
   const datacenters = datacentersOf(settings).flatMap(([name, nodes]) => new Array<string>(nodes).fill(name));
   const placeOf = (number: number): Readonly<Record<string, string>> => ({
@@ -46,13 +44,13 @@ export function planNodes(settings: DevSettings, known?: KnownNodes): readonly P
     return datacenter === undefined ? zone && `+${zone}` : `+${datacenter}:${zone}`;
   };
   const members = Array.from({ length: madeWith }, (_, index) => index + 1)
-    .map((number) => `node-${number}=${hostOf(number)}:${settings.port + number - 1}${cores}${placeTextOf(number)}`)
+    .map((number) => `node-${number}=${addressOf(number)}${cores}${placeTextOf(number)}`)
     .join(',');
   const waysIn = (number: number): Readonly<Record<string, string>> => {
     if (number <= madeWith && (known === undefined || present.includes(number)))
       return { 'initial-members': members, replicas: settings.replicas };
     const [member = 1] = present;
-    return { join: `${hostOf(member)}:${settings.port + member - 1}`, ...placeOf(number) };
+    return { join: addressOf(member), ...placeOf(number) };
   };
   return numbers.map((number) => planNode(settings, { id: `node-${number}`, number }, waysIn(number)));
 }

@@ -11,8 +11,11 @@ import { heapFlags } from '@kvd/node/memory-shares';
  */
 export const ALLOCATOR_VARIABLES = { MALLOC_MMAP_THRESHOLD_: '262144', MALLOC_ARENA_MAX: '2' };
 
-/** Does not return if the process is executed again. A heap size that the user has given to Node takes precedence. */
-export function beginWithHeapFlags(maxMemoryBytes: number): void {
+/**
+ * Does not return if the process is executed again; it then also gets `variables`. A heap size that the user has given
+ * to Node takes precedence.
+ */
+export function beginWithHeapFlags(maxMemoryBytes: number, variables: Readonly<Record<string, string>>): void {
   const given = [...process.execArgv, process.env['NODE_OPTIONS'] ?? ''].join(' ');
   // A channel to the parent would not survive the exec, a profiler's timer would survive and kill the process, and
   // Windows has no exec.
@@ -22,5 +25,6 @@ export function beginWithHeapFlags(maxMemoryBytes: number): void {
   process.execve?.(process.execPath, [process.execPath, ...flags, ...process.argv.slice(1)], {
     ...ALLOCATOR_VARIABLES,
     ...process.env,
+    ...variables,
   });
 }

@@ -1,5 +1,6 @@
 /** Whether the ports of a cluster are free, asked before anything is started. */
 import { createServer } from 'node:net';
+import { formatAddress } from '../address.ts';
 import { CliError } from '../errors.ts';
 
 export interface PortUse {
@@ -35,5 +36,8 @@ export async function requireFreePorts(uses: readonly PortUse[], exampleFlag: st
 }
 
 function unusable(host: string, port: number, error: string): CliError {
-  return new CliError('CLI_BAD_CONFIG', `cannot listen on ${host}:${port}: ${error}; --host and --port choose another`);
+  return new CliError(
+    'CLI_BAD_CONFIG',
+    `cannot listen on ${formatAddress(host, port)}: ${error}; --host and --port choose another`,
+  );
 }

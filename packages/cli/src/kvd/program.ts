@@ -1,5 +1,6 @@
 import { type Command, createProgram, Option } from '../command-line.ts';
-import { secretVariables } from '../secrets.ts';
+import { InputFiles } from '../input-files.ts';
+import { secretVariables, secretWarnings } from '../secrets.ts';
 import { addSettingFlags, settingsOf } from '../setting-flags.ts';
 import { autoscaleSettings, devSettings, nodeSettings, type SettingsOf, type SettingsSchema } from '../settings.ts';
 import type { Terminal } from '../terminal.ts';
@@ -18,19 +19,20 @@ export function createKvdProgram(terminal: Terminal, environment: NodeJS.Process
     .addOption(supervisedOption())
     .addOption(new Option('--handed').hideHelp())
     .action(async () => {
-      const settings = settingsOf(start, nodeSettings, environment);
+      const files = new InputFiles(environment);
+      const settings = settingsOf(start, nodeSettings, environment, files);
       const supervised = start.opts()['supervised'] === true;
       const isHanded = start.opts()['handed'] === true;
       const { refuseIdleWeight, refuseOtherCores, startCores } = await import('./cores.ts');
       if (!isHanded) refuseOtherCores(settings);
       if (!isHanded) refuseIdleWeight(settings);
       if (settings.cores > 1) {
-        hideArguments('kvd start', settings);
+        guardSecrets('kvd start', settings, terminal);
         terminal.exitCode = await startCores(settings, { supervised }, terminal);
         return;
       }
-      beginWithHeapFlags(settings['max-memory-bytes']);
-      hideArguments('kvd start', settings);
+      beginWithHeapFlags(settings['max-memory-bytes'], files.variables);
+      guardSecrets('kvd start', settings, terminal);
       const { processDependencies, start: runNode } = await import('./start.ts');
       const handedPort = isHanded ? settings.port : undefined;
       const dependencies = await processDependencies({ supervised, handedPort }, terminal);
@@ -42,7 +44,7 @@ export function createKvdProgram(terminal: Terminal, environment: NodeJS.Process
     const [{ dev: runCluster }, { withDatacenters }] = await Promise.all([import('./dev.ts'), import('./dev-plan.ts')]);
     const supervised = dev.opts()['supervised'] === true;
     const settings = withDatacenters(settingsOf(dev, devSettings, environment));
-    hideArguments('kvd dev', settings);
+    guardSecrets('kvd dev', settings, terminal);
     terminal.exitCode = await runCluster(settings, { supervised }, terminal);
   });
 
@@ -51,7 +53,7 @@ export function createKvdProgram(terminal: Terminal, environment: NodeJS.Process
   scale.addOption(supervisedOption()).action(async () => {
     const { autoscale } = await import('../scaling/autoscale.ts');
     const settings = settingsOf(scale, autoscaleSettings, environment);
-    hideArguments('kvd autoscale', settings);
+    guardSecrets('kvd autoscale', settings, terminal);
     const supervised = scale.opts()['supervised'] === true;
     terminal.exitCode = await autoscale(settings, { supervised }, terminal);
   });
@@ -59,9 +61,11 @@ export function createKvdProgram(terminal: Terminal, environment: NodeJS.Process
   return program;
 }
 
-/** A secret given as a flag is visible in the process list until this replaces the process title. */
-function hideArguments(title: string, settings: SettingsOf<SettingsSchema>): void {
+/** Replaces the process title, where a secret given as a flag is visible, and warns of secrets that look mistyped. */
+function guardSecrets(title: string, settings: SettingsOf<SettingsSchema>, terminal: Terminal): void {
   if (Object.keys(secretVariables(settings)).length > 0) process.title = title;
+  // A parent that is kvd has warned already.
+  if (process.send === undefined) for (const warning of secretWarnings(settings)) terminal.err(`kvd: ${warning}`);
 }
 
 function supervisedOption(): Option {

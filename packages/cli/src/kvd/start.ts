@@ -2,6 +2,7 @@
 import { Socket } from 'node:net';
 import { join } from 'node:path';
 import type { HandedConnections, RunningNode, startNode } from '@kvd/node';
+import { formatAddress } from '../address.ts';
 import { CliError } from '../errors.ts';
 import { EXIT_CODES } from '../exit-codes.ts';
 import type { NodeSettings } from '../settings.ts';
@@ -158,7 +159,7 @@ async function stopOrTell(
 
 export function readyLine(settings: NodeSettings): string {
   const { id, host, port, data } = settings;
-  return `${id} ready: RESP ${host}:${port}, peers ${host}:${peerPortOf(settings)}, data ${data}`;
+  return `${id} ready: RESP ${formatAddress(host, port)}, peers ${formatAddress(host, peerPortOf(settings))}, data ${data}`;
 }
 
 /**

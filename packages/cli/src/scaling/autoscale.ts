@@ -3,6 +3,7 @@
  * which members are its own, and the ring shows what is in progress. So it can be stopped and restarted at any moment.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
+import { formatAddress, splitAddress } from '../address.ts';
 import { formatDuration, parseDuration } from '../duration.ts';
 import { CliError } from '../errors.ts';
 import { EXIT_CODES } from '../exit-codes.ts';
@@ -36,13 +37,20 @@ export async function autoscale(
   const provisioner =
     command === undefined ? new LocalNodes(settings, report) : new CommandProvisioner(command, report);
   const stop = (reason: string) => {
-    report(`stopping (${reason})`);
+    report(stoppingLine(reason, provisioner instanceof LocalNodes ? provisioner.running : []));
     stopping.abort();
   };
   listenForStop({ stop, stopNow: () => provisioner.killAll() }, supervised);
   await new Autoscaler(settings, provisioner, report, stopping.signal).run();
   await provisioner.stop();
   return EXIT_CODES.ok;
+}
+
+/** The nodes do not leave the cluster, so the operator must know that members are about to be down. */
+export function stoppingLine(reason: string, running: readonly string[]): string {
+  if (running.length === 0) return `stopping (${reason})`;
+  const advice = 'run kvd autoscale again with the same --data to start them';
+  return `stopping (${reason}), and with it its nodes: ${running.join(', ')}. They stay members of the cluster and keep their data; ${advice}`;
 }
 
 export class Autoscaler {
@@ -72,8 +80,8 @@ export class Autoscaler {
     this.#provisioner = provisioner;
     this.#report = report;
     this.#stopping = stopping;
-    const [, host = '', port = ''] = /^(.*):(\d+)$/.exec(settings.join) ?? [];
-    this.#ways = [{ host: host.replace(/^\[|\]$/g, ''), port: Number(port) }];
+    const { host, port } = splitAddress(settings.join);
+    this.#ways = [{ host, port: Number(port) }];
     this.#limits = {
       nodesMin: settings['nodes-min'],
       nodesMax: settings['nodes-max'],
@@ -86,7 +94,9 @@ export class Autoscaler {
 
   async run(): Promise<void> {
     const signal = this.#stopping;
-    this.#report(`measuring for ${this.#settings.interval}, again and again; Ctrl-C ends it`);
+    const { provisioner, 'dry-run': isDryRun } = this.#settings;
+    const nodes = provisioner === undefined && !isDryRun ? ', and stops the nodes that it has started' : '';
+    this.#report(`measuring for ${this.#settings.interval}, again and again; Ctrl-C ends it${nodes}`);
     while (!signal.aborted) {
       try {
         await this.#round();
@@ -165,7 +175,7 @@ export class Autoscaler {
         return await connect({ ...way, ...this.#access() });
       } catch (error) {
         if ((error as CliError).code !== 'CLI_CANNOT_CONNECT') throw error;
-        problems.push(`${way.host}:${way.port}`);
+        problems.push(formatAddress(way.host, way.port));
       }
     }
     throw new CliError('CLI_CANNOT_CONNECT', `no member answers at ${problems.join(', ')}; --join names one that runs`);
@@ -246,14 +256,14 @@ export class Autoscaler {
   async #start({ members }: ClusterState, count: number): Promise<void> {
     const { name } = this.#settings;
     const taken = new Set([...members.map(({ id }) => id), ...this.#leaving]);
-    const [way] = this.#ways;
+    const { host = '', port = 0 } = this.#ways[0] ?? {};
     for (let number = 1, left = count; left > 0; number++) {
       const id = `${name}-${number}`;
       if (taken.has(id)) continue;
       left--;
       this.#coming.set(id, performance.now());
       try {
-        await this.#provisioner.add(id, `${way?.host.includes(':') ? `[${way.host}]` : way?.host}:${way?.port}`);
+        await this.#provisioner.add(id, formatAddress(host, port));
       } catch (error) {
         this.#coming.delete(id);
         // Do not retry at once: the problem is likely to last.

@@ -1,5 +1,6 @@
 /** What each member has to do, measured from outside over some seconds. */
 import { setTimeout as sleep } from 'node:timers/promises';
+import { formatAddress } from '../address.ts';
 import { CliError } from '../errors.ts';
 import { type Connection, type ConnectionTarget, connect } from '../kvctl/connection.ts';
 import { parseJson } from '../kvctl/replies.ts';
@@ -64,7 +65,7 @@ async function connectTo(
     return await connect({ ...access, host, port });
   } catch (error) {
     if (!(error instanceof CliError) || error.code !== 'CLI_CANNOT_CONNECT') throw error;
-    const message = `${id} at ${host}:${port} does not answer, and what to do depends on the load of all members; try again when it is back ("kvctl status" shows it)`;
+    const message = `${id} at ${formatAddress(host, port)} does not answer, and what to do depends on the load of all members; try again when it is back ("kvctl status" shows it)`;
     throw new CliError('CLI_CANNOT_CONNECT', message, { cause: error });
   }
 }

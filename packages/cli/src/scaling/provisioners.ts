@@ -38,6 +38,11 @@ export class LocalNodes implements Provisioner {
       if (numberOf(id, settings.name) !== undefined) this.#start(planLocalNode(settings, id, settings.join));
   }
 
+  /** The nodes that `stop` would stop. */
+  get running(): readonly string[] {
+    return [...this.#running.keys()];
+  }
+
   async add(id: string, joinAt: string): Promise<void> {
     const node = planLocalNode(this.#settings, id, joinAt);
     await requireFreePorts(portUses([node]), `--port ${this.#settings.port + 100}`);

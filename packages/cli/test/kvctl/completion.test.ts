@@ -44,7 +44,9 @@ test.runIf(spawnSync('fish', ['--version']).status === 0)('fish completes behind
 });
 
 test('fish is told which flags take the next word', () => {
-  expect(completionScript(kvctl, 'fish')).toContain('case -h --host -p --port -n --database --password --timeout\n');
+  expect(completionScript(kvctl, 'fish')).toContain(
+    'case -h --host -p --port -n --database -a --password -u --url --timeout\n',
+  );
 });
 
 test('every command and flag is in the script of every shell', () => {

@@ -121,6 +121,17 @@ test('cluster status says whom a change waits for, and what to do when that one 
   ]);
 });
 
+test('cluster commit does not call a joining node unreachable while it starts', async () => {
+  const waiting = { waitsFor: ['node-4'], silent: ['node-4'], starting: ['node-4'] };
+  const change = { state: 'moving', members: [], left: 3, mibPerSecond: 0, ...waiting };
+  const state = { epoch: 2, replicas: 1, members: [], applicants: [], change };
+  const { output } = await run({ 'KVD.CLUSTER COMMIT': bulk(JSON.stringify(state)) }, 'cluster', 'COMMIT');
+  expect(output.slice(-2)).toEqual([
+    '  3 copies of slots are still to move; waits for node-4, which is starting',
+    '  next: kvctl cluster watch',
+  ]);
+});
+
 test('cluster status advises to abort first where a member can stay in the place of the node that died', async () => {
   const members = ['node-1', 'node-2', 'node-6'].map((id) => ({ id, host: 'h', port: 1, weight: 1, slots: 0 }));
   const change = {

@@ -1,7 +1,7 @@
 /** What `kvd autoscale` does when others change the cluster too, and when its provisioner fails. A node is played here: its answers are what counts. */
 import { createServer, type Server, type Socket } from 'node:net';
 import { afterEach, beforeEach, expect, test } from 'vitest';
-import { Autoscaler } from '../../src/scaling/autoscale.ts';
+import { Autoscaler, stoppingLine } from '../../src/scaling/autoscale.ts';
 import type { Provisioner } from '../../src/scaling/provisioners.ts';
 import { autoscaleSettings } from '../../src/settings.ts';
 
@@ -110,4 +110,9 @@ test('a change of its own nodes that an earlier run has left behind is withdrawn
   expect(await staged(['node-1', 'auto-1', 'auto-2'])).toHaveLength(1);
   expect(await staged(['node-1', 'auto-1', 'node-2'])).toEqual([]);
   expect(await staged(['auto-1'])).toEqual([]);
+});
+
+test('a stop says which nodes stop with the autoscaler', () => {
+  expect(stoppingLine('SIGINT', [])).toBe('stopping (SIGINT)');
+  expect(stoppingLine('SIGINT', ['auto-1', 'auto-2'])).toMatch(/its nodes: auto-1, auto-2\. They stay members/);
 });

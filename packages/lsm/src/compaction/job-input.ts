@@ -4,6 +4,7 @@ import { LsmError } from '../errors.ts';
 import { tableFileName } from '../file-system/file-names.ts';
 import type { FileSystem } from '../file-system/file-system.ts';
 import { isLostForGood } from '../file-system/io-error.ts';
+import { openTableShares } from '../file-system/open-files.ts';
 import type { InternalIterator } from '../iterator/iterator.ts';
 import { MergingIterator } from '../iterator/merging-iterator.ts';
 import { memtableIterator } from '../memtable/memtable.ts';
@@ -54,11 +55,17 @@ function openTables(job: CompactJob, fileSystem: FileSystem): JobInput {
   const close = () => {
     for (const reader of readers) reader.close();
   };
+  // The indexes of the readers that have a descriptor, oldest first. A closed reader opens its file again to read on.
+  const open: number[] = [];
+  const openMax = openTableShares(fileSystem).compaction;
+  const opened = (index: number): void => {
+    if (open.push(index) > openMax) readers[open.shift() as number]?.close();
+  };
   try {
-    for (const { fileNumber, sizeBytes, salt, globalSequence } of job.runs.flat()) {
+    for (const [index, { fileNumber, sizeBytes, salt, globalSequence }] of job.runs.flat().entries()) {
       const path = `${job.directory}/${tableFileName(fileNumber)}`;
       const table = { fileSystem, path, sizeBytes, salt, globalSequence, counters, readsAhead: true };
-      readers.push(TableReader.openSync(table));
+      readers.push(TableReader.openSync({ ...table, onOpen: () => opened(index) }));
     }
   } catch (error) {
     close();

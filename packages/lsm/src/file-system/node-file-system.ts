@@ -6,6 +6,7 @@ import * as fs from 'node:fs';
 import { dirname, resolve } from 'node:path';
 import type { DirectoryLock, DiskSpace, Done, File, FileSystem, OpenMode } from './file-system.ts';
 import { errorCode } from './file-error.ts';
+import { isOutOfFiles } from './io-error.ts';
 import { NodeDirectoryLock } from './node-directory-lock.ts';
 import { CallLimit, NodeFile } from './node-file.ts';
 
@@ -28,6 +29,7 @@ const FLAGS: Readonly<Record<OpenMode, string>> = { read: 'r', create: 'wx+', 'r
 export class NodeFileSystem implements FileSystem {
   readonly #reads: CallLimit;
   readonly #abstractSockets: boolean;
+  #openFiles: { readonly most: number | undefined } | undefined;
 
   constructor(options: NodeFileSystemOptions = {}) {
     this.#reads = new CallLimit(options.asyncReadsMax ?? 2);
@@ -84,12 +86,16 @@ export class NodeFileSystem implements FileSystem {
 
   space(directory: string): DiskSpace | undefined {
     try {
-      const { bsize, bavail, blocks } = fs.statfsSync(directory);
-      return { freeBytes: bsize * bavail, totalBytes: bsize * blocks };
+      return diskSpaceOf(fs.statfsSync(directory));
     } catch {
       // Not every file system reports its space. Then there is no reserve.
       return undefined;
     }
+  }
+
+  openFilesMax(): number | undefined {
+    this.#openFiles ??= { most: readOpenFilesMax() };
+    return this.#openFiles.most;
   }
 
   syncDirectory(path: string): void {
@@ -110,6 +116,28 @@ export class NodeFileSystem implements FileSystem {
 
   lock(directory: string, ownerToken: string): Promise<DirectoryLock> {
     return NodeDirectoryLock.take(directory, ownerToken, this.#abstractSockets);
+  }
+}
+
+/**
+ * Blocks are counted in units of `frsize`. `bsize` is the preferred transfer size, which can be 256 times as large on
+ * FUSE and virtiofs. It is the fallback for a Node.js that does not report `frsize`.
+ */
+export function diskSpaceOf(stats: Record<'bsize' | 'bavail' | 'blocks', number> & { frsize?: number }): DiskSpace {
+  const unitBytes = stats.frsize || stats.bsize;
+  return { freeBytes: unitBytes * stats.bavail, totalBytes: unitBytes * stats.blocks };
+}
+
+function readOpenFilesMax(): number | undefined {
+  try {
+    const soft = /^Max open files +(\d+)/m.exec(fs.readFileSync('/proc/self/limits', 'latin1'))?.[1];
+    return soft === undefined ? undefined : Number(soft);
+  } catch (error) {
+    if (isOutOfFiles(error)) return undefined;
+    // This is not Linux. The report takes about 10 ms.
+    const report = process.report.getReport() as { readonly userLimits?: Record<string, { readonly soft: unknown }> };
+    const soft = Number(report.userLimits?.['open_files']?.soft);
+    return Number.isSafeInteger(soft) ? soft : undefined;
   }
 }
 

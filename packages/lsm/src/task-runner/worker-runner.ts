@@ -14,6 +14,7 @@ import { LsmError } from '../errors.ts';
 import { messageOf } from '../file-system/file-error.ts';
 import { NodeFileSystem } from '../file-system/node-file-system.ts';
 import { nodeTimers } from '../runtime/node-timers.ts';
+import { suspendHeapFlags } from '../runtime/node-heap-flags.ts';
 import { InlineRunner } from './inline-runner.ts';
 import type { TaskRunner } from './task-runner.ts';
 import { errorFromData, type WorkerReply, type WorkerRequest } from './worker-messages.ts';
@@ -136,12 +137,7 @@ export class WorkerRunner implements TaskRunner {
   }
 
   #start(): Worker {
-    const worker = new Worker(this.#workerUrl, {
-      name: 'kvd-lsm',
-      // Not inherited: the parent may run with options that a worker refuses.
-      execArgv: FROM_SOURCES ? ['--conditions=source'] : [],
-      resourceLimits: this.#resourceLimits,
-    });
+    const worker = this.#createThread();
     let cause: unknown;
     worker.on('message', (reply: WorkerReply) => this.#replied(worker, reply));
     worker.on('messageerror', (error) => {
@@ -153,6 +149,22 @@ export class WorkerRunner implements TaskRunner {
     });
     worker.on('exit', (exitCode) => this.#died(worker, cause ?? new Error(`exit code ${exitCode}`)));
     return worker;
+  }
+
+  #createThread(): Worker {
+    const restoreFlags = this.#resourceLimits.maxOldGenerationSizeMb === undefined ? () => {} : suspendHeapFlags();
+    try {
+      const worker = new Worker(this.#workerUrl, {
+        name: 'kvd-lsm',
+        // Not inherited: the parent may run with options that a worker refuses.
+        execArgv: FROM_SOURCES ? ['--conditions=source'] : [],
+        resourceLimits: this.#resourceLimits,
+      });
+      return worker.once('online', restoreFlags).once('exit', restoreFlags);
+    } catch (error) {
+      restoreFlags();
+      throw error;
+    }
   }
 
   #replied(worker: Worker, reply: WorkerReply): void {

@@ -7,7 +7,7 @@ import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { encodeLockHolder } from '../../src/file-system/directory-lock.ts';
 import type { DirectoryLock } from '../../src/file-system/file-system.ts';
 import { CallLimit } from '../../src/file-system/node-file.ts';
-import { NodeFileSystem } from '../../src/file-system/node-file-system.ts';
+import { diskSpaceOf, NodeFileSystem } from '../../src/file-system/node-file-system.ts';
 import { describeFileSystem } from './file-system-suite.ts';
 
 let root = '';
@@ -292,4 +292,10 @@ describe('The real disk', () => {
     limit.enter(() => started.push(5));
     expect(started).toEqual([1, 2, 3, 4, 5]);
   });
+});
+
+it('free space is counted in fragments, not in the preferred transfer size', () => {
+  const stats = { bsize: 1_048_576, bavail: 10, blocks: 100 };
+  expect(diskSpaceOf({ ...stats, frsize: 4096 })).toEqual({ freeBytes: 40_960, totalBytes: 409_600 });
+  expect(diskSpaceOf(stats).freeBytes).toBe(10_485_760);
 });

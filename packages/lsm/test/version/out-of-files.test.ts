@@ -1,4 +1,5 @@
 import { expect, it } from 'vitest';
+import type { Engine } from '../../src/engine.ts';
 import { fileError } from '../../src/file-system/file-error.ts';
 import type { DirectoryLock } from '../../src/file-system/file-system.ts';
 import { TableBuilder } from '../../src/sstable/table-builder.ts';
@@ -126,4 +127,38 @@ it('a new MANIFEST that fills the disk gives its room back before the old one is
   expect(hits).toBe(2);
   expect(engine.state).toBe('open');
   await engine.close();
+});
+
+it('an engine with more tables than the process may open files reopens, reads and compacts', async () => {
+  const machine = new Machine();
+  const options = { tableSizeBytes: 1024, blockSizeBytes: 256, codec: 'none' } as const;
+  const keys = Array.from({ length: 100 }, (_, i) => Buffer.from(`key ${1000 + i}`));
+  const writeAll = async (engine: Engine, byte: number): Promise<void> => {
+    for (const key of keys) await engine.put(key, Buffer.alloc(1024, byte));
+    await engine.flush();
+    await engine.compactRange();
+  };
+  const first = await machine.open(options);
+  await writeAll(first, 1);
+  await first.close();
+
+  let descriptors = 32;
+  const open = machine.disk.open.bind(machine.disk);
+  Object.assign(machine.disk, { openFilesMax: () => 64 });
+  machine.disk.open = (path, mode) => {
+    if (descriptors === 64) throw fileError('EMFILE', 'open', path);
+    const file = open(path, mode);
+    const close = file.close.bind(file);
+    descriptors++;
+    file.close = () => {
+      descriptors--;
+      file.close = close;
+      close();
+    };
+    return file;
+  };
+  const second = await machine.open(options);
+  await writeAll(second, 2);
+  expect(keys.map((key) => second.getSync(key)?.[0])).toEqual(keys.map(() => 2));
+  await second.close();
 });

@@ -44,7 +44,7 @@ const NO_APPLICATION = failure('ERR this is no application; kvd start --join HOS
 function change(call: Call, make: (ring: Ring) => Ring): void {
   const { services, session, args } = call;
   services.changeRing(make, (error) => {
-    if (error !== undefined) return call.reply(failure(`ERR kvd: ${error.message}`));
+    if (error !== undefined) return call.reply(failure(`ERR kvd: ${error.message}${majorityAdvice(services)}`));
     const words = args.slice(1).map((word) => word.toString('utf8', 0, 64));
     services.runtime.log('warn', 'cluster-changed', {
       client: session.described,
@@ -52,6 +52,17 @@ function change(call: Call, make: (ring: Ring) => Ring): void {
     });
     call.reply(JSON.stringify(stateOf(services)));
   });
+}
+
+function isReachable(services: NodeServices, id: string): boolean {
+  return id === services.config.id || services.reachable(id);
+}
+
+/** Without a majority no change can be decided, so the error names the only way out. */
+function majorityAdvice(services: NodeServices): string {
+  const { members } = services.ring();
+  if (members.filter(({ id }) => isReachable(services, id)).length * 2 > members.length) return '';
+  return '; start the missing members, or if they are gone for good, see what kvctl cluster force would do';
 }
 
 /** The members that are wanted so far, without the lost ones. */
@@ -201,7 +212,7 @@ function moveToZone(call: Call): void {
 function lose(call: Call): void {
   const { services } = call;
   const id = textAt(call, 2);
-  if (id === services.config.id || services.reachable(id)) {
+  if (isReachable(services, id)) {
     return call.reply(failure(`ERR kvd: '${id}' answers, so it is not gone for good: have it leave`));
   }
   change(call, (ring) => loseMember(ring, id));
@@ -264,6 +275,7 @@ function stateOf(services: NodeServices): object {
     for (const id of row) owned.set(id, (owned.get(id) ?? 0) + to - from + 1);
   const { change: under } = ring;
   const waitsFor = services.ringWaitsFor();
+  const silent = waitsFor.filter((id) => !isReachable(services, id));
   return {
     epoch: ring.epoch,
     replicas: ring.replicas,
@@ -279,7 +291,9 @@ function stateOf(services: NodeServices): object {
       mibPerSecond: under.mibPerSecond ?? 0,
       datacenters: Object.fromEntries(ring.standings),
       waitsFor,
-      silent: waitsFor.filter((id) => id !== services.config.id && !services.reachable(id)),
+      silent,
+      // A new member connects only after it has learned that it was accepted, and has opened its directory.
+      starting: silent.filter((id) => services.applicants.find(id) !== undefined),
     },
     applicants: services.applicants
       .list()

@@ -5,7 +5,7 @@ import { NodeClock, NodeTimers } from './node-timers.ts';
 import { stderrLog } from './node-log.ts';
 import { nodeMac } from './node-mac.ts';
 import { type HandedConnections, NodeNetwork } from './node-network.ts';
-import { nodeOpenFilesMax, nodeProcessUsage } from './node-usage.ts';
+import { nodeProcessUsage } from './node-usage.ts';
 import { NodeRandom, NodeSecrets } from './node-random.ts';
 
 export interface RealRuntimeOptions {
@@ -28,6 +28,7 @@ export interface RealRuntimeOptions {
 export function createRealRuntime(options: RealRuntimeOptions): Runtime {
   const clock = new NodeClock();
   const network = new NodeNetwork(options.handed);
+  const fileSystem = new NodeFileSystem();
   const tasks = new WorkerRunner({ heapBytesMax: options.threadHeapBytes ?? 0 });
   return {
     clock,
@@ -37,10 +38,10 @@ export function createRealRuntime(options: RealRuntimeOptions): Runtime {
     mac: nodeMac,
     network,
     sharedSettings: options.handed?.settings,
-    fileSystem: new NodeFileSystem(),
+    fileSystem,
     tasks,
     processUsage: () => nodeProcessUsage(tasks.memoryBytes),
-    openFilesMax: nodeOpenFilesMax(),
+    openFilesMax: fileSystem.openFilesMax(),
     log: stderrLog({ level: options.logLevel, form: options.logForm ?? 'text' }, () => clock.wallMs()),
   };
 }

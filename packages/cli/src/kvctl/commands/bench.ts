@@ -1,5 +1,5 @@
 /** `kvctl bench`: load from this machine on one node. A tool for comparing, not a measurement of a cluster's limits. */
-import { Argument, Option, typedFlags } from '../../command-line.ts';
+import { Argument, Option, typedFlags, withChoices } from '../../command-line.ts';
 import { EXIT_CODES } from '../../exit-codes.ts';
 import { formatFields } from '../../output.ts';
 import { KEY_PREFIX, type LoadOptions, type LoadResult, runLoad, WORKLOADS, type Workload } from '../bench/load.ts';
@@ -23,7 +23,7 @@ export function addBench({ add, terminal, environment }: KvctlBuilder): void {
     '',
     `It writes keys that begin with ${KEY_PREFIX} and leaves them there.`,
   ])
-    .addArgument(new Argument('[workload]', 'what is sent (default: mixed)').choices(WORKLOADS))
+    .addArgument(withChoices(new Argument('[workload]', 'what is sent (default: mixed)'), WORKLOADS))
     .addOption(new Option('--clients <number>', 'connections (default: 20)'))
     .addOption(new Option('--requests <number>', `how many in all (default: ${REQUESTS})`))
     .addOption(new Option('--duration <duration>', 'go on so long, however many requests').conflicts('requests'))

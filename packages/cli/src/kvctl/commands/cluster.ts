@@ -1,5 +1,6 @@
 /** `kvctl cluster …`: members join, leave and are replaced while the cluster serves. Any member can be asked, and asked again. */
 import { setTimeout as sleep } from 'node:timers/promises';
+import { formatAddress } from '../../address.ts';
 import { Argument } from '../../command-line.ts';
 import { CliError } from '../../errors.ts';
 import { suggest } from '../../suggest.ts';
@@ -84,6 +85,8 @@ export interface ClusterState {
     readonly waitsFor: readonly string[];
     /** The members that the asked node cannot reach. Older versions do not report them. */
     readonly silent?: readonly string[];
+    /** The silent members that are new and have asked to join a moment ago. Older versions do not report them. */
+    readonly starting?: readonly string[];
     /** The progress of each data centre that joins or leaves as a whole. */
     readonly datacenters?: Readonly<Record<string, keyof typeof STANDINGS>>;
   };
@@ -134,7 +137,7 @@ export function addCluster({ add, run, environment }: KvctlBuilder): void {
     .addArgument(Object.assign(new Argument('<action>', 'what to do'), { argChoices: Object.keys(ACTIONS) }))
     .addArgument(new Argument('[names...]', 'members and nodes that it is about'));
   cluster.action((word: string, names: readonly string[]) => {
-    const action = actionOf(word);
+    const action = actionOf(word.toLowerCase());
     const [least, most, what] = ACTIONS[action];
     if (names.length < least || names.length > most) {
       const wanted =
@@ -206,7 +209,7 @@ export function describe(state: ClusterState): readonly string[] {
   const hasDatacenters = members.some(({ datacenter }) => datacenter !== undefined);
   const rows = members.map(({ id, host, port, weight, datacenter, zone, slots, isLost }) => [
     id,
-    `${host}:${port}`,
+    formatAddress(host, port),
     ...(hasDatacenters ? [datacenter ?? '-'] : []),
     ...(hasZones ? [zone ?? '-'] : []),
     String(weight),
@@ -225,7 +228,7 @@ export function describe(state: ClusterState): readonly string[] {
   const isStaged = (id: string): boolean => change?.members.some((member) => member.id === id) === true;
   const asking = applicants
     .filter(({ id }) => !isStaged(id))
-    .map(({ id, host, port }) => `${id} at ${host}:${port} asks to join: kvctl cluster join ${id}`);
+    .map(({ id, host, port }) => `${id} at ${formatAddress(host, port)} asks to join: kvctl cluster join ${id}`);
   return [...formatTable([heading, ...rows]), ...asking, ...describeChange(members, change)];
 }
 
@@ -257,16 +260,22 @@ function describeChange(members: readonly MemberOfRing[], change: ClusterState['
     `${how}: ${what}`,
     ...whole,
     `  ${change.left ?? 0} copies of slots are still to move${pace}${waits}`,
-    ...(change.silent ?? []).map((id) => {
-      const first = isReplacement(id) ? `kvctl cluster abort, so that ${leavers.join(', ')} can stay, then ` : '';
-      return `  start ${id} again; if it is gone for good: ${first}kvctl cluster lost ${id}`;
-    }),
+    ...(change.silent ?? [])
+      .filter((id) => change.starting?.includes(id) !== true)
+      .map((id) => {
+        const first = isReplacement(id) ? `kvctl cluster abort, so that ${leavers.join(', ')} can stay, then ` : '';
+        return `  start ${id} again; if it is gone for good: ${first}kvctl cluster lost ${id}`;
+      }),
     change.state === 'paused' ? '  next: kvctl cluster resume' : '  next: kvctl cluster watch',
   ];
 }
 
-function awaited({ waitsFor, silent = [] }: NonNullable<ClusterState['change']>): string {
-  return waitsFor.map((id) => (silent.includes(id) ? `${id}, which cannot be reached` : id)).join(', ');
+function awaited({ waitsFor, silent = [], starting = [] }: NonNullable<ClusterState['change']>): string {
+  const describeMember = (id: string): string => {
+    if (starting.includes(id)) return `${id}, which is starting`;
+    return silent.includes(id) ? `${id}, which cannot be reached` : id;
+  };
+  return waitsFor.map(describeMember).join(', ');
 }
 
 function printForced(context: CommandContext, forced: Forced): number {

@@ -1,5 +1,5 @@
 // biome-ignore-all lint/suspicious/noTemplateCurlyInString: the shells' own placeholders are meant.
-import { Argument } from '../../command-line.ts';
+import { Argument, withChoices } from '../../command-line.ts';
 import { completionScript, SHELLS, type Shell } from '../completion.ts';
 import type { KvctlBuilder } from '../program.ts';
 
@@ -8,7 +8,7 @@ export function addCompletion({ program, terminal }: KvctlBuilder): void {
   program
     .command('completion')
     .description('print a completion script for a shell')
-    .addArgument(new Argument('<shell>', 'bash, zsh or fish').choices(SHELLS))
+    .addArgument(withChoices(new Argument('<shell>', 'bash, zsh or fish'), SHELLS))
     .helpOption('--help', 'print what can be asked for')
     .addHelpText(
       'after',

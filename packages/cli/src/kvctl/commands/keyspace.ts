@@ -1,6 +1,6 @@
 /** `kvctl keyspace list | show KEY | set PREFIX … | unset PREFIX`: settings for keys by their prefix. */
 import type { Keyspace, KeyspaceChange, KeyspaceChanged, KeyspaceTarget } from '@kvd/client';
-import { Argument, Option, typedFlags } from '../../command-line.ts';
+import { Argument, Option, typedFlags, withChoices } from '../../command-line.ts';
 import { CliError } from '../../errors.ts';
 import { EXIT_CODES } from '../../exit-codes.ts';
 import { formatFields, formatTable, jsonBytes, printable } from '../../output.ts';
@@ -29,7 +29,7 @@ export function addKeyspace({ add, run }: KvctlBuilder): void {
     'kvctl keyspace set --default --preset fast-read',
     'kvctl keyspace unset cache:',
   ])
-    .addArgument(new Argument('<action>', 'what to do').choices(ACTIONS))
+    .addArgument(withChoices(new Argument('<action>', 'what to do'), ACTIONS))
     .addArgument(new Argument('[prefix]', 'what the keys begin with; of show: a key'))
     .addOption(new Option('--default', 'instead of a prefix: all keys that no prefix takes'))
     .addOption(new Option('--n <replicas>', 'set: nodes that keep a key; by data centre: eu=3,us=2'))
@@ -42,15 +42,15 @@ export function addKeyspace({ add, run }: KvctlBuilder): void {
     .addOption(new Option('--strict', 'set: owners only').conflicts('sloppy'))
     .addOption(new Option('--sloppy', 'set: others stand in for owners that cannot be reached'))
     .addOption(
-      new Option('--durability <degree>', 'set: where a write is when it counts').choices([
+      withChoices(new Option('--durability <degree>', 'set: where a write is when it counts'), [
         'memory',
         'os',
         'interval',
         'sync',
       ]),
     )
-    .addOption(new Option('--rule <rule>', 'set: what becomes of concurrent values').choices(['siblings', 'lww']))
-    .addOption(new Option('--preset <name>', 'set: several of these under one name').choices(PRESETS));
+    .addOption(withChoices(new Option('--rule <rule>', 'set: what becomes of concurrent values'), ['siblings', 'lww']))
+    .addOption(withChoices(new Option('--preset <name>', 'set: several of these under one name'), PRESETS));
   keyspace.action((action: Action, prefix: string | undefined) => {
     checkUsage(action, prefix, typedFlags(keyspace));
     return run(keyspace, (context, flags) => runKeyspace(context, action, prefix, flags));

@@ -1,3 +1,4 @@
+import { formatAddress } from '../../address.ts';
 import { EXIT_CODES } from '../../exit-codes.ts';
 import { formatTable } from '../../output.ts';
 import { type CommandContext, print } from '../context.ts';
@@ -15,7 +16,7 @@ export function memberTable(members: readonly MemberStatus[]): readonly string[]
   const hasZones = members.some(({ zone }) => zone !== undefined);
   const rows = members.map(({ id, host, port, datacenter, zone, state, health, reachable }) => [
     id,
-    `${host}:${port}`,
+    formatAddress(host, port),
     ...(hasDatacenters ? [datacenter ?? '-'] : []),
     ...(hasZones ? [zone ?? '-'] : []),
     state,

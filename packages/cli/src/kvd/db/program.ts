@@ -1,5 +1,6 @@
 /** `kvd db`: inspects and repairs engine directories while no node uses them. Each subcommand has its own file. */
-import { Argument, type Command, Option, typedFlags } from '../../command-line.ts';
+import { Argument, type Command, Option, typedFlags, withChoices } from '../../command-line.ts';
+import { expandHome } from '../../input-files.ts';
 import { formatJson } from '../../output.ts';
 import type { Terminal } from '../../terminal.ts';
 import type { DatabaseContext } from './context.ts';
@@ -33,7 +34,7 @@ export function addDatabaseCommands(program: Command, terminal: Terminal): void 
       .addHelpText('after', `\n${notes}\n\nExamples:\n${examples.map((line) => `  ${line}`).join('\n')}`);
   const run = (command: Command, load: () => Promise<Run>) =>
     command.action(async (directory: string) => {
-      terminal.exitCode = await (await load())(contextOf(command, directory, terminal));
+      terminal.exitCode = await (await load())(contextOf(command, expandHome(directory), terminal));
     });
   addLooking(add, run);
   addChanging(add, run);
@@ -95,7 +96,9 @@ function addChanging(add: Add, run: Runner): void {
     ],
   })
     .addOption(new Option('--salvage', 'do it; with --into or --in-place'))
-    .addOption(new Option('--into <directory>', 'a new directory for what is saved').conflicts('inPlace'))
+    .addOption(
+      new Option('--into <directory>', 'a new directory for what is saved').argParser(expandHome).conflicts('inPlace'),
+    )
     .addOption(new Option('--in-place', 'put what is saved where DIR was; the old files stay beside it'))
     .addOption(new Option('--merge-operator <name>', 'that it was written with, should the MANIFEST be lost'))
     .addOption(extensionOption());
@@ -113,7 +116,7 @@ function addChanging(add: Add, run: Runner): void {
     .addOption(new Option('--value-bytes <number>', 'size of a value (default: 100)'))
     .addOption(new Option('--writers <number>', 'writes under way at a time (default: 1)'))
     .addOption(
-      new Option('--durability <degree>', 'where a write is when it counts (default: os)').choices([
+      withChoices(new Option('--durability <degree>', 'where a write is when it counts (default: os)'), [
         ...['memory', 'os', 'interval', 'sync'],
       ]),
     );
@@ -121,7 +124,7 @@ function addChanging(add: Add, run: Runner): void {
 }
 
 function extensionOption(): Option {
-  const all = (file: string, before: readonly string[] = []) => [...before, file];
+  const all = (file: string, before: readonly string[] = []) => [...before, expandHome(file)];
   const text = 'module with the merge operator or compaction filter it was written with; may be given again';
   return new Option('--extension <file>', text).argParser(all);
 }

@@ -1,0 +1,59 @@
+/**
+ * Reads the text files that settings name. Such a file may be a pipe, which can be read only once. `kvd start` executes
+ * itself again after it has read its settings (heap-limit.ts), so it hands the text of pipes on in a variable.
+ */
+import type { Buffer } from 'node:buffer';
+import { existsSync, readFileSync, statSync } from 'node:fs';
+import { homedir } from 'node:os';
+import { join } from 'node:path';
+import { CliError } from './errors.ts';
+
+const PIPED_VARIABLE = 'PIPED_INPUT_OF_KVD';
+const STANDARD_INPUT = ['-', '/dev/stdin'];
+
+export class InputFiles {
+  /** The text of pipes, by path. */
+  readonly #piped: Map<string, string>;
+
+  /** Removes the variable from `environment`, so that no child process inherits it. */
+  constructor(environment: NodeJS.ProcessEnv) {
+    this.#piped = new Map(JSON.parse(environment[PIPED_VARIABLE] ?? '[]'));
+    delete environment[PIPED_VARIABLE];
+  }
+
+  /** The text without a byte order mark. `what` names the file in an error. Throws CliError CLI_BAD_CONFIG. */
+  read(path: string, what: string): string {
+    const known = this.#piped.get(path);
+    if (known !== undefined) return known;
+    try {
+      // Standard input is read by its descriptor: if it is a socket, it cannot be opened by name.
+      const isStandardInput = STANDARD_INPUT.includes(path);
+      const text = decode(readFileSync(isStandardInput ? 0 : path));
+      if (isStandardInput || path.startsWith('/dev/fd/') || !statSync(path).isFile()) this.#piped.set(path, text);
+      return text;
+    } catch (error) {
+      const reason = error instanceof Error ? error.message : String(error);
+      throw new CliError('CLI_BAD_CONFIG', `cannot read the ${what} ${path}: ${reason}`, { cause: error });
+    }
+  }
+
+  /** The variables that this process needs if it is executed again. */
+  get variables(): Readonly<Record<string, string>> {
+    return this.#piped.size === 0 ? {} : { [PIPED_VARIABLE]: JSON.stringify([...this.#piped]) };
+  }
+}
+
+/** Windows tools write UTF-16, with a byte order mark. Bytes that are not valid become U+FFFD. */
+function decode(bytes: Buffer): string {
+  const mark = bytes.toString('hex', 0, 2);
+  if (mark === 'fffe') return new TextDecoder('utf-16le').decode(bytes);
+  return new TextDecoder(mark === 'feff' ? 'utf-16be' : 'utf-8').decode(bytes);
+}
+
+/**
+ * Replaces a leading `~`, which a shell leaves alone in a file, in a quoted variable and after `=`. A path that exists
+ * as it is written is kept, because a node may have its data there.
+ */
+export function expandHome(path: string): string {
+  return /^~(?:\/|$)/.test(path) && !existsSync(path) ? join(homedir(), path.slice(1)) : path;
+}

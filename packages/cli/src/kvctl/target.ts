@@ -1,0 +1,121 @@
+/**
+ * Which node kvctl talks to. Flags override variables. Among the flags, and among the variables, a single value such as
+ * the port overrides the same part of a URL.
+ */
+import { splitAddress, withoutBrackets } from '../address.ts';
+import { CliError } from '../errors.ts';
+import { suggest } from '../suggest.ts';
+import type { ConnectionTarget } from './connection.ts';
+
+export type Environment = Readonly<Record<string, string | undefined>>;
+
+/** Each flag with its variable. */
+const VARIABLES = {
+  host: 'KVCTL_HOST',
+  port: 'KVCTL_PORT',
+  database: 'KVCTL_DATABASE',
+  password: 'KVCTL_PASSWORD',
+  url: 'KVCTL_URL',
+} as const;
+type Name = keyof typeof VARIABLES;
+
+const DATABASE_MAX = 15;
+const URL_FORM = 'redis://[:password@]host[:port][/database], with special characters of the password percent-encoded';
+
+interface Given {
+  readonly text: string;
+  /** The flag or the variable, for messages. */
+  readonly source: string;
+}
+
+type Parts = Partial<Record<Exclude<Name, 'url'>, Given>>;
+
+/** Throws CliError CLI_BAD_CONFIG. */
+export function resolveTarget(
+  flags: Readonly<Record<string, unknown>>,
+  environment: Environment,
+): Omit<ConnectionTarget, 'timeoutMs'> {
+  refuseUnknownVariables(environment);
+  const { host, port, database, password } = {
+    ...partsOf((name) => given(environment[VARIABLES[name]], VARIABLES[name])),
+    ...partsOf((name) => given(flags[name], `the flag --${name}`)),
+  };
+  return {
+    host: host?.text ?? '127.0.0.1',
+    port: port === undefined ? 7379 : wholeNumber('port', port, { least: 1, most: 65_535 }),
+    database: database === undefined ? 0 : wholeNumber('database', database, { least: 0, most: DATABASE_MAX }),
+    password: password?.text,
+  };
+}
+
+function given(value: unknown, source: string): Given | undefined {
+  return value === undefined ? undefined : { text: String(value), source };
+}
+
+function partsOf(find: (name: Name) => Given | undefined): Parts {
+  const [url, host, port, database, password] = (['url', 'host', 'port', 'database', 'password'] as const).map(find);
+  return {
+    ...(url && urlParts(url)),
+    ...(host && hostParts(host)),
+    ...(port && { port }),
+    ...(database && { database }),
+    ...(password && { password }),
+  };
+}
+
+function hostParts({ text, source }: Given): Parts {
+  if (text.includes('://')) return urlParts({ text, source });
+  const { host, port } = splitAddress(text.trim());
+  return { host: { text: host, source }, ...(port !== undefined && { port: { text: port, source } }) };
+}
+
+/** No message shows the URL, because it may hold the password. */
+function urlParts({ text, source }: Given): Parts {
+  const refuse = (problem: string): never => {
+    throw new CliError('CLI_BAD_CONFIG', `the URL (from ${source}) ${problem}`);
+  };
+  const url = URL.parse(text.trim());
+  if (url?.protocol === 'rediss:') return refuse('asks for TLS, which kvd does not have: use redis://');
+  const isPlain = url?.protocol === 'redis:' && /^\/?\d*$/.test(url.pathname) && url.search + url.hash === '';
+  if (url === null || !isPlain || url.hostname === '') return refuse(`must be ${URL_FORM}`);
+  // As in redis-cli, a single word before the `@` is the password.
+  const [user, password] = url.password === '' ? ['', url.username] : [url.username, url.password];
+  if (user !== '' && user !== 'default') return refuse("names a user, and kvd has only the user 'default'");
+  const parts = {
+    host: withoutBrackets(url.hostname),
+    port: url.port,
+    database: url.pathname.slice(1),
+    password: percentDecoded(password) ?? refuse(`must be ${URL_FORM}`),
+  };
+  const present = Object.entries(parts).filter(([, part]) => part !== '');
+  return Object.fromEntries(present.map(([name, part]) => [name, { text: part, source }]));
+}
+
+function percentDecoded(text: string): string | undefined {
+  try {
+    return decodeURIComponent(text);
+  } catch {
+    return undefined;
+  }
+}
+
+function wholeNumber(
+  name: Name,
+  { text, source }: Given,
+  { least, most }: { readonly least: number; readonly most: number },
+): number {
+  const number = /^\d+$/.test(text.trim()) ? Number(text) : -1;
+  if (number >= least && number <= most) return number;
+  const allowed = `a whole number from ${least} to ${most}`;
+  throw new CliError('CLI_BAD_CONFIG', `${name} is '${text}' (from ${source}): it must be ${allowed}`);
+}
+
+/** A mistyped variable would otherwise silently select another cluster. */
+function refuseUnknownVariables(environment: Environment): void {
+  const known: readonly string[] = Object.values(VARIABLES);
+  const unknown = Object.keys(environment).find((name) => name.startsWith('KVCTL_') && !known.includes(name));
+  if (unknown === undefined) return;
+  const close = suggest(unknown, known);
+  const hint = close === undefined ? `there are ${known.join(', ')}` : `did you mean ${close}?`;
+  throw new CliError('CLI_BAD_CONFIG', `${unknown} is not a variable of kvctl; ${hint}`);
+}

@@ -1,0 +1,131 @@
+/** Settings as people write them, read from real files. */
+import { Buffer } from 'node:buffer';
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { homedir, tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterAll, expect, test } from 'vitest';
+import { createProgram, runProgram } from '../src/command-line.ts';
+import { InputFiles } from '../src/input-files.ts';
+import { createKvdProgram } from '../src/kvd/program.ts';
+import { secretWarnings } from '../src/secrets.ts';
+import { addSettingFlags, settingsOf } from '../src/setting-flags.ts';
+import { type NodeSettings, nodeSettings } from '../src/settings.ts';
+import { FakeTerminal } from './fake-terminal.ts';
+
+const directory = mkdtempSync(join(tmpdir(), 'kvd-settings-'));
+afterAll(() => rmSync(directory, { recursive: true }));
+
+function fileWith(content: string | Buffer): string {
+  const path = join(directory, 'file');
+  writeFileSync(path, content);
+  return path;
+}
+
+function settings(environment: NodeJS.ProcessEnv): NodeSettings {
+  const program = createProgram({ name: 'kvd', description: '', version: '0' }, new FakeTerminal());
+  return settingsOf(addSettingFlags(program, nodeSettings), nodeSettings, {
+    KVD_ID: 'a',
+    KVD_DATA: 'd',
+    ...environment,
+  });
+}
+
+const fromConfig = (content: string | Buffer): NodeSettings => settings({ KVD_CONFIG: fileWith(content) });
+const fromPasswordFile = (content: string | Buffer): NodeSettings =>
+  settings({ KVD_REQUIREPASS_FILE: fileWith(content) });
+
+test.each([
+  ['port', '7730', 7730],
+  ['port', ' 7730\r', 7730],
+  ['replicas', 2, '2'],
+  ['replicas', 'eu=3, us=2', 'eu=3,us=2'],
+  ['max-memory-bytes', '512mb', 512 * 2 ** 20],
+  ['max-memory-bytes', '1g', 1e9],
+  ['max-memory-bytes', '1Gi', 2 ** 30],
+  ['max-memory-bytes', '1.5 GiB', 1.5 * 2 ** 30],
+  ['delete-grace-ms', '10m', 600_000],
+  ['gossip-interval-ms', '250', 250],
+  ['log-level', 'WARN', 'warn'],
+  ['flush', false, 'no'],
+  ['flush', 'Yes', 'yes'],
+  ['unsafe-no-auth', 'yes', true],
+  ['host', '[::1]', '::1'],
+  ['initial-members', ['a=h:1', 'b=[::1]:2'], 'a=h:1,b=[::1]:2'],
+  ['initial-members', 'a=h:1, b=h:2,', 'a=h:1,b=h:2'],
+])('%s may be written as %j', (name, written, meant) => {
+  expect(fromConfig(JSON.stringify({ [name]: written }))).toHaveProperty([name], meant);
+});
+
+test.each([
+  ['port', '1k', /whole number/],
+  ['max-memory-bytes', '512 megs', /a size such as 512mb/],
+  ['gossip-interval-ms', '1.5', /a duration such as 10s/],
+  ['flush', 'maybe', /yes or no/],
+  ['requirepass', 1234, /in double quotes/],
+])('%s as %j is refused with the allowed form', (name, written, message) => {
+  expect(() => fromConfig(JSON.stringify({ [name]: written }))).toThrow(message);
+});
+
+test('a path may begin with the home directory', () => {
+  expect(settings({ KVD_DATA: '~/kvd' }).data).toBe(join(homedir(), 'kvd'));
+  expect(settings({ KVD_DATA: '~kvd' }).data).toBe('~kvd');
+});
+
+test('a config file may have comments, trailing commas and a byte order mark', () => {
+  const text = '\uFEFF// The first node.\r\n{ "port": 7730, /* for clients */ "requirepass": "a//b", }\r\n';
+  for (const encoding of ['utf8', 'utf16le'] as const) {
+    expect(fromConfig(Buffer.from(text, encoding))).toMatchObject({ port: 7730, requirepass: 'a//b' });
+  }
+});
+
+test.each([
+  [`{\n  "requirepass": 'hunter2'}`, /is not valid JSON at line 2, column 18: .* double quotes/],
+  ['{"requirepass": "hunter2}', /line 1, column 17: the string has no closing quote/],
+  ['{"requirepass hunter2": 1}', /"requirepass…" in .* is not a setting/],
+  ['{"host": {"requirepass": "hunter2"}}', /host is an object/],
+  ['{"join": "redis://:hunter2@h:1"}', /join is 'redis:\/\/…@h:1'/],
+  ['# Redis\n\nrequirepass hunter2\nport 6379\n', /looks like a redis.conf/],
+  ['requirepass: hunter2\n', /looks like YAML/],
+  ['KVD_REQUIREPASS=hunter2\n', /a list of variables/],
+  ['\n', /is empty/],
+])('the error for the config file %j names the cause and not the password', (text, message) => {
+  expect(() => fromConfig(text)).toThrow(message);
+  expect(() => fromConfig(text)).not.toThrow(/hunter2/);
+});
+
+test.each([['--requirepas=hunter2'], ['-ahunter2'], ['--requirepass', 'two', 'hunter2']])(
+  'a usage error does not repeat a password: %s',
+  async (...args) => {
+    const terminal = new FakeTerminal();
+    expect(await runProgram(createKvdProgram(terminal, {}), ['start', ...args], terminal)).toBe(2);
+    expect(terminal.errors.join()).not.toContain('hunter2');
+  },
+);
+
+test('a password file may have a byte order mark and a line end', () => {
+  expect(fromPasswordFile('\uFEFFsésame\r\n').requirepass).toBe('sésame');
+});
+
+test('a password file with trailing white space or invalid bytes is refused with the cause', () => {
+  expect(() => fromPasswordFile('sesame \n')).toThrow(/ends with white space/);
+  expect(() => fromPasswordFile('sesame\n\n')).toThrow(/ends with white space/);
+  expect(() => fromPasswordFile(Buffer.from('sésame', 'latin1'))).toThrow(/has bytes that are not UTF-8/);
+});
+
+test('a secret from a variable is used as it is, with a warning for trailing white space', () => {
+  const given = settings({ KVD_REQUIREPASS: 'sesame\n' });
+  expect(given.requirepass).toBe('sesame\n');
+  expect(secretWarnings(given)).toEqual([expect.stringMatching(/^warning: requirepass ends with white space/)]);
+  expect(secretWarnings(settings({ KVD_REQUIREPASS: 'two words' }))).toEqual([]);
+});
+
+test('what is not a regular file is read once, and handed to the process that is executed again', () => {
+  const first = new InputFiles({});
+  first.read(fileWith('regular'), 'secret file');
+  expect(first.variables).toEqual({});
+  first.read('/dev/null', 'secret file');
+  const environment = { ...first.variables };
+  expect(Object.keys(environment)).toHaveLength(1);
+  expect(new InputFiles(environment).variables).toEqual(first.variables);
+  expect(environment).toEqual({});
+});
