@@ -1,8 +1,28 @@
-/** Bugs of hashes, sets, sorted sets and lists. A test that says itself what happens finds each of them. */
+/** Bugs of hashes, sets, sorted sets and lists. */
+import type { Mutant } from './mutants.ts';
 import type { TestMutant } from './ring-mutants.ts';
 
 const TEST = 'test/simulation/collections.test.ts';
 
+/** A seed of the simulator finds each of these. */
+export const SEEDED_COLLECTION_MUTANTS: readonly Mutant[] = [
+  {
+    name: 'length-counts-other-type',
+    bug: 'LLEN: a key that two nodes created with different types counts the elements of both',
+    edits: [
+      {
+        file: 'packages/node/src/shard/part-ledger.ts',
+        find: '    if (live === undefined || live === 0) return live;\n',
+        replace: '    if (live === undefined || live >= 0) return live;\n',
+      },
+    ],
+    foundBy: ['I33'],
+    seed: 5,
+    flags: '--workloads mixed-collections --faults partition --nodes 4 --datacenters 2 --operations 400'.split(' '),
+  },
+];
+
+/** A scripted test finds each of these. */
 export const COLLECTION_MUTANTS: readonly TestMutant[] = [
   {
     name: 'remove-takes-unseen-add',

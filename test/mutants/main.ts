@@ -10,7 +10,7 @@ const bugs = group === 'engine' ? ENGINE_BUGS : CLUSTER_BUGS;
 const isSearch = args.includes('--find-seed');
 const wanted = args.filter((arg) => arg !== '--find-seed');
 const HELP = `npm run ${group === 'engine' ? 'lsm' : 'sim'}:mutants -- [NAME …]   checks that these bugs are found; without a name, all
-npm run sim:mutants -- --find-seed NAME …   finds a new seed for each, and pins it in test/mutants/mutants.ts
+npm run sim:mutants -- --find-seed NAME …   finds a new seed for each, and pins it in test/mutants
 names: ${(isSearch ? MUTANTS : bugs).map(({ name }) => name).join(', ')}`;
 
 if (wanted.includes('--help')) {
@@ -44,7 +44,7 @@ async function checkAll(chosen: readonly PlantedBug[]): Promise<boolean> {
 }
 
 async function pinSeeds(): Promise<boolean> {
-  const file = new URL('mutants.ts', import.meta.url);
+  const files = ['mutants.ts', 'collection-mutants.ts'].map((name) => new URL(name, import.meta.url));
   let isAllFound = true;
   for (const mutant of MUTANTS.filter(({ name }) => wanted.includes(name))) {
     console.log(`${mutant.name}: searching seeds 1 to ${SEEDS_SEARCHED}`);
@@ -53,7 +53,7 @@ async function pinSeeds(): Promise<boolean> {
     if (seed === undefined) isAllFound = false;
     else {
       const pin = new RegExp(`(name: '${mutant.name}',[^]*?\\n    seed: )\\d+`);
-      writeFileSync(file, readFileSync(file, 'utf8').replace(pin, `$1${seed}`));
+      for (const file of files) writeFileSync(file, readFileSync(file, 'utf8').replace(pin, `$1${seed}`));
     }
   }
   return isAllFound;

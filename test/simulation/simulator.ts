@@ -11,6 +11,7 @@ import { FaultPlan } from './fault-plan.ts';
 import type { FaultCounters } from './faults/kind.ts';
 import { unequalTables } from './final/databases.ts';
 import { overSince } from './final/deletes.ts';
+import { checkCollectionSizes } from './final/collection-sizes.ts';
 import { checkReads, checkSilence, workOfExchange } from './final/silence.ts';
 import { allowGlobals, forbidGlobals } from './forbidden-globals.ts';
 import { History } from './history.ts';
@@ -326,19 +327,22 @@ class Simulation {
   /** I19: every key can be read through every node, and is as the stores have it. */
   async #readAll(): Promise<void> {
     this.#phase('reads');
-    const reads = checkReads({
+    const options = {
       cluster: this.#cluster,
       history: this.#history,
       clients: this.#clients,
       random: this.#random,
       scheduler: this.#scheduler,
-    });
-    await this.#until(
-      'reads at the end',
-      () => reads.isDone,
-      LIVENESS_LIMIT_MS,
-      () => reads.failure,
-    );
+    };
+    for (const check of [checkReads, checkCollectionSizes]) {
+      const reads = check(options);
+      await this.#until(
+        'reads at the end',
+        () => reads.isDone,
+        LIVENESS_LIMIT_MS,
+        () => reads.failure,
+      );
+    }
   }
 
   /** I12, in some of the seeds: the comparisons that follow find nothing to do. */

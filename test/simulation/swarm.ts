@@ -216,6 +216,7 @@ const WORKLOAD_CHANCES: readonly (readonly [string, number])[] = [
 const LATER_WORKLOADS: readonly (readonly [string, number])[] = [
   ['collections', 0.25],
   ['owned-collections', 0.25],
+  ['mixed-collections', 0.25],
 ];
 
 function drawWorkloads(random: RandomStream): readonly string[] {

@@ -1,6 +1,6 @@
 /** Hashes, sets, sorted sets and lists that all clients use. What must come of it: final/collections.ts. */
 import type { CollectionCall } from '../final/collections.ts';
-import { isError, isUnknown, type Reply, type Step, textOf, type WorkloadKind } from './kind.ts';
+import { isError, isUnknown, oneCommand, type Reply, type Step, textOf, type WorkloadKind } from './kind.ts';
 
 type Type = CollectionCall['type'];
 
@@ -119,4 +119,28 @@ export const COLLECTION_KINDS: readonly WorkloadKind[] = [
     },
     run: (step, { words }) => step.call(JSON.parse(String(words)) as string[], (reply) => step.end(reply)),
   },
+];
+
+/** Clients disagree about the type of a key. What must come of it: final/collection-sizes.ts. */
+export const MIXED_COLLECTION_KINDS: readonly WorkloadKind[] = [
+  oneCommand('add-any-type', 8, ({ names, random }) => {
+    const key = names.mixedCollection();
+    const what = names.part(key);
+    return random.pick([
+      ['SADD', key, what],
+      ['HSET', key, what, what],
+      ['RPUSH', key, what],
+      ['ZADD', key, String(random.below(9)), what],
+    ]);
+  }),
+  oneCommand('take-any-type', 4, ({ names, random }) => {
+    const key = names.mixedCollection();
+    return random.pick([
+      ['SPOP', key],
+      ['HDEL', key, names.knownPart(key)],
+      ['LPOP', key],
+      ['ZPOPMIN', key],
+      ['DEL', key],
+    ]);
+  }),
 ];

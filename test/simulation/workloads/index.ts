@@ -9,7 +9,7 @@ import type { Settings } from '../swarm.ts';
 import { APPEND_KINDS } from './appends.ts';
 import { CAUSAL_KINDS } from './causal.ts';
 import { CELL_KINDS } from './cells.ts';
-import { COLLECTION_KINDS } from './collections.ts';
+import { COLLECTION_KINDS, MIXED_COLLECTION_KINDS } from './collections.ts';
 import { CONDITION_KINDS } from './conditions.ts';
 import { COUNTER_KINDS } from './counters.ts';
 import { DATABASE_KINDS, FLUSH_KINDS } from './databases.ts';
@@ -48,6 +48,7 @@ export const WORKLOADS: Readonly<Record<string, readonly WorkloadKind[]>> = {
   deletions: DELETION_KINDS,
   collections: COLLECTION_KINDS,
   'owned-collections': OWNED_COLLECTION_KINDS,
+  'mixed-collections': MIXED_COLLECTION_KINDS,
 };
 
 /** What must have been done, and be known to all members, before the work of that name begins. */

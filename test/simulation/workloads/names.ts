@@ -9,7 +9,8 @@
  *   r2        register that is only used strictly         g37     register that is often deleted, and rarely used
  *   o14       key that one client uses, with all kinds of commands
  *   us1       set, hash (uh), list (ul), sorted set (uz) that all use; ut0{t}a and ut0{t}b: sets that are changed as one;
- *             ud2: set that is deleted as a whole; uo14: collection that one client uses
+ *             ud2: set that is deleted as a whole; uo14: collection that one client uses;
+ *             um3: key that clients create with different types
  */
 import type { RandomStream } from '../random.ts';
 import type { Settings } from '../swarm.ts';
@@ -96,6 +97,11 @@ export class DrawnNames {
   /** Each time a new one. */
   ownCollection(): string {
     return `uo${this.#values++}`;
+  }
+
+  /** One of so many that some are first written on both sides of a partition. */
+  mixedCollection(): string {
+    return `um${this.#random.below(12)}`;
   }
 
   /** `kinds`: second letters. */

@@ -36,6 +36,7 @@ import type { ExpiryIndex } from './expiry-index.ts';
 import { placeIn } from './member-ranks.ts';
 import { PartOrder } from './part-order.ts';
 import { PartSearch } from './part-search.ts';
+import { ALL_TYPES, countOfType, storedTypes } from './part-types.ts';
 
 const ORDERS_MAX = 64;
 /** How long an unused search is kept. Its command continues in every turn, or is soon sent again. */
@@ -60,12 +61,18 @@ const ACTOR_LENGTH = 10;
 const HEAD_BYTES = 13;
 const MAY_EXPIRE = 1;
 const MAY_COUNT = 2;
+/** The mask of types is stored in the flags, shifted left by this many bits. */
+const TYPES_SHIFT = 1;
 /** The due time of entries in the `gone` index: they are due at once, whatever the clock says. */
 export const AT_ONCE = 1;
 
 export interface KnownParts {
-  /** Parts that a reader is shown; undefined: they are to be counted. */
+  /** Live parts of all types; undefined: they are to be counted. Readers ask `liveOf`. */
   live: number | undefined;
+  /** A mask that includes the type of every live part (part-types.ts). */
+  types: number;
+  /** If there are several types: the live parts of the one that was last asked for. Not stored. */
+  ofType?: { readonly code: number; live: number } | undefined;
   /** The number of part records, including deleted parts. */
   stored: number;
   /** Dots under which their values were written. */
@@ -123,6 +130,11 @@ export interface PartLedgerDependencies {
 /** How parts may be ordered: by their names, or the members of a sorted set by score and name. */
 export type OrderKind = 'names' | 'scores';
 
+/** Identifies an order of one key: the type code of the parts that it orders by name, or BY_SCORE. */
+export type OrderId = number;
+export const BY_SCORE: OrderId = 0;
+const ORDER_IDS: readonly OrderId[] = KEY_TYPES.map((_, code) => code);
+
 export class PartLedger {
   readonly #deps: PartLedgerDependencies;
   readonly #known = new Map<string, KnownParts>();
@@ -140,6 +152,19 @@ export class PartLedger {
   /** The summary of the collection under the key. Throws what the engine throws. */
   of(keyAddress: Uint8Array): Readonly<KnownParts> {
     return this.#of(keyAddress);
+  }
+
+  /** The number of live parts of one type; undefined: they are to be counted. Throws what the engine throws. */
+  liveOf(keyAddress: Uint8Array, code: number): number | undefined {
+    const known = this.#of(keyAddress);
+    const { live, removed } = known;
+    if (live === undefined || live === 0) return live;
+    if (known.ofType?.code === code) return known.ofType.live;
+    const { engine } = this.#deps;
+    if (known.types !== 1 << code) known.types &= storedTypes(engine, keyAddress);
+    if (known.types === 1 << code) return live;
+    known.ofType = { code, live: countOfType(engine, keyAddress, code, { live, removed }) };
+    return known.ofType.live;
   }
 
   /**
@@ -169,7 +194,8 @@ export class PartLedger {
     const record = held && decodeTrustedRecord(held);
     const removed = record === undefined ? VersionVector.EMPTY : removedIn(record);
     const reruns = rerunsIn(record?.values ?? []);
-    return { live: 0, stored: 0, seen: VersionVector.EMPTY, removed, mayExpire: false, mayCount: false, reruns };
+    const seen = VersionVector.EMPTY;
+    return { live: 0, types: 0, stored: 0, seen, removed, mayExpire: false, mayCount: false, reruns };
   }
 
   /** Notes the first or last live part, found by skipping removed parts. The next reader starts there. */
@@ -223,8 +249,8 @@ export class PartLedger {
   }
 
   /** The order of the parts. The first caller has to count them. */
-  orderOf(keyAddress: Uint8Array, kind: OrderKind): PartOrder {
-    const name = `${kind}${nameOf(keyAddress)}`;
+  orderOf(keyAddress: Uint8Array, id: OrderId): PartOrder {
+    const name = `${id}${nameOf(keyAddress)}`;
     const known = this.#orders.get(name);
     if (known !== undefined) return known;
     for (const [oldest, { isAwaited }] of this.#orders) {
@@ -243,8 +269,8 @@ export class PartLedger {
    */
   endWait(keyAddress: Uint8Array): void {
     this.#searches.delete(nameOf(keyAddress));
-    for (const kind of ['names', 'scores']) {
-      const order = this.#orders.get(`${kind}${nameOf(keyAddress)}`);
+    for (const id of ORDER_IDS) {
+      const order = this.#orders.get(`${id}${nameOf(keyAddress)}`);
       if (order !== undefined) order.isAwaited = false;
     }
   }
@@ -290,12 +316,11 @@ export class PartLedger {
   #forgetOrders(keyAddress: Uint8Array): void {
     if (this.#orders.size === 0) return;
     const name = nameOf(keyAddress);
-    this.#orders.delete(`names${name}`);
-    this.#orders.delete(`scores${name}`);
+    for (const id of ORDER_IDS) this.#orders.delete(`${id}${name}`);
   }
 
-  #reorder(keyAddress: Uint8Array, kind: OrderKind, name: Buffer, by: 1 | -1): void {
-    if (this.#orders.size > 0) this.#orders.get(`${kind}${nameOf(keyAddress)}`)?.changed(name, by);
+  #reorder(keyAddress: Uint8Array, id: OrderId, name: Buffer, by: 1 | -1): void {
+    if (this.#orders.size > 0) this.#orders.get(`${id}${nameOf(keyAddress)}`)?.changed(name, by);
   }
 
   /** Called when the record changes of a key that is, was or becomes a collection. */
@@ -309,10 +334,12 @@ export class PartLedger {
     known.first = undefined;
     known.last = undefined;
     known.names = undefined;
+    known.ofType = undefined;
     this.#forgetOrders(keyAddress);
     this.#searches.delete(nameOf(keyAddress));
     if (known.stored > 0) {
       known.live = removed.includes(known.seen) ? 0 : undefined;
+      known.types = ALL_TYPES;
       this.#deps.gone.put(batch, { address: keyAddress, atMs: AT_ONCE, endsKey: false });
       this.#save(batch, keyAddress, known);
     }
@@ -339,10 +366,14 @@ export class PartLedger {
     const old = shownOf(before, known.removed);
     const shown = shownOf(after, known.removed);
     const [wasLive, isLive] = [old !== undefined, shown !== undefined];
+    const code = address[keyAddress.length] as number;
+    if (known.live === 0) [known.types, known.ofType] = [0, undefined];
+    if (isLive) known.types |= 1 << code;
     if (known.live !== undefined) known.live += Number(isLive) - Number(wasLive);
+    if (known.ofType?.code === code) known.ofType.live += Number(isLive) - Number(wasLive);
     const name = address.subarray(keyAddress.length + 1);
-    if (isLive !== wasLive) this.#reorder(keyAddress, 'names', Buffer.from(name), isLive ? 1 : -1);
-    if (this.#searches.size > 0 && address[keyAddress.length] === LISTED)
+    if (isLive !== wasLive) this.#reorder(keyAddress, code, Buffer.from(name), isLive ? 1 : -1);
+    if (this.#searches.size > 0 && code === LISTED)
       this.#tellSearches(keyAddress, address.subarray(keyAddress.length), shown, known.reruns);
     // The part may have existed before but been hidden, so the ends were found without it.
     if (isLive && known.first !== undefined && Buffer.compare(name, known.first) < 0) known.first = Buffer.from(name);
@@ -358,7 +389,7 @@ export class PartLedger {
       if (before.record === undefined && after.record === undefined) known.names = undefined;
       else setName(known, address.subarray(keyAddress.length), mayBeShown(after.record, known.removed));
     }
-    if (address[keyAddress.length] === SCORED) this.#rank(batch, address, { held: before.record, old, shown });
+    if (code === SCORED) this.#rank(batch, address, { held: before.record, old, shown });
     this.#save(batch, keyAddress, known);
   }
 
@@ -382,12 +413,12 @@ export class PartLedger {
     if (before !== undefined && before.score !== present?.score) {
       const order = orderOfScore(before.score, member);
       batch.delete(scoreKey(keyAddress, order));
-      this.#reorder(keyAddress, 'scores', order, -1);
+      this.#reorder(keyAddress, BY_SCORE, order, -1);
     }
     if (present === undefined) return;
     const order = orderOfScore(present.score, member);
     batch.put(scoreKey(keyAddress, order), encodeDot(present.dot));
-    if (before?.score !== present.score) this.#reorder(keyAddress, 'scores', order, 1);
+    if (before?.score !== present.score) this.#reorder(keyAddress, BY_SCORE, order, 1);
   }
 
   #save(batch: WriteBatch, keyAddress: Uint8Array, known: KnownParts): void {
@@ -568,12 +599,12 @@ export function dotOf(value: Uint8Array): Dot {
   return { actor: text.slice(0, ACTOR_LENGTH) as Actor, counter: Number(text.slice(ACTOR_LENGTH)) };
 }
 
-function encodeParts({ live, stored, mayExpire, mayCount, seen, removed }: KnownParts): Buffer {
+function encodeParts({ live, types, stored, mayExpire, mayCount, seen, removed }: KnownParts): Buffer {
   const vectors = [seen.encode(), removed.encode()] as const;
   const head = Buffer.allocUnsafe(HEAD_BYTES);
   head.writeUInt32BE(live === undefined ? 0 : live + 1, 0);
   head.writeUInt32BE(stored, 4);
-  head.writeUInt8((mayExpire ? MAY_EXPIRE : 0) | (mayCount ? MAY_COUNT : 0), 8);
+  head.writeUInt8((mayExpire ? MAY_EXPIRE : 0) | (mayCount ? MAY_COUNT : 0) | (types << TYPES_SHIFT), 8);
   head.writeUInt32BE(vectors[0].length, 9);
   return Buffer.concat([head, ...vectors]);
 }
@@ -584,6 +615,8 @@ function decodeParts(bytes: Buffer): Omit<KnownParts, 'reruns'> {
   const removedAt = HEAD_BYTES + bytes.readUInt32BE(9);
   return {
     live: live === 0 ? undefined : live - 1,
+    // Earlier releases did not store the types.
+    types: (flags >> TYPES_SHIFT) & ALL_TYPES || ALL_TYPES,
     stored: bytes.readUInt32BE(4),
     mayExpire: (flags & MAY_EXPIRE) !== 0,
     mayCount: (flags & MAY_COUNT) !== 0,

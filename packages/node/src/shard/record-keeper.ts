@@ -31,7 +31,6 @@ import {
   isPart,
   keyAddressOf,
   leafChange,
-  partShown,
   prefixEnd,
   type Reruns,
   SLOT_MAX,
@@ -49,6 +48,7 @@ import type { DatabasesInUse } from './databases-in-use.ts';
 import type { DueRecord, ExpiryIndex } from './expiry-index.ts';
 import type { Generations } from './known-address.ts';
 import type { PartLedger, PartState } from './part-ledger.ts';
+import { isShown } from './part-types.ts';
 import type { KeyCount, SlotSums } from './slot-sums.ts';
 
 /** The most expired but still stored keys that a count leaves out. Any more count until expiry processes them. */
@@ -401,12 +401,6 @@ export class RecordKeeper {
     if (before?.dueMs !== undefined) expiry.remove(batch, address, before.dueMs);
     if (dueMs !== undefined) expiry.put(batch, { address, atMs: dueMs, endsKey });
   }
-}
-
-/** Whether readers see any of the part, at least until expiry processes it. */
-function isShown(part: DottedRecord, removed: VersionVector): boolean {
-  const shown = partShown(part, removed);
-  return shown !== undefined && shownUntilMs(shown) > 0;
 }
 
 function shareOf({ hash, record }: HashedRecord): Share {

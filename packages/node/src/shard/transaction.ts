@@ -65,6 +65,7 @@ import type { HeldRecords } from './held-records.ts';
 import type { LongRead } from './long-read.ts';
 import { MemberRanks, placeIn } from './member-ranks.ts';
 import {
+  BY_SCORE,
   dotOf,
   hasMark,
   isOfCounter,
@@ -567,7 +568,10 @@ export class Transaction {
     if (record === undefined) return VersionVector.EMPTY;
     if (key.removed?.of !== record) {
       // An expired key no longer exists, whether or not expiry has processed it.
-      key.removed = { of: record, vector: removedIn(stripExpired(record, this.nowMs)) };
+      const vector = removedIn(stripExpired(record, this.nowMs));
+      // Of two concurrent headers the later one decides, even if only the earlier one is still live.
+      const hasEnded = record.values.length > 1 && winner(record, this.nowMs) === undefined;
+      key.removed = { of: record, vector: hasEnded ? vector.join(record.context) : vector };
     }
     return key.removed.vector;
   }
@@ -783,6 +787,7 @@ export class Collection {
   /** How many parts there are, where no two ways to count them could differ; undefined: they are to be counted. */
   get certainSize(): number | undefined {
     const { ledger } = this.transaction;
+    if (this.#isAbsent) return 0;
     if (this.#key.parts.length > 0) return undefined;
     const known = ledger.of(this.keyAddress);
     const isCertain =
@@ -790,7 +795,17 @@ export class Collection {
       !known.mayExpire &&
       known.reruns.size === 0 &&
       known.removed.equals(this.transaction.removedOf(this.keyAddress));
-    return isCertain ? known.live : undefined;
+    return isCertain ? ledger.liveOf(this.keyAddress, this.#code) : undefined;
+  }
+
+  /** Whether the collection does not exist. Parts may be stored all the same: hidden ones, or ahead of their header. */
+  get #isAbsent(): boolean {
+    return !this.#wasThere && (this.#key.size ?? 0) === 0;
+  }
+
+  /** The parts of this type that the transaction has looked at. */
+  get #touched(): readonly Touched[] {
+    return this.#key.parts.filter(({ address }) => address[this.keyAddress.length] === this.#code);
   }
 
   /** How many parts there are. */
@@ -824,9 +839,9 @@ export class Collection {
     const isKnown = isSure && known.live !== undefined && isExact && (isSame || known.stored === 0);
     let size = 0;
     this.#key.countsHidden = isKnown;
-    if (isKnown) size = known.live as number;
+    if (isKnown) size = ledger.liveOf(this.keyAddress, this.#code) as number;
     else if (!isSure || !removed.includes(known.seen)) for (const _ of this.#held({})) size++;
-    for (const touched of this.#key.parts) size += this.#newIn(touched);
+    for (const touched of this.#touched) size += this.#newIn(touched);
     return size;
   }
 
@@ -841,7 +856,7 @@ export class Collection {
   }
 
   get(name: Uint8Array): LiveValue | undefined {
-    if (!this.#wasThere && this.#key.size === undefined) return undefined;
+    if (this.#isAbsent) return undefined;
     return this.#at(partAddress(this.keyAddress, this.#code, name));
   }
 
@@ -906,7 +921,7 @@ export class Collection {
 
   /** Yields the parts in name order. Changes made during the iteration may or may not be seen. */
   *parts(range: PartRange = {}): Generator<Part> {
-    if (!this.#wasThere && this.#key.size === undefined) return;
+    if (this.#isAbsent) return;
     const isOpen = (range.reverse ? range.until : range.from) === undefined;
     if (!isOpen || this.#key.parts.length === 0) return yield* this.#parts(range);
     // Do not skip again and again over what this transaction has popped from an end.
@@ -1019,7 +1034,7 @@ export class Collection {
 
   /** If the transaction has changed parts, this returns a copy, which later changes update. */
   #orderNow(kind: OrderKind): PartOrder | undefined {
-    const changed = this.#key.parts.filter(({ record, before }) => record !== before);
+    const changed = this.#touched.filter(({ record, before }) => record !== before);
     const held = this.#heldOrder(kind, changed.length > 0);
     if (held === undefined || changed.length === 0) return held;
     const order = held.copy();
@@ -1034,7 +1049,7 @@ export class Collection {
     const { transaction, keyAddress } = this;
     const { ledger } = transaction;
     if (isChanged && !transaction.removedOf(keyAddress).equals(ledger.of(keyAddress).removed)) return undefined;
-    const order = ledger.orderOf(keyAddress, kind);
+    const order = ledger.orderOf(keyAddress, kind === 'scores' ? BY_SCORE : this.#code);
     let counted = 0;
     for (let next = order.uncounted; next !== undefined; next = order.uncounted) {
       if (counted >= COUNTED_AT_ONCE && transaction.mayRunAgain) {
@@ -1117,7 +1132,7 @@ export class Collection {
 
   /** The members of a sorted set by score, and by name where scores are equal. The bounds are places in that order: see orderOfScore. */
   *scored(range: PartRange = {}): Generator<ScoredMember> {
-    if (!this.#wasThere && this.#key.size === undefined) return;
+    if (this.#isAbsent) return;
     const order = range.reverse ? -1 : 1;
     if (this.#key.parts.length === 0) return yield* this.#heldScores(range);
     const ranks = this.#ranks();

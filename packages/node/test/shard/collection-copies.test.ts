@@ -489,3 +489,53 @@ test('both copies count what they show, and show the same in the end, whatever w
   };
   await fc.assert(fc.asyncProperty(histories, history), { numRuns: 25 });
 });
+
+/** Creates the key with one command on each side, `b` later. */
+function createApart(here: string, there: string): void {
+  const [ofA, ofB] = [write(a, here), write(b, there)];
+  give(a, ofB);
+  give(b, ofA);
+}
+
+test.each([
+  ['SADD k a b c', 'RPUSH k x y', 'LLEN k', 'LPOP k 2'],
+  ['RPUSH k a b c', 'SADD k x y', 'SCARD k', 'SREM k x y'],
+  ['SADD k x', 'HSET k x 1 y 2', 'HLEN k', 'HDEL k x y'],
+  ['HSET k x 1', 'ZADD k 1 x 2 y', 'ZCARD k', 'ZPOPMIN k 2'],
+])('a key with two types counts only the later one, and ends with it: %s, %s', async (here, there, count, empty) => {
+  createApart(here, there);
+  expect(both(count)).toEqual([':2 ', ':2 ']);
+  await a.restart();
+  a.agree();
+  expect(both(count)).toEqual([':2 ', ':2 ']);
+  give(b, write(a, empty));
+  expect(both('EXISTS k')).toEqual([':0 ', ':0 ']);
+});
+
+test('positions in a long list ignore the members of a set under the same key', () => {
+  const numbers = Array.from({ length: 600 }, (_, i) => i).join(' ');
+  const ofA = [write(a, 'SADD k first'), write(a, `SADD k ${numbers}`)];
+  write(b, `RPUSH k ${numbers}`);
+  give(b, ofA[0] as Buffer);
+  expect(run(b, ['LINDEX k 400']).reply).toBe('$3\r\n400\r\n');
+  give(b, ofA[1] as Buffer);
+  expect(['LINDEX k 400', 'LINDEX k -1'].map((words) => run(b, [words]).reply)).toEqual([
+    '$3\r\n400\r\n',
+    '$3\r\n599\r\n',
+  ]);
+});
+
+test('a hidden set stays hidden when both sides have emptied the list', () => {
+  createApart('SADD k a', 'RPUSH k x y');
+  createApart('LPOP k', 'RPOP k');
+  expect([...both('SCARD k'), ...both('SMEMBERS k')]).toEqual([':0 ', ':0 ', '*0 ', '*0 ']);
+});
+
+test('a member can be added again after the later of two headers has expired', () => {
+  const ofA = write(a, 'SADD k m');
+  write(b, 'SADD k n');
+  b.coordinate('k', undefined, { operation: { type: 'expire', atMs: b.wallMs + 50, answer: 'presence' } });
+  give(b, ofA);
+  pass(100);
+  expect(['SADD k m', 'SMEMBERS k'].map((words) => run(b, [words]).reply)).toEqual([':1\r\n', '*1\r\n$1\r\nm\r\n']);
+});

@@ -70,12 +70,12 @@ test('many collections that are counted at the same time are all counted (they d
   const ledger = new PartLedger({} as PartLedgerDependencies);
   const keys = NAMES.slice(0, 200);
   const orders = keys.map((key) => {
-    const order = ledger.orderOf(key, 'names');
+    const order = ledger.orderOf(key, 1);
     order.isAwaited = true;
     return order;
   });
-  expect(keys.every((key, i) => ledger.orderOf(key, 'names') === orders[i])).toBe(true);
+  expect(keys.every((key, i) => ledger.orderOf(key, 1) === orders[i])).toBe(true);
   for (const order of orders) order.count([]);
-  ledger.orderOf(NAMES[200] as Buffer, 'names');
-  expect(ledger.orderOf(NAMES[0] as Buffer, 'names')).not.toBe(orders[0]);
+  ledger.orderOf(NAMES[200] as Buffer, 1);
+  expect(ledger.orderOf(NAMES[0] as Buffer, 1)).not.toBe(orders[0]);
 });
