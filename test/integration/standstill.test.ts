@@ -110,7 +110,7 @@ test.each([6, 100])('an addition counts once: %i clients at each node', async (c
         () => tally.acknowledged++,
         (error: Error) => {
           // Without these words certainly nothing happened; a connection that went says nothing at all.
-          if (/may still appear/.test(error.message) || !/^[A-Z]+ /.test(error.message)) tally.unknown++;
+          if (/may still appear/.test(error.message) || !/^[A-Z_]+ /.test(error.message)) tally.unknown++;
         },
       );
     }

@@ -148,8 +148,8 @@ describe('an owner that was away', () => {
 
   test('answers no reads that need others while it is alone', async () => {
     const [first] = await missed('uh1', 'f', '1');
-    expect(await send(first, 'HLEN', 'uh1')).toMatch(/^(CLUSTERDOWN|NOREPLICAS)$/);
-    expect(await send(first, 'HGET', 'uh1', 'f')).toMatch(/^(CLUSTERDOWN|NOREPLICAS)$/);
+    expect(await send(first, 'HLEN', 'uh1')).toMatch(/^(CLUSTERDOWN|NOREPLICAS)/);
+    expect(await send(first, 'HGET', 'uh1', 'f')).toMatch(/^(CLUSTERDOWN|NOREPLICAS)/);
   });
 
   test('writes to a field that it has missed, and the hash stays', async () => {

@@ -22,12 +22,18 @@
  * large (byte-gauge.ts). A client is disconnected if it reads nothing for OUTPUT_STALL_MS while it has more than
  * OUTPUT_BYTES_MAX waiting, or a large share of an excessive total, or a full read-ahead buffer. So is a client that
  * does not finish sending a command. After a protocol error the earlier commands are answered, then the error is sent
- * and the connection ends.
+ * and the connection ends. When the node stops, every command that was received gets a reply (server.ts).
  */
 import { Buffer } from 'node:buffer';
 import { measure, RunningCommand } from './running-command.ts';
 import { isHeldBack, run } from '../commands/dispatch.ts';
-import { readFailed, TOO_MANY_REPLIES, TOO_MANY_REQUESTS } from '../commands/reply-errors.ts';
+import {
+  readFailed,
+  STOPPED_UNANSWERED,
+  STOPPING,
+  TOO_MANY_REPLIES,
+  TOO_MANY_REQUESTS,
+} from '../commands/reply-errors.ts';
 import { ConnectionOutput } from './connection-output.ts';
 import { NodeError } from '../errors.ts';
 import {
@@ -52,6 +58,7 @@ import { loadOf } from '../sessions/command-gauge.ts';
 import { isLarge, type Place } from '../sessions/large-requests.ts';
 import { resolveFor } from './queued-commands.ts';
 import { ReplyInPieces } from './reply-in-pieces.ts';
+import { guardAgainstResend } from './resends.ts';
 import { RequestStall } from './request-stall.ts';
 import { LongReply, type RespWriter } from '../resp/encoder.ts';
 import { isHttp } from '../resp/http.ts';
@@ -143,6 +150,12 @@ export class Connection {
    * connection since.
    */
   #hasGivenUp = false;
+  /** The node stops, and refuses the commands that have not started. */
+  #isStopping = false;
+  /** True if the socket was paused since the last `finishIfCaughtUp`, so input may wait in its buffers. */
+  #wasPaused = false;
+  /** Writes that were taken since the connection was last idle. They may all belong to one pipeline. */
+  #recentWrites = 0;
   #receivedMs = 0;
   #outputEnded = false;
   #closed = false;
@@ -192,17 +205,39 @@ export class Connection {
     this.#owner.flushLater(this);
   }
 
-  /** Takes no more commands, answers those already taken, then closes. */
-  finish(): void {
-    this.session.closing = true;
+  /**
+   * Call it every few milliseconds while the node stops. Once all input has been taken, the connection takes no more,
+   * answers its commands, and closes.
+   */
+  finishIfCaughtUp(): void {
+    const mayHaveInput = this.#wasPaused || this.#hasUntakenInput;
+    this.#wasPaused = this.#paused;
+    if (mayHaveInput && !this.#inputEnded) return;
+    if (!this.#inputEnded) this.session.closing = true;
     this.flush();
+  }
+
+  /** From now on, answers commands with an error instead of starting them. */
+  refuseCommands(): void {
+    this.#isStopping = true;
+  }
+
+  /** Answers the running commands with an error instead of waiting for them. Call `refuseCommands` first. */
+  abandonCommands(): void {
+    for (const entry of this.#entries.slice(this.#head)) {
+      if (entry.hasBegun && entry.value === undefined) entry.reply(entry.mayWrite ? STOPPED_UNANSWERED : STOPPING);
+    }
+  }
+
+  get #hasUntakenInput(): boolean {
+    return this.#held !== undefined || this.#decoder.isWithinCommand || this.#ahead.length > 0;
   }
 
   destroy(): void {
     this.#socket.destroy();
   }
 
-  /** A handler has answered. A second answer (a bug) is dropped. If the client has gone, the answer is only counted. */
+  /** A handler has answered. A second answer is dropped. If the client has gone, the answer is only counted. */
   answered(entry: RunningCommand, value: RespValue): void {
     if (entry.place !== undefined) this.#leave(entry, entry.place);
     if (entry.value !== undefined) return;
@@ -213,6 +248,7 @@ export class Connection {
     entry.weight = isRefused ? weightOf(TOO_MANY_REPLIES) : weight;
     const error = errorOf(entry.value);
     if (error !== undefined) this.session.clients.countError(error);
+    entry.mayHoldError = error !== undefined || entry.resolved.name === 'exec';
     this.#unanswered--;
     this.#countLoad(this.#load - entry.load);
     measure(entry, this.session, this.#owner.services);
@@ -422,6 +458,7 @@ export class Connection {
     this.#requestBytes += entry.requestBytes;
     this.#unanswered++;
     entry.order(this.#order);
+    if (entry.mayWrite) this.#recentWrites++;
     entry.load = loadOf(entry);
     this.#countLoad(this.#load + entry.load);
     if (entry.alone) {
@@ -520,6 +557,7 @@ export class Connection {
     entry.hasBegun = true;
     if (this.#closed) return;
     if (this.#hasGivenUp) entry.reply(readFailed(CLIENT_GONE));
+    else if (this.#isStopping) entry.reply(STOPPING);
     else if (entry.ordered && this.#owner.output.isFull && this.#hasLongReplies) entry.reply(TOO_MANY_REPLIES);
     else {
       const { doing } = this.#owner.services.runtime;
@@ -546,6 +584,8 @@ export class Connection {
     if (this.#notice !== undefined) this.#writeNotice(this.#notice);
     while (this.#head < this.#entries.length && bytes + writer.lengthBytes < OUTPUT_PAUSE_BYTES) {
       const entry = this.#entries[this.#head] as RunningCommand;
+      if (entry.mayHoldError) entry.value = this.#guarded(entry.value as RespValue, entry);
+      entry.mayHoldError = false;
       const { value } = entry;
       if (value === undefined) break;
       if (entry.pieces !== undefined) {
@@ -566,7 +606,7 @@ export class Connection {
     }
     this.#forget();
     if (this.#lastWords !== undefined && this.inFlight === 0) {
-      writer.write(this.#lastWords, this.session.protocol);
+      writer.write(this.#guarded(this.#lastWords), this.session.protocol);
       this.#lastWords = undefined;
     }
     if (writer.lengthBytes + pieces.length === 0) return false;
@@ -575,6 +615,16 @@ export class Connection {
     this.session.clients.bytesSent += bytes;
     this.#output.send(pieces);
     return true;
+  }
+
+  /** Decided when the reply is sent, because by then more of the client's pipeline is known. */
+  #guarded(reply: RespValue, entry?: RunningCommand): RespValue {
+    const otherWrites = this.#recentWrites - (entry?.mayWrite === true ? 1 : 0);
+    return guardAgainstResend(reply, {
+      libraryName: this.session.libraryName,
+      hasKeys: entry?.ordered === true,
+      isAmongWrites: otherWrites > 0 || (entry !== undefined && (this.#paused || this.#hasUntakenInput)),
+    });
   }
 
   /** Does nothing while a long reply may be half sent. */
@@ -615,6 +665,8 @@ export class Connection {
     this.#countInput(this.#requestBytes + this.#decoder.waitingBytes + this.#aheadBytes + queuedBytes);
     this.#waits = !this.session.closing && (this.#held !== undefined || this.#awaitsTurn || !this.#hasRoom());
     const pause = this.#waits && !this.#readsAhead;
+    this.#wasPaused ||= pause;
+    if (this.inFlight === 0 && !this.#hasUntakenInput) this.#recentWrites = 0;
     if (pause !== this.#paused) {
       this.#paused = pause;
       if (pause) this.#socket.pause();
@@ -633,10 +685,11 @@ export class Connection {
     return this.#isAuthenticated && this.#output.isHeldUp && !this.#isAheadFull;
   }
 
+  /** One client may use its whole read-ahead buffer, although that is more than the node's share for requests. */
   get #isAheadFull(): boolean {
     return (
       this.#aheadBytes >= READ_AHEAD_BYTES_MAX ||
-      (this.#aheadBytes > 0 && this.session.clients.requests.isTooLarge(this.#countedBytes))
+      (this.#aheadBytes > 0 && this.session.clients.requests.isTooLarge(this.#countedBytes, READ_AHEAD_BYTES_MAX))
     );
   }
 

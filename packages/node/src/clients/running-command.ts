@@ -45,6 +45,8 @@ export class RunningCommand implements Call, Ordered {
   /** Takes effect after all earlier commands of its connection and before all later ones. */
   alone = false;
   value: RespValue | undefined = undefined;
+  /** True from the reply until it is sent, if it is an error or the reply of EXEC. */
+  mayHoldError = false;
   weight = 0;
   /** Bytes of the command's words, overhead included. */
   requestBytes = 0;
@@ -70,6 +72,11 @@ export class RunningCommand implements Call, Ordered {
     this.resolved = resolved;
     this.protocol = this.session.protocol;
     this.startedMs = this.session.lastActiveMs;
+  }
+
+  /** Unlike `writes`, also true for writes without keys, such as FLUSHDB. */
+  get mayWrite(): boolean {
+    return this.writes || (!this.ordered && this.resolved.row?.flags.includes('write') === true);
   }
 
   /** `earlier`: the unanswered commands on keys. */

@@ -13,8 +13,12 @@ import { Session } from '../sessions/session.ts';
 import type { RingChanged } from '../placement/placement.ts';
 import { isAboutToLeave, leaveNotice } from './leave-notice.ts';
 
-/** How long commands in flight may still be answered when the node stops. */
-const STOP_GRACE_MS = 2000;
+/**
+ * The steps of a stop, in milliseconds from its start. A client that loses its connection resends all that has no reply,
+ * and some clients their whole pipeline. So received commands still run at first, then they are refused, then those
+ * that still run are answered with an error. Only a client that does not read or finish its command is cut off.
+ */
+const STOP = { lookEveryMs: 10, refuseMs: 1000, abandonMs: 2000, cutOffMs: 3000 } as const;
 
 /** How long a rejected client has to read the reason. */
 const TURNED_AWAY_MS = 250;
@@ -77,23 +81,36 @@ export class RespServer implements ConnectionOwner {
     });
   }
 
-  /** Takes no more connections and commands; ends connections as their commands are answered, after 2 s in any case. */
+  /** Takes no more connections, and ends each one once the commands that it has received are answered. */
   async stop(): Promise<void> {
     const listener = this.#listener;
     if (listener === undefined) return;
     this.#listener = undefined;
     await new Promise<void>((resolve) => listener.close(resolve));
-    const { timers } = this.services.runtime;
-    const timer = timers.set(STOP_GRACE_MS, () => {
-      for (const connection of this.#connections) connection.destroy();
-    });
+    const { clock, timers } = this.services.runtime;
+    const startedMs = clock.monotonicMs();
+    const look = (): void => {
+      timer = timers.set(STOP.lookEveryMs, look);
+      this.#windDown(clock.monotonicMs() - startedMs);
+    };
+    let timer = timers.set(STOP.lookEveryMs, look);
     await new Promise<void>((resolve) => {
       this.#emptied = resolve;
-      for (const connection of [...this.#connections]) connection.finish();
-      this.clients.pause.end(this.services.runtime);
       if (this.#connections.size === 0) resolve();
     });
     timers.clear(timer);
+  }
+
+  #windDown(elapsedMs: number): void {
+    const { pause } = this.clients;
+    // What CLIENT PAUSE holds back must not run, but it gets a reply.
+    if (elapsedMs >= STOP.refuseMs || pause.isOn) for (const each of this.#connections) each.refuseCommands();
+    pause.end(this.services.runtime);
+    for (const connection of [...this.#connections]) {
+      if (elapsedMs >= STOP.abandonMs) connection.abandonCommands();
+      connection.finishIfCaughtUp();
+      if (elapsedMs >= STOP.cutOffMs) connection.destroy();
+    }
   }
 
   /** Tells the clients that have asked for it when this node is about to leave the cluster. */

@@ -68,8 +68,12 @@ function exists(call: Call): void {
       readType(call, consistency, key, (found, failed) => settled(found !== undefined, failed)),
     );
   };
-  scatter<boolean>(call.services.budget, call.args.length - 1, one, (found, failed) =>
-    call.reply(failed ?? found.filter(Boolean).length),
+  scatter<boolean>(
+    call.services.budget,
+    call.args.length - 1,
+    one,
+    (found, failed) => call.reply(failed ?? found.filter(Boolean).length),
+    { mayRepeat: true },
   );
 }
 

@@ -1,6 +1,7 @@
 /**
  * What clients are told when something is wrong: the exact words of Redis where Redis has them, since clients match on them;
  * elsewhere what happened, and what to do instead. Prefixes are chosen so that clients do the right thing (docs/reference/errors.md "Error replies").
+ * The connection changes a prefix where a client would resend too much after it (clients/resends.ts).
  */
 import { Buffer } from 'node:buffer';
 import type { MemberView, ReadOutcome, WriteOutcome } from '@kvd/replication';
@@ -27,6 +28,12 @@ export const TOO_MANY_REPLIES = failure(
 
 export const TOO_MANY_REQUESTS = failure(
   'TRYAGAIN kvd: a quarter of --max-memory-bytes are requests that wait at this node; this one was not taken',
+);
+
+export const STOPPING = failure('LOADING kvd: the node is stopping');
+
+export const STOPPED_UNANSWERED = failure(
+  'UNCERTAIN kvd: the node stopped before the replicas answered; the write may still appear',
 );
 
 /** Redis prints `%.*s`: at most `most` bytes, and it stops at a NUL. */

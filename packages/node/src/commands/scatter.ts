@@ -1,5 +1,5 @@
 /** Runs one command over many keys, a limited number at a time, and gives one answer. */
-import type { RespValue } from '../resp/value.ts';
+import { errorOf, type RespValue } from '../resp/value.ts';
 import type { TurnBudget } from '../runtime/turn-budget.ts';
 
 /** Keys of one command that are on their way at once: enough to fill a group commit, too few to flood a node. */
@@ -13,12 +13,16 @@ export type Settled<Result> = (result: Result | undefined, failed?: RespValue) =
 /**
  * Runs `each` for every number below `count`; `done` gets the results in this order, or the first failure, once nothing is under way.
  * After a failure no more is started. When a turn of the event loop is spent, the rest leaves room for others.
+ *
+ * Large values that are read together can exceed the node's memory for reads, and a client that tried again would fail
+ * in the same way. So with `mayRepeat`, an item that gets TRYAGAIN is run once more, alone.
  */
 export function scatter<Result>(
   budget: TurnBudget,
   count: number,
   each: (index: number, settled: Settled<Result>) => void,
   done: (results: readonly (Result | undefined)[], failed: RespValue | undefined) => void,
+  { mayRepeat = false }: { readonly mayRepeat?: boolean } = {},
 ): void {
   const results = new Array<Result | undefined>(count);
   let next = 0;
@@ -27,10 +31,14 @@ export function scatter<Result>(
   let underWay = 0;
   let isStarting = false;
   let failure: RespValue | undefined;
-  const start = (index: number): void =>
+  /** The items to repeat. The first one stays in the list while it runs. */
+  const repeats: number[] = [];
+  const start = (index: number, isRepeat = false): void =>
     each(index, (result, failed) => {
       results[index] = result;
-      failure ??= failed;
+      if (isRepeat) repeats.shift();
+      if (mayRepeat && !isRepeat && count > 1 && isTryAgain(failed)) repeats.push(index);
+      else failure ??= failed;
       underWay--;
       goOn();
     });
@@ -38,7 +46,13 @@ export function scatter<Result>(
     // An answer may come within the call: the loop below goes on then.
     if (isStarting) return;
     isStarting = true;
-    while (next < count && underWay < AT_ONCE_MAX && failure === undefined) {
+    while ((next < count || repeats.length > 0) && underWay < AT_ONCE_MAX && failure === undefined) {
+      if (repeats.length > 0) {
+        if (underWay > 0) break;
+        underWay++;
+        start(repeats[0] as number, true);
+        continue;
+      }
       if (next - looked >= BETWEEN_LOOKS) {
         looked = next;
         // Answers that come meanwhile start nothing.
@@ -55,4 +69,8 @@ export function scatter<Result>(
     goOn();
   };
   goOn();
+}
+
+function isTryAgain(failed: RespValue | undefined): boolean {
+  return failed !== undefined && errorOf(failed)?.startsWith('TRYAGAIN') === true;
 }

@@ -54,8 +54,12 @@ function mget(call: Call): void {
       }),
     );
   };
-  scatter<Uint8Array>(call.services.budget, call.args.length - 1, one, (values, failed) =>
-    call.reply(failed ?? values.map((value) => value ?? null)),
+  scatter<Uint8Array>(
+    call.services.budget,
+    call.args.length - 1,
+    one,
+    (values, failed) => call.reply(failed ?? values.map((value) => value ?? null)),
+    { mayRepeat: true },
   );
 }
 

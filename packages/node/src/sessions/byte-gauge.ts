@@ -40,8 +40,8 @@ export class ByteGauge {
     if (now === 0) this.#holders--;
   }
 
-  /** True if the total is too high and a connection with `bytes` holds at least the mean share. */
-  isTooLarge(bytes: number): boolean {
-    return this.#bytes > this.#pauseBytes && bytes * this.#holders >= this.#bytes;
+  /** True if the total is more than `spareBytes` too high and a connection with `bytes` holds at least the mean share. */
+  isTooLarge(bytes: number, spareBytes = 0): boolean {
+    return this.#bytes > this.#pauseBytes + spareBytes && bytes * this.#holders >= this.#bytes;
   }
 }

@@ -484,6 +484,16 @@ describe('bounds', () => {
     expect(server.clients.requests.bytes).toBe(0);
   });
 
+  test("a pipeline that is larger than the node's share for requests is read ahead (it was reset at 33.6 MB)", () => {
+    const client = new Client().send(`*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$3000000\r\n${'v'.repeat(3_000_000)}\r\n`);
+    client.take();
+    client.socket.pause();
+    client.send('GET k\r\n'.repeat(10));
+    const set = `*3\r\n$3\r\nSET\r\n$1\r\nl\r\n$4194304\r\n${'v'.repeat(4 << 20)}\r\n`;
+    for (let i = 0; i < 15; i++) client.send(set);
+    expect(client.socket.bufferedBytes).toBe(0);
+  });
+
   test('one that sends more than is read ahead, and reads nothing, is cut off after 10 s, not left to hang', () => {
     const client = new Client().send(`*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$3000000\r\n${'v'.repeat(3_000_000)}\r\n`);
     client.take();
@@ -677,7 +687,9 @@ describe('replies of all clients that wait', () => {
     client.take();
     server.output.change(0, 513 * MEBI);
     const refused = client.send('SET k 2\r\nGET k\r\nPING\r\n').take();
-    expect(refused).toMatch(/^(-TRYAGAIN kvd: a quarter of --max-memory-bytes are replies [^\r]*\r\n){2}\+PONG\r\n$/);
+    expect(refused).toMatch(
+      /^(-TRYAGAIN\w* kvd: a quarter of --max-memory-bytes are replies [^\r]*\r\n){2}\+PONG\r\n$/,
+    );
     expect(services.peek('k')).toBe('1');
     server.output.change(513 * MEBI, 0);
     expect(client.send('GET k\r\n').take()).toBe('$1\r\n1\r\n');
@@ -691,7 +703,7 @@ describe('replies of all clients that wait', () => {
     server.output.change(0, 513 * MEBI);
     services.releaseAll();
     services.releaseAll();
-    expect(client.take()).toMatch(/^-TRYAGAIN [^\r]*\r\n\$-1\r\n\$5000\r\nv{5000}\r\n$/);
+    expect(client.take()).toMatch(/^-TRYAGAIN_NORESEND [^\r]*\r\n\$-1\r\n\$5000\r\nv{5000}\r\n$/);
   });
 
   test('a client that takes nothing of a large share is cut off after 10 s, though its own limit is far', () => {
@@ -948,7 +960,7 @@ describe('ends', () => {
       for (let i = 0; i < 5; i++) services.releaseAll();
       expect([services.peek('k'), services.peek('l')]).toEqual(['1', '1']);
       const refused =
-        '-TRYAGAIN kvd: the client ended the connection while this waited for earlier commands; nothing was done\r\n';
+        '-TRYAGAIN_NORESEND kvd: the client ended the connection while this waited for earlier commands; nothing was done\r\n';
       expect(client.take()).toBe(leave === 'end' ? `+OK\r\n${refused}+OK\r\n${refused}${refused}` : '');
       services.time.advance(1000);
       expect(server.clients.size).toBe(0);
@@ -1014,6 +1026,78 @@ describe('ends', () => {
     const late = new Client();
     services.time.advance(100);
     expect(late.isClosed).toBe(true);
+  });
+});
+
+describe('a server that stops', () => {
+  async function stop(): Promise<void> {
+    const stopped = server.stop();
+    for (let i = 0; i < 200; i++) {
+      services.time.advance(20);
+      await Promise.resolve();
+    }
+    await stopped;
+  }
+
+  test('runs the commands that it has received and not yet taken', async () => {
+    services.hold = true;
+    const client = new Client().send('SET k v\r\n'.repeat(3000));
+    services.runtime.timers.set(100, () => {
+      services.hold = false;
+      services.releaseAll();
+    });
+    await stop();
+    expect(client.take()).toBe('+OK\r\n'.repeat(3000));
+  });
+
+  test('answers every command even if the replicas do not answer', async () => {
+    services.hold = true;
+    const client = new Client().send(`GET a\r\nSET b v\r\n${'GET b\r\n'.repeat(3000)}`);
+    await stop();
+    const prefixes = client.take().match(/^-\w+/gm);
+    expect(prefixes).toEqual(['-LOADING_NORESEND', '-UNCERTAIN', ...new Array(3000).fill('-LOADING_NORESEND')]);
+    expect(client.isClosed).toBe(true);
+  });
+});
+
+describe('an error after which clients resend', () => {
+  const named = (library: string): Client => {
+    const client = new Client().send(`CLIENT SETINFO LIB-NAME ${library}\r\n`);
+    client.take();
+    return client;
+  };
+  const failReads = (reason: 'overload' | 'unreachable'): void => {
+    services.readFailure = { status: 'failed', reason, detail: 'why' };
+  };
+
+  test('keeps its prefix if the command is alone or among reads', () => {
+    failReads('overload');
+    const client = new Client().send('SET k v\r\n');
+    client.take();
+    expect(client.send('GET a\r\nGET b\r\n').take()).toBe('-TRYAGAIN kvd: why\r\n'.repeat(2));
+    services.writeFailure = { status: 'failed', reason: 'refused', detail: 'why' };
+    expect(client.send('SET k v\r\n').take()).toBe('-NOREPLICAS kvd: why\r\n');
+  });
+
+  test('gets a suffix in a pipeline with a write (go-redis counted an INCR four times)', () => {
+    failReads('overload');
+    expect(named('go-redis').send('GET a\r\nSET b v\r\n').take()).toBe('-TRYAGAIN_NORESEND kvd: why\r\n+OK\r\n');
+    expect(new Client().send('GET a\r\nSET b').take()).toBe('-TRYAGAIN_NORESEND kvd: why\r\n');
+    expect(named('ioredis').send('GET a\r\nSET b v\r\n').take()).toBe('-TRYAGAIN kvd: why\r\n+OK\r\n');
+  });
+
+  test('gets a suffix if it is CLUSTERDOWN and the client may have sent writes to other nodes', () => {
+    failReads('unreachable');
+    expect(new Client().send('GET a\r\n').take()).toBe('-CLUSTERDOWN_NORESEND kvd: why\r\n');
+    expect(named('redis-py').send('GET a\r\n').take()).toBe('-CLUSTERDOWN_NORESEND kvd: why\r\n');
+    expect(named('go-redis').send('GET a\r\n').take()).toBe('-CLUSTERDOWN kvd: why\r\n');
+  });
+
+  test('gets a suffix inside the reply of EXEC', () => {
+    Object.assign(services.config, { transactions: 'per-slot' });
+    services.writeFailure = { status: 'failed', reason: 'overload', detail: 'why' };
+    const replies = new Client().send('MULTI\r\nSET a v\r\nSET b v\r\nEXEC\r\n').take();
+    expect(replies).toContain('*2\r\n-TRYAGAIN_NORESEND kvd: why\r\n');
   });
 });
 
