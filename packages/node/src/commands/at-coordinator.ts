@@ -35,9 +35,12 @@ import { bytesIn } from '../shard/request-budget.ts';
 import { Refused, type Run, TooMuch, type Transaction } from '../shard/transaction.ts';
 import { type Call, type CommandGroup, type CommandRow, isReadOnly, keysOf } from './command-row.ts';
 import { resolve, run } from './dispatch.ts';
-import { runInSteps, WORDS_AT_ONCE } from './in-steps.ts';
+import { isTooMuch, needsSteps, runInSteps, type RunStep, WORDS_AT_ONCE } from './in-steps.ts';
+import { hasCount, popInSteps } from './large-pops.ts';
+import { REMOVAL_STEP, removeInSteps, removeSome } from './large-removals.ts';
 import { keyProblem, ofReads, sizeProblem, withConsistency, written } from './records.ts';
 import { CROSS_SLOT, notAvailable, readFailed, writeFailed } from './reply-errors.ts';
+import { withSteps } from './several-writes.ts';
 
 const NOTHING = Buffer.alloc(0);
 
@@ -52,16 +55,43 @@ export function atCoordinator(row: Omit<CommandRow, 'handler'> & Required<Pick<C
       const keys = keysOf(row as CommandRow, call.args);
       if (keys.length === 0) return call.reply(whyWithoutKeys(row.run, call.args));
       const steps = call.args.length > WORDS_AT_ONCE ? row.steps?.(call.args) : undefined;
-      const step = (args: readonly Buffer[], reply: (value: RespValue) => void): void =>
-        runThere({ ...call, args, reply } as Call, { commands: [args], keys, isReadOnly: false }, (replies) =>
-          reply(replies?.[0] as RespValue),
-        );
-      if (steps !== undefined && runInSteps(call, steps, step)) return;
-      runThere(call, { commands: [call.args], keys, isReadOnly: isRead, takesPieces: true }, (replies) =>
+      if (steps !== undefined && needsSteps(call.args, steps)) return stepwise(call, keys, steps, runInSteps);
+      const what = { commands: [call.args], keys, isReadOnly: isRead, takesPieces: true };
+      const mayNeedSteps = row.removal !== undefined || row.pop !== undefined;
+      runThere(mayNeedSteps ? stepsIfTooMuch(call, row, keys) : call, what, (replies) =>
         call.reply(replies?.[0] as RespValue),
       );
     },
   };
+}
+
+/** The call for the atomic attempt at a removal. If that is refused for its size, the command runs in steps. */
+function stepsIfTooMuch(
+  call: Call,
+  { removal, pop }: Pick<CommandRow, 'removal' | 'pop'>,
+  keys: readonly Buffer[],
+): Call {
+  const reply = (refusal: RespValue): void => {
+    if (!isTooMuch(refusal)) call.reply(refusal);
+    else if (removal !== undefined) stepwise(call, keys, removal, removeInSteps);
+    else if (pop !== undefined && hasCount(call.args, pop)) stepwise(call, keys, pop, popInSteps);
+    else call.reply(refusal);
+  };
+  return { ...call, reply };
+}
+
+function stepwise<How>(
+  call: Call,
+  keys: readonly Buffer[],
+  how: How,
+  runAll: (call: Call, how: How, run: RunStep) => void,
+): void {
+  const steps = withSteps(call, keys[0] as Buffer);
+  runAll(steps, how, (args, reply) =>
+    runThere({ ...steps, reply }, { commands: [args], keys, isReadOnly: false }, (replies) =>
+      reply(replies?.[0] as RespValue),
+    ),
+  );
 }
 
 /** The error for an invalid number of keys. The command reports it before it looks at any key. */
@@ -166,7 +196,7 @@ function problemOf(call: Call, { commands, keys }: CommandsThere): RespValue | u
     if (slotOf(key) !== slot) return CROSS_SLOT;
   }
   for (const words of commands) {
-    for (const word of words) {
+    for (const word of unwrapped(words).args) {
       const isTooLong = word.length > call.services.config.maxValueBytes && !isPayload(words, word);
       const problem = isTooLong && sizeProblem(call, keys[0] as Buffer, word);
       if (problem) return problem;
@@ -255,14 +285,23 @@ interface Host {
   readonly session: Session;
 }
 
-function replyTo(transaction: Transaction, args: readonly Buffer[], host: Host): ReturnType<Run> {
+/** The client's command, and its progress if this is a step of a large removal. */
+function unwrapped(words: readonly Buffer[]): { readonly args: readonly Buffer[]; readonly progress?: Buffer } {
+  const isStep = words[0]?.length === REMOVAL_STEP.length && String(words[0]) === REMOVAL_STEP;
+  return isStep ? { args: words.slice(2), progress: words[1] as Buffer } : { args: words };
+}
+
+function replyTo(transaction: Transaction, words: readonly Buffer[], host: Host): ReturnType<Run> {
+  const { args, progress } = unwrapped(words);
   const resolved = resolve(args);
   if (resolved.row === undefined) return resolved.refusal;
   const { row } = resolved;
   try {
-    return transaction.run(() =>
-      row.run === undefined ? handled(transaction, args, host) : row.run(transaction, args),
-    );
+    return transaction.run(() => {
+      if (progress !== undefined && row.removal !== undefined)
+        return removeSome(transaction, row.removal, args, progress);
+      return row.run === undefined ? handled(transaction, args, host) : row.run(transaction, args);
+    });
   } catch (error) {
     if (error instanceof TooMuch) throw error;
     if (error instanceof Refused && !error.isUnclear) return failure(error.message);
@@ -339,7 +378,7 @@ export function lookedAt({ commands }: CommandsOperation, address: Uint8Array): 
   let hasWhole = false;
   let isTaking = false;
   for (const words of commands) {
-    const args = words as readonly Buffer[];
+    const { args } = unwrapped(words as readonly Buffer[]);
     const { row } = resolve(args);
     if (row === undefined) continue;
     const isWhole = row.run !== undefined && row.partsOf === undefined;

@@ -3,6 +3,8 @@
  * connection's commands by key, and the replies of COMMAND. What people are told of it is in docs.json.
  */
 import type { Steps } from './in-steps.ts';
+import type { Pop } from './large-pops.ts';
+import type { Removal } from './large-removals.ts';
 import type { NodeServices } from '../requests/services.ts';
 import type { ConsistencyOverrides } from '../keyspaces/consistency.ts';
 import type { Run } from '../shard/transaction.ts';
@@ -93,11 +95,15 @@ export interface CommandRow {
   readonly partsOf?: (args: readonly Buffer[]) => readonly Buffer[];
   /** With `run`: how to split a very large command into steps. Undefined: it runs in one step. */
   readonly steps?: (args: readonly Buffer[]) => Steps | undefined;
+  /** With `run`: how to remove in steps when there is too much to remove atomically. */
+  readonly removal?: Removal;
+  /** With `run`: how to pop in steps when the count is too large to pop atomically. */
+  readonly pop?: Pop;
   /** May be given an id by KVD.WITH REQUEST, under which it takes effect once. */
   readonly repeatable?: boolean;
   /**
-   * For commands on one key whose handler makes at most one write, before it returns. The writes of a pipeline are sent
-   * together.
+   * For commands on one key whose handler makes its first write before it returns, and any others through `withSteps`.
+   * The writes of a pipeline are sent together.
    */
   readonly streamed?: boolean;
   /** May run behind KVD.LOCAL. */

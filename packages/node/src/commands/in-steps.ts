@@ -3,9 +3,10 @@
  * between. A concurrent reader may see only some of the batches. In a transaction everything is written as one, and the
  * limit may be lower.
  */
-import { Buffer } from 'node:buffer';
-import { errorOf, failure, type RespValue } from '../resp/value.ts';
+import type { Buffer } from 'node:buffer';
+import { errorOf, failure, isFailure, type RespValue } from '../resp/value.ts';
 import type { Call } from './command-row.ts';
+import { bytesOfReply, numberAt } from './encoded-replies.ts';
 
 /** A command with more words runs alone on its connection: see running-command.ts. */
 export const WORDS_AT_ONCE = 1000;
@@ -19,33 +20,36 @@ export interface Steps {
   readonly tells: 'sum' | 'last';
 }
 
-/** Runs the command in steps with `run`. False: it is short or invalid, and the caller must run it unchanged. */
-export function runInSteps(
-  call: Pick<Call, 'args' | 'reply'>,
-  { from, width, tells }: Steps,
-  run: (args: readonly Buffer[], done: (reply: RespValue) => void) => void,
-): boolean {
-  const { args, reply } = call;
+/** Sends one step to the coordinator. `done` gets the encoded reply, or the error. */
+export type RunStep = (args: readonly Buffer[], done: (reply: RespValue) => void) => void;
+
+/** False: the command is short or invalid, and must run unchanged. */
+export function needsSteps(args: readonly Buffer[], { from, width }: Steps): boolean {
   const words = args.length - from;
-  if (words <= WORDS_AT_ONCE || words % width !== 0) return false;
+  return words > WORDS_AT_ONCE && words % width === 0;
+}
+
+export function runInSteps(
+  { args, reply }: Pick<Call, 'args' | 'reply'>,
+  { from, width, tells }: Steps,
+  run: RunStep,
+): void {
   let sum = 0;
   const next = (at: number): void => {
     const end = Math.min(at + WORDS_AT_ONCE, args.length);
     run([...args.slice(0, from), ...args.slice(at, end)], (told) => {
       const error = errorOf(told);
-      if (error !== undefined && at > from)
-        return reply(failure(`${error}; the first ${(at - from) / width} were done`));
-      sum += numberIn(told);
-      if (error === undefined && end < args.length) next(end);
-      else reply(tells === 'sum' && error === undefined ? sum : told);
+      if (error !== undefined)
+        return reply(at === from ? told : failure(`${error}; the first ${(at - from) / width} were done`));
+      sum += numberAt(bytesOfReply(told)).value;
+      if (end < args.length) next(end);
+      else reply(tells === 'sum' ? sum : told);
     });
   };
   next(from);
-  return true;
 }
 
-/** The replies come as bytes. */
-function numberIn(told: RespValue): number {
-  const isEncoded = typeof told === 'object' && told !== null && 'kind' in told && told.kind === 'encoded';
-  return isEncoded ? Number.parseInt(Buffer.prototype.latin1Slice.call(told.bytes, 1), 10) || 0 : 0;
+/** Whether the request was refused because it exceeds a limit of what can be done atomically: see TooMuch. */
+export function isTooMuch(reply: RespValue): boolean {
+  return isFailure(reply) && /^ERR kvd: .*; nothing was done$/.test(reply.text);
 }

@@ -23,12 +23,12 @@ import { contentOfParts, deadlineOf, write } from './contents.ts';
 import type { CommandRow } from './command-row.ts';
 import { optionName } from './expiry-options.ts';
 import type { Steps } from './in-steps.ts';
+import { after, type Removal } from './large-removals.ts';
 import { positionBetween } from './list-positions.ts';
 import { checkNumber, numberedKeys } from './over-keys.ts';
 import { NOT_AN_INTEGER, NOT_POSITIVE, SYNTAX } from './refusals.ts';
 
 const NO_ARRAY: RespValue = { kind: 'null-array' };
-const ZERO = Buffer.alloc(1);
 /** Elements of a long list that one turn looks at for a write: about a millisecond of work. */
 const SEARCHED_AT_ONCE = 1024;
 
@@ -105,7 +105,7 @@ function elementsBefore(list: Collection, name: Buffer): PartRange {
 
 function elementsAfter(list: Collection, name: Buffer): PartRange {
   const last = endOf(list, 'right')?.name;
-  return { from: Buffer.concat([name, ZERO]), until: last && Buffer.concat([last, ZERO]) };
+  return { from: after(name), until: last && after(last) };
 }
 
 function push(transaction: Transaction, list: Collection, side: Side, values: readonly Buffer[]): void {
@@ -128,6 +128,7 @@ function pushes(side: Side, isForExisting: boolean): Run {
 
 function take(list: Collection, side: Side, count: number): readonly Buffer[] {
   if (count === 0) return [];
+  list.mayRemove(count);
   const taken = list.transaction.gather(sliceOf(list.parts({ reverse: side === 'right' }), 0, count));
   list.removeAll(taken.map(({ name }) => name));
   return taken.map(({ value }) => value.bytes as Buffer);
@@ -207,8 +208,8 @@ const linsert: Run = (transaction, args) => {
     if (found === undefined) return -1;
     const isBefore = side === 'BEFORE';
     const next = firstOf(list.parts(isBefore ? elementsBefore(list, found) : elementsAfter(list, found)))?.name;
-    const [before, after] = isBefore ? [next, found] : [found, next];
-    list.put(positionBetween(before, after, transaction.mark()), value);
+    const [left, right] = isBefore ? [next, found] : [found, next];
+    list.put(positionBetween(left, right, transaction.mark()), value);
     return list.size;
   });
 };
@@ -218,6 +219,18 @@ const lrem: Run = (transaction, args) => {
   const list = listAt(transaction, args[1]);
   const wanted = { value: args[3] as Buffer, most: Math.abs(count) || Infinity, reverse: count < 0 };
   return withFound(list, wanted, (names) => names.filter((name) => list.remove(name)).length);
+};
+
+const LREM_IN_STEPS: Removal = {
+  type: 'list',
+  valueAt: 3,
+  reply: 'count',
+  plan: (list, args) => {
+    const count = integerOf(args[2]);
+    const [first, last] = [endOf(list, 'left'), endOf(list, 'right')];
+    const ranges = first && last ? [{ from: first.name, until: after(last.name), reverse: count < 0 }] : [];
+    return { ranges, most: count === 0 ? undefined : Math.abs(count) };
+  },
 };
 
 const ltrim: Run = (transaction, args) => {
@@ -237,6 +250,27 @@ const ltrim: Run = (transaction, args) => {
   } else
     for (const { name } of [...firstParts(list, first, false), ...firstParts(list, behind, true)]) list.remove(name);
   return OK;
+};
+
+/** Works from the inside outwards. The ends go last, so concurrent pushes get positions outside the ranges. */
+const LTRIM_IN_STEPS: Removal = {
+  type: 'list',
+  reply: 'ok',
+  plan: (list, args) => {
+    const { first, count } = placesIn(list, integerOf(args[2]), integerOf(args[3]));
+    const [head, tail] = [endOf(list, 'left'), endOf(list, 'right')];
+    if (head === undefined || tail === undefined) return { ranges: [] };
+    const [from, until] = [head.name, after(tail.name)];
+    const firstKept = count === 0 ? undefined : list.at(first);
+    if (firstKept === undefined) return { ranges: [{ from, until }] };
+    const lastKept = list.at(first + count - 1) ?? tail;
+    return {
+      ranges: [
+        { from, until: firstKept.name, reverse: true },
+        { from: after(lastKept.name), until },
+      ],
+    };
+  },
 };
 
 /**
@@ -343,6 +377,7 @@ const LIST = { firstKey: 1, lastKey: 1, keyStep: 1, group: 'list' } as const;
 const READS = { ...LIST, flags: ['readonly'], keyFlags: ['RO', 'access'] } as const;
 const PUSHES = { ...LIST, flags: ['write', 'denyoom', 'fast'], keyFlags: ['RW', 'insert'] } as const;
 const POPS = { ...LIST, flags: ['write', 'fast'], keyFlags: ['RW', 'access', 'delete'] } as const;
+const REMOVES = { ...LIST, flags: ['write'], keyFlags: ['RW', 'delete'] } as const;
 const MOVES = { ...LIST, lastKey: 2, flags: ['write', 'denyoom'], keyFlags: ['RW', 'access', 'delete'] } as const;
 
 /** The reply is the length of the list after the last step. */
@@ -353,8 +388,8 @@ export const LIST_ROWS: readonly CommandRow[] = [
   { name: 'rpush', arity: -3, ...PUSHES, steps: eachElement, run: pushes('right', false) } as const,
   { name: 'lpushx', arity: -3, ...PUSHES, steps: eachElement, run: pushes('left', true) } as const,
   { name: 'rpushx', arity: -3, ...PUSHES, steps: eachElement, run: pushes('right', true) } as const,
-  { name: 'lpop', arity: -2, ...POPS, run: pops('left') } as const,
-  { name: 'rpop', arity: -2, ...POPS, run: pops('right') } as const,
+  { name: 'lpop', arity: -2, ...POPS, pop: {}, run: pops('left') } as const,
+  { name: 'rpop', arity: -2, ...POPS, pop: {}, run: pops('right') } as const,
   { name: 'llen', arity: 2, ...READS, flags: ['readonly', 'fast'], keyFlags: ['RO'], run: llen } as const,
   { name: 'lrange', arity: 4, ...READS, run: lrange } as const,
   { name: 'lindex', arity: 3, ...READS, run: lindex } as const,
@@ -367,8 +402,8 @@ export const LIST_ROWS: readonly CommandRow[] = [
     run: lset,
   } as const,
   { name: 'linsert', arity: 5, ...PUSHES, flags: ['write', 'denyoom'], run: linsert } as const,
-  { name: 'lrem', arity: 4, ...LIST, flags: ['write'], keyFlags: ['RW', 'delete'], run: lrem } as const,
-  { name: 'ltrim', arity: 4, ...LIST, flags: ['write'], keyFlags: ['RW', 'delete'], run: ltrim } as const,
+  { name: 'lrem', arity: 4, ...REMOVES, removal: LREM_IN_STEPS, run: lrem } as const,
+  { name: 'ltrim', arity: 4, ...REMOVES, removal: LTRIM_IN_STEPS, run: ltrim } as const,
   { name: 'lpos', arity: -3, ...READS, run: lpos } as const,
   { name: 'lmove', arity: 5, ...MOVES, run: lmove } as const,
   { name: 'rpoplpush', arity: 3, ...MOVES, run: rpoplpush } as const,
@@ -379,6 +414,7 @@ export const LIST_ROWS: readonly CommandRow[] = [
     flags: ['write', 'movablekeys'],
     keyFlags: ['RW', 'access', 'delete'],
     findKeys: (args: readonly Buffer[]) => numberedKeys(args, 1),
+    pop: { namesKey: true },
     run: lmpop,
   } as const,
 ].map(atCoordinator);

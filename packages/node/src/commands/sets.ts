@@ -55,6 +55,7 @@ const spop: Run = (transaction, args) => {
   if (Number.isNaN(count)) throw new Refused(NOT_POSITIVE);
   if (count < 0) throw new Refused(NOT_POSITIVE);
   const set = setAt(transaction, key);
+  set.mayRemove(count);
   const popped = transaction.gather(drawnFrom(transaction, set, count)).map(({ name }) => name);
   set.removeAll(popped);
   return word === undefined ? (popped[0] ?? null) : setOf(popped);
@@ -188,6 +189,7 @@ export const SET_TYPE_ROWS: readonly CommandRow[] = [
       ...SET,
       flags: ['write', 'fast'],
       keyFlags: ['RW', 'access', 'delete'],
+      pop: {},
       run: spop,
     } as const,
     { name: 'srandmember', arity: -2, ...READS_ALL, run: srandmember } as const,

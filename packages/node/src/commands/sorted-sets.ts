@@ -8,20 +8,28 @@ import { readInt64 } from '../resp/decimal.ts';
 import type { RespValue } from '../resp/value.ts';
 import { orderOfScore, type ScoredMember, scoreOf } from '../shard/part-ledger.ts';
 import { inSlices } from '../shard/long-read.ts';
-import { type Collection, type PartRange, Refused, type Run, sliceOf, type Transaction } from '../shard/transaction.ts';
+import {
+  type Collection,
+  type PartRange,
+  Refused,
+  REMOVED,
+  type Run,
+  sliceOf,
+  type Transaction,
+} from '../shard/transaction.ts';
 import { atCoordinator } from './at-coordinator.ts';
 import type { CommandRow } from './command-row.ts';
 import { drawnFrom, tellDrawn } from './random-members.ts';
 import { optionName } from './expiry-options.ts';
 import { countToDraw, isFloat, oneByOne, pairsOf } from './hashes.ts';
 import type { Steps } from './in-steps.ts';
+import { after, type Removal } from './large-removals.ts';
 import { countBehind, integerOf, placesIn } from './lists.ts';
 import { checkNumber, numberedKeys } from './over-keys.ts';
 import { scanParts } from './part-scan.ts';
 import { NOT_AN_INTEGER, NOT_POSITIVE, SYNTAX } from './refusals.ts';
 
 const NOTHING = Buffer.alloc(0);
-const ZERO = Buffer.alloc(1);
 /** The largest number has 309 digits before the point. */
 const SCORE_LENGTH_MAX = 5120;
 const NOT_A_FLOAT = 'ERR value is not a valid float';
@@ -210,7 +218,7 @@ function byName(set: Collection, min: Buffer, max: Buffer): PartRange | 'none' {
   const [first] = set.scored();
   if (first === undefined) return 'none';
   const at = (word: Buffer, isBehind: boolean): Buffer =>
-    orderOfScore(first.score, isBehind ? Buffer.concat([word.subarray(1), ZERO]) : word.subarray(1));
+    orderOfScore(first.score, isBehind ? after(word.subarray(1)) : word.subarray(1));
   return {
     from: low === '-' ? undefined : at(low, low[0] === OPEN),
     until: high === '+' ? undefined : at(high, high[0] === CLOSED),
@@ -344,18 +352,53 @@ function count(by: 'score' | 'name'): Run {
   };
 }
 
-function removeRange(by: RangeWanted['by']): Run {
-  return (transaction, args) => {
+/** The members that ZREMRANGEBY… names, as a range of the score order; 'none' if there are none. */
+function rangeToRemove(set: Collection, by: RangeWanted['by'], args: readonly Buffer[]): PartRange | 'none' {
+  const [, , min, max] = args as readonly [Buffer, Buffer, Buffer, Buffer];
+  if (by !== 'rank') {
+    const range = by === 'score' ? byScore(min, max) : byName(set, min, max);
+    return range === 'none' || isEmpty(range) ? 'none' : range;
+  }
+  const { first, count } = placesIn(set, integerOf(min), integerOf(max));
+  const [lowest] = set.scoredSlice(first, Math.min(1, count));
+  if (lowest === undefined) return 'none';
+  const [highest] = set.scoredSlice(first + count - 1, 1);
+  return { from: lowest.order, until: highest && after(highest.order) };
+}
+
+function coversAll(set: Collection, { from, until }: PartRange): boolean {
+  const [below] = from === undefined ? [] : set.scored({ until: from });
+  const [above] = until === undefined ? [] : set.scored({ from: until });
+  return below === undefined && above === undefined;
+}
+
+function removeRange(by: RangeWanted['by']): Required<Pick<CommandRow, 'run' | 'removal'>> {
+  const run: Run = (transaction, args) => {
     const [, key, min, max] = args as readonly [Buffer, Buffer, Buffer, Buffer];
     checkBounds({ by, min, max, reverse: false });
     const set = sortedSetAt(transaction, key);
-    const members = transaction.gather(membersIn(set, { by, min, max, reverse: false }));
+    const range = rangeToRemove(set, by, args);
+    if (range === 'none') return 0;
+    if (set.size > PASSED_MAX && transaction.mayEmpty && coversAll(set, range)) {
+      const { exactSize } = set;
+      transaction.delete(key);
+      return exactSize;
+    }
+    // One member more than can be removed is enough to refuse the command.
+    const members = transaction.gather(sliceOf(set.scored(range), 0, Math.floor(transaction.changesMax / REMOVED) + 1));
     set.removeAll(members.map(({ member }) => member));
     return members.length;
   };
+  const plan: Removal['plan'] = (set, args) => {
+    const range = rangeToRemove(set, by, args);
+    const [last] = range === 'none' ? [] : set.scored({ ...range, reverse: true });
+    return { ranges: range === 'none' || last === undefined ? [] : [{ from: range.from, until: after(last.order) }] };
+  };
+  return { run, removal: { type: 'zset', plan, reply: 'count' } };
 }
 
 function pop(set: Collection, reverse: boolean, most: number): readonly ScoredMember[] {
+  set.mayRemove(most);
   const popped = set.transaction.gather(sliceOf(set.scored({ reverse }), 0, most));
   set.removeAll(popped.map(({ member }) => member));
   return popped;
@@ -536,7 +579,12 @@ const READS = { ...SORTED, flags: ['readonly', 'fast'], keyFlags: ['RO', 'access
 const READS_ALL = { ...SORTED, flags: ['readonly'], keyFlags: ['RO', 'access'] } as const;
 const ADDS = { ...SORTED, flags: ['write', 'denyoom', 'fast'], keyFlags: ['RW', 'update'] } as const;
 const REMOVES = { ...SORTED, flags: ['write'], keyFlags: ['RW', 'delete'] } as const;
-const POPS = { ...SORTED, flags: ['write', 'fast'], keyFlags: ['RW', 'access', 'delete'] } as const;
+const POPS = {
+  ...SORTED,
+  flags: ['write', 'fast'],
+  keyFlags: ['RW', 'access', 'delete'],
+  pop: { hasFlatScores: true },
+} as const;
 const behind = (args: readonly Buffer[]): readonly Buffer[] => args.slice(2);
 const third = (args: readonly Buffer[]): readonly Buffer[] => args.slice(3, 4);
 const membersOfAdd = (args: readonly Buffer[]): readonly Buffer[] => {
@@ -598,12 +646,19 @@ export const SORTED_SET_ROWS: readonly CommandRow[] = [
     keyFlags: ['OW', 'update'],
     run: zrangestore,
   } as const,
-  { name: 'zremrangebyrank', arity: 4, ...REMOVES, run: removeRange('rank') } as const,
-  { name: 'zremrangebyscore', arity: 4, ...REMOVES, run: removeRange('score') } as const,
-  { name: 'zremrangebylex', arity: 4, ...REMOVES, run: removeRange('name') } as const,
+  { name: 'zremrangebyrank', arity: 4, ...REMOVES, ...removeRange('rank') } as const,
+  { name: 'zremrangebyscore', arity: 4, ...REMOVES, ...removeRange('score') } as const,
+  { name: 'zremrangebylex', arity: 4, ...REMOVES, ...removeRange('name') } as const,
   { name: 'zpopmin', arity: -2, ...POPS, run: pops(false) } as const,
   { name: 'zpopmax', arity: -2, ...POPS, run: pops(true) } as const,
-  { ...NUMBERED, name: 'zmpop', arity: -4, flags: ['write', 'movablekeys'], run: zmpop } as const,
+  {
+    ...NUMBERED,
+    name: 'zmpop',
+    arity: -4,
+    flags: ['write', 'movablekeys'],
+    pop: { namesKey: true },
+    run: zmpop,
+  } as const,
   { name: 'zrandmember', arity: -2, ...READS_ALL, run: zrandmember } as const,
   { name: 'zscan', arity: -3, ...READS_ALL, run: zscan } as const,
   { ...NUMBERED, name: 'zunion', run: combined(union) } as const,

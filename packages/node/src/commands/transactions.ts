@@ -10,6 +10,7 @@ import { resolve, run } from './dispatch.ts';
 import { keyProblem, withEach } from './records.ts';
 import { CROSS_SLOT, notAvailable, readFailed } from './reply-errors.ts';
 import { scatter } from './scatter.ts';
+import { withSeveralWrites } from './several-writes.ts';
 
 const NOTHING = Buffer.alloc(0);
 const CHANGED: RespValue = { kind: 'null-array' };
@@ -114,7 +115,7 @@ function exec(call: Call, queued: readonly Queued[], asked: readonly WatchedKey[
   const slot = slotOf(keys[0] as Buffer);
   if (keys.some((key) => slotOf(key) !== slot)) {
     if (call.services.config.transactions === 'per-slot' && watched.length === 0)
-      return execPerSlot(call, queued, there);
+      return execPerSlot(withSeveralWrites(call), queued, there);
     const other = watched.find(({ key }) => slotOf(key) !== slot);
     if (other !== undefined) return call.reply(watchedElsewhere(other.key));
     return call.reply(watched.length === 0 && !there.some(spansSlots) ? SEVERAL_SLOTS : CROSS_SLOT);

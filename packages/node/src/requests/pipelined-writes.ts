@@ -62,10 +62,30 @@ export interface PipelinedWrite {
 export class PipelinedWrites {
   /** The writes that wait behind the one under way, by key hash. A hash collision only causes a needless wait. */
   readonly #waiting = new Map<number, PipelinedWrite[]>();
+  /** Keys whose waiting writes are held back, by hash. True: the write that was under way has ended. */
+  readonly #held = new Map<number, boolean>();
   #isClientGone = false;
 
+  get isClientGone(): boolean {
+    return this.#isClientGone;
+  }
+
+  /**
+   * Holds back the writes that wait behind the key's current one, until the returned function is called. For a command
+   * that learns from the outcome of its write that it needs more writes.
+   */
+  hold(key: Uint8Array): () => void {
+    const hash = keyHash(key);
+    this.#held.set(hash, false);
+    return () => {
+      const hasEnded = this.#held.get(hash);
+      this.#held.delete(hash);
+      if (hasEnded) this.#next(hash);
+    };
+  }
+
   write(write: PipelinedWrite): void {
-    // This can be a later part of a long command whose earlier parts were already under way.
+    // This can be a later write of a command whose earlier writes were already under way.
     if (this.#isClientGone) return write.done(CLIENT_GONE);
     const hash = keyHash(write.key);
     const waiting = this.#waiting.get(hash);
@@ -111,6 +131,7 @@ export class PipelinedWrites {
   }
 
   #next(hash: number): void {
+    if (this.#held.has(hash)) return void this.#held.set(hash, true);
     const waiting = this.#waiting.get(hash) as PipelinedWrite[];
     const count = countTogether(waiting);
     if (count === 0) this.#waiting.delete(hash);

@@ -896,6 +896,12 @@ export class Collection {
     return this.change(name, DELETE_HELD).applied;
   }
 
+  /** Lets a command refuse a removal before it reads the parts. Throws TooMuch. */
+  mayRemove(count: number): void {
+    const isAll = count >= this.size && this.size <= GATHERED_MAX;
+    if (!isAll) this.transaction.mayChange(Math.min(count, this.size) * REMOVED);
+  }
+
   /**
    * Removes parts, which must be distinct and exist. If they are all parts of a large collection, one write does it.
    */

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { runInSteps, type Steps } from '../../src/commands/in-steps.ts';
+import { needsSteps, runInSteps, type Steps } from '../../src/commands/in-steps.ts';
 import { failure, type RespValue } from '../../src/resp/value.ts';
 
 const words = (count: number): Buffer[] =>
@@ -10,14 +10,13 @@ function run(count: number, steps: Partial<Steps>, fails = (_step: number): Resp
   const ran: string[] = [];
   let told: RespValue | undefined;
   const args = words(count);
-  const isTaken = runInSteps(
-    { args, reply: (reply) => void (told = reply) },
-    { from: 2, width: 2, tells: 'sum', ...steps },
-    (step, done) => {
+  const how: Steps = { from: 2, width: 2, tells: 'sum', ...steps };
+  const isTaken = needsSteps(args, how);
+  if (isTaken)
+    runInSteps({ args, reply: (reply) => void (told = reply) }, how, (step, done) => {
       ran.push(`${step.length} ${step[0]} ${step[2]}-${step.at(-1)}`);
       done(fails(ran.length) ?? { kind: 'encoded', bytes: Buffer.from(`:${(step.length - 2) / 2}\r\n`) });
-    },
-  );
+    });
   return { isTaken, ran, told };
 }
 

@@ -71,6 +71,8 @@ export interface Coordinated {
   result: OperationResult | undefined;
   /** What the client has seen then. */
   context: Uint8Array | undefined;
+  /** Why it failed. */
+  detail?: string;
 }
 
 export const ringOf = (members: number, replicas: number, datacenters: readonly string[] = [], cores = 1): Ring => {
@@ -388,7 +390,10 @@ export class LocalNode {
         told.result = result;
         told.events.push('unchanged');
       },
-      failed: (reason) => void told.events.push(`failed ${reason}`),
+      failed: (reason, detail) => {
+        told.detail = detail;
+        told.events.push(`failed ${reason}`);
+      },
       stored: (error) => void told.events.push(error === undefined ? 'stored' : 'lost'),
     });
     return told;

@@ -1,0 +1,148 @@
+/** Runs client commands against one LocalNode, without sockets, and counts the records that they read. */
+import type { Cursor } from '@kvd/lsm';
+import type { Consistency, WriteOperation, WriteOutcome } from '@kvd/replication';
+import { whole } from '../../../../test/simulation/encoded-reply.ts';
+import { commandsAtCoordinator } from '../../src/commands/at-coordinator.ts';
+import { resolveFor } from '../../src/clients/queued-commands.ts';
+import { run } from '../../src/commands/dispatch.ts';
+import type { NodeServices } from '../../src/requests/services.ts';
+import { errorOf, type RespValue } from '../../src/resp/value.ts';
+import { TurnBudget } from '../../src/runtime/turn-budget.ts';
+import { Session } from '../../src/sessions/session.ts';
+import { OpenReads } from '../../src/shard/open-reads.ts';
+import { LocalNode, type LocalNodeOptions } from '../shard/local-node.ts';
+
+export type Reply = string | number | null | readonly Reply[];
+
+export class LocalEntry {
+  readonly node: LocalNode;
+  readonly session: Session = new Session();
+  /** Point reads and cursor steps of the engine. */
+  reads = 0;
+  /** Called before each request. An outcome that it returns replaces the request. */
+  intercept: (operation: WriteOperation) => WriteOutcome | undefined = () => undefined;
+  #requests = 0;
+  readonly #underWay = new Set<() => boolean>();
+
+  static async start(options: LocalNodeOptions = {}): Promise<LocalEntry> {
+    return new LocalEntry(await LocalNode.start({ members: 1, replicas: 1, ...options }));
+  }
+
+  constructor(node: LocalNode) {
+    this.node = node;
+    node.commands = commandsAtCoordinator(
+      () => this.#services(),
+      new OpenReads({ timers: node.time, clock: node.time }),
+    );
+    this.#countReads();
+  }
+
+  async restart(): Promise<void> {
+    await this.node.restart();
+    this.node.agree();
+    this.#countReads();
+  }
+
+  /** Sends the commands as a pipeline would, each before the previous one is answered. Errors are their text. */
+  pipeline(...lines: readonly string[]): readonly Reply[] {
+    const replies: Reply[] = [];
+    let waiting = lines.length;
+    for (const [i, line] of lines.entries()) {
+      const args = line.split(' ').map((word) => Buffer.from(word));
+      const reply = (value: RespValue): void =>
+        whole(value, (all) => {
+          replies[i] = plain(all);
+          waiting--;
+        });
+      const { session } = this;
+      const call = { services: this.#services(), session, args, overrides: undefined, local: false, reply };
+      run(resolveFor(session, args, 0), { ...call, protocol: 2 });
+    }
+    for (let ms = 0; waiting > 0; ms++) {
+      if (ms > 100_000) throw new Error(`no reply to ${lines.join(', ').slice(0, 100)}`);
+      this.node.time.advance(1);
+      this.node.settle();
+      for (const isDone of [...this.#underWay]) if (isDone()) this.#underWay.delete(isDone);
+    }
+    return replies;
+  }
+
+  say(line: string): Reply {
+    return this.pipeline(line)[0] as Reply;
+  }
+
+  /** The number of records that the command reads. */
+  cost(line: string): number {
+    const before = this.reads;
+    this.say(line);
+    return this.reads - before;
+  }
+
+  #countReads(): void {
+    const { engine } = this.node;
+    const [getSync, open] = [engine.getSync.bind(engine), engine.cursor.bind(engine)];
+    engine.getSync = (...args) => {
+      this.reads++;
+      return getSync(...args);
+    };
+    engine.cursor = (...args): Cursor => {
+      const cursor = open(...args);
+      const step = cursor.step.bind(cursor);
+      cursor.step = () => {
+        this.reads++;
+        return step();
+      };
+      return cursor;
+    };
+  }
+
+  #services(): NodeServices {
+    const { time, ring } = this.node;
+    const write: NodeServices['write'] = (key, operation, consistency, done, options) => {
+      const make = (what: WriteOperation, made: typeof done): void => this.#write(key, what, made);
+      if (options?.pipeline === undefined) return make(operation, done);
+      options.pipeline.write({ database: 0, key, operation, consistency, isAlone: false, make, done });
+    };
+    const services = {
+      config: { id: 'n1', maxValueBytes: 2 ** 23, transactions: 'per-slot' },
+      runtime: { clock: time, timers: time },
+      budget: new TurnBudget({ timers: time }),
+      database: 0,
+      generation: () => 0,
+      nowMs: () => this.node.wallMs,
+      ring: () => ring,
+      members: () => [],
+      keyspaceOf: () => undefined,
+      consistency: () => ({ mode: 'sloppy' }) as Consistency,
+      read: () => {},
+      write,
+    };
+    return services as unknown as NodeServices;
+  }
+
+  #write(key: Uint8Array, operation: WriteOperation, done: (outcome: WriteOutcome) => void): void {
+    const replaced = this.intercept(operation);
+    if (replaced !== undefined) return done(replaced);
+    const requestId = { entry: 'n1', incarnation: 1, n: (this.#requests += 1024) };
+    const told = this.node.coordinate(String(key), undefined, { operation, requestId, isPartial: false });
+    this.#underWay.add(() => {
+      const { result, events, detail } = told;
+      if (result !== undefined) done({ status: 'ok', context: Buffer.alloc(0), acknowledged: 1, hinted: 0, result });
+      else if (events.length > 0) done({ status: 'failed', reason: 'rejected', detail: detail ?? '' });
+      return events.length > 0;
+    });
+  }
+}
+
+function plain(value: RespValue): Reply {
+  if (Array.isArray(value)) return value.map(plain);
+  if (value === null || typeof value === 'number' || typeof value === 'string') return value;
+  if (value instanceof Uint8Array) return String(value);
+  if (typeof value === 'object' && 'items' in value) return value.items.map(plain);
+  return errorOf(value) ?? (value as { readonly text: string }).text;
+}
+
+/** `count` items that `item` makes of 0, 1, 2 …, separated by blanks. */
+export function series(count: number, item: (i: number) => string = String): string {
+  return Array.from({ length: count }, (_, i) => item(i)).join(' ');
+}
