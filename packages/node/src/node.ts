@@ -7,6 +7,7 @@ import { DEFAULTS, type Engine, type EngineStats } from '@kvd/lsm';
 import {
   type Consistency,
   type HybridClock,
+  type HybridTime,
   hashOfCluster,
   leafBytes,
   type MemberAddress,
@@ -17,7 +18,7 @@ import {
 import { parseInitialMembers, Ring } from '@kvd/ring';
 import type { Phase } from './admin/http.ts';
 import type { MetricSources } from './admin/metrics.ts';
-import { FillWatch } from './background/fill-watch.ts';
+import { FillWatch, NOT_FILLED } from './background/fill-watch.ts';
 import { DamageRepair } from './background/damage-repair.ts';
 import { advertisedAddress, configIn, type NodeConfig, replicasOf, resolveConfig } from './settings/config.ts';
 import { commandsAtCoordinator, lookedAt } from './commands/at-coordinator.ts';
@@ -31,6 +32,7 @@ import { KeyspaceRegistry } from './keyspaces/registry.ts';
 import { CONNECTIONS_MAX } from './resp/limits.ts';
 import { memoryShares } from './settings/memory-shares.ts';
 import type { NodeParts } from './requests/node-parts.ts';
+import { AWAITING_CLUSTER, ClusterState } from './placement/cluster-state.ts';
 import { Copies } from './placement/copies.ts';
 import { refuse, takeOver, unfinishedRefusal } from './shard/refused-directory.ts';
 import { Expiry } from './background/tombstones-and-expiry.ts';
@@ -145,11 +147,16 @@ export class KvdNode {
   #isLeaving = false;
   /** What is known about that later incarnation and is not stored in the directory. */
   #outgrownState: Outgrown | undefined;
+  /** The stable time that has shown the directory to be an old copy; 0 if none has. */
+  #outdatedBy: HybridTime = 0;
+  /** True if this process has found the data directory empty. */
+  #beganEmpty = false;
   #rebirths = 0;
   /** The start or the latest restart of the node. It never rejects. */
   #starting: Promise<void> | undefined;
   #stopping: Promise<void> | undefined;
   #copies: Copies | undefined;
+  #clusterState: ClusterState | undefined;
   #fillWatch: FillWatch | undefined;
   #damageRepair: DamageRepair | undefined;
   #engine: Engine | undefined;
@@ -198,6 +205,7 @@ export class KvdNode {
    */
   get filling(): string | undefined {
     const copies = this.#copies;
+    if (this.#clusterState?.isWaiting) return AWAITING_CLUSTER;
     if (copies === undefined || copies.answer(0, SLOT_MAX)) return undefined;
     return `being filled, ${Math.floor(copies.progress.share * 100)} %; do not stop another node`;
   }
@@ -290,6 +298,7 @@ export class KvdNode {
     checkFormat({ fileSystem: this.#runtime.fileSystem, path: this.config.dataDirectory });
     this.#files = this.#shareFiles();
     const begun = this.#runtime.fileSystem.size(`${this.config.dataDirectory}/engine/CURRENT`) !== undefined;
+    this.#beganEmpty = !begun;
     if (this.config.join !== '') return this.#run(begun ? undefined : await this.#waitToJoin());
     const first = this.#firstStart(this.#firstRing());
     await this.#run(begun ? first : await this.#checkedBeforeMaking(first));
@@ -333,6 +342,7 @@ export class KvdNode {
     this.#refuseStopped();
     const driver = new Driver(parts);
     this.#driver = driver;
+    parts.stable.adopt(this.#outdatedBy);
     this.#services = new Entry(parts, driver, () => this.#stats(parts, driver));
     engine.onFailure((error) => {
       if (this.#phase === 'ready' && isForWantOfRoom(error)) this.#starting = this.#openAgain(engine, error);
@@ -625,7 +635,8 @@ export class KvdNode {
   #firstStart(ring: Ring): FirstStart {
     const encoded = ring.encode();
     const clusterId = leafBytes(murmur3(encoded, encoded.length, 0));
-    return { identity: { nodeId: this.config.id, clusterId, generation: 1 }, ring };
+    const awaitsCluster = this.config.clusterState === 'existing';
+    return { identity: { nodeId: this.config.id, clusterId, generation: 1 }, ring, awaitsCluster };
   }
 
   #engineSays(message: string, level: 'warning' | 'error', cause: unknown): void {
@@ -711,7 +722,7 @@ export class KvdNode {
     databases.load(engine);
     const unreadable = (error: unknown) => engine.report(error);
     const known = { engine, databases, generations: keyspaces, unreadable };
-    const hints = new HintStore({ ...known, firstId: incarnation * HINT_IDS_PER_INCARNATION });
+    const hints = new HintStore({ ...known, firstId: incarnation * HINT_IDS_PER_INCARNATION, old: () => stable.old });
     const seed = hashOfCluster(identity.clusterId);
     const sums = new SlotSums(known);
     const index = new ExpiryIndex({ ...known, name: 'due/' });
@@ -754,9 +765,16 @@ export class KvdNode {
     });
     this.#copies = copies;
     const stable = (stableTime = new StableTime({
-      ...{ engine, clock, placement, copies, graceMs: config.deleteGraceMs },
+      ...{ engine, clock, placement, copies, graceMs: config.deleteGraceMs, isNew: this.#beganEmpty },
       onOldDirectory: () => this.#forgetCopies(copies),
     }));
+    const unheard = (): string[] =>
+      placement.ring.members.flatMap(({ id }) => (id === self || incarnations.of(id) > 0 ? [] : id));
+    const clusterState = new ClusterState({
+      ...{ engine, setting: config.clusterState, log: runtime.log },
+      unheard: () => (copies.isAnyMissing() ? unheard() : []),
+    });
+    this.#clusterState = clusterState;
     const received = () => this.#driver?.antiEntropy.counters.recordsReceived ?? 0;
     const changed = () => this.#driver && this.#health(this.#driver);
     this.#fillWatch = new FillWatch({ copies, runtime, received, changed });
@@ -780,6 +798,7 @@ export class KvdNode {
       commands: commandsAtCoordinator(() => this.services, openReads),
       seed,
       stable: () => stable.now,
+      settled: () => stable.said,
       probe: (name) => runtime.probe?.(name),
       maxValueBytes: config.maxValueBytes,
       changesMax: memoryShares(config.maxMemoryBytes).changesMax,
@@ -804,6 +823,7 @@ export class KvdNode {
       dots,
       placement,
       keeper,
+      copies,
       seed,
       stable: () => stable.now,
       old: () => stable.old,
@@ -840,6 +860,7 @@ export class KvdNode {
       lookedAt,
       store,
       copies,
+      clusterState,
       currentSlots: new CurrentSlots(placement.near, self),
       stable,
       keyspaces,
@@ -860,7 +881,11 @@ export class KvdNode {
       clusterId: identity.clusterId,
       hintSlots: (target) => hints.slotsOf(target),
       failed: () => this.#failure !== undefined || this.#outgrownBy !== undefined,
-      onNewerSelf: (known, life) => this.#outgrown(engine, known, life, state),
+      onNewerSelf: (known, life) => this.#outgrown(engine, known, !hasWrittenNothing(life, state.mark), state),
+      onOutdated: (stable) => {
+        this.#outdatedBy = Math.max(this.#outdatedBy, stable);
+        this.#outgrown(engine, incarnation, true, state);
+      },
     };
   }
 
@@ -917,11 +942,11 @@ export class KvdNode {
     this.#driver?.fill();
   }
 
-  /** Others know a later incarnation of this node than the one it runs as. */
-  #outgrown(engine: Engine, known: number, life: number, { incarnation, mark }: LocalState): void {
+  /** The node must restart with a later incarnation than `known`. `hasLostData`: its directory is new or an old copy. */
+  #outgrown(engine: Engine, known: number, hasLostData: boolean, { incarnation }: LocalState): void {
     if (this.#outgrownBy !== undefined) return;
     this.#outgrownBy = known;
-    const isOld = this.#outgrownState?.isOld === true || !hasWrittenNothing(life, mark);
+    const isOld = this.#outgrownState?.isOld === true || hasLostData;
     this.#outgrownState = engine.state === 'full' || !isOld ? { incarnation: known, isOld } : undefined;
     if (isOld && ++this.#rebirths > REBIRTHS_MAX) {
       const { id } = this.config;
@@ -956,7 +981,8 @@ export class KvdNode {
 
   /** Returns the current health, and also tells it to the other members. */
   #health(driver: Driver): string {
-    const ofData = this.#fillWatch?.health(this.#damageRepair?.healing) ?? this.#damageRepair?.health();
+    const ofCopies = this.#clusterState?.isWaiting ? NOT_FILLED : this.#fillWatch?.health(this.#damageRepair?.healing);
+    const ofData = ofCopies ?? this.#damageRepair?.health();
     const health = this.#failure === undefined ? healthOf(this.#engine?.stats(), ofData) : 'FAILED';
     driver.membership.setHealth(health);
     return health;

@@ -22,6 +22,7 @@ import { StableTime } from '../src/background/stable-time.ts';
 import { Applicants } from '../src/placement/applicants.ts';
 import { ForcedRing } from '../src/placement/forced-ring.ts';
 import { KnownIncarnations } from '../src/placement/known-incarnations.ts';
+import { ClusterState } from '../src/placement/cluster-state.ts';
 import { CurrentSlots } from '../src/placement/current-slots.ts';
 import type { Runtime } from '../src/runtime/runtime.ts';
 import { nodeMac } from '../src/runtime/node-mac.ts';
@@ -73,6 +74,7 @@ export class DriverNode {
       ...{ engine: local.engine, clock: local.clock, placement: local.placement, copies: local.copies },
       graceMs: config.deleteGraceMs,
       onOldDirectory: () => {},
+      isNew: true,
     });
     const parts = {
       self,
@@ -116,6 +118,8 @@ export class DriverNode {
       clusterId: local.state.identity.clusterId,
       hintSlots: (target: string) => local.hints.slotsOf(target),
       failed: () => this.isFailed,
+      onOutdated: () => {},
+      clusterState: new ClusterState({ engine: local.engine, setting: 'new', log: () => {}, unheard: () => [] }),
       onNewerSelf: (known: number) => void this.newerSelf.push(known),
     } satisfies NodeParts;
     this.driver = new Driver(parts);

@@ -2,9 +2,10 @@
  * Records that were written as one travel as one: a bundle stands where a single record would, under the address of the key that the request was
  * about. Whoever keeps it takes it apart, and keeps all of it or nothing. docs/reference/formats.md "Bundles".
  *
- *   format u8 | count | per record: address, record
+ *   format u8 | count | per record: address, record | per watched key: address, context
  *
- * The record of a key stands before those of its parts: it says which of them are gone.
+ * The record of a key stands before those of its parts: it says which of them are gone. The watched keys of a
+ * transaction are not stored. Owners use them to detect a concurrent change.
  */
 import { ByteReader, ByteWriter } from './encoding.ts';
 import type { ReplicaItem } from './messages.ts';
@@ -17,7 +18,14 @@ export function isBundle(record: Uint8Array): boolean {
   return record[0] === FORMAT;
 }
 
-export function encodeBundle(items: readonly ReplicaItem[]): Buffer {
+/** A key that a transaction has watched. */
+export interface WatchedState {
+  readonly address: Uint8Array;
+  /** The encoded version vector that the coordinator held. */
+  readonly context: Uint8Array;
+}
+
+export function encodeBundle(items: readonly ReplicaItem[], watched: readonly WatchedState[] = []): Buffer {
   const writer = new ByteWriter(
     items.reduce((sum, { address, record }) => sum + address.length + record.length + 8, 8),
   );
@@ -27,18 +35,30 @@ export function encodeBundle(items: readonly ReplicaItem[]): Buffer {
     writer.sized(address);
     writer.sized(record);
   }
+  for (const { address, context } of watched) {
+    writer.sized(address);
+    writer.sized(context);
+  }
   return writer.finish();
 }
 
 /** The records that the item stands for: itself, or those of the bundle. Views. Throws REPLICATION_BAD_RECORD. */
 export function itemsOf(item: ReplicaItem): readonly ReplicaItem[] {
-  if (!isBundle(item.record)) return [item];
-  const reader = new ByteReader(item.record, 'REPLICATION_BAD_RECORD');
+  return isBundle(item.record) ? decodeBundle(item.record).items : [item];
+}
+
+/** Views. Throws REPLICATION_BAD_RECORD. */
+export function decodeBundle(bundle: Uint8Array): {
+  readonly items: readonly ReplicaItem[];
+  readonly watched: readonly WatchedState[];
+} {
+  const reader = new ByteReader(bundle, 'REPLICATION_BAD_RECORD');
   reader.uint8();
   const items: ReplicaItem[] = [];
   for (let left = reader.count(ITEM_BYTES_MIN); left > 0; left--) {
     items.push({ address: reader.sized(), record: reader.sized() });
   }
-  reader.end();
-  return items;
+  const watched: WatchedState[] = [];
+  while (reader.remaining > 0) watched.push({ address: reader.sized(), context: reader.sized() });
+  return { items, watched };
 }

@@ -63,7 +63,7 @@ export {
   encodeLease,
   type LeaseState,
 } from './counter-lease.ts';
-export { encodeBundle, isBundle, itemsOf } from './bundle.ts';
+export { decodeBundle, encodeBundle, isBundle, itemsOf, type WatchedState } from './bundle.ts';
 export type { Bound } from './crdt/bound.ts';
 export { isCounter } from './crdt/counter.ts';
 export { tellOfAdditions } from './crdt/counter-absorption.ts';

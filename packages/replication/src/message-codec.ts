@@ -118,6 +118,7 @@ const gossip = {
   ringEpoch: number,
   steps: list(number),
   stable: number,
+  said: optional(number),
 };
 
 const step = structure<TraceStep>({

@@ -81,8 +81,8 @@ export interface ReplicaItem {
 }
 
 /**
- * The write is stored, but a later write that has not seen it wins: another coordinator wrote at the same time.
- * Reported only for client writes, and only for values that were whole before.
+ * The write is stored, but it has not seen a write of another coordinator that the owner held already. Reported only
+ * for client writes.
  */
 export const OVERTAKEN = 'overtaken';
 
@@ -245,6 +245,8 @@ export interface GossipMessage {
   readonly steps: readonly HybridTime[];
   /** Everything written before this time is on all owners, and nowhere else. */
   readonly stable: HybridTime;
+  /** No member's stable time is later than this, unless the sender's directory is an old copy. */
+  readonly said?: HybridTime;
 }
 
 export type GossipReplyMessage = Omit<GossipMessage, 'kind'> & { readonly kind: 'gossip-reply' };

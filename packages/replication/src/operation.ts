@@ -184,7 +184,7 @@ export function restsOnHeld(operation: WriteOperation): boolean {
     case 'put':
       return operation.supersedes === 'held' && (operation.condition !== undefined || operation.answer === undefined);
     case 'delete':
-      return operation.supersedes === 'held' && operation.answer === undefined;
+      return operation.supersedes === 'held';
     case 'append':
     case 'set-range':
       return true;

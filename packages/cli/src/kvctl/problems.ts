@@ -28,7 +28,8 @@ export function findProblems(view: ClusterView): readonly Problem[] {
   const ofMembers = withNodesAway(view.members.filter((member) => !isAway(member))).flatMap((member) =>
     memberProblems(member, { isServed, isAnyWhole, isChanging: view.isChanging === true }),
   );
-  return [...away.map(datacenterProblem), ...ofMembers, ...clusterProblems(view), ...hintProblems(view)];
+  const ofFounding = isAnyWhole ? [] : foundingProblems(view.members);
+  return [...away.map(datacenterProblem), ...ofFounding, ...ofMembers, ...clusterProblems(view), ...hintProblems(view)];
 }
 
 /** A node whose cores are all away is one problem. Its first core stands for it. */
@@ -160,6 +161,15 @@ function damageProblem(id: string, slots: string): Problem {
     problem,
     advice: `stop ${id} and put a backup in the place of its data directory; without one, ${save}. "kvctl locate KEY" tells whether a key is in these slots`,
   };
+}
+
+/** Empty nodes cannot tell a new cluster from an old one whose data is on the members that are away. */
+function foundingProblems(members: readonly MemberStatus[]): Problem[] {
+  const absent = members.filter(({ health, isLost }) => health === 'UNKNOWN' && !isLost).map(({ id }) => id);
+  if (absent.length === 0 || !members.some(({ filling }) => filling !== undefined)) return [];
+  const problem = `no member that answers has data; this may be an old cluster whose data is on ${absent.join(', ')}`;
+  const advice = `start ${absent.join(', ')}. Unless the cluster is new, start empty nodes with --cluster-state existing: without it they report old keys as absent`;
+  return [{ problem, advice }];
 }
 
 /** The problem when no member that was heard is whole. That is normal in a new cluster, and rare later. */

@@ -108,6 +108,9 @@ export class FillWatch {
 /** The health of a node that has found damaged data a moment ago, and had them filled from the others. */
 export const MENDED = 'MENDED';
 
+/** The health of a node that has no data yet. */
+export const NOT_FILLED = 'FILLING 0%';
+
 /** Whether the copies of a node with that health lack data. */
 export function isFillingBy(health = ''): boolean {
   return health.startsWith('FILLING');

@@ -23,6 +23,7 @@ import {
 import { type MemberNews, type MoveProgress, nextStep, noteNews, Ring } from '@kvd/ring';
 import type { Placement, RingChanged } from '../placement/placement.ts';
 import type { KeyspaceRegistry } from '../keyspaces/registry.ts';
+import type { ClusterState } from '../placement/cluster-state.ts';
 import type { Copies } from '../placement/copies.ts';
 import type { RingVotes } from '../placement/ring-votes.ts';
 import { isSameAddress } from '../placement/member-addresses.ts';
@@ -66,6 +67,7 @@ export interface RingChangesDependencies extends BackgroundDependencies {
     readonly runtime: Runtime;
     readonly placement: Placement;
     readonly copies: Copies;
+    readonly clusterState: ClusterState;
     readonly currentSlots: CurrentSlots;
     readonly keyspaces: KeyspaceRegistry;
     readonly votes: RingVotes;
@@ -375,7 +377,8 @@ export class RingChanges {
   }
 
   #isFirst(): boolean {
-    return this.#first() === this.#deps.parts.self;
+    const { self, clusterState } = this.#deps.parts;
+    return this.#first() === self && !clusterState.isWaiting;
   }
 
   #endAnnounced(now: Millis): void {

@@ -34,6 +34,8 @@ export interface StableTimeDependencies {
   /** Writes and deletes younger than this are always kept. */
   readonly graceMs: number;
   readonly onOldDirectory: () => void;
+  /** This process has created the directory, so it holds nothing from an earlier time. */
+  readonly isNew: boolean;
 }
 
 export class StableTime {
@@ -41,6 +43,8 @@ export class StableTime {
   readonly #stability: Stability;
   /** When the last full comparison with the member began. */
   readonly #comparedMs = new Map<string, number>();
+  /** What each peer has last reported as `said`, and whether that was behind the stable time then. */
+  readonly #reports = new Map<string, { readonly said: HybridTime; readonly wasBehind: boolean }>();
   #nextLookMs = 0;
 
   constructor(dependencies: StableTimeDependencies) {
@@ -62,6 +66,11 @@ export class StableTime {
     return this.#stability.stable;
   }
 
+  /** The latest time that this node has reported as settled. No member's stable time is later. */
+  get said(): HybridTime {
+    return this.#stability.said;
+  }
+
   /** Data held from before this time may have been deleted since; 0 if there is no such data. */
   get old(): HybridTime {
     return this.#stability.old;
@@ -77,11 +86,35 @@ export class StableTime {
   }
 
   tell(): ToldStability {
-    return this.#stability.tell();
+    return { ...this.#stability.tell(), said: this.said };
+  }
+
+  /**
+   * Whether a peer's report shows that this directory is an old copy. Then the node must restart before it takes the
+   * report in, because its running requests may have read deleted values.
+   */
+  isOutdatedBy({ stable }: ToldStability): boolean {
+    return stable > this.said && !this.#deps.isNew;
+  }
+
+  /** Takes over the stable time that made the node restart. */
+  adopt(stable: HybridTime): void {
+    this.#stability.heard(this.#deps.placement.self, { ringEpoch: -1, steps: [], stable });
   }
 
   heard(from: string, told: ToldStability): void {
     this.#stability.heard(from, told);
+    const { said = told.stable } = told;
+    this.#reports.set(from, { said, wasBehind: said < this.now });
+  }
+
+  /**
+   * Whether the peer runs on an old copy of its directory and has not noticed yet. Gossip is the first message on every
+   * connection, so this is known before any record arrives.
+   */
+  isOutdated(peer: string): boolean {
+    const report = this.#reports.get(peer);
+    return report !== undefined && (report.wasBehind || report.said < this.old);
   }
 
   /** `keeping` lists the nodes for which anything is kept here. Call this regularly. */

@@ -5,8 +5,8 @@
  * later release accepts it.
  */
 
-export const PROTOCOL_VERSION_MIN = 2;
-export const PROTOCOL_VERSION_MAX = 2;
+export const PROTOCOL_VERSION_MIN = 3;
+export const PROTOCOL_VERSION_MAX = 3;
 
 /** The protocol versions that a node speaks. */
 export interface Speaker {

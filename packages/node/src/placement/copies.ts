@@ -94,6 +94,8 @@ export class Copies implements Filling {
   readonly #merged = new Uint32Array(SLOTS);
   /** Slots for which one of those that were merged was whole itself. */
   readonly #fromWhole = new Uint8Array(SLOTS);
+  /** The same for owners in any data centre. */
+  readonly #confirmed = new Uint8Array(SLOTS);
   readonly #afar: CopiesAfar;
   /** The number of owned slots whose copy is not whole. */
   #left = 0;
@@ -152,6 +154,7 @@ export class Copies implements Filling {
       // Other holders are to be merged, or the same in another order.
       this.#merged.fill(0, from, to + 1);
       this.#fromWhole.fill(0, from, to + 1);
+      this.#confirmed.fill(0, from, to + 1);
       this.#afar.forget(from, to);
       const isHeld = this.#holds(from);
       for (let slot = from; slot <= to; slot++) {
@@ -258,6 +261,11 @@ export class Copies implements Filling {
     return this.#states[slot] === MISSING;
   }
 
+  /** Whether the copy is missing and has not been compared with a whole one, so that it may hold deleted values. */
+  isUnconfirmed(slot: number): boolean {
+    return this.#states[slot] === MISSING && this.#confirmed[slot] === 0 && !this.#isAllThereIs(slot);
+  }
+
   /** Whether reads may be answered from the copies, though only sloppy ones where one is not whole. */
   answer(fromSlot: number, toSlot = fromSlot): boolean {
     if (this.#missing === 0) return true;
@@ -361,6 +369,7 @@ export class Copies implements Filling {
     const wasUntouched = this.#merged[slot] === 0;
     this.#merged[slot] = 0;
     this.#fromWhole[slot] = 0;
+    this.#confirmed[slot] = 0;
     this.#afar.forget(slot);
     if (before === MISSING && wasUntouched) return false;
     if (this.#missing === 0) this.#begun = 0;
@@ -378,6 +387,7 @@ export class Copies implements Filling {
 
   #merge(peer: string, slot: number, isWhole: boolean): void {
     const position = this.#holders(slot).indexOf(peer);
+    if (isWhole && this.#deps.placement.ring.isOwner(slot, peer)) this.#confirmed[slot] = 1;
     if (position >= 0) {
       const before = this.#merged[slot] as number;
       this.#merged[slot] = before | (1 << position);
@@ -399,6 +409,7 @@ export class Copies implements Filling {
     this.#states[slot] = WHOLE;
     this.#merged[slot] = 0;
     this.#fromWhole[slot] = 0;
+    this.#confirmed[slot] = 0;
     this.#afar.forget(slot);
     if (isOwner) this.#left--;
     else this.#coming--;

@@ -70,7 +70,10 @@ export function backgroundMachines(parts: NodeParts, needs: BackgroundNeeds): Ba
       if (!currentSlots.reported(from, keeping, now)) return;
       for (const { peer } of shared()) antiEntropy.memberReturned(peer, now);
     },
-    curious: () => currentSlots.toAsk(),
+    curious: () => [
+      ...currentSlots.toAsk(),
+      ...placement.ring.members.flatMap(({ id }) => (stable.isOutdated(id) ? id : [])),
+    ],
     keyspaces: () => parts.keyspaces.table.digest(),
     stability: () => stable.tell(),
     onNewerSelf: (incarnation, life) => parts.onNewerSelf(incarnation, life),
@@ -90,6 +93,8 @@ export function backgroundMachines(parts: NodeParts, needs: BackgroundNeeds): Ba
     fillBytesPerSecond: () => (placement.ring.change?.mibPerSecond ?? 0) * MEBIBYTE,
     onCompared: (peer, sinceMs) => stable.compared(peer, sinceMs),
     onAgreed: ({ peer, fromSlot, toSlot, sinceMs }) => {
+      // Empty replicas must not vouch for each other.
+      if (parts.clusterState.isWaiting) return;
       copies.agreed(peer, fromSlot, toSlot);
       currentSlots.agreed(peer, fromSlot, toSlot, sinceMs);
     },

@@ -21,6 +21,8 @@ import {
   datacenterOf,
   decodeAddress,
   type FetchMessage,
+  type GossipMessage,
+  type GossipReplyMessage,
   type HintedHandoff,
   hintTargetOf,
   itemsOf,
@@ -55,6 +57,7 @@ import { memoryShares } from '../settings/memory-shares.ts';
 import { KeyspaceSpread } from '../keyspaces/spread.ts';
 import { RingChanges } from '../background/ring-changes.ts';
 import { CLOCKS_APART_MS } from '../peers/agreed-clock.ts';
+import { AWAITING_CLUSTER } from '../placement/cluster-state.ts';
 import type { ForcedPlan } from '../placement/forced-ring.ts';
 import { type PlacementChanged, type WriteHolders, writeHolders } from '../placement/placement.ts';
 import { isAddress, isCurrent } from '../shard/known-address.ts';
@@ -65,6 +68,7 @@ import { backgroundMachines } from './background-machines.ts';
 import { CopyCounter, type CountRequest } from './copy-counter.ts';
 import { KeyCounter, type KeyCountOutcome, type KeyCountRequest } from './key-count.ts';
 import type { NodeParts } from './node-parts.ts';
+import { refusalOfOutdated, withoutOutdatedData } from './outdated-peers.ts';
 import { PeerWatch } from './peer-watch.ts';
 import { RequestHeaders, RequestMemory } from './request-memory.ts';
 import { RequestTraces, Trace } from './request-traces.ts';
@@ -129,7 +133,7 @@ const VOTERS_TELL_MS = 500;
 const WHOLE_WITHIN_MS = 900;
 const NOT_WHOLE: WriteOutcome = {
   status: 'failed',
-  reason: 'quorum',
+  reason: 'filling',
   detail:
     'the coordinator is still comparing its copy of the collection with those of other owners, or they do not answer; try again in a few seconds',
 };
@@ -163,6 +167,7 @@ const NEW_AND_ALONE = {
     'this node has a new or damaged directory and has not heard from another member yet, so it cannot know ' +
     'which keys there are; try again when another member is up',
 } as const;
+const NO_CLUSTER = { status: 'failed', reason: 'unreachable', detail: AWAITING_CLUSTER } as const;
 const STOPPING = { status: 'failed', reason: 'stopping', detail: 'the node is stopping' } as const;
 
 /** Requests are remembered this long after they began: longer than any of them may take. */
@@ -223,6 +228,7 @@ export class Driver {
   #ahead: AheadOfRing[] = [];
   readonly #bypassed = new BypassedOwners();
   #stopped = false;
+  #takesRequests = true;
   #isLeaving = false;
   /** When this node last resumed after a pause. */
   #awakeSinceMs = -Infinity;
@@ -504,21 +510,23 @@ export class Driver {
 
   /** Reads a page of keys from R owners. */
   scan(request: DatabaseScan, done: (outcome: ScanOutcome) => void): void {
-    if (this.#stopped) return done(STOPPING);
+    const refusal = this.#refusal();
+    if (refusal !== undefined) return done(refusal);
     if (request.consistency.r <= 1 && this.keyspaces.mayHaveMissedFlush()) return this.#refuseAlone(done);
     this.#events.run(() => this.scans.start(request, this.now(), done));
   }
 
   /** The keys of a database in the whole cluster. */
   countKeys(request: KeyCountRequest, done: (outcome: KeyCountOutcome) => void): void {
-    if (this.#stopped) return done(STOPPING);
+    const refusal = this.#refusal();
+    if (refusal !== undefined) return done(refusal);
     if (this.keyspaces.mayHaveMissedFlush()) return this.#refuseAlone(done);
     this.#events.run(() => this.keys.start(request, this.now(), done));
   }
 
   /** Which owners hold a record. */
   countCopies(request: CountRequest, done: (holders: ReadonlySet<string>) => void): void {
-    if (this.#stopped) return done(new Set());
+    if (this.#refusal() === STOPPING) return done(new Set());
     this.#events.run(() => this.copies.start(request, this.now(), done));
   }
 
@@ -592,8 +600,9 @@ export class Driver {
   }
 
   /** Why this node takes no request now. */
-  #refusal(): typeof STOPPING | typeof OVERLOADED | undefined {
-    if (this.#stopped) return STOPPING;
+  #refusal(): typeof STOPPING | typeof OVERLOADED | typeof NO_CLUSTER | undefined {
+    if (this.#stopped || !this.#takesRequests) return STOPPING;
+    if (this.#parts.clusterState.isWaiting) return NO_CLUSTER;
     return this.#isOverloaded() ? OVERLOADED : undefined;
   }
 
@@ -602,12 +611,16 @@ export class Driver {
   }
 
   /** A message from another node, sent at that hybrid time. */
-  receive(from: string, message: Message, sentAt: number): void {
+  receive(from: string, received: Message, sentAt: number): void {
     if (this.#stopped) return;
-    this.#doing(message.kind);
+    this.#doing(received.kind);
     this.#unread.heard(from);
     this.#events.run(() => {
-      if (message.kind === 'forward' && this.#isStale(sentAt)) this.#refuseStale(from, message.stream);
+      const isOutdated = this.#parts.stable.isOutdated(from);
+      const refusal = isOutdated ? refusalOfOutdated(received) : undefined;
+      const message = isOutdated ? withoutOutdatedData(received) : received;
+      if (refusal !== undefined) this.#send(from, refusal);
+      else if (message.kind === 'forward' && this.#isStale(sentAt)) this.#refuseStale(from, message.stream);
       else if ('header' in message && message.header.ringEpoch > this.#parts.placement.ring.epoch) {
         this.#waitForRing(message.header.ringEpoch, () => this.#dispatch(from, message));
         this.changes.behind(from, this.now());
@@ -625,6 +638,7 @@ export class Driver {
   /** See RingChanges. */
   changeRing(make: (ring: Ring) => Ring, done: (error?: Error) => void): void {
     if (this.#stopped) return done(new Error(STOPPING.detail));
+    if (this.#parts.clusterState.isWaiting) return done(new Error(AWAITING_CLUSTER));
     this.#events.run(() => this.changes.change(make, this.now(), done));
   }
 
@@ -634,6 +648,7 @@ export class Driver {
    */
   forceRing(isMeant: boolean, done: (told: ForcedPlan | Error) => void): void {
     if (this.#stopped) return done(new Error(STOPPING.detail));
+    if (this.#parts.clusterState.isWaiting) return done(new Error(AWAITING_CLUSTER));
     this.#events.run(() => this.changes.askAnew(this.now()));
     this.#parts.runtime.timers.set(VOTERS_TELL_MS, () => {
       let told: ForcedPlan | Error;
@@ -779,20 +794,26 @@ export class Driver {
   stop(): void {
     if (this.#stopped) return;
     this.#events.run(() => {
-      this.across.stop();
-      this.whole.stop();
-      this.writes.stop(this.now());
-      this.reads.stop(this.now());
-      this.router.stop();
-      this.scans.stop();
-      this.keys.stop();
-      this.copies.stop();
+      this.#stopRequests();
       this.keyspaces.stop();
       this.changes.stop();
     });
     this.#watch.stop();
     this.#stopped = true;
     this.#alarm.stop();
+  }
+
+  /** Ends all requests in flight, and refuses later ones. */
+  #stopRequests(): void {
+    this.#takesRequests = false;
+    this.across.stop();
+    this.whole.stop();
+    this.writes.stop(this.now());
+    this.reads.stop(this.now());
+    this.router.stop();
+    this.scans.stop();
+    this.keys.stop();
+    this.copies.stop();
   }
 
   #send(to: string, message: Message): void {
@@ -849,7 +870,7 @@ export class Driver {
       case 'replicate':
         if (message.purpose === 'datacenter') return this.#takeFromAfar(from, message, 'sloppy');
         if (message.purpose === 'datacenter-strict') return this.#takeFromAfar(from, message, 'strict');
-        return this.#parts.replica.replicate(message, (reason, refused) =>
+        return this.#parts.replica.replicate(from, message, (reason, refused) =>
           this.#replicated(from, message, reason, refused),
         );
       case 'fetch':
@@ -884,11 +905,7 @@ export class Driver {
         return this.router.receive(from, message, now);
       case 'gossip':
       case 'gossip-reply':
-        this.membership.receive(from, message, now);
-        this.#unheard.delete(from);
-        this.#parts.stable.heard(from, message);
-        this.changes.heard(from, message.ringEpoch, now);
-        return this.keyspaces.heard(from, message);
+        return this.#gossiped(from, message, now);
       case 'keyspaces':
       case 'keyspaces-reply':
         return this.keyspaces.receive(from, message);
@@ -902,6 +919,23 @@ export class Driver {
       default:
         return this.antiEntropy.receive(from, message, now);
     }
+  }
+
+  #gossiped(from: string, message: GossipMessage | GossipReplyMessage, now: number): void {
+    const { stable, clusterState } = this.#parts;
+    const isOutdated = stable.isOutdatedBy(message);
+    // First, so that the reply shows that this node knows the sender's stable time.
+    if (!isOutdated) stable.heard(from, message);
+    this.membership.receive(from, message, now);
+    this.#unheard.delete(from);
+    this.changes.heard(from, message.ringEpoch, now);
+    this.keyspaces.heard(from, message);
+    clusterState.heard(from, !this.isFilling(from), now);
+    // A node with a new directory is behind only until it has heard this one.
+    if (message.kind === 'gossip' && stable.isOutdated(from)) this.membership.reachable(from);
+    if (!isOutdated) return;
+    this.#stopRequests();
+    this.#parts.onOutdated(message.stable);
   }
 
   #scanned(message: ScanMessage): Omit<ScanReplyMessage, 'kind' | 'stream'> {

@@ -2,8 +2,7 @@
  * Requests as they enter the node, from the command layer: a key becomes an address, settings become a consistency, and the
  * driver does the rest. Implements NodeServices, for the keys of one database.
  *
- * An address carries its database's generation at the time of the request. A request is retried if a member refused it,
- * with nothing done, because that member has another generation or another ring, or is still being filled.
+ * An address carries its database's generation at the time of each attempt (retries.ts).
  */
 import { Buffer } from 'node:buffer';
 import {
@@ -42,6 +41,7 @@ import type { Driver } from './driver.ts';
 import type { KeyCountOutcome } from './key-count.ts';
 import type { NodeParts } from './node-parts.ts';
 import type { Trace } from './request-traces.ts';
+import { withRetries } from './retries.ts';
 import type { ScanPage, ScanRange } from '../shard/record-scan.ts';
 import type { ScanOutcome, ScanRequest } from './scan-reader.ts';
 import type { Copies, CopiesRequest, KeysHeld, NodeServices, NodeStats, RequestOptions } from './services.ts';
@@ -217,7 +217,11 @@ export class Entry implements NodeServices {
     done: (outcome: ReadOutcome) => void,
     options?: RequestOptions,
   ): void {
-    this.#read(key, consistency, done, options, this.generation());
+    const seenIn = this.generation();
+    this.hot.note(this.database, slotOf(key), key);
+    const attempt = (timeoutMs: number, ended: typeof done): void =>
+      this.#read(key, within(consistency, timeoutMs), ended, options, seenIn);
+    withRetries(this.runtime, consistency.timeoutMs, attempt, done);
   }
 
   /** `seenIn`: the generation in which the connection has seen what the answer must include. */
@@ -227,7 +231,6 @@ export class Entry implements NodeServices {
     done: (outcome: ReadOutcome) => void,
     options: RequestOptions | undefined,
     seenIn: number,
-    tries = 1,
   ): void {
     const slot = slotOf(key);
     const keyspace = this.keyspaceOf(key);
@@ -235,7 +238,6 @@ export class Entry implements NodeServices {
     const includes = this.generation() === seenIn ? options?.includes : undefined;
     const list = preferenceList(this.#parts.placement.near, slot, consistency.n);
     const { owners } = list;
-    if (tries === 1) this.hot.note(this.database, slot, key);
     if (options?.madeIn !== undefined) options.madeIn.generation = this.generation();
     this.#driver.read({
       header: this.#header(consistency, address, keyspace.version, options?.trace),
@@ -247,10 +249,7 @@ export class Entry implements NodeServices {
       rule: keyspace.rule,
       repair: options?.trace === undefined && this.runtime.random.uint32() % REPAIR_ONE_IN === 0,
       ...(includes === undefined ? undefined : { includes }),
-      done: (outcome) => {
-        if (!isToBeMadeAgain(outcome, tries)) return done(outcome);
-        this.#onceTold(tries, () => this.#read(key, consistency, done, options, seenIn, tries + 1));
-      },
+      done,
     });
   }
 
@@ -261,8 +260,12 @@ export class Entry implements NodeServices {
     done: (outcome: WriteOutcome) => void,
     options?: RequestOptions,
   ): void {
-    const make = (what: WriteOperation, made: (outcome: WriteOutcome) => void): void =>
-      this.#write(key, what, consistency, made, options);
+    const make = (what: WriteOperation, made: (outcome: WriteOutcome) => void): void => {
+      this.hot.note(this.database, slotOf(key), key);
+      const attempt = (timeoutMs: number, ended: typeof done): void =>
+        this.#write(key, what, within(consistency, timeoutMs), ended, options);
+      withRetries(this.runtime, consistency.timeoutMs, attempt, made);
+    };
     if (options?.pipeline === undefined) return make(operation, done);
     const isAlone = options.trace !== undefined || options.madeIn !== undefined;
     options.pipeline.write({ database: this.database, key, operation, consistency, isAlone, make, done });
@@ -274,14 +277,12 @@ export class Entry implements NodeServices {
     consistency: Consistency,
     done: (outcome: WriteOutcome) => void,
     options: RequestOptions | undefined,
-    tries = 1,
   ): void {
     const slot = slotOf(key);
     const address = this.#addressOf(slot, key);
     const owners = preferenceList(this.#parts.placement.near, slot, consistency.n);
     // Commands need an owner: a fallback holds only its hints, not the whole collection.
     const mode = operation.type === 'commands' ? 'strict' : consistency.mode;
-    if (tries === 1) this.hot.note(this.database, slot, key);
     if (options?.madeIn !== undefined) options.madeIn.generation = this.generation();
     this.#driver.write({
       header: this.#header(consistency, address, this.keyspaceOf(key).version, options?.trace, requestsIn(operation)),
@@ -289,10 +290,7 @@ export class Entry implements NodeServices {
       address,
       operation,
       candidates: options?.at === undefined ? this.#driver.coordinators(owners, mode) : [options.at],
-      done: (outcome) => {
-        if (!isToBeMadeAgain(outcome, tries)) return done(outcome);
-        this.#onceTold(tries, () => this.#write(key, operation, consistency, done, options, tries + 1));
-      },
+      done,
     });
   }
 
@@ -309,11 +307,12 @@ export class Entry implements NodeServices {
   /**
    * A position in an older generation sorts before everything in a newer one, so the slot is scanned from its start.
    */
-  scan(request: ScanRequest, done: (outcome: ScanOutcome) => void, tries = 1): void {
-    this.#driver.scan({ ...request, database: this.database, generation: this.generation() }, (outcome) => {
-      if (!isToBeMadeAgain(outcome, tries)) return done(outcome);
-      this.#onceTold(tries, () => this.scan(request, done, tries + 1));
-    });
+  scan(request: ScanRequest, done: (outcome: ScanOutcome) => void): void {
+    const attempt = (timeoutMs: number, ended: typeof done): void => {
+      const consistency = within(request.consistency, timeoutMs);
+      this.#driver.scan({ ...request, consistency, database: this.database, generation: this.generation() }, ended);
+    };
+    withRetries(this.runtime, request.consistency.timeoutMs, attempt, done);
   }
 
   keysHeld(): KeysHeld {
@@ -329,12 +328,10 @@ export class Entry implements NodeServices {
     }
   }
 
-  countKeys(done: (outcome: KeyCountOutcome) => void, tries = 1): void {
-    const { timeoutMs } = this.config.consistency as Consistency;
-    this.#driver.countKeys({ database: this.database, generation: this.generation(), timeoutMs }, (outcome) => {
-      if (!isToBeMadeAgain(outcome, tries)) return done(outcome);
-      this.#onceTold(tries, () => this.countKeys(done, tries + 1));
-    });
+  countKeys(done: (outcome: KeyCountOutcome) => void): void {
+    const attempt = (timeoutMs: number, ended: typeof done): void =>
+      this.#driver.countKeys({ database: this.database, generation: this.generation(), timeoutMs }, ended);
+    withRetries(this.runtime, (this.config.consistency as Consistency).timeoutMs, attempt, done);
   }
 
   /** The record is read from whoever holds the write, then given to all owners. */
@@ -367,11 +364,6 @@ export class Entry implements NodeServices {
     return replica.read(this.#addressOf(slot, key)) ?? (copies.isMissing(slot) ? null : undefined);
   }
 
-  /** Retries with a delay that doubles each time. Meanwhile the members exchange what they know. */
-  #onceTold(tries: number, make: () => void): void {
-    this.runtime.timers.set(FIRST_WAIT_MS * 2 ** (tries - 1), make);
-  }
-
   #addressOf(slot: number, key: Uint8Array): Buffer {
     return encodeAddress({ slot, keyspace: this.database, generation: this.generation(), key, subkey: NO_SUBKEY });
   }
@@ -397,15 +389,6 @@ function requestsIn(operation: WriteOperation): number {
   return operation.type === 'sequence' ? operation.operations.length : 1;
 }
 
-/** The delays add up to 635 ms. Members update each other within one round trip and one sync. */
-const FIRST_WAIT_MS = 5;
-const TRIES_MAX = 8;
-
-/**
- * Whether the request certainly changed nothing, and failed for a reason that usually passes in a moment: a member has
- * another database generation or ring, or has just started with a new directory. The retry uses what this node knows by then.
- */
-function isToBeMadeAgain(outcome: { readonly status: string; readonly reason?: string }, tries: number): boolean {
-  const { status, reason } = outcome;
-  return status === 'failed' && (reason === 'outdated' || reason === 'filling') && tries < TRIES_MAX;
+function within(consistency: Consistency, timeoutMs: number): Consistency {
+  return timeoutMs === consistency.timeoutMs ? consistency : { ...consistency, timeoutMs };
 }

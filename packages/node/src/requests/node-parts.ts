@@ -4,6 +4,7 @@ import type { Access } from '../settings/access.ts';
 import type { NodeConfig } from '../settings/config.ts';
 import type { KeyspaceRegistry } from '../keyspaces/registry.ts';
 import type { Applicants } from '../placement/applicants.ts';
+import type { ClusterState } from '../placement/cluster-state.ts';
 import type { Copies } from '../placement/copies.ts';
 import type { Expiry } from '../background/tombstones-and-expiry.ts';
 import type { CountWalk } from '../shard/count-walk.ts';
@@ -53,6 +54,7 @@ export interface NodeParts {
   readonly lookedAt: (operation: CommandsOperation, address: Uint8Array) => LookedAt;
   readonly store: ReplicaStore;
   readonly copies: Copies;
+  readonly clusterState: ClusterState;
   readonly currentSlots: CurrentSlots;
   readonly stable: StableTime;
   readonly keyspaces: KeyspaceRegistry;
@@ -75,4 +77,6 @@ export interface NodeParts {
   readonly failed: () => boolean;
   /** Somebody knows a later incarnation of this node than the one it runs with. */
   readonly onNewerSelf: (incarnation: number, life: number) => void;
+  /** The other members have reached this stable time without this directory: it is an old copy. */
+  readonly onOutdated: (stable: HybridTime) => void;
 }

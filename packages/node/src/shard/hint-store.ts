@@ -21,6 +21,7 @@ import {
   type HintLimits,
   type HintListing,
   hintPrefix,
+  type HybridTime,
   localKey,
   parseHintKey,
   prefixEnd,
@@ -28,6 +29,7 @@ import {
 } from '@kvd/replication';
 import type { DatabasesInUse } from './databases-in-use.ts';
 import { type Generations, isCurrent } from './known-address.ts';
+import { recentBytes } from './old-values.ts';
 
 const ID_BYTES = 8;
 const EMPTY = Buffer.alloc(0);
@@ -63,6 +65,8 @@ export interface HintStoreDependencies {
   readonly firstId: number;
   readonly databases: DatabasesInUse;
   readonly generations: Generations;
+  /** In a restored directory, values from before this time were delivered or deleted long ago (old-values.ts). */
+  readonly old?: () => HybridTime;
 }
 
 export class HintStore {
@@ -151,7 +155,9 @@ export class HintStore {
   /** The state kept for that target, `undefined` if none or by reference. */
   record(address: Uint8Array, target: string): Buffer | undefined {
     const value = this.#engine.getSync(hintKey(address, target));
-    return value === undefined || value.length === ID_BYTES ? undefined : value.subarray(ID_BYTES);
+    return value === undefined || value.length === ID_BYTES
+      ? undefined
+      : this.#recent(idOf(value), recordOfHint(value));
   }
 
   /** States kept here of one record, for whichever target. */
@@ -160,7 +166,8 @@ export class HintStore {
     // This runs for every record that this node does not own. Usually the slot has no hints, so skip the scan.
     if (!this.#anyIn(slotOfAddress(address))) return found;
     this.#scan(hintPrefix(address), (_key, value) => {
-      if (value.length > ID_BYTES) found.push(value.subarray(ID_BYTES));
+      const record = value.length > ID_BYTES ? this.#recent(idOf(value), recordOfHint(value)) : undefined;
+      if (record !== undefined) found.push(record);
       return true;
     });
     return found;
@@ -182,7 +189,7 @@ export class HintStore {
     let bytes = 0;
     const take = (hint: Hint): boolean => {
       if (limits.aside?.has(hint.id)) return true;
-      const record = hint.record.length === 0 ? held(hint.address) : hint.record;
+      const record = hint.record.length === 0 ? held(hint.address) : this.#recent(hint.id, hint.record);
       if (record === undefined) {
         idle.delete(hintKey(hint.address, target));
         return idle.count < PASSED_MAX;
@@ -209,7 +216,7 @@ export class HintStore {
     for (const hint of hints) {
       const at = hintKey(hint.address, hint.target);
       const value = this.#engine.getSync(at);
-      if (value === undefined || Number(value.readBigUInt64BE(0)) !== hint.id) continue;
+      if (value === undefined || idOf(value) !== hint.id) continue;
       batch.delete(at);
       slots.add(slotOfAddress(hint.address));
     }
@@ -267,6 +274,12 @@ export class HintStore {
     return true;
   }
 
+  /** A hint that was stored since this start came from a node that is up to date. */
+  #recent<Bytes extends Uint8Array>(id: number, record: Bytes): Bytes | Buffer | undefined {
+    const { firstId, old } = this.#deps;
+    return id >= firstId ? record : recentBytes(record, old?.() ?? 0);
+  }
+
   #anyIn(slot: number): boolean {
     for (const slots of this.#slots.values()) if (slots.has(slot)) return true;
     return false;
@@ -293,7 +306,11 @@ export class HintStore {
 }
 
 function hintOf(key: Buffer, value: Buffer): Hint {
-  return { id: Number(value.readBigUInt64BE(0)), ...parseHintKey(key), record: recordOfHint(value) };
+  return { id: idOf(value), ...parseHintKey(key), record: recordOfHint(value) };
+}
+
+function idOf(value: Buffer): number {
+  return Number(value.readBigUInt64BE(0));
 }
 
 /** What a stored hint keeps of its record; empty: by reference. */

@@ -3,8 +3,10 @@ import { Buffer } from 'node:buffer';
 import { type Engine, type RangeOptions, WriteBatch } from '@kvd/lsm';
 import {
   addressOfStorageKey,
+  decodeRecord,
   decodeRecordContext,
   decodeTrustedRecord,
+  encodeRecord,
   FAMILY,
   familyPrefix,
   newestTimeOf,
@@ -23,11 +25,13 @@ import {
   slotOfAddress,
   storageKey,
 } from '@kvd/replication';
+import type { Copies } from '../placement/copies.ts';
 import type { Placement } from '../placement/placement.ts';
 import type { DatabasesInUse } from './databases-in-use.ts';
 import type { DotIssuer } from './dot-issuer.ts';
 import type { HintStore } from './hint-store.ts';
 import { type Generations, isCurrent } from './known-address.ts';
+import { recentBytes, withoutOldValues } from './old-values.ts';
 import type { RecordKeeper } from './record-keeper.ts';
 import type { Replica } from './replica.ts';
 import type { SlotSums } from './slot-sums.ts';
@@ -52,7 +56,8 @@ export interface LocalReplicaStoreDependencies {
   readonly hints: HintStore;
   readonly dots: DotIssuer;
   readonly placement: Placement;
-  readonly keeper: Pick<RecordKeeper, 'dropRecord' | 'forget'>;
+  readonly keeper: Pick<RecordKeeper, 'dropRecord' | 'forget' | 'put'>;
+  readonly copies: Copies;
   readonly seed: number;
   readonly databases: DatabasesInUse;
   readonly generations: Generations;
@@ -79,14 +84,31 @@ export class LocalReplicaStore implements ReplicaStore {
       if (error === undefined) this.#deps.replica.merge(items, done);
       else done(error);
     };
-    if (spans.length > 0 && this.#deps.stable() > 0) this.#dropLeftOvers(items, spans, merge);
-    else merge();
+    if (this.#deps.stable() === 0) merge();
+    else if (spans.length > 0) this.#dropLeftOvers(items, spans, merge);
+    else this.#mergeUnconfirmed(items, done);
+  }
+
+  /** A replica that is being rebuilt takes no old values from other nodes once it has those of an owner that is in sync. */
+  #mergeUnconfirmed(items: readonly ReplicaItem[], done: (error?: Error) => void): void {
+    const { copies, stable, replica } = this.#deps;
+    let recent: ReplicaItem[];
+    try {
+      recent = items.flatMap(({ address, record }) => {
+        const slot = slotOfAddress(address);
+        if (!copies.isMissing(slot) || copies.isUnconfirmed(slot)) return { address, record };
+        const left = withoutOldValues(decodeRecord(record), stable());
+        return left === undefined ? [] : { address, record: encodeRecord(left) };
+      });
+    } catch (error) {
+      return done(error as Error);
+    }
+    replica.merge(recent, done);
   }
 
   /**
-   * Drops local records that were written before the stable time and are not among the items: they were deleted and
-   * forgotten. Also drops such records if their item has not seen them: they were replaced, and their actors have been
-   * pruned from the item's context.
+   * Drops the local values from before the stable time that the items of an owner in sync have not seen. They were
+   * deleted or replaced, and that has been forgotten. Newer values of the same record stay.
    */
   #dropLeftOvers(items: readonly ReplicaItem[], spans: readonly SlotSpan[], done: (error?: Error) => void): void {
     const { databases, generations, engine, keeper, stable } = this.#deps;
@@ -108,11 +130,11 @@ export class LocalReplicaStore implements ReplicaStore {
             const address = addressOfStorageKey(cursor.key, FAMILY.records);
             const held = decodeTrustedRecord(cursor.valueView);
             const item = sent.get(latin1(address));
-            const seen = item && decodeRecordContext(item);
-            // A deadline has no time of its own.
-            if (newestTimeOf(held) >= stable() || (seen && held.values.every(({ dot }) => seen.covers(dot)))) continue;
+            const left = withoutOldValues(held, stable(), item && decodeRecordContext(item));
+            if (left === held) continue;
             slots.add(slot);
-            keeper.dropRecord(batch, address, cursor.valueView);
+            if (left === undefined) keeper.dropRecord(batch, address, cursor.valueView);
+            else keeper.put(batch, address, cursor.valueView, encodeRecord(left));
           }
         }
       }
@@ -124,10 +146,18 @@ export class LocalReplicaStore implements ReplicaStore {
     engine.commit(batch, 'sync', (error) => (error === undefined ? done() : failed(error)));
   }
 
-  /** Returns undefined for a record of another generation, and for one that all nodes have forgotten. */
+  /** Leaves out records of another generation, those that all nodes have forgotten, and values that may be deleted. */
   read(address: Uint8Array): Uint8Array | undefined {
     const held = isCurrent(address, this.#deps.generations) ? this.#deps.replica.read(address) : undefined;
-    return held === undefined || this.#isForgotten(held) ? undefined : held;
+    return held === undefined || this.#isForgotten(held) ? undefined : this.#recent(address, held);
+  }
+
+  /** The part of a stored record that may go to other nodes. */
+  #recent(address: Uint8Array, held: Uint8Array): Uint8Array | undefined {
+    const { placement, replica, old } = this.#deps;
+    const slot = slotOfAddress(address);
+    const doubtedBefore = replica.doubtedBefore(slot);
+    return recentBytes(held, doubtedBefore > 0 || old() === 0 || placement.holds(slot) ? doubtedBefore : old());
   }
 
   leaf(slot: number, _group: number): Hash128 {
@@ -222,12 +252,7 @@ export class LocalReplicaStore implements ReplicaStore {
   /** The target's hints, from all slots or only from `slots`. */
   hints(target: string, limits: HintLimits, slots?: readonly number[]): HintListing {
     if (this.#deps.placement.isOut) return { hints: [], complete: true };
-    const listing = this.#deps.hints.take(target, limits, (address) => this.#heldOrNothing(address), slots);
-    const old = this.#deps.old();
-    if (old === 0) return listing;
-    const delivered = listing.hints.filter(({ record }) => record !== NOTHING && isFromBefore(old, record));
-    if (delivered.length > 0) this.removeHints(delivered, () => {});
-    return { ...listing, hints: listing.hints.filter((hint) => !delivered.includes(hint)) };
+    return this.#deps.hints.take(target, limits, (address) => this.#heldOrNothing(address), slots);
   }
 
   /** On a node that is not an owner this drops data, so its tenure of those slots ends. */
@@ -251,7 +276,8 @@ export class LocalReplicaStore implements ReplicaStore {
   /** An unreadable record is sent as empty bytes. The target refuses it, and the later hints are still delivered. */
   #heldOrNothing(address: Uint8Array): Uint8Array | undefined {
     try {
-      return this.#deps.replica.read(address);
+      const held = this.#deps.replica.read(address);
+      return held && this.#recent(address, held);
     } catch {
       return NOTHING;
     }

@@ -23,6 +23,7 @@ import { Ring } from '@kvd/ring';
 import { saveKeyspaces } from '../keyspaces/registry.ts';
 import { badState, NodeError } from '../errors.ts';
 import type { Random } from '../runtime/runtime.ts';
+import { awaitCluster } from '../placement/cluster-state.ts';
 import { type Loss, noteLoss } from '../placement/copies.ts';
 import { decodeIdentity, type Identity, IDENTITY_KEY, saveIdentity } from '../placement/identity.ts';
 import { RING_KEY } from '../placement/placement.ts';
@@ -73,6 +74,8 @@ export interface FirstStart {
   readonly directory?: number;
   /** The cluster's keyspace table, if a member has told it. */
   readonly keyspaces?: KeyspaceTable | undefined;
+  /** The cluster exists already, and no member has been heard: see cluster-state.ts. */
+  readonly awaitsCluster?: boolean;
 }
 
 /** What others know of this node, and its directory does not. */
@@ -124,6 +127,7 @@ export async function openLocalState(
     saveIdentity(identity, batch);
     batch.put(RING_KEY, ring.encode());
     if (begun.keyspaces !== undefined) saveKeyspaces(begun.keyspaces, batch);
+    if (begun.awaitsCluster === true) awaitCluster(batch);
   }
   batch.put(BOOT_KEY, encodeBoot({ incarnation, tenureEra }));
   const directory = outgrown?.isOld

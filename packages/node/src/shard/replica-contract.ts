@@ -60,6 +60,8 @@ export interface ReplicaDependencies {
   readonly seed: number;
   /** The stable time: records that ended before it may be forgotten (background/stable-time.ts). */
   readonly stable: () => HybridTime;
+  /** No member's stable time is later than this. */
+  readonly settled: () => HybridTime;
   readonly probe: (name: string) => void;
   /** Called with each error that a read throws, so that background/damage-repair.ts can repair the damage. */
   readonly unreadable: (error: unknown) => void;

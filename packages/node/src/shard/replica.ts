@@ -23,6 +23,7 @@ import {
   type CommandsOperation,
   type CoordinateRequest,
   datacenterOf,
+  decodeBundle,
   decodeRecord,
   decodeRecordBeside,
   decodeTrustedRecord,
@@ -47,6 +48,7 @@ import {
   type ReplicaItem,
   type ReplicateMessage,
   ReplicationError,
+  restsOnHeld,
   type ScanMessage,
   type ScanReplyMessage,
   seenByClient,
@@ -58,15 +60,17 @@ import {
   withoutFormerActors,
   withoutFirstRuns,
   withoutRemoved,
-  newestTimeOf,
   OVERTAKEN,
+  type WatchedState,
   type WriteOperation,
 } from '@kvd/replication';
 import { CHANGES_MAX } from '../settings/memory-shares.ts';
+import { hasChanged, isConflict, type Writer } from './conflicts.ts';
 import { LeaseUsedUp } from './dot-issuer.ts';
 import { GroupedMerge } from './grouped-merge.ts';
 import { HeldRecords } from './held-records.ts';
 import { addressProblem, isCurrent } from './known-address.ts';
+import { recentBytes } from './old-values.ts';
 import type { KnownRecords } from './record-keeper.ts';
 import { hasMark, removedIn } from './part-ledger.ts';
 import { UNLIMITED, WORK_BYTES_MAX } from './request-budget.ts';
@@ -114,6 +118,8 @@ const LATE: Ran = {
   detail: 'another node has written to the slot since the write was sent; try again',
 };
 
+const STILL_REBUILDING = 'the coordinator is rebuilding its replica, and has not heard from an owner that is in sync';
+
 const NO_KEY: OperationResult = { applied: false, value: undefined };
 /** DEL checks whether a collection is empty only if it has at most this many stored parts. */
 const LOOKED_THROUGH_MAX = 1024;
@@ -146,10 +152,10 @@ export class Replica {
   readonly #engine: Engine;
   readonly #own: HeldRecords;
   readonly #batch = new WriteBatch();
-  /** Whether the item that was merged last was overtaken: see `isOvertaken`. */
+  /** Whether the item that was merged last conflicts with what was held: see conflicts.ts. */
   #isOvertaken = false;
-  /** The incoming item is an earlier write: a hint or a repair. More records of the same bundle may follow. */
-  #isLateNews = false;
+  /** The coordinator of the incoming item. Undefined for an earlier write: a hint or a repair. */
+  #writer: Writer | undefined;
   /** For each slot, the latest time of any value received here that another node coordinated. */
   readonly #othersWroteAt = new Float64Array(SLOT_MAX + 1);
 
@@ -215,8 +221,14 @@ export class Replica {
    * Merges what another node sends. Calls `done` once all of it is as durable as asked, with the refused items and the
    * reason for one of them ('' if none was refused). Items that were stored but OVERTAKEN are reported too.
    */
-  replicate(message: ReplicateMessage, done: (reason: string, refused: readonly RefusedItem[]) => void): void {
+  replicate(
+    from: string,
+    message: ReplicateMessage,
+    done: (reason: string, refused: readonly RefusedItem[]) => void,
+  ): void {
     const { purpose, hintFor, header } = message;
+    const memberNumber = this.#deps.placement.ring.member(from)?.number;
+    const writer = purpose === 'write' ? { memberNumber, settled: this.#deps.settled() } : undefined;
     const put = (batch: WriteBatch, { address, record }: ReplicaItem): string => {
       const problem = addressProblem(address, this.#deps.generations);
       if (problem !== '') return problem;
@@ -225,9 +237,9 @@ export class Replica {
         purpose === 'write' && this.#deps.placement.isOutdated(slotOfAddress(address), header.ringEpoch);
       if (isOutdated) return 'epoch';
       this.#isOvertaken = false;
-      this.#isLateNews = purpose !== 'write';
+      this.#writer = writer;
       const refusal = this.#putItem(batch, address, record, hintFor);
-      if (this.#isOvertaken && purpose === 'write') overtaken.push(address);
+      if (this.#isOvertaken) overtaken.push(address);
       return refusal;
     };
     const overtaken: Uint8Array[] = [];
@@ -265,7 +277,8 @@ export class Replica {
       const holder = placement.holds(slot);
       // A future or previous owner answers like any fallback: with what it has.
       if (owner && !copies.answer(slot)) return refusedFetch('filling');
-      const records = addresses.map((address) => this.#own.held(address, holder));
+      const doubtedBefore = this.doubtedBefore(slot);
+      const records = addresses.map((address) => recentBytes(this.#own.held(address, holder), doubtedBefore));
       if (!holder && records.some((record) => record !== undefined)) this.#deps.probe('read-from-hints');
       return {
         status: 'ok',
@@ -278,6 +291,11 @@ export class Replica {
       this.counters.refused++;
       return refusedFetch('corrupt');
     }
+  }
+
+  /** Values of the slot from before this time may have been deleted since (old-values.ts). 0: there are none. */
+  doubtedBefore(slot: number): HybridTime {
+    return this.#deps.copies.isUnconfirmed(slot) ? this.#deps.stable() : 0;
   }
 
   /** Returns and counts the first problem with any of the addresses. */
@@ -357,7 +375,7 @@ export class Replica {
   merge(items: readonly ReplicaItem[], done: (error?: Error) => void): void {
     const put = (batch: WriteBatch, { address, record }: ReplicaItem): string => {
       const problem = addressProblem(address, this.#deps.generations);
-      this.#isLateNews = true;
+      this.#writer = undefined;
       if (problem === '') this.#mergeInto(batch, address, record);
       return problem;
     };
@@ -420,6 +438,7 @@ export class Replica {
     }
     let ran: Ran;
     try {
+      if (this.#mayBuildOnDeleted(request)) return this.#refuse(request, callbacks, 'filling', STILL_REBUILDING);
       ran = operation.type === 'commands' ? this.#runCommands(request, operation, batch) : this.#run(request, batch);
     } catch (error) {
       this.#undo(slot);
@@ -439,6 +458,15 @@ export class Replica {
     const { state, context, result } = ran;
     const merged = () => callbacks.merged(state, context, result);
     this.#commitCoordinated(batch, slot, request.durability, callbacks, merged);
+  }
+
+  /** Whether the operation would read a value that may have been deleted since. A plain SET reads none. */
+  #mayBuildOnDeleted({ address, operation }: CoordinateRequest): boolean {
+    const doubtedBefore = this.doubtedBefore(slotOfAddress(address));
+    if (doubtedBefore === 0 || isPlainSet(operation)) return false;
+    if (operation.type === 'commands') return true;
+    const held = this.#own.held(address, true);
+    return recentBytes(held, doubtedBefore) !== held;
   }
 
   #run(request: CoordinateRequest, batch: WriteBatch): Ran {
@@ -532,12 +560,14 @@ export class Replica {
     // If a key's record from other nodes were stored here, its parts would wrongly seem to be known here too.
     let results: readonly SequenceResult[] | UnfinishedCommands | undefined;
     let items: readonly Changed[] = [];
+    let watched: readonly WatchedState[];
     try {
       const behind = request.isWhole || mayWrite ? transaction.behind() : [];
       for (const address of behind) this.onBehind(address);
       if (request.isWhole && behind.length > 0) {
         return { refused: 'outdated', detail: 'others have written to the collection meanwhile; try again' };
       }
+      watched = operation.watched.map(({ address }) => ({ address, context: transaction.contextOf(address) }));
       if (transaction.areUnchanged(operation.watched)) results = commands(transaction, operation);
       if (mayWrite && !(results !== undefined && 'goOn' in results)) items = transaction.changes();
     } catch (error) {
@@ -548,11 +578,16 @@ export class Replica {
     const context = transaction.contextOf(request.address);
     if (results !== undefined && 'goOn' in results) return { unfinished: results, context };
     const result = { applied: items.length > 0, value: results && encodeResults(results) };
-    return { state: this.#putChanges(batch, request, items), context, result };
+    return { state: this.#putChanges(batch, request, items, watched), context, result };
   }
 
   /** Returns the state to send to the other owners; undefined if nothing changed. */
-  #putChanges(batch: WriteBatch, request: CoordinateRequest, items: readonly Changed[]): Buffer | undefined {
+  #putChanges(
+    batch: WriteBatch,
+    request: CoordinateRequest,
+    items: readonly Changed[],
+    watched: readonly WatchedState[] = [],
+  ): Buffer | undefined {
     const { keeper } = this.#deps;
     const putAll = (): void => {
       for (const { address, held, record } of items) {
@@ -565,7 +600,8 @@ export class Replica {
     else putAll();
     const [first] = items;
     if (first === undefined) return undefined;
-    return items.length === 1 && first.address.equals(request.address) ? first.record : encodeBundle(items);
+    const isAlone = items.length === 1 && watched.length === 0 && first.address.equals(request.address);
+    return isAlone ? first.record : encodeBundle(items, watched);
   }
 
   /** Whether the change deletes a collection that may contain counters. */
@@ -760,8 +796,10 @@ export class Replica {
 
   /** Puts all records of the bundle or none: the batch is rolled back if one is refused. */
   #putBundle(batch: WriteBatch, bundle: ReplicaItem, hintFor: string | undefined): string {
+    const { items, watched } = decodeBundle(bundle.record);
+    if (watched.some((key) => this.#hasChanged(key))) this.#isOvertaken = true;
     return this.#deps.keeper.together(batch, () => {
-      for (const { address, record } of itemsOf(bundle)) {
+      for (const { address, record } of items) {
         const isSound = !isBundle(record) && slotOfAddress(address) === slotOfAddress(bundle.address);
         const problem = isSound ? addressProblem(address, this.#deps.generations) : 'corrupt';
         const refusal = problem === '' ? this.#putItem(batch, address, record, hintFor) : problem;
@@ -769,6 +807,14 @@ export class Replica {
       }
       return '';
     });
+  }
+
+  /** Whether another coordinator has changed a key that the incoming transaction has watched. */
+  #hasChanged({ address, context }: WatchedState): boolean {
+    const writer = this.#writer;
+    const held = writer && this.#own.held(address, true);
+    if (writer === undefined || held === undefined) return false;
+    return hasChanged(this.#own.decode(address, held), VersionVector.decode(context), writer);
   }
 
   /** Checks that an incoming hint is a valid record, and whether it shows own writes that this node has lost. */
@@ -799,9 +845,10 @@ export class Replica {
     }
     this.#noteOthers(slotOfAddress(address), theirs);
     this.#checkTenure(batch, slotOfAddress(address), mine, theirs);
-    if (known !== undefined && !isPart(address) && isOvertaken(theirs, known)) this.#isOvertaken = true;
+    const writer = this.#writer;
+    if (known !== undefined && writer !== undefined && isConflict(theirs, known, writer)) this.#isOvertaken = true;
     if (!isPart(address)) this.onForeign(address);
-    else if (this.#isLateNews && this.#deps.copies.areWhole(slotOfAddress(address)))
+    else if (writer === undefined && this.#deps.copies.areWhole(slotOfAddress(address)))
       this.onBehind(keyAddressOf(address));
     const state = this.#deps.rules.mergeBytes(address, known, theirs, { bytes, nowMs: this.#deps.clock.passedMs() });
     if (held?.equals(state)) this.counters.mergesWithoutChange++;
@@ -885,6 +932,11 @@ function newlySeen(
   return isHeld ? undefined : state;
 }
 
+function isPlainSet(operation: WriteOperation): boolean {
+  const isPut = operation.type === 'put' && operation.supersedes === 'held' && operation.deadline !== 'keep';
+  return isPut && !restsOnHeld(operation);
+}
+
 /** Whether the operation deletes a key of any type. */
 function isDel(operation: WriteOperation): boolean {
   return operation.type === 'delete' && operation.answer === 'presence';
@@ -892,12 +944,4 @@ function isDel(operation: WriteOperation): boolean {
 
 function isExpiredMark({ collection, bytes }: DottedRecord['values'][number]): boolean {
   return collection === 'mark' && bytes === undefined;
-}
-
-/** Whether the incoming record loses to the stored one: another coordinator wrote later, and neither saw the other. */
-function isOvertaken(came: DottedRecord, held: DottedRecord): boolean {
-  const cameAt = newestTimeOf(came);
-  const isLater = ({ dot, hybridTime, delta, collection }: DottedRecord['values'][number]): boolean =>
-    hybridTime > cameAt && !delta && collection === undefined && !came.context.covers(dot);
-  return held.values.some(isLater) && came.values.some(({ dot }) => !held.context.covers(dot));
 }

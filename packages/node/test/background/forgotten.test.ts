@@ -7,6 +7,7 @@ import { addressOf, LocalNode } from '../shard/local-node.ts';
 let node: LocalNode;
 beforeEach(async () => {
   node = await LocalNode.start();
+  node.agree();
 });
 
 function run(at: LocalNode, key: string, value: string | undefined): Buffer {
@@ -104,6 +105,7 @@ it('an expired key goes too, and a counter that has run out', () => {
 describe('between two owners, of which one has dropped the delete', () => {
   it('it is neither told nor taken again', async () => {
     const other = await LocalNode.start({ self: 'n2' });
+    other.agree();
     run(node, 'k', 'v');
     const tombstone = run(node, 'k', undefined);
     other.replicate('k', tombstone);
@@ -120,6 +122,7 @@ describe('between two owners, of which one has dropped the delete', () => {
 
   it('a new value is the same at both', async () => {
     const other = await LocalNode.start({ self: 'n2' });
+    other.agree();
     run(node, 'k', 'v');
     const tombstone = run(node, 'k', undefined);
     other.replicate('k', tombstone);

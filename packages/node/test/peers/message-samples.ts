@@ -26,7 +26,7 @@ const gossip: Samples<Message, 'kind'>['gossip'] = {
       ...{ state: 'suspect', suspectedBy: ['s'], health: 'OK' },
     },
   ],
-  ...{ keeping: ['k'], keyspaces: 'd', ringEpoch: 6, steps: [7], stable: 8 },
+  ...{ keeping: ['k'], keyspaces: 'd', ringEpoch: 6, steps: [7], stable: 8, said: 9 },
 };
 
 const OPERATIONS: Samples<WriteOperation, 'type'> = {

@@ -83,10 +83,10 @@ describe('handshake with a secret', () => {
     const { proof, unproven } = splitProof(answer);
     expect(withProof(unproven, proof)).toEqual(answer);
     expect(proof.toString('hex')).toMatchInlineSnapshot(
-      `"8220afcf1df96896bf46789fc102a2f37f3596fb372c026f03c48689d5bf3edf"`,
+      `"367b5605babf46ab891a0c564702e0ea84e881defd5c6c38e0820c002db6ba34"`,
     );
     expect(proofOf(dialler.receive(TYPE_HELLO, answer)).toString('hex')).toMatchInlineSnapshot(
-      `"28646d3b53855c4f448ed6a71579925a9aced297cab9e1a17c935b41ead24ab4"`,
+      `"1f3d3bd0f9c24dd2880b9937b3845546398b5be5f4a639f739a48477c12e07da"`,
     );
   });
 });

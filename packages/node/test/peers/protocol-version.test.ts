@@ -61,7 +61,7 @@ function embeddedLines(): string[] {
   const structures = {
     frame: controlFrame(TYPE_PING, value),
     record,
-    bundle: encodeBundle([{ address: prefix, record }]),
+    bundle: encodeBundle([{ address: prefix, record }], [{ address: prefix, context: value }]),
     'keyspace-table': KeyspaceTable.EMPTY.withSettings({ prefix, settings, hybridTime: 1, actor: 'a' }).encode(),
     'encoded-ring': Ring.initial(parseInitialMembers('a=h:1+eu:z'), { replicas: 1 }).encode(),
   };

@@ -142,8 +142,8 @@ describe('a write', () => {
     cluster.node(first).local.copies.lost([slotOf(Buffer.from('a'))]);
     cluster.cut(second);
     const outcomes = [first, third].map((id) => cluster.node(id).write('a', '1', { mode: 'strict' }));
-    // It is tried again for a moment, in case the copy is about to be whole.
-    for (let ms = 0; ms < 1000; ms += 20) {
+    // It is tried again until its timeout, in case the copy is about to be whole.
+    for (let ms = 0; ms < 5000; ms += 20) {
       cluster.settle();
       cluster.advance(20);
     }
@@ -165,7 +165,8 @@ describe('a write', () => {
     cluster.settle();
     cluster.said.length = 0;
     cluster.isLate = ({ message, to }) => message.kind === 'replicate' && [second, third].includes(to);
-    const outcomes = cluster.node(first).write('a', '1');
+    const set = { type: 'put', value: Buffer.from('1'), supersedes: 'held', answer: 'presence' } as const;
+    const outcomes = cluster.node(first).run('a', set);
     cluster.advance(1000);
     const standIns = cluster.said.filter(
       ({ message }) => message.kind === 'replicate' && message.hintFor !== undefined,

@@ -273,10 +273,11 @@ export class LocalNode {
       parts: this.parts,
       commands: (transaction, operation) => this.commands(transaction, operation),
       probe,
+      settled: stable,
       ...(maxValueBytes !== undefined && { maxValueBytes }),
       ...(changesMax !== undefined && { changesMax }),
     });
-    this.store = new LocalReplicaStore({ ...parts, replica: this.replica, old: () => 0 });
+    this.store = new LocalReplicaStore({ ...parts, copies, replica: this.replica, old: () => 0 });
     const { store, replica } = this;
     this.leftSlots = new LeftSlots({ ...parts, engine, copies, replica, store, timers: this.time });
   }
@@ -401,7 +402,7 @@ export class LocalNode {
 
   replicate(key: string, record: Uint8Array, more: Partial<ReplicateMessage> = {}): string[] {
     const told: string[] = [];
-    this.replica.replicate(replicateOf(addressOf(key), record, more), (reason) => told.push(reason || 'stored'));
+    this.replica.replicate('', replicateOf(addressOf(key), record, more), (reason) => told.push(reason || 'stored'));
     return told;
   }
 

@@ -80,6 +80,7 @@ describe('coordinate', () => {
 
   it('finds a value whose deadline is to come, though the clock was set back and the stable time lies behind it', async () => {
     const node = await readyNode();
+    node.agree();
     node.coordinate('a', '1');
     node.settle();
     node.stable = hybridTimeOf(node.clock.wallMs() + 3_600_000);
@@ -305,7 +306,7 @@ describe('replicate', () => {
     ] as const) {
       const address = addressOf(key);
       const record = written('1');
-      node.replica.replicate(replicateOf(address, record, { hintFor }), () => {});
+      node.replica.replicate('', replicateOf(address, record, { hintFor }), () => {});
       address.fill(0xee);
       record.fill(0xee);
       expect(textOf(node.replica.fetch([addressOf(key)]).records[0] as Buffer)).toBe('1');
@@ -334,7 +335,7 @@ describe('replicate', () => {
     for (const address of [ofNode, untermininated, noDatabase, otherGeneration, Buffer.alloc(0)]) {
       for (const hintFor of [undefined, 'n2']) {
         const told: string[] = [];
-        node.replica.replicate(replicateOf(address, written('1'), { hintFor }), (reason) => told.push(reason));
+        node.replica.replicate('', replicateOf(address, written('1'), { hintFor }), (reason) => told.push(reason));
         expect(told).toEqual([address === otherGeneration ? 'generation' : 'corrupt']);
       }
       expect(node.replica.fetch([address]).status).toBe('refused');
@@ -353,11 +354,11 @@ describe('replicate', () => {
       { address: addressOf('c'), record: written('3') },
     ];
     const told: string[] = [];
-    node.replica.replicate(replicateOf(addressOf('a'), written('1'), { items }), (reason) => told.push(reason));
+    node.replica.replicate('', replicateOf(addressOf('a'), written('1'), { items }), (reason) => told.push(reason));
     node.settle();
     expect(told).toEqual(['corrupt']);
     expect([node.read('a'), node.read('c')]).toEqual(['1', '3']);
-    node.replica.replicate(replicateOf(addressOf('a'), written('1'), { items: [] }), (reason) => told.push(reason));
+    node.replica.replicate('', replicateOf(addressOf('a'), written('1'), { items: [] }), (reason) => told.push(reason));
     expect(told).toEqual(['corrupt', '']);
   });
 

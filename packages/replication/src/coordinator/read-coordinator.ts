@@ -341,7 +341,8 @@ export class ReadCoordinator {
     this.#topUp(entry);
     if (entry.tally.verdict() === 'impossible') {
       const reason = whyImpossible(entry);
-      const why = reason === 'filling' ? STILL_FILLING : `${this.#shortage(entry)}${whereDamaged(entry)}`;
+      const why =
+        reason === 'filling' && entry.filling > 0 ? STILL_FILLING : `${this.#shortage(entry)}${whereDamaged(entry)}`;
       return this.#fail(entry, reason, `${progress(entry)} after ${Math.round(now - entry.startedAt)} ms: ${why}`);
     }
     this.#ask(entry, now);
@@ -542,10 +543,10 @@ function whereDamaged({ damagedAt }: ReadEntry): string {
   return damagedAt === '' ? '' : `; the data of this key are damaged at ${damagedAt}`;
 }
 
-function whyImpossible({ isOutdated, isCrowdedOut, refused, filling, tally }: ReadEntry): FailureReason {
+function whyImpossible({ isOutdated, isCrowdedOut, refused, filling, tally, sloppy }: ReadEntry): FailureReason {
   if (isOutdated) return 'outdated';
   if (isCrowdedOut) return 'overload';
-  if (tally.isShortOnlyOf(filling)) return 'filling';
+  if (tally.isShortOnlyOf(filling + (sloppy ? 0 : tally.doubtful))) return 'filling';
   return refused ? 'refused' : 'unreachable';
 }
 

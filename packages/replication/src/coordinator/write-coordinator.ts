@@ -28,7 +28,6 @@ import {
   type ReplicateReplyMessage,
   type WriteOutcome,
 } from '../messages.ts';
-import { restsOnHeld } from '../operation.ts';
 import { type CoordinatorOptions, resolveCoordinatorOptions } from '../options.ts';
 import { ByteBudget } from './byte-budget.ts';
 import { contextFetch, contextSources, endPatience, expectContexts, expectNewSources } from './context-read.ts';
@@ -40,6 +39,7 @@ import { isCovered, isOnItsWay, MADE, type Place, WriteEntry, type WriteRequest 
 import {
   STILL_FILLING,
   WHY_OVERTAKEN,
+  WHY_UNCHECKED,
   whyGivenUp,
   whyLate,
   whyNotRead,
@@ -56,6 +56,9 @@ import {
 } from './write-plan.ts';
 
 export type { WriteRequest } from './write-entry.ts';
+
+/** After a pause, owners may seem unreachable for this long only because their connections have to be made again. */
+const RECONNECT_MS = 1000;
 
 export interface WriteCoordinatorDependencies {
   readonly self: NodeId;
@@ -78,6 +81,8 @@ export class WriteCoordinator {
   readonly #entries: EntryTable<WriteEntry>;
   readonly #deadlines: DeadlineQueue;
   #stopped = false;
+  /** When this node last resumed after a pause. */
+  #resumedAt: Millis = -Infinity;
 
   constructor(dependencies: WriteCoordinatorDependencies) {
     this.#self = dependencies.self;
@@ -188,6 +193,7 @@ export class WriteCoordinator {
 
   /** This node was paused, and others may have taken over. Puts its merged, unanswered writes in doubt (`doubt`). */
   stoodStill(now: Millis): void {
+    this.#resumedAt = now;
     for (const [, entry] of this.#entries) {
       if (entry.phase !== 'merged' || entry.finished) continue;
       entry.doubt(now);
@@ -305,6 +311,8 @@ export class WriteCoordinator {
       else if (isInVain) this.#fail(entry, 'quorum', detail);
       else if (entry.readTally.isShortOnlyOf(entry.filling))
         this.#fail(entry, 'filling', `${detail}: ${STILL_FILLING}`);
+      else if (!entry.sloppy && entry.readTally.isShortOnlyOf(entry.filling + entry.readTally.doubtful))
+        this.#fail(entry, 'filling', `${detail}: an owner is still comparing with the others after a start`);
       else this.#fail(entry, 'unreachable', detail);
     }
   }
@@ -424,7 +432,7 @@ export class WriteCoordinator {
   #judge(entry: WriteEntry, stream: number, now: Millis): void {
     if (!this.#entries.holds(entry, stream)) return;
     const verdict = entry.finished ? 'pending' : entry.tally.verdict();
-    if (verdict === 'met' && (now >= entry.doubtUntil || !entry.isAwaited)) this.#succeed(entry);
+    if (verdict === 'met' && !((now < entry.doubtUntil || entry.isUnchecked) && entry.isAwaited)) this.#succeed(entry);
     else if (verdict === 'impossible') this.#giveUp(entry, now);
     if (!this.#entries.holds(entry, stream) || !entry.finished) return;
     if (entry.isSettled(this.#self)) this.#entries.release(entry, stream);
@@ -432,8 +440,9 @@ export class WriteCoordinator {
   }
 
   #succeed(entry: WriteEntry): void {
-    if (entry.isOvertaken && restsOnHeld(entry.request.operation))
-      return this.#indeterminate(entry, 'quorum', WHY_OVERTAKEN);
+    if (entry.isOvertaken && entry.isConditional) return this.#indeterminate(entry, 'quorum', WHY_OVERTAKEN);
+    if (entry.startedAt < this.#resumedAt + RECONNECT_MS && entry.isUnchecked)
+      return this.#indeterminate(entry, 'quorum', WHY_UNCHECKED);
     entry.finished = true;
     this.counters.ok++;
     const { acknowledged, hinted } = entry.tally;

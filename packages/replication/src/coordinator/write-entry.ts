@@ -118,7 +118,7 @@ export class WriteEntry {
   expired: boolean = false;
   selfState: PlaceState = 'none';
   engineError: string | undefined;
-  /** A later value that has not seen this write is the winner. */
+  /** An owner held a write of another coordinator that this one has not seen. */
   isOvertaken: boolean = false;
   /**
    * Until this time all owners must answer before the client gets its reply, because another owner may be coordinating
@@ -230,6 +230,21 @@ export class WriteEntry {
     const { operation } = this.request;
     if (restsOnHeld(operation) && operation.type !== 'commands')
       this.doubtUntil = now + Math.min(DOUBT_MS, (this.deadline - this.startedAt) / 2);
+  }
+
+  /** Whether the write has changed something, and its reply is wrong if another coordinator has written meanwhile. */
+  get isConditional(): boolean {
+    return this.result.applied && restsOnHeld(this.request.operation);
+  }
+
+  /**
+   * Whether the client asks for a majority, and has it only with fallbacks. They hold no data to compare the write
+   * with, so a conflict could go unnoticed.
+   */
+  get isUnchecked(): boolean {
+    const { hinted, acknowledged } = this.tally;
+    const { n, w } = this.request.consistency;
+    return hinted > 0 && 2 * w > n && 2 * (acknowledged - hinted) <= this.#placeCount && this.isConditional;
   }
 
   /** Whether an owner has been sent the write and has not replied yet. */

@@ -29,8 +29,9 @@ export function whyLate(entry: WriteEntry, now: Millis): string {
 }
 
 /** The write depends on a value that another write has replaced. */
-export const WHY_OVERTAKEN =
-  'another node has coordinated a write of the key at the same time, which counts in place of this one';
+export const WHY_OVERTAKEN = 'another node has coordinated a write of the key at the same time';
+
+export const WHY_UNCHECKED = 'the coordinator was paused, and has not reached a majority of the owners since';
 
 export function whyStopped(entry: WriteEntry): string {
   return `${progress(entry)} when the node stopped`;

@@ -70,6 +70,8 @@ export interface ToldStability {
   /** Up to which time the sender has done each step. */
   readonly steps: readonly HybridTime[];
   readonly stable: HybridTime;
+  /** See KeptStability. */
+  readonly said?: HybridTime;
 }
 
 /** A step that has begun, with the time that the previous step has reached. */
@@ -108,6 +110,11 @@ export class Stability {
     return this.#stable;
   }
 
+  /** See KeptStability. */
+  get said(): HybridTime {
+    return this.#said;
+  }
+
   /** All members know that this is stable. */
   get known(): HybridTime {
     let known = this.#stable;
@@ -129,8 +136,8 @@ export class Stability {
     this.#knownBy.set(from, stable);
     if (stable <= this.#stable) return;
     if (stable > this.#said) {
-      if (this.#isSaving) return;
       this.#old = stable;
+      this.#said = stable;
       this.#deps.onOldDirectory();
     }
     // The member that reported this time has already saved it.
@@ -171,7 +178,7 @@ export class Stability {
     this.#deps.save(kept, (error) => {
       this.#isSaving = false;
       if (error !== undefined) return;
-      this.#said = kept.said;
+      this.#said = Math.max(this.#said, kept.said);
       saved();
     });
   }

@@ -244,7 +244,7 @@ describe('a write', () => {
     scene.reach.away.add('B');
     scene.start({ preRead: true, isInDoubt: true, consistency: { mode: 'strict' } });
     scene.context('C', undefined);
-    expect(scene.transcript).toContain('finish: failed (unreachable)');
+    expect(scene.transcript).toContain('finish: failed (filling)');
     expect(scene.transcript).not.toContain('coordinate');
   });
 

@@ -1,0 +1,47 @@
+/**
+ * Repeats a request that certainly changed nothing, and failed for a reason that passes by itself. All attempts together
+ * stay within the request's timeout.
+ */
+import type { Runtime } from '../runtime/runtime.ts';
+
+const FIRST_DELAY_MS = 5;
+const DELAY_MS_MAX = 160;
+/** Members that disagree on a ring or a flush update each other within one round trip and one sync. */
+const OUTDATED_TRIES_MAX = 9;
+/** An attempt with less time would end with an unknown outcome, where the client could get a clear refusal. */
+const ATTEMPT_MS_MIN = 100;
+
+interface Outcome {
+  readonly status: string;
+  readonly reason?: string;
+}
+
+/**
+ * Calls `attempt` with the time that is left, until an outcome is final. `attempt` uses what the node knows at that
+ * moment.
+ */
+export function withRetries<Result extends Outcome>(
+  { clock, timers }: Pick<Runtime, 'clock' | 'timers'>,
+  timeoutMs: number,
+  attempt: (timeoutMs: number, done: (outcome: Result) => void) => void,
+  done: (outcome: Result) => void,
+): void {
+  const untilMs = clock.monotonicMs() + timeoutMs;
+  let tries = 1;
+  const ended = (outcome: Result): void => {
+    if (!isTemporary(outcome, tries)) return done(outcome);
+    const delayMs = Math.min(FIRST_DELAY_MS * 2 ** (tries++ - 1), DELAY_MS_MAX);
+    if (clock.monotonicMs() + delayMs + Math.min(ATTEMPT_MS_MIN, timeoutMs / 2) > untilMs) return done(outcome);
+    timers.set(delayMs, () => {
+      const leftMs = Math.floor(untilMs - clock.monotonicMs());
+      if (leftMs > 0) attempt(leftMs, ended);
+      else done(outcome);
+    });
+  };
+  attempt(timeoutMs, ended);
+}
+
+/** A replica is being rebuilt or compared, or a member has another ring or database generation. */
+function isTemporary({ status, reason }: Outcome, tries: number): boolean {
+  return status === 'failed' && (reason === 'filling' || (reason === 'outdated' && tries < OUTDATED_TRIES_MAX));
+}
