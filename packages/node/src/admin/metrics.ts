@@ -36,6 +36,9 @@ export interface MetricFamily {
 /** Engine statistics that only grow (counters). The others are gauges. */
 const ENGINE_COUNTERS = /^(?:log|background(?!LastThreadId)[A-Z]|delayedAnswers$)/;
 
+/** Statistics of the node that can fall, although they were released as counters. */
+const NODE_GAUGES: ReadonlySet<string> = new Set(['swept_databases_pending']);
+
 /** Answers with the text of /metrics; `sources` answers nothing while the node is not there yet. */
 export class Metrics {
   readonly contentType = Registry.PROMETHEUS_CONTENT_TYPE;
@@ -91,7 +94,7 @@ export function metricFamilies({ stats, clients, peers, clockAheadMs }: MetricSo
       'Whether requests to the member can be sent now.',
       peers().map(({ id, reachable }) => ({ labels: { peer: id }, value: reachable ? 1 : 0 })),
     ),
-    ...Object.entries(told.counters).map(([name, value]) => counter(`kvd_${name}`, `${name}: as in INFO kvd.`, value)),
+    ...Object.entries(told.counters).flatMap(([name, value]) => nodeFamilies(name, value)),
     ...Object.entries(told.engine).map(([name, value]) => engineFamily(name, value)),
     ...clientFamilies(clients),
   ];
@@ -134,6 +137,13 @@ function histogramSamples(
   samples.push({ labels, value: totalMs / 1000, metricName: `${name}_sum` });
   samples.push({ labels, value: sum, metricName: `${name}_count` });
   return samples;
+}
+
+function nodeFamilies(name: string, value: number): readonly MetricFamily[] {
+  const help = `${name}: as in INFO kvd.`;
+  if (!NODE_GAUGES.has(name)) return [counter(`kvd_${name}`, help, value)];
+  const deprecated = counter(`kvd_${name}`, `Deprecated, because it can fall: use the gauge kvd_${name}.`, value);
+  return [gauge(`kvd_${name}`, help, value), deprecated];
 }
 
 function engineFamily(name: string, value: number): MetricFamily {

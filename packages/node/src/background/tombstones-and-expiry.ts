@@ -81,10 +81,10 @@ export interface ExpiryDependencies {
 
 export class Expiry {
   /**
-   * Counts the records processed, those of them that were dropped entirely, the bytes freed, the compactions run to
-   * reclaim space, and the failed steps.
+   * Counts the keys that expired, the records processed, those of them that were dropped entirely, the bytes freed, the
+   * compactions run to reclaim space, and the failed steps.
    */
-  readonly counters = { records: 0, forgotten: 0, bytes: 0, compactions: 0, errors: 0 };
+  readonly counters = { keys: 0, records: 0, forgotten: 0, bytes: 0, compactions: 0, errors: 0 };
   readonly #deps: ExpiryDependencies;
   readonly #next: NextStep;
   /** The number as it is stored, in KiB. */
@@ -216,6 +216,7 @@ export class Expiry {
       if (bytes > BYTES_PER_STEP || this.#partsLeft <= 0) break;
     }
     this.counters.bytes += bytes;
+    this.counters.keys = this.#deps.keeper.expiredKeys;
     return done;
   }
 

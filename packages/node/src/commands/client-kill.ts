@@ -2,7 +2,7 @@
 import { Buffer } from 'node:buffer';
 import { addressText } from '../runtime/address.ts';
 import { failure, OK, type RespValue } from '../resp/value.ts';
-import { readDecimal } from '../resp/decimal.ts';
+import { readDecimal, readInt64 } from '../resp/decimal.ts';
 import type { Session } from '../sessions/session.ts';
 import type { Call } from './command-row.ts';
 import { SYNTAX_ERROR } from './reply-errors.ts';
@@ -44,6 +44,13 @@ function filterOf({ services }: Call, name: string, value: string): Filter {
     case 'ID': {
       const id = readDecimal(Buffer.from(value));
       return id > 0 ? (other) => other.id === id : { refusal: failure('ERR client-id should be greater than 0') };
+    }
+    case 'MAXAGE': {
+      const seconds = readInt64(Buffer.from(value));
+      if (seconds === undefined) return { refusal: failure('ERR maxage is not an integer or out of range') };
+      if (seconds <= 0n) return { refusal: failure('ERR maxage should be greater than 0') };
+      const createdMsMax = services.runtime.clock.monotonicMs() - Number(seconds) * 1000;
+      return (other) => other.createdMs <= createdMsMax;
     }
     case 'TYPE':
       if (!CLIENT_TYPES.has(value.toLowerCase())) return { refusal: failure(`ERR Unknown client type '${value}'`) };

@@ -85,6 +85,8 @@ function describe(call: Call, session: Session): string {
   const { clock } = call.services.runtime;
   const { host, port } = call.services.config;
   const seconds = (sinceMs: number): number => Math.floor((clock.monotonicMs() - sinceMs) / 1000);
+  const { queued, noEvict, noTouch } = session;
+  const flags = `${queued === undefined ? '' : 'x'}${noEvict ? 'e' : ''}${noTouch ? 'T' : ''}`;
   const fields = [
     `id=${session.id}`,
     `addr=${session.address}`,
@@ -93,8 +95,10 @@ function describe(call: Call, session: Session): string {
     `name=${session.name}`,
     `age=${seconds(session.createdMs)}`,
     `idle=${seconds(session.lastActiveMs)}`,
-    `flags=${session.noEvict ? 'e' : ''}${session.noTouch ? 'T' : ''}${session.noEvict || session.noTouch ? '' : 'N'}`,
-    `db=${session.database} sub=0 psub=0 ssub=0 multi=-1 watch=0 qbuf=0 qbuf-free=0 argv-mem=0 multi-mem=0`,
+    `flags=${flags === '' ? 'N' : flags}`,
+    `db=${session.database} sub=0 psub=0 ssub=0`,
+    `multi=${queued?.commands.length ?? -1} watch=${session.watched.size}`,
+    `qbuf=0 qbuf-free=0 argv-mem=0 multi-mem=${queued?.bytes ?? 0}`,
     'rbs=0 rbp=0 obl=0 oll=0 omem=0 tot-mem=0 events=r',
     `cmd=${session.lastCommand}`,
     'user=default redir=-1',

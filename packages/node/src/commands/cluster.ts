@@ -192,11 +192,31 @@ function links(call: Call): void {
   );
 }
 
+/** Calls `answer` with the node whose id is the subcommand's argument. */
+function aboutNode(answer: (node: ClusterNode, call: Call) => RespValue): (call: Call) => void {
+  return (call) => {
+    const id = (call.args[2] as Buffer).toString('latin1', 0, ID_CHARACTERS_SHOWN);
+    const node = clusterView(call.services).nodes.find(({ clusterId }) => clusterId === id);
+    call.reply(node === undefined ? failure(`ERR Unknown node ${id}`) : answer(node, call));
+  };
+}
+
+/** As in CLUSTER NODES, every node is a master, and none is the replica of another. */
+const replicas = aboutNode(() => []);
+
+/** How many members report that they do not hear the node. */
+const countFailureReports = aboutNode(
+  ({ member }, { services }) => services.members().find(({ id }) => id === member.id)?.suspectedBy.length ?? 0,
+);
+
+const ID_CHARACTERS_SHOWN = 128;
 const PAGE_MAX = 250;
 const INVALID_SLOT = failure('ERR Invalid slot');
 const INVALID_COUNT = failure('ERR Invalid slot or number of keys');
 
 const STALE = { flags: ['stale'], group: 'cluster' } as const;
+
+const ADMIN = { flags: ['admin', 'stale'], group: 'cluster' } as const;
 
 const SUBCOMMANDS: readonly CommandRow[] = [
   {
@@ -237,6 +257,16 @@ const SUBCOMMANDS: readonly CommandRow[] = [
     ...STALE,
     handler: (call) => call.reply(clusterIdOf(call.services.config.id)),
   },
+  {
+    name: 'myshardid',
+    arity: 2,
+    ...STALE,
+    // A master without replicas is a shard of its own. The space keeps the id apart from those of all nodes.
+    handler: (call) => call.reply(clusterIdOf(`shard ${call.services.config.id}`)),
+  },
+  { name: 'replicas', arity: 3, ...ADMIN, handler: replicas },
+  { name: 'slaves', arity: 3, ...ADMIN, handler: replicas },
+  { name: 'count-failure-reports', arity: 3, ...ADMIN, handler: countFailureReports },
   {
     name: 'nodes',
     arity: 2,

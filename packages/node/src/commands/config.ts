@@ -16,6 +16,7 @@ import type { NodeServices } from '../requests/services.ts';
 import type { Call, CommandRow } from './command-row.ts';
 import { globMatches, isPatternTooLong, PATTERN_TOO_LONG } from './glob.ts';
 import { helpRow } from './help.ts';
+import { expiredKeys } from './info.ts';
 import { notAvailable, SYNTAX_ERROR } from './reply-errors.ts';
 
 const NOT_WHILE_RUNNING =
@@ -206,6 +207,7 @@ function fixedChange({ services, clients }: Place, word: string, value: Buffer):
 
 function resetStat(call: Call): void {
   call.session.clients.resetCounters();
+  call.session.clients.expiredKeysAtReset = expiredKeys(call.services.stats());
   call.services.runtime.log('info', 'counters-reset', { client: call.session.described });
   call.reply(OK);
 }

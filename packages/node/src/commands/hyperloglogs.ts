@@ -18,6 +18,8 @@ const HEADER_BYTES = 16;
 const LAYOUT_AT = 4;
 /** Registers of equal size, one behind the other: the only layout that is written here. */
 const DENSE = 0;
+/** Runs of equal registers. Redis writes this layout for small sketches. */
+const SPARSE = 1;
 const COUNT_STATE_AT = 15;
 /** Tells Redis, if it is ever given this value, that no count is cached. */
 const NOT_COUNTED = 0x80;
@@ -31,6 +33,7 @@ const SKETCH_WORK_BYTES = 6 * REGISTERS;
 const SEED = 0xadc83b19n;
 const ALPHA = 0.7213475204444817;
 const NO_SKETCH = 'WRONGTYPE Key is not a valid HyperLogLog string value.';
+const CORRUPTED = 'INVALIDOBJ Corrupted HLL object detected';
 
 type Registers = Uint8Array;
 
@@ -44,13 +47,14 @@ function registersAt(transaction: Transaction, key: Buffer | undefined): Registe
     if (collection === 'mark') throw new Refused(WRONG_TYPE);
     if (!isSketch(bytes)) throw new Refused(NO_SKETCH);
     transaction.budget.work(SKETCH_WORK_BYTES);
-    merge(all, unpacked(bytes));
+    merge(all, bytes[LAYOUT_AT] === SPARSE ? expanded(bytes) : unpacked(bytes));
   }
   return all;
 }
 
 function isSketch(bytes: Uint8Array): boolean {
-  return bytes.length === VALUE_BYTES && MAGIC.equals(bytes.subarray(0, MAGIC.length)) && bytes[LAYOUT_AT] === DENSE;
+  if (bytes.length < HEADER_BYTES || !MAGIC.equals(bytes.subarray(0, MAGIC.length))) return false;
+  return bytes[LAYOUT_AT] === SPARSE || (bytes[LAYOUT_AT] === DENSE && bytes.length === VALUE_BYTES);
 }
 
 function merge(into: Registers, from: Registers): void {
@@ -64,6 +68,31 @@ function unpacked(bytes: Uint8Array): Registers {
     const word = (bytes[at] as number) | ((bytes[at + 1] as number) << 8) | ((bytes[at + 2] as number) << 16);
     for (let j = 0; j < 4; j++) registers[i + j] = (word >>> (j * REGISTER_BITS)) & 63;
   }
+  return registers;
+}
+
+/**
+ * Reads the sparse layout, whose runs must cover all registers exactly:
+ *
+ *   00nnnnnn            n + 1 registers are 0
+ *   01nnnnnn nnnnnnnn   the same, for long runs
+ *   1vvvvvnn            n + 1 registers are v + 1
+ */
+function expanded(bytes: Uint8Array): Registers {
+  const registers = new Uint8Array(REGISTERS);
+  let count = 0;
+  let at = HEADER_BYTES;
+  while (at < bytes.length && count < REGISTERS) {
+    const code = bytes[at++] as number;
+    if (code < 0x40) count += code + 1;
+    else if (code < 0x80) count += (code - 0x40) * 256 + (bytes[at++] ?? 0) + 1;
+    else {
+      const start = count;
+      count += (code & 3) + 1;
+      registers.fill(((code >> 2) & 31) + 1, start, count);
+    }
+  }
+  if (at !== bytes.length || count !== REGISTERS) throw new Refused(CORRUPTED);
   return registers;
 }
 

@@ -121,7 +121,7 @@ function persistence(): Fields {
   ];
 }
 
-function statistics({ session }: Call): Fields {
+function statistics({ session }: Call, stats: NodeStats): Fields {
   const { clients } = session;
   return [
     ['total_connections_received', clients.connectionsReceived],
@@ -132,10 +132,18 @@ function statistics({ session }: Call): Fields {
     ['instantaneous_input_kbps', kilobytes(clients.rates.bytesReceived)],
     ['instantaneous_output_kbps', kilobytes(clients.rates.bytesSent)],
     ['rejected_connections', clients.connectionsRefused],
+    ['expired_keys', expiredKeys(stats) - clients.expiredKeysAtReset],
+    // kvd never evicts.
+    ['evicted_keys', 0],
     ['keyspace_hits', clients.keyHits],
     ['keyspace_misses', clients.keyMisses],
     ['total_error_replies', clients.errorReplies],
   ];
+}
+
+/** The keys whose copy on this node has expired since the node started. */
+export function expiredKeys({ counters }: NodeStats): number {
+  return counters['expiry_keys'] ?? 0;
 }
 
 /** Formats with as many digits as Redis does. */

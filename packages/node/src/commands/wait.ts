@@ -62,7 +62,18 @@ function beside({ nodes }: Copies): number {
   return Math.max(0, nodes - 1);
 }
 
-/** A connection that has written nothing waits for nothing. */
+/**
+ * The answer for a connection that has written nothing. As in Redis, all replicas that can be reached count. Cluster
+ * clients send WAIT to every node and take the smallest answer, so a 0 here would hide the answer that matters.
+ */
+function reachableCopies({ services, session }: Call): Copies {
+  const { id: self } = services.config;
+  const { members } = services.ring().near(self);
+  const reachable = members.filter(({ id }) => id === self || services.reachable(id)).length;
+  const consistency = session.consistency(services);
+  return { nodes: Math.min(reachable, typeof consistency === 'string' ? 1 : consistency.n), here: true };
+}
+
 function ask(
   call: Call,
   durability: 'memory' | 'sync',
@@ -74,9 +85,10 @@ function ask(
   writes.whenSettled(() => {
     if (writes.flushed !== undefined) return call.reply(reply({ nodes: writes.flushed, here: true }));
     const { last } = writes;
-    const services = last === undefined ? call.services : call.services.inDatabase(last.database);
+    if (last === undefined) return call.reply(reply(reachableCopies(call)));
+    const services = call.services.inDatabase(last.database);
     // If the database was flushed since the write, no node holds the write or ever will.
-    if (last === undefined || last.generation !== services.generation()) return call.reply(reply(NO_COPIES));
+    if (last.generation !== services.generation()) return call.reply(reply(NO_COPIES));
     const { key, context, consistency } = last;
     const request = { key, context, consistency, durability, isEnough, timeoutMs };
     services.countCopies(request, (copies) => call.reply(reply(copies)));

@@ -32,6 +32,8 @@ export class ClientRegistry {
   /** Key lookups by commands that found a value (hits) or none (misses). */
   keyHits = 0;
   keyMisses = 0;
+  /** The node's count of expired keys at the last CONFIG RESETSTAT. */
+  expiredKeysAtReset = 0;
   readonly rates = new TrafficRates();
   /** Bytes of replies that wait to be read. */
   readonly output: ByteGauge;

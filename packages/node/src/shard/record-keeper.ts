@@ -28,6 +28,7 @@ import {
   type HybridTime,
   hashedRecord,
   isCounter,
+  isLive,
   isPart,
   keyAddressOf,
   leafChange,
@@ -91,6 +92,8 @@ export interface RecordKeeperDependencies {
 }
 
 export class RecordKeeper {
+  /** Keys whose last value `expire` has found expired. */
+  expiredKeys = 0;
   /** The storage key up to which records are counted, itself included; undefined: all are. */
   frontier: Buffer | undefined;
   /**
@@ -226,6 +229,7 @@ export class RecordKeeper {
     const isOver = left.dueMs !== undefined && left.dueMs <= nowMs;
     if (!isPart(address)) this.#deps.parts.keyChanged(batch, address, old.record, record);
     this.#move(batch, address, shareOf(old), isOver ? shareOfOver(old) : left);
+    if (!isPart(address) && !isLive(record, nowMs)) this.expiredKeys++;
     if (record === old.record) return 0;
     const state = encodeRecord(record);
     batch.put(key, state);

@@ -1120,3 +1120,16 @@ test('CLIENT LIST shows every client, with what it said of itself', () => {
   expect(list).toMatch(/name=two .*cmd=hello .*resp=3/);
   expect(first.send('INFO clients\r\n').take()).toContain('connected_clients:2\r\n');
 });
+
+test('CLIENT KILL MAXAGE ends the connections of at least that age', () => {
+  const old = new Client();
+  services.time.advance(5000);
+  const young = new Client();
+  expect(new Client().send('CLIENT KILL MAXAGE 5\r\n').take()).toBe(':1\r\n');
+  expect([old.isClosed, young.isClosed]).toEqual([true, false]);
+});
+
+test('CLIENT LIST shows watched keys and queued commands', () => {
+  new Client().send('WATCH a b\r\nMULTI\r\nPING\r\n');
+  expect(new Client().send('CLIENT LIST\r\n').take()).toMatch(/flags=x .* multi=1 watch=2 /);
+});

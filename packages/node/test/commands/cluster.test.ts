@@ -125,3 +125,11 @@ test('slots are those of Redis, and changing the cluster is refused with what to
   expect(text('cluster nosuch')).toBe("ERR unknown subcommand 'nosuch'. Try CLUSTER HELP.");
   expect(text('cluster keyslot')).toBe("ERR wrong number of arguments for 'cluster|keyslot' command");
 });
+
+test('every node is a shard of its own, without replicas, as CLUSTER NODES says', () => {
+  expect(text('CLUSTER MYSHARDID')).toMatch(/^[0-9a-f]{40}$/);
+  expect(text('CLUSTER MYSHARDID')).not.toBe(text('CLUSTER MYID'));
+  for (const name of ['REPLICAS', 'SLAVES']) expect(run(`CLUSTER ${name} ${clusterIdOf('n2')}`)).toEqual([]);
+  expect(run(`CLUSTER COUNT-FAILURE-REPORTS ${clusterIdOf('n2')}`)).toBe(0);
+  expect(text('CLUSTER REPLICAS nobody')).toBe('ERR Unknown node nobody');
+});

@@ -624,7 +624,6 @@ export const REDIS_SCENARIOS: Readonly<Record<string, readonly string[]>> = {
     'WAIT x 0',
     'WAIT 0 x',
     'WAIT 0 -1',
-    'WAIT 0 1',
     'WAIT 0 1 2',
     'TIME x',
     'LASTSAVE x',

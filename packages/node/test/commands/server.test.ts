@@ -91,9 +91,11 @@ describe('commands on all keys', () => {
 });
 
 describe('WAIT', () => {
-  test('of a connection that has not written is nothing', () => {
-    expect(wire('WAIT 1 100')).toBe(':0');
-    expect(wire('WAITAOF 1 1 100')).toBe('*2 :0 :0');
+  test('of a connection that has not written counts the replicas that can be reached (cluster clients got 0)', () => {
+    expect(wire('WAIT 1 100')).toBe(':2');
+    expect(wire('WAITAOF 1 1 100')).toBe('*2 :1 :2');
+    services.unreachable.add('n2');
+    expect(wire('WAIT 2 100')).toBe(':1');
   });
 
   test('counts the copies of the last write beside the first, WAITAOF those on disk', () => {
@@ -161,6 +163,14 @@ describe('CONFIG', () => {
       told = reply;
     });
     expect(told).toEqual({ kind: 'simple', text: 'OK' });
+  });
+
+  test('INFO counts expired keys since RESETSTAT, and no evicted ones', () => {
+    const stats = services.stats();
+    services.stats = () => ({ ...stats, counters: { expiry_keys: 5 } });
+    expect(wire('INFO stats')).toContain('expired_keys:5 evicted_keys:0');
+    wire('CONFIG RESETSTAT');
+    expect(wire('INFO stats')).toContain('expired_keys:0');
   });
 
   test('RESETSTAT begins to count anew', () => {
@@ -278,6 +288,8 @@ describe('CLIENT', () => {
     ['CLIENT KILL 1.2.3.4:5', '-ERR No such client'],
     ['CLIENT KILL ID 0', '-ERR client-id should be greater than 0'],
     ['CLIENT KILL ID 77', ':0'],
+    ['CLIENT KILL MAXAGE 0', '-ERR maxage should be greater than 0'],
+    ['CLIENT KILL MAXAGE x', '-ERR maxage is not an integer or out of range'],
     ['CLIENT KILL USER me', "-ERR No such user 'me'"],
     ['CLIENT KILL TYPE nosuch', "-ERR Unknown client type 'nosuch'"],
     ['CLIENT KILL NOSUCH 1', '-ERR syntax error'],
