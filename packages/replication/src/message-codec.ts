@@ -256,6 +256,16 @@ const MESSAGES: Variants<Message, 'kind'> = {
   consult: { stream: number, header, address: bytes, mode },
   'consult-reply': { stream: number, status, reason: text, record: optional(bytes) },
   force: { stream: number, generation: number, ring: bytes },
+  'exchange-ranges': {
+    stream: number,
+    ringEpoch: number,
+    group: number,
+    slot: short,
+    after: bytes,
+    recordsMax: number,
+    ranges: list(structure({ shared: number, rest: bytes, sum: hash })),
+  },
+  'exchange-ranges-reply': { stream: number, status, differing: list(number) },
 };
 
 /** Types 1 to 15 are free. Types from 0xF0 on belong to the connection. */

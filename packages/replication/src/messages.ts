@@ -329,6 +329,32 @@ export interface ExchangeKeysReplyMessage {
   readonly slotsDone?: number;
 }
 
+/** Sums of the record hashes in consecutive ranges of one large slot. See anti-entropy/ranges.ts. */
+export interface ExchangeRangesMessage {
+  readonly kind: 'exchange-ranges';
+  readonly stream: number;
+  readonly ringEpoch: number;
+  readonly group: number;
+  readonly slot: number;
+  /** The first range begins after this bound; empty: at the start of the slot. */
+  readonly after: Uint8Array;
+  /** The sender has at most this many records in each range. */
+  readonly recordsMax: number;
+  /**
+   * A range ends at a bound (inclusive; empty: the end of the slot), which is the first `shared` bytes of the bound
+   * before it, and then `rest`.
+   */
+  readonly ranges: readonly { readonly shared: number; readonly rest: Uint8Array; readonly sum: Hash128 }[];
+}
+
+export interface ExchangeRangesReplyMessage {
+  readonly kind: 'exchange-ranges-reply';
+  readonly stream: number;
+  readonly status: 'ok' | 'refused';
+  /** The indexes of the ranges that differ, ascending. */
+  readonly differing: readonly number[];
+}
+
 /** Asks another data centre what it holds of a record. */
 export interface ConsultMessage {
   readonly kind: 'consult';
@@ -498,6 +524,8 @@ export type Message =
   | ExchangeLeavesReplyMessage
   | ExchangeKeysMessage
   | ExchangeKeysReplyMessage
+  | ExchangeRangesMessage
+  | ExchangeRangesReplyMessage
   | RingVoteMessage
   | RingVoteReplyMessage
   | RingMessage

@@ -233,6 +233,15 @@ const FIELDS: { readonly [K in Message['kind']]: { readonly [field: string]: fc.
     record: fc.option(bytes, { nil: undefined }),
   },
   force: { generation: fc.nat(), ring: bytes },
+  'exchange-ranges': {
+    ringEpoch: count,
+    group: count,
+    slot: u16,
+    after: bytes,
+    recordsMax: count,
+    ranges: list(fc.record({ shared: count, rest: bytes, sum: hash })),
+  },
+  'exchange-ranges-reply': { status, differing: list(count) },
 };
 const KINDS = Object.keys(FIELDS) as Message['kind'][];
 
@@ -256,7 +265,9 @@ describe('the message codec', () => {
 
   it('has a type of its own for each kind, which never changes', () => {
     const types = KINDS.map((kind) => messageType({ ...SAMPLE, kind } as Message));
-    expect(types).toEqual([16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 31, 32, 33, 34, 35, 36, 37, 38]);
+    expect(types).toEqual([
+      16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 31, 32, 33, 34, 35, 36, 37, 38, 39, 40,
+    ]);
   });
 
   it('throws nothing but its own error on damaged payloads, and decodes no more than there was', () => {

@@ -97,6 +97,11 @@ const MESSAGES: Samples<Message, 'kind'> = {
   consult: { header, address, mode: 'strict' },
   'consult-reply': { status: 'ok', reason: 'x', record },
   force: { generation: 2, ring: record },
+  'exchange-ranges': {
+    ...{ ringEpoch: 2, group: 3, slot: 4, after: address, recordsMax: 64 },
+    ranges: [{ shared: 5, rest: token, sum: hash }],
+  },
+  'exchange-ranges-reply': { status: 'ok', differing: [1] },
 };
 
 function sample(name: string, kind: string, fields: object): readonly [string, Message] {

@@ -1,6 +1,7 @@
 /**
  * The answering side of an exchange. It keeps nothing between two messages: each is answered at once from the store, within the
- * limits of one message, so lost, repeated and late questions cost only their answer.
+ * limits of one message, so lost, repeated and late questions cost only their answer. Questions about ranges take
+ * longer, and are in range-answers.ts.
  *
  * Refused: another ring epoch, slots that the two do not share, a question that breaks the rules, a store that fails.
  */
@@ -75,9 +76,7 @@ function compareFor(
   message: ExchangeKeysMessage,
 ): KeyComparison | undefined {
   const { options, deps, counters } = context;
-  const shared = sharedWith(context, from, message);
-  if (shared === undefined || !hasSlot(shared.runs, message.slot) || !isWellFormed(message)) return undefined;
-  if (deps.filling?.isFetched(from, message.slot)) return undefined;
+  if (!mayCompare(context, from, message) || !isWellFormed(message)) return undefined;
   try {
     const limits = { keys: options.keysPerMessage * 2, bytes: options.messageBytes };
     const comparison = compareKeys(message, deps.store, limits);
@@ -87,6 +86,17 @@ function compareFor(
     counters.storeErrors++;
     return undefined;
   }
+}
+
+/** Whether this node compares the records of the slot with that peer now. */
+export function mayCompare(
+  context: AntiEntropyContext,
+  from: NodeId,
+  asked: { readonly ringEpoch: number; readonly group: number; readonly slot: number },
+): boolean {
+  const shared = sharedWith(context, from, asked);
+  if (shared === undefined || !hasSlot(shared.runs, asked.slot)) return false;
+  return context.deps.filling?.isFetched(from, asked.slot) !== true;
 }
 
 function sharedWith(

@@ -10,7 +10,7 @@
  */
 import { Alarm } from '../alarm.ts';
 import type { Millis } from '../effects.ts';
-import type { ExchangeKeysMessage, ExchangeLeavesMessage, NodeId } from '../messages.ts';
+import type { ExchangeKeysMessage, ExchangeLeavesMessage, ExchangeRangesMessage, NodeId } from '../messages.ts';
 import { below } from '../random.ts';
 import { answerKeys, answerLeaves } from './answer.ts';
 import {
@@ -22,12 +22,13 @@ import {
 } from './context.ts';
 import type { SharedSlots } from './leaves.ts';
 import { resolveAntiEntropyOptions } from './options.ts';
+import { RangeAnswers } from './range-answers.ts';
 import { type ExchangeReply, Round } from './round.ts';
 
 /** A round that left something to be fetched is tried again after this time. */
 const FILL_AGAIN_MS = 1000;
 
-export type ExchangeMessage = ExchangeLeavesMessage | ExchangeKeysMessage | ExchangeReply;
+export type ExchangeMessage = ExchangeLeavesMessage | ExchangeKeysMessage | ExchangeRangesMessage | ExchangeReply;
 
 export class AntiEntropy {
   readonly #context: AntiEntropyContext;
@@ -35,6 +36,7 @@ export class AntiEntropy {
   readonly #due = new Map<NodeId, Millis>();
   /** The rounds under way: one with a near peer, and one with a far one. */
   readonly #rounds = new Map<'near' | 'far', Round>();
+  readonly #rangeAnswers: RangeAnswers;
   #nextIntervalMs: Millis | undefined;
 
   constructor(dependencies: AntiEntropyDependencies) {
@@ -45,6 +47,7 @@ export class AntiEntropy {
       alarm: new Alarm(dependencies.out),
       now: 0,
     };
+    this.#rangeAnswers = new RangeAnswers(this.#context);
   }
 
   get counters(): Readonly<AntiEntropyCounters> {
@@ -79,6 +82,7 @@ export class AntiEntropy {
     const { alarm } = this.#context;
     this.#context.now = now;
     alarm.rang(now);
+    this.#rangeAnswers.tick();
     for (const round of this.#rounds.values()) round.tick();
     const nextIntervalMs = this.#interval(now);
     this.#begin(now);
@@ -95,6 +99,8 @@ export class AntiEntropy {
         return context.deps.out.send(from, answerLeaves(context, from, message));
       case 'exchange-keys':
         return context.deps.out.send(from, answerKeys(context, from, message));
+      case 'exchange-ranges':
+        return this.#rangeAnswers.receive(from, message);
       default:
         for (const round of this.#rounds.values()) if (round.peer === from) round.receive(message);
     }

@@ -6,17 +6,11 @@
  */
 import { slotOfAddress } from '../address.ts';
 import type { Millis } from '../effects.ts';
-import type {
-  ExchangeKeysMessage,
-  ExchangeKeysReplyMessage,
-  NodeId,
-  ReplicaItem,
-  ReplicateReplyMessage,
-} from '../messages.ts';
+import type { ExchangeKeysMessage, ExchangeKeysReplyMessage, NodeId, ReplicaItem } from '../messages.ts';
 import type { ReplicaStore, SlotSpan } from '../replica-store.ts';
 import type { AntiEntropyContext, RoundEnd } from './context.ts';
 import { compareAddresses, isOfSlot, NO_BYTES } from './keys.ts';
-import type { Lane } from './slot-exchange.ts';
+import type { Lane, LaneReply } from './slot-exchange.ts';
 
 /** Slots that one question names. */
 const SLOTS_PER_PAGE = 256;
@@ -128,7 +122,7 @@ export class SlotFill implements Lane {
     this.#isOver = true;
   }
 
-  receive(reply: ExchangeKeysReplyMessage | ReplicateReplyMessage): void {
+  receive(reply: LaneReply): void {
     if (this.#isOver || reply.stream !== this.#stream || reply.kind !== 'exchange-keys-reply') return;
     this.#stream = 0;
     if (reply.status === 'refused') {

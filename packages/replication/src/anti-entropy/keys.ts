@@ -6,7 +6,7 @@
 import { Buffer } from 'node:buffer';
 import { slotOfAddress } from '../address.ts';
 import type { ExchangeKeysMessage, ExchangeKeysReplyMessage, ReplicaItem } from '../messages.ts';
-import type { ReplicaStore, SlotListing } from '../replica-store.ts';
+import type { ReplicaStore, SlotListing, SlotSpan } from '../replica-store.ts';
 import { LEFT_SLOTS } from './leaves.ts';
 import { hashesEqual } from './record-hash.ts';
 
@@ -34,13 +34,18 @@ export function isOfSlot(address: Uint8Array, slot: number): boolean {
   return address.length >= 2 && slotOfAddress(address) === slot;
 }
 
-/** The next keys of the slot after `after` (empty: from its start), as many as one message takes. Throws what the store throws. */
-export function readPage(store: ReplicaStore, slot: number, after: Uint8Array, limits: KeyLimits): KeyPage {
-  const listing = store.list(slot, after.length === 0 ? { limit: limits.keys } : { after, limit: limits.keys });
+/** Throws what the store throws. */
+export function listSpan(store: ReplicaStore, { slot, after, until }: SlotSpan, limit: number): SlotListing {
+  return store.list(slot, { ...(after.length > 0 && { after }), ...(until.length > 0 && { until }), limit });
+}
+
+/** The first keys of the span, as many as one message takes. Throws what the store throws. */
+export function readPage(store: ReplicaStore, span: SlotSpan, limits: KeyLimits): KeyPage {
+  const listing = listSpan(store, span, limits.keys);
   const fitting = countWithin(listing.keys, limits.bytes);
   const whole = listing.complete && fitting === listing.keys.length;
   const keys = whole ? listing.keys : listing.keys.slice(0, fitting);
-  return { keys, until: whole ? NO_BYTES : (keys.at(-1)?.address ?? NO_BYTES) };
+  return { keys, until: whole ? span.until : (keys.at(-1)?.address ?? span.until) };
 }
 
 function countWithin(keys: readonly ListedKey[], bytes: number): number {
@@ -65,21 +70,12 @@ export function compareKeys(
   store: ReplicaStore,
   limits: KeyLimits,
 ): KeyComparison | undefined {
-  const listing = listRange(message, store, limits);
+  const listing = listSpan(store, message, limits.keys);
   const last = listing.complete ? undefined : listing.keys.at(-1)?.address;
   const answer = new Answer(store, limits.bytes, message.group === LEFT_SLOTS);
   const covered = walk(message.keys, listing.keys, last, answer);
   if (covered === 'failed') return undefined;
   return { wanted: answer.wanted, items: answer.items, covered: covered ?? NO_BYTES };
-}
-
-function listRange(message: ExchangeKeysMessage, store: ReplicaStore, limits: KeyLimits): SlotListing {
-  const { slot, after, until } = message;
-  return store.list(slot, {
-    ...(after.length > 0 && { after }),
-    ...(until.length > 0 && { until }),
-    limit: limits.keys,
-  });
 }
 
 /** Walks both lists up to `last`; the address it came to, `undefined` for the end, or 'failed' before the first. */

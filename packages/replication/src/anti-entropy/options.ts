@@ -18,7 +18,7 @@ export interface AntiEntropyOptions {
    */
   readonly slotsPerMessage?: number;
   /**
-   * Keys listed by one message. Larger: fewer round trips. Costs: longer work at a stretch on both sides.
+   * Keys listed by one message, or read in one step. A slot with more keys is compared by sums of ranges first. Larger: fewer round trips. Costs: longer work at a stretch on both sides.
    * @default 512
    */
   readonly keysPerMessage?: number;

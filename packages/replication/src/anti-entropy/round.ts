@@ -6,7 +6,7 @@
  *     for each chunk of their slots:    leaves ──► differing slots
  *       the slots that this node has yet to be filled with, in pages of many: everything ──► merge, durably (fill.ts)
  *     then the leaves of the others once more, a little later: where a write was on its way, they are equal now
- *       for each slot that still differs: its keys, page by page (slot-exchange.ts)
+ *       for each slot that still differs: its keys, or in a large slot those of the ranges that differ (slot-exchange.ts)
  *
  * As long as this node has yet to be filled with anything, it does nothing else: a copy that is not whole keeps requests waiting, a difference does not.
  *
@@ -15,21 +15,16 @@
  * - nothing is agreed on in a slot in which anything failed; an error ends the slot, and a timeout ends the round.
  */
 import type { Millis } from '../effects.ts';
-import type {
-  ExchangeKeysReplyMessage,
-  ExchangeLeavesReplyMessage,
-  NodeId,
-  ReplicateReplyMessage,
-} from '../messages.ts';
+import type { ExchangeLeavesReplyMessage, NodeId } from '../messages.ts';
 import { SLOT_MAX } from '../address.ts';
 import type { AntiEntropyContext, RoundEnd } from './context.ts';
 import { SlotFill } from './fill.ts';
 import { LEFT_SLOTS, type LeafChunk, readChunk, runsWithout, type SharedSlots } from './leaves.ts';
 import { SLOTS_PER_MESSAGE_MAX } from './options.ts';
-import { type Lane, type SlotEnd, SlotExchange } from './slot-exchange.ts';
+import { type Lane, type LaneReply, type SlotEnd, SlotExchange } from './slot-exchange.ts';
 import { partsIn, readSums, SPAN_SLOTS, type SpanSums } from './spans.ts';
 
-export type ExchangeReply = ExchangeLeavesReplyMessage | ExchangeKeysReplyMessage | ReplicateReplyMessage;
+export type ExchangeReply = ExchangeLeavesReplyMessage | LaneReply;
 
 /** After this many slots are refused in a row, the peer is assumed to refuse everything. */
 const REFUSED_SLOTS_MAX = 8;

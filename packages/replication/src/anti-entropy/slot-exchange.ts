@@ -1,16 +1,27 @@
 /**
  * Goes through one differing slot with the peer, from the asking side:
  *
- *   for each page of its keys:    keys ──► what the peer wants, what it holds differently, how far it came
+ *   in a large slot:              sums of ranges ──► which of them differ, down to small ranges (ranges.ts)
+ *   for each page of keys:        keys ──► what the peer wants, what it holds differently, how far it came
  *                                 merge what came, durably; then replicate what is wanted, if it is not what came
  *
  * The peer's records are merged before ours are sent, so what travels back is already the merge.
  */
 import type { Millis } from '../effects.ts';
-import type { ExchangeKeysReplyMessage, NodeId, ReplicaItem, ReplicateReplyMessage } from '../messages.ts';
+import type {
+  ExchangeKeysReplyMessage,
+  ExchangeRangesReplyMessage,
+  NodeId,
+  ReplicaItem,
+  ReplicateReplyMessage,
+} from '../messages.ts';
 import type { AntiEntropyContext, RoundEnd } from './context.ts';
-import { type KeyPage, readPage } from './keys.ts';
+import { Descent, type Part } from './descent.ts';
+import { type KeyPage, NO_BYTES, readPage } from './keys.ts';
+import { packRanges, type Reading, readSome, type SummedRange, splitSpan } from './ranges.ts';
 import { SlotRepair } from './slot-repair.ts';
+
+export type LaneReply = ExchangeKeysReplyMessage | ExchangeRangesReplyMessage | ReplicateReplyMessage;
 
 /** A part of a round that runs independently of the other parts. */
 export interface Lane {
@@ -18,7 +29,7 @@ export interface Lane {
   readonly atMs: Millis;
   tick(): void;
   /** Ignores replies that do not answer its request. */
-  receive(reply: ExchangeKeysReplyMessage | ReplicateReplyMessage): void;
+  receive(reply: LaneReply): void;
   /** Stops the lane. It makes no more callbacks. */
   stop(): void;
 }
@@ -41,7 +52,13 @@ export class SlotExchange implements Lane {
   readonly #context: AntiEntropyContext;
   readonly #plan: SlotPlan;
   readonly #repair: SlotRepair;
-  #phase: 'ready' | 'keys' | 'merge' | 'push' | 'ended' = 'ready';
+  /** Undefined until the first page has shown whether the slot is large. */
+  #descent: Descent | undefined;
+  /** The sums that are being read, over several ticks. */
+  #reading: Reading<readonly SummedRange[]> | undefined;
+  /** The ranges of the last question. */
+  #ranges: readonly SummedRange[] = [];
+  #phase: 'ready' | 'ranges' | 'keys' | 'merge' | 'push' | 'ended' = 'ready';
   /** When to go on (ready), or to give up waiting. */
   #atMs: Millis = 0;
   #stream = 0;
@@ -49,7 +66,7 @@ export class SlotExchange implements Lane {
   constructor(context: AntiEntropyContext, plan: SlotPlan) {
     this.#context = context;
     this.#plan = plan;
-    this.#repair = new SlotRepair(plan.slot, plan.group);
+    this.#repair = new SlotRepair(plan.slot);
     context.counters.slotsDiffering++;
   }
 
@@ -70,9 +87,10 @@ export class SlotExchange implements Lane {
     else this.#end('failed', problem);
   }
 
-  receive(reply: ExchangeKeysReplyMessage | ReplicateReplyMessage): void {
+  receive(reply: LaneReply): void {
     if (reply.stream !== this.#stream) return;
     if (reply.kind === 'exchange-keys-reply' && this.#phase === 'keys') this.#answered(reply);
+    else if (reply.kind === 'exchange-ranges-reply' && this.#phase === 'ranges') this.#rangesAnswered(reply);
     else if (reply.kind === 'replicate-reply' && this.#phase === 'push') {
       if (reply.status === 'refused') this.#giveUp();
       else this.#push();
@@ -85,33 +103,64 @@ export class SlotExchange implements Lane {
   }
 
   #ask(): void {
-    const { deps, counters } = this.#context;
-    const { slot, group, after } = this.#repair;
-    const page = this.#page();
-    if (page === undefined) return this.#giveUp();
-    this.#repair.asked(page);
-    counters.keysListed += page.keys.length;
-    const range = { slot, after, until: page.until, keys: page.keys };
-    const { peer, ringEpoch } = this.#plan;
-    deps.out.send(peer, { kind: 'exchange-keys', stream: this.#wait('keys'), ringEpoch, group, ...range });
+    const part = this.#descent?.part;
+    if (part !== undefined && part.rangeRecords > 0) return this.#sum(part);
+    const { slot } = this.#plan;
+    const span = part ?? { slot, after: NO_BYTES, until: NO_BYTES };
+    const { deps, options } = this.#context;
+    const limits = { keys: options.keysPerMessage, bytes: options.messageBytes };
+    const page = this.#read(() => readPage(deps.store, span, limits));
+    if (page === 'failed') return;
+    const isLarge = part === undefined && page.until.length > 0;
+    this.#descent ??= new Descent(slot, { isLarge, pageKeys: options.keysPerMessage });
+    if (isLarge) this.#pause();
+    else this.#askKeys(span.after, page);
   }
 
-  #page(): KeyPage | undefined {
-    const { deps, options, counters } = this.#context;
-    const limits = { keys: options.keysPerMessage, bytes: options.messageBytes };
+  /** Gives the slot up if the store throws. */
+  #read<Result>(read: () => Result): Result | 'failed' {
     try {
-      return readPage(deps.store, this.#repair.slot, this.#repair.after, limits);
+      return read();
     } catch {
-      counters.storeErrors++;
-      return undefined;
+      this.#context.counters.storeErrors++;
+      this.#giveUp();
+      return 'failed';
     }
+  }
+
+  /** Reads a page's worth of the part's next ranges, and asks about them once all are read. */
+  #sum(part: Part): void {
+    const { deps, options } = this.#context;
+    const { slot, after, rangeRecords: recordsMax } = part;
+    const reading = this.#reading ?? splitSpan(deps.store, part, { records: recordsMax, step: options.keysPerMessage });
+    const ranges = this.#read(() => readSome(reading, options.keysPerMessage));
+    if (ranges === 'failed') return;
+    this.#reading = ranges === undefined ? reading : undefined;
+    if (ranges === undefined) return this.#pause();
+    this.#ranges = ranges;
+    const { peer, ringEpoch, group } = this.#plan;
+    const question = { ringEpoch, group, slot, after, recordsMax, ranges: packRanges(ranges) };
+    deps.out.send(peer, { kind: 'exchange-ranges', stream: this.#wait('ranges'), ...question });
+  }
+
+  #rangesAnswered({ status, differing }: ExchangeRangesReplyMessage): void {
+    if (status === 'refused') return this.#giveUp('refused');
+    const isValid = differing.every((index, i) => index < this.#ranges.length && index > (differing[i - 1] ?? -1));
+    if (!isValid) return this.#end('failed', 'protocol');
+    this.#descent?.summed(this.#ranges, differing);
+    this.#goOn();
+  }
+
+  #askKeys(after: Uint8Array, page: KeyPage): void {
+    const { deps, counters } = this.#context;
+    const { peer, ringEpoch, group, slot } = this.#plan;
+    this.#repair.asked(after, page);
+    counters.keysListed += page.keys.length;
+    deps.out.send(peer, { kind: 'exchange-keys', stream: this.#wait('keys'), ringEpoch, group, slot, after, ...page });
   }
 
   #answered(reply: ExchangeKeysReplyMessage): void {
-    if (reply.status === 'refused') {
-      this.#context.counters.slotsFailed++;
-      return this.#end('refused');
-    }
+    if (reply.status === 'refused') return this.#giveUp('refused');
     if (!this.#repair.answered(reply)) return this.#end('failed', 'protocol');
     this.#context.counters.recordsReceived += reply.items.length;
     this.#merge(reply.items);
@@ -148,16 +197,21 @@ export class SlotExchange implements Lane {
   }
 
   #pageDone(): void {
-    if (this.#repair.turnPage()) return this.#pause();
+    this.#descent?.listed(this.#repair.endPage());
+    this.#goOn();
+  }
+
+  #goOn(): void {
+    if (this.#descent?.part !== undefined) return this.#pause();
     const { failed, moved } = this.#repair;
     if (failed) this.#context.counters.slotsFailed++;
     if (!moved) this.#context.counters.slotsPhantom++;
     this.#end(failed ? 'failed' : 'agreed');
   }
 
-  #giveUp(): void {
+  #giveUp(end: SlotEnd = 'failed'): void {
     this.#context.counters.slotsFailed++;
-    this.#end('failed');
+    this.#end(end);
   }
 
   /** Pauses so that client requests can run. */
@@ -168,7 +222,7 @@ export class SlotExchange implements Lane {
     this.#context.alarm.set(this.#atMs);
   }
 
-  #wait(phase: 'keys' | 'merge' | 'push'): number {
+  #wait(phase: 'ranges' | 'keys' | 'merge' | 'push'): number {
     const { deps, options, alarm, now } = this.#context;
     this.#phase = phase;
     this.#stream = deps.nextStream();

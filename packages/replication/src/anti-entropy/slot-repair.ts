@@ -1,6 +1,6 @@
 /**
- * How far the asking side has come in one differing slot: the page that was asked, what the peer answered to it, and which of
- * the wanted records are still to be sent. Moves forward only.
+ * The asking side's current page of keys in one differing slot: what was asked, what the peer answered, and which of the
+ * wanted records are still to be sent.
  */
 import type { ExchangeKeysReplyMessage, ReplicaItem } from '../messages.ts';
 import type { ReplicaStore } from '../replica-store.ts';
@@ -8,9 +8,8 @@ import { compareAddresses, isOfSlot, type KeyPage, NO_BYTES } from './keys.ts';
 
 export class SlotRepair {
   readonly slot: number;
-  readonly group: number;
   /** The page asked begins after this address; empty: at the start of the slot. */
-  after: Uint8Array = NO_BYTES;
+  #after: Uint8Array = NO_BYTES;
   /** A record could not be read here: the slot is gone through, but not agreed on. */
   failed = false;
   /** True if any record was sent or received. */
@@ -20,12 +19,12 @@ export class SlotRepair {
   #wantedIndex = 0;
   #itemIndex = 0;
 
-  constructor(slot: number, group: number) {
+  constructor(slot: number) {
     this.slot = slot;
-    this.group = group;
   }
 
-  asked(page: KeyPage): void {
+  asked(after: Uint8Array, page: KeyPage): void {
+    this.#after = after;
     this.#page = page;
   }
 
@@ -71,16 +70,15 @@ export class SlotRepair {
     return { items, errors };
   }
 
-  /** Begins the next page; false when the slot is done. */
-  turnPage(): boolean {
+  /** Ends the page. Returns how far the keys were compared; empty: to the end of the slot. */
+  endPage(): Uint8Array {
     const { covered } = this.#reply;
-    this.after = covered.length > 0 ? covered : this.#page.until;
     this.#reply = { wanted: [], items: [], covered: NO_BYTES };
-    return this.after.length > 0;
+    return covered.length > 0 ? covered : this.#page.until;
   }
 
   #within(address: Uint8Array, end: Uint8Array): boolean {
-    return compareAddresses(address, this.after) > 0 && (end.length === 0 || compareAddresses(address, end) <= 0);
+    return compareAddresses(address, this.#after) > 0 && (end.length === 0 || compareAddresses(address, end) <= 0);
   }
 
   /** Both lists ascend, so one look forward suffices. */

@@ -273,6 +273,84 @@ describe('an exchange', () => {
   });
 });
 
+describe('an exchange of a large slot', () => {
+  const KEYS = 1000;
+  const keyOf = (i: number): string => `member ${10_000 + i}`;
+
+  /** With pages of 16 keys, the ranges have 128, 32, 8 and 2 records. */
+  function large(): Setup {
+    const given = setup({ runs: [[0, 0]], options: { keysPerMessage: 16 } });
+    for (const id of ['a', 'b']) for (let i = 0; i < KEYS; i++) given.owner(id).store.put(0, keyOf(i), 'x');
+    return given;
+  }
+
+  test.each([
+    ['a changed record', 'b', keyOf(700)],
+    ['a record that only the asker has', 'a', `${keyOf(127)}+`],
+    ['a record that only the answerer has, between two ranges', 'b', `${keyOf(127)}+`],
+    ['a record behind the last of the asker', 'b', 'z'],
+  ])('lists only the keys near %s (all were listed)', (_, side, key) => {
+    const given = large();
+    given.owner(side).store.put(0, key, 'y');
+    const expected = given.owner(side).store.show();
+    exchange(given);
+    for (const id of ['a', 'b']) expect(given.owner(id).store.show()).toBe(expected);
+    expect(given.owner('a').machine.counters.keysListed).toBeLessThanOrEqual(2);
+    expect(given.world.sent).toBeLessThan(24);
+    expect(given.owner('a').agreed).toHaveLength(1);
+  });
+
+  test('lists no keys for writes that were on their way, and reads one page at a time', () => {
+    const given = large();
+    const [a, b] = [given.owner('a').store, given.owner('b').store];
+    b.put(0, keyOf(700), 'y');
+    let [writes, limitMax] = [0, 0];
+    given.world.onDelivery = (_from, _to, message) => {
+      // Each write reaches both nodes between the asker's read and the answerer's.
+      if (message.kind !== 'exchange-ranges' || message.recordsMax < 128) return;
+      for (let i = 0; i < KEYS; i += 100) for (const store of [a, b]) store.put(0, keyOf(i + 1 + writes), 'w');
+      writes++;
+    };
+    for (const store of [a, b]) {
+      const list = store.list.bind(store);
+      store.list = (slot, range) => {
+        limitMax = Math.max(limitMax, range.limit);
+        return list(slot, range);
+      };
+    }
+    exchange(given);
+    expect([writes, a.show()]).toEqual([2, b.show()]);
+    expect(given.owner('a').machine.counters.keysListed).toBeLessThanOrEqual(2);
+    expect(limitMax).toBeLessThanOrEqual(32);
+  });
+
+  test('takes a range that the answerer cannot read for different', () => {
+    const given = large();
+    given.owner('a').store.put(0, keyOf(700), 'y');
+    given.owner('b').store.list = () => {
+      throw new Error('unreadable');
+    };
+    exchange(given);
+    expect(given.owner('a').machine.counters.slotsFailed).toBe(1);
+    expect(given.owner('a').agreed).toEqual([]);
+  });
+
+  test('refuses ranges that are too large, descending, or of another slot or ring', () => {
+    const given = large();
+    const range = (slot: number, key: string) => ({ shared: 0, rest: address(slot, key), sum: [0, 0, 0, 0] as const });
+    const question = { stream: 1, ringEpoch: 1, group: 3, slot: 0, after: Buffer.alloc(0), recordsMax: 2, ranges: [] };
+    const faults = [
+      { recordsMax: 1e6 },
+      { ranges: [range(0, 'b'), range(0, 'a')] },
+      { ranges: [range(1, 'a')] },
+      { ringEpoch: 2 },
+    ];
+    const { machine } = given.owner('b');
+    for (const fault of faults) machine.receive('a', { kind: 'exchange-ranges', ...question, ...fault }, 0);
+    expect(machine.counters).toMatchObject({ refused: faults.length, answered: 0 });
+  });
+});
+
 describe('an exchange with a store that fails', () => {
   const put = (given: Setup): void => {
     for (const slot of [1, 2, 3]) given.owner('a').store.put(slot, `k${slot}`, 'x');
@@ -523,7 +601,8 @@ describe('properties', () => {
         const chunks = Math.ceil(
           SLOTS / Math.min(options.slotsPerMessage, Math.max(1, Math.floor(options.messageBytes / 19))),
         );
-        expect(sent).toBeLessThanOrEqual(2 * chunks + 4 * 4 + 4 * given.owner('a').store.records.size);
+        // A record costs at most a page, a push and one question about ranges, each with its reply.
+        expect(sent).toBeLessThanOrEqual(2 * chunks + 4 * 4 + 6 * given.owner('a').store.records.size);
         exchange(given);
         expect(given.world.sent - sent).toBeLessThanOrEqual(2 * chunks);
         expect(given.owner('a').machine.counters.ends).toMatchObject({

@@ -19,11 +19,12 @@ function show(addresses: readonly Uint8Array[]): string {
 
 test('a page says up to where it speaks; the last one speaks of the rest of the slot', () => {
   const store = new MemoryReplicaStore().put(1, 'a', 'x').put(1, 'b', 'x').put(1, 'c', 'x');
-  const first = readPage(store, 1, NO_BYTES, { keys: 2, bytes: 1000 });
+  const slot = { slot: 1, after: NO_BYTES, until: NO_BYTES };
+  const first = readPage(store, slot, { keys: 2, bytes: 1000 });
   expect([show(first.keys.map((key) => key.address)), show([first.until])]).toEqual(['a b', 'b']);
-  const second = readPage(store, 1, first.until, { keys: 2, bytes: 1000 });
+  const second = readPage(store, { ...slot, after: first.until }, { keys: 2, bytes: 1000 });
   expect([show(second.keys.map((key) => key.address)), second.until.length]).toEqual(['c', 0]);
-  expect(readPage(store, 1, NO_BYTES, { keys: 100, bytes: 1 }).keys).toHaveLength(1);
+  expect(readPage(store, slot, { keys: 100, bytes: 1 }).keys).toHaveLength(1);
 });
 
 test('the walk tells what only one has, and what both have differently', () => {
