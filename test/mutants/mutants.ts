@@ -4,6 +4,7 @@
  */
 import { SEEDED_COLLECTION_MUTANTS } from './collection-mutants.ts';
 import type { Edit } from './edit.ts';
+import { RECOVERY_MUTANTS } from './recovery-mutants.ts';
 
 export interface Mutant {
   readonly name: string;
@@ -22,6 +23,7 @@ export interface Mutant {
 
 export const MUTANTS: readonly Mutant[] = [
   ...SEEDED_COLLECTION_MUTANTS,
+  ...RECOVERY_MUTANTS,
   {
     name: 'fsync-error-ignored',
     bug: 'B5: a sync that failed is taken for one that succeeded, and the write is acknowledged',

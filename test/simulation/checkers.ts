@@ -9,6 +9,7 @@ import { LsmError } from '@kvd/lsm';
 import type { Acknowledgements } from './acknowledgements.ts';
 import type { Cluster } from './cluster.ts';
 import { appendsAreKept } from './final/appends.ts';
+import { claimsAreUnique } from './final/claims.ts';
 import { collectionsAreWhole } from './final/collections.ts';
 import { countersAreSums, mixedCountersAreSums } from './final/counters.ts';
 import { nothingElseWasDropped, nothingEmptiedIsLeft, unequalTables, unswept } from './final/databases.ts';
@@ -56,6 +57,7 @@ export function checkFinal(
   ownersAreAnsweredRightly(history, acknowledgements);
   collectionsAreWhole(history, state, acknowledgements);
   appendsAreKept(state, faults);
+  claimsAreUnique(history, state, faults);
 }
 
 /** Leaves and numbers of keys are made anew after damage. Undefined once they are. */

@@ -80,6 +80,7 @@ export class Machine {
   hasJoined = true;
   /** It was a member, and is none any more: nobody starts it again. */
   hasLeft = false;
+  clusterState: 'new' | 'existing' = 'new';
 
   constructor(index: number, disk: SimulatedDisk, datacenter?: string) {
     this.index = index;
@@ -297,6 +298,7 @@ export class Cluster {
       host: machine.host,
       unsafeNoAuth: true,
       dataDirectory: '/data',
+      clusterState: machine.clusterState,
       ...this.#waysIn(machine),
       ...(machine.datacenter !== undefined && { datacenter: machine.datacenter }),
       antiEntropyIntervalMs,

@@ -94,6 +94,12 @@ export class Forgotten {
     return this.#over.has(formatDot(dot));
   }
 
+  /** The value was deleted or replaced so long ago that nodes may have no trace of it. */
+  wasEnded(address: string, dot: Dot): boolean {
+    const past = this.#past.records.get(address)?.context;
+    return past?.covers(dot) === true || this.#names.get(address)?.covers(dot) === true;
+  }
+
   /** It was over, and is forgotten. */
   pass(address: string, record: DottedRecord): void {
     this.#keep(address);

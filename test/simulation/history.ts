@@ -97,6 +97,8 @@ export class History {
   readonly collections: CollectionCall[] = [];
   /** What was acknowledged to keys that only grow. */
   readonly appended: { readonly key: string; readonly cell: string }[] = [];
+  /** Jobs and values that workers have won. */
+  readonly claims: { readonly key: string; readonly what: string; readonly atMs: number }[] = [];
   readonly #writes = new Map<string, WriteRecord[]>();
   #byValue = new Map<string, WriteRecord>();
   readonly #reads = new Map<string, ReadRecord[]>();

@@ -8,6 +8,7 @@
 import { execFileSync } from 'node:child_process';
 import { writeFileSync } from 'node:fs';
 import { parseArgs } from 'node:util';
+import { DRILLS } from './drills/index.ts';
 import { FAULT_KINDS } from './faults/index.ts';
 import { failureText, seedText, summaryText } from './report.ts';
 import { readSchedule, writeRegression } from './regression.ts';
@@ -38,6 +39,7 @@ const HELP = `npm run sim -- [flags]
   --operations N       client operations of a seed, about (drawn)
   --workloads A,B      kinds of work, by the names in workloads/index.ts (drawn)
   --faults A,B         kinds of faults, by their names (drawn)
+  --drills A,B         what an operator does at the end: restore, new-disks (drawn)
   --replace-disks      at the end of each seed an operator replaces disks, one after the other
   --forget-deletes     deletes are forgotten while the faults go on, as in some of the seeds
   --same-members       nobody joins or leaves
@@ -61,6 +63,7 @@ const world = {
           FAULT_KINDS.map(({ name }) => name),
         ),
       }),
+  ...(values.drills === undefined ? {} : { drills: names('drills', Object.keys(DRILLS)) }),
   ...(values['replace-disks'] ? { replacesDisks: true } : {}),
   ...(values['forget-deletes'] ? { forgetsDeletes: true } : {}),
   ...(values['same-members'] ? { changesRing: false } : {}),
@@ -183,7 +186,7 @@ function minutes(): number {
   process.exit(2);
 }
 
-function names(flag: 'workloads' | 'faults', known: readonly string[]): readonly string[] {
+function names(flag: 'workloads' | 'faults' | 'drills', known: readonly string[]): readonly string[] {
   const wanted = String(values[flag]).split(',').filter(Boolean);
   const unknown = wanted.filter((name) => !known.includes(name));
   if (unknown.length === 0) return wanted;
@@ -223,6 +226,7 @@ function readFlags() {
         operations: { type: 'string' },
         workloads: { type: 'string' },
         faults: { type: 'string' },
+        drills: { type: 'string' },
         'replace-disks': { type: 'boolean', default: false },
         'forget-deletes': { type: 'boolean', default: false },
         'same-members': { type: 'boolean', default: false },

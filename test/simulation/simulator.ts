@@ -6,6 +6,7 @@ import { Acknowledgements } from './acknowledgements.ts';
 import { checkFinal, unrest } from './checkers.ts';
 import { Clients } from './clients.ts';
 import { Cluster, type Machine, machinesOf } from './cluster.ts';
+import { DRILLS } from './drills/index.ts';
 import { installEngineTap } from './engine-tap.ts';
 import { FaultPlan } from './fault-plan.ts';
 import type { FaultCounters } from './faults/kind.ts';
@@ -164,6 +165,7 @@ class Simulation {
     checkFinal(this.#cluster, this.#history, this.#acknowledgements, this.#schedule.settings.faults);
     await this.#forgetDeletes();
     await this.#replaceDisks();
+    await this.#drill();
     await this.#restartAll();
     await this.#quiesce('after the restart of all');
     checkFinal(this.#cluster, this.#history, this.#acknowledgements, this.#schedule.settings.faults);
@@ -314,6 +316,24 @@ class Simulation {
     );
     await this.#quiesce('after the disks were replaced');
     checkFinal(this.#cluster, this.#history, this.#acknowledgements, this.#schedule.settings.faults);
+  }
+
+  async #drill(): Promise<void> {
+    const { drills = [], faults } = this.#schedule.settings;
+    for (const name of drills) {
+      this.#phase(`drill ${name}`);
+      await DRILLS[name]?.run({
+        cluster: this.#cluster,
+        clients: this.#clients,
+        network: this.#network,
+        acknowledgements: this.#acknowledgements,
+        random: this.#random,
+        // After a clock has jumped ahead, no tombstone is dropped for ten minutes.
+        until: (what, condition) => this.#until(what, condition, 2 * QUIESCE_LIMIT_MS),
+        quiesce: (when) => this.#quiesce(when),
+      });
+      checkFinal(this.#cluster, this.#history, this.#acknowledgements, faults);
+    }
   }
 
   /** The power goes everywhere at the same moment, or every process is killed; whatever was not synced may be gone. */

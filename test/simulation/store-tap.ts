@@ -276,7 +276,8 @@ export class StoreTap {
     const isLeftOut = before !== undefined && this.#wasRemoved(holdings, address, before, decodeRecord(bytes));
     const isForgotten = before !== undefined && this.#isForgotten(before, decodeRecord(bytes));
     if (isForgotten) this.#history.forgotten.pass(latin1(address), before);
-    if (isLeftOut || isForgotten) {
+    const isCleaned = held !== undefined && this.#dropsDeleted(address, decodeRecord(held), decodeRecord(bytes));
+    if (isLeftOut || isForgotten || isCleaned) {
       holdings.dropRecords((each) => each === latin1(address));
       this.#state(holdings, address, bytes, { order, hint: undefined });
       return;
@@ -297,6 +298,14 @@ export class StoreTap {
       const message = `n${holdings.node} gives up ${formatDot(dot)} for ${after.context}, and no write has seen it`;
       throw new InvariantViolation('I4 no acknowledged write lost', message, key);
     }
+  }
+
+  /** A restored node gives up values that the others have deleted, and keeps the newer values of the record. */
+  #dropsDeleted(address: Buffer, before: DottedRecord, after: DottedRecord): boolean {
+    const { forgotten } = this.#history;
+    const places = isPart(address) ? [address, keyAddressOf(address)] : [address];
+    const dropped = before.values.filter(({ dot }) => !after.context.covers(dot));
+    return dropped.length > 0 && dropped.every(({ dot }) => places.some((at) => forgotten.wasEnded(latin1(at), dot)));
   }
 
   /** Of a part: what it held and lacks now was deleted with its collection, as the record of the key says. */

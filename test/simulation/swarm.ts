@@ -3,6 +3,7 @@
  * each lack something reach states that one which has everything never does.
  */
 import type { NodeConfig } from '@kvd/node';
+import { DRILLS } from './drills/index.ts';
 import { FAULT_KINDS } from './faults/index.ts';
 import type { RandomStream } from './random.ts';
 
@@ -41,6 +42,8 @@ export interface Settings {
   readonly disksLostMax: number;
   /** At the end an operator replaces disks, see operator.ts. Absent from older schedules. */
   readonly replacesDisks?: boolean;
+  /** Names of DRILLS. Absent from older schedules. */
+  readonly drills?: readonly string[];
   /** Machines that may join, see faults/ring-changes.ts. Absent from older schedules. */
   readonly spares?: number;
   /** Absent: that of a node, longer than any run. */
@@ -57,9 +60,10 @@ export interface SettingsOverrides {
   readonly nodes?: number;
   /** Client operations, about. */
   readonly operations?: number;
-  /** Names of WORKLOADS and FAULT_KINDS: these alone, instead of those that are drawn. */
+  /** Names of WORKLOADS, FAULT_KINDS and DRILLS: these alone, instead of those that are drawn. */
   readonly workloads?: readonly string[];
   readonly faults?: readonly string[];
+  readonly drills?: readonly string[];
   readonly replacesDisks?: boolean;
   /** Deletes are forgotten in each seed, not in some. */
   readonly forgetsDeletes?: boolean;
@@ -133,7 +137,9 @@ export function drawSettings(random: RandomStream, overrides: SettingsOverrides 
   const drawn = random.chance(overrides.forgetsDeletes ? 1 : FORGETS) ? forgetful(settings, random) : settings;
   const placed = overrides.datacenters === undefined ? drawn : apart(drawn, overrides.datacenters, random);
   const later = LATER_WORKLOADS.filter(([, chance]) => random.chance(chance)).map(([name]) => name);
-  return overrides.workloads === undefined ? { ...placed, workloads: [...placed.workloads, ...later] } : placed;
+  const drills = Object.entries(DRILLS).flatMap(([name, { chance }]) => (random.chance(chance) ? name : []));
+  const workloads = overrides.workloads === undefined ? [...placed.workloads, ...later] : placed.workloads;
+  return { ...placed, workloads, drills: overrides.drills ?? drills };
 }
 
 /** Seeds in which a data centre may be added. */
@@ -217,6 +223,8 @@ const LATER_WORKLOADS: readonly (readonly [string, number])[] = [
   ['collections', 0.25],
   ['owned-collections', 0.25],
   ['mixed-collections', 0.25],
+  ['pops', 0.1],
+  ['swaps', 0.1],
 ];
 
 function drawWorkloads(random: RandomStream): readonly string[] {

@@ -111,7 +111,11 @@ export const DISK_FAULTS: readonly FaultKind[] = [
     name: 'old-image',
     weight: 2,
     costsDisk: true,
-    draw: (random) => ({ ...drawn(random, 100, 5000), ageMs: Math.round(random.between(500, 9000)) }),
+    // Where deletes are forgotten, the image may be older than that takes.
+    draw: (random, { lull }) => ({
+      ...drawn(random, 100, 5000),
+      ageMs: Math.round(random.between(500, Math.max(9000, lull?.[1] ?? 0))),
+    }),
     strike: (world, fault) => {
       const machine = machineAt(world, fault);
       if (machine.state === 'starting' || machine.starts === 0) return false;

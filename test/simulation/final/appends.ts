@@ -20,8 +20,12 @@ const HARMLESS: ReadonlySet<string> = new Set([
   'splitting',
 ]);
 
+export function areHarmless(faults: readonly string[]): boolean {
+  return faults.every((name) => HARMLESS.has(name));
+}
+
 export function appendsAreKept({ history, byKey }: FinalState, faults: readonly string[]): void {
-  if (!faults.every((name) => HARMLESS.has(name))) return;
+  if (!areHarmless(faults)) return;
   for (const { key, cell } of history.appended) {
     const record = byKey.get(key);
     const text = Buffer.from((record && winner(record)?.bytes) ?? '').toString('latin1');

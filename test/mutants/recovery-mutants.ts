@@ -1,0 +1,83 @@
+/** Bugs of restored and replaced disks, and of two coordinators that act at once. A seed of the simulator finds each. */
+import type { Mutant } from './mutants.ts';
+
+const RESTORE = '--forget-deletes --drills restore --operations 20 --faults slow-jobs'.split(' ');
+const PAUSES = '--faults pause,standstill,slow-host --operations 400 --drills='.split(' ');
+
+export const RECOVERY_MUTANTS: readonly Mutant[] = [
+  {
+    name: 'backup-read-repairs-deleted',
+    bug: 'B18: a restored node finishes the requests that it began before it knew that it is outdated',
+    edits: [
+      {
+        file: 'packages/node/src/background/stable-time.ts',
+        find: 'return stable > this.said && !this.#deps.isNew;',
+        replace: 'return stable < 0;',
+      },
+    ],
+    foundBy: ['I31'],
+    seed: 15,
+    flags: RESTORE,
+  },
+  {
+    name: 'backup-brings-counter-back',
+    bug: 'B18: a deleted value stays in a restored record into which a newer write was merged',
+    edits: [
+      {
+        file: 'packages/node/src/shard/local-replica-store.ts',
+        find: 'if (left === held) continue;',
+        replace: 'if (left !== undefined) continue;',
+      },
+    ],
+    foundBy: ['I31'],
+    seed: 3,
+    flags: RESTORE,
+  },
+  {
+    name: 'two-new-disks-say-absent',
+    bug: 'B32: empty nodes found a new cluster although they were told that it exists',
+    edits: [
+      {
+        file: 'packages/node/src/placement/cluster-state.ts',
+        find: 'if (!hasData) return;',
+        replace: '',
+      },
+    ],
+    foundBy: ['I36'],
+    seed: 3,
+    flags: '--nodes 3 --drills new-disks --operations 20 --faults slow-jobs'.split(' '),
+  },
+  {
+    name: 'popped-twice',
+    bug: 'LPOP: owners do not report that two coordinators have removed the same element',
+    edits: [
+      {
+        file: 'packages/node/src/shard/replica.ts',
+        find: 'writer !== undefined && isConflict(',
+        replace: 'writer !== undefined && !isPart(address) && isConflict(',
+      },
+    ],
+    foundBy: ['I35'],
+    seed: 5,
+    flags: ['--nodes', '3', '--workloads', 'pops', ...PAUSES],
+  },
+  {
+    name: 'watch-wins-twice',
+    bug: 'EXEC: owners report a conflict only to the write with the earlier timestamp',
+    edits: [
+      {
+        file: 'packages/node/src/shard/conflicts.ts',
+        find: '!value.delta && isUnseen(',
+        replace: 'incoming.values.every(({ hybridTime }) => hybridTime < value.hybridTime) && isUnseen(',
+      },
+      {
+        file: 'packages/node/src/shard/conflicts.ts',
+        find: 'return held.values.some((value) => isUnseen(value, seen, writer));',
+        replace: 'return false;',
+      },
+    ],
+    foundBy: ['I35'],
+    seed: 6,
+    flags: ['--nodes', '3', '--workloads', 'swaps', ...PAUSES],
+  },
+];

@@ -1,0 +1,23 @@
+/**
+ * I35: while all nodes can reach each other, however slow or paused, no job or value is claimed by two workers. That
+ * takes writes to a majority, in one data centre.
+ */
+import type { History } from '../history.ts';
+import { InvariantViolation } from '../invariant.ts';
+import { areHarmless } from './appends.ts';
+import type { FinalState } from './state.ts';
+
+export function claimsAreUnique({ claims }: History, state: FinalState, faults: readonly string[]): void {
+  const { n, w, datacenters } = state.cluster.settings;
+  if (!areHarmless(faults) || 2 * w <= n || datacenters !== undefined || state.generationOf(0) > 0) return;
+  const firstAtMs = new Map<string, number>();
+  for (const { key, what, atMs } of claims) {
+    const name = `${key} ${what}`;
+    const beforeMs = firstAtMs.get(name);
+    if (beforeMs === undefined) firstAtMs.set(name, atMs);
+    else {
+      const message = `${what} was claimed twice, at ${Math.round(beforeMs)} and ${Math.round(atMs)} ms`;
+      throw new InvariantViolation('I35 claims', message, key);
+    }
+  }
+}
