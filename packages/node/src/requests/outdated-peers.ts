@@ -30,6 +30,7 @@ export function withoutOutdatedData(reply: Message): Message {
     case 'consult-reply':
       return { ...reply, status: 'refused', reason: 'filling', record: undefined };
     case 'exchange-leaves-reply':
+    case 'exchange-ranges-reply':
       return { ...reply, status: 'refused', differing: [] };
     case 'exchange-keys-reply':
       return { ...reply, status: 'refused', wanted: [], items: [], covered: NOTHING };

@@ -133,3 +133,11 @@ test('every node is a shard of its own, without replicas, as CLUSTER NODES says'
   expect(run(`CLUSTER COUNT-FAILURE-REPORTS ${clusterIdOf('n2')}`)).toBe(0);
   expect(text('CLUSTER REPLICAS nobody')).toBe('ERR Unknown node nobody');
 });
+
+test('a change that fails without a majority names force as the way out', () => {
+  services.changeRing = (_, done) => done(new Error('2 of 3 members must agree'));
+  services.unreachable.add('n2');
+  expect(text('KVD.CLUSTER LEAVE n2')).not.toContain('force');
+  services.unreachable.add('n3');
+  expect(text('KVD.CLUSTER LEAVE n2')).toMatch(/must agree; .* kvctl cluster force/);
+});
