@@ -165,7 +165,7 @@ function damageProblem(id: string, slots: string): Problem {
 
 /** Empty nodes cannot tell a new cluster from an old one whose data is on the members that are away. */
 function foundingProblems(members: readonly MemberStatus[]): Problem[] {
-  const absent = members.filter(({ health, isLost }) => health === 'UNKNOWN' && !isLost).map(({ id }) => id);
+  const absent = members.filter(({ reachable, isLost }) => reachable === false && !isLost).map(({ id }) => id);
   if (absent.length === 0 || !members.some(({ filling }) => filling !== undefined)) return [];
   const problem = `no member that answers has data; this may be an old cluster whose data is on ${absent.join(', ')}`;
   const advice = `start ${absent.join(', ')}. Unless the cluster is new, start empty nodes with --cluster-state existing: without it they report old keys as absent`;

@@ -171,3 +171,11 @@ test('a node whose cores are all away is one problem, and a core that alone is a
   expect(ofCores('dead', 'suspect', 'dead')).toEqual(['a (all 3 cores) is dead']);
   expect(ofCores('alive', 'dead', 'alive')).toEqual(['a.2 is dead']);
 });
+
+test('empty members warn that the cluster may be an old one while another member has not answered', () => {
+  const empty = { ...well, health: 'FILLING', filling: { percent: 0, secondsLeft: undefined } };
+  const absent = { ...well, id: 'node-3', port: 7381, health: 'UNKNOWN', reachable: false };
+  const warning = 'no member that answers has data; this may be an old cluster whose data is on node-3';
+  expect(told({ members: [empty, absent], cluster: {}, hints: [] })).toContain(warning);
+  expect(told({ members: [empty, absent, { ...well, port: 7380 }], cluster: {}, hints: [] })).not.toContain(warning);
+});

@@ -1,0 +1,59 @@
+/** Two nodes coordinate writes of one key at the same time, although all nodes are connected. */
+import { hybridTimeOf, type WriteOperation } from '@kvd/replication';
+import { expect, it } from 'vitest';
+import { addressOf, DriverCluster, type DriverNode } from '../driver-cluster.ts';
+
+const SET = { type: 'put', value: Buffer.from('v'), supersedes: 'held', answer: 'presence' } as const;
+const DEL = { type: 'delete', supersedes: 'held', answer: 'presence' } as const;
+
+/** Runs the write at that node, whichever owner is first. */
+function runAt(node: DriverNode, operation: WriteOperation): string[] {
+  const statuses: string[] = [];
+  const consistency = node.entry.consistency({}) as never;
+  node.entry.write(Buffer.from('a'), operation, consistency, ({ status }) => statuses.push(status), {
+    at: node.local.self,
+  });
+  return statuses;
+}
+
+async function clusterWithKey(members: number): Promise<[DriverCluster, DriverNode, DriverNode]> {
+  const cluster = await DriverCluster.start(members);
+  cluster.agree();
+  const [first, second] = cluster.rowOf('a').map((id) => cluster.node(id)) as [DriverNode, DriverNode];
+  first.run('a', SET);
+  cluster.settle();
+  return [cluster, first, second];
+}
+
+it.each([3, 5])('of two DELs that found the key, one is uncertain (%i members)', async (members) => {
+  const [cluster, first, second] = await clusterWithKey(members);
+  const owners = cluster.rowOf('a').slice(0, 3);
+  const isFromFirst = ({ from, to, message }: (typeof cluster.said)[number]) =>
+    from === first.local.self && owners.includes(to) && message.kind === 'replicate';
+  // The first owner's write reaches only fallbacks for a second. It has the later timestamp, as after a pause.
+  cluster.said.length = 0;
+  cluster.isLate = (sent) => isFromFirst(sent) || sent.to === first.local.self;
+  const quick = runAt(second, DEL);
+  cluster.advance(900);
+  cluster.isLate = isFromFirst;
+  first.local.dots.hybrid.observe(hybridTimeOf(first.local.wallMs + 5000), first.local.wallMs);
+  const slow = runAt(first, DEL);
+  cluster.advance(1000);
+  expect([quick, slow]).toEqual([['ok'], []]);
+  cluster.isLate = () => false;
+  cluster.wire.push(...cluster.said.filter(isFromFirst));
+  cluster.settle();
+  expect(slow).toEqual(['indeterminate']);
+});
+
+it('a coordinator that was paused does not count fallbacks for a conditional write until it could reconnect', async () => {
+  const [cluster, first] = await clusterWithKey(5);
+  for (const owner of cluster.rowOf('a').slice(1, 3)) cluster.cutLink(first.local.self, owner);
+  first.driver.writes.stoodStill(cluster.time.monotonicMs());
+  const [conditional, plain] = [runAt(first, DEL), runAt(first, SET)];
+  cluster.advance(1100);
+  const later = runAt(first, DEL);
+  cluster.advance(1000);
+  expect([conditional, plain, later]).toEqual([['indeterminate'], ['ok'], ['ok']]);
+  expect(first.local.replica.read(addressOf('a'))).toBeDefined();
+});
