@@ -1,6 +1,7 @@
 /** Runs one command over many keys, a limited number at a time, and gives one answer. */
 import { errorOf, type RespValue } from '../resp/value.ts';
 import type { TurnBudget } from '../runtime/turn-budget.ts';
+import { withoutResend } from './several-writes.ts';
 
 /** Keys of one command that are on their way at once: enough to fill a group commit, too few to flood a node. */
 const AT_ONCE_MAX = 128;
@@ -16,6 +17,9 @@ export type Settled<Result> = (result: Result | undefined, failed?: RespValue) =
  *
  * Large values that are read together can exceed the node's memory for reads, and a client that tried again would fail
  * in the same way. So with `mayRepeat`, an item that gets TRYAGAIN is run once more, alone.
+ *
+ * Without `mayRepeat` the items are writes, and the result `true` means that one took effect. After that, or after an
+ * uncertain write, the failure has no prefix on which clients resend.
  */
 export function scatter<Result>(
   budget: TurnBudget,
@@ -31,13 +35,15 @@ export function scatter<Result>(
   let underWay = 0;
   let isStarting = false;
   let failure: RespValue | undefined;
+  let hasEffect = false;
   /** The items to repeat. The first one stays in the list while it runs. */
   const repeats: number[] = [];
   const start = (index: number, isRepeat = false): void =>
     each(index, (result, failed) => {
       results[index] = result;
+      hasEffect ||= !mayRepeat && (result === true || hasPrefix(failed, 'UNCERTAIN'));
       if (isRepeat) repeats.shift();
-      if (mayRepeat && !isRepeat && count > 1 && isTryAgain(failed)) repeats.push(index);
+      if (mayRepeat && !isRepeat && count > 1 && hasPrefix(failed, 'TRYAGAIN')) repeats.push(index);
       else failure ??= failed;
       underWay--;
       goOn();
@@ -62,7 +68,7 @@ export function scatter<Result>(
       start(next++);
     }
     isStarting = false;
-    if (underWay === 0) done(results, failure);
+    if (underWay === 0) done(results, hasEffect && failure !== undefined ? withoutResend(failure) : failure);
   };
   const goOnInTurn = (): void => {
     isStarting = false;
@@ -71,6 +77,6 @@ export function scatter<Result>(
   goOn();
 }
 
-function isTryAgain(failed: RespValue | undefined): boolean {
-  return failed !== undefined && errorOf(failed)?.startsWith('TRYAGAIN') === true;
+function hasPrefix(failed: RespValue | undefined, prefix: string): boolean {
+  return failed !== undefined && errorOf(failed)?.startsWith(prefix) === true;
 }

@@ -6,7 +6,7 @@
 import type { WriteOutcome } from '@kvd/replication';
 import { CLIENT_GONE, type PipelinedWrites } from '../requests/pipelined-writes.ts';
 import { type NodeServices, wrappedServices } from '../requests/services.ts';
-import { errorOf, failure, isArray, type RespValue } from '../resp/value.ts';
+import { errorOf, failure, type RespValue } from '../resp/value.ts';
 import type { Call } from './command-row.ts';
 
 const RESEND_PREFIX = /^(?:TRYAGAIN|CLUSTERDOWN|NOREPLICAS|LOADING) /;
@@ -17,9 +17,11 @@ const DELAY_MAX_MS = 500;
 /** Failures that do not pass by waiting. */
 const FINAL_REASONS: ReadonlySet<string> = new Set(['rejected', 'limit', 'engine', 'stopping']);
 
-/** The call for a command whose writes are independent of each other. */
-export function withSeveralWrites(call: Call): Call {
-  return guarded(call, call.services.write.bind(call.services));
+/** The reply of a command that may have had an effect, without a prefix on which clients resend. */
+export function withoutResend(reply: RespValue): RespValue {
+  const error = errorOf(reply) ?? '';
+  if (!RESEND_PREFIX.test(error)) return reply;
+  return failure(`${error.replace(RESEND_PREFIX, 'UNCERTAIN ')}; the command may be partly done`);
 }
 
 /**
@@ -50,37 +52,9 @@ export function withSteps(call: Call, key: Buffer): Call {
     };
     attempt(FIRST_DELAY_MS);
   };
-  const steps = guarded(call, write);
   const reply = (value: RespValue): void => {
-    steps.reply(value);
+    call.reply(hasBegun ? withoutResend(value) : value);
     release();
   };
-  return { ...steps, reply };
-}
-
-function guarded(call: Call, write: NodeServices['write']): Call {
-  const { services, session, protocol, args, overrides, requestToken, local } = call;
-  let hasEffect = false;
-  const watched = wrappedServices(services, {
-    read: services.read.bind(services),
-    write: (key, operation, consistency, done, options) => {
-      const settled = (outcome: WriteOutcome): void => {
-        hasEffect ||= outcome.status === 'ok' ? outcome.result.applied : outcome.status === 'indeterminate';
-        done(outcome);
-      };
-      write(key, operation, consistency, settled, options);
-    },
-  });
-  const reply = (value: RespValue): void => call.reply(hasEffect ? withoutResend(value) : value);
-  return { services: watched, session, protocol, args, overrides, requestToken, local, reply };
-}
-
-/** An error inside the reply of EXEC is about one command, which certainly did nothing. */
-function withoutResend(reply: RespValue): RespValue {
-  const replaced = (value: RespValue, prefix: string, suffix: string): RespValue => {
-    const error = errorOf(value) ?? '';
-    return RESEND_PREFIX.test(error) ? failure(`${error.replace(RESEND_PREFIX, prefix)}; ${suffix}`) : value;
-  };
-  if (isArray(reply)) return reply.map((each) => replaced(each, 'ERR ', 'this command was not run'));
-  return replaced(reply, 'UNCERTAIN ', 'the command may be partly done');
+  return { ...call, services: wrappedServices(services, { read: services.read.bind(services), write }), reply };
 }

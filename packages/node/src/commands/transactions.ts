@@ -10,7 +10,6 @@ import { resolve, run } from './dispatch.ts';
 import { keyProblem, withEach } from './records.ts';
 import { CROSS_SLOT, notAvailable, readFailed } from './reply-errors.ts';
 import { scatter } from './scatter.ts';
-import { withSeveralWrites } from './several-writes.ts';
 
 const NOTHING = Buffer.alloc(0);
 const CHANGED: RespValue = { kind: 'null-array' };
@@ -58,6 +57,7 @@ function watch(call: Call, keys: readonly WatchedKey[]): void {
       );
     },
     (_, failed) => call.reply(failed ?? OK),
+    { mayRepeat: true },
   );
 }
 
@@ -115,7 +115,7 @@ function exec(call: Call, queued: readonly Queued[], asked: readonly WatchedKey[
   const slot = slotOf(keys[0] as Buffer);
   if (keys.some((key) => slotOf(key) !== slot)) {
     if (call.services.config.transactions === 'per-slot' && watched.length === 0)
-      return execPerSlot(withSeveralWrites(call), queued, there);
+      return execPerSlot(call, queued, there);
     const other = watched.find(({ key }) => slotOf(key) !== slot);
     if (other !== undefined) return call.reply(watchedElsewhere(other.key));
     return call.reply(watched.length === 0 && !there.some(spansSlots) ? SEVERAL_SLOTS : CROSS_SLOT);

@@ -122,7 +122,7 @@ export class LocalEntry {
 
   #write(key: Uint8Array, operation: WriteOperation, done: (outcome: WriteOutcome) => void): void {
     const replaced = this.intercept(operation);
-    if (replaced !== undefined) return done(replaced);
+    if (replaced !== undefined) return void this.node.time.set(0, () => done(replaced));
     const requestId = { entry: 'n1', incarnation: 1, n: (this.#requests += 1024) };
     const told = this.node.coordinate(String(key), undefined, { operation, requestId, isPartial: false });
     this.#underWay.add(() => {

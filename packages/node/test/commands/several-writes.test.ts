@@ -39,10 +39,19 @@ test('a step that may have run is not retried', () => {
   expect(entry.say(`RPUSH k ${series(1500)}`)).toMatch(/^UNCERTAIN/);
 });
 
-test('a refused slot of a transaction does not make the client resend the other slots', () => {
-  fail(BUSY, 2);
-  expect(entry.pipeline('MULTI', 'RPUSH a x', 'RPUSH b x', 'EXEC').at(-1)).toEqual([
-    1,
-    expect.stringMatching(/^ERR kvd: busy/),
-  ]);
+test.each(['MSET a 1 b 2 c 3', 'DEL a b c', 'UNLINK a b c'])(
+  '%s is UNCERTAIN if only some keys are refused',
+  (command) => {
+    entry.say('MSET a 1 b 2 c 3');
+    fail(BUSY, 2, 2);
+    expect(entry.say(command)).toMatch(/^UNCERTAIN kvd: busy/);
+    fail(BUSY, 1);
+    expect(entry.say(command)).toMatch(/^TRYAGAIN kvd: busy/);
+  },
+);
+
+test('MSET is UNCERTAIN if one key is refused and a later one may be written', () => {
+  const outcomes: WriteOutcome[] = [BUSY, { status: 'indeterminate', reason: 'quorum', detail: 'why' }];
+  entry.intercept = () => outcomes.shift();
+  expect(entry.say('MSET a 1 b 2')).toMatch(/^UNCERTAIN/);
 });
