@@ -228,3 +228,39 @@ describe('a write that two coordinators have run', () => {
     for (const machine of scenario.cluster.machines) expect(await send(machine, 'HGETALL', 'uh')).toBe('g=1,n=5');
   });
 });
+
+describe('a collection without elements', () => {
+  test('a hash leaves KEYS and SCAN when its last field expires, and DBSIZE within a second', async () => {
+    const [node] = (await begin({ nodes: 3, n: 3, r: 2, w: 2, datacenters: 1 })) as [Machine];
+    for (const key of ['uh0', 'uh1']) await send(node, 'HSET', key, 'f', '1');
+    await send(node, 'HSET', 'uh1', 'lasting', '1');
+    for (const key of ['uh0', 'uh1']) await send(node, 'HPEXPIRE', key, '100', 'FIELDS', '1', 'f');
+    await scenario.wait(110);
+    expect([await send(node, 'KEYS', '*'), await send(node, 'SCAN', '0', 'MATCH', 'uh0')]).toEqual([
+      'uh1',
+      expect.stringMatching(/^\d+,$/),
+    ]);
+    await scenario.wait(1000);
+    expect(await send(node, 'DBSIZE')).toBe('1');
+  });
+
+  test('a set that two data centres have emptied leaves KEYS, and DBSIZE once that is stable', async () => {
+    const settings = { nodes: 2, n: 1, r: 1, w: 1, datacenters: 2, distanceMs: 40, deleteGraceMs: 5000 };
+    const [one, other] = (await begin(settings)) as [Machine, Machine];
+    await send(one, 'SADD', 'us0', 'a', 'b');
+    await send(one, 'HSET', 'uh0', 'f', '1');
+    await send(one, 'HPEXPIRE', 'uh0', '2000', 'FIELDS', '1', 'f');
+    await scenario.wait(1000);
+    scenario.cut([one], [other]);
+    await send(one, 'SREM', 'us0', 'a');
+    await send(other, 'SREM', 'us0', 'b');
+    // The field expires on one side only. That side must not delete the hash.
+    await send(other, 'HPERSIST', 'uh0', 'FIELDS', '1', 'f');
+    await scenario.wait(10_000);
+    await scenario.heal();
+    await scenario.wait(5000);
+    expect(await send(one, 'KEYS', '*')).toBe('uh0');
+    await scenario.wait(150_000);
+    expect([await send(one, 'DBSIZE'), await send(one, 'HGET', 'uh0', 'f')]).toEqual(['1', '1']);
+  });
+});

@@ -35,6 +35,7 @@ import type { NodeParts } from './requests/node-parts.ts';
 import { AWAITING_CLUSTER, ClusterState } from './placement/cluster-state.ts';
 import { Copies } from './placement/copies.ts';
 import { refuse, takeOver, unfinishedRefusal } from './shard/refused-directory.ts';
+import { EmptiedCollections } from './background/emptied-collections.ts';
 import { Expiry } from './background/tombstones-and-expiry.ts';
 import { ALL_SLOTS, CountWalk } from './shard/count-walk.ts';
 import { AgreedClock } from './peers/agreed-clock.ts';
@@ -368,6 +369,7 @@ export class KvdNode {
     parts.sweeper.wake();
     parts.leftSlots.wake();
     parts.expiry.start();
+    parts.emptiedCollections.start();
     this.#damageRepair?.start();
     const server = new RespServer(this.#services, this.#files.clients, this.#liveSettings);
     this.#server = server;
@@ -728,7 +730,8 @@ export class KvdNode {
     const index = new ExpiryIndex({ ...known, name: 'due/' });
     const over = new ExpiryIndex({ ...known, name: 'over/' });
     const gone = new ExpiryIndex({ ...known, name: 'gone/' });
-    const parts = new PartLedger({ engine, gone });
+    const emptied = new ExpiryIndex({ ...known, name: 'emptied/' });
+    const parts = new PartLedger({ engine, gone, emptied });
     const keeper = new RecordKeeper({ ...known, sums, expiry: index, over, parts, seed });
     // Use the ring's value, not this node's configuration: all owners must compute the same sums.
     const group = ring.replicas;
@@ -738,6 +741,12 @@ export class KvdNode {
       ...{ ...known, clock: runtime.clock, timers, index, over, gone, keeper },
       nowMs: () => clock.passedMs(),
       stable: () => stable.known,
+    });
+    const emptiedCollections = new EmptiedCollections({
+      ...{ ...known, timers, emptied, parts, placement },
+      services: () => this.services,
+      nowMs: () => clock.wallMs(),
+      stable: () => stable.now,
     });
     const sweeper = new GenerationSweeper({ ...known, timers, keeper, budget: this.#budget });
     keyspaces.onGeneration((database, generation) => {
@@ -829,7 +838,7 @@ export class KvdNode {
       old: () => stable.old,
     });
     const leftSlots = new LeftSlots({ ...known, placement, copies, keeper, dots, hints, replica, store, timers });
-    this.#jobs = [sweeper, counting, expiry, leftSlots, openReads];
+    this.#jobs = [sweeper, counting, expiry, emptiedCollections, leftSlots, openReads];
     placement.onPrepare((change, batch) => copies.prepare(change.near, batch));
     placement.onPrepare((change, batch) => dots.prepare(change.runs, self, batch));
     placement.onChange((change) => {
@@ -870,6 +879,7 @@ export class KvdNode {
       keeper,
       counting,
       expiry,
+      emptiedCollections,
       sweeper,
       incarnations,
       onAllHeard: () => {

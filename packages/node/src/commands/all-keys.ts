@@ -8,6 +8,7 @@ import { type Consistency, type KeyType, typeOfValue } from '@kvd/replication';
 import type { RespValue } from '../resp/value.ts';
 import type { ScanOutcome, ScannedKey, ScanPlace } from '../requests/scan-reader.ts';
 import type { Call } from './command-row.ts';
+import { type Glob, MATCH_STEPS_MAX } from './glob.ts';
 import { readWinner } from './records.ts';
 import { readFailed } from './reply-errors.ts';
 import { scatter } from './scatter.ts';
@@ -17,6 +18,8 @@ export const FIRST_PLACE: ScanPlace = Object.freeze({ slot: 0, after: Buffer.all
 export interface KeyPage {
   /** Every key that is there. */
   readonly keys: readonly ScannedKey[];
+  /** Those that match the pattern. */
+  readonly matching: readonly ScannedKey[];
   /** Records that were looked at, deleted ones too. */
   readonly visited: readonly ScannedKey[];
   readonly next: ScanPlace | undefined;
@@ -26,26 +29,53 @@ export interface PageWanted {
   readonly place: ScanPlace;
   readonly limit: number;
   readonly toSlot?: number;
+  readonly match?: Glob | undefined;
 }
 
 /** Reads one page, or gives the error for the client. */
 export function readPage(
   call: Call,
   consistency: Consistency,
-  wanted: PageWanted,
+  { match, ...wanted }: PageWanted,
   done: (page: KeyPage | undefined, failed?: RespValue) => void,
 ): void {
   call.services.scan({ ...wanted, consistency }, (outcome) => {
     if (outcome.status !== 'ok') return done(undefined, readFailed(outcome));
-    settleDiffering(call, consistency, outcome, done);
+    settleDiffering(call, consistency, outcome, (keys, failed) => {
+      if (keys === undefined) return done(undefined, failed);
+      filterInTurns(call, keys, match, (matching) =>
+        done({ keys, matching, visited: outcome.keys, next: outcome.next }),
+      );
+    });
   });
+}
+
+/** A page of long keys and a long pattern would block others for too long in one go. */
+function filterInTurns(
+  { services }: Call,
+  keys: readonly ScannedKey[],
+  match: Glob | undefined,
+  done: (matching: readonly ScannedKey[]) => void,
+): void {
+  if (match === undefined) return done(keys);
+  const matching: ScannedKey[] = [];
+  const goOn = (from: number): void => {
+    for (let at = from, steps = 0; at < keys.length; at++) {
+      if (steps >= MATCH_STEPS_MAX) return services.budget.later(() => goOn(at));
+      const scanned = keys[at] as ScannedKey;
+      steps += match.stepsFor(scanned.key);
+      if (match.matches(scanned.key)) matching.push(scanned);
+    }
+    done(matching);
+  };
+  goOn(0);
 }
 
 function settleDiffering(
   call: Call,
   consistency: Consistency,
-  { keys, next }: Extract<ScanOutcome, { readonly status: 'ok' }>,
-  done: (page: KeyPage | undefined, failed?: RespValue) => void,
+  { keys }: Extract<ScanOutcome, { readonly status: 'ok' }>,
+  done: (live: readonly ScannedKey[] | undefined, failed?: RespValue) => void,
 ): void {
   const differing = keys.filter(({ state }) => state === 'differs');
   scatter<KeyType>(
@@ -66,7 +96,7 @@ function settleDiffering(
         const type = key.state === 'live' ? key.type : shown.get(key);
         return type === undefined ? [] : [{ ...key, type }];
       });
-      done({ keys: live, visited: keys, next });
+      done(live);
     },
   );
 }

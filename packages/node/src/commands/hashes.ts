@@ -123,10 +123,7 @@ export function countToDraw(word: Buffer, withValues = false): number {
   return Number(count);
 }
 
-const hscan: Run = (transaction, args) => {
-  const { cursor, parts } = scanParts(hashOf(transaction, args), args);
-  return [cursor, parts.flatMap(({ name, value }) => [name, value.bytes])];
-};
+const hscan: Run = (transaction, args) => scanParts(hashOf(transaction, args), args, ({ value }) => value.bytes);
 
 const inPairs =
   (tells: Steps['tells']): (() => Steps) =>

@@ -2,10 +2,10 @@
 import { type Consistency, databaseOfAddress, generationOfAddress } from '@kvd/replication';
 import { failure, type RespValue } from '../resp/value.ts';
 import { readInt64 } from '../resp/decimal.ts';
-import type { ScannedKey, ScanPlace } from '../requests/scan-reader.ts';
+import type { ScanPlace } from '../requests/scan-reader.ts';
 import { FIRST_PLACE, type KeyPage, type PageWanted, walkPages } from './all-keys.ts';
 import type { Call, CommandRow } from './command-row.ts';
-import { globMatches, isPatternTooLong, PATTERN_TOO_LONG } from './glob.ts';
+import { Glob, isPatternTooLong, PATTERN_TOO_LONG } from './glob.ts';
 import { withDefaultConsistency } from './records.ts';
 import { NOT_AN_INTEGER, readFailed, SYNTAX_ERROR } from './reply-errors.ts';
 import { cursorOf, markOf, readCursor, type ScanCursor } from '../sessions/scan-cursor.ts';
@@ -23,7 +23,7 @@ const SLOTS = 16_384;
 const KEYS_PER_DRAW = 32;
 
 interface ScanOptions {
-  readonly match: string | undefined;
+  readonly match: Glob | undefined;
   readonly count: number;
   readonly type: string | undefined;
 }
@@ -47,21 +47,17 @@ function scanFrom(call: Call, consistency: Consistency, place: ScanPlace, option
   let left = options.count;
   let pages = 0;
   const more = (page: KeyPage): boolean => {
-    for (const scanned of page.keys) if (isWanted(scanned, options)) found.push(scanned.key);
+    for (const { key, type } of page.matching) if ((options.type ?? type) === type) found.push(key);
     left -= page.keys.length;
     return left > 0 && ++pages < PAGES_MAX;
   };
-  const wanted = { place, limit: Math.min(options.count, PAGE_MAX) };
+  const wanted = { place, limit: Math.min(options.count, PAGE_MAX), match: options.match };
   walkPages(call, consistency, wanted, more, (next, failed) => {
     if (failed !== undefined) return call.reply(failed);
     const cursor = cursorOf(next);
     if (next !== undefined) call.session.clients.scans.remember(cursor, next);
     call.reply([cursor, found]);
   });
-}
-
-function isWanted({ key, type: found }: ScannedKey, { match, type }: ScanOptions): boolean {
-  return (type === undefined || type === found) && (match === undefined || globMatches(match, key.toString('latin1')));
 }
 
 /** The position of the cursor's mark, or the start of its slot if the mark is not found. */
@@ -95,7 +91,7 @@ function isHere({ services }: Call, address: Uint8Array): boolean {
 
 /** As in Redis, the first invalid option is reported. */
 function readScanOptions(args: readonly Buffer[]): ScanOptions | { readonly refusal: RespValue } {
-  let match: string | undefined;
+  let match: Buffer | undefined;
   let type: string | undefined;
   let count = COUNT_DEFAULT;
   for (let i = 2; i < args.length; i += 2) {
@@ -103,7 +99,7 @@ function readScanOptions(args: readonly Buffer[]): ScanOptions | { readonly refu
     const value = args[i + 1];
     if (value === undefined) return { refusal: SYNTAX_ERROR };
     if (name === 'MATCH' && isPatternTooLong(value)) return { refusal: failure(PATTERN_TOO_LONG) };
-    if (name === 'MATCH') match = value.toString('latin1');
+    if (name === 'MATCH') match = value;
     else if (name === 'TYPE') type = value.toString('latin1').toLowerCase();
     else if (name !== 'COUNT') return { refusal: SYNTAX_ERROR };
     else {
@@ -113,23 +109,22 @@ function readScanOptions(args: readonly Buffer[]): ScanOptions | { readonly refu
       count = Number(number);
     }
   }
-  return { match: match === '*' ? undefined : match, type, count };
+  return { match: match && new Glob(match), type, count };
 }
 
 function keys(call: Call): void {
   const word = call.args[1] as Buffer;
   if (isPatternTooLong(word)) return call.reply(failure(PATTERN_TOO_LONG));
-  const pattern = word.toString('latin1');
   const most = call.session.clients.settings.keysMax;
   const found: Buffer[] = [];
   let seen = 0;
   const more = (page: KeyPage): boolean => {
     seen += page.keys.length;
-    for (const { key } of page.keys)
-      if (pattern === '*' || globMatches(pattern, key.toString('latin1'))) found.push(key);
+    for (const { key } of page.matching) found.push(key);
     return seen <= most;
   };
-  everyKey(call, { place: FIRST_PLACE, limit: PAGE_MAX }, more, () => call.reply(seen > most ? tooMany(most) : found));
+  const wanted = { place: FIRST_PLACE, limit: PAGE_MAX, match: new Glob(word) };
+  everyKey(call, wanted, more, () => call.reply(seen > most ? tooMany(most) : found));
 }
 
 function tooMany(most: number): RespValue {

@@ -83,10 +83,7 @@ const smove: Run = (transaction, args) => {
   return 1;
 };
 
-const sscan: Run = (transaction, args) => {
-  const { cursor, parts } = scanParts(setAt(transaction, args[1]), args);
-  return [cursor, parts.map(({ name }) => name)];
-};
+const sscan: Run = (transaction, args) => scanParts(setAt(transaction, args[1]), args);
 
 /** Members as text, one character per byte. */
 export type Members = readonly string[];

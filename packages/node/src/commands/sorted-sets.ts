@@ -444,10 +444,8 @@ const zrandmember: Run = (transaction, args) => {
     : tellDrawn(transaction, set, wanted, { shape: 'array', tell: ({ name }) => [name] });
 };
 
-const zscan: Run = (transaction, args) => {
-  const { cursor, parts } = scanParts(sortedSetAt(transaction, args[1]), args);
-  return [cursor, parts.flatMap(({ name, value }) => [name, textOfScore(scoreOf(value.bytes))])];
-};
+const zscan: Run = (transaction, args) =>
+  scanParts(sortedSetAt(transaction, args[1]), args, ({ value }) => textOfScore(scoreOf(value.bytes)));
 
 type Scores = Map<string, number>;
 

@@ -6,6 +6,7 @@ import type { KeyspaceRegistry } from '../keyspaces/registry.ts';
 import type { Applicants } from '../placement/applicants.ts';
 import type { ClusterState } from '../placement/cluster-state.ts';
 import type { Copies } from '../placement/copies.ts';
+import type { EmptiedCollections } from '../background/emptied-collections.ts';
 import type { Expiry } from '../background/tombstones-and-expiry.ts';
 import type { CountWalk } from '../shard/count-walk.ts';
 import type { AgreedClock } from '../peers/agreed-clock.ts';
@@ -65,6 +66,7 @@ export interface NodeParts {
   readonly keeper: RecordKeeper;
   readonly counting: CountWalk;
   readonly expiry: Expiry;
+  readonly emptiedCollections: EmptiedCollections;
   readonly sweeper: GenerationSweeper;
   readonly incarnations: KnownIncarnations;
   /** Every other member has said what it knows of this node; may be called again. */

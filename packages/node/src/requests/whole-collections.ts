@@ -24,6 +24,7 @@ import {
   slotOfAddress,
 } from '@kvd/replication';
 import type { Ring } from '@kvd/ring';
+import { SizedCache } from '../runtime/sized-cache.ts';
 
 /** Less than 5 ms of work on either side. */
 const KEYS_PER_PAGE = 500;
@@ -35,12 +36,15 @@ const PATIENCE_MS = 10_000;
 const WAIT_MS = 1000;
 /** After this time, a request stops waiting for silent nodes if enough others have been compared. */
 const SILENT_MS = 100;
-/** The most keys marked as behind. Beyond that, the earlier ones are left to anti-entropy. */
+/** The most keys marked as behind. Beyond that, a key's whole slot is marked. */
 const BEHIND_MAX = 10_000;
+/** How long a slot stays marked: several rounds of anti-entropy at the default interval. */
+const SLOT_BEHIND_MS = 600_000;
 /** While this many comparisons run, no new one starts unless a request waits for it. */
 const UNAWAITED_MAX = 16;
-/** The most keys known to be up to date. Beyond that, the earlier ones are compared again when a command reads them. */
-const KNOWN_MAX = 10_000;
+/** The memory for keys known to be up to date. An evicted key is compared again when a command reads it. */
+const KNOWN_BYTES_MAX = 8 * 1024 * 1024;
+const KNOWN_BYTES = 256;
 /** A suffix that sorts after all parts of a key, and before the next key. */
 const BEHIND = Buffer.from([0xff]);
 const NOTHING = Buffer.alloc(0);
@@ -120,9 +124,13 @@ export class WholeCollections {
   readonly #jobs = new Map<string, Job>();
   readonly #byStream = new Map<number, { readonly job: Job; readonly node: string }>();
   /** Keys of which this copy is up to date, and with which nodes it was compared. */
-  readonly #known = new Map<string, Pick<Job, 'compared' | 'by'>>();
+  readonly #known = new SizedCache<Pick<Job, 'compared' | 'by'> & { readonly isCaughtUp: boolean }>({
+    bytesMax: KNOWN_BYTES_MAX,
+  });
   /** Keys of which others were seen to know more. */
   readonly #behind = new Set<string>();
+  /** Until when each key of a slot counts as behind, unless it has been compared since it last changed. */
+  readonly #behindSlots = new Map<number, Millis>();
   #isStopped = false;
 
   constructor(dependencies: WholeCollectionsDependencies) {
@@ -202,12 +210,14 @@ export class WholeCollections {
   /** Others know more of the key than this node: its copy is compared before the next command looks at it. */
   foundBehind(address: Uint8Array): void {
     this.changed(address);
-    if (this.#behind.size >= BEHIND_MAX) this.#behind.clear();
-    this.#behind.add(nameOf(address));
+    if (this.#behind.size < BEHIND_MAX) this.#behind.add(nameOf(address));
+    else this.#behindSlots.set(slotOfAddress(address), this.#deps.now() + SLOT_BEHIND_MS);
   }
 
   isBehind(address: Uint8Array): boolean {
-    return this.#behind.size > 0 && this.#behind.has(nameOf(address));
+    if (this.#behind.size > 0 && this.#behind.has(nameOf(address))) return true;
+    const untilMs = this.#behindSlots.get(slotOfAddress(address));
+    return untilMs !== undefined && this.#deps.now() < untilMs && this.#known.get(nameOf(address))?.isCaughtUp !== true;
   }
 
   /**
@@ -350,9 +360,9 @@ export class WholeCollections {
     // Each callback is called once, whatever still arrives for this job.
     job.waiting = [];
     if (this.#hasLostData(job)) return this.#begin(job.address, waiting);
-    if (this.#known.size >= KNOWN_MAX) this.#known.clear();
-    this.#known.set(job.name, { compared: job.compared, by: job.by });
-    if (!job.isOutdated && this.#wereAllAsked(job.address, job.by)) this.#behind.delete(job.name);
+    const isCaughtUp = !job.isOutdated && this.#wereAllAsked(job.address, job.by);
+    this.#known.set(job.name, { compared: job.compared, by: job.by, isCaughtUp }, KNOWN_BYTES);
+    if (isCaughtUp) this.#behind.delete(job.name);
     for (const { done } of waiting) done(job.compared);
   }
 }

@@ -11,6 +11,7 @@
 import { Buffer } from 'node:buffer';
 import { murmur3 } from '@kvd/replication';
 import type { ScanPlace } from '../requests/scan-reader.ts';
+import { SizedCache } from '../runtime/sized-cache.ts';
 
 /** The number of possible marks in a slot. */
 const MARKS = 2 ** 39;
@@ -21,8 +22,8 @@ const OLD_SLOT_SHIFT = 50n;
 const CURSOR_DIGITS_MAX = 20;
 /** An address begins with its slot. A position that is not longer than this has no mark. */
 const SLOT_BYTES = 2;
-/** How many scan positions a node remembers, and so how many scans at once. */
-const REMEMBERED_MAX = 1024;
+/** The memory for scan positions: about 20,000 of them. */
+const REMEMBERED_BYTES_MAX = 4 * 1024 * 1024;
 
 /** Where a scan goes on; `mark` 0: at the start of the slot. */
 export interface ScanCursor {
@@ -57,20 +58,14 @@ export function markOf(address: Uint8Array): number {
 
 /** The places of the last cursors that this node has given. */
 export class ScanMemory {
-  readonly #places = new Map<string, Uint8Array>();
+  readonly #places = new SizedCache<string>({ bytesMax: REMEMBERED_BYTES_MAX });
 
-  remember(cursor: string, place: ScanPlace): void {
-    if (place.after.length === 0) return;
-    this.#places.delete(cursor);
-    this.#places.set(cursor, Buffer.from(place.after));
-    if (this.#places.size <= REMEMBERED_MAX) return;
-    for (const oldest of this.#places.keys()) {
-      this.#places.delete(oldest);
-      return;
-    }
+  remember(cursor: string, { after }: ScanPlace): void {
+    if (after.length > SLOT_BYTES) this.#places.set(cursor, Buffer.from(after).toString('latin1'), after.length);
   }
 
   find(cursor: string): Uint8Array | undefined {
-    return this.#places.get(cursor);
+    const address = this.#places.get(cursor);
+    return address === undefined ? undefined : Buffer.from(address, 'latin1');
   }
 }

@@ -14,6 +14,8 @@ import type { Collection, Part } from './transaction.ts';
 /** A collection with fewer parts than this is returned in one piece, unless they are large. */
 const LONG = 1024;
 const ITEMS_AT_ONCE = 64;
+/** Steps of work that a read does before it first lets others run. */
+const STEPS_AT_ONCE = 1024;
 const PIECE_BYTES = 256 * 1024;
 const SMALL_BYTES = 8 * PIECE_BYTES;
 
@@ -162,6 +164,23 @@ export function inSlices<Item>(collection: Collection, options: LongReadOptions<
   const values = told.map(([value]) => value as RespValue);
   if (shape === 'one') return values[0] as RespValue;
   return shape === 'set' ? setOf(values) : values;
+}
+
+/**
+ * The reply that `work` returns; it yields after each small step. If a lone read takes long, it goes on in later turns.
+ */
+export function inTurns(
+  collection: Collection,
+  work: Generator<undefined, RespValue>,
+): RespValue | LongRead<RespValue> {
+  for (let steps = 0; steps < STEPS_AT_ONCE || !collection.mayBeLong; steps++) {
+    const { done, value } = work.next();
+    if (done) return value;
+  }
+  function* items(): Generator<RespValue | undefined> {
+    yield yield* work;
+  }
+  return new LongRead({ shape: 'one', count: 1, items, tell: (reply) => [reply] });
 }
 
 /** All items, unless together they are more than a few pieces. */

@@ -32,19 +32,27 @@ import {
   winner,
   withoutFirstRuns,
 } from '@kvd/replication';
+import { SizedCache } from '../runtime/sized-cache.ts';
 import type { ExpiryIndex } from './expiry-index.ts';
 import { placeIn } from './member-ranks.ts';
-import { PartOrder } from './part-order.ts';
+import { BY_SCORE, OrderCache } from './order-cache.ts';
 import { PartSearch } from './part-search.ts';
 import { ALL_TYPES, countOfType, storedTypes } from './part-types.ts';
 
-const ORDERS_MAX = 64;
 /** How long an unused search is kept. Its command continues in every turn, or is soon sent again. */
 const SEARCH_MS = 10_000;
 /** The most matches that a search keeps: more than one command may change. */
 const FOUND_MAX = 65_536;
 /** The most keys that are cached; others are read again. */
 const KEYS_MAX = 8192;
+/** The memory for more summaries that would take a scan to rebuild: about 15,000 of them. */
+const COSTLY_BYTES_MAX = 16 * 1024 * 1024;
+const SUMMARY_BYTES = 1024;
+const NAME_BYTES = 48;
+/** Skipping more deleted records or index entries than this is costly. */
+const SKIPPED_MAX = 64;
+/** In a collection up to this size, SCAN looks for an element that has not expired. */
+const LOOKED_THROUGH_MAX = 1024;
 /**
  * Names of parts are kept only while there are at least this many records per name. Otherwise reading all records is
  * faster.
@@ -61,6 +69,7 @@ const ACTOR_LENGTH = 10;
 const HEAD_BYTES = 13;
 const MAY_EXPIRE = 1;
 const MAY_COUNT = 2;
+const IS_VOLATILE = 64;
 /** The mask of types is stored in the flags, shifted left by this many bits. */
 const TYPES_SHIFT = 1;
 /** The due time of entries in the `gone` index: they are due at once, whatever the clock says. */
@@ -83,6 +92,10 @@ export interface KnownParts {
   mayExpire: boolean;
   /** A part has been a counter. */
   mayCount: boolean;
+  /** The scores of a sorted set have changed more often than it has members: see order-cache.ts. */
+  isVolatile: boolean;
+  /** Entries deleted from the score index since the summary was loaded. Not stored. */
+  scoreChanges?: number;
   /** Writes that two coordinators may have run. Not stored. */
   reruns: Reruns;
   /** Parts written by first runs may still be stored and counted. Not stored. */
@@ -125,21 +138,21 @@ export interface PartLedgerDependencies {
   readonly engine: Engine;
   /** Keys with parts that are to be taken away. */
   readonly gone: ExpiryIndex;
+  /** Keys whose header may have outlived their last part (background/emptied-collections.ts). */
+  readonly emptied: ExpiryIndex;
 }
 
 /** How parts may be ordered: by their names, or the members of a sorted set by score and name. */
 export type OrderKind = 'names' | 'scores';
 
-/** Identifies an order of one key: the type code of the parts that it orders by name, or BY_SCORE. */
-export type OrderId = number;
-export const BY_SCORE: OrderId = 0;
-const ORDER_IDS: readonly OrderId[] = KEY_TYPES.map((_, code) => code);
-
 export class PartLedger {
+  readonly orders: OrderCache = new OrderCache();
+  /** Called when a key is added to the index `emptied`, before the batch is committed. */
+  onEmptied: () => void = () => {};
   readonly #deps: PartLedgerDependencies;
   readonly #known = new Map<string, KnownParts>();
-  /** The orders of large collections whose parts were requested by position. */
-  readonly #orders = new Map<string, PartOrder>();
+  /** Summaries that were evicted from `#known`, and hold something that took a scan to find. */
+  readonly #costly = new SizedCache<KnownParts>({ bytesMax: COSTLY_BYTES_MAX });
   /** Searches that continue in later turns, by the key of their list. */
   readonly #searches = new Map<string, readonly PartSearch[]>();
   /** Summaries to write once for a batch that changes many parts. If undefined, each change is written separately. */
@@ -167,6 +180,31 @@ export class PartLedger {
     return known.ofType.live;
   }
 
+  /** Whether the collection certainly has no part of this type that a reader sees now. Throws what the engine throws. */
+  isEmptied(keyAddress: Uint8Array, code: number, nowMs: number): boolean {
+    if (this.liveOf(keyAddress, code) === 0) return true;
+    const { mayExpire, stored, removed } = this.#of(keyAddress);
+    if (!mayExpire || stored > LOOKED_THROUGH_MAX) return false;
+    // Expiry may not have processed the last parts yet.
+    const prefix = storageKey(keyAddress, FAMILY.records, Buffer.from([code]));
+    using cursor = this.#deps.engine.cursor({ gte: prefix, lt: prefixEnd(prefix) });
+    while (cursor.next()) {
+      const shown = partShown(decodeTrustedRecord(cursor.valueView), removed);
+      if (shown !== undefined && winner(shown, nowMs) !== undefined) return false;
+    }
+    return true;
+  }
+
+  #mayBeEmptied(batch: WriteBatch, keyAddress: Uint8Array): void {
+    this.#deps.emptied.put(batch, { address: keyAddress, atMs: AT_ONCE, endsKey: false });
+    this.onEmptied();
+  }
+
+  /** Called when the set has turned out to be too large for its scores to be cached. */
+  resetVolatility(keyAddress: Uint8Array): void {
+    Object.assign(this.#of(keyAddress), { isVolatile: false, scoreChanges: 0 });
+  }
+
   /**
    * Whether the key's record must stay because removed parts are still stored. Without it, the next collection under
    * the key would show them.
@@ -182,11 +220,18 @@ export class PartLedger {
       known.isUsed = true;
       return known;
     }
-    const row = this.#deps.engine.getSync(storageKey(keyAddress, FAMILY.parts));
-    known = this.#withoutParts(keyAddress);
-    if (row !== undefined) known = { ...decodeParts(row), reruns: known.reruns };
+    known = this.#costly.get(name) ?? this.#load(keyAddress);
     this.#remember(name, known);
     return known;
+  }
+
+  #load(keyAddress: Uint8Array): KnownParts {
+    const row = this.#deps.engine.getSync(storageKey(keyAddress, FAMILY.parts));
+    const empty = this.#withoutParts(keyAddress);
+    if (row === undefined) return empty;
+    const { reruns } = empty;
+    const mayHaveFirstRuns = reruns.size > 0 && this.#deps.gone.has(keyAddress, AT_ONCE);
+    return { ...decodeParts(row), reruns, mayHaveFirstRuns };
   }
 
   #withoutParts(keyAddress: Uint8Array): KnownParts {
@@ -195,7 +240,8 @@ export class PartLedger {
     const removed = record === undefined ? VersionVector.EMPTY : removedIn(record);
     const reruns = rerunsIn(record?.values ?? []);
     const seen = VersionVector.EMPTY;
-    return { live: 0, types: 0, stored: 0, seen, removed, mayExpire: false, mayCount: false, reruns };
+    const flags = { types: 0, mayExpire: false, mayCount: false, isVolatile: false };
+    return { live: 0, stored: 0, seen, removed, reruns, ...flags };
   }
 
   /** Notes the first or last live part, found by skipping removed parts. The next reader starts there. */
@@ -241,26 +287,14 @@ export class PartLedger {
     for (const [oldest, each] of this.#known) {
       if (this.#known.size < KEYS_MAX) break;
       this.#known.delete(oldest);
-      // A summary is expensive to rebuild, so one that is in use is kept for another round.
+      // A summary that is in use is kept for another round.
       if (each.isUsed) this.#known.set(oldest, each);
+      else if (isCostly(each))
+        this.#costly.set(oldest, each, SUMMARY_BYTES + NAME_BYTES * (each.names?.sorted.length ?? 0));
       each.isUsed = false;
     }
+    this.#costly.delete(name);
     this.#known.set(name, known);
-  }
-
-  /** The order of the parts. The first caller has to count them. */
-  orderOf(keyAddress: Uint8Array, id: OrderId): PartOrder {
-    const name = `${id}${nameOf(keyAddress)}`;
-    const known = this.#orders.get(name);
-    if (known !== undefined) return known;
-    for (const [oldest, { isAwaited }] of this.#orders) {
-      if (this.#orders.size < ORDERS_MAX) break;
-      // Keep awaited orders: many that are counted at the same time would evict each other forever.
-      if (!isAwaited) this.#orders.delete(oldest);
-    }
-    const order = new PartOrder();
-    this.#orders.set(name, order);
-    return order;
   }
 
   /**
@@ -269,10 +303,7 @@ export class PartLedger {
    */
   endWait(keyAddress: Uint8Array): void {
     this.#searches.delete(nameOf(keyAddress));
-    for (const id of ORDER_IDS) {
-      const order = this.#orders.get(`${id}${nameOf(keyAddress)}`);
-      if (order !== undefined) order.isAwaited = false;
-    }
+    this.orders.endWait(keyAddress);
   }
 
   /** Continues the last search for the same value, or starts a new one. */
@@ -313,16 +344,6 @@ export class PartLedger {
     this.#keepSearches(key, searches, ({ count }) => count <= FOUND_MAX);
   }
 
-  #forgetOrders(keyAddress: Uint8Array): void {
-    if (this.#orders.size === 0) return;
-    const name = nameOf(keyAddress);
-    for (const id of ORDER_IDS) this.#orders.delete(`${id}${name}`);
-  }
-
-  #reorder(keyAddress: Uint8Array, id: OrderId, name: Buffer, by: 1 | -1): void {
-    if (this.#orders.size > 0) this.#orders.get(`${id}${nameOf(keyAddress)}`)?.changed(name, by);
-  }
-
   /** Called when the record changes of a key that is, was or becomes a collection. */
   keyChanged(batch: WriteBatch, keyAddress: Uint8Array, before: DottedRecord | undefined, after: DottedRecord): void {
     if (!isOfCollection(after) && (before === undefined || !isOfCollection(before))) return;
@@ -335,11 +356,13 @@ export class PartLedger {
     known.last = undefined;
     known.names = undefined;
     known.ofType = undefined;
-    this.#forgetOrders(keyAddress);
+    this.orders.forget(keyAddress);
     this.#searches.delete(nameOf(keyAddress));
     if (known.stored > 0) {
       known.live = removed.includes(known.seen) ? 0 : undefined;
       known.types = ALL_TYPES;
+      // A concurrent delete may have removed all parts, but not the header.
+      if (winner(after)?.collection === 'mark') this.#mayBeEmptied(batch, keyAddress);
       this.#deps.gone.put(batch, { address: keyAddress, atMs: AT_ONCE, endsKey: false });
       this.#save(batch, keyAddress, known);
     }
@@ -358,6 +381,7 @@ export class PartLedger {
   keyDropped(keyAddress: Uint8Array): void {
     const known = this.#known.get(nameOf(keyAddress));
     if (known?.stored === 0) this.#known.delete(nameOf(keyAddress));
+    this.#costly.delete(nameOf(keyAddress));
   }
 
   partChanged(batch: WriteBatch, address: Uint8Array, before: PartState, after: PartState): void {
@@ -371,8 +395,10 @@ export class PartLedger {
     if (isLive) known.types |= 1 << code;
     if (known.live !== undefined) known.live += Number(isLive) - Number(wasLive);
     if (known.ofType?.code === code) known.ofType.live += Number(isLive) - Number(wasLive);
+    const isCountOfType = known.live !== undefined && known.types === 1 << code;
+    if (wasLive && !isLive && (known.live === 0 || !isCountOfType)) this.#mayBeEmptied(batch, keyAddress);
     const name = address.subarray(keyAddress.length + 1);
-    if (isLive !== wasLive) this.#reorder(keyAddress, code, Buffer.from(name), isLive ? 1 : -1);
+    if (isLive !== wasLive) this.orders.changed(keyAddress, code, Buffer.from(name), isLive ? 1 : -1);
     if (this.#searches.size > 0 && code === LISTED)
       this.#tellSearches(keyAddress, address.subarray(keyAddress.length), shown, known.reruns);
     // The part may have existed before but been hidden, so the ends were found without it.
@@ -389,7 +415,7 @@ export class PartLedger {
       if (before.record === undefined && after.record === undefined) known.names = undefined;
       else setName(known, address.subarray(keyAddress.length), mayBeShown(after.record, known.removed));
     }
-    if (code === SCORED) this.#rank(batch, address, { held: before.record, old, shown });
+    if (code === SCORED) this.#rank(batch, address, known, { held: before.record, old, shown });
     this.#save(batch, keyAddress, known);
   }
 
@@ -400,6 +426,7 @@ export class PartLedger {
   #rank(
     batch: WriteBatch,
     address: Uint8Array,
+    known: KnownParts,
     { held, old, shown }: Record<'held' | 'old' | 'shown', DottedRecord | undefined>,
   ): void {
     const keyAddress = keyAddressOf(address);
@@ -413,12 +440,14 @@ export class PartLedger {
     if (before !== undefined && before.score !== present?.score) {
       const order = orderOfScore(before.score, member);
       batch.delete(scoreKey(keyAddress, order));
-      this.#reorder(keyAddress, BY_SCORE, order, -1);
+      this.orders.changed(keyAddress, BY_SCORE, order, -1);
+      known.scoreChanges = (known.scoreChanges ?? 0) + 1;
+      known.isVolatile ||= known.scoreChanges > Math.max(SKIPPED_MAX, known.live ?? 0);
     }
     if (present === undefined) return;
     const order = orderOfScore(present.score, member);
     batch.put(scoreKey(keyAddress, order), encodeDot(present.dot));
-    if (before?.score !== present.score) this.#reorder(keyAddress, BY_SCORE, order, 1);
+    if (before?.score !== present.score) this.orders.changed(keyAddress, BY_SCORE, order, 1);
   }
 
   #save(batch: WriteBatch, keyAddress: Uint8Array, known: KnownParts): void {
@@ -427,6 +456,7 @@ export class PartLedger {
       known.live = 0;
       known.mayExpire = false;
       known.mayCount = false;
+      known.isVolatile = false;
     }
     if (this.#gathered !== undefined) this.#gathered.set(nameOf(keyAddress), { keyAddress, known });
     else if (known.stored > 0) batch.put(storageKey(keyAddress, FAMILY.parts), encodeParts(known));
@@ -452,7 +482,7 @@ export class PartLedger {
     const known = this.#of(keyAddress);
     known.mayHaveFirstRuns = false;
     // Members may have had another place while a part of their score was yet to be taken away.
-    this.#forgetOrders(keyAddress);
+    this.orders.forget(keyAddress);
     if (live === undefined || known.live !== undefined) return;
     known.live = live;
     this.#save(batch, keyAddress, known);
@@ -460,27 +490,32 @@ export class PartLedger {
 
   /** Drops the cache after a batch that changed the slot was refused, or the whole slot was dropped. */
   forget(slot: number): void {
-    this.#orders.clear();
-    this.#searches.clear();
-    for (const name of this.#known.keys()) {
-      if (((name.charCodeAt(0) << 8) | name.charCodeAt(1)) === slot) this.#known.delete(name);
-    }
+    this.#forgetWhere((name) => ((name.charCodeAt(0) << 8) | name.charCodeAt(1)) === slot);
+  }
+
+  #forgetWhere(isStale: (name: string) => boolean): void {
+    this.orders.forgetWhere(isStale);
+    this.#costly.deleteWhere(isStale);
+    for (const byKey of [this.#known, this.#searches])
+      for (const name of byKey.keys()) if (isStale(name)) byKey.delete(name);
   }
 
   /** Deletes the entries of older generations, in the batch. */
   drop(database: number, olderThan: number, batch: WriteBatch): void {
-    this.#deps.gone.drop(database, olderThan, batch);
+    for (const index of [this.#deps.gone, this.#deps.emptied]) index.drop(database, olderThan, batch);
   }
 
   /** Called when the database has a new generation: the cached summaries are of keys that no longer exist. */
   raised(database: number): void {
-    this.#deps.gone.raised(database);
-    this.#orders.clear();
-    this.#searches.clear();
-    for (const name of this.#known.keys()) {
-      if (((name.charCodeAt(2) << 8) | name.charCodeAt(3)) === database) this.#known.delete(name);
-    }
+    for (const index of [this.#deps.gone, this.#deps.emptied]) index.raised(database);
+    this.#forgetWhere((name) => ((name.charCodeAt(2) << 8) | name.charCodeAt(3)) === database);
   }
+}
+
+/** Whether the summary holds something that is not stored, and that took a scan to find. */
+function isCostly({ stored, live = 0, first, last, names, ofType }: KnownParts): boolean {
+  const hasEnds = (first ?? last) !== undefined && stored - live > SKIPPED_MAX;
+  return hasEnds || names !== undefined || ofType !== undefined;
 }
 
 /** Whether the key with this record is, or was, a collection. */
@@ -599,12 +634,13 @@ export function dotOf(value: Uint8Array): Dot {
   return { actor: text.slice(0, ACTOR_LENGTH) as Actor, counter: Number(text.slice(ACTOR_LENGTH)) };
 }
 
-function encodeParts({ live, types, stored, mayExpire, mayCount, seen, removed }: KnownParts): Buffer {
+function encodeParts({ live, types, stored, mayExpire, mayCount, isVolatile, seen, removed }: KnownParts): Buffer {
   const vectors = [seen.encode(), removed.encode()] as const;
   const head = Buffer.allocUnsafe(HEAD_BYTES);
   head.writeUInt32BE(live === undefined ? 0 : live + 1, 0);
   head.writeUInt32BE(stored, 4);
-  head.writeUInt8((mayExpire ? MAY_EXPIRE : 0) | (mayCount ? MAY_COUNT : 0) | (types << TYPES_SHIFT), 8);
+  const flags = (mayExpire ? MAY_EXPIRE : 0) | (mayCount ? MAY_COUNT : 0) | (isVolatile ? IS_VOLATILE : 0);
+  head.writeUInt8(flags | (types << TYPES_SHIFT), 8);
   head.writeUInt32BE(vectors[0].length, 9);
   return Buffer.concat([head, ...vectors]);
 }
@@ -620,6 +656,7 @@ function decodeParts(bytes: Buffer): Omit<KnownParts, 'reruns'> {
     stored: bytes.readUInt32BE(4),
     mayExpire: (flags & MAY_EXPIRE) !== 0,
     mayCount: (flags & MAY_COUNT) !== 0,
+    isVolatile: (flags & IS_VOLATILE) !== 0,
     seen: VersionVector.decode(bytes.subarray(HEAD_BYTES, removedAt)),
     removed: VersionVector.decode(bytes.subarray(removedAt)),
   };

@@ -14,6 +14,8 @@ const BLOCK = 64;
 const BLOCK_MAX = 4 * BLOCK;
 /** The count of a block whose changes are not tracked. */
 const UNCOUNTED = Infinity;
+/** What a block takes in memory, beside its name. */
+const BLOCK_BYTES = 300;
 
 interface Block {
   /** The name with which it begins, inclusive. */
@@ -36,6 +38,22 @@ export class PartOrder {
     copy.#end = this.#end;
     copy.#isCounted = this.#isCounted;
     return copy;
+  }
+
+  /** An estimate of the memory that the index takes. */
+  get bytes(): number {
+    return this.#blocks.length * (BLOCK_BYTES + (this.#end?.length ?? 0));
+  }
+
+  /** Whether `find` can reach the position without passing uncounted parts. */
+  isCountedTo(place: number): boolean {
+    if (this.#isCounted) return true;
+    let counted = 0;
+    for (const { count } of this.#blocks) {
+      if (counted > place || count === UNCOUNTED) break;
+      counted += count;
+    }
+    return counted > place;
   }
 
   /** Between which names the next parts are to be counted; undefined: all are. */

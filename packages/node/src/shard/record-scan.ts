@@ -68,6 +68,8 @@ export interface RecordScanDependencies {
   readonly seed: number;
   /** A page ends when the turn is spent. */
   readonly budget?: Pick<TurnBudget, 'isSpent'>;
+  /** Whether a collection of this type has a header but no elements. Its key does not exist. */
+  readonly isEmptied?: (address: Buffer, type: number) => boolean;
 }
 
 interface PageInWork {
@@ -99,7 +101,7 @@ export function scanRecords(dependencies: RecordScanDependencies, range: ScanRan
  * undefined if the slots are done.
  */
 function scanSlots(
-  { engine, seed }: RecordScanDependencies,
+  { engine, seed, isEmptied }: RecordScanDependencies,
   range: ScanRange,
   { from, end, page }: { readonly from: Buffer; readonly end: number; readonly page: PageInWork },
   nowMs: number,
@@ -128,7 +130,9 @@ function scanSlots(
       if (range.after.length > 0 && isAtOrBefore(key, range.after)) continue;
       if (records.length === limit || page.bytes > PAGE_BYTES_MAX) return lastOf(records);
       const value = cursor.valueView;
-      records.push(scanned(seed, address, value, nowMs));
+      const record = scanned(seed, address, value, nowMs);
+      const isGone = record.type !== RECORD_TYPE_STRING && isEmptied?.(address, record.type) === true;
+      records.push(isGone ? { ...record, live: false } : record);
       page.bytes += key.length + value.length;
     }
     return undefined;

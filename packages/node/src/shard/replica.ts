@@ -332,7 +332,10 @@ export class Replica {
     }
     try {
       if (isSound && this.#own.ownsAll(fromSlot, toSlot)) {
-        const page = scanRecords({ engine: this.#engine, seed, budget: this.#deps.budget }, range, this.nowMs());
+        const { budget, parts, isUncounted } = this.#deps;
+        const isEmptied = (address: Buffer, type: number): boolean =>
+          !isUncounted(slotOfAddress(address)) && parts.isEmptied(address, type, this.nowMs());
+        const page = scanRecords({ engine: this.#engine, seed, budget, isEmptied }, range, this.nowMs());
         return { status: 'ok', reason: '', doubt: !this.#deps.copies.areWhole(fromSlot, toSlot), ...page };
       }
     } catch (error) {

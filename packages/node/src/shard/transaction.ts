@@ -64,8 +64,8 @@ import type { RespValue } from '../resp/value.ts';
 import type { HeldRecords } from './held-records.ts';
 import type { LongRead } from './long-read.ts';
 import { MemberRanks, placeIn } from './member-ranks.ts';
+import { BY_SCORE } from './order-cache.ts';
 import {
-  BY_SCORE,
   dotOf,
   hasMark,
   isOfCounter,
@@ -117,8 +117,8 @@ const ZERO = Buffer.alloc(1);
 export const GATHERED_MAX = 131_072;
 export const TOO_MANY_TO_GATHER = `ERR kvd: a command that sorts, or puts sets together, or reads inside MULTI, takes at most ${GATHERED_MAX} members, fields and elements; nothing was done`;
 /** Parts that the commands of a transaction may go through, all together: about a second's work. */
-const PASSED_IN_ALL = 1_048_576;
-const TOO_MANY_TO_PASS = `ERR kvd: the commands of a transaction can go through ${PASSED_IN_ALL} members, fields and elements at most, all together; nothing was done`;
+export const PASSED_IN_ALL = 1_048_576;
+export const TOO_MANY_TO_PASS = `ERR kvd: the commands of a transaction can go through ${PASSED_IN_ALL} members, fields and elements at most, all together; nothing was done`;
 /** Removing an existing part costs as much as creating this many. */
 export const REMOVED = 2;
 /** A collection with more parts than this is not gone through part by part to learn its size. */
@@ -1019,7 +1019,13 @@ export class Collection {
   }
 
   #startOf(kind: OrderKind, place: number): { readonly from?: Buffer | undefined; readonly pass: number } {
-    return (place < PASSED_MAX ? undefined : this.#order(kind)?.find(place)) ?? { pass: place };
+    return (place < PASSED_MAX ? undefined : this.#order(kind, place)?.find(place)) ?? { pass: place };
+  }
+
+  /** The name of a stored part shortly before the position, and that part's own position. Undefined: there is none. */
+  near(place: number): { readonly name: Buffer; readonly place: number } | undefined {
+    const found = this.#heldOrder('names', false, place)?.find(place);
+    return found && { name: found.from, place: place - found.pass };
   }
 
   /** Whether a part can be found by its place without passing all before it. */
@@ -1027,21 +1033,21 @@ export class Collection {
     return this.#order('names') !== undefined;
   }
 
-  /** The position index of a large collection, including this transaction's changes. */
-  #order(kind: OrderKind): PartOrder | undefined {
+  /** The position index of a large collection, including this transaction's changes. It is counted up to `place`. */
+  #order(kind: OrderKind, place = Infinity): PartOrder | undefined {
     if (this.size < PASSED_MAX) return undefined;
-    const order = this.#key.orders?.get(kind) ?? this.#orderNow(kind);
+    const order = this.#key.orders?.get(kind) ?? this.#orderNow(kind, place);
     if (order === undefined) return undefined;
     // The transaction may have added many in one place.
-    for (let next = order.uncounted; next !== undefined; next = order.uncounted)
+    for (let next = order.uncounted; next !== undefined && !order.isCountedTo(place); next = order.uncounted)
       order.count(firstNames(kind === 'names' ? this.parts(next) : this.scored(next)));
     return order;
   }
 
   /** If the transaction has changed parts, this returns a copy, which later changes update. */
-  #orderNow(kind: OrderKind): PartOrder | undefined {
+  #orderNow(kind: OrderKind, place: number): PartOrder | undefined {
     const changed = this.#touched.filter(({ record, before }) => record !== before);
-    const held = this.#heldOrder(kind, changed.length > 0);
+    const held = this.#heldOrder(kind, changed.length > 0, changed.length > 0 ? Infinity : place);
     if (held === undefined || changed.length === 0) return held;
     const order = held.copy();
     for (const part of changed) this.transaction.move(order, kind, part, part.before);
@@ -1051,13 +1057,13 @@ export class Collection {
   }
 
   /** The order of the stored parts. Undefined if they are not counted yet, or the transaction has deleted them. */
-  #heldOrder(kind: OrderKind, isChanged: boolean): PartOrder | undefined {
+  #heldOrder(kind: OrderKind, isChanged: boolean, place: number): PartOrder | undefined {
     const { transaction, keyAddress } = this;
     const { ledger } = transaction;
     if (isChanged && !transaction.removedOf(keyAddress).equals(ledger.of(keyAddress).removed)) return undefined;
-    const order = ledger.orderOf(keyAddress, kind === 'scores' ? BY_SCORE : this.#code);
+    const order = ledger.orders.positionsOf(keyAddress, kind === 'scores' ? BY_SCORE : this.#code);
     let counted = 0;
-    for (let next = order.uncounted; next !== undefined; next = order.uncounted) {
+    for (let next = order.uncounted; next !== undefined && !order.isCountedTo(place); next = order.uncounted) {
       if (counted >= COUNTED_AT_ONCE && transaction.mayRunAgain) {
         order.isAwaited = true;
         throw new StillCounting();
@@ -1068,6 +1074,7 @@ export class Collection {
       order.count(names);
       counted += names.length;
     }
+    if (counted > 0) order.isAwaited = false;
     return order;
   }
 
@@ -1182,16 +1189,36 @@ export class Collection {
         Buffer.compare(order, from) >= 0 && (until === undefined || Buffer.compare(order, until) < 0);
       return yield* orders.filter(isWithin).map(memberAt);
     }
-    const prefix = storageKey(this.keyAddress, FAMILY.scores);
-    const lt = until === undefined ? prefixEnd(prefix) : scoreKey(this.keyAddress, until);
     const reruns = this.transaction.rerunsOf(this.keyAddress);
-    using cursor = this.transaction.engine.cursor({ gte: scoreKey(this.keyAddress, from), lt, reverse });
-    while (cursor.next()) {
-      if (!removed.isEmpty && removed.covers(dotOf(cursor.valueView))) continue;
-      const found = memberAt(cursor.key.subarray(prefix.length));
+    const range = { from, until, reverse };
+    for (const order of this.#cachedScores(range, removed) ?? this.#indexedScores(range, removed)) {
+      const found = memberAt(order);
       if (reruns.size === 0 || this.has(found.member)) yield found;
     }
   }
+
+  /** The sort keys in the range, if the set's score order is worth keeping in memory. */
+  #cachedScores({ from = NOTHING, until, reverse }: PartRange, removed: VersionVector): Iterable<Buffer> | undefined {
+    const { ledger, isUncounted } = this.transaction;
+    const known = ledger.of(this.keyAddress);
+    if (!known.isVolatile || isUncounted || known.live === undefined || !known.removed.equals(removed))
+      return undefined;
+    const texts = ledger.orders.scoresWithin(this.keyAddress, { from, until }, () => this.#indexedScores({}, removed));
+    if (texts === undefined) ledger.resetVolatility(this.keyAddress);
+    return texts && bytesOfEach(reverse ? texts.reverse() : texts);
+  }
+
+  *#indexedScores({ from = NOTHING, until, reverse = false }: PartRange, removed: VersionVector): Generator<Buffer> {
+    const prefix = storageKey(this.keyAddress, FAMILY.scores);
+    const lt = until === undefined ? prefixEnd(prefix) : scoreKey(this.keyAddress, until);
+    using cursor = this.transaction.engine.cursor({ gte: scoreKey(this.keyAddress, from), lt, reverse });
+    while (cursor.next())
+      if (removed.isEmpty || !removed.covers(dotOf(cursor.valueView))) yield cursor.key.subarray(prefix.length);
+  }
+}
+
+function* bytesOfEach(texts: readonly string[]): Generator<Buffer> {
+  for (const text of texts) yield Buffer.from(text, 'latin1');
 }
 
 /** Pops names and seeks to each one's record under the prefix, until one exists. Returns false if none is left. */

@@ -62,7 +62,7 @@ test.for<readonly [string, readonly Words[], RegExp]>([
   ['many SETRANGE of a large string', multi(2000, (i) => ['SETRANGE', '{a}new', 1e6, i]), WORK],
   ['many BITCOUNT', multi(2000, () => ['BITCOUNT', '{a}w1']), WORK],
   ['many LCS', multi(200, () => ['LCS', '{a}short', '{a}short', 'LEN']), WORK],
-  ['many SSCAN with a long pattern', multi(50, () => ['SSCAN', '{a}s', 0, 'MATCH', `${'?'.repeat(1000)}b`]), WORK],
+  ['many SSCAN with a long pattern', multi(200, () => ['SSCAN', '{a}s', 0, 'MATCH', `${'?'.repeat(1000)}b`]), WORK],
 ])('%s: refused, and nothing is written', async ([, commands, refusal]) => {
   expect((await say(...commands)).slice(0, 300)).toMatch(refusal);
   expect(await say(['EXISTS', '{a}new'])).toBe(':0\r\n');

@@ -1,6 +1,6 @@
 /** Runs client commands against one LocalNode, without sockets, and counts the records that they read. */
 import type { Cursor } from '@kvd/lsm';
-import type { Consistency, WriteOperation, WriteOutcome } from '@kvd/replication';
+import { type Consistency, FAMILY, type WriteOperation, type WriteOutcome } from '@kvd/replication';
 import { whole } from '../../../../test/simulation/encoded-reply.ts';
 import { commandsAtCoordinator } from '../../src/commands/at-coordinator.ts';
 import { resolveFor } from '../../src/clients/queued-commands.ts';
@@ -12,6 +12,9 @@ import { Session } from '../../src/sessions/session.ts';
 import { OpenReads } from '../../src/shard/open-reads.ts';
 import { LocalNode, type LocalNodeOptions } from '../shard/local-node.ts';
 
+/** In a key of the engine, the family follows slot, database and generation. */
+const FAMILY_AT = 8;
+
 export type Reply = string | number | null | readonly Reply[];
 
 export class LocalEntry {
@@ -19,6 +22,8 @@ export class LocalEntry {
   readonly session: Session = new Session();
   /** Point reads and cursor steps of the engine. */
   reads = 0;
+  /** Deleted entries that cursors skip are not among them, so this counts the cursors over the score index. */
+  scoreIndexWalks = 0;
   /** Called before each request. An outcome that it returns replaces the request. */
   intercept: (operation: WriteOperation) => WriteOutcome | undefined = () => undefined;
   #requests = 0;
@@ -87,6 +92,7 @@ export class LocalEntry {
     };
     engine.cursor = (...args): Cursor => {
       const cursor = open(...args);
+      if (args[0]?.gte?.[FAMILY_AT] === FAMILY.scores) this.scoreIndexWalks++;
       const step = cursor.step.bind(cursor);
       cursor.step = () => {
         this.reads++;

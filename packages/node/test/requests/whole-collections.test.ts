@@ -143,11 +143,12 @@ it('what was compared is known of so many keys at most, and a question ends with
       () => {},
     );
   };
-  for (let i = 0; i < 10_001; i++) ensure(i);
-  ensure(10_000);
-  expect(world.comparisons).toBe(10_001);
-  ensure(0);
-  expect(world.comparisons).toBe(10_002);
+  for (let i = 0; i < 24_000; i++) ensure(i);
+  ensure(23_999);
+  expect(world.comparisons).toBe(24_000);
+  for (let i = 0; i < 1000; i++) ensure(i);
+  expect(world.comparisons).toBeGreaterThan(24_000);
+  expect(world.comparisons).toBeLessThan(24_500);
 
   const asking = start(['n1', 'n2']);
   asking.ensure(ADDRESS, { enough: 2, withinMs: 5000 }, () => {});
@@ -212,4 +213,13 @@ it('a request waits no longer than its time, and not beyond a stop: nothing else
   expect(told).toEqual(['short: 0']);
   whole.stop();
   expect(told).toEqual(['short: 0', 'long: 0']);
+});
+
+it('a key stays behind until it is compared, however many other keys are behind', () => {
+  const whole = start(['n1']);
+  const other = (i: number): Buffer => Buffer.concat([ADDRESS, Buffer.from(String(i))]);
+  for (let i = 0; i < 10_001; i++) whole.foundBehind(other(i));
+  expect([0, 10_000].map((i) => whole.isBehind(other(i)))).toEqual([true, true]);
+  for (const i of [0, 10_000]) whole.catchUp(other(i));
+  expect([0, 10_000].map((i) => whole.isBehind(other(i)))).toEqual([false, false]);
 });

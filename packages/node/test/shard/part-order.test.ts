@@ -65,17 +65,3 @@ test('what was found out about a collection in use is kept, however many others 
   }
   expect(ledger.of(list).first).toBe(first);
 });
-
-test('many collections that are counted at the same time are all counted (they dropped what was counted of each other)', () => {
-  const ledger = new PartLedger({} as PartLedgerDependencies);
-  const keys = NAMES.slice(0, 200);
-  const orders = keys.map((key) => {
-    const order = ledger.orderOf(key, 1);
-    order.isAwaited = true;
-    return order;
-  });
-  expect(keys.every((key, i) => ledger.orderOf(key, 1) === orders[i])).toBe(true);
-  for (const order of orders) order.count([]);
-  ledger.orderOf(NAMES[200] as Buffer, 1);
-  expect(ledger.orderOf(NAMES[0] as Buffer, 1)).not.toBe(orders[0]);
-});

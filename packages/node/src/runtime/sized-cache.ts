@@ -1,0 +1,110 @@
+/**
+ * A cache that is bounded by the bytes of its entries.
+ *
+ * It evicts the least recently used of a few sampled entries. With strict LRU, a working set that is slightly too large
+ * and used in a cycle would miss every time. With sampling, misses grow gradually with the excess. The samples follow a
+ * fixed sequence, so runs are reproducible.
+ */
+
+const SAMPLES = 2;
+/** What an entry takes beside its name and value. */
+const ENTRY_BYTES = 128;
+
+export interface SizedCacheOptions<Value> {
+  readonly bytesMax: number;
+  /**
+   * This many entries are kept whatever their size.
+   * @default 1
+   */
+  readonly entriesMin?: number;
+  /** Such an entry is never evicted. */
+  readonly isPinned?: (value: Value) => boolean;
+}
+
+interface Entry<Value> {
+  readonly name: string;
+  value: Value;
+  bytes: number;
+  usedAt: number;
+  /** Its position in `#list`. */
+  index: number;
+}
+
+export class SizedCache<Value> {
+  readonly #options: SizedCacheOptions<Value>;
+  readonly #entries = new Map<string, Entry<Value>>();
+  readonly #list: Entry<Value>[] = [];
+  #bytes = 0;
+  #uses = 0;
+  #sequence = 1;
+
+  constructor(options: SizedCacheOptions<Value>) {
+    this.#options = options;
+  }
+
+  get size(): number {
+    return this.#list.length;
+  }
+
+  get(name: string): Value | undefined {
+    const entry = this.#entries.get(name);
+    if (entry !== undefined) entry.usedAt = ++this.#uses;
+    return entry?.value;
+  }
+
+  /** Adds the entry, or updates it and its size. That may evict others. */
+  set(name: string, value: Value, valueBytes: number): void {
+    let entry = this.#entries.get(name);
+    if (entry === undefined) {
+      entry = { name, value, bytes: 0, usedAt: 0, index: this.#list.length };
+      this.#entries.set(name, entry);
+      this.#list.push(entry);
+    }
+    const bytes = ENTRY_BYTES + name.length + valueBytes;
+    this.#bytes += bytes - entry.bytes;
+    entry.value = value;
+    entry.bytes = bytes;
+    entry.usedAt = ++this.#uses;
+    this.#evictBeside(entry);
+  }
+
+  delete(name: string): void {
+    const entry = this.#entries.get(name);
+    if (entry === undefined) return;
+    this.#entries.delete(name);
+    this.#bytes -= entry.bytes;
+    const last = this.#list.pop() as Entry<Value>;
+    if (last === entry) return;
+    last.index = entry.index;
+    this.#list[entry.index] = last;
+  }
+
+  deleteWhere(isStale: (name: string) => boolean): void {
+    for (const name of this.#entries.keys()) if (isStale(name)) this.delete(name);
+  }
+
+  clear(): void {
+    this.#entries.clear();
+    this.#list.length = 0;
+    this.#bytes = 0;
+  }
+
+  #evictBeside(kept: Entry<Value>): void {
+    const { bytesMax, entriesMin = 1, isPinned } = this.#options;
+    // The number of tries is bounded, because all entries may be pinned.
+    for (let tries = 2 * this.size; tries > 0 && this.#bytes > bytesMax && this.size > entriesMin; tries--) {
+      let victim = this.#sample();
+      for (let i = 1; i < SAMPLES; i++) {
+        const other = this.#sample();
+        if (other.usedAt < victim.usedAt) victim = other;
+      }
+      if (victim !== kept && isPinned?.(victim.value) !== true) this.delete(victim.name);
+    }
+  }
+
+  /** Lehmer's generator, with the constants of Park and Miller. */
+  #sample(): Entry<Value> {
+    this.#sequence = (this.#sequence * 48_271) % 2_147_483_647;
+    return this.#list[this.#sequence % this.size] as Entry<Value>;
+  }
+}
