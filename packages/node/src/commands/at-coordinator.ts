@@ -26,15 +26,16 @@ import { slotOf } from '@kvd/ring';
 import type { LookedAt } from '../requests/node-parts.ts';
 import { type NodeServices, wrappedServices } from '../requests/services.ts';
 import { type RespProtocol, RespWriter } from '../resp/encoder.ts';
-import { collectPieces, failure, type RespValue, type RestOfReply } from '../resp/value.ts';
+import { collectPieces, failure, type RespValue, type RestOfReply, type ValueInPieces } from '../resp/value.ts';
 import { Session } from '../sessions/session.ts';
 import { LongRead } from '../shard/long-read.ts';
 import type { OpenRead, OpenReads } from '../shard/open-reads.ts';
 import { PIPELINED, type UnfinishedCommands } from '../shard/replica-contract.ts';
 import { bytesIn } from '../shard/request-budget.ts';
-import { Refused, type Run, TooMuch, type Transaction } from '../shard/transaction.ts';
+import { PASSED_IN_ALL, Refused, type Run, TOO_MANY_TO_PASS, TooMuch, type Transaction } from '../shard/transaction.ts';
 import { type Call, type CommandGroup, type CommandRow, isReadOnly, keysOf } from './command-row.ts';
 import { resolve, run } from './dispatch.ts';
+import { bytesOfReply, numberAt } from './encoded-replies.ts';
 import { isTooMuch, needsSteps, runInSteps, type RunStep, WORDS_AT_ONCE } from './in-steps.ts';
 import { hasCount, popInSteps } from './large-pops.ts';
 import { REMOVAL_STEP, removeInSteps, removeSome } from './large-removals.ts';
@@ -141,13 +142,37 @@ export function runThere(
     const rest = restOf(call, key, consistency, String(place));
     const reply = { kind: 'pieces', bytes: bytes as Uint8Array, rest } as const;
     if (what.takesPieces) done([reply]);
-    else collectPieces(reply, (whole) => (whole === undefined ? call.reply(REST_LOST) : done([whole])));
+    else collect(call, reply, (whole) => (whole === undefined ? call.reply(REST_LOST) : done([whole])));
   };
   withConsistency(call, key, (consistency) => {
     const done = (outcome: WriteOutcome): void => settled(outcome, consistency);
     if (isRead) call.services.write(key, operation, ofReads(consistency), done);
     else written(call, key, consistency, operation, done);
   });
+}
+
+/**
+ * Collects a long reply, unless it announces more items than a transaction may have. A few bytes of arguments can ask
+ * for a hundred million random members. It stops when the client has gone.
+ */
+function collect({ session }: Call, first: ValueInPieces, done: (whole: RespValue | undefined) => void): void {
+  const { rest } = first;
+  if (numberAt(bytesOfReply(first)).value > PASSED_IN_ALL) {
+    rest.drop();
+    return done(failure(TOO_MANY_TO_PASS));
+  }
+  const whileWanted: RestOfReply = {
+    get isOver() {
+      return rest.isOver;
+    },
+    next: (take) => {
+      if (session.writeOptions.pipeline?.isClientGone !== true) return rest.next(take);
+      rest.drop();
+      take(undefined);
+    },
+    drop: rest.drop,
+  };
+  collectPieces({ ...first, rest: whileWanted }, done);
 }
 
 export const REST_LOST = failure(

@@ -19,7 +19,8 @@ import {
 import { isFloat } from './hashes.ts';
 import { readInt64 } from '../resp/decimal.ts';
 import { keysWithStore } from './over-keys.ts';
-import { addMembers, sortedSetAt } from './sorted-sets.ts';
+import { sortedSetAt } from './scores.ts';
+import { addMembers } from './sorted-sets.ts';
 import { scoreOf } from '../shard/part-ledger.ts';
 import { NOT_AN_INTEGER, SYNTAX } from './refusals.ts';
 

@@ -6,6 +6,7 @@ import { commandTable, type FoundRow, nameOf } from './command-table.ts';
 import { type ArgumentDoc, commandDocs } from './docs.ts';
 import { globMatches, isPatternTooLong, PATTERN_TOO_LONG } from './glob.ts';
 import { helpRow } from './help.ts';
+import { keySpecReply, keySpecsOf, specIndexOf } from './key-specs.ts';
 import { SYNTAX_ERROR } from './reply-errors.ts';
 
 const GROUP_CATEGORIES: Readonly<Record<CommandRow['group'], string | undefined>> = {
@@ -53,34 +54,13 @@ function infoOf({ row, name }: FoundRow): RespValue {
     row.keyStep ?? 0,
     setOf(categoriesOf(row).map((category) => simple(`@${category}`))),
     setOf(tips),
-    setOf(keySpecifications(row, keyNotes)),
+    setOf(keySpecsOf(row).map((spec, i) => keySpecReply(spec, i === 0 ? keyNotes : undefined))),
     setOf((row.subcommands ?? []).map((sub) => infoOf(named(row, sub)))),
   ];
 }
 
 function named(parent: CommandRow, row: CommandRow): FoundRow {
   return { row, name: `${parent.name}|${row.name}`, refusal: undefined };
-}
-
-function keySpecifications(row: CommandRow, notes: string | undefined): readonly RespValue[] {
-  const { firstKey = 0, lastKey = 0, keyStep = 0 } = row;
-  if (firstKey === 0) return [];
-  const begin = mapOf([
-    ['type', 'index'],
-    ['spec', mapOf([['index', firstKey]])],
-  ]);
-  const range = mapOf([
-    ['lastkey', lastKey < 0 ? lastKey : lastKey - firstKey],
-    ['keystep', keyStep],
-    ['limit', 0],
-  ]);
-  const find = mapOf([
-    ['type', 'range'],
-    ['spec', range],
-  ]);
-  const entries: (readonly [string, RespValue])[] = notes === undefined ? [] : [['notes', notes]];
-  entries.push(['flags', setOf((row.keyFlags ?? []).map(simple))], ['begin_search', begin], ['find_keys', find]);
-  return [mapOf(entries)];
 }
 
 function docsOf({ row, name }: FoundRow): readonly [string, RespValue] {
@@ -96,24 +76,27 @@ function docsOf({ row, name }: FoundRow): readonly [string, RespValue] {
     entries.push(['doc_flags', setOf([simple('deprecated')])]);
     entries.push(['deprecated_since', docs.deprecated.since], ['replaced_by', docs.deprecated.replacedBy]);
   }
-  if (docs.arguments !== undefined) entries.push(['arguments', docs.arguments.map(argumentOf)]);
+  let keys = 0;
+  const nextSpec = (): number => specIndexOf(row, keys++);
+  if (docs.arguments !== undefined) entries.push(['arguments', docs.arguments.map((doc) => argumentOf(doc, nextSpec))]);
   if (row.subcommands !== undefined) {
     entries.push(['subcommands', mapOf(row.subcommands.map((sub) => docsOf(named(row, sub))))]);
   }
   return [name, mapOf(entries)];
 }
 
-function argumentOf(doc: ArgumentDoc): RespValue {
+/** `nextSpec` gives the key specification of the next key argument. */
+function argumentOf(doc: ArgumentDoc, nextSpec: () => number): RespValue {
   const entries: [string, RespValue][] = [
     ['name', doc.name],
     ['type', doc.type],
   ];
-  if (doc.type === 'key') entries.push(['key_spec_index', 0]);
+  if (doc.type === 'key') entries.push(['key_spec_index', nextSpec()]);
   if (doc.token !== undefined) entries.push(['token', doc.token]);
   if (doc.since !== undefined) entries.push(['since', doc.since]);
   const flags = [...(doc.optional ? ['optional'] : []), ...(doc.multiple ? ['multiple'] : [])];
   if (flags.length > 0) entries.push(['flags', setOf(flags.map(simple))]);
-  if (doc.arguments !== undefined) entries.push(['arguments', doc.arguments.map(argumentOf)]);
+  if (doc.arguments !== undefined) entries.push(['arguments', doc.arguments.map((each) => argumentOf(each, nextSpec))]);
   return mapOf(entries);
 }
 
@@ -205,8 +188,9 @@ function getKeysAndFlags(call: Call): void {
   const found = keysBehind(call);
   if (!isFound(found)) return call.reply(found);
   const { row, words } = found;
-  const flags = setOf((row.keyFlagsOf?.(words) ?? row.keyFlags ?? []).map(simple));
-  call.reply(found.keys.map((key) => [key, flags]));
+  const [specs, own] = [keySpecsOf(row), row.keyFlagsOf?.(words)];
+  const flagsOf = (i: number): readonly string[] => own ?? specs[specIndexOf(row, i)]?.flags ?? row.keyFlags ?? [];
+  call.reply(found.keys.map((key, i) => [key, setOf(flagsOf(i).map(simple))]));
 }
 
 function isFound(found: WithKeys | RespValue): found is WithKeys {

@@ -3,7 +3,7 @@
  * element, both get it.
  */
 import { Buffer } from 'node:buffer';
-import { readInt64 } from '../resp/decimal.ts';
+import { INT64_MAX, INT64_MIN, readInt64 } from '../resp/decimal.ts';
 import { OK, type RespValue } from '../resp/value.ts';
 import { inSlices } from '../shard/long-read.ts';
 import { PartSearch } from '../shard/part-search.ts';
@@ -42,6 +42,13 @@ export function integerOf(word: Buffer | undefined): number {
   const value = readInt64(word as Buffer);
   if (value === undefined) throw new Refused(NOT_AN_INTEGER);
   return Number(value);
+}
+
+/** An integer whose sign gives a direction, so it must have a negation. */
+function directedOf(word: Buffer | undefined): number {
+  if (readInt64(word as Buffer) === INT64_MIN)
+    throw new Refused(`ERR value is out of range, value must between ${-INT64_MAX} and ${INT64_MAX}`);
+  return integerOf(word);
 }
 
 function firstOf(parts: Iterable<Part>): Part | undefined {
@@ -215,7 +222,7 @@ const linsert: Run = (transaction, args) => {
 };
 
 const lrem: Run = (transaction, args) => {
-  const count = integerOf(args[2]);
+  const count = directedOf(args[2]);
   const list = listAt(transaction, args[1]);
   const wanted = { value: args[3] as Buffer, most: Math.abs(count) || Infinity, reverse: count < 0 };
   return withFound(list, wanted, (names) => names.filter((name) => list.remove(name)).length);
@@ -292,8 +299,7 @@ const lpos: Run = (transaction, args) => {
   for (let i = 3; i < args.length; i += 2) {
     const option = optionName(args[i] as Buffer);
     if (args[i + 1] === undefined || !['RANK', 'COUNT', 'MAXLEN'].includes(option)) throw new Refused(SYNTAX);
-    const isNumber = option === 'RANK' || readInt64(args[i + 1] as Buffer) !== undefined;
-    const value = isNumber ? integerOf(args[i + 1]) : -1;
+    const value = option === 'RANK' ? directedOf(args[i + 1]) : Number(readInt64(args[i + 1] as Buffer) ?? -1);
     if (option === 'RANK') {
       if (value === 0) throw new Refused(ZERO_RANK);
       rank = value;

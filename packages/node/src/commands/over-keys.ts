@@ -2,14 +2,15 @@
  * Commands that read several collections and combine them. Each is read at its own coordinator, so the keys may be in
  * different slots. In a transaction all keys are in one slot and are read there.
  */
-import { Buffer } from 'node:buffer';
+import type { Buffer } from 'node:buffer';
 import { REPLY_BYTES_MAX } from '../resp/limits.ts';
-import { collectPieces, isFailure, isInPieces, type RespValue, TOO_LARGE_TO_COLLECT } from '../resp/value.ts';
+import { collectPieces, errorOf, isFailure, isInPieces, type RespValue, TOO_LARGE_TO_COLLECT } from '../resp/value.ts';
 import { LongRead } from '../shard/long-read.ts';
 import { GATHERED_MAX, Refused, type Run, TOO_MANY_TO_GATHER } from '../shard/transaction.ts';
 import { REST_LOST, runThere } from './at-coordinator.ts';
 import type { Call, CommandRow } from './command-row.ts';
 import { resolve } from './dispatch.ts';
+import { bulkStrings, bytesOfReply, numberAt } from './encoded-replies.ts';
 import { optionName } from './expiry-options.ts';
 import { readInt64 } from '../resp/decimal.ts';
 import { scatter } from './scatter.ts';
@@ -48,18 +49,13 @@ export function checkNumber(args: readonly Buffer[], at: number, tooMany = SYNTA
   if (count > args.length - at - 1) throw new Refused(tooMany);
 }
 
-/** `read`: the command that reads one key, and answers with bulk strings. `tell` may throw Refused. */
+/** `read`: the command that reads one key, and answers with bulk strings. `tell` combines the answers. */
 export function overKeys(
   read: (key: Buffer) => readonly Buffer[],
   keys: (args: readonly Buffer[]) => readonly Buffer[],
   tell: (found: readonly (readonly Buffer[])[], args: readonly Buffer[]) => RespValue,
 ): Pick<CommandRow, 'handler' | 'run'> {
-  const check = (args: readonly Buffer[]): void => {
-    if (keys(args).length === 0) checkNumber(args, 1, "ERR Number of keys can't be greater than number of args");
-    tell([], args);
-  };
   const run: Run = (transaction, args) => {
-    check(args);
     const found = keys(args).map((key) => {
       const words = read(key);
       const { run: command } = resolve(words).row as Required<Pick<CommandRow, 'run'>>;
@@ -72,12 +68,6 @@ export function overKeys(
     run,
     handler: (call) => {
       const { args } = call;
-      try {
-        check(args);
-      } catch (error) {
-        if (!(error instanceof Refused)) throw error;
-        return call.reply({ kind: 'error', text: error.message });
-      }
       const all = keys(args);
       const room = { items: GATHERED_MAX, bytes: REPLY_BYTES_MAX };
       scatter<readonly Buffer[]>(
@@ -113,11 +103,9 @@ function readThere(
   } as const;
   runThere(asked, what, (replies) => {
     const value = replies?.[0] as RespValue;
-    if (isFailure(value)) return reply(value);
-    const { bytes } = value as { readonly bytes: Uint8Array };
-    if (bytes[0] === MINUS) return reply(value);
-    const source = bufferOf(bytes);
-    room.items -= Number(source.toString('latin1', 1, source.indexOf(LF) - 1));
+    if (errorOf(value) !== undefined) return reply(value);
+    const source = bytesOfReply(value);
+    room.items -= numberAt(source).value;
     if (room.items < 0) {
       if (isInPieces(value)) value.rest.drop();
       return reply({ kind: 'error', text: TOO_MANY_TO_GATHER });
@@ -128,27 +116,8 @@ function readThere(
     }
     const collected = (whole: RespValue | undefined): void => {
       if (whole === undefined || isFailure(whole)) return reply(whole ?? REST_LOST);
-      done(bulkStrings(bufferOf((whole as typeof value).bytes)));
+      done(bulkStrings(bytesOfReply(whole)));
     };
     collectPieces(value, collected, room);
   });
-}
-
-function bufferOf(bytes: Uint8Array): Buffer {
-  return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
-}
-
-const MINUS = 0x2d;
-const LF = 0x0a;
-
-/** Parses a RESP2 array that contains only bulk strings. */
-function bulkStrings(source: Buffer): readonly Buffer[] {
-  const items: Buffer[] = [];
-  for (let at = source.indexOf(LF) + 1; at < source.length; ) {
-    const from = source.indexOf(LF, at) + 1;
-    const end = from + Number(source.toString('latin1', at + 1, from - 2));
-    items.push(source.subarray(from, end));
-    at = end + 2;
-  }
-  return items;
 }

@@ -1,16 +1,18 @@
 /** Sets: SADD and its family. An add wins over a remove that has not seen it. */
 import { Buffer } from 'node:buffer';
 import { INT64_MAX, readInt64 } from '../resp/decimal.ts';
-import { type RespValue, setOf } from '../resp/value.ts';
+import { failure, setOf } from '../resp/value.ts';
 import { inSlices } from '../shard/long-read.ts';
-import { type Collection, Refused, type Run, type Transaction } from '../shard/transaction.ts';
+import { type Collection, type Part, Refused, type Run, type Transaction } from '../shard/transaction.ts';
 import { atCoordinator } from './at-coordinator.ts';
 import type { CommandRow } from './command-row.ts';
-import { optionName } from './expiry-options.ts';
 import { oneByOne } from './hashes.ts';
 import { drawnFrom, tellDrawn } from './random-members.ts';
-import { numberedKeys, overKeys } from './over-keys.ts';
+import { checkNumber, numberedKeys, overKeys } from './over-keys.ts';
 import { scanParts } from './part-scan.ts';
+import { firstsOf } from './records.ts';
+import { bySize, countUpTo, difference, intersection, limitAt } from './set-algebra.ts';
+import { type Filter, filterAcrossSlots } from './sets-across-slots.ts';
 import { NOT_AN_INTEGER, NOT_POSITIVE, SYNTAX } from './refusals.ts';
 
 const NOTHING = Buffer.alloc(0);
@@ -85,66 +87,71 @@ const smove: Run = (transaction, args) => {
 
 const sscan: Run = (transaction, args) => scanParts(setAt(transaction, args[1]), args);
 
-/** Members as text, one character per byte. */
-export type Members = readonly string[];
-export type Combine = (sets: readonly Members[]) => Members;
-
-const union: Combine = (sets) => [...new Set(sets.flat())];
-
-const intersection: Combine = ([first = [], ...others]) => {
-  const known = others.map((members) => new Set(members));
-  return first.filter((member) => known.every((members) => members.has(member)));
-};
-
-const difference: Combine = ([first = [], ...others]) => {
-  const known = new Set(others.flat());
-  return first.filter((member) => !known.has(member));
-};
-
-function textOf(members: readonly Buffer[]): Members {
-  return members.map((member) => member.toString('latin1'));
+function union(sets: readonly (readonly Buffer[])[]): readonly Buffer[] {
+  return sets.flat().filter(firstsOf());
 }
 
-function bytesOf(members: Members): readonly Buffer[] {
-  return members.map((member) => Buffer.from(member, 'latin1'));
+/** The resulting members of sets in one slot. */
+type Combine = (transaction: Transaction, keys: readonly Buffer[]) => Iterable<Buffer>;
+
+const unionOf: Combine = (transaction, keys) => union(keys.map((key) => membersAt(transaction, key)));
+
+function* intersectionOf(transaction: Transaction, keys: readonly Buffer[]): Generator<Buffer> {
+  for (const [member] of intersection(keys.map((key) => setAt(transaction, key)).sort(bySize)))
+    yield (member as Part).name;
+}
+
+function* differenceOf(transaction: Transaction, keys: readonly Buffer[]): Generator<Buffer> {
+  for (const { name } of difference(keys.map((key) => setAt(transaction, key)))) yield name;
 }
 
 function stored(combine: Combine): Run {
   return (transaction, args) => {
-    const members = combine(args.slice(2).map((key) => textOf(membersAt(transaction, key))));
-    transaction.mayChange(members.length);
+    const members: Buffer[] = [];
+    for (const member of combine(transaction, args.slice(2))) {
+      transaction.budget.borrow(member.length);
+      transaction.mayChange(members.push(member));
+    }
     transaction.delete(args[1] as Buffer);
     const target = setAt(transaction, args[1]);
-    for (const member of bytesOf(members)) target.put(member, NOTHING);
+    for (const member of members) target.put(member, NOTHING);
     return members.length;
   };
 }
 
+/** SINTER and SDIFF. `run` serves transactions, whose keys are in one slot. */
+function filtered(combine: Combine, filter: Filter): Pick<CommandRow, 'handler' | 'run'> {
+  return {
+    run: (transaction, args) => setOf(transaction.gather(combine(transaction, args.slice(1)))),
+    handler: (call) => filterAcrossSlots(call, call.args.slice(1), filter),
+  };
+}
+
+/** SINTERCARD numkeys key … [LIMIT limit]. Throws Refused. */
+function readCardinality(args: readonly Buffer[]): { readonly keys: readonly Buffer[]; readonly limit: number } {
+  checkNumber(args, 1, "ERR Number of keys can't be greater than number of args");
+  const keys = numberedKeys(args, 1);
+  return { keys, limit: limitAt(args, 2 + keys.length) };
+}
+
+const SINTERCARD: Pick<CommandRow, 'handler' | 'run'> = {
+  run: (transaction, args) => {
+    const { keys, limit } = readCardinality(args);
+    return countUpTo(intersectionOf(transaction, keys), limit);
+  },
+  handler: (call) => {
+    let wanted: ReturnType<typeof readCardinality>;
+    try {
+      wanted = readCardinality(call.args);
+    } catch (error) {
+      if (!(error instanceof Refused)) throw error;
+      return call.reply(failure(error.message));
+    }
+    filterAcrossSlots(call, wanted.keys, { isIntersection: true, countLimit: wanted.limit });
+  },
+};
+
 const SMEMBERS = Buffer.from('SMEMBERS');
-
-/** Combines sets in any slots. Each is read at its own coordinator. */
-function combined(combine: Combine, keysOf: (args: readonly Buffer[]) => readonly Buffer[], tell: typeof tellAll) {
-  return overKeys(
-    (key) => [SMEMBERS, key],
-    keysOf,
-    (sets, args) => tell(combine(sets.map(textOf)), args),
-  );
-}
-
-function tellAll(members: Members, _args: readonly Buffer[]): RespValue {
-  return setOf(bytesOf(members));
-}
-
-/** SINTERCARD numkeys key … [LIMIT limit]. */
-function tellCount(members: Members, args: readonly Buffer[]): RespValue {
-  const at = 2 + Number(args[1]);
-  if (args.length === at) return members.length;
-  if (args.length < at + 2 || optionName(args[at] as Buffer) !== 'LIMIT') throw new Refused(SYNTAX);
-  const limit = readInt64(args[at + 1] as Buffer);
-  if (limit === undefined || limit < 0n) throw new Refused("ERR LIMIT can't be negative");
-  if (args.length > at + 2) throw new Refused(SYNTAX);
-  return limit === 0n ? members.length : Math.min(members.length, Number(limit));
-}
 
 const SET = { firstKey: 1, lastKey: 1, keyStep: 1, group: 'set' } as const;
 const READS = { ...SET, flags: ['readonly', 'fast'], keyFlags: ['RO'] } as const;
@@ -200,13 +207,21 @@ export const SET_TYPE_ROWS: readonly CommandRow[] = [
       run: smove,
     } as const,
     { name: 'sscan', arity: -3, ...READS_ALL, run: sscan } as const,
-    { name: 'sunionstore', ...STORES, run: stored(union) } as const,
-    { name: 'sinterstore', ...STORES, run: stored(intersection) } as const,
-    { name: 'sdiffstore', ...STORES, run: stored(difference) } as const,
+    { name: 'sunionstore', ...STORES, run: stored(unionOf) } as const,
+    { name: 'sinterstore', ...STORES, run: stored(intersectionOf) } as const,
+    { name: 'sdiffstore', ...STORES, run: stored(differenceOf) } as const,
   ].map(atCoordinator),
-  { name: 'sunion', ...COMBINES, ...combined(union, behind, tellAll) },
-  { name: 'sinter', ...COMBINES, ...combined(intersection, behind, tellAll) },
-  { name: 'sdiff', ...COMBINES, ...combined(difference, behind, tellAll) },
+  {
+    name: 'sunion',
+    ...COMBINES,
+    ...overKeys(
+      (key) => [SMEMBERS, key],
+      behind,
+      (sets) => setOf(union(sets)),
+    ),
+  },
+  { name: 'sinter', ...COMBINES, ...filtered(intersectionOf, { isIntersection: true }) },
+  { name: 'sdiff', ...COMBINES, ...filtered(differenceOf, { isIntersection: false }) },
   {
     name: 'sintercard',
     arity: -3,
@@ -214,6 +229,6 @@ export const SET_TYPE_ROWS: readonly CommandRow[] = [
     flags: ['readonly', 'movablekeys'],
     keyFlags: ['RO', 'access'],
     findKeys: (args) => numberedKeys(args, 1),
-    ...combined(intersection, (args) => numberedKeys(args, 1), tellCount),
+    ...SINTERCARD,
   },
 ];

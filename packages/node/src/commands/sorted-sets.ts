@@ -3,67 +3,32 @@
  * reading the others.
  */
 import { Buffer } from 'node:buffer';
-import { type Bound, prefixEnd } from '@kvd/replication';
+import { prefixEnd } from '@kvd/replication';
 import { readInt64 } from '../resp/decimal.ts';
 import type { RespValue } from '../resp/value.ts';
 import { orderOfScore, type ScoredMember, scoreOf } from '../shard/part-ledger.ts';
 import { inSlices } from '../shard/long-read.ts';
-import {
-  type Collection,
-  type PartRange,
-  Refused,
-  REMOVED,
-  type Run,
-  sliceOf,
-  type Transaction,
-} from '../shard/transaction.ts';
+import { type Collection, type PartRange, Refused, REMOVED, type Run, sliceOf } from '../shard/transaction.ts';
 import { atCoordinator } from './at-coordinator.ts';
 import type { CommandRow } from './command-row.ts';
 import { drawnFrom, tellDrawn } from './random-members.ts';
 import { optionName } from './expiry-options.ts';
-import { countToDraw, isFloat, oneByOne, pairsOf } from './hashes.ts';
+import { countToDraw, oneByOne } from './hashes.ts';
 import type { Steps } from './in-steps.ts';
 import { after, type Removal } from './large-removals.ts';
 import { countBehind, integerOf, placesIn } from './lists.ts';
 import { checkNumber, numberedKeys } from './over-keys.ts';
 import { scanParts } from './part-scan.ts';
-import { NOT_AN_INTEGER, NOT_POSITIVE, SYNTAX } from './refusals.ts';
+import { NOT_POSITIVE, SYNTAX } from './refusals.ts';
+import { double, membersAndScores, readScore, setScore, sortedSetAt, store, textOfScore } from './scores.ts';
+import { SORTED_SET_ALGEBRA_ROWS } from './sorted-set-algebra.ts';
 
 const NOTHING = Buffer.alloc(0);
-/** The largest number has 309 digits before the point. */
-const SCORE_LENGTH_MAX = 5120;
-const NOT_A_FLOAT = 'ERR value is not a valid float';
 const NO_ARRAY: RespValue = { kind: 'null-array' };
-
-export function sortedSetAt(transaction: Transaction, key: Buffer | undefined): Collection {
-  return transaction.collection(key as Buffer, 'zset');
-}
-
-function double(value: number): RespValue {
-  return { kind: 'double', value };
-}
-
-export function textOfScore(score: number): string {
-  return Number.isFinite(score) ? String(score) : score > 0 ? 'inf' : '-inf';
-}
-
-function readScore(word: Buffer, problem = NOT_A_FLOAT, isBound = false): number {
-  const text = word.toString('latin1');
-  if (!isFloat(text, SCORE_LENGTH_MAX)) throw new Refused(problem);
-  if (/inf/i.test(text)) return text.startsWith('-') ? -Infinity : Infinity;
-  const score = Number(text);
-  // A bound may be beyond all scores.
-  if (!Number.isFinite(score) && !isBound) throw new Refused(problem);
-  return score;
-}
 
 function scoreAt(set: Collection, member: Uint8Array): number | undefined {
   const value = set.get(member);
   return value && scoreOf(value.bytes);
-}
-
-function setScore(set: Collection, member: Uint8Array, score: number, bound?: Bound): void {
-  set.put(member, Buffer.from(textOfScore(score)), bound);
 }
 
 /** Decimals that can be added exactly, in the units of a counter. */
@@ -175,13 +140,18 @@ const zmscore: Run = (transaction, args) => {
 
 const zcard: Run = (transaction, args) => sortedSetAt(transaction, args[1]).size;
 
+/** ZRANK key member [WITHSCORE]. */
 function rank(isReverse: boolean): Run {
   return (transaction, args) => {
-    const set = sortedSetAt(transaction, args[1]);
-    const score = scoreAt(set, args[2] as Buffer);
-    if (score === undefined) return null;
-    const place = set.placeOf('scores', orderOfScore(score, args[2] as Buffer));
-    return isReverse ? set.exactSize - 1 - place : place;
+    const [name, key, member, option] = args as readonly [Buffer, Buffer, Buffer, Buffer?];
+    if (args.length > 4) throw new Refused(`ERR wrong number of arguments for '${String(name).toLowerCase()}' command`);
+    if (option !== undefined && optionName(option) !== 'WITHSCORE') throw new Refused(SYNTAX);
+    const set = sortedSetAt(transaction, key);
+    const score = scoreAt(set, member);
+    if (score === undefined) return option === undefined ? null : NO_ARRAY;
+    const place = set.placeOf('scores', orderOfScore(score, member));
+    const found = isReverse ? set.exactSize - 1 - place : place;
+    return option === undefined ? found : [found, double(score)];
   };
 }
 
@@ -250,12 +220,6 @@ function membersIn(set: Collection, wanted: RangeWanted): Iterable<ScoredMember>
 
 function isEmpty({ from, until }: PartRange): boolean {
   return from !== undefined && until !== undefined && Buffer.compare(from, until) >= 0;
-}
-
-function membersAndScores(members: readonly ScoredMember[], withScores: boolean): RespValue {
-  return withScores
-    ? pairsOf(members.map(({ member, score }) => [member, double(score)]))
-    : members.map(({ member }) => member);
 }
 
 interface RangeOptions {
@@ -327,18 +291,6 @@ const zrangestore: Run = (transaction, args) => {
   checkBounds(wanted);
   return store(transaction, target, transaction.gather(membersIn(sortedSetAt(transaction, source), wanted)));
 };
-
-function store(
-  transaction: Transaction,
-  key: Buffer,
-  members: readonly Pick<ScoredMember, 'member' | 'score'>[],
-): number {
-  transaction.mayChange(members.length);
-  transaction.delete(key);
-  const set = sortedSetAt(transaction, key);
-  for (const { member, score } of members) setScore(set, member, score);
-  return members.length;
-}
 
 function count(by: 'score' | 'name'): Run {
   return (transaction, args) => {
@@ -447,131 +399,6 @@ const zrandmember: Run = (transaction, args) => {
 const zscan: Run = (transaction, args) =>
   scanParts(sortedSetAt(transaction, args[1]), args, ({ value }) => textOfScore(scoreOf(value.bytes)));
 
-type Scores = Map<string, number>;
-
-/** The weighted scores of a sorted set, or of a set, whose members score 1. Infinity times a weight of 0 is NaN. */
-function scoresAt(transaction: Transaction, key: Buffer, weight: number): Scores {
-  if (transaction.typeOf(key) === 'set') {
-    const names = transaction.gather(transaction.collection(key, 'set').parts());
-    return new Map(names.map(({ name }) => [name.toString('latin1'), weight]));
-  }
-  const members = transaction.gather(sortedSetAt(transaction, key).scored());
-  return new Map(members.map(({ member, score }) => [member.toString('latin1'), score * weight]));
-}
-
-const AGGREGATES = {
-  SUM: (left: number, right: number): number => numberOr0(left + right),
-  MIN: (left: number, right: number): number => (right < left ? right : left),
-  MAX: (left: number, right: number): number => (right > left ? right : left),
-};
-
-function numberOr0(score: number): number {
-  return Number.isNaN(score) ? 0 : score;
-}
-
-type Combine = (sets: readonly Scores[], add: (left: number, right: number) => number) => Scores;
-
-const union: Combine = (sets, add) => {
-  const all: Scores = new Map();
-  for (const set of sets) {
-    for (const [name, given] of set) {
-      const score = numberOr0(given);
-      all.set(name, all.has(name) ? add(all.get(name) as number, score) : score);
-    }
-  }
-  return all;
-};
-
-/** As in Redis, NaN becomes 0 at once in the first set, but in the other sets only after it is added. */
-const intersection: Combine = ([first = new Map(), ...others], add) => {
-  const all: Scores = new Map();
-  for (const [name, score] of first) {
-    if (!others.every((set) => set.has(name))) continue;
-    all.set(
-      name,
-      others.reduce((sum, set) => add(sum, set.get(name) as number), numberOr0(score)),
-    );
-  }
-  return all;
-};
-
-const difference: Combine = ([first = new Map(), ...others]) =>
-  new Map([...first].filter(([name]) => !others.some((set) => set.has(name))));
-
-/** `numkeys` stands at `at`; behind the keys WEIGHTS, AGGREGATE and WITHSCORES, as far as the command has them. */
-function combine(
-  transaction: Transaction,
-  args: readonly Buffer[],
-  at: number,
-  how: Combine,
-): { readonly members: readonly ScoredMember[]; readonly withScores: boolean } {
-  const name = (args[0] as Buffer).toString('latin1').toLowerCase();
-  const keysCount = readInt64(args[at] as Buffer);
-  if (keysCount === undefined) throw new Refused(NOT_AN_INTEGER);
-  if (keysCount < 1n) throw new Refused(`ERR at least 1 input key is needed for '${name}' command`);
-  if (keysCount > args.length - at - 1) throw new Refused(SYNTAX);
-  const keys = numberedKeys(args, at);
-  for (const key of keys) if (transaction.typeOf(key) !== 'set') sortedSetAt(transaction, key);
-  let weights = keys.map(() => 1);
-  let aggregate: keyof typeof AGGREGATES = 'SUM';
-  let withScores = false;
-  for (let i = at + 1 + keys.length; i < args.length; i++) {
-    const option = optionName(args[i] as Buffer);
-    if (option === 'WEIGHTS' && how !== difference && i + keys.length < args.length) {
-      weights = args
-        .slice(i + 1, i + 1 + keys.length)
-        .map((word) => readScore(word, 'ERR weight value is not a float'));
-      i += keys.length;
-    } else if (option === 'AGGREGATE' && how !== difference && i + 1 < args.length) {
-      const given = optionName(args[++i] as Buffer);
-      if (!Object.hasOwn(AGGREGATES, given)) throw new Refused(SYNTAX);
-      aggregate = given as keyof typeof AGGREGATES;
-    } else if (option === 'WITHSCORES' && at === 1) withScores = true;
-    else throw new Refused(SYNTAX);
-  }
-  const sets = keys.map((key, i) => scoresAt(transaction, key, weights[i] as number));
-  // Smallest set first, as in Redis. The order of additions matters, because infinities of both signs add up to 0.
-  if (how !== difference) sets.sort((left, right) => left.size - right.size);
-  const scores = how(sets, AGGREGATES[aggregate]);
-  const members = [...scores].map(([text, score]) => {
-    const member = Buffer.from(text, 'latin1');
-    return { member, score, order: orderOfScore(score, member) };
-  });
-  return { members: members.sort((left, right) => Buffer.compare(left.order, right.order)), withScores };
-}
-
-function combined(how: Combine): Run {
-  return (transaction, args) => {
-    const { members, withScores } = combine(transaction, args, 1, how);
-    return membersAndScores(members, withScores);
-  };
-}
-
-function stored(how: Combine): Run {
-  return (transaction, args) => store(transaction, args[1] as Buffer, combine(transaction, args, 2, how).members);
-}
-
-/** ZINTERCARD numkeys key … [LIMIT limit]. */
-const zintercard: Run = (transaction, args) => {
-  const keysCount = readInt64(args[1] as Buffer);
-  if (keysCount === undefined) throw new Refused(NOT_AN_INTEGER);
-  if (keysCount < 1n) throw new Refused("ERR at least 1 input key is needed for 'zintercard' command");
-  checkNumber(args, 1);
-  const keys = numberedKeys(args, 1);
-  const scores = keys.map((key) => scoresAt(transaction, key, 1));
-  const at = 2 + keys.length;
-  let limit = 0;
-  if (args.length > at) {
-    if (args.length < at + 2 || optionName(args[at] as Buffer) !== 'LIMIT') throw new Refused(SYNTAX);
-    const given = readInt64(args[at + 1] as Buffer);
-    if (given === undefined || given < 0n) throw new Refused("ERR LIMIT can't be negative");
-    if (args.length > at + 2) throw new Refused(SYNTAX);
-    limit = Number(given);
-  }
-  const { size } = intersection(scores, AGGREGATES.SUM);
-  return limit === 0 ? size : Math.min(size, limit);
-};
-
 const SORTED = { firstKey: 1, lastKey: 1, keyStep: 1, group: 'sorted-set' } as const;
 const READS = { ...SORTED, flags: ['readonly', 'fast'], keyFlags: ['RO', 'access'] } as const;
 const READS_ALL = { ...SORTED, flags: ['readonly'], keyFlags: ['RO', 'access'] } as const;
@@ -603,20 +430,6 @@ const stepsOfAdd = (args: readonly Buffer[]): Steps | undefined => {
     return undefined;
   }
 };
-const NUMBERED = {
-  arity: -3,
-  group: 'sorted-set',
-  flags: ['readonly', 'movablekeys'],
-  keyFlags: ['RO', 'access'],
-  findKeys: (args: readonly Buffer[]) => numberedKeys(args, 1),
-} as const;
-const STORES = {
-  arity: -4,
-  group: 'sorted-set',
-  flags: ['write', 'denyoom', 'movablekeys'],
-  keyFlags: ['OW', 'update'],
-  findKeys: (args: readonly Buffer[]) => [args[1] as Buffer, ...numberedKeys(args, 2)],
-} as const;
 
 export const SORTED_SET_ROWS: readonly CommandRow[] = [
   { name: 'zadd', arity: -4, ...ADDS, partsOf: membersOfAdd, steps: stepsOfAdd, run: zadd } as const,
@@ -625,8 +438,8 @@ export const SORTED_SET_ROWS: readonly CommandRow[] = [
   { name: 'zscore', arity: 3, ...READS, partsOf: behind, run: zscore } as const,
   { name: 'zmscore', arity: -3, ...READS, partsOf: behind, run: zmscore } as const,
   { name: 'zcard', arity: 2, ...READS, keyFlags: ['RO'], run: zcard } as const,
-  { name: 'zrank', arity: 3, ...READS, run: rank(false) } as const,
-  { name: 'zrevrank', arity: 3, ...READS, run: rank(true) } as const,
+  { name: 'zrank', arity: -3, ...READS, run: rank(false) } as const,
+  { name: 'zrevrank', arity: -3, ...READS, run: rank(true) } as const,
   { name: 'zcount', arity: 4, ...READS, run: count('score') } as const,
   { name: 'zlexcount', arity: 4, ...READS, run: count('name') } as const,
   { name: 'zrange', arity: -4, ...READS_ALL, run: range() } as const,
@@ -650,20 +463,17 @@ export const SORTED_SET_ROWS: readonly CommandRow[] = [
   { name: 'zpopmin', arity: -2, ...POPS, run: pops(false) } as const,
   { name: 'zpopmax', arity: -2, ...POPS, run: pops(true) } as const,
   {
-    ...NUMBERED,
     name: 'zmpop',
     arity: -4,
+    group: 'sorted-set',
     flags: ['write', 'movablekeys'],
+    keyFlags: ['RW', 'access', 'delete'],
+    findKeys: (args: readonly Buffer[]) => numberedKeys(args, 1),
     pop: { namesKey: true },
     run: zmpop,
   } as const,
   { name: 'zrandmember', arity: -2, ...READS_ALL, run: zrandmember } as const,
   { name: 'zscan', arity: -3, ...READS_ALL, run: zscan } as const,
-  { ...NUMBERED, name: 'zunion', run: combined(union) } as const,
-  { ...NUMBERED, name: 'zinter', run: combined(intersection) } as const,
-  { ...NUMBERED, name: 'zdiff', run: combined(difference) } as const,
-  { ...NUMBERED, name: 'zintercard', run: zintercard } as const,
-  { ...STORES, name: 'zunionstore', run: stored(union) } as const,
-  { ...STORES, name: 'zinterstore', run: stored(intersection) } as const,
-  { ...STORES, name: 'zdiffstore', run: stored(difference) } as const,
-].map(atCoordinator);
+]
+  .map(atCoordinator)
+  .concat(SORTED_SET_ALGEBRA_ROWS);

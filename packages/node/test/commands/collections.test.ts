@@ -360,3 +360,27 @@ describe('odd arguments are answered as by redis-server 7.0', () => {
     ]);
   });
 });
+
+it('ZRANK and ZREVRANK take WITHSCORE', async () => {
+  await say('ZADD k 1 a 2.5 b');
+  const replies = [];
+  for (const rest of [
+    'ZRANK k b withscore',
+    'ZREVRANK k b WITHSCORE',
+    'ZRANK k c WITHSCORE',
+    'ZRANK k b x',
+    'ZRANK k b x y',
+  ])
+    replies.push(await say(rest));
+  expect(replies).toEqual([
+    '*2 :1 $3 2.5',
+    '*2 :0 $3 2.5',
+    '*-1',
+    '-ERR syntax error',
+    "-ERR wrong number of arguments for 'zrank' command",
+  ]);
+});
+
+it.each(['LREM k -9223372036854775808 a', 'LPOS k a RANK -9223372036854775808'])('%s is out of range', async (line) => {
+  expect(await say(line)).toMatch(/^-ERR value is out of range/);
+});

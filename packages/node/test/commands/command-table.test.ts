@@ -1,9 +1,10 @@
 import { describe, expect, test } from 'vitest';
-import { arityFits, type CommandRow } from '../../src/commands/command-row.ts';
+import { arityFits, type CommandRow, takesKeys } from '../../src/commands/command-row.ts';
 import { CommandTable, commandTable } from '../../src/commands/command-table.ts';
 import { execute } from '../../src/commands/dispatch.ts';
 import { commandDocs, documentedNames } from '../../src/commands/docs.ts';
 import { globMatches } from '../../src/commands/glob.ts';
+import { keySpecsOf } from '../../src/commands/key-specs.ts';
 import { encodeReply } from '../../src/resp/encoder.ts';
 import { Session } from '../../src/sessions/session.ts';
 import { MemoryServices } from '../fakes/memory-services.ts';
@@ -54,6 +55,14 @@ describe('rows', () => {
     }
   });
 
+  test("each of Redis's commands with keys has a key specification", () => {
+    for (const row of everyRow().filter((each) => takesKeys(each) && each.group !== 'kvd'))
+      expect(keySpecsOf(row), row.name).not.toEqual([]);
+    expect(wire('COMMAND INFO lmpop')).toContain(
+      '$5 index :1 $9 find_keys *4 $4 type $6 keynum $4 spec *6 $9 keynumidx :0 $8 firstkey :1 $7 keystep :1',
+    );
+  });
+
   test('what may run on this node alone only reads', () => {
     for (const row of everyRow().filter(({ local }) => local)) expect(row.flags, row.name).toContain('readonly');
   });
@@ -101,6 +110,9 @@ describe('COMMAND, in the bytes of Redis', () => {
     ['COMMAND GETKEYS ping', "-ERR wrong number of arguments for 'command|getkeys' command"],
     ['COMMAND GETKEYS echo a', '-ERR The command has no key arguments'],
     ['COMMAND GETKEYS get a b', '-ERR Invalid number of arguments specified for command'],
+    ['COMMAND GETKEYSANDFLAGS zunionstore a 1 b', '*2 *2 $1 a *2 +OW +update *2 $1 b *2 +RO +access'],
+    ['COMMAND GETKEYSANDFLAGS zmpop 1 a min', '*1 *2 $1 a *3 +RW +access +delete'],
+    ['COMMAND GETKEYSANDFLAGS sort a store b', '*2 *2 $1 a *2 +RO +access *2 $1 b *2 +OW +update'],
     ['COMMAND GETKEYSANDFLAGS get a', '*1 *2 $1 a *2 +RO +access'],
     ['COMMAND LIST FILTERBY PATTERN mge*', '*1 $4 mget'],
     ['COMMAND LIST FILTERBY MODULE x', '*0'],
