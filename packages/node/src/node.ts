@@ -744,7 +744,11 @@ export class KvdNode {
     });
     const emptiedCollections = new EmptiedCollections({
       ...{ ...known, timers, emptied, parts, placement },
-      services: () => this.services,
+      write: (database, key, operation, done) => {
+        const consistency = this.services.consistency({}, key);
+        if (typeof consistency === 'string') done();
+        else this.services.inDatabase(database).write(key, operation, consistency, done);
+      },
       nowMs: () => clock.wallMs(),
       stable: () => stable.now,
     });

@@ -11,7 +11,7 @@
 import { Buffer } from 'node:buffer';
 import { type Engine, WriteBatch } from '@kvd/lsm';
 import {
-  databaseOfAddress,
+  type CommandsOperation,
   decodeAddress,
   decodeTrustedRecord,
   FAMILY,
@@ -22,7 +22,6 @@ import {
   winner,
 } from '@kvd/replication';
 import type { Placement } from '../placement/placement.ts';
-import type { NodeServices } from '../requests/services.ts';
 import type { TimerHandle, Timers } from '../runtime/runtime.ts';
 import type { DatabasesInUse } from '../shard/databases-in-use.ts';
 import type { DueRecord, ExpiryIndex } from '../shard/expiry-index.ts';
@@ -42,7 +41,8 @@ export interface EmptiedCollectionsDependencies {
   readonly parts: PartLedger;
   readonly databases: DatabasesInUse;
   readonly placement: Pick<Placement, 'self' | 'near' | 'ring' | 'holds'>;
-  readonly services: () => NodeServices;
+  /** Sends the operation as a client's would be sent, and calls `done` whatever its outcome. */
+  readonly write: (database: number, key: Uint8Array, operation: CommandsOperation, done: () => void) => void;
   readonly nowMs: () => number;
   /** All writes before this hybrid time are on all owners. */
   readonly stable: () => number;
@@ -141,12 +141,9 @@ export class EmptiedCollections {
   }
 
   #delete(address: Uint8Array, done: () => void): void {
-    const services = this.#deps.services().inDatabase(databaseOfAddress(address));
-    const { key } = decodeAddress(address);
-    const consistency = services.consistency({}, key);
-    if (typeof consistency === 'string') return done();
+    const { key, keyspace } = decodeAddress(address);
     // The range of ranks is empty. On a collection of another type that has elements, the command fails.
     const commands = [[Buffer.from('ZREMRANGEBYRANK'), key, Buffer.from('1'), Buffer.from('0')]];
-    services.write(key, { type: 'commands', commands, protocol: 2, isReadOnly: false, watched: [] }, consistency, done);
+    this.#deps.write(keyspace, key, { type: 'commands', commands, protocol: 2, isReadOnly: false, watched: [] }, done);
   }
 }
