@@ -14,6 +14,12 @@ export const SIMULATIONS: readonly SeedRange[] = [
   { script: 'sim', flags: ['--same-members'], seeds: 60 },
   { script: 'sim', flags: ['--datacenters', '2'], seeds: 20 },
   { script: 'sim', flags: ['--datacenters', '3'], seeds: 10 },
+  // Workers compete for jobs and values while nodes pause.
+  {
+    script: 'sim',
+    flags: '--workloads pops,swaps --faults pause,standstill,slow-host --operations 300'.split(' '),
+    seeds: 20,
+  },
   // Each client has keys of its own, and gets the same replies as from Redis.
   { script: 'sim', flags: ['--same-members', '--nodes', '3', '--workloads', 'owned,registers'], seeds: 40 },
 ];

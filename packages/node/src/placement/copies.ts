@@ -281,6 +281,8 @@ export class Copies implements Filling {
     if (this.#states[slot] !== MISSING) return false;
     const position = this.#holders(slot).indexOf(peer);
     if (position >= 0 && ((this.#merged[slot] as number) & (1 << position)) === 0) return true;
+    // The peer was not whole when it was merged. Only a fetch shows which of the values here were deleted.
+    if (position >= 0 && this.#confirmed[slot] === 0 && this.isWhole(peer, slot)) return true;
     if (this.#afar.hasAll(slot) || !this.#isLostHere(slot)) return false;
     // A peer in this data centre may have been filled by now.
     return position >= 0 ? this.isWhole(peer) : this.#afar.isToAsk(peer, slot);

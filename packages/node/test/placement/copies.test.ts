@@ -107,3 +107,22 @@ it('what was held of a slot is not dropped for an owner that has gone, and may c
   expect(copies.toDrop(3)).toEqual([]);
   expect([...copies.leftRuns()]).toEqual([[0, SLOTS - 1]]);
 });
+
+it('a peer that was merged while it lacked data is fetched again once it is whole', async () => {
+  const { engine } = await LocalNode.start();
+  const ring = ringOf('n1', 'n2', 'n3');
+  const never = (): boolean => false;
+  let isFilling = true;
+  const copies = new Copies({
+    ...{ engine, placement: { self: 'n1', ring, near: ring } as Placement, loss: 'missing' },
+    ...{ isUncounted: never, isGone: never, isKnown: () => true, isFilling: () => isFilling },
+    afar: { mayHold: never, isFilling: never },
+  });
+  const seen = () => [copies.lacks('n2', 0), copies.isUnconfirmed(0)];
+  copies.agreed('n2', 0, 0);
+  expect(seen()).toEqual([false, true]);
+  isFilling = false;
+  expect(seen()).toEqual([true, true]);
+  copies.agreed('n2', 0, 0);
+  expect(seen()).toEqual([false, false]);
+});
