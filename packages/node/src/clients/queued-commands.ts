@@ -10,7 +10,7 @@ import { execRow, watchRow, whyNotInside } from '../commands/transactions.ts';
 import type { Command } from '../resp/decoder.ts';
 import { REQUEST_BYTES_MAX } from '../resp/limits.ts';
 import { errorOf, failure, type RespValue, simple } from '../resp/value.ts';
-import type { WatchedKey } from '../sessions/queued.ts';
+import { type WatchedKey, watchName } from '../sessions/queued.ts';
 import type { Session } from '../sessions/session.ts';
 
 const QUEUED = simple('QUEUED');
@@ -69,11 +69,19 @@ function whyTooMuch({ clients: { requests } }: Session, bytes: number, tooLong =
 function watchedKeys(session: Session, keys: readonly Buffer[]): readonly WatchedKey[] {
   const { database, watched } = session;
   return keys.map((key) => {
-    const name = `${database} ${key.toString('latin1')}`;
+    const name = watchName(database, key);
     const known = watched.get(name);
     if (known !== undefined) return known;
     // Copy the key: a view would keep the whole receive buffer in memory.
-    const each = { key: Buffer.from(key), database, isSeen: false, generation: 0, context: undefined, untilMs: 0 };
+    const each = {
+      key: Buffer.from(key),
+      database,
+      hasBegun: false,
+      isSeen: false,
+      generation: 0,
+      context: undefined,
+      untilMs: 0,
+    };
     watched.set(name, each);
     session.watchedBytes += key.length + WATCHED_KEY_BYTES;
     return each;

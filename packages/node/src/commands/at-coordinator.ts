@@ -19,6 +19,7 @@ import {
   type SeenKey,
   type SequenceResult,
   sequenceResults,
+  VersionVector,
   type WriteOperation,
   type WriteOutcome,
 } from '@kvd/replication';
@@ -27,6 +28,7 @@ import type { LookedAt } from '../requests/node-parts.ts';
 import { type NodeServices, wrappedServices } from '../requests/services.ts';
 import { type RespProtocol, RespWriter } from '../resp/encoder.ts';
 import { collectPieces, failure, type RespValue, type RestOfReply, type ValueInPieces } from '../resp/value.ts';
+import { noteRead } from '../sessions/queued.ts';
 import { Session } from '../sessions/session.ts';
 import { LongRead } from '../shard/long-read.ts';
 import type { OpenRead, OpenReads } from '../shard/open-reads.ts';
@@ -39,7 +41,7 @@ import { bytesOfReply, numberAt } from './encoded-replies.ts';
 import { isTooMuch, needsSteps, runInSteps, type RunStep, WORDS_AT_ONCE } from './in-steps.ts';
 import { hasCount, popInSteps } from './large-pops.ts';
 import { REMOVAL_STEP, removeInSteps, removeSome } from './large-removals.ts';
-import { keyProblem, ofReads, sizeProblem, withConsistency, written } from './records.ts';
+import { keyProblem, ofReads, sizeProblem, watchOf, withConsistency, written } from './records.ts';
 import { CROSS_SLOT, notAvailable, readFailed, writeFailed } from './reply-errors.ts';
 import { withSteps } from './several-writes.ts';
 
@@ -136,6 +138,8 @@ export function runThere(
       return call.reply(isRead ? readFailed(outcome) : writeFailed(outcome, () => call.services.members()));
     }
     if (outcome.result.value === undefined) return done(undefined);
+    const read = isRead ? watchOf(call, key) : undefined;
+    if (read !== undefined) noteRead(read, VersionVector.decode(outcome.context));
     const results = sequenceResults(outcome.result);
     if (results.length === commands.length) return done(results.map(replyOf));
     const [bytes, place] = results.map((result) => ('rejected' in result ? NOTHING : (result.value ?? NOTHING)));

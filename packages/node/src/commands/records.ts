@@ -3,17 +3,20 @@ import { Buffer } from 'node:buffer';
 import {
   type Consistency,
   type DottedRecord,
+  decodeRecordContext,
   decodeTrustedRecord,
   type LiveValue,
   type OperationResult,
   plainValue,
   sequenceResults,
+  VersionVector,
   winner,
   type WriteOperation,
   type WriteOutcome,
 } from '@kvd/replication';
 import { KEY_BYTES_MAX } from '../settings/config.ts';
 import { failure, type RespValue } from '../resp/value.ts';
+import { noteRead, type WatchedKey, watchName } from '../sessions/queued.ts';
 import type { Call } from './command-row.ts';
 import {
   internalError,
@@ -144,9 +147,18 @@ function readBytes(call: Call, consistency: Consistency, key: Buffer, settled: S
     return held === null ? settled(undefined, NOT_HERE_YET) : settled(held);
   }
   call.services.read(key, consistency, (outcome) => {
-    if (outcome.status === 'ok') settled(outcome.record);
-    else settled(undefined, readFailed(outcome));
+    if (outcome.status !== 'ok') return settled(undefined, readFailed(outcome));
+    const { record } = outcome;
+    const watched = watchOf(call, key);
+    if (watched !== undefined) noteRead(watched, record ? decodeRecordContext(record) : VersionVector.EMPTY);
+    settled(record);
   });
+}
+
+/** The key's entry, if the connection watches it. */
+export function watchOf({ session, services }: Call, key: Buffer): WatchedKey | undefined {
+  const watched = session.watched.size === 0 ? undefined : session.watched.get(watchName(services.database, key));
+  return watched?.hasBegun === true ? watched : undefined;
 }
 
 function settleRecord(

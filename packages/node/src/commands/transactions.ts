@@ -1,9 +1,9 @@
 /** MULTI EXEC DISCARD WATCH UNWATCH: commands on keys of one slot, run at its coordinator as one, and written as one. */
 import { Buffer } from 'node:buffer';
-import { decodeRecord, encodeAddress, shownUntilMs } from '@kvd/replication';
+import { decodeRecord, encodeAddress, shownUntilMs, VersionVector } from '@kvd/replication';
 import { slotOf } from '@kvd/ring';
 import { failure, OK, type RespValue } from '../resp/value.ts';
-import type { QueuedCommands, WatchedKey } from '../sessions/queued.ts';
+import { noteRead, type QueuedCommands, type WatchedKey } from '../sessions/queued.ts';
 import { mayRunThere, runThere } from './at-coordinator.ts';
 import { type Call, type CommandRow, isReadOnly, keysOf } from './command-row.ts';
 import { resolve, run } from './dispatch.ts';
@@ -41,6 +41,7 @@ function watch(call: Call, keys: readonly WatchedKey[]): void {
       const watched = keys[i] as WatchedKey;
       // As in Redis, a key that is watched already stays as it was first seen.
       if (watched.isSeen) return settled(true);
+      watched.hasBegun = true;
       watched.generation = services.generation();
       const problem = keyProblem(watched.key);
       if (problem !== undefined) return settled(undefined, problem);
@@ -49,7 +50,7 @@ function watch(call: Call, keys: readonly WatchedKey[]): void {
           if (outcome.status !== 'ok') return settled(undefined, readFailed(outcome));
           const record = outcome.record && decodeRecord(outcome.record);
           const untilMs = record === undefined ? 0 : shownUntilMs(record);
-          watched.context = record?.context.encode();
+          noteRead(watched, record?.context ?? VersionVector.EMPTY);
           watched.untilMs = untilMs > services.nowMs() ? untilMs : 0;
           watched.isSeen = true;
           settled(true);
@@ -122,7 +123,7 @@ function exec(call: Call, queued: readonly Queued[], asked: readonly WatchedKey[
   }
   const seen = watched.map(({ key, context }) => {
     const place = { slot: slotOf(key), keyspace: database, generation, subkey: NOTHING };
-    return { address: encodeAddress({ ...place, key }), context };
+    return { address: encodeAddress({ ...place, key }), context: context?.encode() };
   });
   const commands = there.map(({ args }) => args);
   const isRead = there.every(({ row }) => isReadOnly(row));

@@ -24,9 +24,10 @@ import type { NodeServices } from '../requests/services.ts';
 import { REPLY_BYTES_MAX } from '../resp/limits.ts';
 import { failure, mapOf, type RespValue } from '../resp/value.ts';
 import { openContext, sealContext } from '../sessions/context-token.ts';
+import { noteRead } from '../sessions/queued.ts';
 import type { Call, CommandRow } from './command-row.ts';
 import { lifetime, optionName, TIME_UNITS } from './expiry-options.ts';
-import { keyProblem, sizeProblem, withConsistency, written } from './records.ts';
+import { keyProblem, sizeProblem, watchOf, withConsistency, written } from './records.ts';
 import {
   internalError,
   NOT_HERE_YET,
@@ -70,7 +71,12 @@ function readRecord(call: Call, reply: (record: DottedRecord | undefined, key: B
   const key = call.args[1] as Buffer;
   const problem = keyProblem(key);
   if (problem !== undefined) return call.reply(problem);
-  const settle = (bytes: Uint8Array | undefined): void => call.reply(decoded(bytes, (record) => reply(record, key)));
+  const shown = (record: DottedRecord | undefined): RespValue => {
+    const watched = watchOf(call, key);
+    if (watched !== undefined) noteRead(watched, record?.context ?? VersionVector.EMPTY);
+    return reply(record, key);
+  };
+  const settle = (bytes: Uint8Array | undefined): void => call.reply(decoded(bytes, shown));
   withConsistency(call, key, (consistency) => {
     if (call.local) {
       const held = call.services.readLocal(key);

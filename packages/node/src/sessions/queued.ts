@@ -1,4 +1,5 @@
 /** What a connection has sent since MULTI, and what it watches. */
+import type { VersionVector } from '@kvd/replication';
 import type { Command } from '../resp/decoder.ts';
 
 export interface QueuedCommands {
@@ -13,11 +14,26 @@ export interface QueuedCommands {
 export interface WatchedKey {
   readonly key: Buffer;
   database: number;
+  /** WATCH has started to read it. Earlier writes of the connection are done by then. */
+  hasBegun: boolean;
   /** WATCH has looked at it. Where that failed the key is not watched. */
   isSeen: boolean;
   generation: number;
-  /** Encoded version vector of its record; undefined: there was none. */
-  context: Uint8Array | undefined;
+  /** The writes that every read of the key has seen, from WATCH on. Undefined until the first read ends. */
+  context: VersionVector | undefined;
   /** When it expires; 0: it was absent. */
   untilMs: number;
+}
+
+/** The key's name among a connection's watched keys. */
+export function watchName(database: number, key: Buffer): string {
+  return `${database} ${key.toString('latin1')}`;
+}
+
+/**
+ * Notes what a read has shown of the key. A later read may ask other replicas and show an older value than WATCH saw.
+ * The client then builds on that value, so EXEC must count the newer one as a change.
+ */
+export function noteRead(watched: WatchedKey, context: VersionVector): void {
+  watched.context = watched.context?.meet(context) ?? context;
 }
