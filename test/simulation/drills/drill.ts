@@ -2,9 +2,10 @@
 import type { Acknowledgements } from '../acknowledgements.ts';
 import type { Clients } from '../clients.ts';
 import type { Cluster, Machine } from '../cluster.ts';
+import { InvariantViolation } from '../invariant.ts';
 import type { RandomStream } from '../random.ts';
 import type { SimulatedNetwork } from '../simulated-network.ts';
-import { isOk, type Reply } from '../workloads/kind.ts';
+import { isOk, type Reply, textOf } from '../workloads/kind.ts';
 
 export interface DrillWorld {
   readonly cluster: Cluster;
@@ -49,12 +50,14 @@ export async function insist(
   machine: Machine,
   commands: readonly (readonly string[])[],
 ): Promise<readonly Reply[]> {
+  let refusal = '';
   for (let tries = 0; tries < 60; tries++) {
     const replies = await sendAll(world, machine, commands);
     if (replies.every(isOk)) return replies;
+    refusal = textOf(replies.find((reply) => !isOk(reply)) as Reply);
     await wait(world, 1000);
   }
-  throw new Error(`${machine.id} has refused ${commands[0]?.join(' ')} for a minute`);
+  throw new InvariantViolation('I19 liveness', `${machine.id} has answered a drill with ${refusal} for a minute`);
 }
 
 export async function stop({ cluster, until }: DrillWorld, machines: readonly Machine[]): Promise<void> {

@@ -80,7 +80,7 @@ export const restore: Drill = async (world) => {
   await world.quiesce('after the restore');
   for (const machine of [restored, other]) {
     const reads = KEYS.map(({ key, read }) => read(key));
-    check(machine, reads, await insist(world, machine, reads));
+    check(machine, reads, await insist(world, machine, reads.map(ofTwoNodes)));
   }
 };
 
@@ -107,13 +107,16 @@ async function untilForgotten(world: DrillWorld): Promise<void> {
   });
 }
 
-/** Asks two nodes. One alone cannot know that it is outdated, as after any other absence. */
+/** One node alone cannot know that it is outdated, as after any other absence. */
+function ofTwoNodes(words: readonly string[]): readonly string[] {
+  return ['KVD.WITH', 'R', '2', 'W', '2', 'DATACENTERS', 'local', ...words];
+}
+
 async function use(world: DrillWorld, machine: Machine): Promise<void> {
   const { random } = world;
   const some = KEYS.filter(() => random.chance(0.3));
   const commands = some.map(({ key, read, touch }) => (random.chance(0.7) ? read : touch)(key));
-  const withQuorum = commands.map((words) => ['KVD.WITH', 'R', '2', 'W', '2', ...words]);
-  check(machine, commands, await sendAll(world, machine, withQuorum));
+  check(machine, commands, await sendAll(world, machine, commands.map(ofTwoNodes)));
   await wait(world, random.between(1, 200));
 }
 

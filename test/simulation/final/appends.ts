@@ -16,7 +16,7 @@ const HARMLESS: ReadonlySet<string> = new Set([
   'slow-disk',
   'disk-stall',
   'slow-jobs',
-  'late-delivery',
+  'overload',
   'splitting',
 ]);
 

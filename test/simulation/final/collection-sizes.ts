@@ -40,7 +40,8 @@ export function checkCollectionSizes({ cluster, history, clients, scheduler }: R
       reads.failure = `${question} of ${name}: ${textOf(reply)}`;
       scheduler.after(RETRY_MS, { node: -1, kind: EVENT.harness }, () => ask(machine, name, questions, done));
     };
-    clients.command(machine, question.replace(' KEY', ` ${key}`).split(' '), answered, database);
+    const words = `KVD.WITH DATACENTERS local ${question.replace(' KEY', ` ${key}`)}`.split(' ');
+    clients.command(machine, words, answered, database);
   };
   const check = (machine: Machine, name: string): void =>
     ask(machine, name, ['TYPE KEY'], ([reply]) => {
