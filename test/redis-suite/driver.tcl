@@ -106,8 +106,7 @@ define leave_out {code why} {
 
 define is_harmless {words} {
     switch -nocase -glob -- $words {
-        {config set *-max-ziplist-*} - {config set *-max-listpack-*} - {config set *-max-intset-*} -
-        {config set list-compress-depth *} - {config set save *} - {config set appendonly *} -
+        {config set save *} - {config set appendonly *} -
         {debug set-active-expire *} - {debug quicklist-packed-threshold *} - {debug log *} - {debug reload*} -
         {debug loadaof} { return 1 }
     }

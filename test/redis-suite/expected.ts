@@ -39,7 +39,6 @@ const FAR_TIMES = different('Times beyond the year 287396 are rejected.');
 const PLACES_ORDER = different('Unsorted geo results come in geohash order.');
 const SKETCH = different('HyperLogLogs are always dense and cache no count.');
 const NAMES = different('Lexical ranges over different scores, which Redis leaves unspecified.');
-const KEY_FLAGS = different('`COMMAND GETKEYSANDFLAGS` gives all keys of a command the same flags.');
 const CLIENT_FIELDS = different('`CLIENT LIST` and `CLIENT INFO` have the fields of Redis 7.4.');
 const REFUSED_ANYWAY = different('Unsupported commands fail with another error inside `MULTI`.');
 
@@ -547,7 +546,6 @@ export const EXPECTED: readonly Difference[] = [
     ],
   },
   { unit: 'unit/type/zset', reason: NAMES, tests: ['ZRANGESTORE BYLEX', 'ZRANGE BYLEX'] },
-  { unit: 'unit/introspection-2', reason: KEY_FLAGS, tests: ['COMMAND GETKEYSANDFLAGS'] },
   { unit: 'unit/introspection', reason: CLIENT_FIELDS, tests: ['CLIENT LIST', 'CLIENT INFO'] },
   { unit: 'unit/multi', reason: REFUSED_ANYWAY, tests: ['MULTI with SAVE', 'MULTI with SHUTDOWN'] },
 ];

@@ -1022,8 +1022,13 @@ export class Collection {
     return (place < PASSED_MAX ? undefined : this.#order(kind, place)?.find(place)) ?? { pass: place };
   }
 
-  /** The name of a stored part shortly before the position, and that part's own position. Undefined: there is none. */
+  /**
+   * The name of a stored part shortly before the position, and that part's own position. Undefined if there is
+   * none, or the transaction has deleted the stored parts.
+   */
   near(place: number): { readonly name: Buffer; readonly place: number } | undefined {
+    const { transaction, keyAddress } = this;
+    if (!transaction.removedOf(keyAddress).equals(transaction.ledger.of(keyAddress).removed)) return undefined;
     const found = this.#heldOrder('names', false, place)?.find(place);
     return found && { name: found.from, place: place - found.pass };
   }
