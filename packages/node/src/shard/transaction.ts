@@ -1010,11 +1010,19 @@ export class Collection {
 
   /** How many parts stand before the name, or before the place of a member by score. */
   placeOf(kind: OrderKind, name: Buffer): number {
+    const { transaction, keyAddress } = this;
+    const isAsStored =
+      kind === 'scores' &&
+      !transaction.hasSeveralCommands &&
+      !this.#isAbsent &&
+      transaction.rerunsOf(keyAddress).size === 0;
+    const cached = isAsStored ? this.#cachedScores({ until: name }, transaction.removedOf(keyAddress)) : undefined;
+    if (cached !== undefined && this.#key.parts.every(({ record, before }) => record === before)) return cached.length;
     const before = this.#order(kind)?.before(name) ?? { from: undefined, count: 0 };
     let place = before.count;
     const range = { from: before.from, until: name };
     for (const _ of kind === 'names' ? this.parts(range) : this.scored(range)) place++;
-    this.transaction.passes(place - before.count);
+    transaction.passes(place - before.count);
     return place;
   }
 
@@ -1196,21 +1204,23 @@ export class Collection {
     }
     const reruns = this.transaction.rerunsOf(this.keyAddress);
     const range = { from, until, reverse };
-    for (const order of this.#cachedScores(range, removed) ?? this.#indexedScores(range, removed)) {
+    const cached = this.#cachedScores(range, removed);
+    const orders = cached && bytesOfEach(reverse ? cached.reverse() : cached);
+    for (const order of orders ?? this.#indexedScores(range, removed)) {
       const found = memberAt(order);
       if (reruns.size === 0 || this.has(found.member)) yield found;
     }
   }
 
-  /** The sort keys in the range, if the set's score order is worth keeping in memory. */
-  #cachedScores({ from = NOTHING, until, reverse }: PartRange, removed: VersionVector): Iterable<Buffer> | undefined {
+  /** The sort keys in the range, ascending, if the set's score order is worth keeping in memory. */
+  #cachedScores({ from = NOTHING, until }: PartRange, removed: VersionVector): string[] | undefined {
     const { ledger, isUncounted } = this.transaction;
     const known = ledger.of(this.keyAddress);
     if (!known.isVolatile || isUncounted || known.live === undefined || !known.removed.equals(removed))
       return undefined;
     const texts = ledger.orders.scoresWithin(this.keyAddress, { from, until }, () => this.#indexedScores({}, removed));
     if (texts === undefined) ledger.resetVolatility(this.keyAddress);
-    return texts && bytesOfEach(reverse ? texts.reverse() : texts);
+    return texts;
   }
 
   *#indexedScores({ from = NOTHING, until, reverse = false }: PartRange, removed: VersionVector): Generator<Buffer> {
