@@ -141,8 +141,8 @@ export class CommandGenerator {
 
   /** Now and then a word is missing or too many. */
   #mangled(words: readonly Word[]): readonly Word[] {
-    // Without its count such a command gives one of many at random.
-    if (!this.#chance(50) || /^(spop|[shz]rand|[hsz]scan)/i.test(String(words[0]))) return words;
+    // Without its count such a command gives one of many at random. ZRANK takes one more argument since 7.2.
+    if (!this.#chance(50) || /^(spop|[shz]rand|[hsz]scan|z(rev)?rank)/i.test(String(words[0]))) return words;
     // It may be taken for a key: then for one of the same slot.
     const tag = words.some((word) => String(word).startsWith('{t}')) ? '{t}' : '';
     return this.#chance(2) && words.length > 1
