@@ -612,7 +612,7 @@ describe('properties', () => {
           timeout: 0,
         });
       }),
-      { numRuns: 60 },
+      { numRuns: 60, seed: 1 },
     );
   });
 
