@@ -1027,7 +1027,7 @@ export class Collection {
   }
 
   #startOf(kind: OrderKind, place: number): { readonly from?: Buffer | undefined; readonly pass: number } {
-    return (place < PASSED_MAX ? undefined : this.#order(kind, place)?.find(place)) ?? { pass: place };
+    return (place < PASSED_MAX ? undefined : this.#order(kind)?.find(place)) ?? { pass: place };
   }
 
   /**
@@ -1046,21 +1046,21 @@ export class Collection {
     return this.#order('names') !== undefined;
   }
 
-  /** The position index of a large collection, including this transaction's changes. It is counted up to `place`. */
-  #order(kind: OrderKind, place = Infinity): PartOrder | undefined {
+  /** The position index of a large collection, including this transaction's changes. */
+  #order(kind: OrderKind): PartOrder | undefined {
     if (this.size < PASSED_MAX) return undefined;
-    const order = this.#key.orders?.get(kind) ?? this.#orderNow(kind, place);
+    const order = this.#key.orders?.get(kind) ?? this.#orderNow(kind);
     if (order === undefined) return undefined;
     // The transaction may have added many in one place.
-    for (let next = order.uncounted; next !== undefined && !order.isCountedTo(place); next = order.uncounted)
+    for (let next = order.uncounted; next !== undefined; next = order.uncounted)
       order.count(firstNames(kind === 'names' ? this.parts(next) : this.scored(next)));
     return order;
   }
 
   /** If the transaction has changed parts, this returns a copy, which later changes update. */
-  #orderNow(kind: OrderKind, place: number): PartOrder | undefined {
+  #orderNow(kind: OrderKind): PartOrder | undefined {
     const changed = this.#touched.filter(({ record, before }) => record !== before);
-    const held = this.#heldOrder(kind, changed.length > 0, changed.length > 0 ? Infinity : place);
+    const held = this.#heldOrder(kind, changed.length > 0);
     if (held === undefined || changed.length === 0) return held;
     const order = held.copy();
     for (const part of changed) this.transaction.move(order, kind, part, part.before);
@@ -1069,8 +1069,11 @@ export class Collection {
     return order;
   }
 
-  /** The order of the stored parts. Undefined if they are not counted yet, or the transaction has deleted them. */
-  #heldOrder(kind: OrderKind, isChanged: boolean, place: number): PartOrder | undefined {
+  /**
+   * The order of the stored parts, counted at least up to `place`. Undefined if they are not counted yet, or the
+   * transaction has deleted them.
+   */
+  #heldOrder(kind: OrderKind, isChanged: boolean, place = Infinity): PartOrder | undefined {
     const { transaction, keyAddress } = this;
     const { ledger } = transaction;
     if (isChanged && !transaction.removedOf(keyAddress).equals(ledger.of(keyAddress).removed)) return undefined;
