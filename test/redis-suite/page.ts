@@ -8,9 +8,16 @@ Results of the Redis %VERSION% test suite against one kvd node. \`npm run test:r
 checkout and generates this page. \`test/redis-suite/expected.ts\` names the tests that do not pass, and
 [Commands](commands.md#differences-from-redis) lists the differences.
 
-The test files are unmodified. The node runs with \`DURABILITY os\`. The runner ignores encodings and digests, and answers encoding settings,
-\`DEBUG RELOAD\` and \`DEBUG SET-ACTIVE-EXPIRE\` with \`OK\`. It skips the units on scripts, functions, streams, pub/sub, replication,
-persistence, ACLs and \`maxmemory\`.
+The test files are unmodified. The node runs with \`DURABILITY os\`. The runner ignores encodings and digests, answers \`DEBUG RELOAD\`,
+\`DEBUG SET-ACTIVE-EXPIRE\` and the like with \`OK\`, and reconnects after a failed test. It skips the units on scripts, functions, streams,
+pub/sub, replication, persistence, ACLs and \`maxmemory\`.
+
+Redis's own runner also takes the hash, set and sorted-set units to their end, against a single node:
+
+    ./runtest --host 127.0.0.1 --port 7379 --single unit/type/zset --durable --ignore-encoding --ignore-digest --tags "-needs:debug -needs:repl"
+
+It passes 70 of 72, 95 of 95 and 235 of 308 tests. A failed test of a blocking command leaves its connection in RESP3, so some later
+sorted-set tests fail there that pass below.
 `;
 
 const KINDS: Readonly<Record<Reason['kind'], string>> = {
