@@ -120,9 +120,12 @@ test('a stop under load answers what was begun, keeps what was acknowledged, and
   node.kill('SIGTERM');
   const code = ended();
   const acknowledged = (await Promise.all(writers)).map((received) => {
-    // Whole replies, each of them an acknowledgement: nothing was taken and then dropped.
-    expect(received).toMatch(/^(?:\+OK\r\n)*$/);
-    return received.length / 5;
+    // Every command has a reply. Those that had not started when the time was up are refused.
+    const replies = received.split('\r\n').slice(0, -1);
+    const count = replies.filter((reply) => reply === '+OK').length;
+    expect(replies).toHaveLength(3000);
+    expect(replies.slice(count).filter((reply) => !reply.startsWith('-LOADING'))).toEqual([]);
+    return count;
   });
   expect(await code).toBe(0);
   expect(acknowledged.reduce((sum, count) => sum + count, 0)).toBeGreaterThan(0);

@@ -35,7 +35,7 @@ import type { NodeParts } from './requests/node-parts.ts';
 import { AWAITING_CLUSTER, ClusterState } from './placement/cluster-state.ts';
 import { Copies } from './placement/copies.ts';
 import { refuse, takeOver, unfinishedRefusal } from './shard/refused-directory.ts';
-import { EmptiedCollections } from './background/emptied-collections.ts';
+import { AFTER_ALL_OWNERS, EmptiedCollections } from './background/emptied-collections.ts';
 import { Expiry } from './background/tombstones-and-expiry.ts';
 import { ALL_SLOTS, CountWalk } from './shard/count-walk.ts';
 import { AgreedClock } from './peers/agreed-clock.ts';
@@ -745,7 +745,7 @@ export class KvdNode {
     const emptiedCollections = new EmptiedCollections({
       ...{ ...known, timers, emptied, parts, placement },
       write: (database, key, operation, done) => {
-        const consistency = this.services.consistency({}, key);
+        const consistency = this.services.consistency(AFTER_ALL_OWNERS, key);
         if (typeof consistency === 'string') done();
         else this.services.inDatabase(database).write(key, operation, consistency, done);
       },

@@ -34,6 +34,12 @@ const KEYS_PER_STEP = 32;
 const STANDBY_MS = 2000;
 const RETRY_MS = 30_000;
 
+/**
+ * The consistency of the delete. A coordinator takes a collection for empty only after it has compared N - W + 1
+ * owners. Clients may have written with any W, so all owners must be compared.
+ */
+export const AFTER_ALL_OWNERS = { w: 1, pw: 0, dw: 0 } as const;
+
 export interface EmptiedCollectionsDependencies {
   readonly engine: Engine;
   readonly timers: Timers;
