@@ -53,9 +53,20 @@ export async function runProgram(program: Command, args: readonly string[], term
     return terminal.exitCode;
   } catch (error) {
     const failure = failureOf(error, `"${commandOf(program, args)} --help" shows what it takes`);
-    if (failure.message !== undefined) tell(failure, { name: program.name(), json: wantsJson(args), terminal });
-    return failure.exitCode;
+    const { code, exitCode } = failure;
+    const message = failure.message && withoutSecrets(failure.message, args);
+    if (message) tell({ code, exitCode, message }, { name: program.name(), json: wantsJson(args), terminal });
+    return exitCode;
   }
+}
+
+/** A secret after its setting's name, within one argument; and the credentials before the `@` of an address. */
+const SECRETS_IN_ARGUMENT = [/(?:requirepass|peer-secret|password)["']?\s*[=: ]\s*(.+)/is, /^(?:.*?:\/\/)?(.+@)/s];
+
+/** An error may quote an argument that ended up in the wrong place, with a secret in it. */
+function withoutSecrets(message: string, args: readonly string[]): string {
+  const secrets = args.flatMap((arg) => SECRETS_IN_ARGUMENT.flatMap((pattern) => pattern.exec(arg)?.[1] ?? []));
+  return secrets.reduce((text, secret) => text.replaceAll(secret, secret.endsWith('@') ? '…@' : '…'), message);
 }
 
 interface Failure {

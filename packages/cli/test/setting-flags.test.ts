@@ -93,14 +93,20 @@ test.each([
   expect(() => fromConfig(text)).not.toThrow(/hunter2/);
 });
 
-test.each([['--requirepas=hunter2'], ['-ahunter2'], ['--requirepass', 'two', 'hunter2']])(
-  'a usage error does not repeat a password: %s',
-  async (...args) => {
-    const terminal = new FakeTerminal();
-    expect(await runProgram(createKvdProgram(terminal, {}), ['start', ...args], terminal)).toBe(2);
-    expect(terminal.errors.join()).not.toContain('hunter2');
-  },
-);
+test.each([
+  ['--requirepas=hunter2'],
+  ['-ahunter2'],
+  ['--requirepass', 'two', 'hunter2'],
+  ['--requirepass hunter2'],
+  ['--log-level', '--requirepass=hunter2'],
+  ['--config', '{"requirepass":"hunter2"}'],
+  ['--id', 'a', '--data', '/nowhere', '--initial-members', 'a=redis://:hunter2@h:1'],
+  ['--id', 'a', '--data', '/nowhere', '--join', 'hunter2@h:1'],
+])('a usage error does not repeat a password: %s', async (...args) => {
+  const terminal = new FakeTerminal();
+  expect(await runProgram(createKvdProgram(terminal, {}), ['start', ...args], terminal)).toBe(2);
+  expect(terminal.errors.join()).not.toContain('hunter2');
+});
 
 test('a password file may have a byte order mark and a line end', () => {
   expect(fromPasswordFile('\uFEFFsésame\r\n').requirepass).toBe('sésame');

@@ -48,7 +48,7 @@ export interface JoinOptions {
 
 /** `host:port`, an IPv6 address in brackets. Throws NODE_BAD_CONFIG. */
 export function parseClientAddress(text: string): ClientAddress {
-  const [, bracketed, plain, digits] = /^(?:\[([^\]\s]+)\]|([^:\s[\]]+)):(\d{1,5})$/.exec(text) ?? [];
+  const [, bracketed, plain, digits] = /^(?:\[([^\]\s]+)\]|([^:\s[\]@]+)):(\d{1,5})$/.exec(text) ?? [];
   const port = Number(digits);
   if (digits === undefined || port < 1 || port > 65_535) {
     throw new NodeError(
