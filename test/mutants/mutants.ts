@@ -215,7 +215,7 @@ export const MUTANTS: readonly Mutant[] = [
       },
     ],
     foundBy: ['I9'],
-    seed: 2,
+    seed: 4,
   },
   {
     name: 'retry-adds-again',
@@ -324,7 +324,8 @@ export const MUTANTS: readonly Mutant[] = [
       },
     ],
     foundBy: ['I24', 'I11'],
-    seed: 24,
+    seed: 25,
+    flags: '--workloads registers,flushes --nodes 4 --drills='.split(' '),
   },
   {
     name: 'append-run-again',
@@ -411,7 +412,7 @@ export const MUTANTS: readonly Mutant[] = [
       },
     ],
     foundBy: ['I31'],
-    seed: 3,
+    seed: 5,
   },
   {
     name: 'keyspaces-overwritten',

@@ -77,7 +77,7 @@ export const RECOVERY_MUTANTS: readonly Mutant[] = [
       },
     ],
     foundBy: ['I35'],
-    seed: 6,
+    seed: 3,
     flags: ['--nodes', '3', '--workloads', 'swaps', ...PAUSES],
   },
 ];
