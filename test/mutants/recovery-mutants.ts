@@ -67,8 +67,10 @@ export const RECOVERY_MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: 'packages/node/src/shard/conflicts.ts',
-        find: '!value.delta && isUnseen(',
-        replace: 'incoming.values.every(({ hybridTime }) => hybridTime < value.hybridTime) && isUnseen(',
+        find: '!hasChanged(held, incoming.context, writer) &&',
+        replace: `!held.values.some((value) =>
+          incoming.values.every(({ hybridTime }) => hybridTime < value.hybridTime) &&
+          isUnseen(value, incoming.context, writer)) &&`,
       },
       {
         file: 'packages/node/src/shard/conflicts.ts',
@@ -79,5 +81,19 @@ export const RECOVERY_MUTANTS: readonly Mutant[] = [
     foundBy: ['I35'],
     seed: 3,
     flags: ['--nodes', '3', '--workloads', 'swaps', ...PAUSES],
+  },
+  {
+    name: 'same-number-twice',
+    bug: 'INCR: the coordinator ignores that an owner holds an increment that it has not seen',
+    edits: [
+      {
+        file: 'packages/replication/src/operation.ts',
+        find: "    case 'add':\n    case 'add-float':\n      return true;",
+        replace: '      return true;',
+      },
+    ],
+    foundBy: ['I35'],
+    seed: 8,
+    flags: ['--nodes', '3', '--workloads', 'numbers', ...PAUSES],
   },
 ];

@@ -99,6 +99,8 @@ export class History {
   readonly appended: { readonly key: string; readonly cell: string }[] = [];
   /** Jobs and values that workers have won. */
   readonly claims: { readonly key: string; readonly what: string; readonly atMs: number }[] = [];
+  /** When the run began to cut nodes off from the core. Workers on both sides may win from then on. */
+  cutAtMs = Infinity;
   readonly #writes = new Map<string, WriteRecord[]>();
   #byValue = new Map<string, WriteRecord>();
   readonly #reads = new Map<string, ReadRecord[]>();

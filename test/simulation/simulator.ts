@@ -213,6 +213,7 @@ class Simulation {
       .map((machine) => ({ machine, isCut: this.#random.chance(0.5) }));
     const isEnough = this.#isEnough(core);
     this.#phase(`core of ${core.map(({ id }) => id).join(', ')}`);
+    this.#history.cutAtMs = this.#scheduler.nowMs;
     this.#faults.healCore(core, rest);
     if (isEnough) await this.#live(core, alone === undefined && this.#schedule.settings.n <= rest.length);
   }

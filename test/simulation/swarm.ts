@@ -225,6 +225,7 @@ const LATER_WORKLOADS: readonly (readonly [string, number])[] = [
   ['mixed-collections', 0.25],
   ['pops', 0.1],
   ['swaps', 0.1],
+  ['numbers', 0.1],
 ];
 
 function drawWorkloads(random: RandomStream): readonly string[] {

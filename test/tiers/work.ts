@@ -17,7 +17,7 @@ export const SIMULATIONS: readonly SeedRange[] = [
   // Workers compete for jobs and values while nodes pause.
   {
     script: 'sim',
-    flags: '--workloads pops,swaps --faults pause,standstill,slow-host --operations 300'.split(' '),
+    flags: '--workloads pops,swaps,numbers --faults pause,standstill,slow-host --operations 300'.split(' '),
     seeds: 20,
   },
   // Each client has keys of its own, and gets the same replies as from Redis.

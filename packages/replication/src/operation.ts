@@ -185,8 +185,12 @@ export function restsOnHeld(operation: WriteOperation): boolean {
       return operation.supersedes === 'held' && (operation.condition !== undefined || operation.answer === undefined);
     case 'delete':
       return operation.supersedes === 'held';
+    case 'expire':
+      return operation.condition !== undefined || operation.atMs === FOREVER_MS || operation.answer === undefined;
     case 'append':
     case 'set-range':
+    case 'add':
+    case 'add-float':
       return true;
     case 'sequence':
       return operation.operations.some(restsOnHeld);

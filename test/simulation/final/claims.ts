@@ -1,5 +1,5 @@
 /**
- * I35: while all nodes can reach each other, however slow or paused, no job or value is claimed by two workers. That
+ * I35: while all nodes can reach each other, however slow or paused, no job, value or number is claimed by two workers. That
  * takes writes to a majority, in one data centre.
  */
 import type { History } from '../history.ts';
@@ -7,11 +7,11 @@ import { InvariantViolation } from '../invariant.ts';
 import { areHarmless } from './appends.ts';
 import type { FinalState } from './state.ts';
 
-export function claimsAreUnique({ claims }: History, state: FinalState, faults: readonly string[]): void {
+export function claimsAreUnique({ claims, cutAtMs }: History, state: FinalState, faults: readonly string[]): void {
   const { n, w, datacenters } = state.cluster.settings;
   if (!areHarmless(faults) || 2 * w <= n || datacenters !== undefined || state.generationOf(0) > 0) return;
   const firstAtMs = new Map<string, number>();
-  for (const { key, what, atMs } of claims) {
+  for (const { key, what, atMs } of claims.filter((claim) => claim.atMs < cutAtMs)) {
     const name = `${key} ${what}`;
     const beforeMs = firstAtMs.get(name);
     if (beforeMs === undefined) firstAtMs.set(name, atMs);

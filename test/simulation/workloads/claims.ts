@@ -47,6 +47,12 @@ function swapping(keys: readonly string[]): Attempt {
 const exchanging: Attempt = (step, unique, done) =>
   step.call(['GETSET', 'oq1', unique], (reply) => done(reply, hasValue(reply) ? textOf(reply) : undefined));
 
+/** Takes the number that the command returns, as an application that hands out ids would. */
+function numbering(command: (unique: string) => readonly string[]): Attempt {
+  return (step, unique, done) =>
+    step.call(command(unique), (reply) => done(reply, typeof reply === 'number' ? String(reply) : undefined));
+}
+
 function worker(name: string, key: string, attempt: Attempt): WorkloadKind {
   return {
     name,
@@ -82,4 +88,22 @@ export const SWAP_KINDS: readonly WorkloadKind[] = [
   worker('swap', 'oq0', swapping(['oq0'])),
   worker('swap-one-of-two', 'o{q}a', swapping(['o{q}a', 'o{q}b'])),
   worker('exchange', 'oq1', exchanging),
+];
+
+export const NUMBER_KINDS: readonly WorkloadKind[] = [
+  worker(
+    'number-increment',
+    'oq2',
+    numbering(() => ['INCR', 'oq2']),
+  ),
+  worker(
+    'number-field',
+    'uq3',
+    numbering(() => ['HINCRBY', 'uq3', 'id', '1']),
+  ),
+  worker(
+    'number-push',
+    'uq4',
+    numbering((unique) => ['RPUSH', 'uq4', unique]),
+  ),
 ];

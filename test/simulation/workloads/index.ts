@@ -9,7 +9,7 @@ import type { Settings } from '../swarm.ts';
 import { APPEND_KINDS } from './appends.ts';
 import { CAUSAL_KINDS } from './causal.ts';
 import { CELL_KINDS } from './cells.ts';
-import { POP_KINDS, SWAP_KINDS } from './claims.ts';
+import { NUMBER_KINDS, POP_KINDS, SWAP_KINDS } from './claims.ts';
 import { COLLECTION_KINDS, MIXED_COLLECTION_KINDS } from './collections.ts';
 import { CONDITION_KINDS } from './conditions.ts';
 import { COUNTER_KINDS } from './counters.ts';
@@ -50,6 +50,7 @@ export const WORKLOADS: Readonly<Record<string, readonly WorkloadKind[]>> = {
   collections: COLLECTION_KINDS,
   pops: POP_KINDS,
   swaps: SWAP_KINDS,
+  numbers: NUMBER_KINDS,
   'owned-collections': OWNED_COLLECTION_KINDS,
   'mixed-collections': MIXED_COLLECTION_KINDS,
 };

@@ -128,6 +128,7 @@ function pushes(side: Side, isForExisting: boolean): Run {
   return (transaction, args) => {
     const list = listAt(transaction, args[1]);
     if (isForExisting && list.size === 0) return 0;
+    transaction.watch(list.keyAddress);
     push(transaction, list, side, args.slice(2));
     return list.size;
   };
@@ -216,6 +217,7 @@ const linsert: Run = (transaction, args) => {
     const isBefore = side === 'BEFORE';
     const next = firstOf(list.parts(isBefore ? elementsBefore(list, found) : elementsAfter(list, found)))?.name;
     const [left, right] = isBefore ? [next, found] : [found, next];
+    transaction.watch(list.keyAddress);
     list.put(positionBetween(left, right, transaction.mark()), value);
     return list.size;
   });

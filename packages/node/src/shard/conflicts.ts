@@ -4,46 +4,66 @@
  * Two writes that each reach a majority of the owners meet at one of them. That owner reports the one that arrives
  * second, whichever has the later timestamp, so at most one of the two clients gets a reply that rests on the old state.
  *
- * Changes of different elements of a collection do not conflict, and neither do increments.
+ * Changes of different elements of a collection do not conflict, unless a command has watched the header. Writes of
+ * other data centres are concurrent by design, and never conflict.
  */
-import { type Actor, type DottedRecord, type HybridTime, memberNumberOf, VersionVector } from '@kvd/replication';
+import {
+  type Actor,
+  compareDots,
+  type Dot,
+  type DottedRecord,
+  type HybridTime,
+  memberNumberOf,
+  VersionVector,
+} from '@kvd/replication';
 
 type Value = DottedRecord['values'][number];
 
 /** The node that has coordinated a write. */
 export interface Writer {
-  /** Its number in the ring. Its own later writes may arrive first, and are no conflict. */
-  readonly memberNumber: number | undefined;
+  /** False for the writer itself, whose later writes may arrive first, and for members of other data centres. */
+  readonly competesWith: (memberNumber: number) => boolean;
   /** It may have dropped tombstones from before this time. */
   readonly settled: HybridTime;
 }
 
 /** Whether the incoming state of a string, a collection header or an element conflicts with the stored one. */
 export function isConflict(incoming: DottedRecord, held: DottedRecord, writer: Writer): boolean {
-  const hasUnseen = held.values.some((value) => !value.delta && isUnseen(value, incoming.context, writer));
-  if (!hasUnseen && !isMergedWithOthers(incoming, held, writer)) return false;
+  if (haveConcurrentDeadlines(incoming, held, writer)) return true;
+  if (!hasChanged(held, incoming.context, writer) && !isMergedWithOthers(incoming, held, writer)) return false;
   return !areHeadersOfOneCollection(incoming, held);
 }
 
-/** Whether the stored record of a watched key has a change of any kind that the transaction has not seen. */
+/** Whether the stored record has a value or an increment that the writer has not seen. */
 export function hasChanged(held: DottedRecord, seen: VersionVector, writer: Writer): boolean {
   return held.values.some((value) => isUnseen(value, seen, writer));
 }
 
 function isUnseen({ dot, bytes, hybridTime }: Value, seen: VersionVector, writer: Writer): boolean {
   const mayBeDropped = bytes === undefined && hybridTime < writer.settled;
-  return !seen.covers(dot) && !isOwn(dot.actor, writer) && !mayBeDropped;
+  return !seen.covers(dot) && isRival(dot.actor, writer) && !mayBeDropped;
 }
 
-function isOwn(actor: Actor, { memberNumber }: Writer): boolean {
-  return memberNumberOf(actor) === memberNumber;
+function isRival(actor: Actor, writer: Writer): boolean {
+  return writer.competesWith(memberNumberOf(actor));
+}
+
+/** Both sides have run EXPIRE or PERSIST without seeing the other. A deadline that came with its value has its dot. */
+function haveConcurrentDeadlines(incoming: DottedRecord, held: DottedRecord, writer: Writer): boolean {
+  const isSetApart = (value: Value, dot: Dot): boolean => compareDots(dot, value.dot) !== 0;
+  const has = ({ values }: DottedRecord, isNew: (dot: Dot) => boolean): boolean =>
+    values.some((value) => value.deadlines.some(({ dot }) => isSetApart(value, dot) && isNew(dot)));
+  return (
+    has(held, (dot) => !incoming.context.covers(dot) && isRival(dot.actor, writer)) &&
+    has(incoming, (dot) => !held.context.covers(dot))
+  );
 }
 
 /** A later write has arrived first, and has replaced both this one and a write of another coordinator. */
 function isMergedWithOthers(incoming: DottedRecord, held: DottedRecord, writer: Writer): boolean {
   if (!held.context.includes(incoming.context)) return false;
   const unseen = held.context.without(incoming.context);
-  for (let i = 0; i < unseen.size; i++) if (!isOwn(unseen.actorAt(i), writer)) return true;
+  for (let i = 0; i < unseen.size; i++) if (isRival(unseen.actorAt(i), writer)) return true;
   return false;
 }
 

@@ -228,7 +228,9 @@ export class Replica {
   ): void {
     const { purpose, hintFor, header } = message;
     const memberNumber = this.#deps.placement.ring.member(from)?.number;
-    const writer = purpose === 'write' ? { memberNumber, settled: this.#deps.settled() } : undefined;
+    const competesWith = (number: number): boolean =>
+      number !== memberNumber && !this.#deps.placement.isElsewhere(number);
+    const writer = purpose === 'write' ? { competesWith, settled: this.#deps.settled() } : undefined;
     const put = (batch: WriteBatch, { address, record }: ReplicaItem): string => {
       const problem = addressProblem(address, this.#deps.generations);
       if (problem !== '') return problem;
@@ -563,14 +565,13 @@ export class Replica {
     // If a key's record from other nodes were stored here, its parts would wrongly seem to be known here too.
     let results: readonly SequenceResult[] | UnfinishedCommands | undefined;
     let items: readonly Changed[] = [];
-    let watched: readonly WatchedState[];
     try {
       const behind = request.isWhole || mayWrite ? transaction.behind() : [];
       for (const address of behind) this.onBehind(address);
       if (request.isWhole && behind.length > 0) {
         return { refused: 'outdated', detail: 'others have written to the collection meanwhile; try again' };
       }
-      watched = operation.watched.map(({ address }) => ({ address, context: transaction.contextOf(address) }));
+      for (const { address } of operation.watched) transaction.watch(address);
       if (transaction.areUnchanged(operation.watched)) results = commands(transaction, operation);
       if (mayWrite && !(results !== undefined && 'goOn' in results)) items = transaction.changes();
     } catch (error) {
@@ -581,7 +582,7 @@ export class Replica {
     const context = transaction.contextOf(request.address);
     if (results !== undefined && 'goOn' in results) return { unfinished: results, context };
     const result = { applied: items.length > 0, value: results && encodeResults(results) };
-    return { state: this.#putChanges(batch, request, items, watched), context, result };
+    return { state: this.#putChanges(batch, request, items, transaction.watched), context, result };
   }
 
   /** Returns the state to send to the other owners; undefined if nothing changed. */

@@ -53,6 +53,7 @@ import {
   typeOfValue,
   UNCLEAR,
   VersionVector,
+  type WatchedState,
   winner,
   withoutFormerActors,
   withoutFirstRuns,
@@ -222,6 +223,7 @@ export class Transaction {
   /** The keys whose records were read from other nodes. */
   readonly #seenKeys: Uint8Array[] = [];
   readonly #touched = new Map<string, Touched>();
+  readonly #watched = new Map<string, WatchedState>();
   /** The last two lookups, matched by the identity of the address object. */
   readonly #latest: { address: Uint8Array; touched: Touched }[] = [];
   /** The previous state of each record that the current command has changed. */
@@ -368,6 +370,16 @@ export class Transaction {
     const words = Buffer.from(`${entry} ${incarnation} ${n} ${this.#draws++}`);
     const [high, low] = murmur3(words, words.length, 0);
     return [high, low];
+  }
+
+  /** The reply depends on the whole key. Replicas report any write to it that this transaction has not seen. */
+  watch(address: Uint8Array): void {
+    const name = nameOf(address);
+    if (!this.#watched.has(name)) this.#watched.set(name, { address, context: this.contextOf(address) });
+  }
+
+  get watched(): readonly WatchedState[] {
+    return [...this.#watched.values()];
   }
 
   /** Whether these keys have not been written to since they were seen. */

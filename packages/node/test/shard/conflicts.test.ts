@@ -1,9 +1,16 @@
-import { applyWrite, type DottedRecord, makeActor, mergeRecords, VersionVector } from '@kvd/replication';
+import {
+  applyOperation,
+  applyWrite,
+  type DottedRecord,
+  makeActor,
+  mergeRecords,
+  VersionVector,
+} from '@kvd/replication';
 import { describe, expect, it } from 'vitest';
 import { hasChanged, isConflict } from '../../src/shard/conflicts.ts';
 
 const [A, B] = [1, 2];
-const BY_A = { memberNumber: A, settled: 0 };
+const BY_A = { competesWith: (member) => member !== A, settled: 0 };
 
 /** A write by that member on top of `base`. The time serves as its counter too. */
 function write(base: DottedRecord | undefined, member: number, time: number, more: object = {}): DottedRecord {
@@ -38,8 +45,8 @@ describe('a write of a string or an element', () => {
 
   it('does not conflict with a tombstone that its coordinator may have dropped', () => {
     const [tombstone, fresh] = [write(base, B, 3, DELETE), write(undefined, A, 50)];
-    expect(isConflict(fresh, tombstone, { memberNumber: A, settled: 4 })).toBe(false);
-    expect(isConflict(fresh, tombstone, { memberNumber: A, settled: 3 })).toBe(true);
+    expect(isConflict(fresh, tombstone, { ...BY_A, settled: 4 })).toBe(false);
+    expect(isConflict(fresh, tombstone, { ...BY_A, settled: 3 })).toBe(true);
   });
 });
 
@@ -59,5 +66,45 @@ describe('a collection header', () => {
     expect(isConflict(own, emptied, BY_A)).toBe(true);
     expect(isConflict(write(base, A, 5, DELETE), other, BY_A)).toBe(true);
     expect(isConflict(own, write(emptied, B, 4, { ...HEADER, isNew: true }), BY_A)).toBe(true);
+  });
+});
+
+/** The operation, run by that member on top of `base`. */
+function run(base, member, time, operation) {
+  const actor = makeActor({ memberNumber: member, tenureHigh: 1, tenureLow: 1 });
+  const stamp = () => ({ dot: { actor, counter: time }, hybridTime: time });
+  const requestId = { entry: 'e', incarnation: 1, n: time };
+  return applyOperation(base, operation, { stamp, nowMs: 0, requestId, valueBytesMax: 100 }).record;
+}
+
+describe('an increment', () => {
+  const ADD = { type: 'add', delta: 1n };
+  const base = run(undefined, B, 1, ADD);
+
+  it('conflicts with an increment that it has not seen', () => {
+    expect(isConflict(run(base, A, 5, ADD), run(base, B, 3, ADD), BY_A)).toBe(true);
+    expect(isConflict(run(base, A, 5, ADD), base, BY_A)).toBe(false);
+  });
+
+  it('does not conflict with an increment from another data centre', () => {
+    const writer = { competesWith: () => false, settled: 0 };
+    expect(isConflict(run(base, A, 5, ADD), run(base, B, 3, ADD), writer)).toBe(false);
+  });
+});
+
+describe.each([
+  ['a string', {}],
+  ['a collection', HEADER],
+])('a new deadline of %s', (_, kind) => {
+  const EXPIRE = { type: 'expire', atMs: 1000, condition: 'NX', answer: 'presence' };
+  const base = write(undefined, B, 1, kind);
+
+  it('conflicts with a deadline that it has not seen', () => {
+    expect(isConflict(run(base, A, 5, EXPIRE), run(base, B, 3, EXPIRE), BY_A)).toBe(true);
+  });
+
+  it('does not conflict with a deadline that it has replaced', () => {
+    const held = run(base, B, 3, EXPIRE);
+    expect(isConflict(run(held, A, 5, { ...EXPIRE, condition: 'XX' }), held, BY_A)).toBe(false);
   });
 });
