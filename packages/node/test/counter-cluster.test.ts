@@ -5,7 +5,7 @@
 import type { Consistency, WriteOperation, WriteOutcome } from '@kvd/replication';
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
-import { commandsAtCoordinator } from '../src/commands/at-coordinator.ts';
+import { commandsAtCoordinator } from '../src/commands/execution/at-coordinator.ts';
 import { OpenReads } from '../src/shard/open-reads.ts';
 import { DriverCluster } from './driver-cluster.ts';
 import { textOf } from './shard/local-node.ts';

@@ -33,7 +33,7 @@ import {
   STOPPING,
   TOO_MANY_REPLIES,
   TOO_MANY_REQUESTS,
-} from '../commands/reply-errors.ts';
+} from '../commands/common/reply-errors.ts';
 import { ConnectionOutput } from './connection-output.ts';
 import { NodeError } from '../errors.ts';
 import {

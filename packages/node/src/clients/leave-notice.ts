@@ -5,7 +5,7 @@
  * The notice is the push SMIGRATED of Redis's maintenance notifications: docs/reference/protocol.md "Notice of leaving".
  */
 import type { Member, Ring } from '@kvd/ring';
-import { clusterView } from '../commands/cluster-view.ts';
+import { clusterView } from '../commands/cluster/cluster-view.ts';
 import type { NodeServices } from '../requests/services.ts';
 import type { RespValue } from '../resp/value.ts';
 import { addressText } from '../runtime/address.ts';

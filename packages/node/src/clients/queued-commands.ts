@@ -5,8 +5,8 @@
 import { Buffer } from 'node:buffer';
 import { nameOf } from '../commands/command-table.ts';
 import { type Resolved, resolve } from '../commands/dispatch.ts';
-import { TOO_MANY_REQUESTS } from '../commands/reply-errors.ts';
-import { execRow, watchRow, whyNotInside } from '../commands/transactions.ts';
+import { TOO_MANY_REQUESTS } from '../commands/common/reply-errors.ts';
+import { execRow, watchRow, whyNotInside } from '../commands/connection/transactions.ts';
 import type { Command } from '../resp/decoder.ts';
 import { REQUEST_BYTES_MAX } from '../resp/limits.ts';
 import { errorOf, failure, type RespValue, simple } from '../resp/value.ts';

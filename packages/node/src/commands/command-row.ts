@@ -2,9 +2,9 @@
  * The shape of a row of the command table. A row says what a command is and does: it serves dispatch, arity errors, the order of a
  * connection's commands by key, and the replies of COMMAND. What people are told of it is in docs.json.
  */
-import type { Steps } from './in-steps.ts';
-import type { Pop } from './large-pops.ts';
-import type { Removal } from './large-removals.ts';
+import type { Steps } from './execution/in-steps.ts';
+import type { Pop } from './execution/large-pops.ts';
+import type { Removal } from './execution/large-removals.ts';
 import type { NodeServices } from '../requests/services.ts';
 import type { ConsistencyOverrides } from '../keyspaces/consistency.ts';
 import type { Run } from '../shard/transaction.ts';

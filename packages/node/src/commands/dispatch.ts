@@ -10,7 +10,13 @@ import type { Session } from '../sessions/session.ts';
 import { arityFits, type Call, type CommandRow } from './command-row.ts';
 import { commandTable, type FoundRow, nameOf } from './command-table.ts';
 import { refusedByDesign } from './refused.ts';
-import { internalError, NOT_AUTHENTICATED, unknownCommand, unknownSubcommand, wrongArity } from './reply-errors.ts';
+import {
+  internalError,
+  NOT_AUTHENTICATED,
+  unknownCommand,
+  unknownSubcommand,
+  wrongArity,
+} from './common/reply-errors.ts';
 
 /** The error to reply with instead of running the command. */
 export interface Refusal {

@@ -3,7 +3,7 @@
  * an alternative. All other commands that are not in the table get Redis's exact error for unknown commands.
  */
 import type { RespValue } from '../resp/value.ts';
-import { notAvailable } from './reply-errors.ts';
+import { notAvailable } from './common/reply-errors.ts';
 
 const NO_PRIMARY = 'every node takes writes, and there is no primary to follow; CLUSTER NODES lists the members';
 const NO_DATABASES =

@@ -3,8 +3,8 @@ import { arityFits, type CommandRow, takesKeys } from '../../src/commands/comman
 import { CommandTable, commandTable } from '../../src/commands/command-table.ts';
 import { execute } from '../../src/commands/dispatch.ts';
 import { commandDocs, documentedNames } from '../../src/commands/docs.ts';
-import { globMatches } from '../../src/commands/glob.ts';
-import { keySpecsOf } from '../../src/commands/key-specs.ts';
+import { globMatches } from '../../src/commands/common/glob.ts';
+import { keySpecsOf } from '../../src/commands/server/key-specs.ts';
 import { encodeReply } from '../../src/resp/encoder.ts';
 import { Session } from '../../src/sessions/session.ts';
 import { MemoryServices } from '../fakes/memory-services.ts';

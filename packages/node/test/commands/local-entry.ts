@@ -2,7 +2,7 @@
 import type { Cursor } from '@kvd/lsm';
 import { type Consistency, FAMILY, type WriteOperation, type WriteOutcome } from '@kvd/replication';
 import { whole } from '../../../../test/simulation/encoded-reply.ts';
-import { commandsAtCoordinator } from '../../src/commands/at-coordinator.ts';
+import { commandsAtCoordinator } from '../../src/commands/execution/at-coordinator.ts';
 import { resolveFor } from '../../src/clients/queued-commands.ts';
 import { run } from '../../src/commands/dispatch.ts';
 import type { NodeServices } from '../../src/requests/services.ts';

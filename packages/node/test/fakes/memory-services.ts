@@ -44,7 +44,7 @@ import type { ConsistencyOverrides } from '../../src/keyspaces/consistency.ts';
 import type { FlushOutcome } from '../../src/keyspaces/flush.ts';
 import { OpenReads } from '../../src/shard/open-reads.ts';
 import { RequestBudget, UNLIMITED } from '../../src/shard/request-budget.ts';
-import { commandsAtCoordinator } from '../../src/commands/at-coordinator.ts';
+import { commandsAtCoordinator } from '../../src/commands/execution/at-coordinator.ts';
 import { Refused, type Transaction } from '../../src/shard/transaction.ts';
 import { ManualTime } from './manual-time.ts';
 

@@ -12,7 +12,7 @@ import {
 } from '@kvd/replication';
 import fc from 'fast-check';
 import { beforeEach, expect, test } from 'vitest';
-import { commandsAtCoordinator } from '../../src/commands/at-coordinator.ts';
+import { commandsAtCoordinator } from '../../src/commands/execution/at-coordinator.ts';
 import type { NodeServices } from '../../src/requests/services.ts';
 import { OpenReads } from '../../src/shard/open-reads.ts';
 import { AT_ONCE } from '../../src/shard/part-ledger.ts';

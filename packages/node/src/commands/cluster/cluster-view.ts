@@ -1,0 +1,87 @@
+/**
+ * The ring as clients of Redis Cluster see it: every slot has one "master", the first node of its row that can be
+ * reached (it coordinates), and the other owners are its "replicas": those of this node's data centre come first. Any
+ * node answers for any slot, so clients may ignore this view.
+ */
+import { Buffer } from 'node:buffer';
+import { murmur3 } from '@kvd/replication';
+import type { Member, Ring } from '@kvd/ring';
+import type { NodeServices } from '../../requests/services.ts';
+
+export interface ClusterNode {
+  readonly member: Member;
+  /** 40 hexadecimal digits, as Redis Cluster has. */
+  readonly clusterId: string;
+  readonly isSelf: boolean;
+  readonly isReachable: boolean;
+  /** The state according to the members; it maps to pfail and fail of Redis. */
+  readonly state: 'alive' | 'suspect' | 'dead' | 'left';
+}
+
+export interface SlotRange {
+  readonly from: number;
+  readonly to: number;
+  /** The slot's row, reachable nodes first. */
+  readonly nodes: readonly ClusterNode[];
+}
+
+export interface ClusterView {
+  readonly ring: Ring;
+  readonly nodes: readonly ClusterNode[];
+  readonly ranges: readonly SlotRange[];
+}
+
+const ids = new Map<string, string>();
+
+/**
+ * The 40-digit id derived from a node's name. It has no meaning, but it is the same on every node and never changes.
+ */
+export function clusterIdOf(name: string): string {
+  const known = ids.get(name);
+  if (known !== undefined) return known;
+  const bytes = Buffer.from(name);
+  const words = [...murmur3(bytes, bytes.length, 0), murmur3(bytes, bytes.length, 1)[0]];
+  const id = words.map((word) => (word >>> 0).toString(16).padStart(8, '0')).join('');
+  ids.set(name, id);
+  return id;
+}
+
+export function clusterView(services: NodeServices): ClusterView {
+  const ring = services.ring();
+  const states = new Map(services.members().map(({ id, state }) => [id, state]));
+  const byId = new Map<string, ClusterNode>();
+  for (const member of ring.members) {
+    const isSelf = member.id === services.config.id;
+    byId.set(member.id, {
+      member,
+      clusterId: clusterIdOf(member.id),
+      isSelf,
+      isReachable: isSelf || services.reachable(member.id),
+      state: states.get(member.id) ?? 'alive',
+    });
+  }
+  const near = ring.near(services.config.id);
+  const isNear = (id: string): boolean => near.member(id) !== undefined;
+  const ranges = ring.runs().map(({ from, to, row }) => {
+    const [here, elsewhere] = [row.filter(isNear), row.filter((id) => !isNear(id))];
+    return { from, to, nodes: [...reachableFirst(here, byId), ...reachableFirst(elsewhere, byId)] };
+  });
+  return { ring, nodes: [...byId.values()], ranges: joined(ranges) };
+}
+
+function reachableFirst(row: readonly string[], byId: ReadonlyMap<string, ClusterNode>): readonly ClusterNode[] {
+  const nodes = row.map((id) => byId.get(id) as ClusterNode);
+  return [...nodes.filter((node) => node.isReachable), ...nodes.filter((node) => !node.isReachable)];
+}
+
+/** Merges neighbouring ranges with the same nodes. Ranges that differed may be equal once some nodes are left out. */
+function joined(ranges: readonly SlotRange[]): readonly SlotRange[] {
+  const result: SlotRange[] = [];
+  for (const range of ranges) {
+    const last = result.at(-1);
+    const isSame = last?.nodes.length === range.nodes.length && last.nodes.every((node, i) => node === range.nodes[i]);
+    if (last !== undefined && isSame) result[result.length - 1] = { ...last, to: range.to };
+    else result.push(range);
+  }
+  return result;
+}

@@ -1,0 +1,251 @@
+/** KVD.KEYSPACE: what is set for keys by their prefix, at all members. Grammar and replies: docs/reference/commands.md "KVD.KEYSPACE". */
+import { Buffer } from 'node:buffer';
+import {
+  applyPreset,
+  CONFLICT_RULES,
+  type ConflictRule,
+  type Consistency,
+  type Keyspace,
+  type KeyspaceSettings,
+  type PresetName,
+} from '@kvd/replication';
+import { consistencyIn, inheritedBy } from '../../keyspaces/consistency.ts';
+import type { TableChange } from '../../keyspaces/registry.ts';
+import type { SpreadResult } from '../../keyspaces/spread.ts';
+import type { NodeServices } from '../../requests/services.ts';
+import { failure, mapOf, type RespValue } from '../../resp/value.ts';
+import type { Call, CommandRow } from '../command-row.ts';
+import { isPrefix, readOptions } from '../common/consistency-options.ts';
+import { optionName } from '../common/expiry-options.ts';
+import { helpRow } from '../help.ts';
+import { givenTwice, internalError, SYNTAX_ERROR } from '../common/reply-errors.ts';
+import { datacentersIn, NO_SUCH_PRESET, presetOf } from '../connection/session.ts';
+
+/** The most bytes of a word that are logged. Only a prefix can be longer. */
+const WORD_BYTES_LOGGED = 128;
+const NO_PREFIX = Buffer.alloc(0);
+const NO_TARGET = failure('ERR syntax error: say DEFAULT, or PREFIX and what the keys begin with');
+const NO_SETTING = failure(
+  'ERR syntax error: name a setting: N R W PR PW DW TIMEOUT STRICT SLOPPY DURABILITY DATACENTERS RULE PRESET',
+);
+const NO_RULE = failure(`ERR kvd: there is no such rule; there are ${CONFLICT_RULES.join(', ')}`);
+const NOT_SET = failure('ERR kvd: nothing is set for this prefix');
+const PRESET_ALONE = failure('ERR syntax error: PRESET sets R, W, PR, PW and DW; leave them out');
+const NO_REQUEST = failure('ERR syntax error: REQUEST names one request; use it with KVD.WITH');
+/** Settings that are shown under another name. */
+const SHOWN_AS: Readonly<Record<string, string>> = { timeoutMs: 'timeout', copiesIn: 'n' };
+const SET_BY_PRESET = ['r', 'w', 'pr', 'pw', 'dw'] as const;
+
+interface Target {
+  readonly prefix: Buffer;
+  /** Index of the first word behind the target. */
+  readonly at: number;
+}
+
+interface Given {
+  readonly settings: KeyspaceSettings;
+  readonly preset: PresetName | undefined;
+}
+
+function list(call: Call): void {
+  const { services } = call;
+  const table = services.keyspaces();
+  const prefixes = table.entries.filter(({ prefix, settings }) => prefix.length > 0 && settings !== undefined);
+  call.reply([
+    shown(services, table.default, undefined),
+    ...prefixes.map(({ prefix }) => shown(services, table.settingsOf(prefix), prefix)),
+  ]);
+}
+
+function show(call: Call): void {
+  const key = call.args[2] as Buffer;
+  call.reply(shown(call.services, call.services.keyspaceOf(key), key));
+}
+
+/** `key`: any key of the keyspace; undefined for the default keyspace. */
+function shown(services: NodeServices, keyspace: Keyspace, key: Uint8Array | undefined): RespValue {
+  const made = services.consistency({}, key);
+  if (typeof made === 'string') return failure(`ERR ${made}`);
+  const settings = services.keyspaces().entryOf(keyspace.prefix)?.settings ?? {};
+  const { carried, ...known } = settings;
+  const copies = Object.entries(known.copiesIn ?? {}).map(([name, n]) => `${name}=${n}`);
+  return mapOf([
+    ['prefix', keyspace.prefix],
+    ['version', keyspace.version],
+    ...(['n', 'r', 'w', 'pr', 'pw', 'dw', 'mode', 'durability'] as const).map((name) => [name, made[name]] as const),
+    ['timeout', made.timeoutMs],
+    ...datacentersIn(services, made),
+    ...(copies.length === 0 ? [] : [['copies', copies.join(',')] as const]),
+    ['rule', keyspace.rule],
+    ['set', Object.keys(known).map((name) => SHOWN_AS[name] ?? name)],
+  ]);
+}
+
+/** What is not named stays as it was. */
+function set(call: Call): void {
+  const target = readTarget(call.args);
+  if (target === undefined) return call.reply(NO_TARGET);
+  const given = readSettings(call.args, target.at);
+  if (!('settings' in given)) return call.reply(given.refusal);
+  const { prefix } = target;
+  const problem = copiesProblem(call.services, given.settings);
+  if (problem !== undefined) return call.reply(problem);
+  change(call, prefix, (table, stamp) => {
+    const before = table.entryOf(prefix)?.settings ?? {};
+    const inherited = prefix.length === 0 ? {} : table.default.settings;
+    const settings = withPreset(call.services, inherited, { ...before, ...given.settings }, given.preset);
+    return table.withSettings({ prefix, settings, ...stamp });
+  });
+}
+
+function copiesProblem(services: NodeServices, { copiesIn = {} }: KeyspaceSettings): RespValue | undefined {
+  const { datacenters } = services.ring();
+  for (const [name, n] of Object.entries(copiesIn)) {
+    const there = datacenters.get(name);
+    if (there === undefined) return failure(`ERR kvd: there is no data centre '${name}'`);
+    if (n > there.copies)
+      return failure(`ERR kvd: N ${n} is more than the ${there.copies} replicas that ${name} keeps`);
+  }
+  return undefined;
+}
+
+function unset(call: Call): void {
+  const target = readTarget(call.args);
+  if (target === undefined) return call.reply(NO_TARGET);
+  const { prefix, at } = target;
+  if (at < call.args.length) return call.reply(SYNTAX_ERROR);
+  if (call.services.keyspaces().entryOf(prefix) === undefined) return call.reply(NOT_SET);
+  change(call, prefix, (table, stamp) => table.withUnset({ prefix, ...stamp }));
+}
+
+function change(call: Call, prefix: Buffer, make: TableChange): void {
+  const { services, session, args } = call;
+  services.changeKeyspaces(make, (error, result) => {
+    if (error !== undefined) return call.reply(refusalOf(error));
+    const words = args
+      .slice(1)
+      .map((word) => word.toString('utf8', 0, WORD_BYTES_LOGGED))
+      .join(' ');
+    services.runtime.log('warn', 'keyspace-changed', { client: session.described, command: `KVD.KEYSPACE ${words}` });
+    call.reply(changed(result, prefix));
+  });
+}
+
+/** The new version of the prefix, and the members that have it. The others will get it later. */
+function changed({ table, holders, missing }: SpreadResult, prefix: Buffer): RespValue {
+  const line = table.entries.find((entry) => prefix.equals(entry.prefix));
+  return mapOf([
+    ['version', line?.version ?? 0],
+    ['members', holders.length + missing.length],
+    ['holders', holders],
+    ['missing', missing],
+  ]);
+}
+
+function refusalOf(error: Error): RespValue {
+  const code = 'code' in error && typeof error.code === 'string' ? error.code : '';
+  if (code === 'REPLICATION_KEYSPACE_LIMIT' || code === 'NODE_BAD_KEYSPACE')
+    return failure(`ERR kvd: ${error.message}`);
+  // The log may hold the change all the same. The next start would find it there, and spread it.
+  if (code === 'LSM_DURABILITY_LOST')
+    return failure(`UNCERTAIN kvd: the change could not be stored here: ${error.message}; it may still take effect`);
+  return internalError(Object.assign(error, { code }));
+}
+
+function readTarget(args: readonly Buffer[]): Target | undefined {
+  const word = args[2] === undefined ? '' : optionName(args[2]);
+  if (word === 'DEFAULT') return { prefix: NO_PREFIX, at: 3 };
+  const prefix = args[3];
+  return word === 'PREFIX' && prefix !== undefined && prefix.length > 0 ? { prefix, at: 4 } : undefined;
+}
+
+/** The options of KVD.WITH, and RULE and PRESET among them. */
+function readSettings(args: readonly Buffer[], from: number): Given | { readonly refusal: RespValue } {
+  let settings: KeyspaceSettings = {};
+  let preset: PresetName | undefined;
+  for (let at = from; at < args.length; at += 2) {
+    const options = readOptions(args, at, settings);
+    if (!isPrefix(options)) return { refusal: options };
+    if (options.requestToken !== undefined) return { refusal: NO_REQUEST };
+    settings = { ...settings, ...options.overrides };
+    if (options.copiesIn !== undefined) settings = { ...settings, copiesIn: options.copiesIn };
+    at = options.commandAt;
+    if (at === args.length) break;
+    const word = optionName(args[at] as Buffer);
+    const value = args[at + 1]?.toString('latin1').toLowerCase();
+    if (value === undefined || (word !== 'RULE' && word !== 'PRESET')) return { refusal: SYNTAX_ERROR };
+    if (word === 'RULE' ? settings.rule !== undefined : preset !== undefined) return { refusal: givenTwice(word) };
+    if (word === 'RULE' && !isRule(value)) return { refusal: NO_RULE };
+    if (word === 'PRESET' && presetOf(value) === undefined) return { refusal: NO_SUCH_PRESET };
+    if (word === 'PRESET') preset = presetOf(value);
+    else if (isRule(value)) settings = { ...settings, rule: value };
+  }
+  if (preset !== undefined && SET_BY_PRESET.some((name) => settings[name] !== undefined))
+    return { refusal: PRESET_ALONE };
+  return preset === undefined && Object.keys(settings).length === 0 ? { refusal: NO_SETTING } : { settings, preset };
+}
+
+function isRule(word: string): word is ConflictRule {
+  return (CONFLICT_RULES as readonly string[]).includes(word);
+}
+
+/** R, W, PR, PW, DW and durability as the preset has them for the keyspace's N. */
+function withPreset(
+  services: NodeServices,
+  inherited: KeyspaceSettings,
+  settings: KeyspaceSettings,
+  preset: PresetName | undefined,
+): KeyspaceSettings {
+  if (preset === undefined) return settings;
+  const configured = services.config.consistency as Consistency;
+  const base = { ...inheritedBy(configured, inherited), ...consistencyIn(settings) };
+  const { datacenters: _, ...kept } = settings;
+  const { r, w, pr, pw, dw, durability, datacenters } = applyPreset(base, preset);
+  return {
+    ...kept,
+    ...{ r, w, pr, pw, dw },
+    ...(durability !== base.durability && { durability }),
+    ...(services.ring().datacenters.size > 0 && datacenters !== undefined && { datacenters }),
+  };
+}
+
+const SEES = { flags: ['loading', 'stale', 'fast'], group: 'kvd', outermost: true } as const;
+const CHANGES = { flags: ['admin'], group: 'kvd', outermost: true } as const;
+
+const SUBCOMMANDS: readonly CommandRow[] = [
+  {
+    name: 'list',
+    arity: 2,
+    ...SEES,
+    handler: list,
+  },
+  {
+    name: 'show',
+    arity: 3,
+    ...SEES,
+    handler: show,
+  },
+  {
+    name: 'set',
+    arity: -4,
+    ...CHANGES,
+    handler: set,
+  },
+  {
+    name: 'unset',
+    arity: -3,
+    ...CHANGES,
+    handler: unset,
+  },
+];
+
+export const KEYSPACE_ROWS: readonly CommandRow[] = [
+  {
+    name: 'kvd.keyspace',
+    arity: -2,
+    flags: [],
+    group: 'kvd',
+    outermost: true,
+    subcommands: [...SUBCOMMANDS, helpRow('kvd.keyspace', SUBCOMMANDS)],
+  },
+];

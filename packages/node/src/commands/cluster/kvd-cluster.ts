@@ -1,0 +1,395 @@
+/**
+ * KVD.CLUSTER: who is in the cluster, and how that is changed while it serves. Every member can be asked. Replies are JSON.
+ *
+ *   JOIN LEAVE REPLACE WEIGHT ZONE   stage what is wanted, at all members
+ *   DATACENTER                       names the one that all members are in
+ *   PLAN                             what it would mean
+ *   COMMIT, then PAUSE RESUME ABORT  begin it, and steer it
+ *   STATUS                           how far it is
+ *   FORCE                            go on without members that are gone for good, where they are half or more
+ */
+import { KeyspaceTable } from '@kvd/replication';
+import {
+  abortChange,
+  beginChange,
+  changeProgress,
+  isDatacenterName,
+  isZoneName,
+  loseMember,
+  type Member,
+  nameDatacenter,
+  pauseChange,
+  resumeChange,
+  type Ring,
+  stageMembers,
+  throttleChange,
+  unstage,
+} from '@kvd/ring';
+import { type Applicant, parseApplication } from '../../placement/applicants.ts';
+import type { NodeServices } from '../../requests/services.ts';
+import { JOIN_VERSIONS, speakerOf, versionMismatch } from '../../peers/protocol-version.ts';
+import { failure } from '../../resp/value.ts';
+import type { Call, CommandRow } from '../command-row.ts';
+import { helpRow } from '../help.ts';
+
+const NO_WEIGHT = failure('ERR kvd: a weight is a number above 0, and at most 1000');
+const NO_RATE = failure('ERR kvd: THROTTLE takes a number of MiB a second, from 1 to 65535; 0 lifts the limit');
+const NO_ZONE = failure('ERR kvd: a zone is 1 to 63 characters of A-Z a-z 0-9 . _ -');
+const NO_DATACENTER = failure('ERR kvd: a data centre is 1 to 31 characters of A-Z a-z 0-9 . _ -');
+const NOT_MEANT = failure('ERR kvd: KVD.CLUSTER FORCE says what it would mean, and KVD.CLUSTER FORCE YES does it');
+/** The error has no `kvd:` prefix, so that a node whose request was damaged in transit asks again (join.ts). */
+const NO_APPLICATION = failure('ERR this is no application; kvd start --join HOST:PORT makes one');
+
+/** Derives a new ring from the current one, and answers once this member uses it. */
+function change(call: Call, make: (ring: Ring) => Ring): void {
+  const { services, session, args } = call;
+  services.changeRing(make, (error) => {
+    if (error !== undefined) return call.reply(failure(`ERR kvd: ${error.message}${majorityAdvice(services)}`));
+    const words = args.slice(1).map((word) => word.toString('utf8', 0, 64));
+    services.runtime.log('warn', 'cluster-changed', {
+      client: session.described,
+      command: `KVD.CLUSTER ${words.join(' ')}`,
+    });
+    call.reply(JSON.stringify(stateOf(services)));
+  });
+}
+
+function isReachable(services: NodeServices, id: string): boolean {
+  return id === services.config.id || services.reachable(id);
+}
+
+/** Without a majority no change can be decided, so the error names the only way out. */
+function majorityAdvice(services: NodeServices): string {
+  const { members } = services.ring();
+  if (members.filter(({ id }) => isReachable(services, id)).length * 2 > members.length) return '';
+  return '; start the missing members, or if they are gone for good, see what kvctl cluster force would do';
+}
+
+/** The members that are wanted so far, without the lost ones. */
+function wanted(ring: Ring): readonly Member[] {
+  const members = ring.change?.state === 'staged' ? ring.change.members : ring.members;
+  return members.filter(({ id }) => ring.member(id)?.isLost !== true);
+}
+
+function stage(call: Call, edit: (members: readonly Member[], ring: Ring) => readonly Member[]): void {
+  change(call, (ring) => stageMembers(ring, edit(wanted(ring), ring)));
+}
+
+function noMember(id: string, members: readonly Member[]): Error {
+  return new Error(`there is no member '${id}', only ${members.map((member) => member.id).join(', ')}`);
+}
+
+function edited(members: readonly Member[], id: string, change: Partial<Member>): readonly Member[] {
+  if (!members.some((member) => member.id === id)) throw noMember(id, members);
+  return members.map((member) => (member.id === id ? { ...member, ...change } : member));
+}
+
+/** Refuses if a joining node has gone, because the whole change would wait for it. */
+function commit(call: Call): void {
+  const { applicants } = call.services;
+  change(call, (ring) => {
+    const gone = ring.change?.members.find(({ id }) => ring.member(id) === undefined && applicants.hasGone(id));
+    if (ring.change?.state === 'staged' && gone !== undefined)
+      throw new Error(
+        `'${gone.id}' does not ask to join any more: start it again with --join, or kvctl cluster abort gives up what is staged`,
+      );
+    return beginChange(ring);
+  });
+}
+
+function throttle(call: Call): void {
+  const text = textAt(call, 2);
+  if (!/^\d{1,5}$/.test(text)) return call.reply(NO_RATE);
+  change(call, (ring) => throttleChange(ring, Number(text)));
+}
+
+function textAt({ args }: Call, place: number): string {
+  return (args[place] as Buffer).toString('utf8');
+}
+
+function applicant({ applicants }: NodeServices, id: string): Applicant {
+  const found = applicants.find(id);
+  if (found !== undefined) return found;
+  const waiting = applicants.list().map((each) => each.id);
+  const who = waiting.length === 0 ? 'nobody does' : `${waiting.join(', ')} ${waiting.length === 1 ? 'does' : 'do'}`;
+  throw new Error(
+    `'${id}' does not ask to join, and ${who}: start it with kvd start --id ${id} --join HOST:PORT of any member`,
+  );
+}
+
+/** A node that was already staged keeps its number. If it has restarted since, it may have another address. */
+function numbered(newcomer: Applicant, members: readonly Member[], ring: Ring): Member {
+  const staged = members.find(({ id }) => id === newcomer.id);
+  const next = Math.max(ring.lastNumber, ...members.map(({ number }) => number)) + 1;
+  return { ...newcomer, number: staged?.number ?? next };
+}
+
+function join(call: Call): void {
+  const id = textAt(call, 2);
+  stage(call, (members, ring) => {
+    if (ring.member(id) !== undefined) throw new Error(`'${id}' is a member already`);
+    const newcomer = applicant(call.services, id);
+    const others = members.filter((member) => member.id !== id);
+    refuseNoDatacenter(newcomer, ring);
+    refuseOtherZoning(newcomer, others);
+    return [...others, numbered(newcomer, members, ring)];
+  });
+}
+
+function refuseNoDatacenter({ id, datacenter }: Applicant, { datacenters }: Ring): void {
+  if (datacenters.size > 0 === (datacenter !== undefined)) return;
+  throw new Error(
+    datacenter === undefined
+      ? `'${id}' names no data centre, and the members are in ${[...datacenters.keys()].join(', ')}: start it with --datacenter`
+      : `'${id}' is in ${datacenter}, and the members name no data centre: name theirs with kvctl cluster datacenter NAME`,
+  );
+}
+
+/** A member without a zone would count as a zone of its own, and get far more copies than its share. */
+function refuseOtherZoning({ id, zone }: Applicant, members: readonly Member[]): void {
+  const areInZones = members.some((member) => member.zone !== undefined);
+  if (areInZones === (zone !== undefined)) return;
+  throw new Error(
+    areInZones
+      ? `'${id}' names no zone, and the members do: start it with --zone`
+      : `'${id}' names a zone, and the members do not: start it without --zone, or name theirs with kvctl cluster zone`,
+  );
+}
+
+/** All named members leave in one change: the members of a data centre that is given up cannot leave one by one. */
+function leave(call: Call): void {
+  const leavers = call.args.slice(2).map((id) => id.toString('utf8'));
+  stage(call, (members, ring) => {
+    const unknown = leavers.find((id) => ring.member(id) === undefined && !members.some((member) => member.id === id));
+    if (unknown !== undefined) throw noMember(unknown, members);
+    return members.filter(({ id }) => !leavers.includes(id));
+  });
+}
+
+function name(call: Call): void {
+  const datacenter = textAt(call, 2);
+  if (!isDatacenterName(datacenter)) return call.reply(NO_DATACENTER);
+  change(call, (ring) => nameDatacenter(ring, datacenter));
+}
+
+/** The new member takes the weight of the old one, and also its data centre and zone unless it names its own. */
+function replace(call: Call): void {
+  const [old, id] = [textAt(call, 2), textAt(call, 3)];
+  stage(call, (members, ring) => {
+    const before = members.find((member) => member.id === old) ?? ring.member(old);
+    if (before === undefined) throw noMember(old, members);
+    if (ring.member(id) !== undefined) throw new Error(`'${id}' is a member already`);
+    const newcomer = applicant(call.services, id);
+    const { weight, datacenter } = before;
+    if (newcomer.datacenter !== undefined && newcomer.datacenter !== datacenter)
+      throw new Error(
+        `'${id}' is in ${newcomer.datacenter}, and '${old}' in ${datacenter ?? 'none'}: have one join, and the other leave`,
+      );
+    const zone = newcomer.zone ?? before.zone;
+    const next = {
+      ...numbered(newcomer, members, ring),
+      weight,
+      ...(datacenter === undefined ? {} : { datacenter }),
+      ...(zone === undefined ? {} : { zone }),
+    };
+    return [...members.filter((member) => member.id !== old && member.id !== id), next];
+  });
+}
+
+function weigh(call: Call): void {
+  const weight = Number(textAt(call, 3));
+  if (!(weight > 0 && weight <= 1000)) return call.reply(NO_WEIGHT);
+  stage(call, (members) => edited(members, textAt(call, 2), { weight }));
+}
+
+function moveToZone(call: Call): void {
+  const zone = textAt(call, 3);
+  if (!isZoneName(zone)) return call.reply(NO_ZONE);
+  stage(call, (members) => edited(members, textAt(call, 2), { zone }));
+}
+
+/** Refuses a member that answers: its copies would be given up with it. */
+function lose(call: Call): void {
+  const { services } = call;
+  const id = textAt(call, 2);
+  if (isReachable(services, id)) {
+    return call.reply(failure(`ERR kvd: '${id}' answers, so it is not gone for good: have it leave`));
+  }
+  change(call, (ring) => loseMember(ring, id));
+}
+
+/** YES confirms the command. Without it, the reply only says what would be lost. */
+function force(call: Call): void {
+  const word = call.args[2]?.toString('latin1').toUpperCase();
+  if (call.args.length > 3 || (word !== undefined && word !== 'YES')) return call.reply(NOT_MEANT);
+  const isForced = word === 'YES';
+  call.services.forceRing(isForced, (told) => {
+    if (told instanceof Error) call.reply(failure(`ERR kvd: ${told.message}`));
+    else call.reply(JSON.stringify({ isForced, ...told }));
+  });
+}
+
+/** Sent by a node that wants to join. Once it is a member, the reply has what it needs to start. */
+function apply(call: Call): void {
+  const { services } = call;
+  const application = parseApplication(textAt(call, 2));
+  if (application === undefined) return call.reply(NO_APPLICATION);
+  const { applicant: asked, hasMoved, isMember } = application;
+  const mismatch = versionMismatch(services.config.id, speakerOf(asked.id, JSON.parse(textAt(call, 2))));
+  // Without the `kvd:` prefix the applicant logs the reason and asks again, so it joins once the versions agree.
+  if (mismatch !== undefined) return call.reply(failure(`ERR ${mismatch}`));
+  const ring = services.ring();
+  const member = ring.member(asked.id);
+  const isOther = member !== undefined && (member.host !== asked.host || member.peerPort !== asked.peerPort);
+  if (isOther && (!hasMoved || services.reachable(asked.id))) {
+    const there = `there is a member '${asked.id}' at ${member.host}:${member.port}`;
+    return call.reply(
+      failure(`ERR kvd: ${there}; choose another --id, or --advertise if it is this one and has moved`),
+    );
+  }
+  if (member === undefined && !isMember) services.applicants.note(asked);
+  const addresses = ring.members.map(({ host, port }) => ({ host, port }));
+  const { clusterId, generation } = services.stats();
+  const table = services.keyspaces();
+  const keyspaces = table.equals(KeyspaceTable.EMPTY) ? undefined : table.encode().toString('base64');
+  const accepted = member && { clusterId, generation, ring: ring.encode().toString('base64'), keyspaces };
+  const obstacle = member === undefined ? whyNotToJoin(asked, ring) : undefined;
+  call.reply(JSON.stringify({ members: addresses, ...accepted, obstacle, ...JOIN_VERSIONS }));
+}
+
+/** Why the node cannot join. It may still replace a member. */
+function whyNotToJoin(newcomer: Applicant, ring: Ring): string | undefined {
+  try {
+    refuseNoDatacenter(newcomer, ring);
+    refuseOtherZoning(newcomer, wanted(ring));
+    return undefined;
+  } catch (error) {
+    return (error as Error).message;
+  }
+}
+
+function stateOf(services: NodeServices): object {
+  const ring = services.ring();
+  const owned = new Map<string, number>();
+  for (const { from, to, row } of ring.runs())
+    for (const id of row) owned.set(id, (owned.get(id) ?? 0) + to - from + 1);
+  const { change: under } = ring;
+  const waitsFor = services.ringWaitsFor();
+  const silent = waitsFor.filter((id) => !isReachable(services, id));
+  return {
+    epoch: ring.epoch,
+    replicas: ring.replicas,
+    members: ring.members.map(({ directory: _, number: __, ...member }) => ({
+      ...member,
+      slots: owned.get(member.id) ?? 0,
+    })),
+    change: under && {
+      state: under.state,
+      members: under.members.map(({ id, weight, zone }) => ({ id, weight, zone })),
+      before: under.before.map(({ id }) => id),
+      ...(under.state === 'staged' ? {} : changeProgress(ring)),
+      mibPerSecond: under.mibPerSecond ?? 0,
+      datacenters: Object.fromEntries(ring.standings),
+      waitsFor,
+      silent,
+      // A new member connects only after it has learned that it was accepted, and has opened its directory.
+      starting: silent.filter((id) => services.applicants.find(id) !== undefined),
+    },
+    applicants: services.applicants
+      .list()
+      .filter(({ id }) => ring.member(id) === undefined)
+      .map(({ directory: _, ...applicant }) => applicant),
+  };
+}
+
+/** What each member would own, and which copies would move. */
+function plan(call: Call): void {
+  const { services } = call;
+  const ring = services.ring();
+  let next: Ring;
+  try {
+    next = beginChange(ring);
+  } catch (error) {
+    return call.reply(failure(`ERR kvd: ${(error as Error).message}`));
+  }
+  const { runs: planned = [], members: staying = [], replicas, mibPerSecond = 0 } = next.change ?? {};
+  const zones = new Map(
+    staying.map(({ id, datacenter, zone }) => [id, zone === undefined ? id : `${datacenter} ${zone}`]),
+  );
+  let slotsSharingZone = 0;
+  const members = new Map<string, { now: number; planned: number; gains: number; gives: number }>();
+  const at = (id: string) => {
+    const known = members.get(id) ?? { now: 0, planned: 0, gains: 0, gives: 0 };
+    members.set(id, known);
+    return known;
+  };
+  for (const { from, to, row: target } of planned) {
+    if (new Set(target.map((id) => zones.get(id))).size < target.length) slotsSharingZone += to - from + 1;
+    for (let slot = from; slot <= to; slot++) {
+      const row = ring.row(slot);
+      for (const id of row) {
+        at(id).now++;
+        if (!target.includes(id)) at(id).gives++;
+      }
+      for (const id of target) {
+        at(id).planned++;
+        if (!row.includes(id)) at(id).gains++;
+      }
+    }
+  }
+  const moves = [...members.values()].reduce((sum, { gains }) => sum + gains, 0);
+  const { engine } = services.stats();
+  const held = services.keysHeld();
+  const perCopy = held.slots === 0 ? 0 : 1 / held.slots;
+  call.reply(
+    JSON.stringify({
+      copies: moves,
+      keys: Math.round(moves * held.keys * perCopy),
+      bytes: Math.round(moves * (engine['tableBytes'] ?? 0) * perCopy),
+      ...{ replicas, slotsSharingZone, mibPerSecond },
+      members: [...members].map(([id, share]) => ({ id, ...share })).sort((a, b) => (a.id < b.id ? -1 : 1)),
+    }),
+  );
+}
+
+const ADMIN = { flags: ['admin'], group: 'kvd' } as const;
+const SEEN = { flags: ['stale'], group: 'kvd' } as const;
+
+const SUBCOMMANDS: readonly CommandRow[] = [
+  {
+    name: 'abort',
+    arity: 2,
+    ...ADMIN,
+    handler: (call) => change(call, (ring) => (ring.change?.state === 'staged' ? unstage(ring) : abortChange(ring))),
+  },
+  { name: 'apply', arity: 3, ...ADMIN, handler: apply },
+  { name: 'commit', arity: 2, ...ADMIN, handler: commit },
+  { name: 'datacenter', arity: 3, ...ADMIN, handler: name },
+  { name: 'force', arity: -2, ...ADMIN, handler: force },
+  { name: 'join', arity: 3, ...ADMIN, handler: join },
+  { name: 'leave', arity: -3, ...ADMIN, handler: leave },
+  { name: 'lost', arity: 3, ...ADMIN, handler: lose },
+  { name: 'pause', arity: 2, ...ADMIN, handler: (call) => change(call, pauseChange) },
+  { name: 'plan', arity: 2, ...SEEN, handler: plan },
+  { name: 'replace', arity: 4, ...ADMIN, handler: replace },
+  { name: 'resume', arity: 2, ...ADMIN, handler: (call) => change(call, resumeChange) },
+  { name: 'status', arity: 2, ...SEEN, handler: (call) => call.reply(JSON.stringify(stateOf(call.services))) },
+  {
+    name: 'throttle',
+    arity: 3,
+    ...ADMIN,
+    handler: throttle,
+  },
+  { name: 'weight', arity: 4, ...ADMIN, handler: weigh },
+  { name: 'zone', arity: 4, ...ADMIN, handler: moveToZone },
+];
+
+export const KVD_CLUSTER_ROWS: readonly CommandRow[] = [
+  {
+    name: 'kvd.cluster',
+    arity: -2,
+    flags: [],
+    group: 'kvd',
+    subcommands: [...SUBCOMMANDS, helpRow('kvd.cluster', SUBCOMMANDS)],
+  },
+];

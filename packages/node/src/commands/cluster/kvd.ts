@@ -1,0 +1,224 @@
+/** KVD.WITH KVD.LOCAL KVD.MEMBERS KVD.LOCATE KVD.STATS KVD.HELP: commands that Redis does not have. */
+import { Buffer } from 'node:buffer';
+import { preferenceList, slotOf } from '@kvd/ring';
+import { readHealth, type ToldHealth } from '../../background/fill-watch.ts';
+import { failure, type RespValue, simple } from '../../resp/value.ts';
+import { type Call, type CommandRow, keysOf } from '../command-row.ts';
+import { commandTable } from '../command-table.ts';
+import { ONE_COUNT } from '../connection/session.ts';
+import { isPrefix, readOptions } from '../common/consistency-options.ts';
+import { resolve, run } from '../dispatch.ts';
+import { commandDocs } from '../docs.ts';
+import { usage } from '../help.ts';
+import { notAvailable, wrongArity } from '../common/reply-errors.ts';
+
+/** Keys and slots that KVD.HOT tells of, unless it is asked for another number. */
+const HOT_COUNT = 10;
+const HOT_COUNT_MAX = 256;
+
+function notRepeatable(name: string): RespValue {
+  const why = 'only INCR, DECR, INCRBY, DECRBY and INCRBYFLOAT take effect once under an id; leave REQUEST out';
+  return notAvailable(`${name.toUpperCase().replace('|', ' ')} behind KVD.WITH REQUEST`, why);
+}
+
+function runWith(call: Call): void {
+  const prefix = readOptions(call.args);
+  if (!isPrefix(prefix)) return call.reply(prefix);
+  if (prefix.copiesIn !== undefined) return call.reply(ONE_COUNT);
+  const args = call.args.slice(prefix.commandAt);
+  if (args.length === 0) return call.reply(wrongArity('kvd.with'));
+  const resolved = resolve(args);
+  if (resolved.row?.outermost || resolved.row?.group === 'connection') {
+    return call.reply(notAllowedBehind('KVD.WITH', resolved.name));
+  }
+  if (prefix.requestToken !== undefined && resolved.row?.repeatable !== true && resolved.row !== undefined) {
+    return call.reply(notRepeatable(resolved.name));
+  }
+  run(resolved, {
+    services: call.services,
+    session: call.session,
+    protocol: call.protocol,
+    args,
+    overrides: prefix.overrides,
+    requestToken: prefix.requestToken,
+    local: false,
+    reply: call.reply,
+  });
+}
+
+/** The keys of the command behind the options: they order it among the commands of its connection. */
+function keysBehindOptions(args: readonly Buffer[]): readonly Buffer[] {
+  const prefix = readOptions(args);
+  return isPrefix(prefix) ? keysFrom(args, prefix.commandAt) : [];
+}
+
+function commandBehindOptions(args: readonly Buffer[]): readonly Buffer[] {
+  const prefix = readOptions(args);
+  return isPrefix(prefix) ? args.slice(prefix.commandAt) : [];
+}
+
+export function keysFrom(args: readonly Buffer[], at: number): readonly Buffer[] {
+  const words = args.slice(at);
+  if (words.length === 0) return [];
+  const { row } = resolve(words);
+  return row === undefined || row.outermost ? [] : keysOf(row, words);
+}
+
+function runLocal(call: Call): void {
+  const args = call.args.slice(1);
+  const resolved = resolve(args);
+  if (resolved.row !== undefined && !resolved.row.local) {
+    return call.reply(notAllowedBehind('KVD.LOCAL', resolved.name));
+  }
+  const { services, session, protocol, reply } = call;
+  run(resolved, { services, session, protocol, args, overrides: undefined, local: true, reply });
+}
+
+export function notAllowedBehind(prefix: string, name: string): RespValue {
+  const why =
+    prefix === 'KVD.LOCAL'
+      ? 'it runs commands that only read strings: GET, MGET, EXISTS, KVD.GET and their like'
+      : 'it runs commands on keys, and no other KVD.WITH';
+  return notAvailable(`${name.toUpperCase().replace('|', ' ')} behind ${prefix}`, why);
+}
+
+/** Keys are shown as text, so a key that is not UTF-8 is not shown exactly. */
+function hot({ services, args, reply }: Call): void {
+  const count = args[1] === undefined ? HOT_COUNT : Number(args[1].toString('latin1'));
+  if (args.length > 2 || !Number.isInteger(count) || count < 1 || count > HOT_COUNT_MAX) {
+    return reply(failure(`ERR kvd: KVD.HOT takes one number, from 1 to ${HOT_COUNT_MAX}`));
+  }
+  const { keys, slots } = services.hot.top(count);
+  const told = keys.map((each) => ({ ...each, key: Buffer.from(each.key).toString('utf8') }));
+  reply(JSON.stringify({ keys: told, slots }));
+}
+
+function members(call: Call): void {
+  const { services } = call;
+  const self = services.config.id;
+  const ring = services.ring();
+  const list = services.members().map((member) => ({
+    id: member.id,
+    host: member.host,
+    port: member.port,
+    peerPort: member.peerPort,
+    datacenter: ring.member(member.id)?.datacenter ?? null,
+    zone: ring.member(member.id)?.zone ?? null,
+    incarnation: member.incarnation,
+    state: member.state,
+    suspectedBy: member.suspectedBy,
+    isLost: ring.member(member.id)?.isLost === true,
+    ...healthOf(member.health),
+    reachable: member.id === self || services.reachable(member.id),
+    refusal: services.refusal(member.id) ?? null,
+    clockAheadMs: services.clockAheadMs(member.id) ?? null,
+    self: member.id === self,
+  }));
+  call.reply(JSON.stringify(list));
+}
+
+/** `UNKNOWN`: the member has said nothing since it was started. */
+function healthOf(told: string): Omit<ToldHealth, 'word'> & { readonly health: string } {
+  const { word, ...rest } = readHealth(told);
+  return { health: word === '' ? 'UNKNOWN' : word, ...rest };
+}
+
+function locate(call: Call): void {
+  const { services, session } = call;
+  const key = call.args[1] as Buffer;
+  const consistency = session.consistency(services, key);
+  if (typeof consistency === 'string') return call.reply(failure(`ERR ${consistency}`));
+  const slot = slotOf(key);
+  const ring = services.ring();
+  const { copiesIn, n = consistency.n } = services.keyspaceOf(key).settings;
+  const { owners, fallbacks } = preferenceList(ring.near(services.config.id), slot, consistency.n);
+  const isReachable = (id: string): boolean => id === services.config.id || services.reachable(id);
+  const location = {
+    key: key.toString('utf8'),
+    slot,
+    primary: owners[0],
+    row: owners,
+    fallbacks,
+    datacenters: Object.fromEntries(
+      [...ring.datacenters].map(([name, there]) => [name, there.row(slot).slice(0, copiesIn?.[name] ?? n)]),
+    ),
+    zones: Object.fromEntries(ring.members.flatMap(({ id, zone }) => (zone === undefined ? [] : [[id, zone]]))),
+    firstReachable: [...owners, ...fallbacks].find(isReachable) ?? null,
+  };
+  call.reply(JSON.stringify(location));
+}
+
+function stats(call: Call): void {
+  const { connectionsReceived, connectionsRefused, commandsProcessed, errorReplies, size } = call.session.clients;
+  const clients = { connected: size, connectionsReceived, connectionsRefused, commandsProcessed, errorReplies };
+  call.reply(JSON.stringify({ ...call.services.stats(), clients }));
+}
+
+/** The lines of KVD.HELP: kvd's own commands, in the format of Redis's HELP, made from the table. */
+function lines(): readonly RespValue[] {
+  const own = commandTable().rows.filter(({ group }) => group === 'kvd');
+  const told = own.flatMap(({ name }) => {
+    const { arguments: words = [], summary } = commandDocs(name);
+    return [[name.toUpperCase(), ...words.map(usage)].join(' '), `    ${summary}.`];
+  });
+  return ['Commands of kvd beside those of Redis; docs/reference/commands.md says more. They are:', ...told].map(
+    simple,
+  );
+}
+
+export const KVD_ROWS: readonly CommandRow[] = [
+  {
+    name: 'kvd.with',
+    arity: -2,
+    flags: ['movablekeys'],
+    findKeys: keysBehindOptions,
+    behind: commandBehindOptions,
+    group: 'kvd',
+    outermost: true,
+    handler: runWith,
+  },
+  {
+    name: 'kvd.local',
+    arity: -2,
+    flags: ['readonly', 'movablekeys'],
+    findKeys: (args) => keysFrom(args, 1),
+    group: 'kvd',
+    outermost: true,
+    handler: runLocal,
+  },
+  {
+    name: 'kvd.members',
+    arity: 1,
+    flags: ['loading', 'stale'],
+    group: 'kvd',
+    handler: members,
+  },
+  {
+    name: 'kvd.locate',
+    arity: 2,
+    flags: ['loading', 'stale'],
+    group: 'kvd',
+    handler: locate,
+  },
+  {
+    name: 'kvd.hot',
+    arity: -1,
+    flags: ['loading', 'stale'],
+    group: 'kvd',
+    handler: hot,
+  },
+  {
+    name: 'kvd.stats',
+    arity: 1,
+    flags: ['loading', 'stale'],
+    group: 'kvd',
+    handler: stats,
+  },
+  {
+    name: 'kvd.help',
+    arity: 1,
+    flags: ['loading', 'stale'],
+    group: 'kvd',
+    handler: (call) => call.reply(lines()),
+  },
+];

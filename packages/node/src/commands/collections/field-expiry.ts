@@ -1,0 +1,103 @@
+/** HEXPIRE HTTL HPERSIST and their like (Redis 7.4): when single fields of a hash expire. */
+import { Buffer } from 'node:buffer';
+import { deadlineMsOf, FOREVER_MS } from '@kvd/replication';
+import { readInt64 } from '../../resp/decimal.ts';
+import { isFailure } from '../../resp/value.ts';
+import { Refused, type Run } from '../../shard/transaction.ts';
+import { atCoordinator } from '../execution/at-coordinator.ts';
+import type { CommandRow } from '../command-row.ts';
+import { expiryTime, optionName, TIME_UNITS, type TimeUnit } from '../common/expiry-options.ts';
+
+/** As in Redis, where the deadline of a field has 46 bits. */
+const DEADLINE_MS_END = 2 ** 46;
+const NO_FIELD = -2;
+const NO_DEADLINE = -1;
+const [NOT_MET, SET, DELETED] = [0, 1, 2];
+const CONDITIONS = ['NX', 'XX', 'GT', 'LT'] as const;
+
+/** Reads `FIELDS number field …` at the given position. */
+function fieldsAt(
+  args: readonly Buffer[],
+  at: number,
+  none = 'ERR Number of fields must be a positive integer',
+): readonly Buffer[] {
+  if (optionName(args[at] ?? Buffer.alloc(0)) !== 'FIELDS')
+    throw new Refused('ERR Mandatory argument FIELDS is missing or not at the right position');
+  const count = readInt64(args[at + 1] ?? Buffer.alloc(0));
+  if (count === undefined || count < 1n) throw new Refused(none);
+  const fields = args.slice(at + 2);
+  if (BigInt(fields.length) !== count)
+    throw new Refused('ERR The `numfields` parameter must match the number of arguments');
+  return fields;
+}
+
+function expire(unit: TimeUnit): Run {
+  return (transaction, args) => {
+    const name = String(args[0]).toLowerCase();
+    const deadline = expiryTime(args[2] as Buffer, unit, transaction.livesFromMs(), name);
+    if ((readInt64(args[2] as Buffer) ?? 0n) < 0n) throw new Refused('ERR invalid expire time, must be >= 0');
+    if ('refusal' in deadline) throw new Refused(isFailure(deadline.refusal) ? deadline.refusal.text : '');
+    if (deadline.atMs >= DEADLINE_MS_END) throw new Refused(`ERR invalid expire time in '${name}' command`);
+    const word = optionName(args[3] as Buffer);
+    const condition = CONDITIONS.find((each) => each === word);
+    const fields = fieldsAt(
+      args,
+      condition === undefined ? 3 : 4,
+      'ERR Parameter `numFields` should be greater than 0',
+    );
+    const hash = transaction.collection(args[1] as Buffer, 'hash');
+    const { atMs } = deadline;
+    return fields.map((field) => {
+      if (!hash.has(field)) return NO_FIELD;
+      const { applied } = hash.change(field, {
+        type: 'expire',
+        atMs,
+        answer: 'presence',
+        ...(condition !== undefined && { condition }),
+      });
+      return !applied ? NOT_MET : atMs <= transaction.nowMs ? DELETED : SET;
+    }) as number[];
+  };
+}
+
+const persist: Run = (transaction, args) => {
+  const fields = fieldsAt(args, 2);
+  const hash = transaction.collection(args[1] as Buffer, 'hash');
+  return fields.map((field) => {
+    const value = hash.get(field);
+    if (value === undefined) return NO_FIELD;
+    if (deadlineMsOf(value) === undefined) return NO_DEADLINE;
+    hash.change(field, { type: 'expire', atMs: FOREVER_MS, condition: 'XX', answer: 'presence' });
+    return SET as number;
+  });
+};
+
+function show({ fromNow, inSeconds }: TimeUnit): Run {
+  return (transaction, args) => {
+    const fields = fieldsAt(args, 2);
+    const hash = transaction.collection(args[1] as Buffer, 'hash');
+    return fields.map((field) => {
+      const value = hash.get(field);
+      const atMs = value && deadlineMsOf(value);
+      if (atMs === undefined) return value === undefined ? NO_FIELD : NO_DEADLINE;
+      const shown = fromNow ? Math.max(0, atMs - transaction.nowMs) : atMs;
+      return inSeconds ? Math.floor((shown + 999) / 1000) : shown;
+    });
+  };
+}
+
+const HASH = { firstKey: 1, lastKey: 1, keyStep: 1, group: 'hash' } as const;
+const EXPIRES = { ...HASH, arity: -6, flags: ['write', 'denyoom', 'fast'], keyFlags: ['RW', 'update'] } as const;
+const SHOWS = { ...HASH, arity: -5, flags: ['readonly', 'fast'], keyFlags: ['RO', 'access'] } as const;
+
+export const FIELD_EXPIRY_ROWS: readonly CommandRow[] = [
+  { name: 'hexpire', ...EXPIRES, run: expire(TIME_UNITS.EX) } as const,
+  { name: 'hpexpire', ...EXPIRES, run: expire(TIME_UNITS.PX) } as const,
+  { name: 'hexpireat', ...EXPIRES, run: expire(TIME_UNITS.EXAT) } as const,
+  { name: 'hpexpireat', ...EXPIRES, run: expire(TIME_UNITS.PXAT) } as const,
+  { name: 'hpersist', ...EXPIRES, arity: -5, flags: ['write', 'fast'], run: persist } as const,
+  { name: 'httl', ...SHOWS, run: show(TIME_UNITS.EX) } as const,
+  { name: 'hpttl', ...SHOWS, run: show(TIME_UNITS.PX) } as const,
+  { name: 'hexpiretime', ...SHOWS, run: show(TIME_UNITS.EXAT) } as const,
+  { name: 'hpexpiretime', ...SHOWS, run: show(TIME_UNITS.PXAT) } as const,
+].map(atCoordinator);

@@ -1,0 +1,323 @@
+/** GEOADD GEOPOS GEODIST GEOHASH GEOSEARCH GEORADIUS and their like: sorted sets whose scores are places on the globe (geohash.ts). */
+import { Buffer } from 'node:buffer';
+import type { RespValue } from '../../resp/value.ts';
+import { orderOfScore, type ScoredMember } from '../../shard/part-ledger.ts';
+import { type Collection, Refused, type Run, sliceOf, type Transaction } from '../../shard/transaction.ts';
+import { atCoordinator } from '../execution/at-coordinator.ts';
+import type { CommandRow } from '../command-row.ts';
+import { optionName } from '../common/expiry-options.ts';
+import {
+  distanceM,
+  geohashText,
+  LATITUDE_MAX,
+  LONGITUDE_MAX,
+  type Place,
+  placeOfScore,
+  rangesAround,
+  scoreOfPlace,
+} from './geohash.ts';
+import { isFloat } from './hashes.ts';
+import { readInt64 } from '../../resp/decimal.ts';
+import { keysWithStore } from '../execution/over-keys.ts';
+import { sortedSetAt } from './scores.ts';
+import { addMembers } from './sorted-sets.ts';
+import { scoreOf } from '../../shard/part-ledger.ts';
+import { NOT_AN_INTEGER, SYNTAX } from '../common/refusals.ts';
+
+const NOTHING = Buffer.alloc(0);
+const METRES = { M: 1, KM: 1000, FT: 0.3048, MI: 1609.34 } as const;
+const BAD_UNIT = 'ERR unsupported unit provided. please use M, KM, FT, MI';
+
+function unitOf(word: Buffer | undefined): number {
+  const name = optionName(word ?? NOTHING);
+  if (!Object.hasOwn(METRES, name)) throw new Refused(BAD_UNIT);
+  return METRES[name as keyof typeof METRES];
+}
+
+function numberOf(word: Buffer | undefined, problem: string): number {
+  const number = lengthOf(word, problem);
+  if (!Number.isFinite(number)) throw new Refused(problem);
+  return number;
+}
+
+/** The length may be infinite: then the whole globe is searched. */
+function lengthOf(word: Buffer | undefined, problem: string): number {
+  const text = String(word);
+  if (word === undefined || !isFloat(text)) throw new Refused(problem);
+  if (!/inf/i.test(text)) return Number(text);
+  return text.startsWith('-') ? -Infinity : Infinity;
+}
+
+function placeFrom(longitudeWord: Buffer | undefined, latitudeWord: Buffer | undefined): Place {
+  const [longitude, latitude] = [longitudeWord, latitudeWord].map((word) =>
+    numberOf(word, 'ERR value is not a valid float'),
+  ) as [number, number];
+  if (Math.abs(longitude) > LONGITUDE_MAX || Math.abs(latitude) > LATITUDE_MAX)
+    throw new Refused(`ERR invalid longitude,latitude pair ${longitude.toFixed(6)},${latitude.toFixed(6)}`);
+  return { longitude, latitude };
+}
+
+const geoadd: Run = (transaction, args) => {
+  const given = new Set<string>();
+  let at = 2;
+  for (; ['NX', 'XX', 'CH'].includes(optionName(args[at] ?? NOTHING)); at++) given.add(optionName(args[at] as Buffer));
+  if (args.length === at || (args.length - at) % 3 !== 0 || (given.has('NX') && given.has('XX')))
+    throw new Refused(SYNTAX);
+  const pairs: [number, Buffer][] = [];
+  for (let i = at; i < args.length; i += 3)
+    pairs.push([scoreOfPlace(placeFrom(args[i], args[i + 1])), args[i + 2] as Buffer]);
+  const options = { nx: given.has('NX'), xx: given.has('XX'), gt: false, lt: false, ch: false, incr: false };
+  const { added, changed } = addMembers(sortedSetAt(transaction, args[1]), pairs, options);
+  return given.has('CH') ? added + changed : added;
+};
+
+function placeAt(set: Collection, member: Buffer | undefined): Place | undefined {
+  const value = set.get(member as Buffer);
+  return value && placeOfScore(scoreOf(value.bytes));
+}
+
+/** As Redis prints them: 17 digits behind the point, without zeros at the end. */
+function degrees(value: number): RespValue {
+  return { kind: 'double', value, text: value.toFixed(17).replace(/\.?0+$/, '') };
+}
+
+function coordinates({ longitude, latitude }: Place): RespValue {
+  return [degrees(longitude), degrees(latitude)];
+}
+
+const geopos: Run = (transaction, args) => {
+  const set = sortedSetAt(transaction, args[1]);
+  return args.slice(2).map((member) => {
+    const place = placeAt(set, member);
+    return place === undefined ? { kind: 'null-array' } : coordinates(place);
+  });
+};
+
+const geohash: Run = (transaction, args) => {
+  const set = sortedSetAt(transaction, args[1]);
+  return args.slice(2).map((member) => {
+    const place = placeAt(set, member);
+    return place === undefined ? null : geohashText(place);
+  });
+};
+
+const geodist: Run = (transaction, args) => {
+  if (args.length > 5) throw new Refused(SYNTAX);
+  const unit = args[4] === undefined ? 1 : unitOf(args[4]);
+  const set = sortedSetAt(transaction, args[1]);
+  const [from, to] = [placeAt(set, args[2]), placeAt(set, args[3])];
+  return from === undefined || to === undefined ? null : (distanceM(from, to) / unit).toFixed(4);
+};
+
+interface Search {
+  readonly middle: Place;
+  readonly widthM: number;
+  readonly heightM: number;
+  readonly isRound: boolean;
+  readonly unit: number;
+  readonly order: 'ASC' | 'DESC' | undefined;
+  readonly count: number | undefined;
+  readonly isAny: boolean;
+  readonly withs: ReadonlySet<string>;
+  /** Set by STOREDIST. */
+  readonly storesDistance: boolean;
+  /** The STORE key of the GEORADIUS family. */
+  readonly store: Buffer | undefined;
+}
+
+interface Found extends ScoredMember {
+  readonly place: Place;
+  readonly distance: number;
+}
+
+/** `from`: where the options begin. `old`: for the GEORADIUS family, the centre and radius that were already given. */
+function readSearch(
+  set: Collection,
+  args: readonly Buffer[],
+  from: number,
+  old?: Pick<Search, 'middle' | 'widthM' | 'unit'>,
+): Search {
+  let middle: Place | undefined = old?.middle;
+  let shape = old && { widthM: old.widthM, heightM: old.widthM, isRound: true, unit: old.unit };
+  let order: Search['order'];
+  let count: number | undefined;
+  let isAny = false;
+  let storesDistance = false;
+  let store: Buffer | undefined;
+  const withs = new Set<string>();
+  for (let i = from; i < args.length; i++) {
+    const option = optionName(args[i] as Buffer);
+    if (['WITHCOORD', 'WITHDIST', 'WITHHASH'].includes(option)) withs.add(option);
+    else if (option === 'ASC' || option === 'DESC') order = option;
+    else if (option === 'ANY') isAny = true;
+    else if (option === 'COUNT' && args[i + 1] !== undefined) {
+      const given = readInt64(args[++i] as Buffer);
+      if (given === undefined) throw new Refused(NOT_AN_INTEGER);
+      if (given < 1n) throw new Refused('ERR COUNT must be > 0');
+      count = Number(given);
+    } else if (old === undefined && option === 'FROMMEMBER' && args[i + 1] !== undefined && middle === undefined) {
+      middle = placeAt(set, args[++i]);
+      if (middle === undefined && set.size > 0) throw new Refused('ERR could not decode requested zset member');
+      middle ??= { longitude: 0, latitude: 0 };
+    } else if (old === undefined && option === 'FROMLONLAT' && args[i + 2] !== undefined && middle === undefined) {
+      middle = placeFrom(args[i + 1], args[i + 2]);
+      i += 2;
+    } else if (old === undefined && option === 'BYRADIUS' && args[i + 2] !== undefined && shape === undefined) {
+      const radius = lengthOf(args[i + 1], 'ERR need numeric radius');
+      if (radius < 0) throw new Refused('ERR radius cannot be negative');
+      const unit = unitOf(args[i + 2]);
+      shape = { widthM: 2 * radius * unit, heightM: 2 * radius * unit, isRound: true, unit };
+      i += 2;
+    } else if (old === undefined && option === 'BYBOX' && args[i + 3] !== undefined && shape === undefined) {
+      const [width, height] = [
+        lengthOf(args[i + 1], 'ERR need numeric width'),
+        lengthOf(args[i + 2], 'ERR need numeric height'),
+      ];
+      if (width < 0 || height < 0) throw new Refused('ERR height or width cannot be negative');
+      const unit = unitOf(args[i + 3]);
+      shape = { widthM: width * unit, heightM: height * unit, isRound: false, unit };
+      i += 3;
+    } else if (option === 'STOREDIST' && old === undefined) storesDistance = true;
+    else if ((option === 'STORE' || option === 'STOREDIST') && old !== undefined && args[i + 1] !== undefined) {
+      storesDistance = option === 'STOREDIST';
+      store = args[++i];
+    } else throw new Refused(SYNTAX);
+  }
+  const name = String(args[0]).toLowerCase();
+  if (withs.size > 0 && (store !== undefined || name === 'geosearchstore')) {
+    const what = store === undefined ? 'GEOSEARCHSTORE' : 'STORE option in GEORADIUS';
+    throw new Refused(`ERR ${what} is not compatible with WITHDIST, WITHHASH and WITHCOORD options`);
+  }
+  if (middle === undefined)
+    throw new Refused(`ERR exactly one of FROMMEMBER or FROMLONLAT can be specified for ${name}`);
+  if (shape === undefined) throw new Refused(`ERR exactly one of BYRADIUS and BYBOX can be specified for ${name}`);
+  if (isAny && count === undefined) throw new Refused('ERR the ANY argument requires COUNT argument');
+  return { middle, ...shape, order, count, isAny, withs, storesDistance, store };
+}
+
+function search(set: Collection, wanted: Search): readonly Found[] {
+  const { count, isAny } = wanted;
+  const all = placesWithin(set, wanted);
+  const found = set.transaction.gather(isAny ? sliceOf(all, 0, count as number) : all);
+  // COUNT selects the nearest members, in whatever order they are returned.
+  const order = wanted.order ?? (count === undefined || isAny ? undefined : 'ASC');
+  if (order !== undefined) found.sort((a, b) => (order === 'ASC' ? a.distance - b.distance : b.distance - a.distance));
+  return count === undefined ? found : found.slice(0, count);
+}
+
+function* placesWithin(set: Collection, { middle, widthM, heightM, isRound }: Search): Generator<Found> {
+  const isWithin = (place: Place): boolean => {
+    if (isRound) return distanceM(middle, place) <= widthM / 2;
+    const aside = distanceM({ ...place, longitude: middle.longitude }, place);
+    return aside <= widthM / 2 && distanceM(middle, { ...middle, latitude: place.latitude }) <= heightM / 2;
+  };
+  for (const [from, until] of rangesAround(middle, widthM, heightM)) {
+    for (const member of set.scored({ from: orderOfScore(from, NOTHING), until: orderOfScore(until, NOTHING) })) {
+      const place = placeOfScore(member.score);
+      if (isWithin(place)) yield { ...member, place, distance: distanceM(middle, place) };
+    }
+  }
+}
+
+function tell(found: readonly Found[], { withs, unit }: Search): RespValue {
+  return found.map(({ member, score, place, distance }): RespValue => {
+    if (withs.size === 0) return member;
+    return [
+      member,
+      ...(withs.has('WITHDIST') ? [(distance / unit).toFixed(4)] : []),
+      ...(withs.has('WITHHASH') ? [Math.trunc(score)] : []),
+      ...(withs.has('WITHCOORD') ? [coordinates(place)] : []),
+    ];
+  });
+}
+
+function keep(
+  transaction: Transaction,
+  key: Buffer,
+  found: readonly Found[],
+  { storesDistance, unit }: Search,
+): number {
+  transaction.mayChange(found.length);
+  transaction.delete(key);
+  const none = { nx: false, xx: false, gt: false, lt: false, ch: false, incr: false };
+  const pairs = found.map(({ member, score, distance }) => [storesDistance ? distance / unit : score, member] as const);
+  addMembers(sortedSetAt(transaction, key), pairs, none);
+  return found.length;
+}
+
+const geosearch: Run = (transaction, args) => {
+  const set = sortedSetAt(transaction, args[1]);
+  const wanted = readSearch(set, args, 2);
+  if (wanted.storesDistance) throw new Refused(SYNTAX);
+  return tell(search(set, wanted), wanted);
+};
+
+const geosearchstore: Run = (transaction, args) => {
+  const set = sortedSetAt(transaction, args[2]);
+  const wanted = readSearch(set, args, 3);
+  return keep(transaction, args[1] as Buffer, search(set, wanted), wanted);
+};
+
+function georadius(isByMember: boolean, isReadOnly: boolean): Run {
+  return (transaction, args) => {
+    const set = sortedSetAt(transaction, args[1]);
+    const at = isByMember ? 3 : 4;
+    const middle = isByMember ? placeAt(set, args[2]) : placeFrom(args[2], args[3]);
+    // As in Redis, the radius is not read if the set has no members.
+    const isNowhere = isByMember && set.size === 0;
+    const radius = isNowhere ? 0 : lengthOf(args[at], 'ERR need numeric radius');
+    if (radius < 0) throw new Refused('ERR radius cannot be negative');
+    const unit = isNowhere ? 1 : unitOf(args[at + 1]);
+    if (middle === undefined && set.size > 0) throw new Refused('ERR could not decode requested zset member');
+    const old = { middle: middle ?? { longitude: 0, latitude: 0 }, widthM: 2 * radius * unit, unit };
+    const wanted = readSearch(set, args, at + 2, old);
+    if (wanted.store === undefined) return tell(search(set, wanted), wanted);
+    if (isReadOnly) throw new Refused(SYNTAX);
+    return keep(transaction, wanted.store, search(set, wanted), wanted);
+  };
+}
+
+const SORTED = { firstKey: 1, lastKey: 1, keyStep: 1, group: 'geo' } as const;
+const READS = { ...SORTED, flags: ['readonly'], keyFlags: ['RO', 'access'] } as const;
+const RADIUS = { ...SORTED, flags: ['write', 'denyoom', 'movablekeys'], keyFlags: ['RO', 'access'] } as const;
+const WORDS_BEHIND = { COUNT: 1, STORE: 1, STOREDIST: 1 };
+
+export const PLACE_ROWS: readonly CommandRow[] = [
+  {
+    name: 'geoadd',
+    arity: -5,
+    ...SORTED,
+    flags: ['write', 'denyoom'],
+    keyFlags: ['RW', 'update'],
+    run: geoadd,
+  } as const,
+  { name: 'geopos', arity: -2, ...READS, run: geopos } as const,
+  { name: 'geohash', arity: -2, ...READS, run: geohash } as const,
+  { name: 'geodist', arity: -4, ...READS, run: geodist } as const,
+  { name: 'geosearch', arity: -7, ...READS, run: geosearch } as const,
+  {
+    name: 'geosearchstore',
+    arity: -8,
+    ...SORTED,
+    lastKey: 2,
+    flags: ['write', 'denyoom'],
+    keyFlags: ['OW', 'update'],
+    run: geosearchstore,
+  } as const,
+  {
+    name: 'georadius',
+    arity: -6,
+    ...RADIUS,
+    findKeys: (args: readonly Buffer[]) => keysWithStore(args, 6, WORDS_BEHIND),
+    run: georadius(false, false),
+  } as const,
+  {
+    name: 'georadiusbymember',
+    arity: -5,
+    ...RADIUS,
+    findKeys: (args: readonly Buffer[]) => keysWithStore(args, 5, WORDS_BEHIND),
+    run: georadius(true, false),
+  } as const,
+  { name: 'georadius_ro', arity: -6, ...READS, run: georadius(false, true) } as const,
+  { name: 'georadiusbymember_ro', arity: -5, ...READS, run: georadius(true, true) } as const,
+].map(atCoordinator);

@@ -1,0 +1,428 @@
+/**
+ * Lists: LPUSH and its family. Elements inserted on both sides of a partition are all kept. If both sides pop the same
+ * element, both get it.
+ */
+import { Buffer } from 'node:buffer';
+import { INT64_MAX, INT64_MIN, readInt64 } from '../../resp/decimal.ts';
+import { OK, type RespValue } from '../../resp/value.ts';
+import { inSlices } from '../../shard/long-read.ts';
+import { PartSearch } from '../../shard/part-search.ts';
+import {
+  type Collection,
+  type Part,
+  type PartRange,
+  Refused,
+  REMOVED,
+  type Run,
+  sliceOf,
+  StillCounting,
+  type Transaction,
+} from '../../shard/transaction.ts';
+import { atCoordinator } from '../execution/at-coordinator.ts';
+import { contentOfParts, deadlineOf, write } from '../keys/contents.ts';
+import type { CommandRow } from '../command-row.ts';
+import { optionName } from '../common/expiry-options.ts';
+import type { Steps } from '../execution/in-steps.ts';
+import { after, type Removal } from '../execution/large-removals.ts';
+import { positionBetween } from './list-positions.ts';
+import { checkNumber, numberedKeys } from '../execution/over-keys.ts';
+import { NOT_AN_INTEGER, NOT_POSITIVE, SYNTAX } from '../common/refusals.ts';
+
+const NO_ARRAY: RespValue = { kind: 'null-array' };
+/** Elements of a long list that one turn looks at for a write: about a millisecond of work. */
+const SEARCHED_AT_ONCE = 1024;
+
+type Side = 'left' | 'right';
+
+function listAt(transaction: Transaction, key: Buffer | undefined): Collection {
+  return transaction.collection(key as Buffer, 'list');
+}
+
+export function integerOf(word: Buffer | undefined): number {
+  const value = readInt64(word as Buffer);
+  if (value === undefined) throw new Refused(NOT_AN_INTEGER);
+  return Number(value);
+}
+
+/** An integer whose sign gives a direction, so it must have a negation. */
+function directedOf(word: Buffer | undefined): number {
+  if (readInt64(word as Buffer) === INT64_MIN)
+    throw new Refused(`ERR value is out of range, value must between ${-INT64_MAX} and ${INT64_MAX}`);
+  return integerOf(word);
+}
+
+function firstOf(parts: Iterable<Part>): Part | undefined {
+  for (const part of parts) return part;
+  return undefined;
+}
+
+function endOf(list: Collection, side: Side): Part | undefined {
+  return firstOf(list.parts({ reverse: side === 'right' }));
+}
+
+/** All elements. Stops at the last one, so it does not scan the many deleted elements that may follow. */
+function* elementsOf(list: Collection, reverse = false): Generator<Part> {
+  for (const element of sliceOf(list.parts({ reverse }), 0, list.size)) {
+    list.transaction.passes(1);
+    yield element;
+  }
+}
+
+interface Wanted {
+  readonly value: Buffer;
+  readonly most: number;
+  readonly reverse?: boolean;
+}
+
+/**
+ * Finds the first elements with the value and calls `change` with their names, in the turn in which the search ends. A
+ * long list is searched a part per turn, and the command is run again in the next turn.
+ */
+function withFound<Result>(
+  list: Collection,
+  { value: wanted, most, reverse = false }: Wanted,
+  change: (names: readonly Buffer[]) => Result,
+): Result {
+  const { transaction, keyAddress } = list;
+  const { ledger, nowMs } = transaction;
+  const isLong = list.size > SEARCHED_AT_ONCE && transaction.mayRunAgain;
+  const search = isLong ? ledger.searchOf(keyAddress, wanted, reverse, nowMs) : new PartSearch(wanted, reverse);
+  let looked = 0;
+  for (const { name, value } of elementsBehind(list, search)) {
+    if (search.count >= most) break;
+    if (isLong && looked++ === SEARCHED_AT_ONCE) throw new StillCounting();
+    search.look(name, value.bytes);
+    transaction.mayChange(search.count);
+  }
+  const result = change(search.first(most));
+  if (isLong) ledger.endSearch(keyAddress, search);
+  return result;
+}
+
+/** The elements that the search has not looked at yet. */
+function elementsBehind(list: Collection, { lookedUpTo, isReverse }: PartSearch): Iterable<Part> {
+  if (lookedUpTo === undefined) return elementsOf(list, isReverse);
+  return isReverse ? list.parts(elementsBefore(list, lookedUpTo)) : list.parts(elementsAfter(list, lookedUpTo));
+}
+
+/** The range of the elements before `name`, nearest first. */
+function elementsBefore(list: Collection, name: Buffer): PartRange {
+  return { from: endOf(list, 'left')?.name, until: name, reverse: true };
+}
+
+function elementsAfter(list: Collection, name: Buffer): PartRange {
+  const last = endOf(list, 'right')?.name;
+  return { from: after(name), until: last && after(last) };
+}
+
+function push(transaction: Transaction, list: Collection, side: Side, values: readonly Buffer[]): void {
+  let end = endOf(list, side)?.name;
+  for (const value of values) {
+    const mark = transaction.mark();
+    end = side === 'left' ? positionBetween(undefined, end, mark) : positionBetween(end, undefined, mark);
+    list.put(end, value);
+  }
+}
+
+function pushes(side: Side, isForExisting: boolean): Run {
+  return (transaction, args) => {
+    const list = listAt(transaction, args[1]);
+    if (isForExisting && list.size === 0) return 0;
+    transaction.watch(list.keyAddress);
+    push(transaction, list, side, args.slice(2));
+    return list.size;
+  };
+}
+
+function take(list: Collection, side: Side, count: number): readonly Buffer[] {
+  if (count === 0) return [];
+  list.mayRemove(count);
+  const taken = list.transaction.gather(sliceOf(list.parts({ reverse: side === 'right' }), 0, count));
+  list.removeAll(taken.map(({ name }) => name));
+  return taken.map(({ value }) => value.bytes as Buffer);
+}
+
+function pops(side: Side): Run {
+  return (transaction, args) => {
+    const [name, key, word] = args;
+    if (args.length > 3) throw new Refused(`ERR wrong number of arguments for '${String(name).toLowerCase()}' command`);
+    const count = word === undefined ? undefined : positive(word);
+    const list = listAt(transaction, key);
+    if (count === undefined) return take(list, side, 1)[0] ?? null;
+    return list.size === 0 ? NO_ARRAY : take(list, side, count);
+  };
+}
+
+function positive(word: Buffer): number {
+  const count = readInt64(word);
+  if (count === undefined || count < 0n) throw new Refused(NOT_POSITIVE);
+  return Number(count);
+}
+
+const llen: Run = (transaction, args) => listAt(transaction, args[1]).size;
+
+/** The range from the first to the last index, both included; it may be empty. Negative indexes count from the end. */
+export function placesOf(size: number, from: number, to: number): { readonly first: number; readonly count: number } {
+  const first = Math.max(0, from < 0 ? size + from : from);
+  const last = Math.min(size - 1, to < 0 ? size + to : to);
+  return { first, count: Math.max(0, last - first + 1) };
+}
+
+/** `placesOf` for a collection. */
+export function placesIn(collection: Collection, from: number, to: number): ReturnType<typeof placesOf> {
+  return placesOf(from < 0 || to < -1 ? collection.exactSize : collection.size, from, to);
+}
+
+const lrange: Run = (transaction, args) => {
+  const [from, to] = [integerOf(args[2]), integerOf(args[3])];
+  const list = listAt(transaction, args[1]);
+  const { first, count } = placesIn(list, from, to);
+  const items = (): Iterable<Part> => list.slice(first, count);
+  const isCertain = list.certainSize !== undefined;
+  return inSlices(list, {
+    shape: 'array',
+    tell: ({ value }) => [value.bytes],
+    items,
+    count: isCertain ? count : undefined,
+  });
+};
+
+function elementAt(list: Collection, index: number): Part | undefined {
+  const place = index < 0 ? list.exactSize + index : index;
+  return place < 0 || place >= list.size ? undefined : list.at(place);
+}
+
+const lindex: Run = (transaction, args) => {
+  const list = listAt(transaction, args[1]);
+  return list.size === 0 ? null : (elementAt(list, integerOf(args[2]))?.value.bytes ?? null);
+};
+
+const lset: Run = (transaction, args) => {
+  const list = listAt(transaction, args[1]);
+  if (list.size === 0) throw new Refused('ERR no such key');
+  const element = elementAt(list, integerOf(args[2]));
+  if (element === undefined) throw new Refused('ERR index out of range');
+  list.put(element.name, args[3] as Buffer);
+  return OK;
+};
+
+const linsert: Run = (transaction, args) => {
+  const [, key, where, pivot, value] = args as readonly [Buffer, Buffer, Buffer, Buffer, Buffer];
+  const side = optionName(where);
+  if (side !== 'BEFORE' && side !== 'AFTER') throw new Refused(SYNTAX);
+  const list = listAt(transaction, key);
+  if (list.size === 0) return 0;
+  return withFound(list, { value: pivot, most: 1 }, ([found]) => {
+    if (found === undefined) return -1;
+    const isBefore = side === 'BEFORE';
+    const next = firstOf(list.parts(isBefore ? elementsBefore(list, found) : elementsAfter(list, found)))?.name;
+    const [left, right] = isBefore ? [next, found] : [found, next];
+    transaction.watch(list.keyAddress);
+    list.put(positionBetween(left, right, transaction.mark()), value);
+    return list.size;
+  });
+};
+
+const lrem: Run = (transaction, args) => {
+  const count = directedOf(args[2]);
+  const list = listAt(transaction, args[1]);
+  const wanted = { value: args[3] as Buffer, most: Math.abs(count) || Infinity, reverse: count < 0 };
+  return withFound(list, wanted, (names) => names.filter((name) => list.remove(name)).length);
+};
+
+const LREM_IN_STEPS: Removal = {
+  type: 'list',
+  valueAt: 3,
+  reply: 'count',
+  plan: (list, args) => {
+    const count = integerOf(args[2]);
+    const [first, last] = [endOf(list, 'left'), endOf(list, 'right')];
+    const ranges = first && last ? [{ from: first.name, until: after(last.name), reverse: count < 0 }] : [];
+    return { ranges, most: count === 0 ? undefined : Math.abs(count) };
+  },
+};
+
+const ltrim: Run = (transaction, args) => {
+  const [from, to] = [integerOf(args[2]), integerOf(args[3])];
+  const list = listAt(transaction, args[1]);
+  const { first, count } = placesIn(list, from, to);
+  if (count === 0) {
+    if (list.size > 0) transaction.delete(args[1] as Buffer);
+    return OK;
+  }
+  // As in Redis, EXEC finds the list changed, whether there was anything to cut off or not.
+  list.touch();
+  const behind = list.exactSize - first - count;
+  if ((first + behind) * REMOVED > transaction.changesMax) {
+    transaction.mayChange(count);
+    keepOnly(transaction, args[1] as Buffer, list.slice(first, count));
+  } else
+    for (const { name } of [...firstParts(list, first, false), ...firstParts(list, behind, true)]) list.remove(name);
+  return OK;
+};
+
+/** Works from the inside outwards. The ends go last, so concurrent pushes get positions outside the ranges. */
+const LTRIM_IN_STEPS: Removal = {
+  type: 'list',
+  reply: 'ok',
+  plan: (list, args) => {
+    const { first, count } = placesIn(list, integerOf(args[2]), integerOf(args[3]));
+    const [head, tail] = [endOf(list, 'left'), endOf(list, 'right')];
+    if (head === undefined || tail === undefined) return { ranges: [] };
+    const [from, until] = [head.name, after(tail.name)];
+    const firstKept = count === 0 ? undefined : list.at(first);
+    if (firstKept === undefined) return { ranges: [{ from, until }] };
+    const lastKept = list.at(first + count - 1) ?? tail;
+    return {
+      ranges: [
+        { from, until: firstKept.name, reverse: true },
+        { from: after(lastKept.name), until },
+      ],
+    };
+  },
+};
+
+/**
+ * Rewrites the list with the remaining elements, when too many go to be removed one by one. Other nodes see them as new
+ * elements.
+ */
+function keepOnly(transaction: Transaction, key: Buffer, elements: Iterable<Part>): void {
+  write(transaction, key, { type: 'list', parts: contentOfParts(elements) }, deadlineOf(transaction, key));
+}
+
+function firstParts(list: Collection, count: number, reverse: boolean): readonly Part[] {
+  return [...sliceOf(list.parts({ reverse }), 0, count)];
+}
+
+/** LPOS key element [RANK rank] [COUNT count] [MAXLEN length]. */
+const lpos: Run = (transaction, args) => {
+  let [rank, maxLength] = [1, 0];
+  let count: number | undefined;
+  for (let i = 3; i < args.length; i += 2) {
+    const option = optionName(args[i] as Buffer);
+    if (args[i + 1] === undefined || !['RANK', 'COUNT', 'MAXLEN'].includes(option)) throw new Refused(SYNTAX);
+    const value = option === 'RANK' ? directedOf(args[i + 1]) : Number(readInt64(args[i + 1] as Buffer) ?? -1);
+    if (option === 'RANK') {
+      if (value === 0) throw new Refused(ZERO_RANK);
+      rank = value;
+    } else if (value < 0) throw new Refused(`ERR ${option} can't be negative`);
+    else if (option === 'COUNT') count = value;
+    else maxLength = value;
+  }
+  const list = listAt(transaction, args[1]);
+  const size = rank < 0 ? list.exactSize : list.size;
+  const most = count === undefined ? 1 : count === 0 ? Infinity : count;
+  const items = function* (): Generator<number | null | undefined> {
+    let [passed, matches, found] = [0, 0, 0];
+    for (const { value } of elementsOf(list, rank < 0)) {
+      if (maxLength > 0 && passed === maxLength) break;
+      const place = rank < 0 ? size - 1 - passed : passed;
+      passed++;
+      const isFound = (args[2] as Buffer).equals(value.bytes) && ++matches >= Math.abs(rank);
+      yield isFound ? place : undefined;
+      if (isFound && ++found === most) return;
+    }
+    if (count === undefined) yield null;
+  };
+  const tell = (place: number | null): readonly RespValue[] => [place];
+  return inSlices(
+    list,
+    count === undefined ? { shape: 'one', count: 1, items, tell } : { shape: 'array', items, tell },
+  );
+};
+
+const ZERO_RANK =
+  "ERR RANK can't be zero: use 1 to start from the first match, 2 from the second ... or use negative to start from the end of the list";
+
+function sideOf(word: Buffer | undefined): Side {
+  const name = optionName(word as Buffer);
+  if (name === 'LEFT') return 'left';
+  if (name === 'RIGHT') return 'right';
+  throw new Refused(SYNTAX);
+}
+
+function move(transaction: Transaction, args: readonly Buffer[], from: Side, to: Side): RespValue {
+  const source = listAt(transaction, args[1]);
+  if (source.size === 0) return null;
+  const isSame = (args[1] as Buffer).equals(args[2] as Buffer);
+  const target = isSame ? source : listAt(transaction, args[2]);
+  const [value] = take(source, from, 1) as [Buffer];
+  push(transaction, target, to, [value]);
+  return value;
+}
+
+const lmove: Run = (transaction, args) => {
+  const [from, to] = [sideOf(args[3]), sideOf(args[4])];
+  return move(transaction, args, from, to);
+};
+const rpoplpush: Run = (transaction, args) => move(transaction, args, 'right', 'left');
+
+/** LMPOP numkeys key … LEFT | RIGHT [COUNT count]. */
+const lmpop: Run = (transaction, args) => {
+  checkNumber(args, 1);
+  const keys = numberedKeys(args, 1);
+  const at = 2 + keys.length;
+  const side = sideOf(args[at] ?? Buffer.alloc(0));
+  const count = countBehind(args, at + 1);
+  for (const key of keys) {
+    const list = listAt(transaction, key);
+    if (list.size > 0) return [key, take(list, side, count)];
+  }
+  return NO_ARRAY;
+};
+
+/** `COUNT n`, or nothing. */
+export function countBehind(args: readonly Buffer[], at: number): number {
+  if (args.length === at) return 1;
+  if (args.length < at + 2 || optionName(args[at] as Buffer) !== 'COUNT') throw new Refused(SYNTAX);
+  const count = readInt64(args[at + 1] as Buffer);
+  if (count === undefined || count < 1n) throw new Refused('ERR count should be greater than 0');
+  if (args.length > at + 2) throw new Refused(SYNTAX);
+  return Number(count);
+}
+
+const LIST = { firstKey: 1, lastKey: 1, keyStep: 1, group: 'list' } as const;
+const READS = { ...LIST, flags: ['readonly'], keyFlags: ['RO', 'access'] } as const;
+const PUSHES = { ...LIST, flags: ['write', 'denyoom', 'fast'], keyFlags: ['RW', 'insert'] } as const;
+const POPS = { ...LIST, flags: ['write', 'fast'], keyFlags: ['RW', 'access', 'delete'] } as const;
+const REMOVES = { ...LIST, flags: ['write'], keyFlags: ['RW', 'delete'] } as const;
+const MOVES = { ...LIST, lastKey: 2, flags: ['write', 'denyoom'], keyFlags: ['RW', 'access', 'delete'] } as const;
+
+/** The reply is the length of the list after the last step. */
+const eachElement = (): Steps => ({ from: 2, width: 1, tells: 'last' });
+
+export const LIST_ROWS: readonly CommandRow[] = [
+  { name: 'lpush', arity: -3, ...PUSHES, steps: eachElement, run: pushes('left', false) } as const,
+  { name: 'rpush', arity: -3, ...PUSHES, steps: eachElement, run: pushes('right', false) } as const,
+  { name: 'lpushx', arity: -3, ...PUSHES, steps: eachElement, run: pushes('left', true) } as const,
+  { name: 'rpushx', arity: -3, ...PUSHES, steps: eachElement, run: pushes('right', true) } as const,
+  { name: 'lpop', arity: -2, ...POPS, pop: {}, run: pops('left') } as const,
+  { name: 'rpop', arity: -2, ...POPS, pop: {}, run: pops('right') } as const,
+  { name: 'llen', arity: 2, ...READS, flags: ['readonly', 'fast'], keyFlags: ['RO'], run: llen } as const,
+  { name: 'lrange', arity: 4, ...READS, run: lrange } as const,
+  { name: 'lindex', arity: 3, ...READS, run: lindex } as const,
+  {
+    name: 'lset',
+    arity: 4,
+    ...LIST,
+    flags: ['write', 'denyoom'],
+    keyFlags: ['RW', 'update'],
+    run: lset,
+  } as const,
+  { name: 'linsert', arity: 5, ...PUSHES, flags: ['write', 'denyoom'], run: linsert } as const,
+  { name: 'lrem', arity: 4, ...REMOVES, removal: LREM_IN_STEPS, run: lrem } as const,
+  { name: 'ltrim', arity: 4, ...REMOVES, removal: LTRIM_IN_STEPS, run: ltrim } as const,
+  { name: 'lpos', arity: -3, ...READS, run: lpos } as const,
+  { name: 'lmove', arity: 5, ...MOVES, run: lmove } as const,
+  { name: 'rpoplpush', arity: 3, ...MOVES, run: rpoplpush } as const,
+  {
+    name: 'lmpop',
+    arity: -4,
+    group: 'list',
+    flags: ['write', 'movablekeys'],
+    keyFlags: ['RW', 'access', 'delete'],
+    findKeys: (args: readonly Buffer[]) => numberedKeys(args, 1),
+    pop: { namesKey: true },
+    run: lmpop,
+  } as const,
+].map(atCoordinator);

@@ -1,0 +1,83 @@
+/**
+ * Cursors of HSCAN, SSCAN and ZSCAN. A cursor names the next element to return, and needs no state on any node. It is
+ * below 2^53, because clients convert cursors to numbers.
+ *
+ *   position, 18 bits: roughly where the element was in name order | mark, 35 bits of a hash of its name; never 0
+ *
+ * The element is searched outwards from that position, so the cost depends on how much has changed since the last page,
+ * not on the size of the collection. A removed element is found too, by its tombstone. If there is no trace of it, the
+ * scan starts again: elements may then be returned twice, but none is missed.
+ */
+import { Buffer } from 'node:buffer';
+import { decodeTrustedRecord, FAMILY, KEY_TYPES, murmur3, prefixEnd, storageKey } from '@kvd/replication';
+import { isShown } from '../../shard/part-types.ts';
+import type { Collection } from '../../shard/transaction.ts';
+
+const MARKS = 2 ** 35;
+/** Half of the position values count in fine steps, up to 8 million elements. The others count in coarse steps. */
+const FINE_VALUES = 2 ** 17;
+const FINE_STEP = 64;
+const COARSE_STEP = 1024;
+/** For the budget: the work of looking at one record. */
+const RECORD_BYTES = 1024;
+/** Only names near the cursor can be mistaken for it by the next search. */
+const PASSED_MAX = 4096;
+
+export interface ScanStart {
+  /** The first name to return; undefined: the first there is. */
+  readonly from: Buffer | undefined;
+  /** Its position, about. */
+  readonly place: number;
+  /** The marks of some names shortly before it. */
+  readonly passed: readonly number[];
+}
+
+const FIRST: ScanStart = { from: undefined, place: 0, passed: [] };
+
+export function markOf(name: Uint8Array): number {
+  const [high, low] = murmur3(name, name.length, 1);
+  return (high & 7) * 2 ** 32 + (low >>> 0) || 1;
+}
+
+export function cursorAt(place: number, mark: number): string {
+  const fine = Math.floor(Math.max(0, place) / FINE_STEP);
+  const coarse = Math.floor((place - FINE_VALUES * FINE_STEP) / COARSE_STEP);
+  const position = fine < FINE_VALUES ? fine : FINE_VALUES + Math.min(coarse, FINE_VALUES - 1);
+  return String(position * MARKS + mark);
+}
+
+function placeIn(cursor: number): number {
+  const position = Math.floor(cursor / MARKS);
+  return Math.min(position, FINE_VALUES) * FINE_STEP + Math.max(0, position - FINE_VALUES) * COARSE_STEP;
+}
+
+/** Finds where the scan goes on, and yields after each record. */
+export function* locate(collection: Collection, cursor: number): Generator<undefined, ScanStart> {
+  const near = cursor > 0 && Number.isSafeInteger(cursor) ? collection.near(placeIn(cursor)) : undefined;
+  if (near === undefined) return FIRST;
+  const { transaction, keyAddress, type } = collection;
+  const removed = transaction.removedOf(keyAddress);
+  const prefix = storageKey(keyAddress, FAMILY.records, Buffer.from([KEY_TYPES.indexOf(type)]));
+  const middle = Buffer.concat([prefix, near.name]);
+  using forwards = transaction.engine.cursor({ gte: middle, lt: prefixEnd(prefix) });
+  using backwards = transaction.engine.cursor({ gte: prefix, lt: middle, reverse: true });
+  const passed: number[] = [];
+  let walks = [
+    { records: forwards, place: near.place, step: 1 },
+    { records: backwards, place: near.place - 1, step: -1 },
+  ];
+  while (walks.length > 0) {
+    walks = walks.filter(({ records }) => records.next());
+    for (const walk of walks) {
+      const { key, valueView } = walk.records;
+      transaction.budget.work(RECORD_BYTES + key.length + valueView.length);
+      const name = key.subarray(prefix.length);
+      const mark = markOf(name);
+      if (mark === cursor % MARKS) return { from: name, place: walk.place, passed: walk.step > 0 ? passed : [] };
+      if (passed.length < PASSED_MAX) passed.push(mark);
+      if (isShown(decodeTrustedRecord(valueView), removed)) walk.place += walk.step;
+    }
+    yield;
+  }
+  return FIRST;
+}

@@ -1,0 +1,94 @@
+/**
+ * HSCAN, SSCAN and ZSCAN: the elements of a collection, some at a time, in the order of their names. Every element that
+ * exists during the whole scan is returned at least once (part-cursor.ts).
+ */
+import type { Buffer } from 'node:buffer';
+import { readInt64 } from '../../resp/decimal.ts';
+import type { RespValue } from '../../resp/value.ts';
+import { inTurns } from '../../shard/long-read.ts';
+import { type Collection, type Part, Refused, type Run } from '../../shard/transaction.ts';
+import { optionName } from '../common/expiry-options.ts';
+import { Glob, isPatternTooLong, MATCH_STEPS_MAX, PATTERN_TOO_LONG } from '../common/glob.ts';
+import { cursorAt, locate, markOf } from './part-cursor.ts';
+import { NOT_AN_INTEGER, SYNTAX } from '../common/refusals.ts';
+
+const COUNT_DEFAULT = 10;
+/** A collection up to this size is returned in one reply, as Redis does for its compact collections. */
+const AT_ONCE_MAX = 512;
+/** A page ends after this many bytes, whatever COUNT says. Each element counts PART_BYTES more. */
+const PAGE_BYTES = 16 * 1024 * 1024;
+const PART_BYTES = 128;
+/** For the budget: the work of one byte of the page, or one step of matching. */
+const STEP_BYTES = 4;
+
+interface ScanOptions {
+  readonly match: Glob | undefined;
+  readonly count: number;
+  readonly hasValues: boolean;
+}
+
+/** `args`: the command's words; the cursor follows the key. `shownValue`: what the reply has after each name, if anything. */
+export function scanParts(
+  collection: Collection,
+  args: readonly Buffer[],
+  shownValue?: (part: Part) => RespValue,
+): ReturnType<Run> {
+  const cursor = (args[2] as Buffer).toString('latin1');
+  if (!/^\d{1,20}$/.test(cursor)) throw new Refused('ERR invalid cursor');
+  if (collection.size === 0) return ['0', []];
+  const options = readOptions(collection, args);
+  return inTurns(collection, page(collection, Number(cursor), options, options.hasValues ? shownValue : undefined));
+}
+
+function readOptions({ type }: Collection, args: readonly Buffer[]): ScanOptions {
+  let match: Buffer | undefined;
+  let [count, hasValues] = [COUNT_DEFAULT, true];
+  for (let i = 3; i < args.length; i++) {
+    const option = optionName(args[i] as Buffer);
+    if (option === 'NOVALUES') {
+      if (type !== 'hash') throw new Refused('ERR NOVALUES option can only be used in HSCAN');
+      hasValues = false;
+      continue;
+    }
+    const value = args[++i];
+    if (value === undefined || (option !== 'MATCH' && option !== 'COUNT')) throw new Refused(SYNTAX);
+    if (option === 'MATCH' && isPatternTooLong(value)) throw new Refused(PATTERN_TOO_LONG);
+    if (option === 'MATCH') match = value;
+    else {
+      const number = readInt64(value);
+      if (number === undefined) throw new Refused(NOT_AN_INTEGER);
+      if (number < 1n) throw new Refused(SYNTAX);
+      count = Number(number);
+    }
+  }
+  return { match: match && new Glob(match), count, hasValues };
+}
+
+function* page(
+  collection: Collection,
+  cursor: number,
+  { match, count }: ScanOptions,
+  shownValue: ((part: Part) => RespValue) | undefined,
+): Generator<undefined, RespValue> {
+  const most = collection.size <= AT_ONCE_MAX ? Infinity : count;
+  const { from, place, passed: marks } = yield* locate(collection, cursor);
+  const passed = new Set(marks);
+  const items: RespValue[] = [];
+  let [seen, bytes, steps] = [0, 0, 0];
+  for (const part of collection.parts({ from })) {
+    const { name, value } = part;
+    const mark = markOf(name);
+    const isFull = seen >= most || bytes >= PAGE_BYTES || steps >= MATCH_STEPS_MAX;
+    // A cursor with the mark of an earlier name could lead back to that name, again and again.
+    if (isFull && !passed.has(mark)) return [cursorAt(place + seen, mark), items];
+    passed.add(mark);
+    const [partBytes, partSteps] = [PART_BYTES + name.length + value.bytes.length, match?.stepsFor(name) ?? 0];
+    collection.transaction.budget.work(STEP_BYTES * (partBytes + partSteps));
+    seen++;
+    bytes += partBytes;
+    steps += partSteps;
+    if (match === undefined || match.matches(name)) items.push(name, ...(shownValue ? [shownValue(part)] : []));
+    yield;
+  }
+  return ['0', items];
+}

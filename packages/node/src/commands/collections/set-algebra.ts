@@ -1,0 +1,119 @@
+/**
+ * Intersections and differences of sets and sorted sets in one slot. One set is read in name order, and each of its
+ * members is looked for in the others. So the cost follows the size of that set, however large the others are.
+ */
+import { Buffer } from 'node:buffer';
+import { readInt64 } from '../../resp/decimal.ts';
+import { type Collection, type Part, Refused } from '../../shard/transaction.ts';
+import { optionName } from '../common/expiry-options.ts';
+import { after } from '../execution/large-removals.ts';
+import { SYNTAX } from '../common/refusals.ts';
+
+/** Looking up one member takes as long as walking past this many. */
+const PASSED_FOR_ONE = 8;
+/** For the budget: the work of walking past one member, and of comparing two names. */
+const MEMBER_BYTES = 1024;
+const COMPARISON_BYTES = 64;
+
+/** The order in which `intersection` takes the sets: the smallest first. */
+export function bySize(left: Collection, right: Collection): number {
+  return left.size - right.size;
+}
+
+/** Yields each member that is in all sets, as each set has it. The first set should be the smallest. */
+export function* intersection([first, ...others]: readonly Collection[]): Generator<readonly Part[]> {
+  if (first === undefined) return;
+  using finders = new Finders(first, others);
+  for (const member of finders.members()) {
+    const found = [member];
+    while (found.length <= others.length) {
+      const other = finders.find(found.length - 1, member.name);
+      if (other === undefined) break;
+      found.push(other);
+    }
+    if (found.length > others.length) yield found;
+  }
+}
+
+/** Yields the members of the first set that are in none of the others. */
+export function* difference([first, ...rest]: readonly Collection[]): Generator<Part> {
+  if (first === undefined) return;
+  const others = rest.filter(({ size }) => size > 0);
+  using finders = new Finders(first, others);
+  for (const member of finders.members())
+    if (others.every((_, i) => finders.find(i, member.name) === undefined)) yield member;
+}
+
+/** Reads the `[LIMIT limit]` of SINTERCARD and ZINTERCARD; Infinity if there is none. Throws Refused. */
+export function limitAt(args: readonly Buffer[], at: number): number {
+  if (args.length === at) return Infinity;
+  if (args.length < at + 2 || optionName(args[at] as Buffer) !== 'LIMIT') throw new Refused(SYNTAX);
+  const limit = readInt64(args[at + 1] as Buffer);
+  if (limit === undefined || limit < 0n) throw new Refused("ERR LIMIT can't be negative");
+  if (args.length > at + 2) throw new Refused(SYNTAX);
+  return Number(limit) || Infinity;
+}
+
+export function countUpTo(items: Iterable<unknown>, limit: number): number {
+  let count = 0;
+  for (const _ of items) if (++count === limit) break;
+  return count;
+}
+
+interface Walk {
+  readonly parts: Iterator<Part, undefined>;
+  /** The first member that is not before the name last asked for; undefined after the end. */
+  current: Part | undefined;
+}
+
+/** Finds ascending names in the other sets: by one walk in a set of similar size, and by lookups in a much larger one. */
+class Finders implements Disposable {
+  readonly #first: Collection;
+  readonly #others: readonly Collection[];
+  readonly #walks = new Map<number, Walk>();
+
+  constructor(first: Collection, others: readonly Collection[]) {
+    this.#first = first;
+    this.#others = others;
+  }
+
+  *members(): Generator<Part> {
+    for (const member of this.#first.parts()) {
+      this.#count(1);
+      yield member;
+    }
+  }
+
+  find(index: number, name: Buffer): Part | undefined {
+    const set = this.#others[index] as Collection;
+    if (set.size > PASSED_FOR_ONE * this.#first.size) {
+      this.#count(PASSED_FOR_ONE);
+      const [found] = set.parts({ from: name, until: after(name) });
+      return found;
+    }
+    const walk = this.#walks.get(index) ?? this.#begin(index);
+    this.#first.transaction.budget.work(name.length + COMPARISON_BYTES);
+    while (walk.current !== undefined && Buffer.compare(walk.current.name, name) < 0) {
+      this.#count(1);
+      walk.current = walk.parts.next().value;
+    }
+    return walk.current?.name.equals(name) ? walk.current : undefined;
+  }
+
+  #begin(index: number): Walk {
+    const parts: Walk['parts'] = (this.#others[index] as Collection).parts();
+    const walk = { parts, current: parts.next().value };
+    this.#walks.set(index, walk);
+    return walk;
+  }
+
+  #count(members: number): void {
+    const { transaction } = this.#first;
+    transaction.passes(members);
+    transaction.budget.work(members * MEMBER_BYTES);
+  }
+
+  [Symbol.dispose](): void {
+    for (const { parts } of this.#walks.values()) parts.return?.();
+  }
+}

@@ -1,0 +1,88 @@
+/**
+ * SINTER, SINTERCARD and SDIFF outside a transaction, where the sets may be in different slots. The entry node scans
+ * one set, and asks the coordinators of the others about each page of members. So the cost follows the size of that
+ * set: the smallest for an intersection, the first for a difference.
+ */
+import { Buffer } from 'node:buffer';
+import { REPLY_BYTES_MAX } from '../../resp/limits.ts';
+import { errorOf, failure, type RespValue, setOf, TOO_LARGE_TO_COLLECT } from '../../resp/value.ts';
+import { GATHERED_MAX, TOO_MANY_TO_GATHER } from '../../shard/transaction.ts';
+import { runThere } from '../execution/at-coordinator.ts';
+import type { Call } from '../command-row.ts';
+import { bulkStrings, bytesOfReply, integers, numberAt } from '../common/encoded-replies.ts';
+import { firstsOf } from '../common/records.ts';
+import { scatter, type Settled } from '../common/scatter.ts';
+
+const PAGE_MEMBERS = '1000';
+
+export interface Filter {
+  /** True: keep the members that are in all other sets. False: those that are in none. */
+  readonly isIntersection: boolean;
+  /** If set, the reply is the number of members, up to this limit. */
+  readonly countLimit?: number | undefined;
+}
+
+export function filterAcrossSlots(call: Call, keys: readonly Buffer[], filter: Filter): void {
+  const [first, ...rest] = keys as [Buffer, ...Buffer[]];
+  const distinct = filter.isIntersection ? keys.filter(firstsOf()) : [first, ...rest.filter(firstsOf())];
+  const counted = (sizes: readonly (Buffer | undefined)[], failed: RespValue | undefined): void => {
+    if (failed !== undefined) return call.reply(failed);
+    const sets = distinct.map((key, i) => ({ key, size: numberAt(sizes[i] as Buffer).value }));
+    if (filter.isIntersection) sets.sort((left, right) => left.size - right.size);
+    const [scanned, ...others] = sets as [(typeof sets)[number], ...typeof sets];
+    if (scanned.size === 0) return call.reply(filter.countLimit === undefined ? setOf([]) : 0);
+    const asked = others.filter(({ size }) => size > 0).map(({ key }) => key);
+    scan(call, scanned.key, asked, filter);
+  };
+  const count = (i: number, settled: Settled<Buffer>): void => read(call, ['SCARD', distinct[i] as Buffer], settled);
+  scatter(call.services.budget, distinct.length, count, counted, { mayRepeat: true });
+}
+
+function scan(call: Call, key: Buffer, others: readonly Buffer[], { isIntersection, countLimit }: Filter): void {
+  const kept: Buffer[] = [];
+  let [count, bytes] = [0, 0];
+  let last: Buffer | undefined;
+  const nextPage = (from: Buffer | string): void =>
+    read(call, ['SSCAN', key, from, 'COUNT', PAGE_MEMBERS], (reply, failed) => {
+      if (reply === undefined) return call.reply(failed as RespValue);
+      const [cursor, ...page] = bulkStrings(reply) as [Buffer, ...Buffer[]];
+      // Members come in name order, but a scan may start again.
+      const members = page.filter((member) => last === undefined || Buffer.compare(member, last) > 0);
+      last = members.at(-1) ?? last;
+      ask(cursor, members, 0);
+    });
+  const ask = (cursor: Buffer, members: readonly Buffer[], index: number): void => {
+    const other = others[index];
+    if (other === undefined || members.length === 0) return keep(cursor, members);
+    read(call, ['SMISMEMBER', other, ...members], (reply, failed) => {
+      if (reply === undefined) return call.reply(failed as RespValue);
+      const found = integers(reply);
+      const left = members.filter((_, i) => (found[i] === 1) === isIntersection);
+      call.services.budget.later(() => ask(cursor, left, index + 1));
+    });
+  };
+  const keep = (cursor: Buffer, members: readonly Buffer[]): void => {
+    count += members.length;
+    if (countLimit === undefined) {
+      // Copied, because a view would keep its whole page in memory.
+      for (const member of members) kept.push(Buffer.from(member));
+      for (const member of members) bytes += member.length;
+      if (count > GATHERED_MAX) return call.reply(failure(TOO_MANY_TO_GATHER));
+      if (bytes > REPLY_BYTES_MAX) return call.reply(TOO_LARGE_TO_COLLECT);
+    }
+    if (String(cursor) !== '0' && count < (countLimit ?? Infinity)) call.services.budget.later(() => nextPage(cursor));
+    else call.reply(countLimit === undefined ? setOf(kept) : Math.min(count, countLimit));
+  };
+  nextPage('0');
+}
+
+/** Runs a read of one key at its coordinator, and gives the reply in RESP2. */
+function read(call: Call, words: readonly (Buffer | string)[], settled: Settled<Buffer>): void {
+  const args = words.map((word) => (typeof word === 'string' ? Buffer.from(word) : word));
+  const what = { commands: [args], keys: [args[1] as Buffer], isReadOnly: true, protocol: 2 } as const;
+  runThere({ ...call, reply: (failed) => settled(undefined, failed) }, what, (replies) => {
+    const reply = replies?.[0] as RespValue;
+    if (errorOf(reply) === undefined) settled(bytesOfReply(reply));
+    else settled(undefined, reply);
+  });
+}

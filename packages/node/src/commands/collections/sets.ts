@@ -1,0 +1,234 @@
+/** Sets: SADD and its family. An add wins over a remove that has not seen it. */
+import { Buffer } from 'node:buffer';
+import { INT64_MAX, readInt64 } from '../../resp/decimal.ts';
+import { failure, setOf } from '../../resp/value.ts';
+import { inSlices } from '../../shard/long-read.ts';
+import { type Collection, type Part, Refused, type Run, type Transaction } from '../../shard/transaction.ts';
+import { atCoordinator } from '../execution/at-coordinator.ts';
+import type { CommandRow } from '../command-row.ts';
+import { oneByOne } from './hashes.ts';
+import { drawnFrom, tellDrawn } from './random-members.ts';
+import { checkNumber, numberedKeys, overKeys } from '../execution/over-keys.ts';
+import { scanParts } from './part-scan.ts';
+import { firstsOf } from '../common/records.ts';
+import { bySize, countUpTo, difference, intersection, limitAt } from './set-algebra.ts';
+import { type Filter, filterAcrossSlots } from './sets-across-slots.ts';
+import { NOT_AN_INTEGER, NOT_POSITIVE, SYNTAX } from '../common/refusals.ts';
+
+const NOTHING = Buffer.alloc(0);
+
+function setAt(transaction: Transaction, key: Buffer | undefined): Collection {
+  return transaction.collection(key as Buffer, 'set');
+}
+
+const sadd: Run = (transaction, args) => {
+  const set = setAt(transaction, args[1]);
+  // An existing member is written again, so that a remove that has not seen this add does not remove it.
+  return args.slice(2).filter((member) => set.put(member, NOTHING)).length;
+};
+
+const srem: Run = (transaction, args) => {
+  const set = setAt(transaction, args[1]);
+  return args.slice(2).filter((member) => set.remove(member)).length;
+};
+
+const sismember: Run = (transaction, args) => Number(setAt(transaction, args[1]).has(args[2] as Buffer));
+
+const smismember: Run = (transaction, args) => {
+  const set = setAt(transaction, args[1]);
+  return args.slice(2).map((member) => Number(set.has(member)));
+};
+
+const scard: Run = (transaction, args) => setAt(transaction, args[1]).size;
+
+function membersAt(transaction: Transaction, key: Buffer | undefined): readonly Buffer[] {
+  return transaction.gather(setAt(transaction, key).parts()).map(({ name }) => name);
+}
+
+const smembers: Run = (transaction, args) => {
+  const set = setAt(transaction, args[1]);
+  return inSlices(set, { shape: 'set', tell: ({ name }) => [name], items: () => set.parts(), count: set.certainSize });
+};
+
+const spop: Run = (transaction, args) => {
+  if (args.length > 3) throw new Refused(SYNTAX);
+  const [, key, word] = args;
+  const count = word === undefined ? 1 : Number(readInt64(word) ?? Number.NaN);
+  if (Number.isNaN(count)) throw new Refused(NOT_POSITIVE);
+  if (count < 0) throw new Refused(NOT_POSITIVE);
+  const set = setAt(transaction, key);
+  set.mayRemove(count);
+  const popped = transaction.gather(drawnFrom(transaction, set, count)).map(({ name }) => name);
+  set.removeAll(popped);
+  return word === undefined ? (popped[0] ?? null) : setOf(popped);
+};
+
+const srandmember: Run = (transaction, args) => {
+  if (args.length > 3) throw new Refused(SYNTAX);
+  const set = setAt(transaction, args[1]);
+  if (args[2] === undefined) return [...drawnFrom(transaction, set, 1)][0]?.name ?? null;
+  const count = readInt64(args[2]);
+  if (count === undefined) throw new Refused(NOT_AN_INTEGER);
+  if (count < -INT64_MAX) throw new Refused('ERR value is out of range');
+  return tellDrawn(transaction, set, Number(count), { shape: 'array', tell: ({ name }) => [name] });
+};
+
+const smove: Run = (transaction, args) => {
+  const [, from, to, member] = args as readonly [Buffer, Buffer, Buffer, Buffer];
+  const source = setAt(transaction, from);
+  if (source.size === 0) return 0;
+  const target = setAt(transaction, to);
+  if (!source.has(member)) return 0;
+  if (from.equals(to)) return 1;
+  source.remove(member);
+  if (!target.has(member)) target.put(member, NOTHING);
+  return 1;
+};
+
+const sscan: Run = (transaction, args) => scanParts(setAt(transaction, args[1]), args);
+
+function union(sets: readonly (readonly Buffer[])[]): readonly Buffer[] {
+  return sets.flat().filter(firstsOf());
+}
+
+/** The resulting members of sets in one slot. */
+type Combine = (transaction: Transaction, keys: readonly Buffer[]) => Iterable<Buffer>;
+
+const unionOf: Combine = (transaction, keys) => union(keys.map((key) => membersAt(transaction, key)));
+
+function* intersectionOf(transaction: Transaction, keys: readonly Buffer[]): Generator<Buffer> {
+  for (const [member] of intersection(keys.map((key) => setAt(transaction, key)).sort(bySize)))
+    yield (member as Part).name;
+}
+
+function* differenceOf(transaction: Transaction, keys: readonly Buffer[]): Generator<Buffer> {
+  for (const { name } of difference(keys.map((key) => setAt(transaction, key)))) yield name;
+}
+
+function stored(combine: Combine): Run {
+  return (transaction, args) => {
+    const members: Buffer[] = [];
+    for (const member of combine(transaction, args.slice(2))) {
+      transaction.budget.borrow(member.length);
+      transaction.mayChange(members.push(member));
+    }
+    transaction.delete(args[1] as Buffer);
+    const target = setAt(transaction, args[1]);
+    for (const member of members) target.put(member, NOTHING);
+    return members.length;
+  };
+}
+
+/** SINTER and SDIFF. `run` serves transactions, whose keys are in one slot. */
+function filtered(combine: Combine, filter: Filter): Pick<CommandRow, 'handler' | 'run'> {
+  return {
+    run: (transaction, args) => setOf(transaction.gather(combine(transaction, args.slice(1)))),
+    handler: (call) => filterAcrossSlots(call, call.args.slice(1), filter),
+  };
+}
+
+/** SINTERCARD numkeys key … [LIMIT limit]. Throws Refused. */
+function readCardinality(args: readonly Buffer[]): { readonly keys: readonly Buffer[]; readonly limit: number } {
+  checkNumber(args, 1, "ERR Number of keys can't be greater than number of args");
+  const keys = numberedKeys(args, 1);
+  return { keys, limit: limitAt(args, 2 + keys.length) };
+}
+
+const SINTERCARD: Pick<CommandRow, 'handler' | 'run'> = {
+  run: (transaction, args) => {
+    const { keys, limit } = readCardinality(args);
+    return countUpTo(intersectionOf(transaction, keys), limit);
+  },
+  handler: (call) => {
+    let wanted: ReturnType<typeof readCardinality>;
+    try {
+      wanted = readCardinality(call.args);
+    } catch (error) {
+      if (!(error instanceof Refused)) throw error;
+      return call.reply(failure(error.message));
+    }
+    filterAcrossSlots(call, wanted.keys, { isIntersection: true, countLimit: wanted.limit });
+  },
+};
+
+const SMEMBERS = Buffer.from('SMEMBERS');
+
+const SET = { firstKey: 1, lastKey: 1, keyStep: 1, group: 'set' } as const;
+const READS = { ...SET, flags: ['readonly', 'fast'], keyFlags: ['RO'] } as const;
+const READS_ALL = { ...SET, flags: ['readonly'], keyFlags: ['RO', 'access'] } as const;
+const ALL_KEYS = { firstKey: 1, lastKey: -1, keyStep: 1, group: 'set' } as const;
+const COMBINES = { arity: -2, ...ALL_KEYS, flags: ['readonly'], keyFlags: ['RO', 'access'] } as const;
+const STORES = { arity: -3, ...ALL_KEYS, flags: ['write', 'denyoom'], keyFlags: ['OW', 'update'] } as const;
+const behind = (args: readonly Buffer[]): readonly Buffer[] => args.slice(1);
+const membersGiven = (args: readonly Buffer[]): readonly Buffer[] => args.slice(2);
+
+export const SET_TYPE_ROWS: readonly CommandRow[] = [
+  ...[
+    {
+      name: 'sadd',
+      arity: -3,
+      ...SET,
+      flags: ['write', 'denyoom', 'fast'],
+      keyFlags: ['RW', 'insert'],
+      partsOf: membersGiven,
+      steps: oneByOne,
+      run: sadd,
+    } as const,
+    {
+      name: 'srem',
+      arity: -3,
+      ...SET,
+      flags: ['write', 'fast'],
+      keyFlags: ['RW', 'delete'],
+      steps: oneByOne,
+      run: srem,
+    } as const,
+    { name: 'sismember', arity: 3, ...READS, partsOf: membersGiven, run: sismember } as const,
+    { name: 'smismember', arity: -3, ...READS, partsOf: membersGiven, run: smismember } as const,
+    { name: 'scard', arity: 2, ...READS, run: scard } as const,
+    { name: 'smembers', arity: 2, ...READS_ALL, run: smembers } as const,
+    {
+      name: 'spop',
+      arity: -2,
+      ...SET,
+      flags: ['write', 'fast'],
+      keyFlags: ['RW', 'access', 'delete'],
+      pop: {},
+      run: spop,
+    } as const,
+    { name: 'srandmember', arity: -2, ...READS_ALL, run: srandmember } as const,
+    {
+      name: 'smove',
+      arity: 4,
+      ...SET,
+      lastKey: 2,
+      flags: ['write', 'fast'],
+      keyFlags: ['RW', 'access', 'delete'],
+      run: smove,
+    } as const,
+    { name: 'sscan', arity: -3, ...READS_ALL, run: sscan } as const,
+    { name: 'sunionstore', ...STORES, run: stored(unionOf) } as const,
+    { name: 'sinterstore', ...STORES, run: stored(intersectionOf) } as const,
+    { name: 'sdiffstore', ...STORES, run: stored(differenceOf) } as const,
+  ].map(atCoordinator),
+  {
+    name: 'sunion',
+    ...COMBINES,
+    ...overKeys(
+      (key) => [SMEMBERS, key],
+      behind,
+      (sets) => setOf(union(sets)),
+    ),
+  },
+  { name: 'sinter', ...COMBINES, ...filtered(intersectionOf, { isIntersection: true }) },
+  { name: 'sdiff', ...COMBINES, ...filtered(differenceOf, { isIntersection: false }) },
+  {
+    name: 'sintercard',
+    arity: -3,
+    group: 'set',
+    flags: ['readonly', 'movablekeys'],
+    keyFlags: ['RO', 'access'],
+    findKeys: (args) => numberedKeys(args, 1),
+    ...SINTERCARD,
+  },
+];

@@ -1,0 +1,157 @@
+/** ZUNION, ZINTER, ZDIFF, ZINTERCARD and the STORE forms. A source may be a plain set, whose members score 1. */
+import { Buffer } from 'node:buffer';
+import { readInt64 } from '../../resp/decimal.ts';
+import { orderOfScore, type ScoredMember, scoreOf } from '../../shard/part-ledger.ts';
+import { type Collection, type Part, Refused, type Run, type Transaction } from '../../shard/transaction.ts';
+import { atCoordinator } from '../execution/at-coordinator.ts';
+import type { CommandRow } from '../command-row.ts';
+import { optionName } from '../common/expiry-options.ts';
+import { numberedKeys } from '../execution/over-keys.ts';
+import { NOT_AN_INTEGER, SYNTAX } from '../common/refusals.ts';
+import { bySize, countUpTo, difference, intersection, limitAt } from './set-algebra.ts';
+import { membersAndScores, readScore, store } from './scores.ts';
+
+interface Source {
+  readonly set: Collection;
+  readonly weight: number;
+}
+
+type Scored = Pick<ScoredMember, 'member' | 'score'>;
+type Aggregate = (left: number, right: number) => number;
+type Combine = (transaction: Transaction, sources: readonly Source[], add: Aggregate) => readonly Scored[];
+
+const AGGREGATES = {
+  SUM: (left: number, right: number): number => numberOr0(left + right),
+  MIN: (left: number, right: number): number => (right < left ? right : left),
+  MAX: (left: number, right: number): number => (right > left ? right : left),
+};
+
+function numberOr0(score: number): number {
+  return Number.isNaN(score) ? 0 : score;
+}
+
+/** Infinity times a weight of 0 is NaN. */
+function weighted({ set, weight }: Source, { value }: Part): number {
+  return set.type === 'set' ? weight : scoreOf(value.bytes) * weight;
+}
+
+const unionOf: Combine = (transaction, sources, add) => {
+  const all = new Map<string, Scored>();
+  for (const source of sources) {
+    for (const part of transaction.gather(source.set.parts())) {
+      const name = part.name.toString('latin1');
+      const [before, score] = [all.get(name), numberOr0(weighted(source, part))];
+      all.set(name, { member: part.name, score: before === undefined ? score : add(before.score, score) });
+    }
+  }
+  return [...all.values()];
+};
+
+/** As in Redis, NaN becomes 0 at once in the first set, but in the other sets only after it is added. */
+const intersectionOf: Combine = (transaction, sources, add) => {
+  function* members(): Generator<Scored> {
+    for (const parts of intersection(sources.map(({ set }) => set))) {
+      const [first, ...others] = parts.map((part, i) => weighted(sources[i] as Source, part));
+      yield { member: (parts[0] as Part).name, score: others.reduce(add, numberOr0(first as number)) };
+    }
+  }
+  return transaction.gather(members());
+};
+
+const differenceOf: Combine = (transaction, sources) =>
+  transaction
+    .gather(difference(sources.map(({ set }) => set)))
+    .map((part) => ({ member: part.name, score: weighted(sources[0] as Source, part) }));
+
+/** The sources, whose number stands at `at`. */
+function setsAt(transaction: Transaction, args: readonly Buffer[], at: number): Collection[] {
+  const name = (args[0] as Buffer).toString('latin1').toLowerCase();
+  const count = readInt64(args[at] as Buffer);
+  if (count === undefined) throw new Refused(NOT_AN_INTEGER);
+  if (count < 1n) throw new Refused(`ERR at least 1 input key is needed for '${name}' command`);
+  if (count > args.length - at - 1) throw new Refused(SYNTAX);
+  return numberedKeys(args, at).map((key) =>
+    transaction.collection(key, transaction.typeOf(key) === 'set' ? 'set' : 'zset'),
+  );
+}
+
+/** `numkeys` stands at `at`; after the keys WEIGHTS, AGGREGATE and WITHSCORES, as far as the command has them. */
+function combine(
+  transaction: Transaction,
+  args: readonly Buffer[],
+  at: number,
+  how: Combine,
+): { readonly members: readonly ScoredMember[]; readonly withScores: boolean } {
+  const sets = setsAt(transaction, args, at);
+  let weights: readonly number[] = [];
+  let aggregate: keyof typeof AGGREGATES = 'SUM';
+  let withScores = false;
+  for (let i = at + 1 + sets.length; i < args.length; i++) {
+    const option = optionName(args[i] as Buffer);
+    if (option === 'WEIGHTS' && how !== differenceOf && i + sets.length < args.length) {
+      weights = args
+        .slice(i + 1, i + 1 + sets.length)
+        .map((word) => readScore(word, 'ERR weight value is not a float'));
+      i += sets.length;
+    } else if (option === 'AGGREGATE' && how !== differenceOf && i + 1 < args.length) {
+      const given = optionName(args[++i] as Buffer);
+      if (!Object.hasOwn(AGGREGATES, given)) throw new Refused(SYNTAX);
+      aggregate = given as keyof typeof AGGREGATES;
+    } else if (option === 'WITHSCORES' && at === 1) withScores = true;
+    else throw new Refused(SYNTAX);
+  }
+  const sources = sets.map((set, i) => ({ set, weight: weights[i] ?? 1 }));
+  // Smallest set first, as in Redis. The order of additions matters, because infinities of both signs add up to 0.
+  if (how !== differenceOf) sources.sort((left, right) => bySize(left.set, right.set));
+  const members = how(transaction, sources, AGGREGATES[aggregate]).map(({ member, score }) => ({
+    member,
+    score,
+    order: orderOfScore(score, member),
+  }));
+  return { members: members.sort((left, right) => Buffer.compare(left.order, right.order)), withScores };
+}
+
+function combined(how: Combine): Run {
+  return (transaction, args) => {
+    const { members, withScores } = combine(transaction, args, 1, how);
+    return membersAndScores(members, withScores);
+  };
+}
+
+function stored(how: Combine): Run {
+  return (transaction, args) => store(transaction, args[1] as Buffer, combine(transaction, args, 2, how).members);
+}
+
+/** ZINTERCARD numkeys key … [LIMIT limit]. */
+const zintercard: Run = (transaction, args) => {
+  const sets = setsAt(transaction, args, 1);
+  return countUpTo(intersection(sets.sort(bySize)), limitAt(args, 2 + sets.length));
+};
+
+const READS = {
+  arity: -3,
+  group: 'sorted-set',
+  flags: ['readonly', 'movablekeys'],
+  keyFlags: ['RO', 'access'],
+  findKeys: (args: readonly Buffer[]) => numberedKeys(args, 1),
+} as const;
+const STORES = {
+  arity: -4,
+  group: 'sorted-set',
+  flags: ['write', 'denyoom', 'movablekeys'],
+  firstKey: 1,
+  lastKey: 1,
+  keyStep: 1,
+  keyFlags: ['OW', 'update'],
+  findKeys: (args: readonly Buffer[]) => [args[1] as Buffer, ...numberedKeys(args, 2)],
+} as const;
+
+export const SORTED_SET_ALGEBRA_ROWS: readonly CommandRow[] = [
+  { ...READS, name: 'zunion', run: combined(unionOf) } as const,
+  { ...READS, name: 'zinter', run: combined(intersectionOf) } as const,
+  { ...READS, name: 'zdiff', run: combined(differenceOf) } as const,
+  { ...READS, name: 'zintercard', run: zintercard } as const,
+  { ...STORES, name: 'zunionstore', run: stored(unionOf) } as const,
+  { ...STORES, name: 'zinterstore', run: stored(intersectionOf) } as const,
+  { ...STORES, name: 'zdiffstore', run: stored(differenceOf) } as const,
+].map(atCoordinator);

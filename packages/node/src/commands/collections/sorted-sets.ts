@@ -1,0 +1,479 @@
+/**
+ * Sorted sets: ZADD and its family. A member's score is a register with additions on top, as a counter is; members are found by their score without
+ * reading the others.
+ */
+import { Buffer } from 'node:buffer';
+import { prefixEnd } from '@kvd/replication';
+import { readInt64 } from '../../resp/decimal.ts';
+import type { RespValue } from '../../resp/value.ts';
+import { orderOfScore, type ScoredMember, scoreOf } from '../../shard/part-ledger.ts';
+import { inSlices } from '../../shard/long-read.ts';
+import { type Collection, type PartRange, Refused, REMOVED, type Run, sliceOf } from '../../shard/transaction.ts';
+import { atCoordinator } from '../execution/at-coordinator.ts';
+import type { CommandRow } from '../command-row.ts';
+import { drawnFrom, tellDrawn } from './random-members.ts';
+import { optionName } from '../common/expiry-options.ts';
+import { countToDraw, oneByOne } from './hashes.ts';
+import type { Steps } from '../execution/in-steps.ts';
+import { after, type Removal } from '../execution/large-removals.ts';
+import { countBehind, integerOf, placesIn } from './lists.ts';
+import { checkNumber, numberedKeys } from '../execution/over-keys.ts';
+import { scanParts } from './part-scan.ts';
+import { NOT_POSITIVE, SYNTAX } from '../common/refusals.ts';
+import { double, membersAndScores, readScore, setScore, sortedSetAt, store, textOfScore } from './scores.ts';
+import { SORTED_SET_ALGEBRA_ROWS } from './sorted-set-algebra.ts';
+
+const NOTHING = Buffer.alloc(0);
+const NO_ARRAY: RespValue = { kind: 'null-array' };
+
+function scoreAt(set: Collection, member: Uint8Array): number | undefined {
+  const value = set.get(member);
+  return value && scoreOf(value.bytes);
+}
+
+/** Decimals that can be added exactly, in the units of a counter. */
+const EXACT = /^-?\d{1,17}(?:\.\d{1,17})?$/;
+
+/** Concurrent increments add up, if both numbers can be written as decimals. */
+function addScore(set: Collection, member: Uint8Array, by: number): number {
+  const before = scoreAt(set, member);
+  const sum = (before ?? 0) + by;
+  if (Number.isNaN(sum)) throw new Refused('ERR resulting score is not a number (NaN)');
+  const isExact = EXACT.test(String(before ?? 0)) && EXACT.test(String(by));
+  if (!isExact) setScore(set, member, sum);
+  else set.change(member, { type: 'add-float', delta: String(by) });
+  return scoreAt(set, member) as number;
+}
+
+interface AddOptions {
+  readonly nx: boolean;
+  readonly xx: boolean;
+  readonly gt: boolean;
+  readonly lt: boolean;
+  readonly ch: boolean;
+  readonly incr: boolean;
+  /** Where the scores begin. */
+  readonly at: number;
+}
+
+function readAddOptions(args: readonly Buffer[]): AddOptions {
+  const given = new Set<string>();
+  let at = 2;
+  for (; at < args.length; at++) {
+    const option = optionName(args[at] as Buffer);
+    if (!['NX', 'XX', 'GT', 'LT', 'CH', 'INCR'].includes(option)) break;
+    given.add(option);
+  }
+  const [nx, xx, gt, lt] = ['NX', 'XX', 'GT', 'LT'].map((name) => given.has(name)) as [
+    boolean,
+    boolean,
+    boolean,
+    boolean,
+  ];
+  const words = args.length - at;
+  if (words === 0 || words % 2 === 1) throw new Refused(SYNTAX);
+  if (nx && xx) throw new Refused('ERR XX and NX options at the same time are not compatible');
+  if ((gt && nx) || (lt && nx) || (gt && lt))
+    throw new Refused('ERR GT, LT, and/or NX options at the same time are not compatible');
+  const incr = given.has('INCR');
+  if (incr && words > 2) throw new Refused('ERR INCR option supports a single increment-element pair');
+  return { nx, xx, gt, lt, ch: given.has('CH'), incr, at };
+}
+
+export function addMembers(
+  set: Collection,
+  pairs: readonly (readonly [score: number, member: Buffer])[],
+  options: Omit<AddOptions, 'at'>,
+): { readonly added: number; readonly changed: number; readonly score: number | undefined } {
+  let [added, changed] = [0, 0];
+  let last: number | undefined;
+  const bound = options.gt ? 'greater' : options.lt ? 'less' : undefined;
+  for (const [given, member] of pairs) {
+    const before = scoreAt(set, member);
+    const score = options.incr ? (before ?? 0) + given : given;
+    // With NX a member that is there is left alone, whatever the sum would be.
+    if (Number.isNaN(score) && !options.nx) throw new Refused('ERR resulting score is not a number (NaN)');
+    const isWanted =
+      before === undefined
+        ? !options.xx
+        : !options.nx && !(options.gt && score <= before) && !(options.lt && score >= before);
+    last = isWanted ? score : undefined;
+    if (!isWanted) continue;
+    // Write even an unchanged score, so that a remove that has not seen this write does not remove the member.
+    if (options.incr) last = addScore(set, member, given);
+    else setScore(set, member, score, bound);
+    if (before === undefined) added++;
+    else if (score !== before) changed++;
+  }
+  return { added, changed, score: last };
+}
+
+const zadd: Run = (transaction, args) => {
+  const options = readAddOptions(args);
+  const pairs: [number, Buffer][] = [];
+  for (let i = options.at; i < args.length; i += 2) pairs.push([readScore(args[i] as Buffer), args[i + 1] as Buffer]);
+  const { added, changed, score } = addMembers(sortedSetAt(transaction, args[1]), pairs, options);
+  if (options.incr) return score === undefined ? null : double(score);
+  return options.ch ? added + changed : added;
+};
+
+const zincrby: Run = (transaction, args) => {
+  const by = readScore(args[2] as Buffer);
+  return double(addScore(sortedSetAt(transaction, args[1]), args[3] as Buffer, by));
+};
+
+const zrem: Run = (transaction, args) => {
+  const set = sortedSetAt(transaction, args[1]);
+  return args.slice(2).filter((member) => set.remove(member)).length;
+};
+
+function told(score: number | undefined): RespValue {
+  return score === undefined ? null : double(score);
+}
+
+const zscore: Run = (transaction, args) => told(scoreAt(sortedSetAt(transaction, args[1]), args[2] as Buffer));
+
+const zmscore: Run = (transaction, args) => {
+  const set = sortedSetAt(transaction, args[1]);
+  return args.slice(2).map((member) => told(scoreAt(set, member)));
+};
+
+const zcard: Run = (transaction, args) => sortedSetAt(transaction, args[1]).size;
+
+/** ZRANK key member [WITHSCORE]. */
+function rank(isReverse: boolean): Run {
+  return (transaction, args) => {
+    const [name, key, member, option] = args as readonly [Buffer, Buffer, Buffer, Buffer?];
+    if (args.length > 4) throw new Refused(`ERR wrong number of arguments for '${String(name).toLowerCase()}' command`);
+    if (option !== undefined && optionName(option) !== 'WITHSCORE') throw new Refused(SYNTAX);
+    const set = sortedSetAt(transaction, key);
+    const score = scoreAt(set, member);
+    if (score === undefined) return option === undefined ? null : NO_ARRAY;
+    const place = set.placeOf('scores', orderOfScore(score, member));
+    const found = isReverse ? set.exactSize - 1 - place : place;
+    return option === undefined ? found : [found, double(score)];
+  };
+}
+
+/** The range, in member order, that holds the members with the wanted scores. */
+function byScore(min: Buffer, max: Buffer): PartRange {
+  const bound = (word: Buffer): readonly [score: number, isOpen: boolean] => {
+    const isOpen = word[0] === OPEN;
+    const number = isOpen ? word.subarray(1) : word;
+    return [number.length === 0 ? 0 : readScore(number, 'ERR min or max is not a float', true), isOpen];
+  };
+  const [[low, isAbove], [high, isBelow]] = [bound(min), bound(max)];
+  const at = (score: number, isBehind: boolean): Buffer | undefined => {
+    const order = orderOfScore(score, NOTHING);
+    return isBehind ? prefixEnd(order) : order;
+  };
+  return { from: at(low, isAbove), until: at(high, !isBelow) };
+}
+
+/** The most members that are skipped one by one. */
+const PASSED_MAX = 1024;
+const OPEN = 0x28;
+const CLOSED = 0x5b;
+
+/** All members of the set are taken to have one score, as in Redis. */
+function byName(set: Collection, min: Buffer, max: Buffer): PartRange | 'none' {
+  const bound = (word: Buffer): Buffer | '-' | '+' => {
+    const text = word.toString('latin1');
+    if (text === '-' || text === '+') return text;
+    if (word[0] !== OPEN && word[0] !== CLOSED) throw new Refused('ERR min or max not valid string range item');
+    return word;
+  };
+  const [low, high] = [bound(min), bound(max)];
+  if (low === '+' || high === '-') return 'none';
+  const [first] = set.scored();
+  if (first === undefined) return 'none';
+  const at = (word: Buffer, isBehind: boolean): Buffer =>
+    orderOfScore(first.score, isBehind ? after(word.subarray(1)) : word.subarray(1));
+  return {
+    from: low === '-' ? undefined : at(low, low[0] === OPEN),
+    until: high === '+' ? undefined : at(high, high[0] === CLOSED),
+  };
+}
+
+interface RangeWanted {
+  readonly by: 'rank' | 'score' | 'name';
+  readonly min: Buffer;
+  readonly max: Buffer;
+  readonly reverse: boolean;
+  readonly limit?: { readonly offset: number; readonly count: number } | undefined;
+}
+
+function membersIn(set: Collection, wanted: RangeWanted): Iterable<ScoredMember> {
+  const { by, min, max, reverse, limit } = wanted;
+  if (by === 'rank') {
+    const { first, count } = placesIn(set, integerOf(min), integerOf(max));
+    if (!reverse) return set.scoredSlice(first, count);
+    // In reverse order, only the members before the range are skipped one by one.
+    if (first < PASSED_MAX) return sliceOf(set.scored({ reverse }), first, count);
+    return [...set.scoredSlice(set.exactSize - first - count, count)].reverse();
+  }
+  const range = by === 'score' ? byScore(min, max) : byName(set, min, max);
+  const { offset, count } = limit ?? { offset: 0, count: -1 };
+  if (range === 'none' || isEmpty(range) || offset < 0) return [];
+  return sliceOf(set.scored({ ...range, reverse }), offset, count < 0 ? Infinity : count);
+}
+
+function isEmpty({ from, until }: PartRange): boolean {
+  return from !== undefined && until !== undefined && Buffer.compare(from, until) >= 0;
+}
+
+interface RangeOptions {
+  readonly by: RangeWanted['by'];
+  readonly reverse: boolean;
+  readonly withScores: boolean;
+  readonly limit: RangeWanted['limit'];
+}
+
+/** Reads the options after the bounds. `fixed`: options that the command's name implies. */
+function readRangeOptions(args: readonly Buffer[], at: number, fixed?: Partial<RangeOptions>): RangeOptions {
+  let by: RangeWanted['by'] = fixed?.by ?? 'rank';
+  let [reverse, withScores] = [fixed?.reverse ?? false, false];
+  let limit: RangeWanted['limit'];
+  for (let i = at; i < args.length; i++) {
+    const option = optionName(args[i] as Buffer);
+    if (option === 'WITHSCORES') withScores = true;
+    else if (option === 'LIMIT' && i + 2 < args.length) {
+      limit = { offset: integerOf(args[i + 1]), count: integerOf(args[i + 2]) };
+      i += 2;
+    } else if (fixed === undefined && option === 'REV' && !reverse) reverse = true;
+    else if (fixed === undefined && option === 'BYSCORE' && by === 'rank') by = 'score';
+    else if (fixed === undefined && option === 'BYLEX' && by === 'rank') by = 'name';
+    else throw new Refused(SYNTAX);
+  }
+  if (limit !== undefined && limit.count !== -1 && by === 'rank') throw new Refused(LIMIT_OF_RANKS);
+  if (withScores && by === 'name') throw new Refused(SCORES_OF_NAMES);
+  return { by, reverse, withScores, limit };
+}
+
+const LIMIT_OF_RANKS = 'ERR syntax error, LIMIT is only supported in combination with either BYSCORE or BYLEX';
+const SCORES_OF_NAMES = 'ERR syntax error, WITHSCORES not supported in combination with BYLEX';
+
+function wantedBy(options: RangeOptions, first: Buffer, second: Buffer): RangeWanted {
+  const isTurned = options.reverse && options.by !== 'rank';
+  return { ...options, min: isTurned ? second : first, max: isTurned ? first : second };
+}
+
+function range(fixed?: Partial<RangeOptions>): Run {
+  return (transaction, args) => {
+    const [, key, first, second] = args as readonly [Buffer, Buffer, Buffer, Buffer];
+    const options = readRangeOptions(args, 4, fixed);
+    const wanted = wantedBy(options, first, second);
+    checkBounds(wanted);
+    const set = sortedSetAt(transaction, key);
+    const items = (): Iterable<ScoredMember> => membersIn(set, wanted);
+    return options.withScores
+      ? inSlices(set, { shape: 'pairs', items, tell: ({ member, score }) => [member, double(score)] })
+      : inSlices(set, { shape: 'array', items, tell: ({ member }) => [member] });
+  };
+}
+
+/** Invalid bounds are reported before the key is read. */
+function checkBounds({ by, min, max }: RangeWanted): void {
+  if (by === 'rank') [min, max].forEach(integerOf);
+  else if (by === 'score') byScore(min, max);
+  else if (
+    [min, max].some((word) => ![OPEN, CLOSED].includes(word[0] as number) && !/^[-+]$/.test(word.toString('latin1')))
+  )
+    throw new Refused('ERR min or max not valid string range item');
+}
+
+/** ZRANGESTORE target source min max [BYSCORE | BYLEX] [REV] [LIMIT offset count]. */
+const zrangestore: Run = (transaction, args) => {
+  const [, target, source, first, second] = args as readonly [Buffer, Buffer, Buffer, Buffer, Buffer];
+  const options = readRangeOptions(args, 5);
+  if (options.withScores) throw new Refused(SYNTAX);
+  const wanted = wantedBy(options, first, second);
+  checkBounds(wanted);
+  return store(transaction, target, transaction.gather(membersIn(sortedSetAt(transaction, source), wanted)));
+};
+
+function count(by: 'score' | 'name'): Run {
+  return (transaction, args) => {
+    const [, key, min, max] = args as readonly [Buffer, Buffer, Buffer, Buffer];
+    checkBounds({ by, min, max, reverse: false });
+    const set = sortedSetAt(transaction, key);
+    const wanted = by === 'score' ? byScore(min, max) : byName(set, min, max);
+    if (wanted === 'none' || isEmpty(wanted)) return 0;
+    const until = wanted.until === undefined ? set.exactSize : set.placeOf('scores', wanted.until as Buffer);
+    return until - (wanted.from === undefined ? 0 : set.placeOf('scores', wanted.from as Buffer));
+  };
+}
+
+/** The members that ZREMRANGEBY… names, as a range of the score order; 'none' if there are none. */
+function rangeToRemove(set: Collection, by: RangeWanted['by'], args: readonly Buffer[]): PartRange | 'none' {
+  const [, , min, max] = args as readonly [Buffer, Buffer, Buffer, Buffer];
+  if (by !== 'rank') {
+    const range = by === 'score' ? byScore(min, max) : byName(set, min, max);
+    return range === 'none' || isEmpty(range) ? 'none' : range;
+  }
+  const { first, count } = placesIn(set, integerOf(min), integerOf(max));
+  const [lowest] = set.scoredSlice(first, Math.min(1, count));
+  if (lowest === undefined) return 'none';
+  const [highest] = set.scoredSlice(first + count - 1, 1);
+  return { from: lowest.order, until: highest && after(highest.order) };
+}
+
+function coversAll(set: Collection, { from, until }: PartRange): boolean {
+  const [below] = from === undefined ? [] : set.scored({ until: from });
+  const [above] = until === undefined ? [] : set.scored({ from: until });
+  return below === undefined && above === undefined;
+}
+
+function removeRange(by: RangeWanted['by']): Required<Pick<CommandRow, 'run' | 'removal'>> {
+  const run: Run = (transaction, args) => {
+    const [, key, min, max] = args as readonly [Buffer, Buffer, Buffer, Buffer];
+    checkBounds({ by, min, max, reverse: false });
+    const set = sortedSetAt(transaction, key);
+    const range = rangeToRemove(set, by, args);
+    if (range === 'none') return 0;
+    if (set.size > PASSED_MAX && transaction.mayEmpty && coversAll(set, range)) {
+      const { exactSize } = set;
+      transaction.delete(key);
+      return exactSize;
+    }
+    // One member more than can be removed is enough to refuse the command.
+    const members = transaction.gather(sliceOf(set.scored(range), 0, Math.floor(transaction.changesMax / REMOVED) + 1));
+    set.removeAll(members.map(({ member }) => member));
+    return members.length;
+  };
+  const plan: Removal['plan'] = (set, args) => {
+    const range = rangeToRemove(set, by, args);
+    const [last] = range === 'none' ? [] : set.scored({ ...range, reverse: true });
+    return { ranges: range === 'none' || last === undefined ? [] : [{ from: range.from, until: after(last.order) }] };
+  };
+  return { run, removal: { type: 'zset', plan, reply: 'count' } };
+}
+
+function pop(set: Collection, reverse: boolean, most: number): readonly ScoredMember[] {
+  set.mayRemove(most);
+  const popped = set.transaction.gather(sliceOf(set.scored({ reverse }), 0, most));
+  set.removeAll(popped.map(({ member }) => member));
+  return popped;
+}
+
+function pops(reverse: boolean): Run {
+  return (transaction, args) => {
+    if (args.length > 3) throw new Refused(SYNTAX);
+    const most = args[2] === undefined ? undefined : readInt64(args[2]);
+    if (args[2] !== undefined && (most === undefined || most < 0n)) throw new Refused(NOT_POSITIVE);
+    const popped = pop(sortedSetAt(transaction, args[1]), reverse, most === undefined ? 1 : Number(most));
+    if (most !== undefined) return membersAndScores(popped, true);
+    return popped.flatMap(({ member, score }) => [member, double(score)]);
+  };
+}
+
+/** ZMPOP numkeys key … MIN | MAX [COUNT count]. */
+const zmpop: Run = (transaction, args) => {
+  checkNumber(args, 1);
+  const keys = numberedKeys(args, 1);
+  const at = 2 + keys.length;
+  const end = optionName(args[at] ?? NOTHING);
+  if (end !== 'MIN' && end !== 'MAX') throw new Refused(SYNTAX);
+  const most = countBehind(args, at + 1);
+  for (const key of keys) {
+    const set = sortedSetAt(transaction, key);
+    if (set.size > 0) return [key, pop(set, end === 'MAX', most).map(({ member, score }) => [member, double(score)])];
+  }
+  return NO_ARRAY;
+};
+
+const zrandmember: Run = (transaction, args) => {
+  const withScores = args.length === 4;
+  if (args.length > 4 || (withScores && optionName(args[3] as Buffer) !== 'WITHSCORES')) throw new Refused(SYNTAX);
+  const wanted = args[2] === undefined ? undefined : countToDraw(args[2], withScores);
+  const set = sortedSetAt(transaction, args[1]);
+  if (wanted === undefined) return [...drawnFrom(transaction, set, 1)][0]?.name ?? null;
+  return withScores
+    ? tellDrawn(transaction, set, wanted, {
+        shape: 'pairs',
+        tell: ({ name, value }) => [name, double(scoreOf(value.bytes))],
+      })
+    : tellDrawn(transaction, set, wanted, { shape: 'array', tell: ({ name }) => [name] });
+};
+
+const zscan: Run = (transaction, args) =>
+  scanParts(sortedSetAt(transaction, args[1]), args, ({ value }) => textOfScore(scoreOf(value.bytes)));
+
+const SORTED = { firstKey: 1, lastKey: 1, keyStep: 1, group: 'sorted-set' } as const;
+const READS = { ...SORTED, flags: ['readonly', 'fast'], keyFlags: ['RO', 'access'] } as const;
+const READS_ALL = { ...SORTED, flags: ['readonly'], keyFlags: ['RO', 'access'] } as const;
+const ADDS = { ...SORTED, flags: ['write', 'denyoom', 'fast'], keyFlags: ['RW', 'update'] } as const;
+const REMOVES = { ...SORTED, flags: ['write'], keyFlags: ['RW', 'delete'] } as const;
+const POPS = {
+  ...SORTED,
+  flags: ['write', 'fast'],
+  keyFlags: ['RW', 'access', 'delete'],
+  pop: { hasFlatScores: true },
+} as const;
+const behind = (args: readonly Buffer[]): readonly Buffer[] => args.slice(2);
+const third = (args: readonly Buffer[]): readonly Buffer[] => args.slice(3, 4);
+const membersOfAdd = (args: readonly Buffer[]): readonly Buffer[] => {
+  try {
+    const { at } = readAddOptions(args);
+    return args.slice(at).filter((_, i) => i % 2 === 1);
+  } catch {
+    return [];
+  }
+};
+const stepsOfAdd = (args: readonly Buffer[]): Steps | undefined => {
+  try {
+    const { at, incr } = readAddOptions(args);
+    // Either all scores make sense, or nothing is done.
+    for (let i = at; i < args.length; i += 2) readScore(args[i] as Buffer);
+    return incr ? undefined : { from: at, width: 2, tells: 'sum' };
+  } catch {
+    return undefined;
+  }
+};
+
+export const SORTED_SET_ROWS: readonly CommandRow[] = [
+  { name: 'zadd', arity: -4, ...ADDS, partsOf: membersOfAdd, steps: stepsOfAdd, run: zadd } as const,
+  { name: 'zincrby', arity: 4, ...ADDS, keyFlags: ['RW', 'access', 'update'], partsOf: third, run: zincrby } as const,
+  { name: 'zrem', arity: -3, ...REMOVES, flags: ['write', 'fast'], steps: oneByOne, run: zrem } as const,
+  { name: 'zscore', arity: 3, ...READS, partsOf: behind, run: zscore } as const,
+  { name: 'zmscore', arity: -3, ...READS, partsOf: behind, run: zmscore } as const,
+  { name: 'zcard', arity: 2, ...READS, keyFlags: ['RO'], run: zcard } as const,
+  { name: 'zrank', arity: -3, ...READS, run: rank(false) } as const,
+  { name: 'zrevrank', arity: -3, ...READS, run: rank(true) } as const,
+  { name: 'zcount', arity: 4, ...READS, run: count('score') } as const,
+  { name: 'zlexcount', arity: 4, ...READS, run: count('name') } as const,
+  { name: 'zrange', arity: -4, ...READS_ALL, run: range() } as const,
+  { name: 'zrevrange', arity: -4, ...READS_ALL, run: range({ by: 'rank', reverse: true }) } as const,
+  { name: 'zrangebyscore', arity: -4, ...READS_ALL, run: range({ by: 'score' }) } as const,
+  { name: 'zrevrangebyscore', arity: -4, ...READS_ALL, run: range({ by: 'score', reverse: true }) } as const,
+  { name: 'zrangebylex', arity: -4, ...READS_ALL, run: range({ by: 'name' }) } as const,
+  { name: 'zrevrangebylex', arity: -4, ...READS_ALL, run: range({ by: 'name', reverse: true }) } as const,
+  {
+    name: 'zrangestore',
+    arity: -5,
+    ...SORTED,
+    lastKey: 2,
+    flags: ['write', 'denyoom'],
+    keyFlags: ['OW', 'update'],
+    run: zrangestore,
+  } as const,
+  { name: 'zremrangebyrank', arity: 4, ...REMOVES, ...removeRange('rank') } as const,
+  { name: 'zremrangebyscore', arity: 4, ...REMOVES, ...removeRange('score') } as const,
+  { name: 'zremrangebylex', arity: 4, ...REMOVES, ...removeRange('name') } as const,
+  { name: 'zpopmin', arity: -2, ...POPS, run: pops(false) } as const,
+  { name: 'zpopmax', arity: -2, ...POPS, run: pops(true) } as const,
+  {
+    name: 'zmpop',
+    arity: -4,
+    group: 'sorted-set',
+    flags: ['write', 'movablekeys'],
+    keyFlags: ['RW', 'access', 'delete'],
+    findKeys: (args: readonly Buffer[]) => numberedKeys(args, 1),
+    pop: { namesKey: true },
+    run: zmpop,
+  } as const,
+  { name: 'zrandmember', arity: -2, ...READS_ALL, run: zrandmember } as const,
+  { name: 'zscan', arity: -3, ...READS_ALL, run: zscan } as const,
+]
+  .map(atCoordinator)
+  .concat(SORTED_SET_ALGEBRA_ROWS);

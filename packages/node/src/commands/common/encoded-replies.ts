@@ -1,0 +1,41 @@
+/** Reads the replies that a coordinator has encoded, for commands whose entry node goes on working with them. */
+import { Buffer } from 'node:buffer';
+import type { RespValue } from '../../resp/value.ts';
+
+const LF = 0x0a;
+const BULK = 0x24;
+
+/** The bytes of a reply that is `encoded`, or the first of its `pieces`. */
+export function bytesOfReply(reply: RespValue): Buffer {
+  const { bytes } = reply as { readonly bytes: Uint8Array };
+  return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
+}
+
+/** The number in the line at `at` (an integer, or a length), and the offset after that line. 0 if it has no number. */
+export function numberAt(source: Buffer, at = 0): { readonly value: number; readonly end: number } {
+  const end = source.indexOf(LF, at) + 1;
+  return { value: Number(source.toString('latin1', at + 1, end - 2)) || 0, end };
+}
+
+/** The bulk strings of a reply in order, at any depth. It must contain only arrays and bulk strings. */
+export function bulkStrings(source: Buffer): readonly Buffer[] {
+  const items: Buffer[] = [];
+  for (let at = 0; at < source.length; ) {
+    const { value: length, end } = numberAt(source, at);
+    const isBulk = source[at] === BULK;
+    if (isBulk) items.push(source.subarray(end, end + length));
+    at = isBulk ? end + length + 2 : end;
+  }
+  return items;
+}
+
+/** The items of an array of integers. */
+export function integers(source: Buffer): readonly number[] {
+  const items: number[] = [];
+  for (let at = numberAt(source).end; at < source.length; ) {
+    const { value, end } = numberAt(source, at);
+    items.push(value);
+    at = end;
+  }
+  return items;
+}

@@ -1,0 +1,60 @@
+/**
+ * Commands that make several writes, in steps or to several slots, can fail after some have taken effect. Client
+ * libraries resend a command by themselves when its error has one of a few prefixes. So once a command has had an
+ * effect, its errors never have those prefixes.
+ */
+import type { WriteOutcome } from '@kvd/replication';
+import { CLIENT_GONE, type PipelinedWrites } from '../../requests/pipelined-writes.ts';
+import { type NodeServices, wrappedServices } from '../../requests/services.ts';
+import { errorOf, failure, type RespValue } from '../../resp/value.ts';
+import type { Call } from '../command-row.ts';
+
+const RESEND_PREFIX = /^(?:TRYAGAIN|CLUSTERDOWN|NOREPLICAS|LOADING) /;
+/** How long a step is retried. Waiting is better than leaving the command half done. */
+const RETRY_FOR_MS = 10_000;
+const FIRST_DELAY_MS = 10;
+const DELAY_MAX_MS = 500;
+/** Failures that do not pass by waiting. */
+const FINAL_REASONS: ReadonlySet<string> = new Set(['rejected', 'limit', 'engine', 'stopping']);
+
+/** The reply of a command that may have had an effect, without a prefix on which clients resend. */
+export function withoutResend(reply: RespValue): RespValue {
+  const error = errorOf(reply) ?? '';
+  if (!RESEND_PREFIX.test(error)) return reply;
+  return failure(`${error.replace(RESEND_PREFIX, 'UNCERTAIN ')}; the command may be partly done`);
+}
+
+/**
+ * The call for a command that writes to one key step by step. Later writes of the connection to that key wait until
+ * it has replied. Once a step is done, a later one that certainly failed is retried.
+ */
+export function withSteps(call: Call, key: Buffer): Call {
+  const { services, session } = call;
+  const { clock, timers } = services.runtime;
+  const pipeline = session.writeOptions.pipeline as PipelinedWrites;
+  const release = pipeline.hold(key);
+  let hasBegun = false;
+  const write: NodeServices['write'] = (stepKey, operation, consistency, done, { pipeline: _, ...options } = {}) => {
+    let untilMs: number | undefined;
+    const attempt = (delayMs: number): void => {
+      if (pipeline.isClientGone) return done(CLIENT_GONE);
+      const settled = (outcome: WriteOutcome): void => {
+        untilMs ??= clock.monotonicMs() + RETRY_FOR_MS;
+        const mayPass = outcome.status === 'failed' && !FINAL_REASONS.has(outcome.reason);
+        if (hasBegun && mayPass && clock.monotonicMs() < untilMs) {
+          timers.set(delayMs, () => attempt(Math.min(2 * delayMs, DELAY_MAX_MS)));
+          return;
+        }
+        hasBegun ||= outcome.status === 'ok';
+        done(outcome);
+      };
+      services.write(stepKey, operation, consistency, settled, options);
+    };
+    attempt(FIRST_DELAY_MS);
+  };
+  const reply = (value: RespValue): void => {
+    call.reply(hasBegun ? withoutResend(value) : value);
+    release();
+  };
+  return { ...call, services: wrappedServices(services, { read: services.read.bind(services), write }), reply };
+}

@@ -1,0 +1,182 @@
+/** PING ECHO HELLO AUTH SELECT QUIT RESET. */
+import { Buffer } from 'node:buffer';
+import { DATABASES } from '@kvd/replication';
+import { failure, mapOf, OK, type RespValue, simple } from '../../resp/value.ts';
+import { hostOf } from '../../runtime/address.ts';
+import { readInt64 } from '../../resp/decimal.ts';
+import type { Call, CommandRow } from '../command-row.ts';
+import { NOT_AN_INTEGER, SYNTAX_ERROR, wrongArity } from '../common/reply-errors.ts';
+import { REDIS_VERSION } from '../server/version.ts';
+
+const PONG = simple('PONG');
+const WRONG_PASSWORD = failure('WRONGPASS invalid username-password pair or user is disabled.');
+const NO_PASSWORD_IS_SET = failure(
+  'ERR AUTH <password> called without any password configured for the default user. Are you sure your configuration is correct?',
+);
+const HELLO_WITHOUT_AUTH = failure(
+  'NOAUTH HELLO must be called with the client already authenticated, otherwise the HELLO AUTH <user> <pass> option can be used to authenticate the client and select the RESP protocol version at the same time',
+);
+const DB_OUT_OF_INT = failure('ERR value is out of range, value must between -2147483648 and 2147483647');
+const DEFAULT_USER = Buffer.from('default');
+/** Names are limited because CLIENT LIST returns those of thousands of clients at once. */
+const NAME_BYTES_MAX = 1024;
+
+function ping(call: Call): void {
+  if (call.args.length > 2) return call.reply(wrongArity('ping'));
+  call.reply(call.args[1] ?? PONG);
+}
+
+function echo(call: Call): void {
+  call.reply(call.args[1] as Buffer);
+}
+
+function quit(call: Call): void {
+  call.session.closing = true;
+  call.reply(OK);
+}
+
+function reset(call: Call): void {
+  call.session.reset();
+  call.session.authenticated = !call.services.access.needsPassword;
+  call.reply(simple('RESET'));
+}
+
+function select(call: Call): void {
+  const index = readInt64(call.args[1] as Buffer);
+  if (index === undefined) return call.reply(NOT_AN_INTEGER);
+  if (index !== BigInt.asIntN(32, index)) return call.reply(DB_OUT_OF_INT);
+  if (index < 0n || index >= BigInt(DATABASES)) return call.reply(failure('ERR DB index is out of range'));
+  call.session.database = Number(index);
+  call.reply(OK);
+}
+
+/** `AUTH [user] password`. If no password is set, any password is accepted for the default user, as in Redis. */
+function auth(call: Call): void {
+  const { args } = call;
+  if (args.length > 3) return call.reply(SYNTAX_ERROR);
+  if (args.length === 2 && !call.services.access.needsPassword) return call.reply(NO_PASSWORD_IS_SET);
+  const user = args.length === 3 ? (args[1] as Buffer) : DEFAULT_USER;
+  if (!isRight(call, user, args.at(-1) as Buffer)) return call.reply(WRONG_PASSWORD);
+  call.session.authenticated = true;
+  call.reply(OK);
+}
+
+/** The password is compared whoever the user is, so that the time taken does not tell which users there are. */
+function isRight(call: Call, user: Buffer, password: Buffer): boolean {
+  const { services, session } = call;
+  const isPassword = services.access.isRight(password);
+  if (isPassword && user.equals(DEFAULT_USER)) return true;
+  const { clients, address } = session;
+  clients.warnings.warn(services.runtime, 'client-auth-failed', hostOf(address), { client: address });
+  clients.authFailures++;
+  return false;
+}
+
+/** `HELLO [protocol [AUTH user password] [SETNAME name]]`: nothing is changed unless all of it is right. */
+function hello(call: Call): void {
+  const { args, session } = call;
+  const protocol = args.length > 1 ? readInt64(args[1] as Buffer) : BigInt(session.protocol);
+  if (protocol === undefined) {
+    return call.reply(failure('ERR Protocol version is not an integer or out of range'));
+  }
+  if (protocol !== 2n && protocol !== 3n) return call.reply(failure('NOPROTO unsupported protocol version'));
+  let name: string | undefined;
+  let { authenticated } = session;
+  for (let i = 2; i < args.length; i++) {
+    const option = (args[i] as Buffer).toString('latin1', 0, 16).toUpperCase();
+    if (option === 'AUTH' && i + 2 < args.length) {
+      if (!isRight(call, args[i + 1] as Buffer, args[i + 2] as Buffer)) return call.reply(WRONG_PASSWORD);
+      authenticated = true;
+      i += 2;
+    } else if (option === 'SETNAME' && i + 1 < args.length) {
+      const problem = nameProblem('Client names', args[++i] as Buffer);
+      if (problem !== undefined) return call.reply(problem);
+      name = String(args[i]);
+    } else {
+      return call.reply(failure(`ERR Syntax error in HELLO option '${(args[i] as Buffer).toString('utf8', 0, 128)}'`));
+    }
+  }
+  if (!authenticated) return call.reply(HELLO_WITHOUT_AUTH);
+  session.authenticated = true;
+  session.protocol = protocol === 3n ? 3 : 2;
+  if (name !== undefined) session.name = name;
+  call.reply(describeServer(call));
+}
+
+function describeServer({ session }: Call): RespValue {
+  return mapOf([
+    ['server', 'redis'],
+    ['version', REDIS_VERSION],
+    ['proto', session.protocol],
+    ['id', session.id],
+    ['mode', 'standalone'],
+    ['role', 'master'],
+    ['modules', []],
+  ]);
+}
+
+/** The error for a name that does not fit into a line of CLIENT LIST. `what`: the kind of name. */
+export function nameProblem(what: string, name: Buffer): RespValue | undefined {
+  if (name.length > NAME_BYTES_MAX) return failure(`ERR kvd: ${what} cannot be longer than ${NAME_BYTES_MAX} bytes`);
+  if (name.every((byte) => byte >= 0x21 && byte <= 0x7e)) return undefined;
+  return failure(`ERR ${what} cannot contain spaces, newlines or special characters.`);
+}
+
+const EARLY = ['noscript', 'loading', 'stale', 'fast', 'no_auth', 'allow_busy'] as const;
+
+export const CONNECTION_ROWS: readonly CommandRow[] = [
+  {
+    name: 'ping',
+    arity: -1,
+    flags: ['fast'],
+    group: 'connection',
+    handler: ping,
+  },
+  {
+    name: 'echo',
+    arity: 2,
+    flags: ['loading', 'stale', 'fast'],
+    group: 'connection',
+    handler: echo,
+  },
+  {
+    name: 'hello',
+    arity: -1,
+    flags: EARLY,
+    group: 'connection',
+    handler: hello,
+  },
+  {
+    name: 'auth',
+    arity: -2,
+    flags: EARLY,
+    group: 'connection',
+    handler: auth,
+  },
+  {
+    name: 'select',
+    arity: 2,
+    flags: ['loading', 'stale', 'fast'],
+    group: 'connection',
+    outermost: true,
+    handler: select,
+  },
+  {
+    name: 'quit',
+    arity: -1,
+    flags: EARLY,
+    group: 'connection',
+    outermost: true,
+    handler: quit,
+  },
+  {
+    name: 'reset',
+    arity: 1,
+    flags: EARLY,
+    group: 'connection',
+    // Earlier commands that still wait must run with the password, database and consistency that they were sent with.
+    alone: true,
+    outermost: true,
+    handler: reset,
+  },
+];

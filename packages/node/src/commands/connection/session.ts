@@ -1,0 +1,116 @@
+/** KVD.SESSION: the consistency of a connection, for all its commands that do not set their own. */
+import { applyPreset, type Consistency, isPresetName, type PresetName, PRESETS } from '@kvd/replication';
+import { CausalSession } from '../../sessions/causal-session.ts';
+import { failure, mapOf, OK } from '../../resp/value.ts';
+import type { ConsistencyOverrides } from '../../keyspaces/consistency.ts';
+import type { NodeServices } from '../../requests/services.ts';
+import type { Call, CommandRow } from '../command-row.ts';
+import { isPrefix, readOptions } from '../common/consistency-options.ts';
+import { optionName } from '../common/expiry-options.ts';
+import { notAvailable, SYNTAX_ERROR } from '../common/reply-errors.ts';
+
+export const NO_SUCH_PRESET = failure(`ERR kvd: there is no such preset; there are ${Object.keys(PRESETS).join(', ')}`);
+export const ONE_COUNT = failure('ERR kvd: N by data centre is set for a keyspace: KVD.KEYSPACE SET');
+
+function session(call: Call): void {
+  const { args } = call;
+  if (args.length === 1) return show(call);
+  const word = optionName(args[1] as Buffer);
+  if (word === 'RESET' && args.length === 2) return reset(call);
+  if (word === 'PRESET' && args.length === 3) return preset(call, (args[2] as Buffer).toString('latin1').toLowerCase());
+  if (word === 'CAUSAL' && args.length === 3) return causal(call, optionName(args[2] as Buffer));
+  options(call);
+}
+
+function show(call: Call): void {
+  const { services, session } = call;
+  const made = session.consistency(services);
+  if (typeof made === 'string') return call.reply(failure(`ERR ${made}`));
+  call.reply(
+    mapOf([
+      ...(['n', 'r', 'w', 'pr', 'pw', 'dw', 'mode', 'durability'] as const).map((name) => [name, made[name]] as const),
+      ['timeout', made.timeoutMs],
+      ...datacentersIn(services, made),
+      ['causal', session.causal === undefined ? 'off' : 'on'],
+      ['set', Object.keys(session.overrides).map((name) => (name === 'timeoutMs' ? 'timeout' : name))],
+    ]),
+  );
+}
+
+/** Returns to the keyspace's settings and turns causal guarantees off. The rest of the session is unchanged. */
+function reset(call: Call): void {
+  call.session.overrides = {};
+  call.session.causal = undefined;
+  call.reply(OK);
+}
+
+function options(call: Call): void {
+  const prefix = readOptions(call.args);
+  if (!isPrefix(prefix)) return call.reply(prefix);
+  if (prefix.commandAt < call.args.length) return call.reply(SYNTAX_ERROR);
+  if (prefix.copiesIn !== undefined) return call.reply(ONE_COUNT);
+  if (prefix.requestToken !== undefined) {
+    const why = 'an id names one request; use it with KVD.WITH';
+    return call.reply(notAvailable('REQUEST of a whole session', why));
+  }
+  adopt(call, { ...call.session.overrides, ...prefix.overrides });
+}
+
+/** All or nothing: settings that make no sense together leave the session as it was. */
+function adopt(call: Call, overrides: ConsistencyOverrides): void {
+  const made = call.services.consistency(overrides);
+  if (typeof made === 'string') return call.reply(failure(`ERR ${made}`));
+  call.session.overrides = overrides;
+  call.reply(OK);
+}
+
+/** The data centres that must answer a request. Nothing is shown in a cluster without data centres. */
+export function datacentersIn(
+  services: NodeServices,
+  { datacenters, mode }: Consistency,
+): readonly (readonly [string, string])[] {
+  if (services.ring().datacenters.size === 0) return [];
+  return [['datacenters', datacenters ?? (mode === 'strict' ? 'all' : 'local')]];
+}
+
+/** The preset of that name, in small letters. */
+export function presetOf(word: string): PresetName | undefined {
+  return isPresetName(word) ? word : undefined;
+}
+
+/** R, W, PR, PW, DW and durability as the preset has them for the session's N; N, mode and timeout stay. */
+function preset(call: Call, word: string): void {
+  const name = presetOf(word);
+  if (name === undefined) return call.reply(NO_SUCH_PRESET);
+  const { services, session } = call;
+  const { r, w, pr, pw, dw, durability, datacenters, ...kept } = session.overrides;
+  const base = services.consistency(kept);
+  if (typeof base === 'string') return call.reply(failure(`ERR ${base}`));
+  const made: Consistency = applyPreset(base, name);
+  const counts = { r: made.r, w: made.w, pr: made.pr, pw: made.pw, dw: made.dw };
+  adopt(call, {
+    ...kept,
+    ...counts,
+    ...(made.durability !== base.durability && { durability: made.durability }),
+    ...(services.ring().datacenters.size > 0 && made.datacenters !== undefined && { datacenters: made.datacenters }),
+  });
+}
+
+/** OFF forgets what was seen. ON starts with nothing seen, or changes nothing if it is already on. */
+function causal(call: Call, word: string): void {
+  if (word !== 'ON' && word !== 'OFF') return call.reply(SYNTAX_ERROR);
+  const { session } = call;
+  session.causal = word === 'ON' ? (session.causal ?? new CausalSession()) : undefined;
+  call.reply(OK);
+}
+
+export const SESSION_ROWS: readonly CommandRow[] = [
+  {
+    name: 'kvd.session',
+    arity: -1,
+    flags: ['noscript', 'loading', 'stale', 'fast'],
+    group: 'kvd',
+    outermost: true,
+    handler: session,
+  },
+];

@@ -1,0 +1,241 @@
+/** MULTI EXEC DISCARD WATCH UNWATCH: commands on keys of one slot, run at its coordinator as one, and written as one. */
+import { Buffer } from 'node:buffer';
+import { decodeRecord, encodeAddress, shownUntilMs, VersionVector } from '@kvd/replication';
+import { slotOf } from '@kvd/ring';
+import { failure, OK, type RespValue } from '../../resp/value.ts';
+import { noteRead, type QueuedCommands, type WatchedKey } from '../../sessions/queued.ts';
+import { mayRunThere, runThere } from '../execution/at-coordinator.ts';
+import { type Call, type CommandRow, isReadOnly, keysOf } from '../command-row.ts';
+import { resolve, run } from '../dispatch.ts';
+import { keyProblem, withEach } from '../common/records.ts';
+import { CROSS_SLOT, notAvailable, readFailed } from '../common/reply-errors.ts';
+import { scatter } from '../common/scatter.ts';
+
+const NOTHING = Buffer.alloc(0);
+const CHANGED: RespValue = { kind: 'null-array' };
+const BROKEN = failure('EXECABORT Transaction discarded because of previous errors.');
+
+function multi({ session, reply }: Call): void {
+  if (session.queued !== undefined) return reply(failure('ERR MULTI calls can not be nested'));
+  session.queued = { commands: [], bytes: 0, isBroken: false };
+  reply(OK);
+}
+
+function discard({ session, reply }: Call): void {
+  if (session.queued === undefined) return reply(failure('ERR DISCARD without MULTI'));
+  session.forgetTransaction();
+  reply(OK);
+}
+
+/** The row for a WATCH of these keys. Any later command may change them. */
+export function watchRow(keys: readonly WatchedKey[]): CommandRow {
+  return { ...WATCH, handler: (call) => watch(call, keys) };
+}
+
+function watch(call: Call, keys: readonly WatchedKey[]): void {
+  const { services } = call;
+  scatter<true>(
+    services.budget,
+    keys.length,
+    (i, settled) => {
+      const watched = keys[i] as WatchedKey;
+      // As in Redis, a key that is watched already stays as it was first seen.
+      if (watched.isSeen) return settled(true);
+      watched.hasBegun = true;
+      watched.generation = services.generation();
+      const problem = keyProblem(watched.key);
+      if (problem !== undefined) return settled(undefined, problem);
+      withEach(call, watched.key, settled, (consistency) =>
+        services.read(watched.key, consistency, (outcome) => {
+          if (outcome.status !== 'ok') return settled(undefined, readFailed(outcome));
+          const record = outcome.record && decodeRecord(outcome.record);
+          const untilMs = record === undefined ? 0 : shownUntilMs(record);
+          noteRead(watched, record?.context ?? VersionVector.EMPTY);
+          watched.untilMs = untilMs > services.nowMs() ? untilMs : 0;
+          watched.isSeen = true;
+          settled(true);
+        }),
+      );
+    },
+    (_, failed) => call.reply(failed ?? OK),
+    { mayRepeat: true },
+  );
+}
+
+function unwatch({ session, reply }: Call): void {
+  session.forgetWatched();
+  reply(OK);
+}
+
+/**
+ * Why the command cannot be part of a transaction. The error is sent before EXEC, which then does nothing: after a
+ * refused SELECT, the other commands would write to the wrong database.
+ */
+export function whyNotInside(row: CommandRow, args: readonly Buffer[]): RespValue | undefined {
+  const isElsewhere = keysOf(row, args).length > 0 && !mayRunThere(row);
+  if (!isElsewhere && !row.outermost) return undefined;
+  const name = String(args[0]).toUpperCase();
+  const advice =
+    name === 'KVD.WITH' ? 'set its options with KVD.SESSION before MULTI' : 'send it before MULTI or after EXEC';
+  return notAvailable(name, advice, 'in a transaction');
+}
+
+interface Queued {
+  readonly args: readonly Buffer[];
+  readonly row: CommandRow;
+  readonly keys: readonly Buffer[];
+}
+
+/** The row for an EXEC of these commands. Its keys are their keys and the watched keys. */
+export function execRow({ commands, isBroken }: QueuedCommands, watched: readonly WatchedKey[]): CommandRow {
+  const queued = commands.map((args): Queued => {
+    const row = resolve(args).row as CommandRow;
+    return { args, row, keys: keysOf(row, args) };
+  });
+  const keys = [...queued.flatMap((each) => each.keys), ...watched.map(({ key }) => key)];
+  return {
+    ...EXEC,
+    findKeys: () => keys,
+    alone: queued.some(({ row }) => row.alone !== undefined),
+    handler: (call) => (isBroken ? call.reply(BROKEN) : exec(call, queued, watched)),
+  };
+}
+
+function exec(call: Call, queued: readonly Queued[], asked: readonly WatchedKey[]): void {
+  const watched = asked.filter(({ isSeen }) => isSeen);
+  const there = queued.filter((each) => each.keys.length > 0);
+  const keys = [...there.flatMap((each) => each.keys), ...watched.map(({ key }) => key)];
+  const { database } = call.services;
+  const generation = call.services.generation();
+  const nowMs = call.services.nowMs();
+  const isGone = ({ untilMs, ...key }: WatchedKey) =>
+    untilMs > 0 && (key.generation !== generation || untilMs <= nowMs);
+  if (watched.some(isGone)) return call.reply(CHANGED);
+  if (watched.some((key) => key.database !== database)) return call.reply(OTHER_DATABASE);
+  if (keys.length === 0) return callHere(call, queued, new Map());
+  const slot = slotOf(keys[0] as Buffer);
+  if (keys.some((key) => slotOf(key) !== slot)) {
+    if (call.services.config.transactions === 'per-slot' && watched.length === 0)
+      return execPerSlot(call, queued, there);
+    const other = watched.find(({ key }) => slotOf(key) !== slot);
+    if (other !== undefined) return call.reply(watchedElsewhere(other.key));
+    return call.reply(watched.length === 0 && !there.some(spansSlots) ? SEVERAL_SLOTS : CROSS_SLOT);
+  }
+  const seen = watched.map(({ key, context }) => {
+    const place = { slot: slotOf(key), keyspace: database, generation, subkey: NOTHING };
+    return { address: encodeAddress({ ...place, key }), context: context?.encode() };
+  });
+  const commands = there.map(({ args }) => args);
+  const isRead = there.every(({ row }) => isReadOnly(row));
+  runThere(call, { commands, keys, isReadOnly: isRead, watched: seen }, (replies) => {
+    if (replies === undefined) return call.reply(CHANGED);
+    callHere(call, queued, new Map(there.map((each, i) => [each, replies[i] as RespValue])));
+  });
+}
+
+/**
+ * Runs the commands of each slot as a separate transaction, all concurrently. If one transaction fails as a whole, its
+ * commands are answered with the reason; the other transactions stay in effect.
+ */
+function execPerSlot(call: Call, queued: readonly Queued[], there: readonly Queued[]): void {
+  const slots = new Map<number, Queued[]>();
+  for (const each of there) {
+    const slot = slotOf(each.keys[0] as Buffer);
+    if (spansSlots(each)) return call.reply(CROSS_SLOT);
+    const others = slots.get(slot);
+    if (others === undefined) slots.set(slot, [each]);
+    else others.push(each);
+  }
+  const transactions = [...slots.values()];
+  const replies = new Map<Queued, RespValue>();
+  scatter<true>(
+    call.services.budget,
+    transactions.length,
+    (i, settled) => {
+      const own = transactions[i] as Queued[];
+      const answer = (replyTo: (place: number) => RespValue): void => {
+        for (const [place, each] of own.entries()) replies.set(each, replyTo(place));
+        settled(true);
+      };
+      const what = {
+        commands: own.map(({ args }) => args),
+        keys: own.flatMap(({ keys }) => keys),
+        isReadOnly: own.every(({ row }) => isReadOnly(row)),
+      };
+      runThere({ ...call, reply: (failed) => answer(() => failed) }, what, (told) =>
+        answer((place) => told?.[place] as RespValue),
+      );
+    },
+    () => callHere(call, queued, replies),
+  );
+}
+
+/** Such a command is refused in a transaction, even with `--transactions per-slot`. */
+function spansSlots({ keys }: Queued): boolean {
+  const slot = slotOf(keys[0] as Buffer);
+  return keys.some((key) => slotOf(key) !== slot);
+}
+
+const SEVERAL_SLOTS = failure(
+  "CROSSSLOT Keys in request don't hash to the same slot; give them a common hash tag, as in {user:1}:name, or send no MULTI (in redis-py: pipeline(transaction=False)); nodes started with --transactions per-slot make one transaction for each slot",
+);
+
+function watchedElsewhere(key: Buffer): RespValue {
+  return failure(`CROSSSLOT Keys in request don't hash to the same slot: ${key} is watched; UNWATCH forgets it`);
+}
+
+const OTHER_DATABASE = failure('ERR kvd: a key that is watched is in another database than the transaction');
+
+/** Runs the commands without keys on this node, one by one, after those with keys. Then answers all in their order. */
+function callHere(call: Call, queued: readonly Queued[], replies: Map<Queued, RespValue>): void {
+  const { services, session, protocol, overrides } = call;
+  const here = queued.filter((each) => !replies.has(each));
+  let begun = 0;
+  const goOn = (): void => {
+    while (begun < here.length) {
+      if (services.budget.isSpent) return services.budget.later(goOn);
+      const next = here[begun++] as Queued;
+      const { args } = next;
+      // Most commands reply synchronously and the loop continues: thousands of nested calls would overflow the stack.
+      let isWithinCall = true;
+      const reply = (value: RespValue): void => {
+        replies.set(next, value);
+        if (!isWithinCall) goOn();
+      };
+      run(resolve(args), { services, session, protocol, args, overrides, local: false, reply });
+      isWithinCall = false;
+      if (!replies.has(next)) return;
+    }
+    call.reply(queued.map((each) => replies.get(each) as RespValue));
+  };
+  goOn();
+}
+
+const ROW = { group: 'transactions', flags: ['noscript', 'loading', 'stale', 'fast', 'allow_busy'] } as const;
+
+const EXEC: CommandRow = {
+  name: 'exec',
+  arity: 1,
+  ...ROW,
+  flags: ['noscript', 'loading', 'stale'],
+  handler: ({ reply }) => reply(failure('ERR EXEC without MULTI')),
+};
+
+const WATCH: CommandRow = {
+  name: 'watch',
+  arity: -2,
+  ...ROW,
+  firstKey: 1,
+  lastKey: -1,
+  keyStep: 1,
+  keyFlags: ['RO'],
+  handler: ({ reply }) => reply(failure('ERR WATCH inside MULTI is not allowed')),
+};
+
+export const TRANSACTION_ROWS: readonly CommandRow[] = [
+  { name: 'multi', arity: 1, ...ROW, handler: multi },
+  EXEC,
+  { name: 'discard', arity: 1, ...ROW, handler: discard },
+  WATCH,
+  { name: 'unwatch', arity: 1, ...ROW, handler: unwatch },
+];

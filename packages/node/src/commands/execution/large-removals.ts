@@ -1,0 +1,114 @@
+/**
+ * ZREMRANGEBY…, LTRIM and LREM are atomic while their removals fit in one write. A larger one runs in steps:
+ *
+ *   entry node: `removal-step`, progress, the command ─► coordinator: removes some, returns the new progress ─► …
+ *
+ * The first step turns the arguments into ranges of sort keys. Ranks shift while others write, but sort keys do not, so
+ * two concurrent LTRIMs never cut off more than one would.
+ */
+import { Buffer } from 'node:buffer';
+import { errorOf, failure, OK, type RespValue } from '../../resp/value.ts';
+import type { Collection, PartRange, Transaction } from '../../shard/transaction.ts';
+import type { Call } from '../command-row.ts';
+import { bulkStrings, bytesOfReply } from '../common/encoded-replies.ts';
+import type { RunStep } from './in-steps.ts';
+
+/** An internal command between nodes. Its arguments are the progress, empty at first, and the client's command. */
+export const REMOVAL_STEP = 'removal-step';
+
+const REMOVED_PER_STEP = 1000;
+/** A step ends after reading this much. Each element counts ELEMENT_BYTES more. */
+const BYTES_PER_STEP = 2 * 1024 * 1024;
+const ELEMENT_BYTES = 512;
+const NOTHING = Buffer.alloc(0);
+const ZERO = Buffer.alloc(1);
+
+export interface RemovalPlan {
+  /** Ranges of list positions, or of a sorted set's score order. Their far ends must be closed. */
+  readonly ranges: readonly PartRange[];
+  /** The most elements to remove. Absent: all. */
+  readonly most?: number | undefined;
+}
+
+export interface Removal {
+  readonly type: 'list' | 'zset';
+  readonly plan: (collection: Collection, args: readonly Buffer[]) => RemovalPlan;
+  /** The position of the argument that an element must equal. Absent: all elements in the ranges are removed. */
+  readonly valueAt?: number;
+  readonly reply: 'count' | 'ok';
+}
+
+/** The first sort key after this one. */
+export function after(key: Uint8Array): Buffer {
+  return Buffer.concat([key, ZERO]);
+}
+
+/** The entry node's side. */
+export function removeInSteps({ args, reply }: Pick<Call, 'args' | 'reply'>, removal: Removal, run: RunStep): void {
+  let removed = 0;
+  const next = (progress: Buffer): void =>
+    run([Buffer.from(REMOVAL_STEP), progress, ...args], (result) => {
+      const error = errorOf(result);
+      if (error !== undefined) return reply(removed === 0 ? result : failure(`${error}; ${removed} were removed`));
+      const [count, rest] = bulkStrings(bytesOfReply(result));
+      removed += Number(String(count));
+      if (rest !== undefined) next(rest);
+      else reply(removal.reply === 'ok' ? OK : removed);
+    });
+  next(NOTHING);
+}
+
+/** The coordinator's side. Replies with the number of removed elements, and the progress unless all is done. */
+export function removeSome(
+  transaction: Transaction,
+  removal: Removal,
+  args: readonly Buffer[],
+  progress: Buffer,
+): RespValue {
+  const collection = transaction.collection(args[1] as Buffer, removal.type);
+  const { ranges, most = Number.MAX_SAFE_INTEGER } =
+    progress.length === 0 ? removal.plan(collection, args) : decodePlan(progress);
+  const [range, ...rest] = ranges;
+  if (range === undefined) return ['0'];
+  const wanted = removal.valueAt === undefined ? undefined : args[removal.valueAt];
+  const limit = Math.min(most, REMOVED_PER_STEP, Math.floor(transaction.changesMax / 4));
+  const names: Buffer[] = [];
+  let bytes = 0;
+  for (const { name, key, value } of elementsIn(collection, range)) {
+    if (wanted === undefined || wanted.equals(value)) names.push(name);
+    bytes += ELEMENT_BYTES + name.length + value.length;
+    if (names.length < limit && bytes < BYTES_PER_STEP) continue;
+    rest.unshift(range.reverse ? { ...range, until: key } : { ...range, from: after(key) });
+    break;
+  }
+  for (const name of names) collection.remove(name);
+  const count = String(names.length);
+  return rest.length === 0 || names.length === most
+    ? [count]
+    : [count, encodePlan({ ranges: rest, most: most - names.length })];
+}
+
+function* elementsIn(
+  collection: Collection,
+  range: PartRange,
+): Generator<{ readonly name: Buffer; readonly key: Buffer; readonly value: Uint8Array }> {
+  if (collection.type === 'zset')
+    for (const { member, order } of collection.scored(range)) yield { name: member, key: order, value: NOTHING };
+  else for (const { name, value } of collection.parts(range)) yield { name, key: name, value: value.bytes };
+}
+
+type EncodedRange = readonly [from: string | null, until: string | null, reverse: boolean];
+
+/** JSON: the number left to remove, then each range with its bounds in base64. */
+function encodePlan({ ranges, most }: RemovalPlan): string {
+  const text = (key: Uint8Array | undefined): string | null =>
+    key === undefined ? null : Buffer.from(key).toString('base64');
+  const encoded = ranges.map(({ from, until, reverse = false }): EncodedRange => [text(from), text(until), reverse]);
+  return JSON.stringify([most, ...encoded]);
+}
+
+function decodePlan(progress: Buffer): RemovalPlan {
+  const [most, ...encoded] = JSON.parse(String(progress)) as readonly [number, ...EncodedRange[]];
+  const key = (text: string | null): Buffer | undefined => (text === null ? undefined : Buffer.from(text, 'base64'));
+  return { most, ranges: encoded.map(([from, until, reverse]) => ({ from: key(from), until: key(until), reverse })) };
+}

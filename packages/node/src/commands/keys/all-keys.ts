@@ -1,0 +1,120 @@
+/**
+ * Walks over all keys of the cluster for a command, page by page. Keys that differ between owners are read, so the
+ * result matches what GET would find. A command on all keys waits for the earlier writes of its connection, because it
+ * must see them.
+ */
+import { Buffer } from 'node:buffer';
+import { type Consistency, type KeyType, typeOfValue } from '@kvd/replication';
+import type { RespValue } from '../../resp/value.ts';
+import type { ScanOutcome, ScannedKey, ScanPlace } from '../../requests/scan-reader.ts';
+import type { Call } from '../command-row.ts';
+import { type Glob, MATCH_STEPS_MAX } from '../common/glob.ts';
+import { readWinner } from '../common/records.ts';
+import { readFailed } from '../common/reply-errors.ts';
+import { scatter } from '../common/scatter.ts';
+
+export const FIRST_PLACE: ScanPlace = Object.freeze({ slot: 0, after: Buffer.alloc(0) });
+
+export interface KeyPage {
+  /** Every key that is there. */
+  readonly keys: readonly ScannedKey[];
+  /** Those that match the pattern. */
+  readonly matching: readonly ScannedKey[];
+  /** Records that were looked at, deleted ones too. */
+  readonly visited: readonly ScannedKey[];
+  readonly next: ScanPlace | undefined;
+}
+
+export interface PageWanted {
+  readonly place: ScanPlace;
+  readonly limit: number;
+  readonly toSlot?: number;
+  readonly match?: Glob | undefined;
+}
+
+/** Reads one page, or gives the error for the client. */
+export function readPage(
+  call: Call,
+  consistency: Consistency,
+  { match, ...wanted }: PageWanted,
+  done: (page: KeyPage | undefined, failed?: RespValue) => void,
+): void {
+  call.services.scan({ ...wanted, consistency }, (outcome) => {
+    if (outcome.status !== 'ok') return done(undefined, readFailed(outcome));
+    settleDiffering(call, consistency, outcome, (keys, failed) => {
+      if (keys === undefined) return done(undefined, failed);
+      filterInTurns(call, keys, match, (matching) =>
+        done({ keys, matching, visited: outcome.keys, next: outcome.next }),
+      );
+    });
+  });
+}
+
+/** A page of long keys and a long pattern would block others for too long in one go. */
+function filterInTurns(
+  { services }: Call,
+  keys: readonly ScannedKey[],
+  match: Glob | undefined,
+  done: (matching: readonly ScannedKey[]) => void,
+): void {
+  if (match === undefined) return done(keys);
+  const matching: ScannedKey[] = [];
+  const goOn = (from: number): void => {
+    for (let at = from, steps = 0; at < keys.length; at++) {
+      if (steps >= MATCH_STEPS_MAX) return services.budget.later(() => goOn(at));
+      const scanned = keys[at] as ScannedKey;
+      steps += match.stepsFor(scanned.key);
+      if (match.matches(scanned.key)) matching.push(scanned);
+    }
+    done(matching);
+  };
+  goOn(0);
+}
+
+function settleDiffering(
+  call: Call,
+  consistency: Consistency,
+  { keys }: Extract<ScanOutcome, { readonly status: 'ok' }>,
+  done: (live: readonly ScannedKey[] | undefined, failed?: RespValue) => void,
+): void {
+  const differing = keys.filter(({ state }) => state === 'differs');
+  scatter<KeyType>(
+    call.services.budget,
+    differing.length,
+    (i, settled) =>
+      readWinner(
+        call,
+        consistency,
+        (differing[i] as ScannedKey).key,
+        (value, failed) => settled(value && typeOfValue(value), failed),
+        false,
+      ),
+    (found, failed) => {
+      if (failed !== undefined) return done(undefined, failed);
+      const shown = new Map(differing.map((key, i) => [key, found[i]]));
+      const live = keys.flatMap((key) => {
+        const type = key.state === 'live' ? key.type : shown.get(key);
+        return type === undefined ? [] : [{ ...key, type }];
+      });
+      done(live);
+    },
+  );
+}
+
+/** Page after page until `more` answers false or there are no more; `done` is told where it stopped. */
+export function walkPages(
+  call: Call,
+  consistency: Consistency,
+  wanted: PageWanted,
+  more: (page: KeyPage) => boolean,
+  done: (next: ScanPlace | undefined, failed?: RespValue) => void,
+): void {
+  readPage(call, consistency, wanted, (page, failed) => {
+    if (page === undefined) return done(undefined, failed);
+    const goesOn = more(page);
+    if (page.next === undefined || !goesOn) return done(page.next);
+    const place = page.next;
+    // Read the next page in a later turn: others are served in between, and the stack stays short.
+    call.services.runtime.timers.defer(() => walkPages(call, consistency, { ...wanted, place }, more, done));
+  });
+}

@@ -1,0 +1,91 @@
+/** What a key holds, read as a whole and written as a whole: all of it is in memory. */
+import { Buffer } from 'node:buffer';
+import { deadlineMsOf, type KeyType } from '@kvd/replication';
+import { type Part, TooMuch, type Transaction } from '../../shard/transaction.ts';
+
+const NOTHING = Buffer.alloc(0);
+/**
+ * The limit on the average size of a record, for the largest number of records written as one. During the write each is
+ * in memory about eight times.
+ */
+const RECORD_BYTES_MAX = 1024;
+/** An upper bound on the bytes that DUMP adds to each part. */
+const PART_OVERHEAD_BYTES = 32;
+
+/** All that a key holds, without its deadline. */
+export interface Content {
+  readonly type: KeyType;
+  /** A string has one part, without a name. */
+  readonly parts: readonly { readonly name: Buffer; readonly value: Buffer; readonly deadlineMs: number | undefined }[];
+}
+
+/**
+ * Counts one more part that is copied with its key. Throws TooMuch if the parts of a transaction take too much memory,
+ * but never for the first part.
+ */
+export function mayCopy(transaction: Transaction, name: Uint8Array, value: Uint8Array): void {
+  const isFirst = transaction.copiedBytes === 0;
+  transaction.copiedBytes += name.length + value.length + PART_OVERHEAD_BYTES;
+  const bytesMax = transaction.changesMax * RECORD_BYTES_MAX;
+  if (isFirst || transaction.copiedBytes <= bytesMax) return;
+  const most = `${Math.floor(bytesMax / 1024 / 1024)} MB`;
+  throw new TooMuch(
+    `ERR kvd: RENAME, COPY, DUMP and RESTORE take keys of at most ${most} here, those of a transaction together; nothing was done`,
+  );
+}
+
+/** Reads a key so that it can be written elsewhere. Throws Refused if it is too large to be written as one. */
+export function contentOf(transaction: Transaction, key: Buffer): Content | undefined {
+  const type = transaction.typeOf(key);
+  if (type === undefined) return undefined;
+  if (type === 'string') {
+    const value = Buffer.from(transaction.valueOf(key)?.bytes ?? NOTHING);
+    mayCopy(transaction, NOTHING, value);
+    return { type, parts: [{ name: NOTHING, value, deadlineMs: undefined }] };
+  }
+  const collection = transaction.collection(key, type);
+  transaction.mayChange(collection.size);
+  return { type, parts: contentOfParts(copied(transaction, collection.parts())) };
+}
+
+function* copied(transaction: Transaction, parts: Iterable<Part>): Generator<Part> {
+  for (const part of parts) {
+    mayCopy(transaction, part.name, part.value.bytes);
+    yield part;
+  }
+}
+
+export function contentOfParts(parts: Iterable<Part>): Content['parts'] {
+  return Array.from(parts, ({ name, value }) => ({
+    ...{ name: Buffer.from(name), value: Buffer.from(value.bytes) },
+    deadlineMs: deadlineMsOf(value),
+  }));
+}
+
+/** Replaces whatever the key held. */
+export function write(transaction: Transaction, key: Buffer, content: Content, deadlineMs: number | undefined): void {
+  const lasting = (value: Buffer, atMs: number | undefined) =>
+    ({
+      type: 'put',
+      value,
+      supersedes: 'held',
+      answer: 'presence',
+      ...(atMs !== undefined && { deadline: atMs }),
+    }) as const;
+  const [first] = content.parts;
+  if (content.type === 'string') {
+    transaction.change(key, lasting(first?.value ?? NOTHING, deadlineMs));
+    return;
+  }
+  transaction.delete(key);
+  const collection = transaction.collection(key, content.type);
+  for (const part of content.parts) collection.change(part.name, lasting(part.value, part.deadlineMs));
+  if (deadlineMs === undefined) return;
+  collection.settle();
+  transaction.change(key, { type: 'expire', atMs: deadlineMs, answer: 'presence' });
+}
+
+export function deadlineOf(transaction: Transaction, key: Buffer): number | undefined {
+  const value = transaction.valueOf(key);
+  return value && deadlineMsOf(value);
+}

@@ -1,0 +1,75 @@
+/** FLUSHDB and FLUSHALL: at all members, or refused with nothing done (keyspaces/flush.ts). */
+import { DATABASES } from '@kvd/replication';
+import { failure, OK, type RespValue } from '../../resp/value.ts';
+import type { NodeServices } from '../../requests/services.ts';
+import type { FlushOutcome } from '../../keyspaces/flush.ts';
+import type { Call, CommandRow } from '../command-row.ts';
+import { keysOfCluster } from '../server/info.ts';
+import { notAvailable, SYNTAX_ERROR } from '../common/reply-errors.ts';
+
+const FORBIDDEN = 'the setting flush of this node is no; kvd start --flush yes allows it';
+
+/** ASYNC and SYNC mean the same: the keys disappear at once, and their space is freed in the background. */
+function flushing(name: string, databasesOf: (call: Call) => readonly number[]): (call: Call) => void {
+  return (call) => {
+    const { args, services, session } = call;
+    const word = args[1]?.toString('latin1', 0, 8).toUpperCase();
+    const isKnown = word === undefined || word === 'ASYNC' || word === 'SYNC';
+    if (args.length > 2 || !isKnown) return call.reply(SYNTAX_ERROR);
+    if (services.config.flush === 'no') return call.reply(notAvailable(name, FORBIDDEN));
+    const databases = databasesOf(call);
+    session.writes.whenSettled(() => {
+      const keys = keysIn(services, databases);
+      services.flush(databases, (outcome) => {
+        const detail = outcome.status === 'ok' ? undefined : { detail: outcome.detail };
+        const database = databases.length === 1 ? services.database : 'all';
+        const fields = { client: session.described, command: name, database, keys };
+        const level = outcome.status === 'failed' ? 'info' : 'warn';
+        services.runtime.log(level, 'flush', { ...fields, outcome: outcome.status, ...detail });
+        call.reply(told(call, outcome));
+      });
+    });
+  };
+}
+
+/** The number of keys in the databases, estimated from what this node holds. */
+function keysIn(services: NodeServices, databases: readonly number[]): number {
+  const used = services.databases().filter((database) => databases.includes(database));
+  return used.reduce((sum, database) => sum + keysOfCluster(services.inDatabase(database)).keys, 0);
+}
+
+function told({ session }: Call, outcome: FlushOutcome): RespValue {
+  switch (outcome.status) {
+    case 'ok':
+      session.writes.flushed = outcome.members;
+      return OK;
+    case 'failed':
+      return failure(`CLUSTERDOWN kvd: ${outcome.detail}`);
+    case 'indeterminate':
+      return failure(`UNCERTAIN kvd: ${outcome.detail}`);
+  }
+}
+
+const ALL_DATABASES: readonly number[] = Array.from({ length: DATABASES }, (_, database) => database);
+
+const FLUSH = {
+  arity: -1,
+  flags: ['write'],
+  categories: ['keyspace', 'dangerous'],
+  group: 'server',
+  alone: true,
+  outermost: true,
+} as const;
+
+export const FLUSH_ROWS: readonly CommandRow[] = [
+  {
+    name: 'flushdb',
+    ...FLUSH,
+    handler: flushing('FLUSHDB', ({ services }) => [services.database]),
+  },
+  {
+    name: 'flushall',
+    ...FLUSH,
+    handler: flushing('FLUSHALL', () => ALL_DATABASES),
+  },
+];

@@ -1,0 +1,98 @@
+/** OBJECT: reports how Redis would store a value. kvd keeps no access times or frequencies. */
+import { Buffer } from 'node:buffer';
+import { failure, type RespValue } from '../../resp/value.ts';
+import type { Collection, Run, Transaction } from '../../shard/transaction.ts';
+import { atCoordinator } from '../execution/at-coordinator.ts';
+import type { CommandRow } from '../command-row.ts';
+
+const NOTHING = Buffer.alloc(0);
+/** Redis embeds a string of up to this many bytes in its object header. */
+const EMBEDDED_BYTES_MAX = 44;
+const NO_POLICY = {
+  IDLETIME: 'no access times are kept, since nothing is evicted; OBJECT ENCODING works',
+  FREQ: 'An LFU maxmemory policy is not selected, access frequency not tracked. Please note that when switching between policies at runtime LRU and LFU data will take some time to adjust.',
+} as const;
+
+/** Redis uses a compact encoding for collections up to this size. */
+const COMPACT_PARTS_MAX = { hash: 512, zset: 128 } as const;
+const COMPACT_BYTES_MAX = 64;
+const INTEGERS_MAX = 512;
+
+/** Runs at the coordinator of the key in the third word. The reply is null if the key does not exist. */
+export function ofKey(reply: (transaction: Transaction, key: Buffer, args: readonly Buffer[]) => ReturnType<Run>): Run {
+  return (transaction, args) => {
+    const key = args[2] as Buffer;
+    return transaction.typeOf(key) === undefined ? null : reply(transaction, key, args);
+  };
+}
+
+/** As Redis 7.0 would keep it. */
+function encodingOf(transaction: Transaction, key: Buffer): RespValue {
+  const type = transaction.typeOf(key) ?? 'string';
+  if (type === 'string') return encodingOfString(transaction.valueOf(key)?.bytes ?? NOTHING);
+  if (type === 'list') return 'quicklist';
+  const collection = transaction.collection(key, type);
+  if (type === 'set') return isOfIntegers(collection) ? 'intset' : 'hashtable';
+  if (isCompact(collection, COMPACT_PARTS_MAX[type])) return 'listpack';
+  return type === 'hash' ? 'hashtable' : 'skiplist';
+}
+
+function isOfIntegers(set: Collection): boolean {
+  if (set.size > INTEGERS_MAX) return false;
+  for (const { name } of set.parts()) if (!isInteger(name)) return false;
+  return true;
+}
+
+function isCompact(collection: Collection, partsMax: number): boolean {
+  if (collection.size > partsMax) return false;
+  for (const { name, value } of collection.parts()) {
+    if (name.length > COMPACT_BYTES_MAX || value.bytes.length > COMPACT_BYTES_MAX) return false;
+  }
+  return true;
+}
+
+function isInteger(value: Uint8Array): boolean {
+  const text = Buffer.from(value).toString('latin1', 0, 21);
+  return /^(0|-?[1-9]\d*)$/.test(text) && BigInt.asIntN(64, BigInt(text)) === BigInt(text);
+}
+
+function encodingOfString(value: Uint8Array): string {
+  if (isInteger(value)) return 'int';
+  return value.length <= EMBEDDED_BYTES_MAX ? 'embstr' : 'raw';
+}
+
+/** Row fields for subcommands that read the key that follows them. */
+export const READS_KEY = {
+  arity: 3,
+  flags: ['readonly'],
+  firstKey: 2,
+  lastKey: 2,
+  keyStep: 1,
+  keyFlags: ['RO'],
+  group: 'generic',
+} as const;
+
+export const OBJECT_ROWS: readonly CommandRow[] = (
+  [
+    {
+      name: 'encoding',
+      ...READS_KEY,
+      run: ofKey(encodingOf),
+    },
+    {
+      name: 'freq',
+      ...READS_KEY,
+      run: ofKey(() => failure(`ERR ${NO_POLICY.FREQ}`)),
+    },
+    {
+      name: 'idletime',
+      ...READS_KEY,
+      run: ofKey(() => failure(`ERR kvd: OBJECT IDLETIME is not available: ${NO_POLICY.IDLETIME}`)),
+    },
+    {
+      name: 'refcount',
+      ...READS_KEY,
+      run: ofKey(() => 1),
+    },
+  ] as const
+).map(atCoordinator);

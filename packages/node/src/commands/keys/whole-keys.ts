@@ -1,0 +1,316 @@
+/** RENAME RENAMENX COPY DUMP RESTORE SORT SORT_RO: keys as a whole, of whichever type, at the coordinator of their slot. */
+import { Buffer } from 'node:buffer';
+import { KEY_TYPES, type KeyType, murmur3 } from '@kvd/replication';
+import { readInt64 } from '../../resp/decimal.ts';
+import { errorOf, OK, type RespValue } from '../../resp/value.ts';
+import { Refused, type Run, type Transaction } from '../../shard/transaction.ts';
+import { atCoordinator } from '../execution/at-coordinator.ts';
+import type { CommandRow } from '../command-row.ts';
+import { type Content, contentOf, deadlineOf, mayCopy, write } from './contents.ts';
+import { expiryTime, optionName, TIME_UNITS } from '../common/expiry-options.ts';
+import { isFloat } from '../collections/hashes.ts';
+import { positionBetween } from '../collections/list-positions.ts';
+import { integerOf } from '../collections/lists.ts';
+import { keysWithStore } from '../execution/over-keys.ts';
+import { NOT_AN_INTEGER, SYNTAX, WRONG_TYPE } from '../common/refusals.ts';
+import { valueTooLarge } from '../common/reply-errors.ts';
+
+const NOTHING = Buffer.alloc(0);
+/** For the budget of SORT: the work of one lookup, the memory of one result, and how often a weight is compared. */
+const LOOK_UP_BYTES = 1024;
+const FOUND_BYTES = 128;
+const COMPARISONS = 16;
+const NO_KEY = 'ERR no such key';
+
+function rename(isForNew: boolean): Run {
+  return (transaction, args) => {
+    const [, from, to] = args as readonly [Buffer, Buffer, Buffer];
+    const content = contentOf(transaction, from);
+    if (content === undefined) throw new Refused(NO_KEY);
+    if (isForNew && transaction.typeOf(to) !== undefined) return 0;
+    if (!from.equals(to)) {
+      const deadlineMs = deadlineOf(transaction, from);
+      transaction.delete(from);
+      write(transaction, to, content, deadlineMs);
+    }
+    return isForNew ? 1 : OK;
+  };
+}
+
+/** COPY source target [DB n] [REPLACE]. */
+const copy: Run = (transaction, args) => {
+  const [, from, to] = args as readonly [Buffer, Buffer, Buffer];
+  let replaces = false;
+  for (let i = 3; i < args.length; i++) {
+    const option = optionName(args[i] as Buffer);
+    if (option === 'REPLACE') replaces = true;
+    else if (option === 'DB' && args[i + 1] !== undefined) {
+      integerOf(args[i + 1]);
+      throw new Refused(
+        'ERR kvd: COPY with DB is not available: a key stays in its database; read it, and write it there',
+      );
+    } else throw new Refused(SYNTAX);
+  }
+  if (from.equals(to)) throw new Refused('ERR source and destination objects are the same');
+  const content = contentOf(transaction, from);
+  if (content === undefined || (!replaces && transaction.typeOf(to) !== undefined)) return 0;
+  write(transaction, to, content, deadlineOf(transaction, from));
+  return 1;
+};
+
+/**
+ *   'KVD' | format u8 | type u8 | count u32 | per part: length u32, name, deadline f64 (0: none), length u32, value | check u32
+ */
+const MAGIC = Buffer.from('KVD\x01', 'latin1');
+const CHECK_BYTES = 4;
+const BAD_PAYLOAD = 'ERR DUMP payload version or checksum are wrong';
+
+const dump: Run = (transaction, args) => {
+  const content = contentOf(transaction, args[1] as Buffer);
+  if (content === undefined) return null;
+  const sized = (bytes: Buffer): readonly Buffer[] => [wordOf(bytes.length), bytes];
+  const parts = content.parts.flatMap(({ name, value, deadlineMs = 0 }) => {
+    const deadline = Buffer.allocUnsafe(8);
+    deadline.writeDoubleBE(deadlineMs);
+    return [...sized(name), deadline, ...sized(value)];
+  });
+  const type = Buffer.from([KEY_TYPES.indexOf(content.type)]);
+  const payload = Buffer.concat([MAGIC, type, wordOf(content.parts.length), ...parts]);
+  return Buffer.concat([payload, checkOf(payload)]);
+};
+
+function wordOf(value: number): Buffer {
+  const bytes = Buffer.allocUnsafe(4);
+  bytes.writeUInt32BE(value);
+  return bytes;
+}
+
+function checkOf(payload: Buffer): Buffer {
+  return wordOf(murmur3(payload, payload.length, 0)[0]);
+}
+
+function readPayload(bytes: Buffer, valueBytesMax: number): Content {
+  const payload = bytes.subarray(0, -CHECK_BYTES);
+  const isGood =
+    bytes.length > MAGIC.length + CHECK_BYTES &&
+    payload.subarray(0, MAGIC.length).equals(MAGIC) &&
+    checkOf(payload).equals(bytes.subarray(-CHECK_BYTES));
+  const type = KEY_TYPES[payload[MAGIC.length] as number];
+  if (!isGood || type === undefined) throw new Refused(BAD_PAYLOAD);
+  let at = MAGIC.length + 1;
+  const word = (): number => payload.readUInt32BE((at += 4) - 4);
+  const sized = (): Buffer => {
+    const length = word();
+    if (length > valueBytesMax) throw new Refused(errorOf(valueTooLarge(length, valueBytesMax)) as string);
+    return payload.subarray(at, (at += length));
+  };
+  const parts = Array.from({ length: word() }, () => {
+    const name = sized();
+    const deadlineMs = payload.readDoubleBE((at += 8) - 8);
+    return { name, deadlineMs: deadlineMs === 0 ? undefined : deadlineMs, value: sized() };
+  });
+  return { type, parts };
+}
+
+/** RESTORE key ttl payload [REPLACE] [ABSTTL] [IDLETIME seconds] [FREQ frequency]. */
+const restore: Run = (transaction, args) => {
+  const [, key, ttl, payload] = args as readonly [Buffer, Buffer, Buffer, Buffer];
+  let [replaces, isAbsolute] = [false, false];
+  for (let i = 4; i < args.length; i++) {
+    const option = optionName(args[i] as Buffer);
+    if (option === 'REPLACE') replaces = true;
+    else if (option === 'ABSTTL') isAbsolute = true;
+    else if ((option === 'IDLETIME' || option === 'FREQ') && args[i + 1] !== undefined) i++;
+    else throw new Refused(SYNTAX);
+  }
+  if (!replaces && transaction.typeOf(key) !== undefined) throw new Refused('BUSYKEY Target key name already exists.');
+  const given = readInt64(ttl);
+  if (given === undefined) throw new Refused(NOT_AN_INTEGER);
+  if (given < 0n) throw new Refused('ERR Invalid TTL value, must be >= 0');
+  const deadline = expiryTime(ttl, isAbsolute ? TIME_UNITS.PXAT : TIME_UNITS.PX, transaction.livesFromMs(), 'restore');
+  if ('refusal' in deadline) throw new Refused("ERR invalid expire time in 'restore' command");
+  const content = readPayload(payload, transaction.valueBytesMax);
+  transaction.mayChange(content.parts.length);
+  for (const { name, value } of content.parts) mayCopy(transaction, name, value);
+  const deadlineMs = given === 0n ? undefined : deadline.atMs;
+  if (deadlineMs !== undefined && deadlineMs <= transaction.nowMs) transaction.delete(key);
+  else write(transaction, key, content, deadlineMs);
+  return OK;
+};
+
+interface SortWanted {
+  readonly by: Buffer | undefined;
+  readonly gets: readonly Buffer[];
+  readonly limit: { readonly offset: number; readonly count: number } | undefined;
+  readonly isDescending: boolean;
+  readonly isAlphabetic: boolean;
+  readonly store: Buffer | undefined;
+}
+
+function readSort(args: readonly Buffer[]): SortWanted {
+  let by: Buffer | undefined;
+  let store: Buffer | undefined;
+  let limit: SortWanted['limit'];
+  const gets: Buffer[] = [];
+  let [isDescending, isAlphabetic] = [false, false];
+  for (let i = 2; i < args.length; i++) {
+    const option = optionName(args[i] as Buffer);
+    if (option === 'ASC') isDescending = false;
+    else if (option === 'DESC') isDescending = true;
+    else if (option === 'ALPHA') isAlphabetic = true;
+    else if (option === 'LIMIT' && args[i + 2] !== undefined) {
+      limit = { offset: integerOf(args[i + 1]), count: integerOf(args[i + 2]) };
+      i += 2;
+    } else if (option === 'BY' && args[i + 1] !== undefined) by = args[++i];
+    else if (option === 'GET' && args[i + 1] !== undefined) gets.push(args[++i] as Buffer);
+    else if (option === 'STORE' && args[i + 1] !== undefined) store = args[++i];
+    else throw new Refused(SYNTAX);
+  }
+  return { by, gets, limit, isDescending, isAlphabetic, store };
+}
+
+/**
+ * Looks up the pattern with the element in place of `*`: a string, or after `->` a field of a hash. Only the slot of
+ * the sorted key is searched.
+ */
+function lookUp(transaction: Transaction, pattern: Buffer, element: Buffer): Buffer | undefined {
+  transaction.budget.work(LOOK_UP_BYTES + 4 * (pattern.length + element.length));
+  const text = pattern.toString('latin1');
+  if (text === '#') return element;
+  const star = text.indexOf('*');
+  if (star < 0) return undefined;
+  const arrow = text.indexOf('->', star);
+  // A `->` at the end is part of the key's name.
+  const isField = arrow >= 0 && arrow < text.length - 2;
+  const [key, field] = isField ? [text.slice(0, arrow), text.slice(arrow + 2)] : [text, ''];
+  const name = Buffer.from(key.slice(0, star) + element.toString('latin1') + key.slice(star + 1), 'latin1');
+  const type = transaction.typeOf(name);
+  if (type !== (isField ? 'hash' : 'string')) return undefined;
+  const value = isField
+    ? transaction.collection(name, 'hash').get(Buffer.from(field, 'latin1'))
+    : transaction.valueOf(name);
+  return value && Buffer.from(value.bytes.buffer, value.bytes.byteOffset, value.bytes.length);
+}
+
+const sort: Run = (transaction, args) => {
+  const wanted = readSort(args);
+  const key = args[1] as Buffer;
+  const type = transaction.typeOf(key);
+  if (type === 'string' || type === 'hash') throw new Refused(WRONG_TYPE);
+  const sorted = order(transaction, type === undefined ? [] : elementsOf(transaction, key, type), wanted);
+  const { offset = 0, count = -1 } = wanted.limit ?? {};
+  const first = Math.max(0, offset);
+  const shown = sorted.slice(first, count < 0 ? undefined : first + count);
+  transaction.budget.borrow(FOUND_BYTES * shown.length * wanted.gets.length);
+  const found =
+    wanted.gets.length === 0
+      ? shown
+      : shown.flatMap((each) => wanted.gets.map((get) => lookUp(transaction, get, each)));
+  if (wanted.store === undefined) return found.map((value): RespValue => value ?? null);
+  transaction.mayChange(found.length);
+  const values: readonly Buffer[] = found.map((value) => value ?? NOTHING);
+  const content = { type: 'list', parts: [] } as const;
+  if (values.length === 0) transaction.delete(wanted.store);
+  else {
+    write(transaction, wanted.store, content, undefined);
+    const list = transaction.collection(wanted.store, 'list');
+    let last: Buffer | undefined;
+    for (const value of values) {
+      const next: Buffer = positionBetween(last, undefined, transaction.mark());
+      last = next;
+      list.put(next, value);
+    }
+  }
+  return values.length;
+};
+
+function elementsOf(transaction: Transaction, key: Buffer, type: KeyType): readonly Buffer[] {
+  const collection = transaction.collection(key, type);
+  if (type === 'zset') return transaction.gather(collection.scored()).map(({ member }) => Buffer.from(member));
+  const parts = transaction.gather(collection.parts());
+  return parts.map(({ name, value }) => Buffer.from(type === 'list' ? value.bytes : name));
+}
+
+function order(transaction: Transaction, elements: readonly Buffer[], wanted: SortWanted): readonly Buffer[] {
+  const { by, isDescending, isAlphabetic } = wanted;
+  if (by !== undefined && !by.includes('*')) return isDescending ? [...elements].reverse() : elements;
+  const weighed = elements.map((element) => {
+    const weight = by === undefined ? element : lookUp(transaction, by, element);
+    transaction.budget.work(COMPARISONS * (weight?.length ?? 0));
+    if (isAlphabetic) return { element, weight: weight ?? NOTHING, number: 0 };
+    return { element, weight: NOTHING, number: numberIn(weight?.toString('latin1') ?? '') };
+  });
+  const turn = isDescending ? -1 : 1;
+  return weighed
+    .sort(
+      (left, right) =>
+        turn *
+        (left.number - right.number ||
+          Buffer.compare(left.weight, right.weight) ||
+          Buffer.compare(left.element, right.element)),
+    )
+    .map(({ element }) => element);
+}
+
+/** Parses as C does: empty text is 0, and hexadecimal such as 0x10 is accepted. */
+function numberIn(text: string): number {
+  const [, sign, digits] = /^([+-]?)(0x[0-9a-f]+)$/i.exec(text) ?? [];
+  if (digits !== undefined) return Number(digits) * (sign === '-' ? -1 : 1);
+  if (text !== '' && !isFloat(text)) throw new Refused("ERR One or more scores can't be converted into double");
+  return Number(text.replace(/inf(inity)?$/i, 'Infinity'));
+}
+
+const ONE = { firstKey: 1, lastKey: 1, keyStep: 1, group: 'generic' } as const;
+const TWO = { ...ONE, lastKey: 2 } as const;
+
+export const WHOLE_KEY_ROWS: readonly CommandRow[] = [
+  {
+    name: 'rename',
+    arity: 3,
+    ...TWO,
+    flags: ['write'],
+    keyFlags: ['RW', 'access', 'delete'],
+    run: rename(false),
+  } as const,
+  {
+    name: 'renamenx',
+    arity: 3,
+    ...TWO,
+    flags: ['write', 'fast'],
+    keyFlags: ['RW', 'access', 'delete'],
+    run: rename(true),
+  } as const,
+  { name: 'copy', arity: -3, ...TWO, flags: ['write', 'denyoom'], keyFlags: ['RO', 'access'], run: copy } as const,
+  { name: 'dump', arity: 2, ...ONE, flags: ['readonly'], keyFlags: ['RO', 'access'], run: dump } as const,
+  {
+    name: 'restore',
+    arity: -4,
+    ...ONE,
+    flags: ['write', 'denyoom'],
+    categories: ['dangerous'],
+    keyFlags: ['OW', 'update'],
+    run: restore,
+  } as const,
+  {
+    name: 'sort',
+    arity: -2,
+    ...ONE,
+    flags: ['write', 'denyoom', 'movablekeys'],
+    categories: ['dangerous'],
+    keyFlags: ['RO', 'access'],
+    findKeys: (args: readonly Buffer[]) => keysWithStore(args, 2, { BY: 1, GET: 1, LIMIT: 2, STORE: 1 }),
+    run: sort,
+  } as const,
+  {
+    name: 'sort_ro',
+    arity: -2,
+    ...ONE,
+    flags: ['readonly', 'movablekeys'],
+    categories: ['dangerous'],
+    keyFlags: ['RO', 'access'],
+    run: (transaction: Transaction, args: readonly Buffer[]) => {
+      if (readSort(args).store !== undefined) throw new Refused(SYNTAX);
+      return sort(transaction, args);
+    },
+  } as const,
+].map(atCoordinator);

@@ -1,0 +1,257 @@
+/**
+ * CONFIG. Redis clients and tools read a few settings, and get kvd's values under the Redis names. kvd's own settings
+ * have their own names. A change by CONFIG SET lasts until the node ends, and applies only to this node (all of its
+ * processes).
+ */
+import { Buffer } from 'node:buffer';
+import { DATABASES } from '@kvd/replication';
+import { PASSWORD_CHARACTERS_MAX } from '../../settings/config.ts';
+import { failure, mapOf, OK, type RespValue } from '../../resp/value.ts';
+import type { ClientRegistry } from '../../sessions/client-registry.ts';
+import { BULK_BYTES_MAX } from '../../resp/limits.ts';
+import { readDecimal, readInt64 } from '../../resp/decimal.ts';
+import { ENCODING_THRESHOLDS, type EncodingThreshold, readSize } from '../../settings/encoding-thresholds.ts';
+import { LIVE_SETTINGS } from '../../settings/live-settings.ts';
+import type { NodeServices } from '../../requests/services.ts';
+import type { Call, CommandRow } from '../command-row.ts';
+import { globMatches, isPatternTooLong, PATTERN_TOO_LONG } from '../common/glob.ts';
+import { helpRow } from '../help.ts';
+import { expiredKeys } from './info.ts';
+import { notAvailable, SYNTAX_ERROR } from '../common/reply-errors.ts';
+
+const NOT_WHILE_RUNNING =
+  'settings are flags of kvd start, KVD_* variables or the config file, and are read when it starts';
+
+const PATTERN = /[*?[]/;
+const NAME_CHARACTERS_SHOWN = 128;
+const NOT_AN_INTEGER = "argument couldn't be parsed into an integer";
+const NOT_A_SIZE = 'argument must be a memory value';
+const PASSWORD_TOO_LONG = failure(`ERR kvd: requirepass has at most ${PASSWORD_CHARACTERS_MAX} bytes`);
+
+const TOO_MANY_NAMES = failure('ERR kvd: more names than there are settings; CONFIG GET * tells all');
+
+/** The Redis settings with kvd's values, then kvd's own settings. */
+function settings(services: NodeServices, clients: ClientRegistry): ReadonlyMap<string, string> {
+  const { config, access } = services;
+  const live = clients.settings;
+  const consistency = Object.entries(config.consistency).map(([name, value]) => [`kvd-${kebab(name)}`, String(value)]);
+  return new Map([
+    ['save', ''],
+    ['appendonly', 'yes'],
+    ['appendfsync', 'always'],
+    ['bind', config.host],
+    ['port', String(config.port)],
+    ['databases', String(DATABASES)],
+    ['maxmemory', '0'],
+    ['maxmemory-policy', 'noeviction'],
+    ['maxclients', String(clients.most)],
+    ['timeout', '0'],
+    ['proto-max-bulk-len', String(BULK_BYTES_MAX)],
+    ['notify-keyspace-events', ''],
+    ['requirepass', access.password],
+    ['protected-mode', config.unsafeNoAuth ? 'no' : 'yes'],
+    ['cluster-enabled', 'no'],
+    ['dir', config.dataDirectory],
+    ['loglevel', config.logLevel],
+    ...[...ENCODING_THRESHOLDS].map(([alias, { name, defaultValue }]): [string, string] => [
+      alias,
+      String(clients.encodingThresholds.get(name) ?? defaultValue),
+    ]),
+    ['kvd-id', config.id],
+    ['kvd-initial-members', config.initialMembers],
+    ['kvd-datacenter', services.ring().member(config.id)?.datacenter ?? ''],
+    ['kvd-zone', services.ring().member(config.id)?.zone ?? ''],
+    ['kvd-peer-port', String(config.peerPort)],
+    ['kvd-flush', config.flush],
+    ['kvd-transactions', config.transactions],
+    ['kvd-max-value-bytes', String(config.maxValueBytes)],
+    ['kvd-max-memory-bytes', String(config.maxMemoryBytes)],
+    ['kvd-gossip-interval-ms', String(config.gossipIntervalMs)],
+    ['kvd-anti-entropy-interval-ms', String(config.antiEntropyIntervalMs)],
+    ['kvd-delete-grace-ms', String(config.deleteGraceMs)],
+    ['kvd-link-bytes-per-second', String(config.linkBytesPerSecond)],
+    ...[...LIVE_SETTINGS].map(([name, { field }]): [string, string] => [name, String(live[field])]),
+    ...(consistency as [string, string][]),
+  ]);
+}
+
+function kebab(name: string): string {
+  return name.replace(/[A-Z]/g, (letter) => `-${letter.toLowerCase()}`);
+}
+
+/** As in Redis, a name that is not a pattern is returned in the client's spelling. Each setting is returned once. */
+function get(call: Call): void {
+  const all = settings(call.services, call.session.clients);
+  if (call.args.length - 2 > all.size) return call.reply(TOO_MANY_NAMES);
+  if (call.args.some(isPatternTooLong)) return call.reply(failure(PATTERN_TOO_LONG));
+  const words = call.args.slice(2).map((word) => word.toString('latin1'));
+  const found = new Map<string, readonly [string, string]>();
+  for (const word of words) {
+    const asked = word.toLowerCase();
+    const names = PATTERN.test(asked) ? [...all.keys()].filter((name) => globMatches(asked, name)) : [asked];
+    for (const name of names) {
+      const value = all.get(name);
+      if (value === undefined || found.has(name)) continue;
+      found.set(name, [name === asked ? word : name, value]);
+    }
+  }
+  call.reply(mapOf([...found.values()]));
+}
+
+/** If one setting cannot be set, none is. */
+function set(call: Call): void {
+  const { args, session } = call;
+  if (args.length % 2 !== 0) return call.reply(SYNTAX_ERROR);
+  const place = { services: call.services, clients: session.clients, client: session.described };
+  const changes: (() => void)[] = [];
+  const named = new Set<string>();
+  for (let i = 2; i < args.length; i += 2) {
+    const word = (args[i] as Buffer).toString('latin1', 0, NAME_CHARACTERS_SHOWN);
+    const name = word.toLowerCase();
+    if (named.has(name)) return call.reply(badValue(word, 'duplicate parameter'));
+    named.add(name);
+    const change = changeOf(place, word, args[i + 1] as Buffer);
+    if (typeof change !== 'function') return call.reply(change.refusal);
+    changes.push(change);
+  }
+  for (const change of changes) change();
+  const names = args.filter((_, i) => i >= 2 && i % 2 === 0).map(String);
+  const { runtime } = call.services;
+  runtime.log('info', 'settings-changed', { client: session.described, names: names.join(' ') });
+  if (runtime.sharedSettings === undefined) return call.reply(OK);
+  const told = names.map((name, i) => [name.toLowerCase(), (args[3 + 2 * i] as Buffer).toString('utf8')] as const);
+  runtime.sharedSettings.tell(Object.fromEntries(told), () => call.reply(OK));
+}
+
+/** Applies settings that were changed in another process of this node. */
+export function takeSettings(
+  services: NodeServices,
+  clients: ClientRegistry,
+  settings: Readonly<Record<string, string>>,
+): void {
+  for (const [name, value] of Object.entries(settings)) {
+    const change = changeOf(
+      { services, clients, client: 'another process of this node' },
+      name,
+      Buffer.from(value, 'utf8'),
+    );
+    if (typeof change === 'function') change();
+  }
+}
+
+type Change = (() => void) | { readonly refusal: RespValue };
+
+interface Place {
+  readonly services: NodeServices;
+  readonly clients: ClientRegistry;
+  /** Who changes it, for the log. */
+  readonly client: string;
+}
+
+function changeOf(place: Place, word: string, value: Buffer): Change {
+  const name = word.toLowerCase();
+  if (name === 'requirepass') return passwordChange(place, value);
+  const threshold = ENCODING_THRESHOLDS.get(name);
+  if (threshold !== undefined) return thresholdChange(place, { name, threshold, value });
+  const { settings: live } = place.clients;
+  const setting = LIVE_SETTINGS.get(name);
+  if (setting === undefined) return fixedChange(place, word, value);
+  const number = readDecimal(value);
+  if (!Number.isSafeInteger(number)) return { refusal: badValue(name, NOT_AN_INTEGER) };
+  const { field, least, most } = setting;
+  if (number < least || number > most) return { refusal: outOfRange(name, setting) };
+  return () => {
+    live[field] = number;
+  };
+}
+
+function thresholdChange(
+  { clients }: Place,
+  { name, threshold, value }: { readonly name: string; readonly threshold: EncodingThreshold; readonly value: Buffer },
+): Change {
+  const { isSize, least, most } = threshold;
+  const number = isSize ? readSize(value.toString('latin1', 0, NAME_CHARACTERS_SHOWN)) : readInt64(value);
+  if (number === undefined) return { refusal: badValue(name, isSize ? NOT_A_SIZE : NOT_AN_INTEGER) };
+  if (number < least || number > most) return { refusal: outOfRange(name, threshold) };
+  return () => void clients.encodingThresholds.set(threshold.name, number);
+}
+
+/** The password applies to new connections; '' removes it. */
+function passwordChange({ services, client }: Place, password: Buffer): Change {
+  if (password.length > PASSWORD_CHARACTERS_MAX) return { refusal: PASSWORD_TOO_LONG };
+  return () => {
+    services.access.setPassword(password.toString('utf8'));
+    const fields = { client, isSet: services.access.needsPassword };
+    services.runtime.log('warn', 'password-changed', fields);
+  };
+}
+
+function badValue(name: string, why: string): RespValue {
+  return failure(`ERR CONFIG SET failed (possibly related to argument '${name}') - ${why}`);
+}
+
+function outOfRange(name: string, { least, most }: Readonly<Record<'least' | 'most', number | bigint>>): RespValue {
+  return badValue(name, `argument must be between ${least} and ${most} inclusive`);
+}
+
+/** A fixed setting may be set to its current value: tools set `save` and `appendonly` just to be sure. */
+function fixedChange({ services, clients }: Place, word: string, value: Buffer): Change {
+  const name = word.toLowerCase();
+  const now = settings(services, clients).get(name);
+  if (now === undefined) {
+    return { refusal: failure(`ERR Unknown option or number of arguments for CONFIG SET - '${word}'`) };
+  }
+  if (value.toString('utf8').toLowerCase() === now.toLowerCase()) return () => {};
+  return { refusal: notAvailable(`CONFIG SET ${name}`, NOT_WHILE_RUNNING) };
+}
+
+function resetStat(call: Call): void {
+  call.session.clients.resetCounters();
+  call.session.clients.expiredKeysAtReset = expiredKeys(call.services.stats());
+  call.services.runtime.log('info', 'counters-reset', { client: call.session.described });
+  call.reply(OK);
+}
+
+const NO_REWRITE = notAvailable(
+  'CONFIG REWRITE',
+  'what CONFIG SET has set holds until the node ends; what shall stay belongs into the flags, variables or config file of kvd start',
+);
+
+const ADMIN = { flags: ['admin', 'noscript', 'loading', 'stale'], group: 'server' } as const;
+
+const SUBCOMMANDS: readonly CommandRow[] = [
+  {
+    name: 'get',
+    arity: -3,
+    ...ADMIN,
+    handler: get,
+  },
+  {
+    name: 'set',
+    arity: -4,
+    ...ADMIN,
+    handler: set,
+  },
+  {
+    name: 'resetstat',
+    arity: 2,
+    ...ADMIN,
+    handler: resetStat,
+  },
+  {
+    name: 'rewrite',
+    arity: 2,
+    ...ADMIN,
+    handler: (call) => call.reply(NO_REWRITE),
+  },
+];
+
+export const CONFIG_ROWS: readonly CommandRow[] = [
+  {
+    name: 'config',
+    arity: -2,
+    flags: [],
+    group: 'server',
+    subcommands: [...SUBCOMMANDS, helpRow('config', SUBCOMMANDS)],
+  },
+];

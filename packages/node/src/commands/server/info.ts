@@ -1,0 +1,240 @@
+/** INFO: the sections of Redis that tools read, and one of kvd's own. Numbers that a node does not have are left out. */
+import { readHealth } from '../../background/fill-watch.ts';
+import { verbatim } from '../../resp/value.ts';
+import type { NodeServices, NodeStats } from '../../requests/services.ts';
+import { allocatedBytes, memoryParts } from '../../stats/memory-parts.ts';
+import { clusterIdOf } from '../cluster/cluster-view.ts';
+import type { Call, CommandRow } from '../command-row.ts';
+import { KVD_VERSION, REDIS_VERSION } from './version.ts';
+
+type Fields = readonly (readonly [string, string | number])[];
+
+interface Section {
+  readonly title: string;
+  /** The section is shown only when it is asked for by name, or when everything is. */
+  readonly isExtra?: boolean;
+  readonly fields: (call: Call, stats: NodeStats) => Fields;
+}
+
+/** By the name that a client asks for, in the order of Redis. */
+const SECTIONS: ReadonlyMap<string, Section> = new Map([
+  ['server', { title: 'Server', fields: server }],
+  ['clients', { title: 'Clients', fields: clients }],
+  ['memory', { title: 'Memory', fields: memory }],
+  ['persistence', { title: 'Persistence', fields: persistence }],
+  ['stats', { title: 'Stats', fields: statistics }],
+  ['replication', { title: 'Replication', fields: replication }],
+  ['cpu', { title: 'CPU', fields: cpu }],
+  ['modules', { title: 'Modules', fields: () => [] }],
+  ['commandstats', { title: 'Commandstats', fields: commandStats, isExtra: true }],
+  ['errorstats', { title: 'Errorstats', fields: errorStats }],
+  ['latencystats', { title: 'Latencystats', fields: latencyStats, isExtra: true }],
+  ['cluster', { title: 'Cluster', fields: () => [['cluster_enabled', 1]] }],
+  ['keyspace', { title: 'Keyspace', fields: keyspace }],
+  ['kvd', { title: 'kvd', fields: kvd }],
+]);
+const ALL = new Set(['all', 'everything', 'default']);
+const SLOTS = 16_384;
+const PERCENTILES = [50, 99, 99.9];
+
+function info(call: Call): void {
+  const wanted = new Set(call.args.slice(1).map((word) => word.toString('latin1', 0, 32).toLowerCase()));
+  const isAll = wanted.size === 0 || [...wanted].some((name) => ALL.has(name));
+  const isEverything = wanted.has('all') || wanted.has('everything');
+  const stats = call.services.stats();
+  const texts: string[] = [];
+  for (const [name, section] of SECTIONS) {
+    const isShown = wanted.has(name) || (section.isExtra ? isEverything : isAll);
+    if (!isShown) continue;
+    const lines = section.fields(call, stats).map(([field, value]) => `${field}:${value}\r\n`);
+    texts.push(`# ${section.title}\r\n${lines.join('')}`);
+  }
+  call.reply(verbatim(texts.join('\r\n')));
+}
+
+function server({ services }: Call, stats: NodeStats): Fields {
+  const { config, runtime } = services;
+  const usage = runtime.processUsage?.();
+  const seconds = Math.floor(stats.uptimeMs / 1000);
+  return [
+    ['redis_version', REDIS_VERSION],
+    ['redis_mode', 'standalone'],
+    ['arch_bits', 64],
+    ['kvd_version', KVD_VERSION],
+    ...(usage === undefined ? [] : ([['process_id', usage.processId]] as const)),
+    ['run_id', clusterIdOf(`${config.id}#${stats.incarnation}`)],
+    ['tcp_port', config.port],
+    ['server_time_usec', services.nowMs() * 1000],
+    ['uptime_in_seconds', seconds],
+    ['uptime_in_days', Math.floor(seconds / 86_400)],
+  ];
+}
+
+function clients({ session }: Call): Fields {
+  return [
+    ['connected_clients', session.clients.size],
+    ['maxclients', session.clients.most],
+    // Clients held back by CLIENT PAUSE. Redis counts them here too.
+    ['blocked_clients', session.clients.pause.heldCount],
+  ];
+}
+
+/** The parts of kvd add up to `used_memory_rss`. */
+function memory({ services, session }: Call, { engine }: NodeStats): Fields {
+  const usage = services.runtime.processUsage?.();
+  const resident = usage?.residentBytes;
+  const parts = memoryParts(usage, engine);
+  const bytes = allocatedBytes(parts);
+  return [
+    ['used_memory', bytes],
+    ['used_memory_human', inMegabytes(bytes)],
+    ...(resident === undefined
+      ? []
+      : ([
+          ['used_memory_rss', resident],
+          ['used_memory_rss_human', inMegabytes(resident)],
+        ] as const)),
+    // Only replies are counted, not incomplete requests.
+    ['mem_clients_normal', session.clients.output.bytes],
+    ['kvd_memory_max', services.config.maxMemoryBytes],
+    ['kvd_memory_heap', parts.heap],
+    ['kvd_memory_memtables', parts.memtables],
+    ['kvd_memory_block_cache', parts.blockCache],
+    ['kvd_memory_buffers', parts.buffers],
+    ['kvd_memory_threads', parts.threads],
+    ['kvd_memory_program', parts.program],
+    ['maxmemory', 0],
+    ['maxmemory_policy', 'noeviction'],
+  ];
+}
+
+function inMegabytes(bytes: number): string {
+  return `${(bytes / (1024 * 1024)).toFixed(2)}M`;
+}
+
+function persistence(): Fields {
+  return [
+    ['loading', 0],
+    ['async_loading', 0],
+    ['rdb_bgsave_in_progress', 0],
+    ['aof_enabled', 1],
+  ];
+}
+
+function statistics({ session }: Call, stats: NodeStats): Fields {
+  const { clients } = session;
+  return [
+    ['total_connections_received', clients.connectionsReceived],
+    ['total_commands_processed', clients.commandsProcessed],
+    ['instantaneous_ops_per_sec', Math.round(clients.rates.commands)],
+    ['total_net_input_bytes', clients.bytesReceived],
+    ['total_net_output_bytes', clients.bytesSent],
+    ['instantaneous_input_kbps', kilobytes(clients.rates.bytesReceived)],
+    ['instantaneous_output_kbps', kilobytes(clients.rates.bytesSent)],
+    ['rejected_connections', clients.connectionsRefused],
+    ['expired_keys', expiredKeys(stats) - clients.expiredKeysAtReset],
+    // kvd never evicts.
+    ['evicted_keys', 0],
+    ['keyspace_hits', clients.keyHits],
+    ['keyspace_misses', clients.keyMisses],
+    ['total_error_replies', clients.errorReplies],
+  ];
+}
+
+/** The keys whose copy on this node has expired since the node started. */
+export function expiredKeys({ counters }: NodeStats): number {
+  return counters['expiry_keys'] ?? 0;
+}
+
+/** Formats with as many digits as Redis does. */
+function kilobytes(bytes: number): string {
+  return (bytes / 1024).toFixed(2);
+}
+
+function replication(): Fields {
+  return [
+    ['role', 'master'],
+    ['connected_slaves', 0],
+  ];
+}
+
+/** The CPU time of the process, in seconds, with as many digits as in Redis. */
+function cpu({ services }: Call): Fields {
+  const usage = services.runtime.processUsage?.();
+  if (usage === undefined) return [];
+  return [
+    ['used_cpu_sys', (usage.cpuSystemUs / 1e6).toFixed(6)],
+    ['used_cpu_user', (usage.cpuUserUs / 1e6).toFixed(6)],
+  ];
+}
+
+function errorStats({ session }: Call): Fields {
+  return session.clients.errorCounts.entries().map(([word, count]) => [`errorstat_${word}`, `count=${count}`]);
+}
+
+function latencyStats({ session }: Call): Fields {
+  const called = session.clients.commandStats.counts().filter(({ calls }) => calls > 0);
+  return called.map(({ name, times }) => {
+    const told = PERCENTILES.map((percent) => `p${percent}=${times.percentileUs(percent).toFixed(3)}`);
+    return [`latency_percentiles_usec_${name}`, told.join(',')];
+  });
+}
+
+function commandStats({ session }: Call): Fields {
+  return session.clients.commandStats.counts().map(({ name, calls, tookMs, failures, rejected }) => {
+    const us = Math.round(tookMs * 1000);
+    const perCall = (calls === 0 ? 0 : us / calls).toFixed(2);
+    const counted = `calls=${calls},usec=${us},usec_per_call=${perCall}`;
+    const fields = `${counted},rejected_calls=${rejected},failed_calls=${failures}`;
+    return [`cmdstat_${name}`, fields];
+  });
+}
+
+/** Estimated from the keys that this node holds. Exact if it owns every slot, as each node of three does. */
+export function keysOfCluster(services: NodeServices): { readonly keys: number; readonly expiring: number } {
+  const { keys, expiring, slots } = services.keysHeld();
+  const ofAll = (count: number): number => (slots === 0 ? 0 : Math.round((count * SLOTS) / slots));
+  return { keys: ofAll(keys), expiring: ofAll(expiring) };
+}
+
+function keyspace({ services }: Call): Fields {
+  return services.databases().flatMap((database) => {
+    const { keys, expiring } = keysOfCluster(services.inDatabase(database));
+    return keys === 0 ? [] : [[`db${database}`, `keys=${keys},expires=${expiring},avg_ttl=0`] as const];
+  });
+}
+
+function kvd({ services }: Call, stats: NodeStats): Fields {
+  const ring = services.ring();
+  const hints = Object.values(stats.hintsPending).reduce((sum, count) => sum + count, 0);
+  const { id } = services.config;
+  let slotsOwned = 0;
+  for (const { from, to, row } of ring.runs()) if (row.includes(id)) slotsOwned += to - from + 1;
+  return [
+    ['node_id', id],
+    ['cluster_id', stats.clusterId],
+    ['incarnation', stats.incarnation],
+    ['health', readHealth(stats.health).word],
+    ['slots_not_whole', stats.copies.left],
+    ['slots_missing', stats.copies.missing],
+    ['time_agreed', services.isTimeAgreed() ? 1 : 0],
+    ['clock_ahead_ms', services.clockAheadMs(id) ?? 0],
+    ['ring_epoch', ring.epoch],
+    ['ring_members', ring.members.length],
+    ['slots_owned', slotsOwned],
+    ['hints_pending', hints],
+    ['keys_counted_percent', Math.floor(services.keysHeld().progress * 100)],
+    ...Object.entries(stats.counters),
+  ];
+}
+
+export const INFO_ROWS: readonly CommandRow[] = [
+  {
+    name: 'info',
+    arity: -1,
+    flags: ['loading', 'stale'],
+    categories: ['dangerous'],
+    group: 'server',
+    handler: info,
+  },
+];

@@ -1,0 +1,128 @@
+/** MEMORY: what a key takes, and what this node holds. Numbers that a node does not have are left out. */
+import { mapOf, OK, type RespValue, verbatim } from '../../resp/value.ts';
+import { readInt64 } from '../../resp/decimal.ts';
+import type { NodeServices } from '../../requests/services.ts';
+import { allocatedBytes, type MemoryParts, memoryParts } from '../../stats/memory-parts.ts';
+import { inSlices } from '../../shard/long-read.ts';
+import { Refused, type Run, type Transaction } from '../../shard/transaction.ts';
+import { atCoordinator } from '../execution/at-coordinator.ts';
+import type { Call, CommandRow } from '../command-row.ts';
+import { ofKey, READS_KEY } from '../keys/object.ts';
+import { NOT_AN_INTEGER, SYNTAX } from '../common/refusals.ts';
+
+/** Approximate bytes of a record beyond its key and value: header, context of one writer, and the engine's entry. */
+const RECORD_OVERHEAD_BYTES = 64;
+
+/** How many parts of a collection are sampled by default. */
+const SAMPLES = 5;
+
+/** `MEMORY USAGE key [SAMPLES n]`: samples n parts of a collection, or all if n is 0. */
+const usage: Run = (transaction, args) => {
+  let samples = SAMPLES;
+  for (let i = 3; i < args.length; i += 2) {
+    const isSamples = (args[i] as Buffer).toString('latin1', 0, 8).toUpperCase() === 'SAMPLES';
+    const value = args[i + 1];
+    if (!isSamples || value === undefined) throw new Refused(SYNTAX);
+    const count = readInt64(value);
+    if (count === undefined) throw new Refused(NOT_AN_INTEGER);
+    if (count < 0n) throw new Refused(SYNTAX);
+    samples = count === 0n ? Number.POSITIVE_INFINITY : Number(count);
+  }
+  return ofKey(() => bytesOf(transaction, args[2] as Buffer, samples))(transaction, args);
+};
+
+/** The result is an estimate. */
+function bytesOf(transaction: Transaction, key: Buffer, samples: number): ReturnType<Run> {
+  const type = transaction.typeOf(key) ?? 'string';
+  const ofKeyItself = key.length + (transaction.valueOf(key)?.bytes.length ?? 0) + RECORD_OVERHEAD_BYTES;
+  if (type === 'string') return ofKeyItself;
+  const collection = transaction.collection(key, type);
+  const { size } = collection;
+  const items = function* (): Generator<number | undefined> {
+    let [looked, bytes] = [0, 0];
+    for (const { name, value } of collection.parts()) {
+      bytes += key.length + name.length + value.bytes.length + RECORD_OVERHEAD_BYTES;
+      if (++looked >= samples) break;
+      yield undefined;
+    }
+    yield ofKeyItself + Math.round((bytes / Math.max(1, looked)) * size);
+  };
+  return inSlices(collection, { shape: 'one', count: 1, items, tell: (total) => [total] });
+}
+
+function partsOf(services: NodeServices): MemoryParts {
+  return memoryParts(services.runtime.processUsage?.(), services.stats().engine);
+}
+
+function stats(call: Call): void {
+  const { services } = call;
+  const parts = partsOf(services);
+  const resident = services.runtime.processUsage?.().residentBytes;
+  const held = services.databases().map((database) => services.inDatabase(database).keysHeld().keys);
+  const keys = held.reduce((sum, count) => sum + count, 0);
+  const entries: (readonly [string, RespValue])[] = [
+    ['total.allocated', allocatedBytes(parts)],
+    ['heap', parts.heap],
+    ['engine.memtables', parts.memtables],
+    ['engine.block-cache', parts.blockCache],
+    ['buffers', parts.buffers],
+    ['threads', parts.threads],
+    ['program', parts.program],
+    ['keys.count', keys],
+    ...(resident === undefined ? [] : [['resident', resident] as const]),
+    ['limit', services.config.maxMemoryBytes],
+  ];
+  call.reply(mapOf(entries));
+}
+
+function doctor(call: Call): void {
+  call.reply(verbatim(diagnosis(call.services)));
+}
+
+function diagnosis(services: NodeServices): string {
+  const parts = partsOf(services);
+  const resident = allocatedBytes(parts) + parts.program;
+  const limit = services.config.maxMemoryBytes;
+  const usage = `The process uses ${megabytes(resident)} MB, and --max-memory-bytes is ${megabytes(limit)} MB.`;
+  if (resident <= limit)
+    return `${usage} There is nothing to report.
+`;
+  return `${usage} MEMORY STATS shows what uses it, and CLIENT LIST shows clients with large buffers.
+`;
+}
+
+function megabytes(bytes: number): string {
+  return (bytes / (1024 * 1024)).toFixed(1);
+}
+
+const SERVER = { arity: 2, flags: [], group: 'server' } as const;
+
+export const MEMORY_ROWS: readonly CommandRow[] = [
+  {
+    name: 'doctor',
+    ...SERVER,
+    handler: doctor,
+  },
+  {
+    name: 'malloc-stats',
+    ...SERVER,
+    handler: (call) => call.reply('Stats not supported for the current allocator'),
+  },
+  {
+    name: 'purge',
+    ...SERVER,
+    handler: (call) => call.reply(OK),
+  },
+  {
+    name: 'stats',
+    ...SERVER,
+    handler: stats,
+  },
+  atCoordinator({
+    name: 'usage',
+    ...READS_KEY,
+    group: 'server',
+    arity: -3,
+    run: usage,
+  }),
+];

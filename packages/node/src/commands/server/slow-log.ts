@@ -1,0 +1,170 @@
+/** SLOWLOG and LATENCY: what this node has noted of commands that took long. */
+import { failure, mapOf, OK, type RespValue, verbatim } from '../../resp/value.ts';
+import { readDecimal } from '../../resp/decimal.ts';
+import type { CommandCount } from '../../stats/command-stats.ts';
+import type { SlowCommand } from '../../stats/slow-log.ts';
+import type { Call, CommandRow } from '../command-row.ts';
+import { commandTable } from '../command-table.ts';
+import { helpRow } from '../help.ts';
+import { latencyGraph } from './latency-graph.ts';
+import { wrongUse } from '../common/reply-errors.ts';
+
+const COUNT_DEFAULT = 10;
+const COUNT_OUT_OF_RANGE = failure('ERR count should be greater than or equal to -1');
+/** The one kind of latency event that kvd notes. */
+const EVENT = 'command';
+const NO_MONITORING =
+  'Latency monitoring is disabled in this node. Enable it with "CONFIG SET latency-monitor-threshold <milliseconds>".\n';
+
+function get(call: Call): void {
+  const [, , word] = call.args;
+  if (call.args.length > 3) return call.reply(wrongUse('slowlog', call.args[1] as Buffer));
+  const count = word === undefined ? COUNT_DEFAULT : readDecimal(word);
+  if (!(count >= -1)) return call.reply(COUNT_OUT_OF_RANGE);
+  call.reply(call.session.clients.slowLog.commands(count).map(entryOf));
+}
+
+function entryOf({ id, atS, tookUs, words, address, clientName }: SlowCommand): RespValue {
+  return [id, atS, tookUs, words, address, clientName];
+}
+
+function latest(call: Call): void {
+  const { slowLog } = call.session.clients;
+  const events = slowLog.events();
+  const last = events.at(-1);
+  if (last === undefined) return call.reply([]);
+  call.reply([[EVENT, last.atS, last.tookMs, slowLog.worstMs]]);
+}
+
+function history(call: Call): void {
+  const isKnown = (call.args[2] as Buffer).toString('latin1').toLowerCase() === EVENT;
+  const events = isKnown ? call.session.clients.slowLog.events() : [];
+  call.reply(events.map(({ atS, tookMs }) => [atS, tookMs]));
+}
+
+/** How many kinds of events were forgotten. */
+function resetLatency(call: Call): void {
+  const { slowLog } = call.session.clients;
+  const names = call.args.slice(2).map((word) => word.toString('latin1').toLowerCase());
+  const isMeant = (names.length === 0 || names.includes(EVENT)) && slowLog.events().length > 0;
+  if (isMeant) slowLog.clearEvents();
+  call.reply(isMeant ? 1 : 0);
+}
+
+function graph(call: Call): void {
+  const { slowLog } = call.session.clients;
+  const name = call.args[2] as Buffer;
+  const events = name.toString('latin1').toLowerCase() === EVENT ? slowLog.events() : [];
+  if (events.length === 0) {
+    return call.reply(failure(`ERR No samples available for event '${name.toString('utf8', 0, 128)}'`));
+  }
+  const nowS = Math.floor(call.services.nowMs() / 1000);
+  call.reply(verbatim(latencyGraph({ event: EVENT, events, nowS, worstMs: slowLog.worstMs })));
+}
+
+function doctor(call: Call): void {
+  const { slowLog, settings } = call.session.clients;
+  if (settings.latencyThresholdMs === 0) return call.reply(verbatim(NO_MONITORING));
+  const times = slowLog.events().map(({ tookMs }) => tookMs);
+  if (times.length === 0) return call.reply(verbatim('This node has observed no latency spike.\n'));
+  const mean = Math.round(times.reduce((sum, ms) => sum + ms, 0) / times.length);
+  const spikes = `${times.length} latency spikes (average ${mean}ms, worst ${Math.max(...times)}ms)`;
+  call.reply(verbatim(`1. ${EVENT}: ${spikes}. SLOWLOG GET lists the commands, and KVD.EXPLAIN traces one.\n`));
+}
+
+/** `LATENCY HISTOGRAM [command …]`. For a command with subcommands, it shows all of them. */
+function histogram(call: Call): void {
+  const { commandStats } = call.session.clients;
+  const names = call.args.slice(2).flatMap((word) => namesOf(word.toString('latin1', 0, 64).toLowerCase()));
+  const counts = call.args.length === 2 ? commandStats.counts() : names.map((name) => commandStats.get(name));
+  const shown = new Set(counts.filter((count) => count !== undefined).filter(({ calls }) => calls > 0));
+  call.reply(mapOf([...shown].map((count) => [count.name, histogramOf(count)])));
+}
+
+function namesOf(name: string): readonly string[] {
+  const subcommands = commandTable().find(name)?.row.subcommands ?? [];
+  return [name, ...subcommands.map((row) => `${name}|${row.name}`)];
+}
+
+function histogramOf({ calls, times }: CommandCount): RespValue {
+  return mapOf([
+    ['calls', calls],
+    ['histogram_usec', mapOf(times.powers())],
+  ]);
+}
+
+const ADMIN = { flags: ['admin', 'loading', 'stale'], group: 'server' } as const;
+const LATENCY_FLAGS = { ...ADMIN, flags: ['admin', 'noscript', 'loading', 'stale'] } as const;
+const REPORT = {
+  ...LATENCY_FLAGS,
+} as const;
+
+const SLOWLOG: readonly CommandRow[] = [
+  {
+    name: 'get',
+    arity: -2,
+    ...ADMIN,
+    handler: get,
+  },
+  {
+    name: 'len',
+    arity: 2,
+    ...ADMIN,
+    handler: (call) => call.reply(call.session.clients.slowLog.length),
+  },
+  {
+    name: 'reset',
+    arity: 2,
+    ...ADMIN,
+    handler: (call) => {
+      call.session.clients.slowLog.clear();
+      call.reply(OK);
+    },
+  },
+];
+
+const LATENCY: readonly CommandRow[] = [
+  { name: 'doctor', arity: 2, ...REPORT, handler: doctor },
+  { name: 'graph', arity: 3, ...REPORT, handler: graph },
+  {
+    name: 'histogram',
+    arity: -2,
+    ...REPORT,
+    handler: histogram,
+  },
+  {
+    name: 'history',
+    arity: 3,
+    ...REPORT,
+    handler: history,
+  },
+  {
+    name: 'latest',
+    arity: 2,
+    ...REPORT,
+    handler: latest,
+  },
+  {
+    name: 'reset',
+    arity: -2,
+    ...LATENCY_FLAGS,
+    handler: resetLatency,
+  },
+];
+
+export const SLOW_LOG_ROWS: readonly CommandRow[] = [
+  {
+    name: 'slowlog',
+    arity: -2,
+    flags: [],
+    group: 'server',
+    subcommands: [...SLOWLOG, helpRow('slowlog', SLOWLOG)],
+  },
+  {
+    name: 'latency',
+    arity: -2,
+    flags: [],
+    group: 'server',
+    subcommands: [...LATENCY, helpRow('latency', LATENCY)],
+  },
+];

@@ -1,0 +1,304 @@
+/**
+ * SETBIT GETBIT BITCOUNT BITPOS BITOP BITFIELD BITFIELD_RO: strings as arrays of bits. The first bit of a byte is its
+ * highest.
+ */
+import { Buffer } from 'node:buffer';
+import { readInt64 } from '../../resp/decimal.ts';
+import { errorOf, type RespValue } from '../../resp/value.ts';
+import { Refused, type Run, type Transaction } from '../../shard/transaction.ts';
+import { atCoordinator } from '../execution/at-coordinator.ts';
+import type { CommandRow } from '../command-row.ts';
+import { optionName } from '../common/expiry-options.ts';
+import { integerOf, placesOf } from '../collections/lists.ts';
+import { NOT_AN_INTEGER, SYNTAX, WRONG_TYPE } from '../common/refusals.ts';
+import { resultTooLarge } from '../common/reply-errors.ts';
+
+const BAD_OFFSET = 'ERR bit offset is not an integer or out of range';
+const NOTHING = Buffer.alloc(0);
+/** 512 MB, as in Redis. The limit on the size of a value is lower. */
+const BITS_MAX = 2 ** 32;
+
+/** The caller must not change the result. */
+function stringAt(transaction: Transaction, key: Buffer | undefined): Buffer {
+  if (transaction.typeOf(key as Buffer) === undefined) return NOTHING;
+  const value = transaction.valueOf(key as Buffer);
+  if (value?.collection === 'mark') throw new Refused(WRONG_TYPE);
+  if (value === undefined) return NOTHING;
+  const { buffer, byteOffset, length } = value.bytes;
+  return Buffer.from(buffer, byteOffset, length);
+}
+
+function store(transaction: Transaction, key: Buffer, value: Buffer, deadline?: 'keep'): void {
+  const kept = deadline === undefined ? undefined : { deadline };
+  transaction.change(key, { type: 'put', value, supersedes: 'held', answer: 'presence', ...kept });
+}
+
+function offsetOf(word: Buffer | undefined): number {
+  const offset = readInt64(word as Buffer);
+  if (offset === undefined || offset < 0n || offset >= BITS_MAX) throw new Refused(BAD_OFFSET);
+  return Number(offset);
+}
+
+function bitAt(bytes: Buffer, at: number): number {
+  return ((bytes[at >>> 3] ?? 0) >> (7 - (at & 7))) & 1;
+}
+
+/** A copy that may be changed, with zeros added up to `bits`. */
+function longEnough({ valueBytesMax }: Transaction, bytes: Buffer, bits: number): Buffer {
+  const length = Math.ceil(bits / 8);
+  if (length > valueBytesMax) throw new Refused(errorOf(resultTooLarge(valueBytesMax)) as string);
+  return Buffer.concat([bytes], Math.max(length, bytes.length));
+}
+
+function setBitAt(bytes: Buffer, at: number, bit: number): void {
+  const mask = 1 << (7 - (at & 7));
+  const byte = bytes[at >>> 3] as number;
+  bytes[at >>> 3] = bit === 1 ? byte | mask : byte & ~mask;
+}
+
+const setbit: Run = (transaction, args) => {
+  const at = offsetOf(args[2]);
+  const bit = String(args[3]);
+  if (bit !== '0' && bit !== '1') throw new Refused('ERR bit is not an integer or out of range');
+  const bytes = longEnough(transaction, stringAt(transaction, args[1]), at + 1);
+  const old = bitAt(bytes, at);
+  setBitAt(bytes, at, Number(bit));
+  store(transaction, args[1] as Buffer, bytes, 'keep');
+  return old;
+};
+
+const getbit: Run = (transaction, args) => {
+  const at = offsetOf(args[2]);
+  return bitAt(stringAt(transaction, args[1]), at);
+};
+
+function unitOf(word: Buffer): 'BIT' | 'BYTE' {
+  const unit = optionName(word);
+  if (unit !== 'BYTE' && unit !== 'BIT') throw new Refused(SYNTAX);
+  return unit;
+}
+
+/** Converts `start end [BYTE | BIT]` to a range of bits, both ends included. The range may be empty. */
+function bitsOf(
+  bytes: Buffer,
+  args: readonly Buffer[],
+  at: number,
+): { readonly first: number; readonly count: number } {
+  const [from, to] = [integerOf(args[at]), args[at + 1] === undefined ? -1 : integerOf(args[at + 1])];
+  const unit = args[at + 2] === undefined ? 'BYTE' : unitOf(args[at + 2] as Buffer);
+  if (args.length > at + 3) throw new Refused(SYNTAX);
+  const scale = unit === 'BIT' ? 1 : 8;
+  // Unlike in a list, an end before the start of the string means its first position.
+  const size = (bytes.length * 8) / scale;
+  const { first, count } = placesOf(size, from, to < 0 ? Math.max(0, size + to) : to);
+  return { first: first * scale, count: count * scale };
+}
+
+/** The string as 32-bit words, padded with zeros to `length` bytes. */
+function wordsOf(bytes: Buffer, length: number): Int32Array {
+  const words = new Int32Array(Math.ceil(length / 4));
+  new Uint8Array(words.buffer).set(bytes);
+  return words;
+}
+
+function onesIn(word: number): number {
+  const inPairs = word - ((word >>> 1) & 0x55555555);
+  const inFours = (inPairs & 0x33333333) + ((inPairs >>> 2) & 0x33333333);
+  return Math.imul((inFours + (inFours >>> 4)) & 0x0f0f0f0f, 0x01010101) >>> 24;
+}
+
+const bitcount: Run = (transaction, args) => {
+  const bytes = stringAt(transaction, args[1]);
+  if (transaction.typeOf(args[1] as Buffer) === undefined) return 0;
+  if (args.length === 3 || args.length > 5) throw new Refused(SYNTAX);
+  const [from, to] = args.slice(2, 4).map(readInt64);
+  // Redis checks this before it looks at the unit.
+  if (from !== undefined && to !== undefined && from < 0n && to < 0n && from > to) return 0;
+  let { first, count } = args.length === 2 ? { first: 0, count: bytes.length * 8 } : bitsOf(bytes, args, 2);
+  let ones = 0;
+  for (; count > 0 && first % 8 !== 0; first++, count--) ones += bitAt(bytes, first);
+  const whole = bytes.subarray(first >>> 3, (first + count) >>> 3);
+  transaction.budget.work(2 * whole.length);
+  const words = wordsOf(whole, whole.length);
+  for (let i = 0; i < words.length; i++) ones += onesIn(words[i] as number);
+  for (first += whole.length * 8, count -= whole.length * 8; count > 0; first++, count--) ones += bitAt(bytes, first);
+  return ones;
+};
+
+const ALIKE_BYTES = 4096;
+const ALIKE = [Buffer.alloc(ALIKE_BYTES, 0xff), Buffer.alloc(ALIKE_BYTES)] as const;
+
+/** The index of the first byte from `from` on that contains this bit; `until` if there is none. */
+function byteWith(bit: 0 | 1, bytes: Buffer, from: number, until: number): number {
+  const without = ALIKE[bit];
+  let at = from;
+  while (at + ALIKE_BYTES <= until && bytes.subarray(at, at + ALIKE_BYTES).equals(without)) at += ALIKE_BYTES;
+  while (at < until && bytes[at] === without[0]) at++;
+  return at;
+}
+
+const bitpos: Run = (transaction, args) => {
+  const word = String(args[2]);
+  if (readInt64(args[2] as Buffer) === undefined) throw new Refused(NOT_AN_INTEGER);
+  if (word !== '0' && word !== '1') throw new Refused('ERR The bit argument must be 1 or 0.');
+  const bit = word === '1' ? 1 : 0;
+  const bytes = stringAt(transaction, args[1]);
+  if (transaction.typeOf(args[1] as Buffer) === undefined) return bit === 1 ? -1 : 0;
+  if (args.length > 6) throw new Refused(SYNTAX);
+  // Redis checks the unit after the start and before the end.
+  if (args[5] !== undefined && readInt64(args[3] as Buffer) !== undefined) unitOf(args[5]);
+  const { first, count } = args.length === 3 ? { first: 0, count: bytes.length * 8 } : bitsOf(bytes, args, 3);
+  const end = first + count;
+  // Comparing is faster than copying.
+  transaction.budget.work(count / 8 / 4);
+  for (let at = first; at < end; at++) {
+    if (at % 8 === 0) at = 8 * byteWith(bit, bytes, at / 8, Math.floor(end / 8));
+    if (at < end && bitAt(bytes, at) === bit) return at;
+  }
+  // If no end was given, the string counts as followed by zeros.
+  return bit === 0 && args.length < 5 && count > 0 ? first + count : -1;
+};
+
+/** Each operation has its own loop: a call per word would cost more than the operation. */
+const OPERATIONS: Readonly<Record<string, (result: Int32Array, other: Int32Array) => void>> = {
+  AND: (result, other) => {
+    for (let i = 0; i < result.length; i++) result[i] = (result[i] as number) & (other[i] as number);
+  },
+  OR: (result, other) => {
+    for (let i = 0; i < result.length; i++) result[i] = (result[i] as number) | (other[i] as number);
+  },
+  XOR: (result, other) => {
+    for (let i = 0; i < result.length; i++) result[i] = (result[i] as number) ^ (other[i] as number);
+  },
+};
+
+/** BITOP AND | OR | XOR | NOT target key … */
+const bitop: Run = (transaction, args) => {
+  const name = optionName(args[1] as Buffer);
+  const how = OPERATIONS[name];
+  if (how === undefined && name !== 'NOT') throw new Refused(SYNTAX);
+  if (name === 'NOT' && args.length !== 4) throw new Refused('ERR BITOP NOT must be called with a single source key.');
+  const sources = args.slice(3).map((key) => stringAt(transaction, key));
+  const length = sources.reduce((most, bytes) => Math.max(most, bytes.length), 0);
+  transaction.budget.work(2 * length * sources.length);
+  const target = args[2] as Buffer;
+  if (length === 0) {
+    transaction.delete(target);
+    return 0;
+  }
+  const [first, ...others] = sources as [Buffer, ...Buffer[]];
+  const result = wordsOf(first, length);
+  if (how === undefined) for (let i = 0; i < result.length; i++) result[i] = ~(result[i] as number);
+  else for (const other of others) how(result, wordsOf(other, length));
+  store(transaction, target, Buffer.from(result.buffer, 0, length));
+  return length;
+};
+
+interface FieldType {
+  readonly isSigned: boolean;
+  readonly bits: number;
+}
+
+function fieldTypeOf(word: Buffer | undefined): FieldType {
+  const [, sign, digits] = /^([iu])(\d{1,2})$/.exec(String(word)) ?? [];
+  const bits = Number(digits);
+  if (sign === undefined || bits < 1 || bits > (sign === 'i' ? 64 : 63))
+    throw new Refused(
+      'ERR Invalid bitfield type. Use something like i16 u8. Note that u64 is not supported but i64 is.',
+    );
+  return { isSigned: sign === 'i', bits };
+}
+
+function fieldOffsetOf(word: Buffer | undefined, { bits }: FieldType): number {
+  const isCounted = word?.[0] === 0x23;
+  const offset = readInt64(isCounted ? (word as Buffer).subarray(1) : (word as Buffer));
+  const at = offset === undefined ? -1n : offset * BigInt(isCounted ? bits : 1);
+  if (at < 0n || at + BigInt(bits) > BITS_MAX) throw new Refused(BAD_OFFSET);
+  return Number(at);
+}
+
+function readField(bytes: Buffer, at: number, { isSigned, bits }: FieldType): bigint {
+  let value = 0n;
+  for (let i = 0; i < bits; i++) value = (value << 1n) | BigInt(bitAt(bytes, at + i));
+  return isSigned ? BigInt.asIntN(bits, value) : value;
+}
+
+function writeField(bytes: Buffer, at: number, bits: number, value: bigint): void {
+  for (let i = 0; i < bits; i++) setBitAt(bytes, at + i, Number((value >> BigInt(bits - 1 - i)) & 1n));
+}
+
+/** What is stored for a value that may be out of range; undefined: nothing is (OVERFLOW FAIL). */
+function fitted(value: bigint, { isSigned, bits }: FieldType, overflow: string): bigint | undefined {
+  const max = isSigned ? 2n ** BigInt(bits - 1) - 1n : 2n ** BigInt(bits) - 1n;
+  const min = isSigned ? -max - 1n : 0n;
+  if (value >= min && value <= max) return value;
+  if (overflow === 'FAIL') return undefined;
+  if (overflow === 'SAT') return value > max ? max : min;
+  return isSigned ? BigInt.asIntN(bits, value) : BigInt.asUintN(bits, value);
+}
+
+function bitfield(isReadOnly: boolean): Run {
+  return (transaction, args) => {
+    let overflow = 'WRAP';
+    const steps: (() => RespValue)[] = [];
+    let bytes: Buffer = NOTHING;
+    /** The end of the last field that is written. A value that does not fit makes the string grow, too. */
+    let endBits = 0;
+    for (let i = 2; i < args.length; ) {
+      const name = optionName(args[i] as Buffer);
+      if (name === 'OVERFLOW' && args[i + 1] !== undefined) {
+        overflow = optionName(args[i + 1] as Buffer);
+        if (!['WRAP', 'SAT', 'FAIL'].includes(overflow)) throw new Refused('ERR Invalid OVERFLOW type specified');
+        i += 2;
+        continue;
+      }
+      const isGet = name === 'GET' && args[i + 2] !== undefined;
+      if (!isGet && (!['SET', 'INCRBY'].includes(name) || args[i + 3] === undefined)) throw new Refused(SYNTAX);
+      const type = fieldTypeOf(args[i + 1]);
+      const at = fieldOffsetOf(args[i + 2], type);
+      if (isGet) {
+        steps.push(() => numberOf(readField(bytes, at, type)));
+        i += 3;
+        continue;
+      }
+      if (isReadOnly) throw new Refused('ERR BITFIELD_RO only supports the GET subcommand');
+      const given = readInt64(args[i + 3] as Buffer);
+      if (given === undefined) throw new Refused(NOT_AN_INTEGER);
+      const how = overflow;
+      endBits = Math.max(endBits, at + type.bits);
+      steps.push(() => {
+        const old = readField(bytes, at, type);
+        // As in Redis, a value for an unsigned field is read as unsigned, so -1 is too large and not too small.
+        const set = type.isSigned ? given : BigInt.asUintN(64, given);
+        const value = fitted(name === 'SET' ? set : old + given, type, how);
+        if (value === undefined) return null;
+        writeField(bytes, at, type.bits, value);
+        return numberOf(name === 'SET' ? old : value);
+      });
+      i += 4;
+    }
+    bytes = stringAt(transaction, args[1]);
+    if (endBits > 0) bytes = longEnough(transaction, bytes, endBits);
+    const replies = steps.map((step) => step());
+    if (endBits > 0) store(transaction, args[1] as Buffer, bytes, 'keep');
+    return replies;
+  };
+}
+
+function numberOf(value: bigint): RespValue {
+  return BigInt(Number(value)) === value && Number.isSafeInteger(Number(value)) ? Number(value) : value;
+}
+
+const STRING = { firstKey: 1, lastKey: 1, keyStep: 1, group: 'string', partsOf: () => [] } as const;
+const READS = { ...STRING, flags: ['readonly'], keyFlags: ['RO', 'access'] } as const;
+const WRITES = { ...STRING, flags: ['write', 'denyoom'], keyFlags: ['RW', 'access', 'update'] } as const;
+
+export const BIT_ROWS: readonly CommandRow[] = [
+  { name: 'setbit', arity: 4, ...WRITES, run: setbit } as const,
+  { name: 'getbit', arity: 3, ...READS, flags: ['readonly', 'fast'], run: getbit } as const,
+  { name: 'bitcount', arity: -2, ...READS, run: bitcount } as const,
+  { name: 'bitpos', arity: -3, ...READS, run: bitpos } as const,
+  { name: 'bitop', arity: -4, ...WRITES, firstKey: 2, lastKey: -1, run: bitop } as const,
+  { name: 'bitfield', arity: -2, ...WRITES, run: bitfield(false) } as const,
+  { name: 'bitfield_ro', arity: -2, ...READS, flags: ['readonly', 'fast'], run: bitfield(true) } as const,
+].map(atCoordinator);

@@ -1,0 +1,220 @@
+/**
+ * KVD.GET KVD.PUT KVD.DEL KVD.SIBLINGS: values with what their reader has seen, so that a write replaces that and nothing else.
+ *
+ * The context that a write answers with stands for what its writer has seen: its own write, and all before it but the values that were
+ * left beside it. A writer that always gives its last context has one value, whoever else writes.
+ */
+import {
+  type Consistency,
+  deadlineMsOf,
+  decodeTrustedRecord,
+  type DottedRecord,
+  type DottedValue,
+  encodeSeen,
+  formatDot,
+  memberNumberOf,
+  seenIn,
+  siblings,
+  type Supersedes,
+  VersionVector,
+  wallMsOf,
+  type WriteOperation,
+} from '@kvd/replication';
+import type { NodeServices } from '../../requests/services.ts';
+import { REPLY_BYTES_MAX } from '../../resp/limits.ts';
+import { failure, mapOf, type RespValue } from '../../resp/value.ts';
+import { openContext, sealContext } from '../../sessions/context-token.ts';
+import { noteRead } from '../../sessions/queued.ts';
+import type { Call, CommandRow } from '../command-row.ts';
+import { lifetime, optionName, TIME_UNITS } from '../common/expiry-options.ts';
+import { keyProblem, sizeProblem, watchOf, withConsistency, written } from '../common/records.ts';
+import {
+  internalError,
+  NOT_HERE_YET,
+  readFailed,
+  replyTooLarge,
+  SYNTAX_ERROR,
+  WRONG_TYPE,
+  writeFailed,
+} from '../common/reply-errors.ts';
+
+const NOTHING_SEEN = VersionVector.EMPTY.encode();
+
+function kvdGet(call: Call): void {
+  readRecord(call, (record, key) => {
+    const values = record === undefined ? [] : siblings(record, call.services.nowMs());
+    if (values.some(({ collection }) => collection === 'mark')) return WRONG_TYPE;
+    const shown = values.map((value) => value.bytes);
+    if (shown.reduce((sum, bytes) => sum + bytes.length, 0) > REPLY_BYTES_MAX) return replyTooLarge(REPLY_BYTES_MAX);
+    return [tokenOf(call.services, key, record), shown];
+  });
+}
+
+function kvdSiblings(call: Call): void {
+  readRecord(call, (record, key) =>
+    mapOf([
+      ['context', tokenOf(call.services, key, record)],
+      ['vector', record?.context.toString() ?? VersionVector.EMPTY.toString()],
+      ['siblings', (record?.values ?? []).map((value) => describe(call.services, value))],
+    ]),
+  );
+}
+
+function tokenOf(services: NodeServices, key: Buffer, record: DottedRecord | undefined): string {
+  return sealContext(services, key, record === undefined ? NOTHING_SEEN : encodeSeen(seenIn(record)));
+}
+
+/**
+ * Reads the record and answers with what `reply` returns for it. `reply` gets `undefined` if the key was never written.
+ */
+function readRecord(call: Call, reply: (record: DottedRecord | undefined, key: Buffer) => RespValue): void {
+  const key = call.args[1] as Buffer;
+  const problem = keyProblem(key);
+  if (problem !== undefined) return call.reply(problem);
+  const shown = (record: DottedRecord | undefined): RespValue => {
+    const watched = watchOf(call, key);
+    if (watched !== undefined) noteRead(watched, record?.context ?? VersionVector.EMPTY);
+    return reply(record, key);
+  };
+  const settle = (bytes: Uint8Array | undefined): void => call.reply(decoded(bytes, shown));
+  withConsistency(call, key, (consistency) => {
+    if (call.local) {
+      const held = call.services.readLocal(key);
+      return held === null ? call.reply(NOT_HERE_YET) : settle(held);
+    }
+    call.services.read(key, consistency, (outcome) => {
+      if (outcome.status === 'ok') settle(outcome.record);
+      else call.reply(readFailed(outcome));
+    });
+  });
+}
+
+function decoded(bytes: Uint8Array | undefined, reply: (record: DottedRecord | undefined) => RespValue): RespValue {
+  try {
+    return reply(bytes === undefined ? undefined : decodeTrustedRecord(bytes));
+  } catch (error) {
+    return internalError(error as Error & { readonly code: string });
+  }
+}
+
+function describe(services: NodeServices, value: DottedValue): RespValue {
+  const number = memberNumberOf(value.dot.actor);
+  const node = services.ring().members.find((member) => member.number === number)?.id ?? null;
+  return mapOf([
+    ['dot', formatDot(value.dot)],
+    ['node', node],
+    ['time-ms', wallMsOf(value.hybridTime)],
+    ['bytes', value.lengthBytes],
+    [
+      'kind',
+      value.tombstone ? 'tombstone' : value.delta ? 'delta' : value.collection === 'mark' ? 'collection' : 'value',
+    ],
+    ['expires-ms', deadlineMsOf(value) ?? null],
+  ]);
+}
+
+interface WriteOptions {
+  readonly context: Uint8Array | undefined;
+  readonly deadlineMs: number | undefined;
+}
+
+function kvdPut(call: Call): void {
+  const [, key, value] = call.args as readonly [Buffer, Buffer, Buffer];
+  const problem = sizeProblem(call, key, value);
+  if (problem !== undefined) return call.reply(problem);
+  const options = readOptions(call, key, 3, true);
+  if ('refusal' in options) return call.reply(options.refusal);
+  const { context, deadlineMs } = options;
+  const supersedes: Supersedes = context ?? 'nothing';
+  const deadline = deadlineMs === undefined ? undefined : { deadline: deadlineMs };
+  write(call, key, { type: 'put', value, supersedes, ...deadline });
+}
+
+/** Without a context it deletes what DEL would: all that the coordinator holds or reads. */
+function kvdDel(call: Call): void {
+  const key = call.args[1] as Buffer;
+  const problem = keyProblem(key);
+  if (problem !== undefined) return call.reply(problem);
+  const options = readOptions(call, key, 2, false);
+  if ('refusal' in options) return call.reply(options.refusal);
+  write(call, key, { type: 'delete', supersedes: options.context ?? 'held' });
+}
+
+/** Each option once, in any order. */
+function readOptions(
+  call: Call,
+  key: Buffer,
+  from: number,
+  mayExpire: boolean,
+): WriteOptions | { readonly refusal: RespValue } {
+  const { args, services } = call;
+  let context: Uint8Array | undefined;
+  let deadlineMs: number | undefined;
+  for (let i = from; i < args.length; i += 2) {
+    const option = optionName(args[i] as Buffer);
+    const word = args[i + 1];
+    if (word === undefined) return { refusal: SYNTAX_ERROR };
+    if (option === 'CONTEXT' && context === undefined) {
+      const opened = openContext(services, key, word);
+      if (typeof opened === 'string') return { refusal: failure(`ERR ${opened}`) };
+      context = opened;
+    } else if (mayExpire && (option === 'EX' || option === 'PX') && deadlineMs === undefined) {
+      const deadline = lifetime(word, TIME_UNITS[option], services.livesFromMs(), 'kvd.put');
+      if ('refusal' in deadline) return deadline;
+      deadlineMs = deadline.atMs;
+    } else return { refusal: SYNTAX_ERROR };
+  }
+  return { context, deadlineMs };
+}
+
+function write(call: Call, key: Buffer, operation: WriteOperation): void {
+  const { services } = call;
+  withConsistency(call, key, (consistency: Consistency) =>
+    written(call, key, consistency, operation, (outcome) =>
+      call.reply(
+        outcome.status === 'ok'
+          ? sealContext(services, key, outcome.context)
+          : writeFailed(outcome, () => services.members()),
+      ),
+    ),
+  );
+}
+
+const ONE_KEY = { firstKey: 1, lastKey: 1, keyStep: 1, group: 'kvd' } as const;
+
+export const VERSION_ROWS: readonly CommandRow[] = [
+  {
+    name: 'kvd.get',
+    arity: 2,
+    flags: ['readonly', 'fast'],
+    ...ONE_KEY,
+    keyFlags: ['RO', 'access'],
+    local: true,
+    handler: kvdGet,
+  },
+  {
+    name: 'kvd.siblings',
+    arity: 2,
+    flags: ['readonly', 'fast'],
+    ...ONE_KEY,
+    keyFlags: ['RO'],
+    local: true,
+    handler: kvdSiblings,
+  },
+  {
+    name: 'kvd.put',
+    arity: -3,
+    flags: ['write', 'denyoom'],
+    ...ONE_KEY,
+    keyFlags: ['OW', 'update'],
+    handler: kvdPut,
+  },
+  {
+    name: 'kvd.del',
+    arity: -2,
+    flags: ['write'],
+    ...ONE_KEY,
+    keyFlags: ['RM', 'delete'],
+    handler: kvdDel,
+  },
+];

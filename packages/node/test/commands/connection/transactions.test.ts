@@ -1,0 +1,51 @@
+/** Transactions on keys of several slots, where `transactions` is `per-slot`. */
+import { afterAll, beforeAll, beforeEach, expect, it } from 'vitest';
+import { RawClient } from '../../../../../test/integration/support/raw-resp.ts';
+import { startSingleNode } from '../../../../../test/integration/support/single-node.ts';
+
+let node: Awaited<ReturnType<typeof startSingleNode>>;
+let client: RawClient;
+
+beforeAll(async () => {
+  node = await startSingleNode({ transactions: 'per-slot' });
+  client = await RawClient.connect(node.port, 2);
+});
+beforeEach(() => say('FLUSHALL'));
+afterAll(async () => {
+  client.close();
+  await node.stop();
+});
+
+/** The reply to the last line, each line end as a blank. */
+async function say(...lines: readonly string[]): Promise<string> {
+  const replies = await client.pipeline(lines.map((line) => line.split(' ').map((word) => Buffer.from(word))));
+  return String(replies.at(-1)).replaceAll('\r\n', ' ').trim();
+}
+
+it('the replies come in the order of the commands, whatever their slots', async () => {
+  const replies = await say('MULTI', 'SET a 1', 'SET b 2', 'INCR a', 'PING', 'GET b', 'LPUSH c x', 'GET a', 'EXEC');
+  expect(replies).toBe('*7 +OK +OK :2 +PONG $1 2 :1 $1 2');
+});
+
+it('a command that fails leaves the others as they are', async () => {
+  expect(await say('MULTI', 'SET a x', 'SET b 1', 'INCR a', 'INCR b', 'EXEC')).toMatch(/^\*4 \+OK \+OK -ERR .+ :2$/);
+});
+
+it('one command has keys of one slot all the same, and nothing is done', async () => {
+  expect(await say('MULTI', 'SET a 1', 'RENAME a b', 'EXEC')).toMatch(/^-CROSSSLOT/);
+  expect(await say('EXISTS a b')).toBe(':0');
+});
+
+it('behind WATCH all keys are of one slot', async () => {
+  expect(await say('WATCH a', 'MULTI', 'SET a 1', 'SET b 2', 'EXEC')).toMatch(/^-CROSSSLOT/);
+  expect(await say('EXISTS a b')).toBe(':0');
+  expect(await say('WATCH a', 'MULTI', 'SET b 2', 'EXEC')).toMatch(/^-CROSSSLOT.* a is watched/);
+});
+
+it('a string command on a hash has the wrong type, and finds nothing once the last field has expired', async () => {
+  await say('HSET a f 1', 'HSET b f 1', 'HPEXPIRE b 1 FIELDS 1 f');
+  while ((await say('HEXISTS b f')) !== ':0');
+  const wrong = '-WRONGTYPE Operation against a key holding the wrong kind of value';
+  const asked = ['GET a', 'STRLEN a', 'TTL a', 'GET b', 'TTL b', 'SET b 2 NX', 'GET b'];
+  expect(await say('MULTI', ...asked, 'EXEC')).toBe(`*7 ${wrong} ${wrong} :-1 $-1 :-2 +OK $1 2`);
+});
