@@ -259,9 +259,9 @@ export const MUTANTS: readonly Mutant[] = [
         replace: 'now',
       },
       {
-        file: 'packages/node/src/node.ts',
-        find: '      clock,\n      secrets: runtime.secrets,\n',
-        replace: '      clock: runtime.clock,\n      secrets: runtime.secrets,\n',
+        file: 'packages/node/src/lifecycle/wiring.ts',
+        find: '    clock,\n    secrets: runtime.secrets,\n',
+        replace: '    clock: runtime.clock,\n    secrets: runtime.secrets,\n',
       },
     ],
     foundBy: ['I26'],
@@ -378,9 +378,9 @@ export const MUTANTS: readonly Mutant[] = [
     bug: 'FILL: a node with a new disk says that it is well before it holds what it should: its operator replaces the next disk',
     edits: [
       {
-        file: 'packages/node/src/node.ts',
-        find: 'healthOf(this.#engine?.stats(), ofData)',
-        replace: 'healthOf(this.#engine?.stats(), undefined)',
+        file: 'packages/node/src/lifecycle/health.ts',
+        find: 'healthOf(engine?.stats(), ofData)',
+        replace: 'healthOf(engine?.stats(), undefined)',
       },
     ],
     foundBy: ['I30'],

@@ -73,6 +73,7 @@ const ROOMS = [
   'commands',
   'clients',
   'admin',
+  'lifecycle',
 ];
 const NODE = 'packages/node/src/';
 /** Errors are for all rooms. */

@@ -1,0 +1,138 @@
+/** Opens the engine of a data directory. A corrupt directory is moved aside, and what is readable is salvaged. */
+import type { Engine } from '@kvd/lsm';
+import type { Ring } from '@kvd/ring';
+import { CONNECTIONS_MAX } from '../resp/limits.ts';
+import { memoryShares } from '../settings/memory-shares.ts';
+import { refuse, takeOver, unfinishedRefusal } from '../shard/refused-directory.ts';
+import { openNodeEngine } from '../shard/node-engine.ts';
+import type { FirstStart } from '../shard/local-state.ts';
+import { MERGE_OPERATOR } from '../shard/slot-sums.ts';
+import { type FileShares, shareOpenFiles } from '../runtime/open-files.ts';
+import { type NodeContext, pause, throwIfStopped } from './node-context.ts';
+import { reportHealth } from './health.ts';
+
+export const DISK_RETRY_MS = 500;
+/** Data that is unreadable for this long counts as damaged. A shorter failure may be a cable or a controller reset. */
+const UNREADABLE_MS = 10_000;
+/** Errors that mean that the disk cannot read the data. Permission errors are not included. */
+const UNREADABLE = ['EIO', 'EUCLEAN', 'EBADMSG', 'EISDIR', 'ENOTDIR'];
+
+export interface Opening<Loaded> {
+  readonly first: FirstStart | undefined;
+  readonly openTablesMax: number;
+  /** Builds the node's parts on an open engine. */
+  readonly load: (engine: Engine) => Promise<Loaded>;
+  /** Stops the parts that a failed `load` has left. */
+  readonly leave: () => Promise<void>;
+}
+
+/** Corruption prevents the start only if no other node has this node's data. */
+export async function openDirectory<Loaded>(node: NodeContext, opening: Opening<Loaded>): Promise<Loaded> {
+  const { running } = node;
+  const { first, openTablesMax, load, leave } = opening;
+  const open = (): Promise<Engine> => openEngine(node, openTablesMax);
+  const { fileSystem, clock, random, log } = node.runtime;
+  const directory = { fileSystem, path: node.config.dataDirectory };
+  let refused = unfinishedRefusal(directory);
+  const untilMs = clock.monotonicMs() + UNREADABLE_MS;
+  while (refused === undefined) {
+    try {
+      return await load(await open());
+    } catch (error) {
+      const isAlone = first !== undefined && !hasOtherCopies(first.ring);
+      const isUnreadable = isCausedBy(error, UNREADABLE);
+      if (isAlone || !(isUnreadable || isCausedBy(error, ['LSM_CORRUPTION']))) throw error;
+      await leave();
+      await running.engine?.close().catch(() => {});
+      if (isUnreadable && clock.monotonicMs() < untilMs) {
+        await pause(node, DISK_RETRY_MS);
+        if (!node.isStarting()) throw error;
+        continue;
+      }
+      refused = refuse(directory, clock.wallMs());
+      log('error', 'data-refused', { error: (error as Error).message, movedTo: `${directory.path}/${refused}` });
+    }
+  }
+  const readableBy = clock.monotonicMs() + UNREADABLE_MS;
+  const mayPass = async (): Promise<boolean> => {
+    await pause(node, DISK_RETRY_MS);
+    return node.isStarting() && clock.monotonicMs() < readableBy;
+  };
+  const salvage = { random, mergeOperatorName: MERGE_OPERATOR };
+  const { engine, report } = await takeOver(refused, directory, salvage, open, mayPass, () => throwIfStopped(node));
+  log('warn', 'data-taken-over', {
+    from: `${directory.path}/${refused}`,
+    entries: report.entries,
+    damagedPlaces: report.losses.length,
+    todo: 'what is missing comes from the other nodes; remove that directory once kvctl status says that all is well',
+  });
+  const loaded = await load(engine);
+  running.damageRepair?.tookOver(report.losses.length);
+  return loaded;
+}
+
+async function openEngine(node: NodeContext, openTablesMax: number): Promise<Engine> {
+  const { running } = node;
+  const { clock, timers, random, fileSystem, tasks, doing } = node.runtime;
+  const named = (work: () => void) => () => {
+    doing?.('engine');
+    work();
+    doing?.('');
+  };
+  running.engine = await openNodeEngine(
+    { fileSystem, path: node.config.dataDirectory },
+    {
+      mergeOperatorName: MERGE_OPERATOR,
+      // Twice the engine's default. Keys are spread by their hash, so each compaction of level 0 rewrites all of level 1.
+      level0CompactionTables: 8,
+      ...memoryShares(node.config.maxMemoryBytes).engine,
+      ...node.config.engine,
+      openTablesMax,
+    },
+    {
+      tasks,
+      random,
+      timers: {
+        monotonicMs: () => clock.monotonicMs(),
+        setTimer: (delayMs, callback) => timers.set(delayMs, named(callback)),
+        clearTimer: (handle) => timers.clear(handle as number | object),
+        defer: (callback) => timers.defer(named(callback)),
+      },
+      log: (message, level, cause) => {
+        const fields = cause instanceof Error ? { message, error: cause.message } : { message };
+        node.runtime.log(level === 'error' ? 'error' : 'warn', 'engine', fields);
+        reportHealth(running);
+      },
+    },
+  );
+  return running.engine;
+}
+
+/** Shares out the open files, and logs a warning if there is room for fewer clients than wanted. */
+export function shareFiles(node: NodeContext): FileShares {
+  const { openFilesMax, log } = node.runtime;
+  const { openTablesMax } = { ...memoryShares(node.config.maxMemoryBytes).engine, ...node.config.engine };
+  const wanted = { tables: openTablesMax, clients: CONNECTIONS_MAX };
+  const shares = shareOpenFiles(openFilesMax, wanted);
+  if (shares.clients < wanted.clients) {
+    const fields = { openFilesMax, maxclients: shares.clients, openTablesMax: shares.tables };
+    log('warn', 'few-open-files', { ...fields, todo: 'raise the limit: ulimit -n, or LimitNOFILE of systemd' });
+  }
+  return shares;
+}
+
+/** Whether other nodes hold what this one holds. */
+export function hasOtherCopies(ring: Ring): boolean {
+  return ring.copies > 1;
+}
+
+export function isDiskFull(error: unknown): boolean {
+  return isCausedBy(error, ['LSM_NO_SPACE', 'ENOSPC', 'EDQUOT']);
+}
+
+function isCausedBy(error: unknown, codes: readonly string[]): boolean {
+  for (let at = error; at instanceof Error; at = at.cause) {
+    if ('code' in at && codes.includes(String(at.code))) return true;
+  }
+  return false;
+}

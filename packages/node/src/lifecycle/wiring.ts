@@ -1,0 +1,348 @@
+/** Builds the parts of a node on an open engine, and connects them. It starts none of them. */
+import type { Engine } from '@kvd/lsm';
+import { type Consistency, type HybridClock, hashOfCluster, SLOT_MAX, wallMsOf } from '@kvd/replication';
+import type { Ring } from '@kvd/ring';
+import { FillWatch } from '../background/fill-watch.ts';
+import { DamageRepair } from '../background/damage-repair.ts';
+import { configIn, type NodeConfig } from '../settings/config.ts';
+import { commandsAtCoordinator, lookedAt } from '../commands/execution/at-coordinator.ts';
+import type { Access } from '../settings/access.ts';
+import { KeyspaceRegistry } from '../keyspaces/registry.ts';
+import { memoryShares } from '../settings/memory-shares.ts';
+import type { NodeParts } from '../requests/node-parts.ts';
+import { ClusterState } from '../placement/cluster-state.ts';
+import { Copies } from '../placement/copies.ts';
+import { AFTER_ALL_OWNERS, EmptiedCollections } from '../background/emptied-collections.ts';
+import { Expiry } from '../background/tombstones-and-expiry.ts';
+import { ALL_SLOTS, CountWalk } from '../shard/count-walk.ts';
+import { AgreedClock } from '../peers/agreed-clock.ts';
+import { DatabasesInUse } from '../shard/databases-in-use.ts';
+import { DotIssuer } from '../shard/dot-issuer.ts';
+import { ExpiryIndex } from '../shard/expiry-index.ts';
+import { GenerationSweeper } from '../background/generation-sweeper.ts';
+import { HintStore } from '../shard/hint-store.ts';
+import { KnownIncarnations } from '../placement/known-incarnations.ts';
+import { LocalReplicaStore } from '../shard/local-replica-store.ts';
+import { type LocalState, hasWrittenNothing, saveLocalState } from '../shard/local-state.ts';
+import { RecordKeeper } from '../shard/record-keeper.ts';
+import { RecordRules } from '../shard/record-rules.ts';
+import { PartLedger } from '../shard/part-ledger.ts';
+import { OpenReads } from '../shard/open-reads.ts';
+import { Replica } from '../shard/replica.ts';
+import type { Applicants } from '../placement/applicants.ts';
+import { LeftSlots } from '../background/left-slots.ts';
+import { StableTime } from '../background/stable-time.ts';
+import { ForcedRing } from '../placement/forced-ring.ts';
+import { Placement } from '../placement/placement.ts';
+import { presentAddresses } from '../placement/member-addresses.ts';
+import { RingVotes } from '../placement/ring-votes.ts';
+import { CurrentSlots } from '../placement/current-slots.ts';
+import { SlotSums } from '../shard/slot-sums.ts';
+import type { TurnBudget } from '../runtime/turn-budget.ts';
+import type { NodeServices } from '../requests/services.ts';
+import { Transport } from '../peers/transport.ts';
+import type { NodeContext, Running } from './node-context.ts';
+import { hasOtherCopies } from './open-directory.ts';
+import { reportHealth } from './health.ts';
+
+/** The hint ids of an incarnation start at this number times the incarnation. */
+const HINT_IDS_PER_INCARNATION = 2 ** 32;
+
+/** What the parts need of the node that outlives them. */
+export interface Host {
+  readonly budget: TurnBudget;
+  readonly access: Access;
+  readonly applicants: Applicants;
+  /** True if this process has found the data directory empty. */
+  readonly beganEmpty: boolean;
+  readonly services: () => NodeServices;
+  /** The ring no longer has this node. */
+  readonly onLeft: (ring: Ring) => void;
+  /** The node must restart with a later incarnation than `known`. */
+  readonly onOutgrown: (known: number, hasLostData: boolean) => void;
+  readonly onOutdated: NodeParts['onOutdated'];
+}
+
+export function buildParts(node: NodeContext, host: Host, engine: Engine, state: LocalState): NodeParts {
+  const { runtime, running } = node;
+  const { budget } = host;
+  const { ring, identity, incarnation } = state;
+  const config = effectiveConfig(node, ring);
+  const self = config.id;
+  const isGuessed = ring.epoch === 1 && state.directory.standing !== 'first';
+  const placement = new Placement({ engine, self, ring, isGuessed });
+  const forced = new ForcedRing({
+    ...{ identity, placement, random: runtime.random, timers: runtime.timers },
+    began: (generation) => {
+      runtime.log('warn', 'cluster-forced', { generation, members: placement.ring.members.map(({ id }) => id) });
+      running.transport?.beginGeneration(generation);
+    },
+  });
+  placement.onPrepare((change, batch) => {
+    forced.prepare(change, batch);
+    return () => {};
+  });
+  placement.onChange((change) => forced.ringChanged(change));
+  const votes = new RingVotes(engine, self, state.directory);
+  const clock = new AgreedClock({
+    clock: runtime.clock,
+    self,
+    members: () => placement.ring.members,
+    askOthers: () => running.transport?.askTime(),
+    log: runtime.log,
+  });
+  let stableTime: StableTime | undefined;
+  const dots = new DotIssuer({
+    stable: () => stableTime?.now ?? 0,
+    engine,
+    clock,
+    secrets: runtime.secrets,
+    memberNumber: ring.member(self)?.number ?? 0,
+    era: state.tenureEra,
+    isElsewhere: (number) => placement.isElsewhere(number),
+    probe: (name) => runtime.probe?.(name),
+  });
+  clock.ranAt(wallMsOf(dots.hybrid.highWater));
+  const hybridNow = () => dots.hybrid.now(clock.wallMs());
+  const keyspaces = new KeyspaceRegistry({ engine, self, hybridNow });
+  const databases = new DatabasesInUse();
+  databases.load(engine);
+  const unreadable = (error: unknown) => engine.report(error);
+  const known = { engine, databases, generations: keyspaces, unreadable };
+  const hints = new HintStore({ ...known, firstId: incarnation * HINT_IDS_PER_INCARNATION, old: () => stable.old });
+  const seed = hashOfCluster(identity.clusterId);
+  const sums = new SlotSums(known);
+  const index = new ExpiryIndex({ ...known, name: 'due/' });
+  const over = new ExpiryIndex({ ...known, name: 'over/' });
+  const gone = new ExpiryIndex({ ...known, name: 'gone/' });
+  const emptied = new ExpiryIndex({ ...known, name: 'emptied/' });
+  const parts = new PartLedger({ engine, gone, emptied });
+  const keeper = new RecordKeeper({ ...known, sums, expiry: index, over, parts, seed });
+  // Use the ring's value, not this node's configuration: all owners must compute the same sums.
+  const group = ring.replicas;
+  const { timers } = runtime;
+  const counting = new CountWalk({ ...known, timers, sums, keeper, hints, group });
+  const expiry = new Expiry({
+    ...{ ...known, clock: runtime.clock, timers, index, over, gone, keeper },
+    nowMs: () => clock.passedMs(),
+    stable: () => stable.known,
+  });
+  const emptiedCollections = new EmptiedCollections({
+    ...{ ...known, timers, emptied, parts, placement },
+    write: (database, key, operation, done) => {
+      const consistency = host.services().consistency(AFTER_ALL_OWNERS, key);
+      if (typeof consistency === 'string') done();
+      else host.services().inDatabase(database).write(key, operation, consistency, done);
+    },
+    nowMs: () => clock.wallMs(),
+    stable: () => stable.now,
+  });
+  const sweeper = new GenerationSweeper({ ...known, timers, keeper, budget });
+  keyspaces.onGeneration((database, generation) => {
+    if (databases.list.includes(database)) runtime.log('info', 'database-emptied', { database, generation });
+    keeper.raised(database);
+    // A lost table is learned again from the others, so records may already exist that belonged to no known
+    // generation.
+    if (!copies.areWhole(0, SLOT_MAX)) counting.recount(ALL_SLOTS);
+    sweeper.wake();
+  });
+  const incarnations = new KnownIncarnations(engine);
+  const isUncounted = (slot: number) => counting.isDue(slot);
+  const copies = new Copies({
+    engine,
+    placement,
+    loss: state.loss,
+    isUncounted,
+    isGone: (node) => running.driver?.isGone(node) === true,
+    isKnown: (node) => incarnations.of(node) > 0,
+    isFilling: (node) => running.driver?.isFilling(node) !== false,
+    afar: {
+      mayHold: (datacenter) => running.driver?.mayHold(datacenter) !== false,
+      isFilling: (datacenter) => running.driver?.isFillingAfar(datacenter) === true,
+    },
+  });
+  running.copies = copies;
+  const stable = (stableTime = new StableTime({
+    ...{ engine, clock, placement, copies, graceMs: config.deleteGraceMs, isNew: host.beganEmpty },
+    onOldDirectory: () => forgetCopies(running, copies),
+  }));
+  const unheard = (): string[] =>
+    placement.ring.members.flatMap(({ id }) => (id === self || incarnations.of(id) > 0 ? [] : id));
+  const clusterState = new ClusterState({
+    ...{ engine, setting: config.clusterState, log: runtime.log },
+    unheard: () => (copies.isAnyMissing() ? unheard() : []),
+  });
+  running.clusterState = clusterState;
+  const received = () => running.driver?.antiEntropy.counters.recordsReceived ?? 0;
+  const changed = () => void reportHealth(running);
+  running.fillWatch = new FillWatch({ copies, runtime, received, changed });
+  hints.load();
+  const rules = new RecordRules(keyspaces);
+  const openReads = new OpenReads(runtime);
+  const replica = new Replica({
+    ...known,
+    budget,
+    placement,
+    clock,
+    dots,
+    hints,
+    keeper,
+    copies,
+    isUncounted,
+    isRebuildingCounts: () => counting.isRebuilding,
+    countNow: (slot) => counting.countNow(slot),
+    rules,
+    parts,
+    commands: commandsAtCoordinator(() => host.services(), openReads),
+    seed,
+    stable: () => stable.now,
+    settled: () => stable.said,
+    probe: (name) => runtime.probe?.(name),
+    maxValueBytes: config.maxValueBytes,
+    changesMax: memoryShares(config.maxMemoryBytes).changesMax,
+  });
+  running.damageRepair = new DamageRepair({
+    ...{ engine, copies, dots, counting, runtime, hasOtherCopies: () => hasOtherCopies(placement.ring) },
+    changed: () => {
+      running.fillWatch?.wake();
+      running.driver?.fill();
+    },
+    saveSelf: (batch, done) => {
+      saveLocalState({ ...state, identity: forced.identity }, batch);
+      for (const part of [placement, databases, hints, counting, copies]) part.save(batch);
+      keyspaces.saveAgain((error) => (error === undefined ? dots.renewLease(done) : done(error)));
+    },
+  });
+  const store = new LocalReplicaStore({
+    ...known,
+    replica,
+    sums,
+    hints,
+    dots,
+    placement,
+    keeper,
+    copies,
+    seed,
+    stable: () => stable.now,
+    old: () => stable.old,
+  });
+  const leftSlots = new LeftSlots({ ...known, placement, copies, keeper, dots, hints, replica, store, timers });
+  running.jobs = [sweeper, counting, expiry, emptiedCollections, leftSlots, openReads];
+  placement.onPrepare((change, batch) => copies.prepare(change.near, batch));
+  placement.onPrepare((change, batch) => dots.prepare(change.runs, self, batch));
+  placement.onChange((change) => {
+    copies.ringChanged(change.near);
+    running.driver?.ringChanged(change);
+    running.server?.ringChanged(change);
+    leftSlots.wake();
+    running.fillWatch?.wake();
+    if (placement.isOut) host.onLeft(change.after);
+  });
+  running.transport = makeTransport(node, budget, state, placement, dots.hybrid, clock);
+  return {
+    self,
+    incarnation,
+    life: state.life,
+    config,
+    access: host.access,
+    runtime,
+    budget,
+    clock,
+    placement,
+    forced,
+    votes,
+    leftSlots,
+    applicants: host.applicants,
+    replica,
+    lookedAt,
+    store,
+    copies,
+    clusterState,
+    currentSlots: new CurrentSlots(placement.near, self),
+    stable,
+    keyspaces,
+    rules,
+    hybridNow,
+    databases,
+    keeper,
+    counting,
+    expiry,
+    emptiedCollections,
+    sweeper,
+    incarnations,
+    onAllHeard: () => {
+      if (node.isOutgrown()) return;
+      dots.vouched();
+      votes.vouched();
+    },
+    transport: running.transport,
+    clusterId: identity.clusterId,
+    hintSlots: (target) => hints.slotsOf(target),
+    failed: () => running.failure !== undefined || node.isOutgrown(),
+    onNewerSelf: (known, life) => host.onOutgrown(known, !hasWrittenNothing(life, state.mark)),
+    onOutdated: host.onOutdated,
+  };
+}
+
+/**
+ * The ring overrides the configuration, and a difference is logged. `3` replicas is not logged, because it may be the
+ * default.
+ */
+function effectiveConfig(node: NodeContext, ring: Ring): Required<NodeConfig> {
+  const config = configIn(ring, node.config);
+  const member = ring.member(config.id);
+  if (member !== undefined && config.zone !== '' && config.zone !== member.zone) {
+    const todo = `kvctl cluster zone ${config.id} ${config.zone}, if that is where it is`;
+    node.runtime.log('warn', 'zone-not-taken', { given: config.zone, zone: member.zone, todo });
+  }
+  const [given, copies] = [node.config, config].map(({ consistency }) => (consistency as Consistency).n);
+  if (given !== copies && node.config.replicas !== '3') {
+    const todo = 'kvctl keyspace set --n sets how many copies keys have, up to those that the cluster was made with';
+    node.runtime.log('warn', 'replicas-not-taken', { given: node.config.replicas, copies, todo });
+  }
+  return config;
+}
+
+function makeTransport(
+  node: NodeContext,
+  budget: TurnBudget,
+  state: LocalState,
+  placement: Placement,
+  hybrid: HybridClock,
+  clock: AgreedClock,
+): Transport {
+  const { config, runtime, running } = node;
+  const { identity, incarnation } = state;
+  return new Transport({
+    self: { id: config.id, host: config.host, peerPort: config.peerPort, incarnation },
+    cluster: { id: identity.clusterId, generation: identity.generation },
+    runtime,
+    budget,
+    peerSecret: config.peerSecret,
+    isFar: (node) => placement.near !== placement.ring && placement.near.member(node) === undefined,
+    isSameHost: (node) => placement.ring.cores.get(config.id)?.includes(node) === true,
+    farBytesPerSecond: config.linkBytesPerSecond,
+    peers: () => presentAddresses(placement.ring.members, running.driver?.membership.members() ?? []),
+    clock,
+    hybridNow: () => hybrid.now(clock.wallMs()),
+    onMessage: (from, message, hybridTime) => {
+      hybrid.observe(hybridTime, clock.wallMs());
+      running.driver?.receive(from, message, hybridTime);
+    },
+    onReachable: (node) => running.driver?.connected(node),
+    onUnreachable: (node) => running.driver?.disconnected(node),
+    onCaller: (node, isThere) => running.driver?.calledBy(node, isThere),
+    onTurnEnd: () => running.driver?.sendGroups(),
+  });
+}
+
+/** The directory may hold data that the others have since deleted and forgotten, so their copies take precedence. */
+export function forgetCopies(running: Running, copies: Copies): void {
+  copies.lost(allSlots());
+  running.fillWatch?.wake();
+  running.driver?.fill();
+}
+
+function* allSlots(): Generator<number> {
+  for (let slot = 0; slot <= SLOT_MAX; slot++) yield slot;
+}
