@@ -4,7 +4,7 @@ import { parseInitialMembers, Ring } from '@kvd/ring';
 import { advertisedAddress, type NodeConfig, replicasOf } from '../settings/config.ts';
 import { NodeError } from '../errors.ts';
 import type { FirstStart, Outgrown, StartOfNode } from '../shard/local-state.ts';
-import { parseClientAddress, ringWithMember, waitToJoin } from '../join.ts';
+import { parseClientAddress, ringWithMember, waitToJoin } from './join.ts';
 import { isReplaced } from '../placement/placement.ts';
 import type { Identity } from '../placement/identity.ts';
 import { newDirectoryNumber } from '../placement/ring-votes.ts';

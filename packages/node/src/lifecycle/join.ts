@@ -7,10 +7,10 @@
 import { Buffer } from 'node:buffer';
 import { KeyspaceTable } from '@kvd/replication';
 import { Ring } from '@kvd/ring';
-import { NodeError } from './errors.ts';
-import { JOIN_VERSIONS, type Speaker, speakerOf, versionMismatch } from './peers/protocol-version.ts';
-import type { Applicant } from './placement/applicants.ts';
-import type { Runtime } from './runtime/runtime.ts';
+import { NodeError } from '../errors.ts';
+import { JOIN_VERSIONS, type Speaker, speakerOf, versionMismatch } from '../peers/protocol-version.ts';
+import type { Applicant } from '../placement/applicants.ts';
+import type { Runtime } from '../runtime/runtime.ts';
 
 const ASK_EVERY_MS = 1000;
 const PATIENCE_MS = 2000;
