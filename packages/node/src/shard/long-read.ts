@@ -6,10 +6,10 @@
  * reply counts all items first, unless their number is known.
  */
 import { Buffer } from 'node:buffer';
-import { RespWriter, type RespProtocol } from '../resp/encoder.ts';
+import { type RespProtocol, RespWriter } from '../resp/encoder.ts';
 import { mapOf, type RespValue, setOf } from '../resp/value.ts';
 import { bytesIn } from './request-budget.ts';
-import type { Collection, Part } from './transaction.ts';
+import type { Collection, Part } from './collection.ts';
 
 /** A collection with fewer parts than this is returned in one piece, unless they are large. */
 const LONG = 1024;

@@ -3,7 +3,7 @@
  * are already stored in this order in the engine (part-ledger.ts, family `scores`).
  */
 import { Buffer } from 'node:buffer';
-import type { PartRange } from './transaction.ts';
+import type { PartRange } from './collection.ts';
 
 const NOTHING = Buffer.alloc(0);
 /** With more changes than this, all members are sorted again. */

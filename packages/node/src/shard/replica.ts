@@ -32,18 +32,17 @@ import {
   encodeRecord,
   encodeResults,
   encodeSeen,
+  type FailureReason,
+  type FetchReplyMessage,
   type HybridTime,
   isBundle,
+  isForgotten,
   isPart,
   itemsOf,
   keyAddressOf,
-  type SequenceResult,
-  type Stamp,
-  isForgotten,
-  type FailureReason,
-  type FetchReplyMessage,
   mergeRecords,
   type OperationResult,
+  OVERTAKEN,
   type RefusedItem,
   type ReplicaItem,
   type ReplicateMessage,
@@ -53,15 +52,16 @@ import {
   type ScanReplyMessage,
   seenByClient,
   seenByWriter,
+  type SequenceResult,
   SLOT_MAX,
   slotOfAddress,
   type SlotsOfRun,
+  type Stamp,
   VersionVector,
-  withoutFormerActors,
-  withoutFirstRuns,
-  withoutRemoved,
-  OVERTAKEN,
   type WatchedState,
+  withoutFirstRuns,
+  withoutFormerActors,
+  withoutRemoved,
   type WriteOperation,
 } from '@kvd/replication';
 import { CHANGES_MAX } from '../settings/memory-shares.ts';
@@ -75,7 +75,9 @@ import type { KnownRecords } from './record-keeper.ts';
 import { hasMark, removedIn } from './part-ledger.ts';
 import { UNLIMITED, WORK_BYTES_MAX } from './request-budget.ts';
 import { type ScanRange, scanRecords } from './record-scan.ts';
-import { type Changed, DELETE_HELD, Refused, StillCounting, Transaction } from './transaction.ts';
+import { type Changed, Transaction } from './transaction.ts';
+import { DELETE_HELD } from './touched-record.ts';
+import { Refused, StillCounting } from './transaction-limits.ts';
 import {
   type CoordinateCallbacks,
   detailOfError,

@@ -2,36 +2,41 @@
  * NodeServices over a map: one replica, no cluster. Answers come at once, unless the test holds them back with `hold` and lets
  * them go one by one; an outcome may be planted for the next requests.
  */
-import { HotKeys } from '../../src/stats/hot-keys.ts';
 import {
   applyOperation,
+  type CommandsOperation,
   type Consistency,
+  decodeAddress,
   decodeRecord,
   type DottedRecord,
   encodeAddress,
   encodeRecord,
+  encodeResults,
   hybridTimeOf,
   type Keyspace,
   KeyspaceTable,
+  type LiveValue,
   makeActor,
   type MemberView,
   type ReadOutcome,
   type SequenceResult,
-  type WriteOperation,
-  type WriteOutcome,
-  type CommandsOperation,
-  decodeAddress,
-  encodeResults,
-  type LiveValue,
   typeOfValue,
   VersionVector,
   winner,
+  type WriteOperation,
+  type WriteOutcome,
 } from '@kvd/replication';
 import { parseInitialMembers, Ring, slotOf } from '@kvd/ring';
+import { HotKeys } from '../../src/stats/hot-keys.ts';
 import { Applicants } from '../../src/placement/applicants.ts';
 import { Access } from '../../src/settings/access.ts';
 import { type NodeConfig, resolveConfig } from '../../src/settings/config.ts';
-import { checkedTable, consistencyOver, inheritedBy } from '../../src/keyspaces/consistency.ts';
+import {
+  checkedTable,
+  consistencyOver,
+  type ConsistencyOverrides,
+  inheritedBy,
+} from '../../src/keyspaces/consistency.ts';
 import type { TableChange } from '../../src/keyspaces/registry.ts';
 import type { SpreadDone } from '../../src/keyspaces/spread.ts';
 import { nodeMac } from '../../src/runtime/node-mac.ts';
@@ -40,12 +45,12 @@ import { TurnBudget } from '../../src/runtime/turn-budget.ts';
 import type { KeyCountOutcome } from '../../src/requests/key-count.ts';
 import type { ScanOutcome, ScanRequest } from '../../src/requests/scan-reader.ts';
 import type { Copies, CopiesRequest, KeysHeld, NodeServices, NodeStats } from '../../src/requests/services.ts';
-import type { ConsistencyOverrides } from '../../src/keyspaces/consistency.ts';
 import type { FlushOutcome } from '../../src/keyspaces/flush.ts';
 import { OpenReads } from '../../src/shard/open-reads.ts';
 import { RequestBudget, UNLIMITED } from '../../src/shard/request-budget.ts';
 import { commandsAtCoordinator } from '../../src/commands/execution/at-coordinator.ts';
-import { Refused, type Transaction } from '../../src/shard/transaction.ts';
+import { Refused } from '../../src/shard/transaction-limits.ts';
+import type { Transaction } from '../../src/shard/transaction.ts';
 import { ManualTime } from './manual-time.ts';
 
 export const MEMBERS = 'n1=127.0.0.1:7379,n2=127.0.0.1:7380,n3=127.0.0.1:7381';

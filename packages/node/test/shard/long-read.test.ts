@@ -3,7 +3,7 @@ import { describe, expect, test } from 'vitest';
 import { encodeReply } from '../../src/resp/encoder.ts';
 import { mapOf, type RespValue, setOf } from '../../src/resp/value.ts';
 import { LongRead, type LongReadOptions } from '../../src/shard/long-read.ts';
-import type { Part } from '../../src/shard/transaction.ts';
+import type { Part } from '../../src/shard/collection.ts';
 
 const partsOf = (count: number): readonly Part[] =>
   Array.from({ length: count }, (_, i) => ({

@@ -3,19 +3,19 @@ import { LsmError } from '@kvd/lsm';
 import {
   decodeRecord,
   encodeAddress,
+  encodeRecord,
+  FAMILY,
+  hybridTimeOf,
   memberNumberOf,
   mergeRecords,
-  encodeRecord,
-  hybridTimeOf,
   slotOfAddress,
   storageKey,
-  FAMILY,
   VersionVector,
 } from '@kvd/replication';
 import { describe, expect, it } from 'vitest';
 import { addressOf, LocalNode, replicateOf, textOf, WriteBatch } from './local-node.ts';
 import { written } from './records.ts';
-import { StillCounting } from '../../src/shard/transaction.ts';
+import { StillCounting } from '../../src/shard/transaction-limits.ts';
 
 const BUSY = new LsmError('LSM_BUSY', 'too many memtables wait for their flush');
 

@@ -1,8 +1,10 @@
 /** GEOADD GEOPOS GEODIST GEOHASH GEOSEARCH GEORADIUS and their like: sorted sets whose scores are places on the globe (geohash.ts). */
 import { Buffer } from 'node:buffer';
 import type { RespValue } from '../../resp/value.ts';
-import { orderOfScore, type ScoredMember } from '../../shard/part-ledger.ts';
-import { type Collection, Refused, type Run, sliceOf, type Transaction } from '../../shard/transaction.ts';
+import { orderOfScore, type ScoredMember, scoreOf } from '../../shard/part-ledger.ts';
+import { type Collection, sliceOf } from '../../shard/collection.ts';
+import { Refused } from '../../shard/transaction-limits.ts';
+import type { Run, Transaction } from '../../shard/transaction.ts';
 import { atCoordinator } from '../execution/at-coordinator.ts';
 import type { CommandRow } from '../command-row.ts';
 import { optionName } from '../common/expiry-options.ts';
@@ -21,7 +23,6 @@ import { readInt64 } from '../../resp/decimal.ts';
 import { keysWithStore } from '../execution/over-keys.ts';
 import { sortedSetAt } from './scores.ts';
 import { addMembers } from './sorted-sets.ts';
-import { scoreOf } from '../../shard/part-ledger.ts';
 import { NOT_AN_INTEGER, SYNTAX } from '../common/refusals.ts';
 
 const NOTHING = Buffer.alloc(0);

@@ -7,17 +7,9 @@ import { INT64_MAX, INT64_MIN, readInt64 } from '../../resp/decimal.ts';
 import { OK, type RespValue } from '../../resp/value.ts';
 import { inSlices } from '../../shard/long-read.ts';
 import { PartSearch } from '../../shard/part-search.ts';
-import {
-  type Collection,
-  type Part,
-  type PartRange,
-  Refused,
-  REMOVED,
-  type Run,
-  sliceOf,
-  StillCounting,
-  type Transaction,
-} from '../../shard/transaction.ts';
+import { type Collection, type Part, type PartRange, sliceOf } from '../../shard/collection.ts';
+import { Refused, REMOVED, StillCounting } from '../../shard/transaction-limits.ts';
+import type { Run, Transaction } from '../../shard/transaction.ts';
 import { atCoordinator } from '../execution/at-coordinator.ts';
 import { contentOfParts, deadlineOf, write } from '../keys/contents.ts';
 import type { CommandRow } from '../command-row.ts';

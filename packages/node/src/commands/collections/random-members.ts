@@ -1,7 +1,9 @@
 /** HRANDFIELD, SRANDMEMBER, SPOP and ZRANDMEMBER: random parts of a collection. */
 import type { RespValue } from '../../resp/value.ts';
 import { allIfSmall, begun, inSlices, type LongReadOptions } from '../../shard/long-read.ts';
-import { type Collection, type Part, Refused, type Run, type Transaction } from '../../shard/transaction.ts';
+import type { Collection, Part } from '../../shard/collection.ts';
+import { Refused } from '../../shard/transaction-limits.ts';
+import type { Run, Transaction } from '../../shard/transaction.ts';
 
 /** The most parts drawn in a transaction, where all replies stay in memory until it ends. */
 const DRAWN_MAX = 65_536;

@@ -3,7 +3,9 @@ import { Buffer } from 'node:buffer';
 import type { Bound } from '@kvd/replication';
 import type { RespValue } from '../../resp/value.ts';
 import type { ScoredMember } from '../../shard/part-ledger.ts';
-import { type Collection, Refused, type Transaction } from '../../shard/transaction.ts';
+import type { Collection } from '../../shard/collection.ts';
+import { Refused } from '../../shard/transaction-limits.ts';
+import type { Transaction } from '../../shard/transaction.ts';
 import { isFloat, pairsOf } from './hashes.ts';
 
 /** The largest number has 309 digits before the point. */

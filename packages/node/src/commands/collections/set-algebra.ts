@@ -4,7 +4,8 @@
  */
 import { Buffer } from 'node:buffer';
 import { readInt64 } from '../../resp/decimal.ts';
-import { type Collection, type Part, Refused } from '../../shard/transaction.ts';
+import type { Collection, Part } from '../../shard/collection.ts';
+import { Refused } from '../../shard/transaction-limits.ts';
 import { optionName } from '../common/expiry-options.ts';
 import { after } from '../execution/large-removals.ts';
 import { SYNTAX } from '../common/refusals.ts';

@@ -6,7 +6,7 @@
 import { Buffer } from 'node:buffer';
 import { REPLY_BYTES_MAX } from '../../resp/limits.ts';
 import { errorOf, failure, type RespValue, setOf, TOO_LARGE_TO_COLLECT } from '../../resp/value.ts';
-import { GATHERED_MAX, TOO_MANY_TO_GATHER } from '../../shard/transaction.ts';
+import { GATHERED_MAX, TOO_MANY_TO_GATHER } from '../../shard/transaction-limits.ts';
 import { runThere } from '../execution/at-coordinator.ts';
 import type { Call } from '../command-row.ts';
 import { bulkStrings, bytesOfReply, integers, numberAt } from '../common/encoded-replies.ts';

@@ -2,7 +2,9 @@
 import { Buffer } from 'node:buffer';
 import { readInt64 } from '../../resp/decimal.ts';
 import { orderOfScore, type ScoredMember, scoreOf } from '../../shard/part-ledger.ts';
-import { type Collection, type Part, Refused, type Run, type Transaction } from '../../shard/transaction.ts';
+import type { Collection, Part } from '../../shard/collection.ts';
+import { Refused } from '../../shard/transaction-limits.ts';
+import type { Run, Transaction } from '../../shard/transaction.ts';
 import { atCoordinator } from '../execution/at-coordinator.ts';
 import type { CommandRow } from '../command-row.ts';
 import { optionName } from '../common/expiry-options.ts';

@@ -6,7 +6,7 @@
 import { Buffer } from 'node:buffer';
 import type { MemberView, ReadOutcome, WriteOutcome } from '@kvd/replication';
 import { failure, type RespValue } from '../../resp/value.ts';
-import { CROSS_SLOT as CROSS_SLOT_TEXT } from '../../shard/transaction.ts';
+import { CROSS_SLOT as CROSS_SLOT_TEXT } from '../../shard/transaction-limits.ts';
 
 /** As in Redis, an error repeats this many bytes of the name, and about as many of the arguments. */
 const REPEATED_BYTES_MAX = 128;

@@ -34,14 +34,8 @@ import { LongRead } from '../../shard/long-read.ts';
 import type { OpenRead, OpenReads } from '../../shard/open-reads.ts';
 import { PIPELINED, type UnfinishedCommands } from '../../shard/replica-contract.ts';
 import { bytesIn } from '../../shard/request-budget.ts';
-import {
-  PASSED_IN_ALL,
-  Refused,
-  type Run,
-  TOO_MANY_TO_PASS,
-  TooMuch,
-  type Transaction,
-} from '../../shard/transaction.ts';
+import { PASSED_IN_ALL, Refused, TOO_MANY_TO_PASS, TooMuch } from '../../shard/transaction-limits.ts';
+import type { Run, Transaction } from '../../shard/transaction.ts';
 import { type Call, type CommandGroup, type CommandRow, isReadOnly, keysOf } from '../command-row.ts';
 import { resolve, run } from '../dispatch.ts';
 import { bytesOfReply, numberAt } from '../common/encoded-replies.ts';

@@ -8,7 +8,8 @@
  */
 import { Buffer } from 'node:buffer';
 import { errorOf, failure, OK, type RespValue } from '../../resp/value.ts';
-import type { Collection, PartRange, Transaction } from '../../shard/transaction.ts';
+import type { Collection, PartRange } from '../../shard/collection.ts';
+import type { Transaction } from '../../shard/transaction.ts';
 import type { Call } from '../command-row.ts';
 import { bulkStrings, bytesOfReply } from '../common/encoded-replies.ts';
 import type { RunStep } from './in-steps.ts';

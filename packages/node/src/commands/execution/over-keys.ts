@@ -13,7 +13,8 @@ import {
   TOO_LARGE_TO_COLLECT,
 } from '../../resp/value.ts';
 import { LongRead } from '../../shard/long-read.ts';
-import { GATHERED_MAX, Refused, type Run, TOO_MANY_TO_GATHER } from '../../shard/transaction.ts';
+import { GATHERED_MAX, Refused, TOO_MANY_TO_GATHER } from '../../shard/transaction-limits.ts';
+import type { Run } from '../../shard/transaction.ts';
 import { REST_LOST, runThere } from './at-coordinator.ts';
 import type { Call, CommandRow } from '../command-row.ts';
 import { resolve } from '../dispatch.ts';

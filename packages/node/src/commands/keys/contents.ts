@@ -1,7 +1,9 @@
 /** What a key holds, read as a whole and written as a whole: all of it is in memory. */
 import { Buffer } from 'node:buffer';
 import { deadlineMsOf, type KeyType } from '@kvd/replication';
-import { type Part, TooMuch, type Transaction } from '../../shard/transaction.ts';
+import type { Part } from '../../shard/collection.ts';
+import { TooMuch } from '../../shard/transaction-limits.ts';
+import type { Transaction } from '../../shard/transaction.ts';
 
 const NOTHING = Buffer.alloc(0);
 /**

@@ -1,7 +1,8 @@
 /** OBJECT: reports how Redis would store a value. kvd keeps no access times or frequencies. */
 import { Buffer } from 'node:buffer';
 import { failure, type RespValue } from '../../resp/value.ts';
-import type { Collection, Run, Transaction } from '../../shard/transaction.ts';
+import type { Collection } from '../../shard/collection.ts';
+import type { Run, Transaction } from '../../shard/transaction.ts';
 import { atCoordinator } from '../execution/at-coordinator.ts';
 import type { CommandRow } from '../command-row.ts';
 

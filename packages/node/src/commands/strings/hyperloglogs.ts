@@ -6,7 +6,8 @@
 import { Buffer } from 'node:buffer';
 import { siblings } from '@kvd/replication';
 import { OK, type RespValue } from '../../resp/value.ts';
-import { Refused, type Run, type Transaction } from '../../shard/transaction.ts';
+import { Refused } from '../../shard/transaction-limits.ts';
+import type { Run, Transaction } from '../../shard/transaction.ts';
 import { atCoordinator } from '../execution/at-coordinator.ts';
 import type { CommandRow } from '../command-row.ts';
 import { overKeys } from '../execution/over-keys.ts';

@@ -2,7 +2,8 @@
 import { Buffer } from 'node:buffer';
 import { readInt64 } from '../../resp/decimal.ts';
 import { mapOf, type RespValue } from '../../resp/value.ts';
-import { Refused, type Run, type Transaction } from '../../shard/transaction.ts';
+import { Refused } from '../../shard/transaction-limits.ts';
+import type { Run, Transaction } from '../../shard/transaction.ts';
 import { atCoordinator } from '../execution/at-coordinator.ts';
 import type { CommandRow } from '../command-row.ts';
 import { optionName } from '../common/expiry-options.ts';

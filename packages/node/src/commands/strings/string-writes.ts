@@ -1,7 +1,8 @@
 /** SET SETEX PSETEX SETNX GETSET GETDEL GETEX MSETNX: one key, looked at and written in one operation at its coordinator. */
 import { FOREVER_MS, type OperationResult, type PutOperation, type WriteOperation } from '@kvd/replication';
 import { OK, type RespValue } from '../../resp/value.ts';
-import { Refused, type Run } from '../../shard/transaction.ts';
+import { Refused } from '../../shard/transaction-limits.ts';
+import type { Run } from '../../shard/transaction.ts';
 import { atCoordinator } from '../execution/at-coordinator.ts';
 import type { Call, CommandRow } from '../command-row.ts';
 import { lifetime, readValueOptions, TIME_UNITS, type TimeUnit, type ValueOptions } from '../common/expiry-options.ts';

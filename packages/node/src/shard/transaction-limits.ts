@@ -1,0 +1,36 @@
+/** The errors that end a command in a transaction, and the limits on what one transaction may do. */
+
+/** Why a command was not run: the error for its client. */
+export class Refused extends Error {
+  readonly isUnclear: boolean;
+
+  constructor(text: string, isUnclear = false) {
+    super(text);
+    this.isUnclear = isUnclear;
+  }
+}
+
+/** The request is more than the node can do in one go. None of it takes effect, not even its earlier commands. */
+export class TooMuch extends Refused {}
+
+export const tooMuch = (text: string): TooMuch => new TooMuch(text);
+
+/** The command must count many parts before it can answer. Some are counted now; it is run again from the start. */
+export class StillCounting extends Error {}
+
+export const WRONG_TYPE = 'WRONGTYPE Operation against a key holding the wrong kind of value';
+/** The error for a collection that has no parts left here, while other nodes may hold more. */
+export const UNSURE_OF_TYPE =
+  'NOREPLICAS kvd: the key was a collection of another type, and its coordinator does not know yet whether that is empty; try again in a few seconds';
+export const CROSS_SLOT =
+  "CROSSSLOT Keys in request don't hash to the same slot; give them a common hash tag, as in {user:1}:name and {user:1}:mail";
+/** Parts that a command may have in memory. */
+export const GATHERED_MAX = 131_072;
+export const TOO_MANY_TO_GATHER = `ERR kvd: a command that sorts, or puts sets together, or reads inside MULTI, takes at most ${GATHERED_MAX} members, fields and elements; nothing was done`;
+/** Parts that the commands of a transaction may go through, all together: about a second's work. */
+export const PASSED_IN_ALL = 1_048_576;
+export const TOO_MANY_TO_PASS = `ERR kvd: the commands of a transaction can go through ${PASSED_IN_ALL} members, fields and elements at most, all together; nothing was done`;
+/** Removing an existing part costs as much as creating this many. */
+export const REMOVED = 2;
+/** A collection with more parts than this is not gone through part by part to learn its size. */
+export const LARGE = 1024;
