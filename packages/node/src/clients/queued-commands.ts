@@ -6,7 +6,7 @@ import { Buffer } from 'node:buffer';
 import { nameOf } from '../commands/command-table.ts';
 import { type Resolved, resolve } from '../commands/dispatch.ts';
 import { TOO_MANY_REQUESTS } from '../commands/common/reply-errors.ts';
-import { execRow, watchRow, whyNotInside } from '../commands/connection/transactions.ts';
+import { execSpec, watchSpec, whyNotInside } from '../commands/connection/transactions.ts';
 import type { Command } from '../resp/decoder.ts';
 import { REQUEST_BYTES_MAX } from '../resp/limits.ts';
 import { errorOf, failure, type RespValue, simple } from '../resp/value.ts';
@@ -28,34 +28,34 @@ export function resolveFor(session: Session, args: Command, bytes: number): Reso
   if (!session.authenticated) return resolved;
   const { queued, watched } = session;
   const isEnd = resolved.name === 'exec';
-  if (isEnd && resolved.row === undefined) {
+  if (isEnd && resolved.spec === undefined) {
     session.forgetTransaction();
     const why = (errorOf(resolved.refusal) ?? '').replace(/^ERR /, '');
     return { ...resolved, refusal: failure(`EXECABORT Transaction discarded because of: ${why}`) };
   }
-  if (resolved.name === 'watch' && resolved.row !== undefined && queued === undefined) {
+  if (resolved.name === 'watch' && resolved.spec !== undefined && queued === undefined) {
     const keys = args.slice(1);
     const problem = whyTooMuch(
       session,
       session.watchedBytes + bytes + keys.length * WATCHED_KEY_BYTES,
       TOO_MANY_WATCHED,
     );
-    if (problem !== undefined) return { row: undefined, name: resolved.name, refusal: problem };
-    return { ...resolved, row: watchRow(watchedKeys(session, keys)) };
+    if (problem !== undefined) return { spec: undefined, name: resolved.name, refusal: problem };
+    return { ...resolved, spec: watchSpec(watchedKeys(session, keys)) };
   }
   if (queued === undefined) return resolved;
-  if (resolved.row === undefined) queued.isBroken = true;
-  if (resolved.row === undefined || ABOUT_IT.has(nameOf(args[0] as Buffer))) return resolved;
+  if (resolved.spec === undefined) queued.isBroken = true;
+  if (resolved.spec === undefined || ABOUT_IT.has(nameOf(args[0] as Buffer))) return resolved;
   if (isEnd) {
     session.forgetTransaction();
-    return { ...resolved, row: execRow(queued, [...watched.values()]) };
+    return { ...resolved, spec: execSpec(queued, [...watched.values()]) };
   }
-  const problem = whyNotInside(resolved.row, args) ?? whyTooMuch(session, queued.bytes + bytes);
+  const problem = whyNotInside(resolved.spec, args) ?? whyTooMuch(session, queued.bytes + bytes);
   if (problem === undefined) {
     queued.commands.push(args);
     queued.bytes += bytes;
   } else queued.isBroken = true;
-  return { row: undefined, name: resolved.name, refusal: problem ?? QUEUED };
+  return { spec: undefined, name: resolved.name, refusal: problem ?? QUEUED };
 }
 
 /**

@@ -1,5 +1,5 @@
 /** One command of a connection on its way from its bytes to its reply; it is the call that its handler is given. */
-import { type Call, isReadOnly, keysOf, takesKeys } from '../commands/command-row.ts';
+import { type Call, isReadOnly, keysOf, takesKeys } from '../commands/command-spec.ts';
 import { aloneOf, type Resolved } from '../commands/dispatch.ts';
 import { type KeyOrder, keyHashes, type Ordered } from '../requests/key-order.ts';
 import { ORDERED_KEYS_MAX } from '../resp/limits.ts';
@@ -76,26 +76,26 @@ export class RunningCommand implements Call, Ordered {
 
   /** Unlike `writes`, also true for writes without keys, such as FLUSHDB. */
   get mayWrite(): boolean {
-    return this.writes || (!this.ordered && this.resolved.row?.flags.includes('write') === true);
+    return this.writes || (!this.ordered && this.resolved.spec?.flags.includes('write') === true);
   }
 
   /** `earlier`: the unanswered commands on keys. */
   order(earlier: KeyOrder): void {
-    const { row } = this.resolved;
-    if (row === undefined) return;
+    const { spec } = this.resolved;
+    if (spec === undefined) return;
     // A command may have 100,000 keys: do not even list them.
-    const isLong = this.args.length - 1 > ORDERED_KEYS_MAX * (row.keyStep ?? 1);
-    this.alone = row.alone === true || isLong;
-    const keys = isLong ? NO_KEYS : keysOf(row, this.args);
-    if (isLong ? !takesKeys(row) : keys.length === 0) {
-      const alone = aloneOf(row, this.args);
+    const isLong = this.args.length - 1 > ORDERED_KEYS_MAX * (spec.keyStep ?? 1);
+    this.alone = spec.alone === true || isLong;
+    const keys = isLong ? NO_KEYS : keysOf(spec, this.args);
+    if (isLong ? !takesKeys(spec) : keys.length === 0) {
+      const alone = aloneOf(spec, this.args);
       this.alone ||= alone === true || (alone === 'behind-keys' && !earlier.isEmpty);
       return;
     }
     if (!this.alone) this.keyHashes = keyHashes(keys);
-    this.writes = !isReadOnly(row);
+    this.writes = !isReadOnly(spec);
     // With STORE, some commands have a second key.
-    this.streamed = row.streamed === true && this.keyHashes.length === 1;
+    this.streamed = spec.streamed === true && this.keyHashes.length === 1;
     this.ordered = true;
   }
 }
@@ -110,7 +110,7 @@ export function measure(entry: RunningCommand, session: Session, services: NodeS
   if (entry.ordered) commands.answered(elapsedMs, nowMs);
   const { name } = entry.resolved;
   if (name !== '') {
-    if (entry.resolved.row === undefined) commandStats.reject(name);
+    if (entry.resolved.spec === undefined) commandStats.reject(name);
     else commandStats.add(name, elapsedMs, errorOf(entry.value as RespValue) !== undefined);
   }
   if (slowLog.isSlow(elapsedMs)) noteSlow(entry, elapsedMs, session, services);
@@ -121,8 +121,8 @@ export function measure(entry: RunningCommand, session: Session, services: NodeS
 
 /** Passwords and unknown commands are not logged. */
 function noteSlow(entry: RunningCommand, tookMs: number, session: Session, services: NodeServices): void {
-  const { name, row } = entry.resolved;
-  if (row === undefined || SECRET_COMMANDS.has(name)) return;
+  const { name, spec } = entry.resolved;
+  if (spec === undefined || SECRET_COMMANDS.has(name)) return;
   const { address, name: clientName, clients } = session;
   clients.slowLog.note({ args: entry.args, tookMs, wallMs: services.nowMs(), address, clientName });
 }

@@ -1,65 +1,65 @@
-/** All commands, by name. The table is built on first use, because commands that describe it are also rows of it. */
-import { BIT_ROWS } from './strings/bits.ts';
-import { CHANGE_ROWS } from './strings/changes.ts';
-import { CLUSTER_ROWS } from './cluster/cluster.ts';
-import type { CommandRow } from './command-row.ts';
-import { CONNECTION_ROWS } from './connection/connection.ts';
-import { CLIENT_ROWS } from './connection/client.ts';
-import { CONFIG_ROWS } from './server/config.ts';
-import { EXPIRY_ROWS } from './keys/expiry.ts';
-import { FIELD_EXPIRY_ROWS } from './collections/field-expiry.ts';
-import { FLUSH_ROWS } from './keys/flush.ts';
-import { HASH_ROWS } from './collections/hashes.ts';
-import { HYPERLOGLOG_ROWS } from './strings/hyperloglogs.ts';
-import { INFO_ROWS } from './server/info.ts';
-import { INTROSPECTION_ROWS } from './server/introspection.ts';
-import { KEY_ROWS } from './keys/keys.ts';
-import { KEYSPACE_ROWS } from './cluster/keyspace.ts';
-import { KVD_CLUSTER_ROWS } from './cluster/kvd-cluster.ts';
-import { KVD_ROWS } from './cluster/kvd.ts';
-import { SET_ROWS } from './strings/string-writes.ts';
-import { SET_TYPE_ROWS } from './collections/sets.ts';
-import { EXPLAIN_ROWS } from './cluster/explain.ts';
-import { LCS_ROWS } from './strings/lcs.ts';
-import { LIST_ROWS } from './collections/lists.ts';
-import { PLACE_ROWS } from './collections/geo.ts';
-import { SESSION_ROWS } from './connection/session.ts';
-import { TRANSACTION_ROWS } from './connection/transactions.ts';
-import { VERSION_ROWS } from './strings/versions.ts';
-import { SORTED_SET_ROWS } from './collections/sorted-sets.ts';
-import { STRING_ROWS } from './strings/strings.ts';
-import { SCAN_ROWS } from './keys/scan.ts';
-import { SERVER_ROWS } from './server/server.ts';
-import { SLOW_LOG_ROWS } from './server/slow-log.ts';
-import { WAIT_ROWS } from './connection/wait.ts';
-import { WHOLE_KEY_ROWS } from './keys/whole-keys.ts';
+/** All commands, by name. The table is built on first use, because commands that describe it are also specs of it. */
+import { BIT_COMMANDS } from './strings/bits.ts';
+import { CHANGE_COMMANDS } from './strings/changes.ts';
+import { CLUSTER_COMMANDS } from './cluster/cluster.ts';
+import type { CommandSpec } from './command-spec.ts';
+import { CONNECTION_COMMANDS } from './connection/connection.ts';
+import { CLIENT_COMMANDS } from './connection/client.ts';
+import { CONFIG_COMMANDS } from './server/config.ts';
+import { EXPIRY_COMMANDS } from './keys/expiry.ts';
+import { FIELD_EXPIRY_COMMANDS } from './collections/field-expiry.ts';
+import { FLUSH_COMMANDS } from './keys/flush.ts';
+import { HASH_COMMANDS } from './collections/hashes.ts';
+import { HYPERLOGLOG_COMMANDS } from './strings/hyperloglogs.ts';
+import { INFO_COMMANDS } from './server/info.ts';
+import { INTROSPECTION_COMMANDS } from './server/introspection.ts';
+import { KEY_COMMANDS } from './keys/keys.ts';
+import { KEYSPACE_COMMANDS } from './cluster/keyspace.ts';
+import { KVD_CLUSTER_COMMANDS } from './cluster/kvd-cluster.ts';
+import { KVD_COMMANDS } from './cluster/kvd.ts';
+import { SET_COMMANDS } from './strings/string-writes.ts';
+import { SET_TYPE_COMMANDS } from './collections/sets.ts';
+import { EXPLAIN_COMMANDS } from './cluster/explain.ts';
+import { LCS_COMMANDS } from './strings/lcs.ts';
+import { LIST_COMMANDS } from './collections/lists.ts';
+import { PLACE_COMMANDS } from './collections/geo.ts';
+import { SESSION_COMMANDS } from './connection/session.ts';
+import { TRANSACTION_COMMANDS } from './connection/transactions.ts';
+import { VERSION_COMMANDS } from './strings/versions.ts';
+import { SORTED_SET_COMMANDS } from './collections/sorted-sets.ts';
+import { STRING_COMMANDS } from './strings/strings.ts';
+import { SCAN_COMMANDS } from './keys/scan.ts';
+import { SERVER_COMMANDS } from './server/server.ts';
+import { SLOW_LOG_COMMANDS } from './server/slow-log.ts';
+import { WAIT_COMMANDS } from './connection/wait.ts';
+import { WHOLE_KEY_COMMANDS } from './keys/whole-keys.ts';
 
-/** What a lookup answers: a row that can be run, with its full name (`client|info`). */
-export interface FoundRow {
-  readonly row: CommandRow;
+/** What a lookup answers: a spec that can be run, with its full name (`client|info`). */
+export interface FoundSpec {
+  readonly spec: CommandSpec;
   readonly name: string;
   readonly refusal: undefined;
 }
 
 export class CommandTable {
-  readonly rows: readonly CommandRow[];
-  readonly #found = new Map<string, FoundRow>();
-  readonly #subcommands = new Map<string, FoundRow>();
+  readonly specs: readonly CommandSpec[];
+  readonly #found = new Map<string, FoundSpec>();
+  readonly #subcommands = new Map<string, FoundSpec>();
 
-  constructor(rows: readonly CommandRow[]) {
-    this.rows = [...rows].sort((a, b) => (a.name < b.name ? -1 : 1));
-    for (const row of this.rows) {
-      if (this.#found.has(row.name)) throw new Error(`two commands are called ${row.name}`);
-      this.#found.set(row.name, { row, name: row.name, refusal: undefined });
-      for (const sub of row.subcommands ?? []) {
-        const name = `${row.name}|${sub.name}`;
-        this.#subcommands.set(name, { row: sub, name, refusal: undefined });
+  constructor(specs: readonly CommandSpec[]) {
+    this.specs = [...specs].sort((a, b) => (a.name < b.name ? -1 : 1));
+    for (const spec of this.specs) {
+      if (this.#found.has(spec.name)) throw new Error(`two commands are called ${spec.name}`);
+      this.#found.set(spec.name, { spec, name: spec.name, refusal: undefined });
+      for (const sub of spec.subcommands ?? []) {
+        const name = `${spec.name}|${sub.name}`;
+        this.#subcommands.set(name, { spec: sub, name, refusal: undefined });
       }
     }
   }
 
   get size(): number {
-    return this.rows.length;
+    return this.specs.length;
   }
 
   /** The number of names, including those of subcommands. */
@@ -68,11 +68,11 @@ export class CommandTable {
   }
 
   /** `name` is in lower case, without a subcommand. */
-  find(name: string): FoundRow | undefined {
+  find(name: string): FoundSpec | undefined {
     return this.#found.get(name);
   }
 
-  findSubcommand(command: string, name: string): FoundRow | undefined {
+  findSubcommand(command: string, name: string): FoundSpec | undefined {
     return this.#subcommands.get(`${command}|${name}`);
   }
 }
@@ -81,39 +81,39 @@ let table: CommandTable | undefined;
 
 export function commandTable(): CommandTable {
   table ??= new CommandTable([
-    ...CONNECTION_ROWS,
-    ...CLIENT_ROWS,
-    ...INTROSPECTION_ROWS,
-    ...INFO_ROWS,
-    ...CONFIG_ROWS,
-    ...STRING_ROWS,
-    ...SET_ROWS,
-    ...CHANGE_ROWS,
-    ...KEY_ROWS,
-    ...HASH_ROWS,
-    ...SET_TYPE_ROWS,
-    ...SORTED_SET_ROWS,
-    ...LIST_ROWS,
-    ...FIELD_EXPIRY_ROWS,
-    ...PLACE_ROWS,
-    ...HYPERLOGLOG_ROWS,
-    ...BIT_ROWS,
-    ...LCS_ROWS,
-    ...WHOLE_KEY_ROWS,
-    ...TRANSACTION_ROWS,
-    ...SCAN_ROWS,
-    ...FLUSH_ROWS,
-    ...WAIT_ROWS,
-    ...SLOW_LOG_ROWS,
-    ...SERVER_ROWS,
-    ...EXPIRY_ROWS,
-    ...CLUSTER_ROWS,
-    ...KVD_ROWS,
-    ...KEYSPACE_ROWS,
-    ...KVD_CLUSTER_ROWS,
-    ...VERSION_ROWS,
-    ...SESSION_ROWS,
-    ...EXPLAIN_ROWS,
+    ...CONNECTION_COMMANDS,
+    ...CLIENT_COMMANDS,
+    ...INTROSPECTION_COMMANDS,
+    ...INFO_COMMANDS,
+    ...CONFIG_COMMANDS,
+    ...STRING_COMMANDS,
+    ...SET_COMMANDS,
+    ...CHANGE_COMMANDS,
+    ...KEY_COMMANDS,
+    ...HASH_COMMANDS,
+    ...SET_TYPE_COMMANDS,
+    ...SORTED_SET_COMMANDS,
+    ...LIST_COMMANDS,
+    ...FIELD_EXPIRY_COMMANDS,
+    ...PLACE_COMMANDS,
+    ...HYPERLOGLOG_COMMANDS,
+    ...BIT_COMMANDS,
+    ...LCS_COMMANDS,
+    ...WHOLE_KEY_COMMANDS,
+    ...TRANSACTION_COMMANDS,
+    ...SCAN_COMMANDS,
+    ...FLUSH_COMMANDS,
+    ...WAIT_COMMANDS,
+    ...SLOW_LOG_COMMANDS,
+    ...SERVER_COMMANDS,
+    ...EXPIRY_COMMANDS,
+    ...CLUSTER_COMMANDS,
+    ...KVD_COMMANDS,
+    ...KEYSPACE_COMMANDS,
+    ...KVD_CLUSTER_COMMANDS,
+    ...VERSION_COMMANDS,
+    ...SESSION_COMMANDS,
+    ...EXPLAIN_COMMANDS,
   ]);
   return table;
 }

@@ -1,5 +1,5 @@
 /**
- * From words to a handler. A command is looked up once; the row then says what else must be known of it. `execute` does both
+ * From words to a handler. A command is looked up once; the spec then says what else must be known of it. `execute` does both
  * for callers that have no connection.
  */
 import type { NodeServices } from '../requests/services.ts';
@@ -7,8 +7,8 @@ import type { RespValue } from '../resp/value.ts';
 import type { CausalSession } from '../sessions/causal-session.ts';
 import type { PauseMode } from '../sessions/client-pause.ts';
 import type { Session } from '../sessions/session.ts';
-import { arityFits, type Call, type CommandRow } from './command-row.ts';
-import { commandTable, type FoundRow, nameOf } from './command-table.ts';
+import { arityFits, type Call, type CommandSpec } from './command-spec.ts';
+import { commandTable, type FoundSpec, nameOf } from './command-table.ts';
 import { refusedByDesign } from './refused.ts';
 import {
   internalError,
@@ -20,34 +20,34 @@ import {
 
 /** The error to reply with instead of running the command. */
 export interface Refusal {
-  readonly row: undefined;
+  readonly spec: undefined;
   /** '' when there is no such command. */
   readonly name: string;
   readonly refusal: RespValue;
 }
 
 /** A command that can be run, or what to say instead. */
-export type Resolved = FoundRow | Refusal;
+export type Resolved = FoundSpec | Refusal;
 
-/** Finds the row, that of the subcommand if there is one, and checks the number of words. */
+/** Finds the spec, that of the subcommand if there is one, and checks the number of words. */
 export function resolve(args: readonly Buffer[]): Resolved {
   const found = commandTable().find(nameOf(args[0] as Buffer));
   if (found === undefined) return refuse('', refusedByDesign(args) ?? unknownCommand(args));
-  if (found.row.subcommands !== undefined && args.length > 1) return resolveSubcommand(found, args);
-  return arityFits(found.row, args.length) ? found : refuse(found.name, wrongArity(found.name));
+  if (found.spec.subcommands !== undefined && args.length > 1) return resolveSubcommand(found, args);
+  return arityFits(found.spec, args.length) ? found : refuse(found.name, wrongArity(found.name));
 }
 
-function resolveSubcommand(command: FoundRow, args: readonly Buffer[]): Resolved {
+function resolveSubcommand(command: FoundSpec, args: readonly Buffer[]): Resolved {
   const word = args[1] as Buffer;
   const found = commandTable().findSubcommand(command.name, nameOf(word));
   if (found === undefined) {
     return refuse(command.name, refusedByDesign(args) ?? unknownSubcommand(command.name, word));
   }
-  return arityFits(found.row, args.length) ? found : refuse(found.name, wrongArity(found.name));
+  return arityFits(found.spec, args.length) ? found : refuse(found.name, wrongArity(found.name));
 }
 
 function refuse(name: string, refusal: RespValue): Refusal {
-  return { row: undefined, name, refusal };
+  return { spec: undefined, name, refusal };
 }
 
 /**
@@ -74,11 +74,11 @@ export function execute(
 
 /** Runs what was looked up already. */
 export function run(resolved: Resolved, call: Call): void {
-  if (resolved.row === undefined) return call.reply(resolved.refusal);
-  if (!call.session.authenticated && !resolved.row.flags.includes('no_auth')) return call.reply(NOT_AUTHENTICATED);
+  if (resolved.spec === undefined) return call.reply(resolved.refusal);
+  if (!call.session.authenticated && !resolved.spec.flags.includes('no_auth')) return call.reply(NOT_AUTHENTICATED);
   try {
-    // A row without a handler has subcommands, and its arity asks for one.
-    resolved.row.handler?.(call.session.causal === undefined ? call : causally(call, call.session.causal));
+    // A spec without a handler has subcommands, and its arity asks for one.
+    resolved.spec.handler?.(call.session.causal === undefined ? call : causally(call, call.session.causal));
   } catch (error) {
     if (!hasCode(error)) throw error;
     const fields = { command: resolved.name, code: error.code, error: error.message };
@@ -107,26 +107,26 @@ export function isHeldBack(
   args: readonly Buffer[],
   queued: readonly (readonly Buffer[])[] = [],
 ): boolean {
-  const { row, name } = resolve(args);
-  if (row === undefined || name === 'client|unpause') return false;
-  if (mode === 'all' || mayWrite(row, args)) return true;
+  const { spec, name } = resolve(args);
+  if (spec === undefined || name === 'client|unpause') return false;
+  if (mode === 'all' || mayWrite(spec, args)) return true;
   return name === 'exec' && queued.some((each) => isHeldBack(mode, each));
 }
 
 /** How the command is ordered among those of its connection. KVD.WITH is ordered like the command that it runs. */
-export function aloneOf(row: CommandRow, args: readonly Buffer[]): CommandRow['alone'] {
-  const behind = row.behind?.(args) ?? [];
-  return behind.length === 0 ? row.alone : resolve(behind).row?.alone;
+export function aloneOf(spec: CommandSpec, args: readonly Buffer[]): CommandSpec['alone'] {
+  const behind = spec.behind?.(args) ?? [];
+  return behind.length === 0 ? spec.alone : resolve(behind).spec?.alone;
 }
 
 /** KVD.EXPLAIN KVD.WITH … is the longest chain of prefixes; a longer one is refused. */
 const PREFIXES_MAX = 2;
 
-function mayWrite(row: CommandRow, args: readonly Buffer[], prefixes = 0): boolean {
-  if (row.flags.includes('write')) return true;
+function mayWrite(spec: CommandSpec, args: readonly Buffer[], prefixes = 0): boolean {
+  if (spec.flags.includes('write')) return true;
   if (prefixes === PREFIXES_MAX) return false;
-  const behind = row.behind?.(args) ?? [];
+  const behind = spec.behind?.(args) ?? [];
   if (behind.length === 0) return false;
-  const { row: inner } = resolve(behind);
+  const { spec: inner } = resolve(behind);
   return inner !== undefined && mayWrite(inner, behind, prefixes + 1);
 }

@@ -1,10 +1,10 @@
 /** HELP of commands that have subcommands, in the shape of Redis, made from the table. */
 import { type RespValue, simple } from '../resp/value.ts';
-import type { Call, CommandRow } from './command-row.ts';
+import type { Call, CommandSpec } from './command-spec.ts';
 import { type ArgumentDoc, commandDocs } from './docs.ts';
 
-/** The row of `<command> HELP`. `subcommands`: the others. */
-export function helpRow(command: string, subcommands: readonly CommandRow[]): CommandRow {
+/** The spec of `<command> HELP`. `subcommands`: the others. */
+export function helpSpec(command: string, subcommands: readonly CommandSpec[]): CommandSpec {
   const lines = helpLines(command, subcommands);
   return {
     name: 'help',
@@ -16,7 +16,7 @@ export function helpRow(command: string, subcommands: readonly CommandRow[]): Co
   };
 }
 
-function helpLines(command: string, subcommands: readonly CommandRow[]): readonly RespValue[] {
+function helpLines(command: string, subcommands: readonly CommandSpec[]): readonly RespValue[] {
   const lines = [`${command.toUpperCase()} <subcommand> [<arg> [value] [opt] ...]. Subcommands are:`];
   for (const { name } of subcommands) {
     const { arguments: docs = [], summary } = commandDocs(`${command}|${name}`);

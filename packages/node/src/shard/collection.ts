@@ -39,23 +39,23 @@ import { GATHERED_MAX, LARGE, REMOVED, StillCounting } from './transaction-limit
 import type { Transaction } from './transaction.ts';
 
 const NOTHING = Buffer.alloc(0);
-/** In a collection with fewer parts than this, a position is found by a plain scan. */
+/** In a collection with fewer elements than this, a position is found by a plain scan. */
 const PASSED_MAX = 256;
 /** One turn counts fewer than twice this many names. */
 const COUNTED_AT_ONCE = 512;
-/** Records of removed parts that a walk passes before it looks for a shorter way. */
+/** Records of removed elements that a walk passes before it looks for a shorter way. */
 const REMOVED_AT_ONCE = 512;
 const NO_DEADLINES: LiveValue['deadlines'] = [];
 const GONE: DottedRecord = { type: 0, context: VersionVector.EMPTY, values: [] };
 const ZERO = Buffer.alloc(1);
 
 /** A field, a member or an element. */
-export interface Part {
+export interface Element {
   readonly name: Buffer;
   readonly value: Pick<LiveValue, 'bytes' | 'deadlines'>;
 }
 
-export interface PartRange {
+export interface ElementRange {
   /** The first name, inclusive; absent: from the first there is. */
   readonly from?: Uint8Array | undefined;
   /** Exclusive. */
@@ -63,7 +63,7 @@ export interface PartRange {
   readonly reverse?: boolean;
 }
 
-/** The parts of one key. */
+/** The elements of one key. */
 export class Collection {
   readonly transaction: Transaction;
   readonly keyAddress: Buffer;
@@ -86,11 +86,11 @@ export class Collection {
     return this.transaction.isLoneRead;
   }
 
-  /** How many parts there are, where no two ways to count them could differ; undefined: they are to be counted. */
+  /** How many elements there are, where no two ways to count them could differ; undefined: they are to be counted. */
   get certainSize(): number | undefined {
     const { ledger } = this.transaction;
     if (this.#isAbsent) return 0;
-    if (this.#key.parts.length > 0) return undefined;
+    if (this.#key.elements.length > 0) return undefined;
     const known = ledger.of(this.keyAddress);
     const isCertain =
       !this.transaction.isUncounted &&
@@ -100,41 +100,41 @@ export class Collection {
     return isCertain ? ledger.liveOf(this.keyAddress, this.#code) : undefined;
   }
 
-  /** Whether the collection does not exist. Parts may be stored all the same: hidden ones, or ahead of their header. */
+  /** Whether the collection does not exist. Elements may be stored all the same: hidden ones, or ahead of their header. */
   get #isAbsent(): boolean {
     return !this.#wasThere && (this.#key.size ?? 0) === 0;
   }
 
-  /** The parts of this type that the transaction has looked at. */
+  /** The elements of this type that the transaction has looked at. */
   get #touched(): readonly Touched[] {
-    return this.#key.parts.filter(({ address }) => address[this.keyAddress.length] === this.#code);
+    return this.#key.elements.filter(({ address }) => address[this.keyAddress.length] === this.#code);
   }
 
-  /** How many parts there are. */
+  /** How many elements there are. */
   get size(): number {
     return (this.#key.size ??= this.#wasThere ? this.#count() : 0);
   }
 
   /**
-   * The number of parts that readers see. For a large collection, `size` also counts parts added by a lost coordinator
+   * The number of elements that readers see. For a large collection, `size` also counts elements added by a lost coordinator
    * until they are swept, so positions counted from the end would be off by that many.
    */
   get exactSize(): number {
     const { size } = this;
     if (!this.#key.countsHidden || !this.transaction.ledger.of(this.keyAddress).mayHaveFirstRuns) return size;
     let exact = 0;
-    for (const _ of this.parts()) exact++;
+    for (const _ of this.elements()) exact++;
     this.#key.countsHidden = false;
     return (this.#key.size = exact);
   }
 
-  /** Counts the stored parts, adjusted for this transaction's changes. */
+  /** Counts the stored elements, adjusted for this transaction's changes. */
   #count(): number {
     const { ledger } = this.transaction;
     const removed = this.transaction.removedOf(this.keyAddress);
     const known = ledger.of(this.keyAddress);
     const isSame = removed.equals(known.removed);
-    // The ledger counts expired parts, and those added by a lost coordinator, until they are swept. A small collection
+    // The ledger counts expired elements, and those added by a lost coordinator, until they are swept. A small collection
     // is counted exactly instead.
     const isExact = known.stored > LARGE || (!known.mayExpire && !known.mayHaveFirstRuns);
     const isSure = !this.transaction.isUncounted;
@@ -147,7 +147,7 @@ export class Collection {
     return size;
   }
 
-  /** How the part changes the stored count: -1, 0 or 1. */
+  /** How the element changes the stored count: -1, 0 or 1. */
   #newIn({ address, record, before }: Touched): number {
     const removed = this.transaction.removedOf(this.keyAddress);
     const { nowMs } = this.transaction;
@@ -163,11 +163,11 @@ export class Collection {
   }
 
   #at(address: Buffer): LiveValue | undefined {
-    const { parts: touched } = this.#key;
+    const { elements: touched } = this.#key;
     const { length } = touched;
-    const record = this.transaction.part(address);
+    const record = this.transaction.element(address);
     const first = touched[length];
-    // Others may have the part, and this node may not.
+    // Others may have the element, and this node may not.
     if (this.#key.size !== undefined && first !== undefined) this.#key.size += this.#newIn(first);
     return record && winner(record, this.transaction.nowMs);
   }
@@ -176,7 +176,7 @@ export class Collection {
     return this.get(name) !== undefined;
   }
 
-  /** Runs the operation on one part. Throws Refused. */
+  /** Runs the operation on one element. Throws Refused. */
   change(name: Uint8Array, operation: SingleOperation, bound?: Bound): OperationResult {
     const { size } = this;
     const address = partAddress(this.keyAddress, this.#code, name);
@@ -187,25 +187,25 @@ export class Collection {
     return result;
   }
 
-  /** Returns true if the part is new. `bound` lets a score replace only lower scores, or only higher ones. */
+  /** Returns true if the element is new. `bound` lets a score replace only lower scores, or only higher ones. */
   put(name: Uint8Array, value: Uint8Array, bound?: Bound): boolean {
     return this.change(name, { type: 'put', value, supersedes: 'held', answer: 'presence' }, bound).value === undefined;
   }
 
-  /** Returns true if the part existed. */
+  /** Returns true if the element existed. */
   remove(name: Uint8Array): boolean {
     if (!this.has(name)) return false;
     return this.change(name, DELETE_HELD).applied;
   }
 
-  /** Lets a command refuse a removal before it reads the parts. Throws TooMuch. */
+  /** Lets a command refuse a removal before it reads the elements. Throws TooMuch. */
   mayRemove(count: number): void {
     const isAll = count >= this.size && this.size <= GATHERED_MAX;
     if (!isAll) this.transaction.mayChange(Math.min(count, this.size) * REMOVED);
   }
 
   /**
-   * Removes parts, which must be distinct and exist. If they are all parts of a large collection, one write does it.
+   * Removes elements, which must be distinct and exist. If they are all elements of a large collection, one write does it.
    */
   removeAll(names: readonly Uint8Array[]): void {
     const isOne = names.length > LARGE && names.length >= this.size && this.transaction.mayEmpty;
@@ -217,48 +217,48 @@ export class Collection {
     for (const name of names) this.remove(name);
   }
 
-  /** Marks the collection as changed, although no part is. */
+  /** Marks the collection as changed, although no element is. */
   touch(): void {
     this.transaction.wrote(this);
   }
 
-  /** Writes the key's mark, after the command has changed all its parts. */
+  /** Writes the key's header, after the command has changed all its elements. */
   settle(): void {
-    this.transaction.writeMark(this.keyAddress, this.type, this.size > 0);
+    this.transaction.writeHeader(this.keyAddress, this.type, this.size > 0);
   }
 
-  /** Yields the parts in name order. Changes made during the iteration may or may not be seen. */
-  *parts(range: PartRange = {}): Generator<Part> {
+  /** Yields the elements in name order. Changes made during the iteration may or may not be seen. */
+  *elements(range: ElementRange = {}): Generator<Element> {
     if (this.#isAbsent) return;
     const isOpen = (range.reverse ? range.until : range.from) === undefined;
-    if (!isOpen || this.#key.parts.length === 0) return yield* this.#parts(range);
+    if (!isOpen || this.#key.elements.length === 0) return yield* this.#elements(range);
     // Do not skip again and again over what this transaction has popped from an end.
     const { first, last, isEmpty } = this.#key.ends;
     if (isEmpty) return;
     const until = last && Buffer.concat([last, ZERO]);
     let isFirst = true;
-    for (const part of this.#parts(range.reverse ? { ...range, until } : { ...range, from: first })) {
-      if (isFirst) this.#key.ends[range.reverse ? 'last' : 'first'] = Buffer.from(part.name);
+    for (const element of this.#elements(range.reverse ? { ...range, until } : { ...range, from: first })) {
+      if (isFirst) this.#key.ends[range.reverse ? 'last' : 'first'] = Buffer.from(element.name);
       isFirst = false;
-      yield part;
+      yield element;
     }
   }
 
-  *#parts(range: PartRange): Generator<Part> {
+  *#elements(range: ElementRange): Generator<Element> {
     const touched = this.#touchedIn(range);
     if (touched.length === 0) return yield* this.#held(range);
     if (range.reverse) touched.reverse();
     const order = range.reverse ? -1 : 1;
     let next = 0;
     let isTouched = false;
-    const before = (name: Buffer | undefined): Part | undefined => {
+    const before = (name: Buffer | undefined): Element | undefined => {
       for (; next < touched.length; next++) {
         const { address } = touched[next] as Touched;
         const own = address.subarray(this.keyAddress.length + 1);
         const place = name === undefined ? -1 : order * Buffer.compare(own, name);
         if (place > 0) return undefined;
         isTouched ||= place === 0;
-        const record = this.transaction.part(address);
+        const record = this.transaction.element(address);
         const value = record && winner(record, this.transaction.nowMs);
         if (value === undefined) continue;
         next++;
@@ -266,18 +266,18 @@ export class Collection {
       }
       return undefined;
     };
-    for (const part of this.#held(range)) {
+    for (const element of this.#held(range)) {
       isTouched = false;
-      for (let own = before(part.name); own !== undefined; own = before(part.name)) yield own;
-      if (!isTouched) yield part;
+      for (let own = before(element.name); own !== undefined; own = before(element.name)) yield own;
+      if (!isTouched) yield element;
     }
     for (let own = before(undefined); own !== undefined; own = before(undefined)) yield own;
   }
 
-  /** Parts that the transaction has looked at, in their order. */
-  #touchedIn({ from, until }: PartRange): Touched[] {
-    const { parts } = this.#key;
-    const more = parts.slice(this.#key.sorted.length);
+  /** Elements that the transaction has looked at, in their order. */
+  #touchedIn({ from, until }: ElementRange): Touched[] {
+    const { elements } = this.#key;
+    const more = elements.slice(this.#key.sorted.length);
     if (more.length > 16) this.#key.sorted = [...this.#key.sorted, ...more].sort(byAddress);
     else for (const each of more) this.#key.sorted.splice(placeIn(this.#key.sorted, each.address, addressOf), 0, each);
     const { sorted } = this.#key;
@@ -290,17 +290,17 @@ export class Collection {
     return sorted.slice(bound(from ?? NOTHING), end);
   }
 
-  /** The part at that place in the order of names, from 0 on. */
-  at(place: number): Part | undefined {
-    for (const part of this.slice(place, 1)) return part;
+  /** The element at that place in the order of names, from 0 on. */
+  at(place: number): Element | undefined {
+    for (const element of this.slice(place, 1)) return element;
     return undefined;
   }
 
-  /** Up to `count` parts from position `place` on, in name order. */
-  slice(place: number, count: number): Iterable<Part> {
+  /** Up to `count` elements from position `place` on, in name order. */
+  slice(place: number, count: number): Iterable<Element> {
     const { from, pass } = this.#startOf('names', place);
     this.transaction.passes(Math.min(pass, this.size));
-    return sliceOf(this.parts({ from }), pass, count);
+    return sliceOf(this.elements({ from }), pass, count);
   }
 
   /** Like `slice`, for the members of a sorted set in score order. */
@@ -310,7 +310,7 @@ export class Collection {
     return sliceOf(this.scored({ from }), pass, count);
   }
 
-  /** How many parts stand before the name, or before the place of a member by score. */
+  /** How many elements stand before the name, or before the place of a member by score. */
   placeOf(kind: OrderKind, name: Buffer): number {
     const { transaction, keyAddress } = this;
     const isAsStored =
@@ -319,11 +319,12 @@ export class Collection {
       !this.#isAbsent &&
       transaction.rerunsOf(keyAddress).size === 0;
     const cached = isAsStored ? this.#cachedScores({ until: name }, transaction.removedOf(keyAddress)) : undefined;
-    if (cached !== undefined && this.#key.parts.every(({ record, before }) => record === before)) return cached.length;
+    if (cached !== undefined && this.#key.elements.every(({ record, before }) => record === before))
+      return cached.length;
     const before = this.#order(kind)?.before(name) ?? { from: undefined, count: 0 };
     let place = before.count;
     const range = { from: before.from, until: name };
-    for (const _ of kind === 'names' ? this.parts(range) : this.scored(range)) place++;
+    for (const _ of kind === 'names' ? this.elements(range) : this.scored(range)) place++;
     transaction.passes(place - before.count);
     return place;
   }
@@ -333,8 +334,8 @@ export class Collection {
   }
 
   /**
-   * The name of a stored part shortly before the position, and that part's own position. Undefined if there is
-   * none, or the transaction has deleted the stored parts.
+   * The name of a stored element shortly before the position, and that element's own position. Undefined if there is
+   * none, or the transaction has deleted the stored elements.
    */
   near(place: number): { readonly name: Buffer; readonly place: number } | undefined {
     const { transaction, keyAddress } = this;
@@ -343,7 +344,7 @@ export class Collection {
     return found && { name: found.from, place: place - found.pass };
   }
 
-  /** Whether a part can be found by its place without passing all before it. */
+  /** Whether an element can be found by its place without passing all before it. */
   get hasPlaces(): boolean {
     return this.#order('names') !== undefined;
   }
@@ -355,24 +356,24 @@ export class Collection {
     if (order === undefined) return undefined;
     // The transaction may have added many in one place.
     for (let next = order.uncounted; next !== undefined; next = order.uncounted)
-      order.count(firstNames(kind === 'names' ? this.parts(next) : this.scored(next)));
+      order.count(firstNames(kind === 'names' ? this.elements(next) : this.scored(next)));
     return order;
   }
 
-  /** If the transaction has changed parts, this returns a copy, which later changes update. */
+  /** If the transaction has changed elements, this returns a copy, which later changes update. */
   #orderNow(kind: OrderKind): PartOrder | undefined {
     const changed = this.#touched.filter(({ record, before }) => record !== before);
     const held = this.#heldOrder(kind, changed.length > 0);
     if (held === undefined || changed.length === 0) return held;
     const order = held.copy();
-    for (const part of changed) this.transaction.move(order, kind, part, part.before);
+    for (const element of changed) this.transaction.move(order, kind, element, element.before);
     this.#key.orders ??= new Map();
     this.#key.orders.set(kind, order);
     return order;
   }
 
   /**
-   * The order of the stored parts, counted at least up to `place`. Undefined if they are not counted yet, or the
+   * The order of the stored elements, counted at least up to `place`. Undefined if they are not counted yet, or the
    * transaction has deleted them.
    */
   #heldOrder(kind: OrderKind, isChanged: boolean, place = Infinity): PartOrder | undefined {
@@ -386,7 +387,7 @@ export class Collection {
         order.isAwaited = true;
         throw new StillCounting();
       }
-      // Scanning half of the parts is faster than counting all of them in one go.
+      // Scanning half of the elements is faster than counting all of them in one go.
       if (counted >= COUNTED_AT_ONCE && isChanged) return undefined;
       const names = firstNames(kind === 'names' ? this.#held(next) : this.#heldScores(next));
       order.count(names);
@@ -396,8 +397,8 @@ export class Collection {
     return order;
   }
 
-  /** Yields the stored parts, without this transaction's changes. */
-  *#held({ from, until, reverse = false }: PartRange): Generator<Part> {
+  /** Yields the stored elements, without this transaction's changes. */
+  *#held({ from, until, reverse = false }: ElementRange): Generator<Element> {
     const { engine, ledger, nowMs } = this.transaction;
     const removed = this.transaction.removedOf(this.keyAddress);
     const known = ledger.of(this.keyAddress);
@@ -433,8 +434,8 @@ export class Collection {
         };
         continue;
       }
-      const part = decodeTrustedRecord(cursor.value);
-      const own = reruns.size === 0 ? part : withoutFirstRuns(part, reruns, cursor.key.subarray(typeAt));
+      const element = decodeTrustedRecord(cursor.value);
+      const own = reruns.size === 0 ? element : withoutFirstRuns(element, reruns, cursor.key.subarray(typeAt));
       const shown = own && partShown(own, removed);
       const value = shown && winner(shown, nowMs);
       if (value === undefined) {
@@ -450,8 +451,8 @@ export class Collection {
   }
 
   /**
-   * Called when a scan has skipped many removed parts; `name` is the last. `end` is set if the scan began at that end
-   * and found no live part. A command that can be run again restarts and does not skip them twice; any other continues.
+   * Called when a scan has skipped many removed elements; `name` is the last. `end` is set if the scan began at that end
+   * and found no live element. A command that can be run again restarts and does not skip them twice; any other continues.
    */
   #shorten(end: 'first' | 'last' | undefined, name: Buffer): void {
     const { ledger, mayRunAgain, isUncounted } = this.transaction;
@@ -462,10 +463,10 @@ export class Collection {
   }
 
   /** The members of a sorted set by score, and by name where scores are equal. The bounds are places in that order: see orderOfScore. */
-  *scored(range: PartRange = {}): Generator<ScoredMember> {
+  *scored(range: ElementRange = {}): Generator<ScoredMember> {
     if (this.#isAbsent) return;
     const order = range.reverse ? -1 : 1;
-    if (this.#key.parts.length === 0) return yield* this.#heldScores(range);
+    if (this.#key.elements.length === 0) return yield* this.#heldScores(range);
     const ranks = this.#ranks();
     const own = ranks.within(range);
     let next = range.reverse ? own.length - 1 : 0;
@@ -482,19 +483,19 @@ export class Collection {
 
   /** The live members among those that this transaction has looked at. */
   #ranks(): MemberRanks<Touched> {
-    const ranks = (this.#key.ranks ??= new MemberRanks(this.#key.parts));
+    const ranks = (this.#key.ranks ??= new MemberRanks(this.#key.elements));
     ranks.update(({ address }) => {
       // The key may have been a set before.
       if (address[this.keyAddress.length] !== this.#code) return undefined;
       const member = address.subarray(this.keyAddress.length + 1);
-      const record = this.transaction.part(address);
+      const record = this.transaction.element(address);
       const value = record && winner(record, this.transaction.nowMs);
       return { member, order: value && orderOfScore(scoreOf(value.bytes), member) };
     });
     return ranks;
   }
 
-  *#heldScores({ from = NOTHING, until, reverse = false }: PartRange): Generator<ScoredMember> {
+  *#heldScores({ from = NOTHING, until, reverse = false }: ElementRange): Generator<ScoredMember> {
     const removed = this.transaction.removedOf(this.keyAddress);
     const known = removed.isEmpty ? undefined : this.transaction.ledger.of(this.keyAddress);
     // Until the removed members are swept, the score index may have a member at a stale position. A small set is sorted
@@ -518,7 +519,7 @@ export class Collection {
   }
 
   /** The sort keys in the range, ascending, if the set's score order is worth keeping in memory. */
-  #cachedScores({ from = NOTHING, until }: PartRange, removed: VersionVector): string[] | undefined {
+  #cachedScores({ from = NOTHING, until }: ElementRange, removed: VersionVector): string[] | undefined {
     const { ledger, isUncounted } = this.transaction;
     const known = ledger.of(this.keyAddress);
     if (!known.isVolatile || isUncounted || known.live === undefined || !known.removed.equals(removed))
@@ -528,7 +529,7 @@ export class Collection {
     return texts;
   }
 
-  *#indexedScores({ from = NOTHING, until, reverse = false }: PartRange, removed: VersionVector): Generator<Buffer> {
+  *#indexedScores({ from = NOTHING, until, reverse = false }: ElementRange, removed: VersionVector): Generator<Buffer> {
     const prefix = storageKey(this.keyAddress, FAMILY.scores);
     const lt = until === undefined ? prefixEnd(prefix) : scoreKey(this.keyAddress, until);
     using cursor = this.transaction.engine.cursor({ gte: scoreKey(this.keyAddress, from), lt, reverse });
@@ -551,10 +552,10 @@ function seekLast(cursor: Cursor, prefix: Buffer, names: string[]): boolean {
   return false;
 }
 
-/** The sort keys of the first COUNTED_AT_ONCE parts. */
-function firstNames(parts: Iterable<Part | ScoredMember>): Buffer[] {
+/** The sort keys of the first COUNTED_AT_ONCE elements. */
+function firstNames(elements: Iterable<Element | ScoredMember>): Buffer[] {
   const names: Buffer[] = [];
-  for (const each of parts) {
+  for (const each of elements) {
     names.push(Buffer.from('order' in each ? each.order : each.name));
     if (names.length === COUNTED_AT_ONCE) break;
   }

@@ -1,6 +1,6 @@
 /**
- * A reply with many parts of a collection. It is built in pieces, each after the client has taken the previous ones, so
- * it needs little memory and other clients are served in between. It shows the parts as they were when it began.
+ * A reply with many elements of a collection. It is built in pieces, each after the client has taken the previous ones, so
+ * it needs little memory and other clients are served in between. It shows the elements as they were when it began.
  *
  * A reply starts with its number of items. Items that fit in the first piece are counted as they are encoded. A longer
  * reply counts all items first, unless their number is known.
@@ -9,9 +9,9 @@ import { Buffer } from 'node:buffer';
 import { type RespProtocol, RespWriter } from '../resp/encoder.ts';
 import { mapOf, type RespValue, setOf } from '../resp/value.ts';
 import { bytesIn } from './request-budget.ts';
-import type { Collection, Part } from './collection.ts';
+import type { Collection, Element } from './collection.ts';
 
-/** A collection with fewer parts than this is returned in one piece, unless they are large. */
+/** A collection with fewer elements than this is returned in one piece, unless they are large. */
 const LONG = 1024;
 const ITEMS_AT_ONCE = 64;
 /** Steps of work that a read does before it first lets others run. */
@@ -40,7 +40,7 @@ export interface LongReadOptions<Item> {
   readonly count?: number | undefined;
 }
 
-export class LongRead<Item = Part> {
+export class LongRead<Item = Element> {
   readonly #options: LongReadOptions<Item>;
   readonly #items: Iterator<Item | undefined>;
   /** The items that are not counted yet. */
@@ -102,7 +102,7 @@ export class LongRead<Item = Part> {
 
   #end(protocol: RespProtocol): Piece {
     if (!this.#hasBegun) this.#count = this.#told;
-    if (this.#told !== this.#count) throw new Error(`${this.#told} parts were found, and ${this.#count} announced`);
+    if (this.#told !== this.#count) throw new Error(`${this.#told} elements were found, and ${this.#count} announced`);
     this.close();
     return this.#piece(protocol, true);
   }
@@ -150,7 +150,7 @@ export function begun<Item>(items: Iterable<Item>): Iterator<Item> {
   };
 }
 
-/** The reply of a command that may return many parts: a plain value if it is small, otherwise a LongRead. */
+/** The reply of a command that may return many elements: a plain value if it is small, otherwise a LongRead. */
 export function inSlices<Item>(collection: Collection, options: LongReadOptions<Item>): RespValue | LongRead<Item> {
   const isLong = collection.size >= LONG || (options.count ?? 0) >= LONG;
   const { shape, items, tell } = options;

@@ -3,7 +3,7 @@
  * are already stored in this order in the engine (part-ledger.ts, family `scores`).
  */
 import { Buffer } from 'node:buffer';
-import type { PartRange } from './collection.ts';
+import type { ElementRange } from './collection.ts';
 
 const NOTHING = Buffer.alloc(0);
 /** With more changes than this, all members are sorted again. */
@@ -55,7 +55,7 @@ export class MemberRanks<Changed> {
   }
 
   /** Places of members, ascending. */
-  within({ from = NOTHING, until }: PartRange): readonly Buffer[] {
+  within({ from = NOTHING, until }: ElementRange): readonly Buffer[] {
     return this.#orders.slice(placeIn(this.#orders, from), until && placeIn(this.#orders, until));
   }
 }

@@ -15,22 +15,22 @@ export class TooMuch extends Refused {}
 
 export const tooMuch = (text: string): TooMuch => new TooMuch(text);
 
-/** The command must count many parts before it can answer. Some are counted now; it is run again from the start. */
+/** The command must count many elements before it can answer. Some are counted now; it is run again from the start. */
 export class StillCounting extends Error {}
 
 export const WRONG_TYPE = 'WRONGTYPE Operation against a key holding the wrong kind of value';
-/** The error for a collection that has no parts left here, while other nodes may hold more. */
+/** The error for a collection that has no elements left here, while other nodes may hold more. */
 export const UNSURE_OF_TYPE =
   'NOREPLICAS kvd: the key was a collection of another type, and its coordinator does not know yet whether that is empty; try again in a few seconds';
 export const CROSS_SLOT =
   "CROSSSLOT Keys in request don't hash to the same slot; give them a common hash tag, as in {user:1}:name and {user:1}:mail";
-/** Parts that a command may have in memory. */
+/** Elements that a command may have in memory. */
 export const GATHERED_MAX = 131_072;
 export const TOO_MANY_TO_GATHER = `ERR kvd: a command that sorts, or puts sets together, or reads inside MULTI, takes at most ${GATHERED_MAX} members, fields and elements; nothing was done`;
-/** Parts that the commands of a transaction may go through, all together: about a second's work. */
+/** Elements that the commands of a transaction may go through, all together: about a second's work. */
 export const PASSED_IN_ALL = 1_048_576;
 export const TOO_MANY_TO_PASS = `ERR kvd: the commands of a transaction can go through ${PASSED_IN_ALL} members, fields and elements at most, all together; nothing was done`;
-/** Removing an existing part costs as much as creating this many. */
+/** Removing an existing element costs as much as creating this many. */
 export const REMOVED = 2;
-/** A collection with more parts than this is not gone through part by part to learn its size. */
+/** A collection with more elements than this is not gone through element by element to learn its size. */
 export const LARGE = 1024;

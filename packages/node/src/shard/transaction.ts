@@ -1,9 +1,9 @@
 /**
- * What the commands of one request see and change: keys of one slot, and the parts of their collections. Each command
+ * What the commands of one request see and change: keys of one slot, and the elements of their collections. Each command
  * sees the changes of the commands before it. All changes are written atomically.
  *
- * The record of a collection's key holds its mark: the type and the expiry time. The mark is rewritten with every
- * change of a part, so that a delete that has not seen the change does not remove the key. A collection without parts
+ * The record of a collection's key holds its header: the type and the expiry time. The header is rewritten with every
+ * change of an element, so that a delete that has not seen the change does not remove the key. A collection without elements
  * does not exist.
  */
 import { Buffer } from 'node:buffer';
@@ -95,7 +95,7 @@ export type Run = (transaction: Transaction, args: readonly Buffer[]) => RespVal
 
 const NOTHING = Buffer.alloc(0);
 const NAMED_AT_ONCE = 64;
-/** Deleting a collection with more parts than this does not look for counters in it. */
+/** Deleting a collection with more elements than this does not look for counters in it. */
 const COUNTERS_MAX = 256;
 /** What a record that was looked at takes in the heap, beside its bytes. */
 const TOUCHED_BYTES = 1280;
@@ -113,12 +113,12 @@ export interface TransactionDependencies {
   readonly clock: Pick<AgreedClock, 'livesFromMs'>;
   readonly stable: HybridTime;
   readonly valueBytesMax: number;
-  /** Parts that the commands may go through. Absent: as many as a client may ask for at once. */
+  /** Elements that the commands may go through. Absent: as many as a client may ask for at once. */
   readonly passedMax?: number | undefined;
   /** Records that one request may write. */
   readonly changesMax: number;
   readonly limits: BudgetLimits;
-  /** The slot's collection summaries may include parts lost to damage, or miss parts that have arrived since. */
+  /** The slot's collection summaries may include elements lost to damage, or miss elements that have arrived since. */
   readonly isUncounted: boolean;
 }
 
@@ -170,7 +170,7 @@ export class Transaction {
     return this.#deps.clock.livesFromMs(this.nowMs);
   }
 
-  /** Addresses of keys of which others were seen to know more than this node: they may have parts that are not held here. */
+  /** Addresses of keys of which others were seen to know more than this node: they may have elements that are not held here. */
   behind(): readonly Uint8Array[] {
     return this.#seenKeys.filter((address) => {
       const { record, before } = this.#touch(address);
@@ -224,22 +224,22 @@ export class Transaction {
     return this.#deps.changesMax;
   }
 
-  /** Collects the parts in memory. Throws TooMuch if one command collects too many. */
-  gather<Item>(parts: Iterable<Item>): Item[] {
+  /** Collects the elements in memory. Throws TooMuch if one command collects too many. */
+  gather<Item>(elements: Iterable<Item>): Item[] {
     const all: Item[] = [];
-    for (const part of parts) {
+    for (const element of elements) {
       if (++this.#gathered > GATHERED_MAX) throw new TooMuch(TOO_MANY_TO_GATHER);
-      this.budget.borrow(bytesIn(part));
-      all.push(part);
+      this.budget.borrow(bytesIn(element));
+      all.push(element);
     }
     this.passes(all.length);
     return all;
   }
 
-  /** Counts visited parts against the limit, because a transaction blocks all other clients. Throws TooMuch. */
-  passes(parts: number): void {
+  /** Counts visited elements against the limit, because a transaction blocks all other clients. Throws TooMuch. */
+  passes(elements: number): void {
     if (!this.hasSeveralCommands) return;
-    this.#passed += parts;
+    this.#passed += elements;
     if (this.#passed > (this.#deps.passedMax ?? PASSED_IN_ALL)) throw new TooMuch(TOO_MANY_TO_PASS);
   }
 
@@ -306,7 +306,7 @@ export class Transaction {
     });
   }
 
-  /** The value that the key has, its mark if it is a collection. */
+  /** The value that the key has, its header if it is a collection. */
   valueOf(key: Uint8Array): LiveValue | undefined {
     const { record } = this.#touch(this.#addressOf(key));
     return record && winner(record, this.nowMs);
@@ -326,7 +326,7 @@ export class Transaction {
     return this.contextOf(this.#addressOf(key));
   }
 
-  /** A collection without parts has no type. Its record may still exist after its last part has expired. */
+  /** A collection without elements has no type. Its record may still exist after its last element has expired. */
   typeOf(key: Uint8Array): KeyType | undefined {
     const address = this.#addressOf(key);
     return this.#request.isPartial !== true && this.hasNoParts(address) ? undefined : this.#typeAt(address);
@@ -347,7 +347,7 @@ export class Transaction {
   /** Runs the operation on the key's own record. Throws Refused. */
   change(key: Uint8Array, operation: SingleOperation): OperationResult {
     const address = this.#addressOf(key);
-    // A collection whose last part has expired must not block the operation.
+    // A collection whose last element has expired must not block the operation.
     const type = this.#typeAt(address);
     if (type !== undefined) this.#isEmptied(address, type);
     return this.apply(address, operation);
@@ -377,7 +377,7 @@ export class Transaction {
   }
 
   /**
-   * Deletes the key and returns true if its last part has expired, or was removed by a node that could not know that it
+   * Deletes the key and returns true if its last element has expired, or was removed by a node that could not know that it
    * was the last.
    */
   #isEmptied(address: Buffer, type: KeyType): boolean {
@@ -387,7 +387,7 @@ export class Transaction {
     return true;
   }
 
-  /** Whether a collection in which no parts are found may be treated as empty. */
+  /** Whether a collection in which no elements are found may be treated as empty. */
   get mayEmpty(): boolean {
     const { isPartial, operation } = this.#request;
     return isPartial !== true && !(operation.type === 'commands' && operation.isReadOnly);
@@ -396,8 +396,8 @@ export class Transaction {
   /** The records that were changed, those of keys first, and what is held of each. */
   changes(): readonly Changed[] {
     for (const touched of this.#touched.values()) {
-      const type = touched.hasUnnamedParts ? this.#typeAt(touched.address) : undefined;
-      if (type !== undefined && type !== 'string') this.writeMark(touched.address, type, true, true);
+      const type = touched.hasUnnamedElements ? this.#typeAt(touched.address) : undefined;
+      if (type !== undefined && type !== 'string') this.writeHeader(touched.address, type, true, true);
     }
     const items = [...this.#touched.values()].flatMap(({ address, held, record, before }) => {
       // What was removed with its collection is taken away by each node in its own time.
@@ -436,11 +436,11 @@ export class Transaction {
       const other = this.#notRemoved(address, this.#present(decodeRecord(bytes)));
       if (other !== undefined) record = rules.merge(address, record, other);
     }
-    const part = { address: Buffer.from(address), held, before, record, key };
-    const touched: Touched = { ...part, parts: [], sorted: [], ends: {}, size: undefined, countsHidden: false };
+    const element = { address: Buffer.from(address), held, before, record, key };
+    const touched: Touched = { ...element, elements: [], sorted: [], ends: {}, size: undefined, countsHidden: false };
     this.#touched.set(name, touched);
     if (key !== undefined) {
-      key.parts.push(touched);
+      key.elements.push(touched);
       noteChange(key, touched);
       this.#reorder(touched, before);
     } else if (this.#isRepeated && record !== undefined && newestTimeOf(record) >= this.#since) {
@@ -450,14 +450,14 @@ export class Transaction {
     return touched;
   }
 
-  /** For a part: what was not removed with its collection. */
+  /** For an element: what was not removed with its collection. */
   #notRemoved(address: Uint8Array, record: DottedRecord | undefined): DottedRecord | undefined {
     const left = this.notRunAgain(address, record);
     if (left === undefined || !isPart(address)) return left;
     return withoutRemoved(left, this.removedOf(keyAddressOf(address)));
   }
 
-  /** For a part: the record without the first run of any write that another coordinator has run again. */
+  /** For an element: the record without the first run of any write that another coordinator has run again. */
   notRunAgain(address: Uint8Array, record: DottedRecord | undefined): DottedRecord | undefined {
     if (record === undefined || !isPart(address)) return record;
     const keyAddress = keyAddressOf(address);
@@ -503,8 +503,8 @@ export class Transaction {
     return key.removed.vector;
   }
 
-  /** The part as readers see it. */
-  part(address: Uint8Array): DottedRecord | undefined {
+  /** The element as readers see it. */
+  element(address: Uint8Array): DottedRecord | undefined {
     const { record, key } = this.#touch(address);
     return record && partShown(record, this.#removedWith(key as Touched));
   }
@@ -512,8 +512,8 @@ export class Transaction {
   apply(address: Uint8Array, operation: SingleOperation, bound?: Bound): OperationResult {
     const { rules, stamp, stable, valueBytesMax } = this.#deps;
     const touched = this.#touch(address);
-    const ofPart = touched.key !== undefined;
-    const base = ofPart ? this.#baseOfPart(touched) : touched.record;
+    const ofElement = touched.key !== undefined;
+    const base = ofElement ? this.#baseOfElement(touched) : touched.record;
     const { requestId, sending, isApart, unanswered } = this.#request;
     const isAddition = operation.type === 'add' || operation.type === 'add-float';
     const applied = applyOperation(
@@ -528,7 +528,7 @@ export class Transaction {
         unanswered,
         stable,
         valueBytesMax,
-        isPart: ofPart,
+        isPart: ofElement,
         bound,
       },
     );
@@ -536,10 +536,11 @@ export class Transaction {
     if (applied.record !== undefined) this.#replace(touched, rules.reduce(address, applied.record));
     const isCollection = hasMark(touched.record);
     const isDeleted = operation.type === 'delete' && applied.result.applied;
-    // Start afresh after a delete: otherwise each part that the transaction has looked at would slow down later scans.
-    if (!ofPart) [touched.ends, touched.ranks] = isDeleted ? [{ isEmpty: true }, new MemberRanks([])] : [{}, undefined];
-    if (!ofPart) touched.orders = undefined;
-    if (!ofPart && !isCollection) touched.size = isDeleted ? 0 : undefined;
+    // Start afresh after a delete: otherwise each element that the transaction has looked at would slow down later scans.
+    if (!ofElement)
+      [touched.ends, touched.ranks] = isDeleted ? [{ isEmpty: true }, new MemberRanks([])] : [{}, undefined];
+    if (!ofElement) touched.orders = undefined;
+    if (!ofElement && !isCollection) touched.size = isDeleted ? 0 : undefined;
     return applied.result;
   }
 
@@ -560,19 +561,19 @@ export class Transaction {
     if (before === undefined || !hasMark(before) || hasMark(record)) return;
     const removed = removedIn(stripExpired(before, this.nowMs));
     const latest = newestTimeOf(record) - 1;
-    for (const part of this.#countersOf(touched)) {
-      const base = part.record && baseOfPart(part.record, removed);
+    for (const element of this.#countersOf(touched)) {
+      const base = element.record && baseOfElement(element.record, removed);
       if (base === undefined || !base.values.some(isOfCounter)) continue;
       const { dot } = this.#deps.stamp(0);
       const { stable } = this.#deps;
-      // A part that was already deleted keeps its time, so that it is not forgotten later than before.
+      // An element that was already deleted keeps its time, so that it is not forgotten later than before.
       const wasDeleted = base.values.every(({ tombstone }) => tombstone);
       const hybridTime = wasDeleted ? Math.min(newestTimeOf(base), latest) : latest;
-      this.#set(part, applyWrite(base, { dot, hybridTime, stable, value: 'tombstone', supersedes: 'held' }));
+      this.#set(element, applyWrite(base, { dot, hybridTime, stable, value: 'tombstone', supersedes: 'held' }));
     }
   }
 
-  /** The key's parts that are counters. */
+  /** The key's elements that are counters. */
   #countersOf(key: Touched): readonly Touched[] {
     const { mayCount, stored } = this.ledger.of(key.address);
     if (mayCount && stored <= COUNTERS_MAX) {
@@ -583,16 +584,16 @@ export class Transaction {
         this.#touch(addressOfStorageKey(cursor.key, FAMILY.records));
       }
     }
-    return key.parts.filter(({ record }) => record?.values.some(isOfCounter));
+    return key.elements.filter(({ record }) => record?.values.some(isOfCounter));
   }
 
-  /** The base for a write to the part, without what was removed. */
-  #baseOfPart({ key, record }: Touched): DottedRecord | undefined {
-    return record && baseOfPart(record, this.#removedWith(key as Touched));
+  /** The base for a write to the element, without what was removed. */
+  #baseOfElement({ key, record }: Touched): DottedRecord | undefined {
+    return record && baseOfElement(record, this.#removedWith(key as Touched));
   }
 
-  /** Writes the mark of the collection, or takes it away with the last of its parts. `isLast`: nothing more is changed. */
-  writeMark(keyAddress: Buffer, type: KeyType, isThere: boolean, isLast = false): void {
+  /** Writes the header of the collection, or takes it away with the last of its elements. `isLast`: nothing more is changed. */
+  writeHeader(keyAddress: Buffer, type: KeyType, isThere: boolean, isLast = false): void {
     const touched = this.#touch(keyAddress);
     const before = touched.record && winner(touched.record, this.nowMs);
     if (!isThere && (before === undefined || this.mayEmpty)) {
@@ -600,9 +601,9 @@ export class Transaction {
       return;
     }
     const isNew = before?.collection !== 'mark';
-    // Naming all changed parts after every command would take quadratic time.
-    const namesLater = this.#isRepeated && !isLast && touched.parts.length > NAMED_AT_ONCE;
-    touched.hasUnnamedParts = namesLater;
+    // Naming all changed elements after every command would take quadratic time.
+    const namesLater = this.#isRepeated && !isLast && touched.elements.length > NAMED_AT_ONCE;
+    touched.hasUnnamedElements = namesLater;
     const deadlineMs = isNew || touched.isFoundEmpty ? undefined : deadlineMsOf(before);
     touched.isFoundEmpty = false;
     const stamp = this.#deps.stamp(this.#deps.rules.timeBefore(keyAddress, touched.record));
@@ -619,9 +620,9 @@ export class Transaction {
   }
 
   #rerun(keyAddress: Buffer, { dot, hybridTime }: Stamp): Rerun {
-    const changed = this.#touch(keyAddress).parts.filter(({ record, before }) => record !== before);
-    const parts = new Set(changed.map(({ address }) => hashOfPart(address.subarray(keyAddress.length))));
-    return { sentAt: this.#since, ranAt: hybridTime, actor: dot.actor, request: this.#requestHash, parts };
+    const changed = this.#touch(keyAddress).elements.filter(({ record, before }) => record !== before);
+    const elements = new Set(changed.map(({ address }) => hashOfPart(address.subarray(keyAddress.length))));
+    return { sentAt: this.#since, ranAt: hybridTime, actor: dot.actor, request: this.#requestHash, parts: elements };
   }
 
   get #requestHash(): number {
@@ -644,22 +645,22 @@ export class Transaction {
     this.#reorder(touched, before);
   }
 
-  #reorder(part: Touched, before: DottedRecord | undefined): void {
-    const orders = part.key?.orders;
-    if (orders === undefined || part.record === before) return;
-    for (const [kind, order] of orders) this.move(order, kind, part, before);
+  #reorder(element: Touched, before: DottedRecord | undefined): void {
+    const orders = element.key?.orders;
+    if (orders === undefined || element.record === before) return;
+    for (const [kind, order] of orders) this.move(order, kind, element, before);
   }
 
-  /** Moves the part within the order. `before` is the part's record when it was last placed. */
-  move(order: PartOrder, kind: OrderKind, part: Touched, before: DottedRecord | undefined): void {
-    const from = this.#placeOf(kind, part, before);
-    const to = this.#placeOf(kind, part, part.record);
+  /** Moves the element within the order. `before` is the element's record when it was last placed. */
+  move(order: PartOrder, kind: OrderKind, element: Touched, before: DottedRecord | undefined): void {
+    const from = this.#placeOf(kind, element, before);
+    const to = this.#placeOf(kind, element, element.record);
     if (from !== undefined && to?.equals(from)) return;
     if (from !== undefined) order.changed(from, -1);
     if (to !== undefined) order.changed(to, 1);
   }
 
-  /** The part's sort key, given this record; undefined if the part is not in the collection. */
+  /** The element's sort key, given this record; undefined if the element is not in the collection. */
   #placeOf(kind: OrderKind, { address, key }: Touched, record: DottedRecord | undefined): Buffer | undefined {
     const shown = record && partShown(record, this.#removedWith(key as Touched));
     const value = shown && winner(shown, this.nowMs);
@@ -668,14 +669,14 @@ export class Transaction {
     return kind === 'names' ? name : orderOfScore(scoreOf(value.bytes), name);
   }
 
-  /** Notes that the collection's mark must be written at the end of the command. */
+  /** Notes that the collection's header must be written at the end of the command. */
   wrote(collection: Collection): void {
     this.#written.add(collection);
   }
 }
 
 /** The record without what was removed. Its context is kept if it has seen more than what was removed. */
-function baseOfPart(record: DottedRecord, removed: VersionVector): DottedRecord | undefined {
+function baseOfElement(record: DottedRecord, removed: VersionVector): DottedRecord | undefined {
   return partShown(record, removed) ?? (removed.includes(record.context) ? undefined : record);
 }
 

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { arityFits, type CommandRow, takesKeys } from '../../src/commands/command-row.ts';
+import { arityFits, type CommandSpec, takesKeys } from '../../src/commands/command-spec.ts';
 import { CommandTable, commandTable } from '../../src/commands/command-table.ts';
 import { execute } from '../../src/commands/dispatch.ts';
 import { commandDocs, documentedNames } from '../../src/commands/docs.ts';
@@ -24,22 +24,22 @@ function wire(words: string, protocol: 2 | 3 = 2): string {
   return text;
 }
 
-function everyRow(): readonly CommandRow[] {
-  return commandTable().rows.flatMap((row) => [row, ...(row.subcommands ?? [])]);
+function everyRow(): readonly CommandSpec[] {
+  return commandTable().specs.flatMap((spec) => [spec, ...(spec.subcommands ?? [])]);
 }
 
-describe('rows', () => {
+describe('specs', () => {
   test('each can be run or has subcommands', () => {
-    for (const row of everyRow()) {
-      expect(row.name).toBe(row.name.toLowerCase());
-      expect(row.name.length).toBeLessThanOrEqual(32);
-      expect(row.handler ?? row.subcommands, row.name).toBeDefined();
-      expect(row.flags.includes('readonly') && row.flags.includes('write'), row.name).toBe(false);
+    for (const spec of everyRow()) {
+      expect(spec.name).toBe(spec.name.toLowerCase());
+      expect(spec.name.length).toBeLessThanOrEqual(32);
+      expect(spec.handler ?? spec.subcommands, spec.name).toBeDefined();
+      expect(spec.flags.includes('readonly') && spec.flags.includes('write'), spec.name).toBe(false);
     }
   });
 
   test('each is documented, and nothing else is', () => {
-    const names = commandTable().rows.flatMap(({ name, subcommands = [] }) => [
+    const names = commandTable().specs.flatMap(({ name, subcommands = [] }) => [
       name,
       ...subcommands.filter((sub) => sub.name !== 'help').map((sub) => `${name}|${sub.name}`),
     ]);
@@ -47,39 +47,39 @@ describe('rows', () => {
     expect(() => commandDocs('nosuch')).toThrow('docs.json');
   });
 
-  test('a row with keys says what it does with them, and reads or writes', () => {
-    for (const row of everyRow().filter(({ firstKey }) => firstKey !== undefined)) {
-      expect(row.keyFlags?.length, row.name).toBeGreaterThan(0);
-      const isAboutKeys = row.flags.includes('readonly') || row.flags.includes('write');
-      expect(isAboutKeys || row.group === 'transactions', row.name).toBe(true);
+  test('a spec with keys says what it does with them, and reads or writes', () => {
+    for (const spec of everyRow().filter(({ firstKey }) => firstKey !== undefined)) {
+      expect(spec.keyFlags?.length, spec.name).toBeGreaterThan(0);
+      const isAboutKeys = spec.flags.includes('readonly') || spec.flags.includes('write');
+      expect(isAboutKeys || spec.group === 'transactions', spec.name).toBe(true);
     }
   });
 
   test("each of Redis's commands with keys has a key specification", () => {
-    for (const row of everyRow().filter((each) => takesKeys(each) && each.group !== 'kvd'))
-      expect(keySpecsOf(row), row.name).not.toEqual([]);
+    for (const spec of everyRow().filter((each) => takesKeys(each) && each.group !== 'kvd'))
+      expect(keySpecsOf(spec), spec.name).not.toEqual([]);
     expect(wire('COMMAND INFO lmpop')).toContain(
       '$5 index :1 $9 find_keys *4 $4 type $6 keynum $4 spec *6 $9 keynumidx :0 $8 firstkey :1 $7 keystep :1',
     );
   });
 
   test('what may run on this node alone only reads', () => {
-    for (const row of everyRow().filter(({ local }) => local)) expect(row.flags, row.name).toContain('readonly');
+    for (const spec of everyRow().filter(({ local }) => local)) expect(spec.flags, spec.name).toContain('readonly');
   });
 
   test('no name is given twice', () => {
-    const [row] = commandTable().rows as [CommandRow];
-    expect(() => new CommandTable([row, row])).toThrow('two commands');
+    const [spec] = commandTable().specs as [CommandSpec];
+    expect(() => new CommandTable([spec, spec])).toThrow('two commands');
   });
 
   test('every command answers too few words with its arity error', () => {
-    for (const row of commandTable().rows) {
-      const least = Math.abs(row.arity);
+    for (const spec of commandTable().specs) {
+      const least = Math.abs(spec.arity);
       if (least < 2) continue;
-      const words = [row.name, ...new Array(least - 2).fill('x')].join(' ');
-      expect(arityFits(row, least - 1)).toBe(false);
-      if (row.subcommands === undefined || least === 2) {
-        expect(wire(words)).toBe(`-ERR wrong number of arguments for '${row.name}' command`);
+      const words = [spec.name, ...new Array(least - 2).fill('x')].join(' ');
+      expect(arityFits(spec, least - 1)).toBe(false);
+      if (spec.subcommands === undefined || least === 2) {
+        expect(wire(words)).toBe(`-ERR wrong number of arguments for '${spec.name}' command`);
       }
     }
   });

@@ -3,15 +3,15 @@ import { describe, expect, test } from 'vitest';
 import { encodeReply } from '../../src/resp/encoder.ts';
 import { mapOf, type RespValue, setOf } from '../../src/resp/value.ts';
 import { LongRead, type LongReadOptions } from '../../src/shard/long-read.ts';
-import type { Part } from '../../src/shard/collection.ts';
+import type { Element } from '../../src/shard/collection.ts';
 
-const partsOf = (count: number): readonly Part[] =>
+const partsOf = (count: number): readonly Element[] =>
   Array.from({ length: count }, (_, i) => ({
     name: Buffer.from(`part ${i}`),
     value: { bytes: Buffer.alloc(i % 300, 'v') } as unknown as LiveValue,
   }));
 
-function told(options: LongReadOptions<Part>, protocol: 2 | 3): { readonly reply: Buffer; readonly pieces: number } {
+function told(options: LongReadOptions<Element>, protocol: 2 | 3): { readonly reply: Buffer; readonly pieces: number } {
   const read = new LongRead(options);
   const pieces: Buffer[] = [];
   for (;;) {
@@ -24,9 +24,9 @@ function told(options: LongReadOptions<Part>, protocol: 2 | 3): { readonly reply
 
 describe('a long reply', () => {
   const shapes: readonly [
-    LongReadOptions<Part>['shape'],
-    (part: Part) => readonly RespValue[],
-    (all: readonly Part[]) => RespValue,
+    LongReadOptions<Element>['shape'],
+    (part: Element) => readonly RespValue[],
+    (all: readonly Element[]) => RespValue,
   ][] = [
     [
       'map',

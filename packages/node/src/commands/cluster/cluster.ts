@@ -5,9 +5,9 @@ import type { Consistency } from '@kvd/replication';
 import { failure, mapOf, type RespValue, verbatim } from '../../resp/value.ts';
 import { readDecimal } from '../../resp/decimal.ts';
 import { type KeyPage, walkPages } from '../keys/all-keys.ts';
-import type { Call, CommandRow } from '../command-row.ts';
+import type { Call, CommandSpec } from '../command-spec.ts';
 import { clusterIdOf, type ClusterNode, type ClusterView, clusterView, type SlotRange } from './cluster-view.ts';
-import { helpRow } from '../help.ts';
+import { helpSpec } from '../help.ts';
 import { withDefaultConsistency } from '../common/records.ts';
 import { NOT_AN_INTEGER } from '../common/reply-errors.ts';
 
@@ -218,7 +218,7 @@ const STALE = { flags: ['stale'], group: 'cluster' } as const;
 
 const ADMIN = { flags: ['admin', 'stale'], group: 'cluster' } as const;
 
-const SUBCOMMANDS: readonly CommandRow[] = [
+const SUBCOMMANDS: readonly CommandSpec[] = [
   {
     name: 'countkeysinslot',
     arity: 3,
@@ -287,12 +287,12 @@ const SUBCOMMANDS: readonly CommandRow[] = [
   },
 ];
 
-export const CLUSTER_ROWS: readonly CommandRow[] = [
+export const CLUSTER_COMMANDS: readonly CommandSpec[] = [
   {
     name: 'cluster',
     arity: -2,
     flags: [],
     group: 'cluster',
-    subcommands: [...SUBCOMMANDS, helpRow('cluster', SUBCOMMANDS)],
+    subcommands: [...SUBCOMMANDS, helpSpec('cluster', SUBCOMMANDS)],
   },
 ];

@@ -2,7 +2,7 @@
 import { explained } from '../../requests/explained.ts';
 import { collectPieces, errorOf, failure, isInPieces, mapOf, type RespValue } from '../../resp/value.ts';
 import { type ExplainedRequest, tracedServices } from '../../requests/traced-services.ts';
-import { type Call, type CommandRow, keysOf } from '../command-row.ts';
+import { type Call, type CommandSpec, keysOf } from '../command-spec.ts';
 import { isPrefix, readOptions } from '../common/consistency-options.ts';
 import { resolve, type Resolved, run } from '../dispatch.ts';
 import { notAvailable } from '../common/reply-errors.ts';
@@ -41,11 +41,11 @@ function explain(call: Call): void {
 }
 
 function whyNot(resolved: Resolved, args: readonly Buffer[]): RespValue | undefined {
-  if (resolved.row === undefined) return resolved.refusal;
+  if (resolved.spec === undefined) return resolved.refusal;
   const command = commandOf(args);
-  const { row, name } = command === args ? resolved : resolve(command);
-  if (row === undefined) return undefined;
-  const keys = row.outermost || row.group === 'cluster' ? [] : keysOf(row, command);
+  const { spec, name } = command === args ? resolved : resolve(command);
+  if (spec === undefined) return undefined;
+  const keys = spec.outermost || spec.group === 'cluster' ? [] : keysOf(spec, command);
   if (keys.length > 0 && keys.length <= KEYS_MAX) return undefined;
   const why = `it runs commands on 1 to ${KEYS_MAX} keys, and those behind KVD.WITH`;
   return notAvailable(`${name.toUpperCase().replace('|', ' ')} behind KVD.EXPLAIN`, why);
@@ -61,8 +61,8 @@ function commandOf(args: readonly Buffer[]): readonly Buffer[] {
 function keysBehind(args: readonly Buffer[]): readonly Buffer[] {
   const command = commandOf(args.slice(1));
   if (command.length === 0) return [];
-  const { row } = resolve(command);
-  return row === undefined || row.outermost ? [] : keysOf(row, command);
+  const { spec } = resolve(command);
+  return spec === undefined || spec.outermost ? [] : keysOf(spec, command);
 }
 
 function explanation(call: Call, reply: RespValue, tookUs: number, requests: readonly ExplainedRequest[]): RespValue {
@@ -76,7 +76,7 @@ function explanation(call: Call, reply: RespValue, tookUs: number, requests: rea
   ]);
 }
 
-export const EXPLAIN_ROWS: readonly CommandRow[] = [
+export const EXPLAIN_COMMANDS: readonly CommandSpec[] = [
   {
     name: 'kvd.explain',
     arity: -2,

@@ -14,10 +14,10 @@ import type { TableChange } from '../../keyspaces/registry.ts';
 import type { SpreadResult } from '../../keyspaces/spread.ts';
 import type { NodeServices } from '../../requests/services.ts';
 import { failure, mapOf, type RespValue } from '../../resp/value.ts';
-import type { Call, CommandRow } from '../command-row.ts';
+import type { Call, CommandSpec } from '../command-spec.ts';
 import { isPrefix, readOptions } from '../common/consistency-options.ts';
 import { optionName } from '../common/expiry-options.ts';
-import { helpRow } from '../help.ts';
+import { helpSpec } from '../help.ts';
 import { givenTwice, internalError, SYNTAX_ERROR } from '../common/reply-errors.ts';
 import { datacentersIn, NO_SUCH_PRESET, presetOf } from '../connection/session.ts';
 
@@ -212,7 +212,7 @@ function withPreset(
 const SEES = { flags: ['loading', 'stale', 'fast'], group: 'kvd', outermost: true } as const;
 const CHANGES = { flags: ['admin'], group: 'kvd', outermost: true } as const;
 
-const SUBCOMMANDS: readonly CommandRow[] = [
+const SUBCOMMANDS: readonly CommandSpec[] = [
   {
     name: 'list',
     arity: 2,
@@ -239,13 +239,13 @@ const SUBCOMMANDS: readonly CommandRow[] = [
   },
 ];
 
-export const KEYSPACE_ROWS: readonly CommandRow[] = [
+export const KEYSPACE_COMMANDS: readonly CommandSpec[] = [
   {
     name: 'kvd.keyspace',
     arity: -2,
     flags: [],
     group: 'kvd',
     outermost: true,
-    subcommands: [...SUBCOMMANDS, helpRow('kvd.keyspace', SUBCOMMANDS)],
+    subcommands: [...SUBCOMMANDS, helpSpec('kvd.keyspace', SUBCOMMANDS)],
   },
 ];

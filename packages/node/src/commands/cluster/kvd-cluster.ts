@@ -29,8 +29,8 @@ import { type Applicant, parseApplication } from '../../placement/applicants.ts'
 import type { NodeServices } from '../../requests/services.ts';
 import { JOIN_VERSIONS, speakerOf, versionMismatch } from '../../peers/protocol-version.ts';
 import { failure } from '../../resp/value.ts';
-import type { Call, CommandRow } from '../command-row.ts';
-import { helpRow } from '../help.ts';
+import type { Call, CommandSpec } from '../command-spec.ts';
+import { helpSpec } from '../help.ts';
 
 const NO_WEIGHT = failure('ERR kvd: a weight is a number above 0, and at most 1000');
 const NO_RATE = failure('ERR kvd: THROTTLE takes a number of MiB a second, from 1 to 65535; 0 lifts the limit');
@@ -355,7 +355,7 @@ function plan(call: Call): void {
 const ADMIN = { flags: ['admin'], group: 'kvd' } as const;
 const SEEN = { flags: ['stale'], group: 'kvd' } as const;
 
-const SUBCOMMANDS: readonly CommandRow[] = [
+const SUBCOMMANDS: readonly CommandSpec[] = [
   {
     name: 'abort',
     arity: 2,
@@ -384,12 +384,12 @@ const SUBCOMMANDS: readonly CommandRow[] = [
   { name: 'zone', arity: 4, ...ADMIN, handler: moveToZone },
 ];
 
-export const KVD_CLUSTER_ROWS: readonly CommandRow[] = [
+export const KVD_CLUSTER_COMMANDS: readonly CommandSpec[] = [
   {
     name: 'kvd.cluster',
     arity: -2,
     flags: [],
     group: 'kvd',
-    subcommands: [...SUBCOMMANDS, helpRow('kvd.cluster', SUBCOMMANDS)],
+    subcommands: [...SUBCOMMANDS, helpSpec('kvd.cluster', SUBCOMMANDS)],
   },
 ];

@@ -3,7 +3,7 @@ import { Buffer } from 'node:buffer';
 import { preferenceList, slotOf } from '@kvd/ring';
 import { readHealth, type ToldHealth } from '../../background/fill-watch.ts';
 import { failure, type RespValue, simple } from '../../resp/value.ts';
-import { type Call, type CommandRow, keysOf } from '../command-row.ts';
+import { type Call, type CommandSpec, keysOf } from '../command-spec.ts';
 import { commandTable } from '../command-table.ts';
 import { ONE_COUNT } from '../connection/session.ts';
 import { isPrefix, readOptions } from '../common/consistency-options.ts';
@@ -28,10 +28,10 @@ function runWith(call: Call): void {
   const args = call.args.slice(prefix.commandAt);
   if (args.length === 0) return call.reply(wrongArity('kvd.with'));
   const resolved = resolve(args);
-  if (resolved.row?.outermost || resolved.row?.group === 'connection') {
+  if (resolved.spec?.outermost || resolved.spec?.group === 'connection') {
     return call.reply(notAllowedBehind('KVD.WITH', resolved.name));
   }
-  if (prefix.requestToken !== undefined && resolved.row?.repeatable !== true && resolved.row !== undefined) {
+  if (prefix.requestToken !== undefined && resolved.spec?.repeatable !== true && resolved.spec !== undefined) {
     return call.reply(notRepeatable(resolved.name));
   }
   run(resolved, {
@@ -60,14 +60,14 @@ function commandBehindOptions(args: readonly Buffer[]): readonly Buffer[] {
 export function keysFrom(args: readonly Buffer[], at: number): readonly Buffer[] {
   const words = args.slice(at);
   if (words.length === 0) return [];
-  const { row } = resolve(words);
-  return row === undefined || row.outermost ? [] : keysOf(row, words);
+  const { spec } = resolve(words);
+  return spec === undefined || spec.outermost ? [] : keysOf(spec, words);
 }
 
 function runLocal(call: Call): void {
   const args = call.args.slice(1);
   const resolved = resolve(args);
-  if (resolved.row !== undefined && !resolved.row.local) {
+  if (resolved.spec !== undefined && !resolved.spec.local) {
     return call.reply(notAllowedBehind('KVD.LOCAL', resolved.name));
   }
   const { services, session, protocol, reply } = call;
@@ -156,7 +156,7 @@ function stats(call: Call): void {
 
 /** The lines of KVD.HELP: kvd's own commands, in the format of Redis's HELP, made from the table. */
 function lines(): readonly RespValue[] {
-  const own = commandTable().rows.filter(({ group }) => group === 'kvd');
+  const own = commandTable().specs.filter(({ group }) => group === 'kvd');
   const told = own.flatMap(({ name }) => {
     const { arguments: words = [], summary } = commandDocs(name);
     return [[name.toUpperCase(), ...words.map(usage)].join(' '), `    ${summary}.`];
@@ -166,7 +166,7 @@ function lines(): readonly RespValue[] {
   );
 }
 
-export const KVD_ROWS: readonly CommandRow[] = [
+export const KVD_COMMANDS: readonly CommandSpec[] = [
   {
     name: 'kvd.with',
     arity: -2,

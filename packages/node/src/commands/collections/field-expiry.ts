@@ -6,7 +6,7 @@ import { isFailure } from '../../resp/value.ts';
 import { Refused } from '../../shard/transaction-limits.ts';
 import type { Run } from '../../shard/transaction.ts';
 import { atCoordinator } from '../execution/at-coordinator.ts';
-import type { CommandRow } from '../command-row.ts';
+import type { CommandSpec } from '../command-spec.ts';
 import { expiryTime, optionName, TIME_UNITS, type TimeUnit } from '../common/expiry-options.ts';
 
 /** As in Redis, where the deadline of a field has 46 bits. */
@@ -91,7 +91,7 @@ const HASH = { firstKey: 1, lastKey: 1, keyStep: 1, group: 'hash' } as const;
 const EXPIRES = { ...HASH, arity: -6, flags: ['write', 'denyoom', 'fast'], keyFlags: ['RW', 'update'] } as const;
 const SHOWS = { ...HASH, arity: -5, flags: ['readonly', 'fast'], keyFlags: ['RO', 'access'] } as const;
 
-export const FIELD_EXPIRY_ROWS: readonly CommandRow[] = [
+export const FIELD_EXPIRY_COMMANDS: readonly CommandSpec[] = [
   { name: 'hexpire', ...EXPIRES, run: expire(TIME_UNITS.EX) } as const,
   { name: 'hpexpire', ...EXPIRES, run: expire(TIME_UNITS.PX) } as const,
   { name: 'hexpireat', ...EXPIRES, run: expire(TIME_UNITS.EXAT) } as const,

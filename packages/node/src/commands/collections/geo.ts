@@ -6,7 +6,7 @@ import { type Collection, sliceOf } from '../../shard/collection.ts';
 import { Refused } from '../../shard/transaction-limits.ts';
 import type { Run, Transaction } from '../../shard/transaction.ts';
 import { atCoordinator } from '../execution/at-coordinator.ts';
-import type { CommandRow } from '../command-row.ts';
+import type { CommandSpec } from '../command-spec.ts';
 import { optionName } from '../common/expiry-options.ts';
 import {
   distanceM,
@@ -283,7 +283,7 @@ const READS = { ...SORTED, flags: ['readonly'], keyFlags: ['RO', 'access'] } as 
 const RADIUS = { ...SORTED, flags: ['write', 'denyoom', 'movablekeys'], keyFlags: ['RO', 'access'] } as const;
 const WORDS_BEHIND = { COUNT: 1, STORE: 1, STOREDIST: 1 };
 
-export const PLACE_ROWS: readonly CommandRow[] = [
+export const PLACE_COMMANDS: readonly CommandSpec[] = [
   {
     name: 'geoadd',
     arity: -5,

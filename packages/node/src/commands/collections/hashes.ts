@@ -3,15 +3,15 @@ import { Buffer } from 'node:buffer';
 import { INT64_MAX, INT64_MIN, readInt64 } from '../../resp/decimal.ts';
 import { OK, type RespValue } from '../../resp/value.ts';
 import { inSlices } from '../../shard/long-read.ts';
-import type { Collection, Part } from '../../shard/collection.ts';
+import type { Collection, Element } from '../../shard/collection.ts';
 import { Refused } from '../../shard/transaction-limits.ts';
 import type { Run, Transaction } from '../../shard/transaction.ts';
 import { atCoordinator } from '../execution/at-coordinator.ts';
-import type { CommandRow } from '../command-row.ts';
+import type { CommandSpec } from '../command-spec.ts';
 import { drawnFrom, tellDrawn } from './random-members.ts';
 import { optionName } from '../common/expiry-options.ts';
 import type { Steps } from '../execution/in-steps.ts';
-import { scanParts } from './part-scan.ts';
+import { scanElements } from './element-scan.ts';
 import { NOT_AN_INTEGER, SYNTAX } from '../common/refusals.ts';
 
 function hashOf(transaction: Transaction, args: readonly Buffer[]): Collection {
@@ -61,10 +61,10 @@ const hdel: Run = (transaction, args) => {
   return args.slice(2).filter((field) => hash.remove(field)).length;
 };
 
-function told(shape: 'map' | 'array', tell: (part: Part) => readonly RespValue[]): Run {
+function told(shape: 'map' | 'array', tell: (element: Element) => readonly RespValue[]): Run {
   return (transaction, args) => {
     const hash = hashOf(transaction, args);
-    return inSlices(hash, { shape, tell, items: () => hash.parts(), count: hash.certainSize });
+    return inSlices(hash, { shape, tell, items: () => hash.elements(), count: hash.certainSize });
   };
 }
 
@@ -125,7 +125,7 @@ export function countToDraw(word: Buffer, withValues = false): number {
   return Number(count);
 }
 
-const hscan: Run = (transaction, args) => scanParts(hashOf(transaction, args), args, ({ value }) => value.bytes);
+const hscan: Run = (transaction, args) => scanElements(hashOf(transaction, args), args, ({ value }) => value.bytes);
 
 const inPairs =
   (tells: Steps['tells']): (() => Steps) =>
@@ -141,13 +141,13 @@ const WRITES = { ...HASH, flags: ['write', 'denyoom', 'fast'] } as const;
 const one = (args: readonly Buffer[]): readonly Buffer[] => args.slice(2, 3);
 const allBehind = (args: readonly Buffer[]): readonly Buffer[] => args.slice(2);
 
-export const HASH_ROWS: readonly CommandRow[] = [
+export const HASH_COMMANDS: readonly CommandSpec[] = [
   {
     name: 'hset',
     arity: -4,
     ...WRITES,
     keyFlags: ['RW', 'update'],
-    partsOf: fieldsOfPairs,
+    elementsOf: fieldsOfPairs,
     steps: inPairs('sum'),
     run: hset,
   } as const,
@@ -156,15 +156,15 @@ export const HASH_ROWS: readonly CommandRow[] = [
     arity: -4,
     ...WRITES,
     keyFlags: ['RW', 'update'],
-    partsOf: fieldsOfPairs,
+    elementsOf: fieldsOfPairs,
     steps: inPairs('last'),
     run: hmset,
   } as const,
-  { name: 'hsetnx', arity: 4, ...WRITES, keyFlags: ['RW', 'insert'], partsOf: one, run: hsetnx } as const,
-  { name: 'hget', arity: 3, ...READS, partsOf: one, run: hget } as const,
-  { name: 'hmget', arity: -3, ...READS, partsOf: allBehind, run: hmget } as const,
-  { name: 'hexists', arity: 3, ...READS, keyFlags: ['RO'], partsOf: one, run: hexists } as const,
-  { name: 'hstrlen', arity: 3, ...READS, keyFlags: ['RO'], partsOf: one, run: hstrlen } as const,
+  { name: 'hsetnx', arity: 4, ...WRITES, keyFlags: ['RW', 'insert'], elementsOf: one, run: hsetnx } as const,
+  { name: 'hget', arity: 3, ...READS, elementsOf: one, run: hget } as const,
+  { name: 'hmget', arity: -3, ...READS, elementsOf: allBehind, run: hmget } as const,
+  { name: 'hexists', arity: 3, ...READS, keyFlags: ['RO'], elementsOf: one, run: hexists } as const,
+  { name: 'hstrlen', arity: 3, ...READS, keyFlags: ['RO'], elementsOf: one, run: hstrlen } as const,
   { name: 'hlen', arity: 2, ...READS, keyFlags: ['RO'], run: hlen } as const,
   {
     name: 'hdel',
@@ -178,13 +178,20 @@ export const HASH_ROWS: readonly CommandRow[] = [
   { name: 'hgetall', arity: 2, ...READS_ALL, run: hgetall } as const,
   { name: 'hkeys', arity: 2, ...READS_ALL, run: hkeys } as const,
   { name: 'hvals', arity: 2, ...READS_ALL, run: hvals } as const,
-  { name: 'hincrby', arity: 4, ...WRITES, keyFlags: ['RW', 'access', 'update'], partsOf: one, run: hincrby } as const,
+  {
+    name: 'hincrby',
+    arity: 4,
+    ...WRITES,
+    keyFlags: ['RW', 'access', 'update'],
+    elementsOf: one,
+    run: hincrby,
+  } as const,
   {
     name: 'hincrbyfloat',
     arity: 4,
     ...WRITES,
     keyFlags: ['RW', 'access', 'update'],
-    partsOf: one,
+    elementsOf: one,
     run: hincrbyfloat,
   } as const,
   { name: 'hrandfield', arity: -2, ...READS_ALL, run: hrandfield } as const,

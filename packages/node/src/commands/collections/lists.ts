@@ -6,19 +6,19 @@ import { Buffer } from 'node:buffer';
 import { INT64_MAX, INT64_MIN, readInt64 } from '../../resp/decimal.ts';
 import { OK, type RespValue } from '../../resp/value.ts';
 import { inSlices } from '../../shard/long-read.ts';
-import { PartSearch } from '../../shard/part-search.ts';
-import { type Collection, type Part, type PartRange, sliceOf } from '../../shard/collection.ts';
+import { type Collection, type Element, type ElementRange, sliceOf } from '../../shard/collection.ts';
 import { Refused, REMOVED, StillCounting } from '../../shard/transaction-limits.ts';
 import type { Run, Transaction } from '../../shard/transaction.ts';
 import { atCoordinator } from '../execution/at-coordinator.ts';
-import { contentOfParts, deadlineOf, write } from '../keys/contents.ts';
-import type { CommandRow } from '../command-row.ts';
+import { contentOfElements, deadlineOf, write } from '../keys/contents.ts';
+import type { CommandSpec } from '../command-spec.ts';
 import { optionName } from '../common/expiry-options.ts';
 import type { Steps } from '../execution/in-steps.ts';
 import { after, type Removal } from '../execution/large-removals.ts';
 import { positionBetween } from './list-positions.ts';
 import { checkNumber, numberedKeys } from '../execution/over-keys.ts';
 import { NOT_AN_INTEGER, NOT_POSITIVE, SYNTAX } from '../common/refusals.ts';
+import { PartSearch } from '../../shard/part-search.ts';
 
 const NO_ARRAY: RespValue = { kind: 'null-array' };
 /** Elements of a long list that one turn looks at for a write: about a millisecond of work. */
@@ -43,18 +43,18 @@ function directedOf(word: Buffer | undefined): number {
   return integerOf(word);
 }
 
-function firstOf(parts: Iterable<Part>): Part | undefined {
-  for (const part of parts) return part;
+function firstOf(elements: Iterable<Element>): Element | undefined {
+  for (const element of elements) return element;
   return undefined;
 }
 
-function endOf(list: Collection, side: Side): Part | undefined {
-  return firstOf(list.parts({ reverse: side === 'right' }));
+function endOf(list: Collection, side: Side): Element | undefined {
+  return firstOf(list.elements({ reverse: side === 'right' }));
 }
 
 /** All elements. Stops at the last one, so it does not scan the many deleted elements that may follow. */
-function* elementsOf(list: Collection, reverse = false): Generator<Part> {
-  for (const element of sliceOf(list.parts({ reverse }), 0, list.size)) {
+function* elementsOf(list: Collection, reverse = false): Generator<Element> {
+  for (const element of sliceOf(list.elements({ reverse }), 0, list.size)) {
     list.transaction.passes(1);
     yield element;
   }
@@ -68,7 +68,7 @@ interface Wanted {
 
 /**
  * Finds the first elements with the value and calls `change` with their names, in the turn in which the search ends. A
- * long list is searched a part per turn, and the command is run again in the next turn.
+ * long list is searched an element per turn, and the command is run again in the next turn.
  */
 function withFound<Result>(
   list: Collection,
@@ -92,17 +92,17 @@ function withFound<Result>(
 }
 
 /** The elements that the search has not looked at yet. */
-function elementsBehind(list: Collection, { lookedUpTo, isReverse }: PartSearch): Iterable<Part> {
+function elementsBehind(list: Collection, { lookedUpTo, isReverse }: PartSearch): Iterable<Element> {
   if (lookedUpTo === undefined) return elementsOf(list, isReverse);
-  return isReverse ? list.parts(elementsBefore(list, lookedUpTo)) : list.parts(elementsAfter(list, lookedUpTo));
+  return isReverse ? list.elements(elementsBefore(list, lookedUpTo)) : list.elements(elementsAfter(list, lookedUpTo));
 }
 
 /** The range of the elements before `name`, nearest first. */
-function elementsBefore(list: Collection, name: Buffer): PartRange {
+function elementsBefore(list: Collection, name: Buffer): ElementRange {
   return { from: endOf(list, 'left')?.name, until: name, reverse: true };
 }
 
-function elementsAfter(list: Collection, name: Buffer): PartRange {
+function elementsAfter(list: Collection, name: Buffer): ElementRange {
   const last = endOf(list, 'right')?.name;
   return { from: after(name), until: last && after(last) };
 }
@@ -129,7 +129,7 @@ function pushes(side: Side, isForExisting: boolean): Run {
 function take(list: Collection, side: Side, count: number): readonly Buffer[] {
   if (count === 0) return [];
   list.mayRemove(count);
-  const taken = list.transaction.gather(sliceOf(list.parts({ reverse: side === 'right' }), 0, count));
+  const taken = list.transaction.gather(sliceOf(list.elements({ reverse: side === 'right' }), 0, count));
   list.removeAll(taken.map(({ name }) => name));
   return taken.map(({ value }) => value.bytes as Buffer);
 }
@@ -169,7 +169,7 @@ const lrange: Run = (transaction, args) => {
   const [from, to] = [integerOf(args[2]), integerOf(args[3])];
   const list = listAt(transaction, args[1]);
   const { first, count } = placesIn(list, from, to);
-  const items = (): Iterable<Part> => list.slice(first, count);
+  const items = (): Iterable<Element> => list.slice(first, count);
   const isCertain = list.certainSize !== undefined;
   return inSlices(list, {
     shape: 'array',
@@ -179,7 +179,7 @@ const lrange: Run = (transaction, args) => {
   });
 };
 
-function elementAt(list: Collection, index: number): Part | undefined {
+function elementAt(list: Collection, index: number): Element | undefined {
   const place = index < 0 ? list.exactSize + index : index;
   return place < 0 || place >= list.size ? undefined : list.at(place);
 }
@@ -207,7 +207,7 @@ const linsert: Run = (transaction, args) => {
   return withFound(list, { value: pivot, most: 1 }, ([found]) => {
     if (found === undefined) return -1;
     const isBefore = side === 'BEFORE';
-    const next = firstOf(list.parts(isBefore ? elementsBefore(list, found) : elementsAfter(list, found)))?.name;
+    const next = firstOf(list.elements(isBefore ? elementsBefore(list, found) : elementsAfter(list, found)))?.name;
     const [left, right] = isBefore ? [next, found] : [found, next];
     transaction.watch(list.keyAddress);
     list.put(positionBetween(left, right, transaction.mark()), value);
@@ -249,7 +249,8 @@ const ltrim: Run = (transaction, args) => {
     transaction.mayChange(count);
     keepOnly(transaction, args[1] as Buffer, list.slice(first, count));
   } else
-    for (const { name } of [...firstParts(list, first, false), ...firstParts(list, behind, true)]) list.remove(name);
+    for (const { name } of [...firstElements(list, first, false), ...firstElements(list, behind, true)])
+      list.remove(name);
   return OK;
 };
 
@@ -278,12 +279,12 @@ const LTRIM_IN_STEPS: Removal = {
  * Rewrites the list with the remaining elements, when too many go to be removed one by one. Other nodes see them as new
  * elements.
  */
-function keepOnly(transaction: Transaction, key: Buffer, elements: Iterable<Part>): void {
-  write(transaction, key, { type: 'list', parts: contentOfParts(elements) }, deadlineOf(transaction, key));
+function keepOnly(transaction: Transaction, key: Buffer, elements: Iterable<Element>): void {
+  write(transaction, key, { type: 'list', elements: contentOfElements(elements) }, deadlineOf(transaction, key));
 }
 
-function firstParts(list: Collection, count: number, reverse: boolean): readonly Part[] {
-  return [...sliceOf(list.parts({ reverse }), 0, count)];
+function firstElements(list: Collection, count: number, reverse: boolean): readonly Element[] {
+  return [...sliceOf(list.elements({ reverse }), 0, count)];
 }
 
 /** LPOS key element [RANK rank] [COUNT count] [MAXLEN length]. */
@@ -383,7 +384,7 @@ const MOVES = { ...LIST, lastKey: 2, flags: ['write', 'denyoom'], keyFlags: ['RW
 /** The reply is the length of the list after the last step. */
 const eachElement = (): Steps => ({ from: 2, width: 1, tells: 'last' });
 
-export const LIST_ROWS: readonly CommandRow[] = [
+export const LIST_COMMANDS: readonly CommandSpec[] = [
   { name: 'lpush', arity: -3, ...PUSHES, steps: eachElement, run: pushes('left', false) } as const,
   { name: 'rpush', arity: -3, ...PUSHES, steps: eachElement, run: pushes('right', false) } as const,
   { name: 'lpushx', arity: -3, ...PUSHES, steps: eachElement, run: pushes('left', true) } as const,

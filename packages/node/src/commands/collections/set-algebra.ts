@@ -4,7 +4,7 @@
  */
 import { Buffer } from 'node:buffer';
 import { readInt64 } from '../../resp/decimal.ts';
-import type { Collection, Part } from '../../shard/collection.ts';
+import type { Collection, Element } from '../../shard/collection.ts';
 import { Refused } from '../../shard/transaction-limits.ts';
 import { optionName } from '../common/expiry-options.ts';
 import { after } from '../execution/large-removals.ts';
@@ -22,7 +22,7 @@ export function bySize(left: Collection, right: Collection): number {
 }
 
 /** Yields each member that is in all sets, as each set has it. The first set should be the smallest. */
-export function* intersection([first, ...others]: readonly Collection[]): Generator<readonly Part[]> {
+export function* intersection([first, ...others]: readonly Collection[]): Generator<readonly Element[]> {
   if (first === undefined) return;
   using finders = new Finders(first, others);
   for (const member of finders.members()) {
@@ -37,7 +37,7 @@ export function* intersection([first, ...others]: readonly Collection[]): Genera
 }
 
 /** Yields the members of the first set that are in none of the others. */
-export function* difference([first, ...rest]: readonly Collection[]): Generator<Part> {
+export function* difference([first, ...rest]: readonly Collection[]): Generator<Element> {
   if (first === undefined) return;
   const others = rest.filter(({ size }) => size > 0);
   using finders = new Finders(first, others);
@@ -62,9 +62,9 @@ export function countUpTo(items: Iterable<unknown>, limit: number): number {
 }
 
 interface Walk {
-  readonly parts: Iterator<Part, undefined>;
+  readonly elements: Iterator<Element, undefined>;
   /** The first member that is not before the name last asked for; undefined after the end. */
-  current: Part | undefined;
+  current: Element | undefined;
 }
 
 /** Finds ascending names in the other sets: by one walk in a set of similar size, and by lookups in a much larger one. */
@@ -78,32 +78,32 @@ class Finders implements Disposable {
     this.#others = others;
   }
 
-  *members(): Generator<Part> {
-    for (const member of this.#first.parts()) {
+  *members(): Generator<Element> {
+    for (const member of this.#first.elements()) {
       this.#count(1);
       yield member;
     }
   }
 
-  find(index: number, name: Buffer): Part | undefined {
+  find(index: number, name: Buffer): Element | undefined {
     const set = this.#others[index] as Collection;
     if (set.size > PASSED_FOR_ONE * this.#first.size) {
       this.#count(PASSED_FOR_ONE);
-      const [found] = set.parts({ from: name, until: after(name) });
+      const [found] = set.elements({ from: name, until: after(name) });
       return found;
     }
     const walk = this.#walks.get(index) ?? this.#begin(index);
     this.#first.transaction.budget.work(name.length + COMPARISON_BYTES);
     while (walk.current !== undefined && Buffer.compare(walk.current.name, name) < 0) {
       this.#count(1);
-      walk.current = walk.parts.next().value;
+      walk.current = walk.elements.next().value;
     }
     return walk.current?.name.equals(name) ? walk.current : undefined;
   }
 
   #begin(index: number): Walk {
-    const parts: Walk['parts'] = (this.#others[index] as Collection).parts();
-    const walk = { parts, current: parts.next().value };
+    const elements: Walk['elements'] = (this.#others[index] as Collection).elements();
+    const walk = { elements, current: elements.next().value };
     this.#walks.set(index, walk);
     return walk;
   }
@@ -115,6 +115,6 @@ class Finders implements Disposable {
   }
 
   [Symbol.dispose](): void {
-    for (const { parts } of this.#walks.values()) parts.return?.();
+    for (const { elements } of this.#walks.values()) elements.return?.();
   }
 }

@@ -8,7 +8,7 @@ import { REPLY_BYTES_MAX } from '../../resp/limits.ts';
 import { errorOf, failure, type RespValue, setOf, TOO_LARGE_TO_COLLECT } from '../../resp/value.ts';
 import { GATHERED_MAX, TOO_MANY_TO_GATHER } from '../../shard/transaction-limits.ts';
 import { runThere } from '../execution/at-coordinator.ts';
-import type { Call } from '../command-row.ts';
+import type { Call } from '../command-spec.ts';
 import { bulkStrings, bytesOfReply, integers, numberAt } from '../common/encoded-replies.ts';
 import { firstsOf } from '../common/records.ts';
 import { scatter, type Settled } from '../common/scatter.ts';

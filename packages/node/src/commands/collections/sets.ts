@@ -3,15 +3,15 @@ import { Buffer } from 'node:buffer';
 import { INT64_MAX, readInt64 } from '../../resp/decimal.ts';
 import { failure, setOf } from '../../resp/value.ts';
 import { inSlices } from '../../shard/long-read.ts';
-import type { Collection, Part } from '../../shard/collection.ts';
+import type { Collection, Element } from '../../shard/collection.ts';
 import { Refused } from '../../shard/transaction-limits.ts';
 import type { Run, Transaction } from '../../shard/transaction.ts';
 import { atCoordinator } from '../execution/at-coordinator.ts';
-import type { CommandRow } from '../command-row.ts';
+import type { CommandSpec } from '../command-spec.ts';
 import { oneByOne } from './hashes.ts';
 import { drawnFrom, tellDrawn } from './random-members.ts';
 import { checkNumber, numberedKeys, overKeys } from '../execution/over-keys.ts';
-import { scanParts } from './part-scan.ts';
+import { scanElements } from './element-scan.ts';
 import { firstsOf } from '../common/records.ts';
 import { bySize, countUpTo, difference, intersection, limitAt } from './set-algebra.ts';
 import { type Filter, filterAcrossSlots } from './sets-across-slots.ts';
@@ -44,12 +44,17 @@ const smismember: Run = (transaction, args) => {
 const scard: Run = (transaction, args) => setAt(transaction, args[1]).size;
 
 function membersAt(transaction: Transaction, key: Buffer | undefined): readonly Buffer[] {
-  return transaction.gather(setAt(transaction, key).parts()).map(({ name }) => name);
+  return transaction.gather(setAt(transaction, key).elements()).map(({ name }) => name);
 }
 
 const smembers: Run = (transaction, args) => {
   const set = setAt(transaction, args[1]);
-  return inSlices(set, { shape: 'set', tell: ({ name }) => [name], items: () => set.parts(), count: set.certainSize });
+  return inSlices(set, {
+    shape: 'set',
+    tell: ({ name }) => [name],
+    items: () => set.elements(),
+    count: set.certainSize,
+  });
 };
 
 const spop: Run = (transaction, args) => {
@@ -87,7 +92,7 @@ const smove: Run = (transaction, args) => {
   return 1;
 };
 
-const sscan: Run = (transaction, args) => scanParts(setAt(transaction, args[1]), args);
+const sscan: Run = (transaction, args) => scanElements(setAt(transaction, args[1]), args);
 
 function union(sets: readonly (readonly Buffer[])[]): readonly Buffer[] {
   return sets.flat().filter(firstsOf());
@@ -100,7 +105,7 @@ const unionOf: Combine = (transaction, keys) => union(keys.map((key) => membersA
 
 function* intersectionOf(transaction: Transaction, keys: readonly Buffer[]): Generator<Buffer> {
   for (const [member] of intersection(keys.map((key) => setAt(transaction, key)).sort(bySize)))
-    yield (member as Part).name;
+    yield (member as Element).name;
 }
 
 function* differenceOf(transaction: Transaction, keys: readonly Buffer[]): Generator<Buffer> {
@@ -122,7 +127,7 @@ function stored(combine: Combine): Run {
 }
 
 /** SINTER and SDIFF. `run` serves transactions, whose keys are in one slot. */
-function filtered(combine: Combine, filter: Filter): Pick<CommandRow, 'handler' | 'run'> {
+function filtered(combine: Combine, filter: Filter): Pick<CommandSpec, 'handler' | 'run'> {
   return {
     run: (transaction, args) => setOf(transaction.gather(combine(transaction, args.slice(1)))),
     handler: (call) => filterAcrossSlots(call, call.args.slice(1), filter),
@@ -136,7 +141,7 @@ function readCardinality(args: readonly Buffer[]): { readonly keys: readonly Buf
   return { keys, limit: limitAt(args, 2 + keys.length) };
 }
 
-const SINTERCARD: Pick<CommandRow, 'handler' | 'run'> = {
+const SINTERCARD: Pick<CommandSpec, 'handler' | 'run'> = {
   run: (transaction, args) => {
     const { keys, limit } = readCardinality(args);
     return countUpTo(intersectionOf(transaction, keys), limit);
@@ -164,7 +169,7 @@ const STORES = { arity: -3, ...ALL_KEYS, flags: ['write', 'denyoom'], keyFlags: 
 const behind = (args: readonly Buffer[]): readonly Buffer[] => args.slice(1);
 const membersGiven = (args: readonly Buffer[]): readonly Buffer[] => args.slice(2);
 
-export const SET_TYPE_ROWS: readonly CommandRow[] = [
+export const SET_TYPE_COMMANDS: readonly CommandSpec[] = [
   ...[
     {
       name: 'sadd',
@@ -172,7 +177,7 @@ export const SET_TYPE_ROWS: readonly CommandRow[] = [
       ...SET,
       flags: ['write', 'denyoom', 'fast'],
       keyFlags: ['RW', 'insert'],
-      partsOf: membersGiven,
+      elementsOf: membersGiven,
       steps: oneByOne,
       run: sadd,
     } as const,
@@ -185,8 +190,8 @@ export const SET_TYPE_ROWS: readonly CommandRow[] = [
       steps: oneByOne,
       run: srem,
     } as const,
-    { name: 'sismember', arity: 3, ...READS, partsOf: membersGiven, run: sismember } as const,
-    { name: 'smismember', arity: -3, ...READS, partsOf: membersGiven, run: smismember } as const,
+    { name: 'sismember', arity: 3, ...READS, elementsOf: membersGiven, run: sismember } as const,
+    { name: 'smismember', arity: -3, ...READS, elementsOf: membersGiven, run: smismember } as const,
     { name: 'scard', arity: 2, ...READS, run: scard } as const,
     { name: 'smembers', arity: 2, ...READS_ALL, run: smembers } as const,
     {

@@ -2,11 +2,11 @@
 import { Buffer } from 'node:buffer';
 import { readInt64 } from '../../resp/decimal.ts';
 import { orderOfScore, type ScoredMember, scoreOf } from '../../shard/part-ledger.ts';
-import type { Collection, Part } from '../../shard/collection.ts';
+import type { Collection, Element } from '../../shard/collection.ts';
 import { Refused } from '../../shard/transaction-limits.ts';
 import type { Run, Transaction } from '../../shard/transaction.ts';
 import { atCoordinator } from '../execution/at-coordinator.ts';
-import type { CommandRow } from '../command-row.ts';
+import type { CommandSpec } from '../command-spec.ts';
 import { optionName } from '../common/expiry-options.ts';
 import { numberedKeys } from '../execution/over-keys.ts';
 import { NOT_AN_INTEGER, SYNTAX } from '../common/refusals.ts';
@@ -33,17 +33,17 @@ function numberOr0(score: number): number {
 }
 
 /** Infinity times a weight of 0 is NaN. */
-function weighted({ set, weight }: Source, { value }: Part): number {
+function weighted({ set, weight }: Source, { value }: Element): number {
   return set.type === 'set' ? weight : scoreOf(value.bytes) * weight;
 }
 
 const unionOf: Combine = (transaction, sources, add) => {
   const all = new Map<string, Scored>();
   for (const source of sources) {
-    for (const part of transaction.gather(source.set.parts())) {
-      const name = part.name.toString('latin1');
-      const [before, score] = [all.get(name), numberOr0(weighted(source, part))];
-      all.set(name, { member: part.name, score: before === undefined ? score : add(before.score, score) });
+    for (const element of transaction.gather(source.set.elements())) {
+      const name = element.name.toString('latin1');
+      const [before, score] = [all.get(name), numberOr0(weighted(source, element))];
+      all.set(name, { member: element.name, score: before === undefined ? score : add(before.score, score) });
     }
   }
   return [...all.values()];
@@ -52,9 +52,9 @@ const unionOf: Combine = (transaction, sources, add) => {
 /** As in Redis, NaN becomes 0 at once in the first set, but in the other sets only after it is added. */
 const intersectionOf: Combine = (transaction, sources, add) => {
   function* members(): Generator<Scored> {
-    for (const parts of intersection(sources.map(({ set }) => set))) {
-      const [first, ...others] = parts.map((part, i) => weighted(sources[i] as Source, part));
-      yield { member: (parts[0] as Part).name, score: others.reduce(add, numberOr0(first as number)) };
+    for (const elements of intersection(sources.map(({ set }) => set))) {
+      const [first, ...others] = elements.map((element, i) => weighted(sources[i] as Source, element));
+      yield { member: (elements[0] as Element).name, score: others.reduce(add, numberOr0(first as number)) };
     }
   }
   return transaction.gather(members());
@@ -63,7 +63,7 @@ const intersectionOf: Combine = (transaction, sources, add) => {
 const differenceOf: Combine = (transaction, sources) =>
   transaction
     .gather(difference(sources.map(({ set }) => set)))
-    .map((part) => ({ member: part.name, score: weighted(sources[0] as Source, part) }));
+    .map((element) => ({ member: element.name, score: weighted(sources[0] as Source, element) }));
 
 /** The sources, whose number stands at `at`. */
 function setsAt(transaction: Transaction, args: readonly Buffer[], at: number): Collection[] {
@@ -148,7 +148,7 @@ const STORES = {
   findKeys: (args: readonly Buffer[]) => [args[1] as Buffer, ...numberedKeys(args, 2)],
 } as const;
 
-export const SORTED_SET_ALGEBRA_ROWS: readonly CommandRow[] = [
+export const SORTED_SET_ALGEBRA_COMMANDS: readonly CommandSpec[] = [
   { ...READS, name: 'zunion', run: combined(unionOf) } as const,
   { ...READS, name: 'zinter', run: combined(intersectionOf) } as const,
   { ...READS, name: 'zdiff', run: combined(differenceOf) } as const,

@@ -8,11 +8,11 @@ import { readInt64 } from '../../resp/decimal.ts';
 import type { RespValue } from '../../resp/value.ts';
 import { orderOfScore, type ScoredMember, scoreOf } from '../../shard/part-ledger.ts';
 import { inSlices } from '../../shard/long-read.ts';
-import { type Collection, type PartRange, sliceOf } from '../../shard/collection.ts';
+import { type Collection, type ElementRange, sliceOf } from '../../shard/collection.ts';
 import { Refused, REMOVED } from '../../shard/transaction-limits.ts';
 import type { Run } from '../../shard/transaction.ts';
 import { atCoordinator } from '../execution/at-coordinator.ts';
-import type { CommandRow } from '../command-row.ts';
+import type { CommandSpec } from '../command-spec.ts';
 import { drawnFrom, tellDrawn } from './random-members.ts';
 import { optionName } from '../common/expiry-options.ts';
 import { countToDraw, oneByOne } from './hashes.ts';
@@ -20,10 +20,10 @@ import type { Steps } from '../execution/in-steps.ts';
 import { after, type Removal } from '../execution/large-removals.ts';
 import { countBehind, integerOf, placesIn } from './lists.ts';
 import { checkNumber, numberedKeys } from '../execution/over-keys.ts';
-import { scanParts } from './part-scan.ts';
+import { scanElements } from './element-scan.ts';
 import { NOT_POSITIVE, SYNTAX } from '../common/refusals.ts';
 import { double, membersAndScores, readScore, setScore, sortedSetAt, store, textOfScore } from './scores.ts';
-import { SORTED_SET_ALGEBRA_ROWS } from './sorted-set-algebra.ts';
+import { SORTED_SET_ALGEBRA_COMMANDS } from './sorted-set-algebra.ts';
 
 const NOTHING = Buffer.alloc(0);
 const NO_ARRAY: RespValue = { kind: 'null-array' };
@@ -158,7 +158,7 @@ function rank(isReverse: boolean): Run {
 }
 
 /** The range, in member order, that holds the members with the wanted scores. */
-function byScore(min: Buffer, max: Buffer): PartRange {
+function byScore(min: Buffer, max: Buffer): ElementRange {
   const bound = (word: Buffer): readonly [score: number, isOpen: boolean] => {
     const isOpen = word[0] === OPEN;
     const number = isOpen ? word.subarray(1) : word;
@@ -178,7 +178,7 @@ const OPEN = 0x28;
 const CLOSED = 0x5b;
 
 /** All members of the set are taken to have one score, as in Redis. */
-function byName(set: Collection, min: Buffer, max: Buffer): PartRange | 'none' {
+function byName(set: Collection, min: Buffer, max: Buffer): ElementRange | 'none' {
   const bound = (word: Buffer): Buffer | '-' | '+' => {
     const text = word.toString('latin1');
     if (text === '-' || text === '+') return text;
@@ -220,7 +220,7 @@ function membersIn(set: Collection, wanted: RangeWanted): Iterable<ScoredMember>
   return sliceOf(set.scored({ ...range, reverse }), offset, count < 0 ? Infinity : count);
 }
 
-function isEmpty({ from, until }: PartRange): boolean {
+function isEmpty({ from, until }: ElementRange): boolean {
   return from !== undefined && until !== undefined && Buffer.compare(from, until) >= 0;
 }
 
@@ -307,7 +307,7 @@ function count(by: 'score' | 'name'): Run {
 }
 
 /** The members that ZREMRANGEBY… names, as a range of the score order; 'none' if there are none. */
-function rangeToRemove(set: Collection, by: RangeWanted['by'], args: readonly Buffer[]): PartRange | 'none' {
+function rangeToRemove(set: Collection, by: RangeWanted['by'], args: readonly Buffer[]): ElementRange | 'none' {
   const [, , min, max] = args as readonly [Buffer, Buffer, Buffer, Buffer];
   if (by !== 'rank') {
     const range = by === 'score' ? byScore(min, max) : byName(set, min, max);
@@ -320,13 +320,13 @@ function rangeToRemove(set: Collection, by: RangeWanted['by'], args: readonly Bu
   return { from: lowest.order, until: highest && after(highest.order) };
 }
 
-function coversAll(set: Collection, { from, until }: PartRange): boolean {
+function coversAll(set: Collection, { from, until }: ElementRange): boolean {
   const [below] = from === undefined ? [] : set.scored({ until: from });
   const [above] = until === undefined ? [] : set.scored({ from: until });
   return below === undefined && above === undefined;
 }
 
-function removeRange(by: RangeWanted['by']): Required<Pick<CommandRow, 'run' | 'removal'>> {
+function removeRange(by: RangeWanted['by']): Required<Pick<CommandSpec, 'run' | 'removal'>> {
   const run: Run = (transaction, args) => {
     const [, key, min, max] = args as readonly [Buffer, Buffer, Buffer, Buffer];
     checkBounds({ by, min, max, reverse: false });
@@ -399,7 +399,7 @@ const zrandmember: Run = (transaction, args) => {
 };
 
 const zscan: Run = (transaction, args) =>
-  scanParts(sortedSetAt(transaction, args[1]), args, ({ value }) => textOfScore(scoreOf(value.bytes)));
+  scanElements(sortedSetAt(transaction, args[1]), args, ({ value }) => textOfScore(scoreOf(value.bytes)));
 
 const SORTED = { firstKey: 1, lastKey: 1, keyStep: 1, group: 'sorted-set' } as const;
 const READS = { ...SORTED, flags: ['readonly', 'fast'], keyFlags: ['RO', 'access'] } as const;
@@ -433,12 +433,19 @@ const stepsOfAdd = (args: readonly Buffer[]): Steps | undefined => {
   }
 };
 
-export const SORTED_SET_ROWS: readonly CommandRow[] = [
-  { name: 'zadd', arity: -4, ...ADDS, partsOf: membersOfAdd, steps: stepsOfAdd, run: zadd } as const,
-  { name: 'zincrby', arity: 4, ...ADDS, keyFlags: ['RW', 'access', 'update'], partsOf: third, run: zincrby } as const,
+export const SORTED_SET_COMMANDS: readonly CommandSpec[] = [
+  { name: 'zadd', arity: -4, ...ADDS, elementsOf: membersOfAdd, steps: stepsOfAdd, run: zadd } as const,
+  {
+    name: 'zincrby',
+    arity: 4,
+    ...ADDS,
+    keyFlags: ['RW', 'access', 'update'],
+    elementsOf: third,
+    run: zincrby,
+  } as const,
   { name: 'zrem', arity: -3, ...REMOVES, flags: ['write', 'fast'], steps: oneByOne, run: zrem } as const,
-  { name: 'zscore', arity: 3, ...READS, partsOf: behind, run: zscore } as const,
-  { name: 'zmscore', arity: -3, ...READS, partsOf: behind, run: zmscore } as const,
+  { name: 'zscore', arity: 3, ...READS, elementsOf: behind, run: zscore } as const,
+  { name: 'zmscore', arity: -3, ...READS, elementsOf: behind, run: zmscore } as const,
   { name: 'zcard', arity: 2, ...READS, keyFlags: ['RO'], run: zcard } as const,
   { name: 'zrank', arity: -3, ...READS, run: rank(false) } as const,
   { name: 'zrevrank', arity: -3, ...READS, run: rank(true) } as const,
@@ -478,4 +485,4 @@ export const SORTED_SET_ROWS: readonly CommandRow[] = [
   { name: 'zscan', arity: -3, ...READS_ALL, run: zscan } as const,
 ]
   .map(atCoordinator)
-  .concat(SORTED_SET_ALGEBRA_ROWS);
+  .concat(SORTED_SET_ALGEBRA_COMMANDS);

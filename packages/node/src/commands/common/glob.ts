@@ -70,12 +70,12 @@ export class Glob {
     const finalStar = (kept[lastWord] as number) & lastBit;
     states.fill(0)[0] = 1;
     for (let at = 0; at < text.length && ((states[lastWord] as number) & finalStar) === 0; at++) {
-      const row = (text[at] as number) * words;
+      const spec = (text[at] as number) * words;
       let carry = 0;
       let alive = 0;
       for (let word = 0; word <= lastWord; word++) {
         const before = states[word] as number;
-        const after = (((before << 1) | carry) & (entered[row + word] as number)) | (before & (kept[word] as number));
+        const after = (((before << 1) | carry) & (entered[spec + word] as number)) | (before & (kept[word] as number));
         states[word] = after;
         alive |= after;
         carry = before >>> 31;

@@ -17,7 +17,7 @@ import {
 import { KEY_BYTES_MAX } from '../../settings/config.ts';
 import { failure, type RespValue } from '../../resp/value.ts';
 import { noteRead, type WatchedKey, watchName } from '../../sessions/queued.ts';
-import type { Call } from '../command-row.ts';
+import type { Call } from '../command-spec.ts';
 import {
   internalError,
   keyTooLarge,

@@ -7,7 +7,7 @@ import type { WriteOutcome } from '@kvd/replication';
 import { CLIENT_GONE, type PipelinedWrites } from '../../requests/pipelined-writes.ts';
 import { type NodeServices, wrappedServices } from '../../requests/services.ts';
 import { errorOf, failure, type RespValue } from '../../resp/value.ts';
-import type { Call } from '../command-row.ts';
+import type { Call } from '../command-spec.ts';
 
 const RESEND_PREFIX = /^(?:TRYAGAIN|CLUSTERDOWN|NOREPLICAS|LOADING) /;
 /** How long a step is retried. Waiting is better than leaving the command half done. */

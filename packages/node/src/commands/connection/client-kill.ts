@@ -4,7 +4,7 @@ import { addressText } from '../../runtime/address.ts';
 import { failure, OK, type RespValue } from '../../resp/value.ts';
 import { readDecimal, readInt64 } from '../../resp/decimal.ts';
 import type { Session } from '../../sessions/session.ts';
-import type { Call } from '../command-row.ts';
+import type { Call } from '../command-spec.ts';
 import { SYNTAX_ERROR } from '../common/reply-errors.ts';
 
 /** The client types of Redis. kvd has only normal clients. */

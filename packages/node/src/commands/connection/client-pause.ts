@@ -3,7 +3,7 @@
  */
 import { failure, OK } from '../../resp/value.ts';
 import { readInt64 } from '../../resp/decimal.ts';
-import type { Call, CommandRow } from '../command-row.ts';
+import type { Call, CommandSpec } from '../command-spec.ts';
 import { wrongUse } from '../common/reply-errors.ts';
 
 const BAD_MODE = failure('ERR CLIENT PAUSE mode must be WRITE or ALL');
@@ -35,7 +35,7 @@ function unpause(call: Call): void {
 
 const PAUSING = { flags: ['admin', 'noscript', 'loading', 'stale'], group: 'connection' } as const;
 
-export const CLIENT_PAUSE_ROWS: readonly CommandRow[] = [
+export const CLIENT_PAUSE_COMMANDS: readonly CommandSpec[] = [
   {
     name: 'pause',
     arity: -3,

@@ -1,6 +1,6 @@
 /** CLIENT TRACKING and related commands. A node never notifies clients of changes, so tracking is always off. */
 import { failure, mapOf, OK, setOf } from '../../resp/value.ts';
-import type { Call, CommandRow } from '../command-row.ts';
+import type { Call, CommandSpec } from '../command-spec.ts';
 import { notAvailable, SYNTAX_ERROR } from '../common/reply-errors.ts';
 
 const REFUSAL = notAvailable(
@@ -35,7 +35,7 @@ const TRACKING = {
   group: 'connection',
 } as const;
 
-export const CLIENT_TRACKING_ROWS: readonly CommandRow[] = [
+export const CLIENT_TRACKING_COMMANDS: readonly CommandSpec[] = [
   {
     name: 'tracking',
     arity: -3,

@@ -4,11 +4,11 @@ import { failure, OK, verbatim } from '../../resp/value.ts';
 import { readDecimal } from '../../resp/decimal.ts';
 import type { Session } from '../../sessions/session.ts';
 import { CLIENT_TYPES, kill } from './client-kill.ts';
-import { CLIENT_PAUSE_ROWS } from './client-pause.ts';
-import { CLIENT_TRACKING_ROWS } from './client-tracking.ts';
-import type { Call, CommandRow } from '../command-row.ts';
+import { CLIENT_PAUSE_COMMANDS } from './client-pause.ts';
+import { CLIENT_TRACKING_COMMANDS } from './client-tracking.ts';
+import type { Call, CommandSpec } from '../command-spec.ts';
 import { nameProblem } from './connection.ts';
-import { helpRow } from '../help.ts';
+import { helpSpec } from '../help.ts';
 import { NOT_AN_INTEGER, SYNTAX_ERROR, wrongUse } from '../common/reply-errors.ts';
 
 function setName(call: Call): void {
@@ -130,7 +130,7 @@ function maintNotifications(call: Call): void {
 
 const CONNECTION = { group: 'connection', flags: ['noscript', 'loading', 'stale'] } as const;
 
-const SUBCOMMANDS: readonly CommandRow[] = [
+const SUBCOMMANDS: readonly CommandSpec[] = [
   {
     name: 'id',
     arity: 2,
@@ -188,8 +188,8 @@ const SUBCOMMANDS: readonly CommandRow[] = [
     flags: ['admin', 'noscript', 'loading', 'stale'],
     handler: unblock,
   },
-  ...CLIENT_TRACKING_ROWS,
-  ...CLIENT_PAUSE_ROWS,
+  ...CLIENT_TRACKING_COMMANDS,
+  ...CLIENT_PAUSE_COMMANDS,
   {
     name: 'no-evict',
     arity: 3,
@@ -215,12 +215,12 @@ const SUBCOMMANDS: readonly CommandRow[] = [
   },
 ];
 
-export const CLIENT_ROWS: readonly CommandRow[] = [
+export const CLIENT_COMMANDS: readonly CommandSpec[] = [
   {
     name: 'client',
     arity: -2,
     flags: [],
     group: 'connection',
-    subcommands: [...SUBCOMMANDS, helpRow('client', SUBCOMMANDS)],
+    subcommands: [...SUBCOMMANDS, helpSpec('client', SUBCOMMANDS)],
   },
 ];

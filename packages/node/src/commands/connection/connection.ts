@@ -4,7 +4,7 @@ import { DATABASES } from '@kvd/replication';
 import { failure, mapOf, OK, type RespValue, simple } from '../../resp/value.ts';
 import { hostOf } from '../../runtime/address.ts';
 import { readInt64 } from '../../resp/decimal.ts';
-import type { Call, CommandRow } from '../command-row.ts';
+import type { Call, CommandSpec } from '../command-spec.ts';
 import { NOT_AN_INTEGER, SYNTAX_ERROR, wrongArity } from '../common/reply-errors.ts';
 import { REDIS_VERSION } from '../server/version.ts';
 
@@ -124,7 +124,7 @@ export function nameProblem(what: string, name: Buffer): RespValue | undefined {
 
 const EARLY = ['noscript', 'loading', 'stale', 'fast', 'no_auth', 'allow_busy'] as const;
 
-export const CONNECTION_ROWS: readonly CommandRow[] = [
+export const CONNECTION_COMMANDS: readonly CommandSpec[] = [
   {
     name: 'ping',
     arity: -1,

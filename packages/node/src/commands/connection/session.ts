@@ -4,7 +4,7 @@ import { CausalSession } from '../../sessions/causal-session.ts';
 import { failure, mapOf, OK } from '../../resp/value.ts';
 import type { ConsistencyOverrides } from '../../keyspaces/consistency.ts';
 import type { NodeServices } from '../../requests/services.ts';
-import type { Call, CommandRow } from '../command-row.ts';
+import type { Call, CommandSpec } from '../command-spec.ts';
 import { isPrefix, readOptions } from '../common/consistency-options.ts';
 import { optionName } from '../common/expiry-options.ts';
 import { notAvailable, SYNTAX_ERROR } from '../common/reply-errors.ts';
@@ -104,7 +104,7 @@ function causal(call: Call, word: string): void {
   call.reply(OK);
 }
 
-export const SESSION_ROWS: readonly CommandRow[] = [
+export const SESSION_COMMANDS: readonly CommandSpec[] = [
   {
     name: 'kvd.session',
     arity: -1,

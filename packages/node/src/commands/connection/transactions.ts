@@ -5,7 +5,7 @@ import { slotOf } from '@kvd/ring';
 import { failure, OK, type RespValue } from '../../resp/value.ts';
 import { noteRead, type QueuedCommands, type WatchedKey } from '../../sessions/queued.ts';
 import { mayRunThere, runThere } from '../execution/at-coordinator.ts';
-import { type Call, type CommandRow, isReadOnly, keysOf } from '../command-row.ts';
+import { type Call, type CommandSpec, isReadOnly, keysOf } from '../command-spec.ts';
 import { resolve, run } from '../dispatch.ts';
 import { keyProblem, withEach } from '../common/records.ts';
 import { CROSS_SLOT, notAvailable, readFailed } from '../common/reply-errors.ts';
@@ -27,8 +27,8 @@ function discard({ session, reply }: Call): void {
   reply(OK);
 }
 
-/** The row for a WATCH of these keys. Any later command may change them. */
-export function watchRow(keys: readonly WatchedKey[]): CommandRow {
+/** The spec for a WATCH of these keys. Any later command may change them. */
+export function watchSpec(keys: readonly WatchedKey[]): CommandSpec {
   return { ...WATCH, handler: (call) => watch(call, keys) };
 }
 
@@ -71,9 +71,9 @@ function unwatch({ session, reply }: Call): void {
  * Why the command cannot be part of a transaction. The error is sent before EXEC, which then does nothing: after a
  * refused SELECT, the other commands would write to the wrong database.
  */
-export function whyNotInside(row: CommandRow, args: readonly Buffer[]): RespValue | undefined {
-  const isElsewhere = keysOf(row, args).length > 0 && !mayRunThere(row);
-  if (!isElsewhere && !row.outermost) return undefined;
+export function whyNotInside(spec: CommandSpec, args: readonly Buffer[]): RespValue | undefined {
+  const isElsewhere = keysOf(spec, args).length > 0 && !mayRunThere(spec);
+  if (!isElsewhere && !spec.outermost) return undefined;
   const name = String(args[0]).toUpperCase();
   const advice =
     name === 'KVD.WITH' ? 'set its options with KVD.SESSION before MULTI' : 'send it before MULTI or after EXEC';
@@ -82,21 +82,21 @@ export function whyNotInside(row: CommandRow, args: readonly Buffer[]): RespValu
 
 interface Queued {
   readonly args: readonly Buffer[];
-  readonly row: CommandRow;
+  readonly spec: CommandSpec;
   readonly keys: readonly Buffer[];
 }
 
-/** The row for an EXEC of these commands. Its keys are their keys and the watched keys. */
-export function execRow({ commands, isBroken }: QueuedCommands, watched: readonly WatchedKey[]): CommandRow {
+/** The spec for an EXEC of these commands. Its keys are their keys and the watched keys. */
+export function execSpec({ commands, isBroken }: QueuedCommands, watched: readonly WatchedKey[]): CommandSpec {
   const queued = commands.map((args): Queued => {
-    const row = resolve(args).row as CommandRow;
-    return { args, row, keys: keysOf(row, args) };
+    const spec = resolve(args).spec as CommandSpec;
+    return { args, spec, keys: keysOf(spec, args) };
   });
   const keys = [...queued.flatMap((each) => each.keys), ...watched.map(({ key }) => key)];
   return {
     ...EXEC,
     findKeys: () => keys,
-    alone: queued.some(({ row }) => row.alone !== undefined),
+    alone: queued.some(({ spec }) => spec.alone !== undefined),
     handler: (call) => (isBroken ? call.reply(BROKEN) : exec(call, queued, watched)),
   };
 }
@@ -126,7 +126,7 @@ function exec(call: Call, queued: readonly Queued[], asked: readonly WatchedKey[
     return { address: encodeAddress({ ...place, key }), context: context?.encode() };
   });
   const commands = there.map(({ args }) => args);
-  const isRead = there.every(({ row }) => isReadOnly(row));
+  const isRead = there.every(({ spec }) => isReadOnly(spec));
   runThere(call, { commands, keys, isReadOnly: isRead, watched: seen }, (replies) => {
     if (replies === undefined) return call.reply(CHANGED);
     callHere(call, queued, new Map(there.map((each, i) => [each, replies[i] as RespValue])));
@@ -160,7 +160,7 @@ function execPerSlot(call: Call, queued: readonly Queued[], there: readonly Queu
       const what = {
         commands: own.map(({ args }) => args),
         keys: own.flatMap(({ keys }) => keys),
-        isReadOnly: own.every(({ row }) => isReadOnly(row)),
+        isReadOnly: own.every(({ spec }) => isReadOnly(spec)),
       };
       runThere({ ...call, reply: (failed) => answer(() => failed) }, what, (told) =>
         answer((place) => told?.[place] as RespValue),
@@ -211,20 +211,20 @@ function callHere(call: Call, queued: readonly Queued[], replies: Map<Queued, Re
   goOn();
 }
 
-const ROW = { group: 'transactions', flags: ['noscript', 'loading', 'stale', 'fast', 'allow_busy'] } as const;
+const SPEC = { group: 'transactions', flags: ['noscript', 'loading', 'stale', 'fast', 'allow_busy'] } as const;
 
-const EXEC: CommandRow = {
+const EXEC: CommandSpec = {
   name: 'exec',
   arity: 1,
-  ...ROW,
+  ...SPEC,
   flags: ['noscript', 'loading', 'stale'],
   handler: ({ reply }) => reply(failure('ERR EXEC without MULTI')),
 };
 
-const WATCH: CommandRow = {
+const WATCH: CommandSpec = {
   name: 'watch',
   arity: -2,
-  ...ROW,
+  ...SPEC,
   firstKey: 1,
   lastKey: -1,
   keyStep: 1,
@@ -232,10 +232,10 @@ const WATCH: CommandRow = {
   handler: ({ reply }) => reply(failure('ERR WATCH inside MULTI is not allowed')),
 };
 
-export const TRANSACTION_ROWS: readonly CommandRow[] = [
-  { name: 'multi', arity: 1, ...ROW, handler: multi },
+export const TRANSACTION_COMMANDS: readonly CommandSpec[] = [
+  { name: 'multi', arity: 1, ...SPEC, handler: multi },
   EXEC,
-  { name: 'discard', arity: 1, ...ROW, handler: discard },
+  { name: 'discard', arity: 1, ...SPEC, handler: discard },
   WATCH,
-  { name: 'unwatch', arity: 1, ...ROW, handler: unwatch },
+  { name: 'unwatch', arity: 1, ...SPEC, handler: unwatch },
 ];

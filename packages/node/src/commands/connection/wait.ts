@@ -5,7 +5,7 @@
 import { failure, type RespValue } from '../../resp/value.ts';
 import { readInt64 } from '../../resp/decimal.ts';
 import type { Copies } from '../../requests/services.ts';
-import type { Call, CommandRow } from '../command-row.ts';
+import type { Call, CommandSpec } from '../command-spec.ts';
 import { NOT_AN_INTEGER } from '../common/reply-errors.ts';
 
 const TIMEOUT_NOT_AN_INTEGER = failure('ERR timeout is not an integer or out of range');
@@ -97,7 +97,7 @@ function ask(
 
 const GENERIC = { flags: ['noscript'], categories: ['connection'], group: 'generic', alone: true } as const;
 
-export const WAIT_ROWS: readonly CommandRow[] = [
+export const WAIT_COMMANDS: readonly CommandSpec[] = [
   {
     name: 'wait',
     arity: 3,

@@ -2,7 +2,7 @@
  * Commands that are run where their keys are: at the coordinator of the slot, on all that it holds of them. This
  * applies to all commands on collections and all commands of a transaction.
  *
- *   client ─► handler: one operation with the words of the command ─► coordinator: `run` of its row ─► the reply, in the client's protocol
+ *   client ─► handler: one operation with the words of the command ─► coordinator: `run` of its spec ─► the reply, in the client's protocol
  */
 import { Buffer } from 'node:buffer';
 import {
@@ -36,7 +36,7 @@ import { PIPELINED, type UnfinishedCommands } from '../../shard/replica-contract
 import { bytesIn } from '../../shard/request-budget.ts';
 import { PASSED_IN_ALL, Refused, TOO_MANY_TO_PASS, TooMuch } from '../../shard/transaction-limits.ts';
 import type { Run, Transaction } from '../../shard/transaction.ts';
-import { type Call, type CommandGroup, type CommandRow, isReadOnly, keysOf } from '../command-row.ts';
+import { type Call, type CommandGroup, type CommandSpec, isReadOnly, keysOf } from '../command-spec.ts';
 import { resolve, run } from '../dispatch.ts';
 import { bytesOfReply, numberAt } from '../common/encoded-replies.ts';
 import { isTooMuch, needsSteps, runInSteps, type RunStep, WORDS_AT_ONCE } from './in-steps.ts';
@@ -48,21 +48,21 @@ import { withSteps } from '../common/several-writes.ts';
 
 const NOTHING = Buffer.alloc(0);
 
-/** A row whose command is run at the coordinator of its keys. */
-export function atCoordinator(row: Omit<CommandRow, 'handler'> & Required<Pick<CommandRow, 'run'>>): CommandRow {
-  const isRead = isReadOnly(row as CommandRow);
-  const isStreamed = !isRead && row.firstKey === 1 && row.lastKey === 1;
+/** A spec whose command is run at the coordinator of its keys. */
+export function atCoordinator(spec: Omit<CommandSpec, 'handler'> & Required<Pick<CommandSpec, 'run'>>): CommandSpec {
+  const isRead = isReadOnly(spec as CommandSpec);
+  const isStreamed = !isRead && spec.firstKey === 1 && spec.lastKey === 1;
   return {
-    ...row,
+    ...spec,
     ...(isStreamed && { streamed: true }),
     handler: (call) => {
-      const keys = keysOf(row as CommandRow, call.args);
-      if (keys.length === 0) return call.reply(whyWithoutKeys(row.run, call.args));
-      const steps = call.args.length > WORDS_AT_ONCE ? row.steps?.(call.args) : undefined;
+      const keys = keysOf(spec as CommandSpec, call.args);
+      if (keys.length === 0) return call.reply(whyWithoutKeys(spec.run, call.args));
+      const steps = call.args.length > WORDS_AT_ONCE ? spec.steps?.(call.args) : undefined;
       if (steps !== undefined && needsSteps(call.args, steps)) return stepwise(call, keys, steps, runInSteps);
       const what = { commands: [call.args], keys, isReadOnly: isRead, takesPieces: true };
-      const mayNeedSteps = row.removal !== undefined || row.pop !== undefined;
-      runThere(mayNeedSteps ? stepsIfTooMuch(call, row, keys) : call, what, (replies) =>
+      const mayNeedSteps = spec.removal !== undefined || spec.pop !== undefined;
+      runThere(mayNeedSteps ? stepsIfTooMuch(call, spec, keys) : call, what, (replies) =>
         call.reply(replies?.[0] as RespValue),
       );
     },
@@ -72,7 +72,7 @@ export function atCoordinator(row: Omit<CommandRow, 'handler'> & Required<Pick<C
 /** The call for the atomic attempt at a removal. If that is refused for its size, the command runs in steps. */
 function stepsIfTooMuch(
   call: Call,
-  { removal, pop }: Pick<CommandRow, 'removal' | 'pop'>,
+  { removal, pop }: Pick<CommandSpec, 'removal' | 'pop'>,
   keys: readonly Buffer[],
 ): Call {
   const reply = (refusal: RespValue): void => {
@@ -235,12 +235,12 @@ function problemOf(call: Call, { commands, keys }: CommandsThere): RespValue | u
   return undefined;
 }
 
-/** The DUMP payload of a collection may be longer than a value may be. RESTORE checks each of its parts. */
+/** The DUMP payload of a collection may be longer than a value may be. RESTORE checks each of its elements. */
 function isPayload(words: readonly Buffer[], word: Buffer): boolean {
   return word === words[3] && resolve(words).name === 'restore';
 }
 
-/** Groups whose commands can be part of a transaction: they are about keys and nothing else. */
+/** Groups whose commands can be element of a transaction: they are about keys and nothing else. */
 const ON_KEYS: ReadonlySet<CommandGroup> = new Set([
   'string',
   'generic',
@@ -253,8 +253,8 @@ const ON_KEYS: ReadonlySet<CommandGroup> = new Set([
 ]);
 
 /** Whether the command can be run beside others at the coordinator of its keys. */
-export function mayRunThere(row: CommandRow): boolean {
-  return ON_KEYS.has(row.group) && !row.alone;
+export function mayRunThere(spec: CommandSpec): boolean {
+  return ON_KEYS.has(spec.group) && !spec.alone;
 }
 
 /** The coordinator's side: runs the commands, and answers with their replies. */
@@ -324,13 +324,13 @@ function unwrapped(words: readonly Buffer[]): { readonly args: readonly Buffer[]
 function replyTo(transaction: Transaction, words: readonly Buffer[], host: Host): ReturnType<Run> {
   const { args, progress } = unwrapped(words);
   const resolved = resolve(args);
-  if (resolved.row === undefined) return resolved.refusal;
-  const { row } = resolved;
+  if (resolved.spec === undefined) return resolved.refusal;
+  const { spec } = resolved;
   try {
     return transaction.run(() => {
-      if (progress !== undefined && row.removal !== undefined)
-        return removeSome(transaction, row.removal, args, progress);
-      return row.run === undefined ? handled(transaction, args, host) : row.run(transaction, args);
+      if (progress !== undefined && spec.removal !== undefined)
+        return removeSome(transaction, spec.removal, args, progress);
+      return spec.run === undefined ? handled(transaction, args, host) : spec.run(transaction, args);
     });
   } catch (error) {
     if (error instanceof TooMuch) throw error;
@@ -384,8 +384,9 @@ function servicesOver(transaction: Transaction, services: NodeServices): NodeSer
       _consistency: Consistency,
       done: (outcome: WriteOutcome) => void,
     ) => {
-      // The handler asks whether a collection has parts. It has, because `read` has returned it.
-      if (operation.type === 'commands') return done({ status: 'failed', reason: 'rejected', detail: 'it has parts' });
+      // The handler asks whether a collection has elements. It has, because `read` has returned it.
+      if (operation.type === 'commands')
+        return done({ status: 'failed', reason: 'rejected', detail: 'it has elements' });
       try {
         const result = transaction.change(key, operation as Parameters<Transaction['change']>[1]);
         done({ status: 'ok', context: transaction.contextOfKey(key), acknowledged: 0, hinted: 0, result });
@@ -397,7 +398,7 @@ function servicesOver(transaction: Transaction, services: NodeServices): NodeSer
   });
 }
 
-/** Key flags of commands that return parts to the client and remove them. */
+/** Key flags of commands that return elements to the client and remove them. */
 const TAKES = ['access', 'delete'] as const;
 
 /** The records and collections that the commands read. `address`: the record of their first key. */
@@ -409,19 +410,19 @@ export function lookedAt({ commands }: CommandsOperation, address: Uint8Array): 
   let isTaking = false;
   for (const words of commands) {
     const { args } = unwrapped(words as readonly Buffer[]);
-    const { row } = resolve(args);
-    if (row === undefined) continue;
-    const isWhole = row.run !== undefined && row.partsOf === undefined;
+    const { spec } = resolve(args);
+    if (spec === undefined) continue;
+    const isWhole = spec.run !== undefined && spec.elementsOf === undefined;
     hasWhole ||= isWhole;
-    isTaking ||= isWhole && TAKES.every((flag) => row.keyFlags?.includes(flag) === true);
-    for (const key of keysOf(row, args)) {
+    isTaking ||= isWhole && TAKES.every((flag) => spec.keyFlags?.includes(flag) === true);
+    for (const key of keysOf(spec, args)) {
       const ofKey = encodeAddress({ slot, keyspace, generation, key, subkey: NOTHING });
       records.set(ofKey.toString('latin1'), ofKey);
       keys.set(ofKey.toString('latin1'), ofKey);
-      const type = KEY_TYPES.indexOf(TYPE_OF_GROUP[row.group] ?? 'string');
-      for (const name of row.partsOf?.(args) ?? []) {
-        const part = partAddress(ofKey, type, name);
-        records.set(part.toString('latin1'), part);
+      const type = KEY_TYPES.indexOf(TYPE_OF_GROUP[spec.group] ?? 'string');
+      for (const name of spec.elementsOf?.(args) ?? []) {
+        const element = partAddress(ofKey, type, name);
+        records.set(element.toString('latin1'), element);
       }
     }
   }

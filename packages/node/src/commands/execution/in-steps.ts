@@ -5,7 +5,7 @@
  */
 import type { Buffer } from 'node:buffer';
 import { errorOf, failure, isFailure, type RespValue } from '../../resp/value.ts';
-import type { Call } from '../command-row.ts';
+import type { Call } from '../command-spec.ts';
 import { bytesOfReply, numberAt } from '../common/encoded-replies.ts';
 
 /** A command with more words runs alone on its connection: see running-command.ts. */

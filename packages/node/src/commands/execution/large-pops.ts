@@ -8,7 +8,7 @@
 import { Buffer } from 'node:buffer';
 import { REPLY_BYTES_MAX } from '../../resp/limits.ts';
 import { errorOf, failure } from '../../resp/value.ts';
-import type { Call } from '../command-row.ts';
+import type { Call } from '../command-spec.ts';
 import { bytesOfReply, numberAt } from '../common/encoded-replies.ts';
 import { isTooMuch, type RunStep } from './in-steps.ts';
 

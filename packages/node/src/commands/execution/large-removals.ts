@@ -8,9 +8,9 @@
  */
 import { Buffer } from 'node:buffer';
 import { errorOf, failure, OK, type RespValue } from '../../resp/value.ts';
-import type { Collection, PartRange } from '../../shard/collection.ts';
+import type { Collection, ElementRange } from '../../shard/collection.ts';
 import type { Transaction } from '../../shard/transaction.ts';
-import type { Call } from '../command-row.ts';
+import type { Call } from '../command-spec.ts';
 import { bulkStrings, bytesOfReply } from '../common/encoded-replies.ts';
 import type { RunStep } from './in-steps.ts';
 
@@ -26,7 +26,7 @@ const ZERO = Buffer.alloc(1);
 
 export interface RemovalPlan {
   /** Ranges of list positions, or of a sorted set's score order. Their far ends must be closed. */
-  readonly ranges: readonly PartRange[];
+  readonly ranges: readonly ElementRange[];
   /** The most elements to remove. Absent: all. */
   readonly most?: number | undefined;
 }
@@ -91,11 +91,11 @@ export function removeSome(
 
 function* elementsIn(
   collection: Collection,
-  range: PartRange,
+  range: ElementRange,
 ): Generator<{ readonly name: Buffer; readonly key: Buffer; readonly value: Uint8Array }> {
   if (collection.type === 'zset')
     for (const { member, order } of collection.scored(range)) yield { name: member, key: order, value: NOTHING };
-  else for (const { name, value } of collection.parts(range)) yield { name, key: name, value: value.bytes };
+  else for (const { name, value } of collection.elements(range)) yield { name, key: name, value: value.bytes };
 }
 
 type EncodedRange = readonly [from: string | null, until: string | null, reverse: boolean];

@@ -16,7 +16,7 @@ import { LongRead } from '../../shard/long-read.ts';
 import { GATHERED_MAX, Refused, TOO_MANY_TO_GATHER } from '../../shard/transaction-limits.ts';
 import type { Run } from '../../shard/transaction.ts';
 import { REST_LOST, runThere } from './at-coordinator.ts';
-import type { Call, CommandRow } from '../command-row.ts';
+import type { Call, CommandSpec } from '../command-spec.ts';
 import { resolve } from '../dispatch.ts';
 import { bulkStrings, bytesOfReply, numberAt } from '../common/encoded-replies.ts';
 import { optionName } from '../common/expiry-options.ts';
@@ -62,11 +62,11 @@ export function overKeys(
   read: (key: Buffer) => readonly Buffer[],
   keys: (args: readonly Buffer[]) => readonly Buffer[],
   tell: (found: readonly (readonly Buffer[])[], args: readonly Buffer[]) => RespValue,
-): Pick<CommandRow, 'handler' | 'run'> {
+): Pick<CommandSpec, 'handler' | 'run'> {
   const run: Run = (transaction, args) => {
     const found = keys(args).map((key) => {
       const words = read(key);
-      const { run: command } = resolve(words).row as Required<Pick<CommandRow, 'run'>>;
+      const { run: command } = resolve(words).spec as Required<Pick<CommandSpec, 'run'>>;
       const reply = command(transaction, words);
       return (reply instanceof LongRead ? transaction.gather(reply.all()) : itemsOf(reply)) as readonly Buffer[];
     });

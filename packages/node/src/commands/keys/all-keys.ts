@@ -7,7 +7,7 @@ import { Buffer } from 'node:buffer';
 import { type Consistency, type KeyType, typeOfValue } from '@kvd/replication';
 import type { RespValue } from '../../resp/value.ts';
 import type { ScanOutcome, ScannedKey, ScanPlace } from '../../requests/scan-reader.ts';
-import type { Call } from '../command-row.ts';
+import type { Call } from '../command-spec.ts';
 import { type Glob, MATCH_STEPS_MAX } from '../common/glob.ts';
 import { readWinner } from '../common/records.ts';
 import { readFailed } from '../common/reply-errors.ts';

@@ -1,7 +1,7 @@
 /** What a key holds, read as a whole and written as a whole: all of it is in memory. */
 import { Buffer } from 'node:buffer';
 import { deadlineMsOf, type KeyType } from '@kvd/replication';
-import type { Part } from '../../shard/collection.ts';
+import type { Element } from '../../shard/collection.ts';
 import { TooMuch } from '../../shard/transaction-limits.ts';
 import type { Transaction } from '../../shard/transaction.ts';
 
@@ -11,19 +11,23 @@ const NOTHING = Buffer.alloc(0);
  * in memory about eight times.
  */
 const RECORD_BYTES_MAX = 1024;
-/** An upper bound on the bytes that DUMP adds to each part. */
+/** An upper bound on the bytes that DUMP adds to each element. */
 const PART_OVERHEAD_BYTES = 32;
 
 /** All that a key holds, without its deadline. */
 export interface Content {
   readonly type: KeyType;
-  /** A string has one part, without a name. */
-  readonly parts: readonly { readonly name: Buffer; readonly value: Buffer; readonly deadlineMs: number | undefined }[];
+  /** A string has one element, without a name. */
+  readonly elements: readonly {
+    readonly name: Buffer;
+    readonly value: Buffer;
+    readonly deadlineMs: number | undefined;
+  }[];
 }
 
 /**
- * Counts one more part that is copied with its key. Throws TooMuch if the parts of a transaction take too much memory,
- * but never for the first part.
+ * Counts one more element that is copied with its key. Throws TooMuch if the elements of a transaction take too much memory,
+ * but never for the first element.
  */
 export function mayCopy(transaction: Transaction, name: Uint8Array, value: Uint8Array): void {
   const isFirst = transaction.copiedBytes === 0;
@@ -43,22 +47,22 @@ export function contentOf(transaction: Transaction, key: Buffer): Content | unde
   if (type === 'string') {
     const value = Buffer.from(transaction.valueOf(key)?.bytes ?? NOTHING);
     mayCopy(transaction, NOTHING, value);
-    return { type, parts: [{ name: NOTHING, value, deadlineMs: undefined }] };
+    return { type, elements: [{ name: NOTHING, value, deadlineMs: undefined }] };
   }
   const collection = transaction.collection(key, type);
   transaction.mayChange(collection.size);
-  return { type, parts: contentOfParts(copied(transaction, collection.parts())) };
+  return { type, elements: contentOfElements(copied(transaction, collection.elements())) };
 }
 
-function* copied(transaction: Transaction, parts: Iterable<Part>): Generator<Part> {
-  for (const part of parts) {
-    mayCopy(transaction, part.name, part.value.bytes);
-    yield part;
+function* copied(transaction: Transaction, elements: Iterable<Element>): Generator<Element> {
+  for (const element of elements) {
+    mayCopy(transaction, element.name, element.value.bytes);
+    yield element;
   }
 }
 
-export function contentOfParts(parts: Iterable<Part>): Content['parts'] {
-  return Array.from(parts, ({ name, value }) => ({
+export function contentOfElements(elements: Iterable<Element>): Content['elements'] {
+  return Array.from(elements, ({ name, value }) => ({
     ...{ name: Buffer.from(name), value: Buffer.from(value.bytes) },
     deadlineMs: deadlineMsOf(value),
   }));
@@ -74,14 +78,14 @@ export function write(transaction: Transaction, key: Buffer, content: Content, d
       answer: 'presence',
       ...(atMs !== undefined && { deadline: atMs }),
     }) as const;
-  const [first] = content.parts;
+  const [first] = content.elements;
   if (content.type === 'string') {
     transaction.change(key, lasting(first?.value ?? NOTHING, deadlineMs));
     return;
   }
   transaction.delete(key);
   const collection = transaction.collection(key, content.type);
-  for (const part of content.parts) collection.change(part.name, lasting(part.value, part.deadlineMs));
+  for (const element of content.elements) collection.change(element.name, lasting(element.value, element.deadlineMs));
   if (deadlineMs === undefined) return;
   collection.settle();
   transaction.change(key, { type: 'expire', atMs: deadlineMs, answer: 'presence' });

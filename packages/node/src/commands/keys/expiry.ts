@@ -1,7 +1,7 @@
 /** EXPIRE PEXPIRE EXPIREAT PEXPIREAT PERSIST TTL PTTL EXPIRETIME PEXPIRETIME: when a key expires. */
 import { deadlineMsOf, type ExpireOperation, FOREVER_MS } from '@kvd/replication';
 import { failure, type RespValue } from '../../resp/value.ts';
-import type { Call, CommandRow } from '../command-row.ts';
+import type { Call, CommandSpec } from '../command-spec.ts';
 import { expiryTime, optionName, TIME_UNITS, type TimeUnit } from '../common/expiry-options.ts';
 import { hasNoParts, keyProblem, operate, readWinner, withConsistency } from '../common/records.ts';
 import { unsupportedOption } from '../common/reply-errors.ts';
@@ -92,7 +92,7 @@ const SHOWS_REST = {
   ...SHOWS,
 } as const;
 
-export const EXPIRY_ROWS: readonly CommandRow[] = [
+export const EXPIRY_COMMANDS: readonly CommandSpec[] = [
   {
     name: 'expire',
     ...EXPIRES,

@@ -3,7 +3,7 @@ import { DATABASES } from '@kvd/replication';
 import { failure, OK, type RespValue } from '../../resp/value.ts';
 import type { NodeServices } from '../../requests/services.ts';
 import type { FlushOutcome } from '../../keyspaces/flush.ts';
-import type { Call, CommandRow } from '../command-row.ts';
+import type { Call, CommandSpec } from '../command-spec.ts';
 import { keysOfCluster } from '../server/info.ts';
 import { notAvailable, SYNTAX_ERROR } from '../common/reply-errors.ts';
 
@@ -61,7 +61,7 @@ const FLUSH = {
   outermost: true,
 } as const;
 
-export const FLUSH_ROWS: readonly CommandRow[] = [
+export const FLUSH_COMMANDS: readonly CommandSpec[] = [
   {
     name: 'flushdb',
     ...FLUSH,

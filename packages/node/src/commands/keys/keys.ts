@@ -11,7 +11,7 @@ import {
 } from '@kvd/replication';
 import { simple } from '../../resp/value.ts';
 import type { Transaction } from '../../shard/transaction.ts';
-import type { Call, CommandRow } from '../command-row.ts';
+import type { Call, CommandSpec } from '../command-spec.ts';
 import {
   firstsOf,
   hasNoParts,
@@ -113,7 +113,7 @@ const COUNTS = {
     keys.slice(1).filter((key) => typeIn(transaction, key) !== undefined).length,
 } as const;
 
-export const KEY_ROWS: readonly CommandRow[] = [
+export const KEY_COMMANDS: readonly CommandSpec[] = [
   {
     name: 'del',
     arity: -2,

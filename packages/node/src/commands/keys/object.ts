@@ -4,7 +4,7 @@ import { failure, type RespValue } from '../../resp/value.ts';
 import type { Collection } from '../../shard/collection.ts';
 import type { Run, Transaction } from '../../shard/transaction.ts';
 import { atCoordinator } from '../execution/at-coordinator.ts';
-import type { CommandRow } from '../command-row.ts';
+import type { CommandSpec } from '../command-spec.ts';
 
 const NOTHING = Buffer.alloc(0);
 /** Redis embeds a string of up to this many bytes in its object header. */
@@ -40,13 +40,13 @@ function encodingOf(transaction: Transaction, key: Buffer): RespValue {
 
 function isOfIntegers(set: Collection): boolean {
   if (set.size > INTEGERS_MAX) return false;
-  for (const { name } of set.parts()) if (!isInteger(name)) return false;
+  for (const { name } of set.elements()) if (!isInteger(name)) return false;
   return true;
 }
 
-function isCompact(collection: Collection, partsMax: number): boolean {
-  if (collection.size > partsMax) return false;
-  for (const { name, value } of collection.parts()) {
+function isCompact(collection: Collection, elementsMax: number): boolean {
+  if (collection.size > elementsMax) return false;
+  for (const { name, value } of collection.elements()) {
     if (name.length > COMPACT_BYTES_MAX || value.bytes.length > COMPACT_BYTES_MAX) return false;
   }
   return true;
@@ -73,7 +73,7 @@ export const READS_KEY = {
   group: 'generic',
 } as const;
 
-export const OBJECT_ROWS: readonly CommandRow[] = (
+export const OBJECT_COMMANDS: readonly CommandSpec[] = (
   [
     {
       name: 'encoding',

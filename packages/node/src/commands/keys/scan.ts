@@ -4,7 +4,7 @@ import { failure, type RespValue } from '../../resp/value.ts';
 import { readInt64 } from '../../resp/decimal.ts';
 import type { ScanPlace } from '../../requests/scan-reader.ts';
 import { FIRST_PLACE, type KeyPage, type PageWanted, walkPages } from './all-keys.ts';
-import type { Call, CommandRow } from '../command-row.ts';
+import type { Call, CommandSpec } from '../command-spec.ts';
 import { Glob, isPatternTooLong, PATTERN_TOO_LONG } from '../common/glob.ts';
 import { withDefaultConsistency } from '../common/records.ts';
 import { NOT_AN_INTEGER, readFailed, SYNTAX_ERROR } from '../common/reply-errors.ts';
@@ -175,7 +175,7 @@ function afterWrites(call: Call, go: (consistency: Consistency) => void): void {
 
 const READS = { flags: ['readonly'], group: 'generic' } as const;
 
-export const SCAN_ROWS: readonly CommandRow[] = [
+export const SCAN_COMMANDS: readonly CommandSpec[] = [
   {
     name: 'scan',
     arity: -2,

@@ -6,7 +6,7 @@ import { errorOf, OK, type RespValue } from '../../resp/value.ts';
 import { Refused } from '../../shard/transaction-limits.ts';
 import type { Run, Transaction } from '../../shard/transaction.ts';
 import { atCoordinator } from '../execution/at-coordinator.ts';
-import type { CommandRow } from '../command-row.ts';
+import type { CommandSpec } from '../command-spec.ts';
 import { type Content, contentOf, deadlineOf, mayCopy, write } from './contents.ts';
 import { expiryTime, optionName, TIME_UNITS } from '../common/expiry-options.ts';
 import { isFloat } from '../collections/hashes.ts';
@@ -60,7 +60,7 @@ const copy: Run = (transaction, args) => {
 };
 
 /**
- *   'KVD' | format u8 | type u8 | count u32 | per part: length u32, name, deadline f64 (0: none), length u32, value | check u32
+ *   'KVD' | format u8 | type u8 | count u32 | per element: length u32, name, deadline f64 (0: none), length u32, value | check u32
  */
 const MAGIC = Buffer.from('KVD\x01', 'latin1');
 const CHECK_BYTES = 4;
@@ -70,13 +70,13 @@ const dump: Run = (transaction, args) => {
   const content = contentOf(transaction, args[1] as Buffer);
   if (content === undefined) return null;
   const sized = (bytes: Buffer): readonly Buffer[] => [wordOf(bytes.length), bytes];
-  const parts = content.parts.flatMap(({ name, value, deadlineMs = 0 }) => {
+  const elements = content.elements.flatMap(({ name, value, deadlineMs = 0 }) => {
     const deadline = Buffer.allocUnsafe(8);
     deadline.writeDoubleBE(deadlineMs);
     return [...sized(name), deadline, ...sized(value)];
   });
   const type = Buffer.from([KEY_TYPES.indexOf(content.type)]);
-  const payload = Buffer.concat([MAGIC, type, wordOf(content.parts.length), ...parts]);
+  const payload = Buffer.concat([MAGIC, type, wordOf(content.elements.length), ...elements]);
   return Buffer.concat([payload, checkOf(payload)]);
 };
 
@@ -105,12 +105,12 @@ function readPayload(bytes: Buffer, valueBytesMax: number): Content {
     if (length > valueBytesMax) throw new Refused(errorOf(valueTooLarge(length, valueBytesMax)) as string);
     return payload.subarray(at, (at += length));
   };
-  const parts = Array.from({ length: word() }, () => {
+  const elements = Array.from({ length: word() }, () => {
     const name = sized();
     const deadlineMs = payload.readDoubleBE((at += 8) - 8);
     return { name, deadlineMs: deadlineMs === 0 ? undefined : deadlineMs, value: sized() };
   });
-  return { type, parts };
+  return { type, elements };
 }
 
 /** RESTORE key ttl payload [REPLACE] [ABSTTL] [IDLETIME seconds] [FREQ frequency]. */
@@ -131,8 +131,8 @@ const restore: Run = (transaction, args) => {
   const deadline = expiryTime(ttl, isAbsolute ? TIME_UNITS.PXAT : TIME_UNITS.PX, transaction.livesFromMs(), 'restore');
   if ('refusal' in deadline) throw new Refused("ERR invalid expire time in 'restore' command");
   const content = readPayload(payload, transaction.valueBytesMax);
-  transaction.mayChange(content.parts.length);
-  for (const { name, value } of content.parts) mayCopy(transaction, name, value);
+  transaction.mayChange(content.elements.length);
+  for (const { name, value } of content.elements) mayCopy(transaction, name, value);
   const deadlineMs = given === 0n ? undefined : deadline.atMs;
   if (deadlineMs !== undefined && deadlineMs <= transaction.nowMs) transaction.delete(key);
   else write(transaction, key, content, deadlineMs);
@@ -181,7 +181,7 @@ function lookUp(transaction: Transaction, pattern: Buffer, element: Buffer): Buf
   const star = text.indexOf('*');
   if (star < 0) return undefined;
   const arrow = text.indexOf('->', star);
-  // A `->` at the end is part of the key's name.
+  // A `->` at the end is element of the key's name.
   const isField = arrow >= 0 && arrow < text.length - 2;
   const [key, field] = isField ? [text.slice(0, arrow), text.slice(arrow + 2)] : [text, ''];
   const name = Buffer.from(key.slice(0, star) + element.toString('latin1') + key.slice(star + 1), 'latin1');
@@ -210,7 +210,7 @@ const sort: Run = (transaction, args) => {
   if (wanted.store === undefined) return found.map((value): RespValue => value ?? null);
   transaction.mayChange(found.length);
   const values: readonly Buffer[] = found.map((value) => value ?? NOTHING);
-  const content = { type: 'list', parts: [] } as const;
+  const content = { type: 'list', elements: [] } as const;
   if (values.length === 0) transaction.delete(wanted.store);
   else {
     write(transaction, wanted.store, content, undefined);
@@ -228,8 +228,8 @@ const sort: Run = (transaction, args) => {
 function elementsOf(transaction: Transaction, key: Buffer, type: KeyType): readonly Buffer[] {
   const collection = transaction.collection(key, type);
   if (type === 'zset') return transaction.gather(collection.scored()).map(({ member }) => Buffer.from(member));
-  const parts = transaction.gather(collection.parts());
-  return parts.map(({ name, value }) => Buffer.from(type === 'list' ? value.bytes : name));
+  const elements = transaction.gather(collection.elements());
+  return elements.map(({ name, value }) => Buffer.from(type === 'list' ? value.bytes : name));
 }
 
 function order(transaction: Transaction, elements: readonly Buffer[], wanted: SortWanted): readonly Buffer[] {
@@ -264,7 +264,7 @@ function numberIn(text: string): number {
 const ONE = { firstKey: 1, lastKey: 1, keyStep: 1, group: 'generic' } as const;
 const TWO = { ...ONE, lastKey: 2 } as const;
 
-export const WHOLE_KEY_ROWS: readonly CommandRow[] = [
+export const WHOLE_KEY_COMMANDS: readonly CommandSpec[] = [
   {
     name: 'rename',
     arity: 3,

@@ -13,9 +13,9 @@ import { readDecimal, readInt64 } from '../../resp/decimal.ts';
 import { ENCODING_THRESHOLDS, type EncodingThreshold, readSize } from '../../settings/encoding-thresholds.ts';
 import { LIVE_SETTINGS } from '../../settings/live-settings.ts';
 import type { NodeServices } from '../../requests/services.ts';
-import type { Call, CommandRow } from '../command-row.ts';
+import type { Call, CommandSpec } from '../command-spec.ts';
 import { globMatches, isPatternTooLong, PATTERN_TOO_LONG } from '../common/glob.ts';
-import { helpRow } from '../help.ts';
+import { helpSpec } from '../help.ts';
 import { expiredKeys } from './info.ts';
 import { notAvailable, SYNTAX_ERROR } from '../common/reply-errors.ts';
 
@@ -219,7 +219,7 @@ const NO_REWRITE = notAvailable(
 
 const ADMIN = { flags: ['admin', 'noscript', 'loading', 'stale'], group: 'server' } as const;
 
-const SUBCOMMANDS: readonly CommandRow[] = [
+const SUBCOMMANDS: readonly CommandSpec[] = [
   {
     name: 'get',
     arity: -3,
@@ -246,12 +246,12 @@ const SUBCOMMANDS: readonly CommandRow[] = [
   },
 ];
 
-export const CONFIG_ROWS: readonly CommandRow[] = [
+export const CONFIG_COMMANDS: readonly CommandSpec[] = [
   {
     name: 'config',
     arity: -2,
     flags: [],
     group: 'server',
-    subcommands: [...SUBCOMMANDS, helpRow('config', SUBCOMMANDS)],
+    subcommands: [...SUBCOMMANDS, helpSpec('config', SUBCOMMANDS)],
   },
 ];

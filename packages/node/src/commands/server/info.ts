@@ -4,7 +4,7 @@ import { verbatim } from '../../resp/value.ts';
 import type { NodeServices, NodeStats } from '../../requests/services.ts';
 import { allocatedBytes, memoryParts } from '../../stats/memory-parts.ts';
 import { clusterIdOf } from '../cluster/cluster-view.ts';
-import type { Call, CommandRow } from '../command-row.ts';
+import type { Call, CommandSpec } from '../command-spec.ts';
 import { KVD_VERSION, REDIS_VERSION } from './version.ts';
 
 type Fields = readonly (readonly [string, string | number])[];
@@ -228,7 +228,7 @@ function kvd({ services }: Call, stats: NodeStats): Fields {
   ];
 }
 
-export const INFO_ROWS: readonly CommandRow[] = [
+export const INFO_COMMANDS: readonly CommandSpec[] = [
   {
     name: 'info',
     arity: -1,

@@ -1,15 +1,15 @@
 /** COMMAND: the table, told in the shapes of Redis 7. */
 import { Buffer } from 'node:buffer';
 import { failure, mapOf, type RespValue, setOf, simple } from '../../resp/value.ts';
-import { arityFits, type Call, type CommandRow, keysOf } from '../command-row.ts';
-import { commandTable, type FoundRow, nameOf } from '../command-table.ts';
+import { arityFits, type Call, type CommandSpec, keysOf } from '../command-spec.ts';
+import { commandTable, type FoundSpec, nameOf } from '../command-table.ts';
 import { type ArgumentDoc, commandDocs } from '../docs.ts';
 import { globMatches, isPatternTooLong, PATTERN_TOO_LONG } from '../common/glob.ts';
-import { helpRow } from '../help.ts';
+import { helpSpec } from '../help.ts';
 import { keySpecReply, keySpecsOf, specIndexOf } from './key-specs.ts';
 import { SYNTAX_ERROR } from '../common/reply-errors.ts';
 
-const GROUP_CATEGORIES: Readonly<Record<CommandRow['group'], string | undefined>> = {
+const GROUP_CATEGORIES: Readonly<Record<CommandSpec['group'], string | undefined>> = {
   connection: 'connection',
   string: 'string',
   generic: 'keyspace',
@@ -32,10 +32,10 @@ const CATEGORIES =
   );
 
 /** Without the at-sign, in the order of Redis. */
-export function categoriesOf(row: CommandRow): readonly string[] {
-  const { flags, group } = row;
-  const names = new Set<string | undefined>(row.categories);
-  if (row.subcommands === undefined) names.add(GROUP_CATEGORIES[group]);
+export function categoriesOf(spec: CommandSpec): readonly string[] {
+  const { flags, group } = spec;
+  const names = new Set<string | undefined>(spec.categories);
+  if (spec.subcommands === undefined) names.add(GROUP_CATEGORIES[group]);
   if (flags.includes('readonly')) names.add('read');
   if (flags.includes('write')) names.add('write');
   if (flags.includes('admin')) names.add('admin').add('dangerous');
@@ -43,32 +43,32 @@ export function categoriesOf(row: CommandRow): readonly string[] {
   return CATEGORIES.filter((name) => names.has(name));
 }
 
-function infoOf({ row, name }: FoundRow): RespValue {
+function infoOf({ spec, name }: FoundSpec): RespValue {
   const { tips = [], keyNotes } = commandDocs(name);
   return [
     name,
-    row.arity,
-    setOf(row.flags.map(simple)),
-    row.firstKey ?? 0,
-    row.lastKey ?? 0,
-    row.keyStep ?? 0,
-    setOf(categoriesOf(row).map((category) => simple(`@${category}`))),
+    spec.arity,
+    setOf(spec.flags.map(simple)),
+    spec.firstKey ?? 0,
+    spec.lastKey ?? 0,
+    spec.keyStep ?? 0,
+    setOf(categoriesOf(spec).map((category) => simple(`@${category}`))),
     setOf(tips),
-    setOf(keySpecsOf(row).map((spec, i) => keySpecReply(spec, i === 0 ? keyNotes : undefined))),
-    setOf((row.subcommands ?? []).map((sub) => infoOf(named(row, sub)))),
+    setOf(keySpecsOf(spec).map((spec, i) => keySpecReply(spec, i === 0 ? keyNotes : undefined))),
+    setOf((spec.subcommands ?? []).map((sub) => infoOf(named(spec, sub)))),
   ];
 }
 
-function named(parent: CommandRow, row: CommandRow): FoundRow {
-  return { row, name: `${parent.name}|${row.name}`, refusal: undefined };
+function named(parent: CommandSpec, spec: CommandSpec): FoundSpec {
+  return { spec, name: `${parent.name}|${spec.name}`, refusal: undefined };
 }
 
-function docsOf({ row, name }: FoundRow): readonly [string, RespValue] {
+function docsOf({ spec, name }: FoundSpec): readonly [string, RespValue] {
   const docs = commandDocs(name);
   const entries: [string, RespValue][] = [
     ['summary', docs.summary],
     ['since', docs.since],
-    ['group', row.group],
+    ['group', spec.group],
     ['complexity', docs.complexity],
   ];
   if (docs.history !== undefined) entries.push(['history', setOf(docs.history)]);
@@ -77,10 +77,10 @@ function docsOf({ row, name }: FoundRow): readonly [string, RespValue] {
     entries.push(['deprecated_since', docs.deprecated.since], ['replaced_by', docs.deprecated.replacedBy]);
   }
   let keys = 0;
-  const nextSpec = (): number => specIndexOf(row, keys++);
+  const nextSpec = (): number => specIndexOf(spec, keys++);
   if (docs.arguments !== undefined) entries.push(['arguments', docs.arguments.map((doc) => argumentOf(doc, nextSpec))]);
-  if (row.subcommands !== undefined) {
-    entries.push(['subcommands', mapOf(row.subcommands.map((sub) => docsOf(named(row, sub))))]);
+  if (spec.subcommands !== undefined) {
+    entries.push(['subcommands', mapOf(spec.subcommands.map((sub) => docsOf(named(spec, sub))))]);
   }
   return [name, mapOf(entries)];
 }
@@ -100,15 +100,15 @@ function argumentOf(doc: ArgumentDoc, nextSpec: () => number): RespValue {
   return mapOf(entries);
 }
 
-/** A row by the name that COMMAND gives it: `get`, `client|id`. */
-function findNamed(word: Buffer): FoundRow | undefined {
+/** A spec by the name that COMMAND gives it: `get`, `client|id`. */
+function findNamed(word: Buffer): FoundSpec | undefined {
   const [name = '', sub, ...more] = nameOf(word).split('|');
   if (more.length > 0) return undefined;
   return sub === undefined ? commandTable().find(name) : commandTable().findSubcommand(name, sub);
 }
 
-function allRows(): readonly FoundRow[] {
-  return commandTable().rows.map((row) => ({ row, name: row.name, refusal: undefined }));
+function allRows(): readonly FoundSpec[] {
+  return commandTable().specs.map((spec) => ({ spec, name: spec.name, refusal: undefined }));
 }
 
 const TOO_MANY_NAMES = failure('ERR kvd: more names than there are commands; without a name all are told');
@@ -128,8 +128,8 @@ function info(call: Call): void {
 function docs(call: Call): void {
   const { args } = call;
   if (args.length - 2 > commandTable().nameCount) return call.reply(TOO_MANY_NAMES);
-  const rows = args.length < 3 ? allRows() : args.slice(2).map(findNamed);
-  call.reply(mapOf(rows.filter((row) => row !== undefined).map(docsOf)));
+  const specs = args.length < 3 ? allRows() : args.slice(2).map(findNamed);
+  call.reply(mapOf(specs.filter((spec) => spec !== undefined).map(docsOf)));
 }
 
 /** `COMMAND LIST [FILTERBY MODULE name | ACLCAT category | PATTERN pattern]`. */
@@ -148,35 +148,35 @@ function list(call: Call): void {
 
 function namesBy(kind: 'module' | 'aclcat' | 'pattern', value: string): readonly string[] {
   if (kind === 'module') return [];
-  const shown = allRows().flatMap(({ row }) => [
-    row.name,
-    ...(row.subcommands ?? []).map((sub) => `${row.name}|${sub.name}`),
+  const shown = allRows().flatMap(({ spec }) => [
+    spec.name,
+    ...(spec.subcommands ?? []).map((sub) => `${spec.name}|${sub.name}`),
   ]);
   if (kind === 'pattern') return shown.filter((name) => globMatches(value, name));
   return shown.filter((name) => {
     const found = findNamed(Buffer.from(name));
-    return found !== undefined && categoriesOf(found.row).includes(value);
+    return found !== undefined && categoriesOf(found.spec).includes(value);
   });
 }
 
 interface WithKeys {
-  readonly row: CommandRow;
+  readonly spec: CommandSpec;
   readonly words: readonly Buffer[];
   readonly keys: readonly Buffer[];
 }
 
-/** The words behind COMMAND GETKEYS as a command: its row and its keys, or what is wrong with it. */
+/** The words behind COMMAND GETKEYS as a command: its spec and its keys, or what is wrong with it. */
 function keysBehind(call: Call): WithKeys | RespValue {
   const words = call.args.slice(2);
   const found = commandTable().find(nameOf(words[0] as Buffer));
-  const hasSubcommand = found?.row.subcommands !== undefined && words[1] !== undefined;
-  const row = (hasSubcommand ? commandTable().findSubcommand(found.name, nameOf(words[1] as Buffer)) : found)?.row;
-  if (row === undefined) return failure('ERR Invalid command specified');
-  if (row.firstKey === undefined && row.findKeys === undefined) {
+  const hasSubcommand = found?.spec.subcommands !== undefined && words[1] !== undefined;
+  const spec = (hasSubcommand ? commandTable().findSubcommand(found.name, nameOf(words[1] as Buffer)) : found)?.spec;
+  if (spec === undefined) return failure('ERR Invalid command specified');
+  if (spec.firstKey === undefined && spec.findKeys === undefined) {
     return failure('ERR The command has no key arguments');
   }
-  if (!arityFits(row, words.length)) return failure('ERR Invalid number of arguments specified for command');
-  return { row, words, keys: keysOf(row, words) };
+  if (!arityFits(spec, words.length)) return failure('ERR Invalid number of arguments specified for command');
+  return { spec, words, keys: keysOf(spec, words) };
 }
 
 function getKeys(call: Call): void {
@@ -187,19 +187,19 @@ function getKeys(call: Call): void {
 function getKeysAndFlags(call: Call): void {
   const found = keysBehind(call);
   if (!isFound(found)) return call.reply(found);
-  const { row, words } = found;
-  const [specs, own] = [keySpecsOf(row), row.keyFlagsOf?.(words)];
-  const flagsOf = (i: number): readonly string[] => own ?? specs[specIndexOf(row, i)]?.flags ?? row.keyFlags ?? [];
+  const { spec, words } = found;
+  const [specs, own] = [keySpecsOf(spec), spec.keyFlagsOf?.(words)];
+  const flagsOf = (i: number): readonly string[] => own ?? specs[specIndexOf(spec, i)]?.flags ?? spec.keyFlags ?? [];
   call.reply(found.keys.map((key, i) => [key, setOf(flagsOf(i).map(simple))]));
 }
 
 function isFound(found: WithKeys | RespValue): found is WithKeys {
-  return typeof found === 'object' && found !== null && 'row' in found;
+  return typeof found === 'object' && found !== null && 'spec' in found;
 }
 
 const SERVER = { flags: ['loading', 'stale'], categories: ['connection'], group: 'server' } as const;
 
-const SUBCOMMANDS: readonly CommandRow[] = [
+const SUBCOMMANDS: readonly CommandSpec[] = [
   {
     name: 'count',
     arity: 2,
@@ -238,12 +238,12 @@ const SUBCOMMANDS: readonly CommandRow[] = [
   },
 ];
 
-export const INTROSPECTION_ROWS: readonly CommandRow[] = [
+export const INTROSPECTION_COMMANDS: readonly CommandSpec[] = [
   {
     name: 'command',
     arity: -1,
     ...SERVER,
-    subcommands: [...SUBCOMMANDS, helpRow('command', SUBCOMMANDS)],
+    subcommands: [...SUBCOMMANDS, helpSpec('command', SUBCOMMANDS)],
     handler: (call) => call.reply(allRows().map(infoOf)),
   },
 ];

@@ -1,10 +1,10 @@
 /**
  * The key specifications of COMMAND, by which cluster clients and proxies find a command's keys without asking a node.
- * Most follow from the command's row. The table here has the commands whose keys are counted by an argument, follow a
+ * Most follow from the command's spec. The table here has the commands whose keys are counted by an argument, follow a
  * keyword, or are used in different ways.
  */
 import { mapOf, type RespValue, setOf, simple } from '../../resp/value.ts';
-import type { CommandRow, KeyFlag } from '../command-row.ts';
+import type { CommandSpec, KeyFlag } from '../command-spec.ts';
 
 export interface KeySpec {
   readonly flags: readonly KeyFlag[];
@@ -74,15 +74,15 @@ export function keySpecsOf({
   lastKey = 0,
   keyStep = 0,
   keyFlags = [],
-}: CommandRow): readonly KeySpec[] {
+}: CommandSpec): readonly KeySpec[] {
   const listed = SPECS.get(name);
   if (listed !== undefined || firstKey === 0) return listed ?? [];
   return [range(keyFlags, firstKey, lastKey < 0 ? lastKey : lastKey - firstKey, keyStep)];
 }
 
-/** The specification of the row's n-th key argument, from 0. SORT's patterns have one of their own, but are no keys. */
-export function specIndexOf(row: CommandRow, n: number): number {
-  const specs = keySpecsOf(row);
+/** The specification of the spec's n-th key argument, from 0. SORT's patterns have one of their own, but are no keys. */
+export function specIndexOf(spec: CommandSpec, n: number): number {
+  const specs = keySpecsOf(spec);
   const last = Math.max(0, specs.length - 1);
   return specs[n]?.begin === UNKNOWN ? last : Math.min(n, last);
 }

@@ -7,7 +7,7 @@ import { inSlices } from '../../shard/long-read.ts';
 import { Refused } from '../../shard/transaction-limits.ts';
 import type { Run, Transaction } from '../../shard/transaction.ts';
 import { atCoordinator } from '../execution/at-coordinator.ts';
-import type { Call, CommandRow } from '../command-row.ts';
+import type { Call, CommandSpec } from '../command-spec.ts';
 import { ofKey, READS_KEY } from '../keys/object.ts';
 import { NOT_AN_INTEGER, SYNTAX } from '../common/refusals.ts';
 
@@ -41,7 +41,7 @@ function bytesOf(transaction: Transaction, key: Buffer, samples: number): Return
   const { size } = collection;
   const items = function* (): Generator<number | undefined> {
     let [looked, bytes] = [0, 0];
-    for (const { name, value } of collection.parts()) {
+    for (const { name, value } of collection.elements()) {
       bytes += key.length + name.length + value.bytes.length + RECORD_OVERHEAD_BYTES;
       if (++looked >= samples) break;
       yield undefined;
@@ -98,7 +98,7 @@ function megabytes(bytes: number): string {
 
 const SERVER = { arity: 2, flags: [], group: 'server' } as const;
 
-export const MEMORY_ROWS: readonly CommandRow[] = [
+export const MEMORY_COMMANDS: readonly CommandSpec[] = [
   {
     name: 'doctor',
     ...SERVER,

@@ -1,9 +1,9 @@
 /** Small answers that clients and tools of Redis ask for: READONLY READWRITE ASKING ROLE LASTSAVE TIME OBJECT MEMORY ACL MODULE FUNCTION. */
 import { OK } from '../../resp/value.ts';
-import type { Call, CommandRow } from '../command-row.ts';
-import { helpRow } from '../help.ts';
-import { MEMORY_ROWS } from './memory.ts';
-import { OBJECT_ROWS } from '../keys/object.ts';
+import type { Call, CommandSpec } from '../command-spec.ts';
+import { helpSpec } from '../help.ts';
+import { MEMORY_COMMANDS } from './memory.ts';
+import { OBJECT_COMMANDS } from '../keys/object.ts';
 
 const ok = (call: Call): void => call.reply(OK);
 const CLUSTER_CLIENT = {
@@ -13,7 +13,7 @@ const CLUSTER_CLIENT = {
   group: 'cluster',
 } as const;
 
-const ACL: readonly CommandRow[] = [
+const ACL: readonly CommandSpec[] = [
   {
     name: 'list',
     arity: 2,
@@ -38,7 +38,7 @@ const ACL: readonly CommandRow[] = [
   },
 ];
 
-const MODULE: readonly CommandRow[] = [
+const MODULE: readonly CommandSpec[] = [
   {
     name: 'list',
     arity: 2,
@@ -49,7 +49,7 @@ const MODULE: readonly CommandRow[] = [
 ];
 
 /** kvd has no functions. These commands exist so that tools that empty a server before they load it do not fail. */
-const FUNCTION: readonly CommandRow[] = [
+const FUNCTION: readonly CommandSpec[] = [
   {
     name: 'flush',
     arity: -2,
@@ -66,13 +66,13 @@ const FUNCTION: readonly CommandRow[] = [
   },
 ];
 
-function container(name: string, group: CommandRow['group'], rows: readonly CommandRow[]): CommandRow {
-  return { name, arity: -2, flags: [], group, subcommands: [...rows, helpRow(name, rows)] };
+function container(name: string, group: CommandSpec['group'], specs: readonly CommandSpec[]): CommandSpec {
+  return { name, arity: -2, flags: [], group, subcommands: [...specs, helpSpec(name, specs)] };
 }
 
-export const SERVER_ROWS: readonly CommandRow[] = [
-  container('object', 'generic', OBJECT_ROWS),
-  container('memory', 'server', MEMORY_ROWS),
+export const SERVER_COMMANDS: readonly CommandSpec[] = [
+  container('object', 'generic', OBJECT_COMMANDS),
+  container('memory', 'server', MEMORY_COMMANDS),
   container('acl', 'server', ACL),
   container('module', 'server', MODULE),
   container('function', 'server', FUNCTION),

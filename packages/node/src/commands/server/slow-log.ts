@@ -3,9 +3,9 @@ import { failure, mapOf, OK, type RespValue, verbatim } from '../../resp/value.t
 import { readDecimal } from '../../resp/decimal.ts';
 import type { CommandCount } from '../../stats/command-stats.ts';
 import type { SlowCommand } from '../../stats/slow-log.ts';
-import type { Call, CommandRow } from '../command-row.ts';
+import type { Call, CommandSpec } from '../command-spec.ts';
 import { commandTable } from '../command-table.ts';
-import { helpRow } from '../help.ts';
+import { helpSpec } from '../help.ts';
 import { latencyGraph } from './latency-graph.ts';
 import { wrongUse } from '../common/reply-errors.ts';
 
@@ -82,8 +82,8 @@ function histogram(call: Call): void {
 }
 
 function namesOf(name: string): readonly string[] {
-  const subcommands = commandTable().find(name)?.row.subcommands ?? [];
-  return [name, ...subcommands.map((row) => `${name}|${row.name}`)];
+  const subcommands = commandTable().find(name)?.spec.subcommands ?? [];
+  return [name, ...subcommands.map((spec) => `${name}|${spec.name}`)];
 }
 
 function histogramOf({ calls, times }: CommandCount): RespValue {
@@ -99,7 +99,7 @@ const REPORT = {
   ...LATENCY_FLAGS,
 } as const;
 
-const SLOWLOG: readonly CommandRow[] = [
+const SLOWLOG: readonly CommandSpec[] = [
   {
     name: 'get',
     arity: -2,
@@ -123,7 +123,7 @@ const SLOWLOG: readonly CommandRow[] = [
   },
 ];
 
-const LATENCY: readonly CommandRow[] = [
+const LATENCY: readonly CommandSpec[] = [
   { name: 'doctor', arity: 2, ...REPORT, handler: doctor },
   { name: 'graph', arity: 3, ...REPORT, handler: graph },
   {
@@ -152,19 +152,19 @@ const LATENCY: readonly CommandRow[] = [
   },
 ];
 
-export const SLOW_LOG_ROWS: readonly CommandRow[] = [
+export const SLOW_LOG_COMMANDS: readonly CommandSpec[] = [
   {
     name: 'slowlog',
     arity: -2,
     flags: [],
     group: 'server',
-    subcommands: [...SLOWLOG, helpRow('slowlog', SLOWLOG)],
+    subcommands: [...SLOWLOG, helpSpec('slowlog', SLOWLOG)],
   },
   {
     name: 'latency',
     arity: -2,
     flags: [],
     group: 'server',
-    subcommands: [...LATENCY, helpRow('latency', LATENCY)],
+    subcommands: [...LATENCY, helpSpec('latency', LATENCY)],
   },
 ];

@@ -8,7 +8,7 @@ import { errorOf, type RespValue } from '../../resp/value.ts';
 import { Refused } from '../../shard/transaction-limits.ts';
 import type { Run, Transaction } from '../../shard/transaction.ts';
 import { atCoordinator } from '../execution/at-coordinator.ts';
-import type { CommandRow } from '../command-row.ts';
+import type { CommandSpec } from '../command-spec.ts';
 import { optionName } from '../common/expiry-options.ts';
 import { integerOf, placesOf } from '../collections/lists.ts';
 import { NOT_AN_INTEGER, SYNTAX, WRONG_TYPE } from '../common/refusals.ts';
@@ -290,11 +290,11 @@ function numberOf(value: bigint): RespValue {
   return BigInt(Number(value)) === value && Number.isSafeInteger(Number(value)) ? Number(value) : value;
 }
 
-const STRING = { firstKey: 1, lastKey: 1, keyStep: 1, group: 'string', partsOf: () => [] } as const;
+const STRING = { firstKey: 1, lastKey: 1, keyStep: 1, group: 'string', elementsOf: () => [] } as const;
 const READS = { ...STRING, flags: ['readonly'], keyFlags: ['RO', 'access'] } as const;
 const WRITES = { ...STRING, flags: ['write', 'denyoom'], keyFlags: ['RW', 'access', 'update'] } as const;
 
-export const BIT_ROWS: readonly CommandRow[] = [
+export const BIT_COMMANDS: readonly CommandSpec[] = [
   { name: 'setbit', arity: 4, ...WRITES, run: setbit } as const,
   { name: 'getbit', arity: 3, ...READS, flags: ['readonly', 'fast'], run: getbit } as const,
   { name: 'bitcount', arity: -2, ...READS, run: bitcount } as const,

@@ -5,7 +5,7 @@ import { Buffer } from 'node:buffer';
 import type { OperationResult, WriteOperation } from '@kvd/replication';
 import { failure, isFailure, type RespValue } from '../../resp/value.ts';
 import { INT64_MIN, readInt64 } from '../../resp/decimal.ts';
-import type { Call, CommandRow } from '../command-row.ts';
+import type { Call, CommandSpec } from '../command-spec.ts';
 import { keyProblem, operate, sizeProblem, withConsistency } from '../common/records.ts';
 import { NOT_A_FLOAT, NOT_AN_INTEGER, OFFSET_OUT_OF_RANGE, resultTooLarge, TOO_LONG } from '../common/reply-errors.ts';
 
@@ -116,7 +116,7 @@ const COUNTER = {
   streamed: true,
 } as const;
 
-export const CHANGE_ROWS: readonly CommandRow[] = [
+export const CHANGE_COMMANDS: readonly CommandSpec[] = [
   {
     name: 'incr',
     arity: 2,

@@ -9,7 +9,7 @@ import { OK, type RespValue } from '../../resp/value.ts';
 import { Refused } from '../../shard/transaction-limits.ts';
 import type { Run, Transaction } from '../../shard/transaction.ts';
 import { atCoordinator } from '../execution/at-coordinator.ts';
-import type { CommandRow } from '../command-row.ts';
+import type { CommandSpec } from '../command-spec.ts';
 import { overKeys } from '../execution/over-keys.ts';
 import { WRONG_TYPE } from '../common/refusals.ts';
 
@@ -208,10 +208,10 @@ function tellCount(found: readonly (readonly Buffer[])[]): RespValue {
   return estimateOf(all);
 }
 
-const KEYS = { firstKey: 1, lastKey: 1, keyStep: 1, group: 'hyperloglog', partsOf: () => [] } as const;
+const KEYS = { firstKey: 1, lastKey: 1, keyStep: 1, group: 'hyperloglog', elementsOf: () => [] } as const;
 const GET_REGISTERS = Buffer.from('KVD.REGISTERS');
 
-export const HYPERLOGLOG_ROWS: readonly CommandRow[] = [
+export const HYPERLOGLOG_COMMANDS: readonly CommandSpec[] = [
   {
     name: 'pfadd',
     arity: -2,

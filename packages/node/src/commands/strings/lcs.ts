@@ -5,7 +5,7 @@ import { mapOf, type RespValue } from '../../resp/value.ts';
 import { Refused } from '../../shard/transaction-limits.ts';
 import type { Run, Transaction } from '../../shard/transaction.ts';
 import { atCoordinator } from '../execution/at-coordinator.ts';
-import type { CommandRow } from '../command-row.ts';
+import type { CommandSpec } from '../command-spec.ts';
 import { optionName } from '../common/expiry-options.ts';
 import { NOT_AN_INTEGER, SYNTAX } from '../common/refusals.ts';
 
@@ -99,7 +99,7 @@ const lcs: Run = (transaction, args) => {
   ]);
 };
 
-export const LCS_ROWS: readonly CommandRow[] = [
+export const LCS_COMMANDS: readonly CommandSpec[] = [
   {
     name: 'lcs',
     arity: -3,
@@ -109,7 +109,7 @@ export const LCS_ROWS: readonly CommandRow[] = [
     group: 'string',
     flags: ['readonly'],
     keyFlags: ['RO', 'access'],
-    partsOf: () => [],
+    elementsOf: () => [],
     run: lcs,
   } as const,
 ].map(atCoordinator);

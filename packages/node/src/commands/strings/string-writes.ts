@@ -4,7 +4,7 @@ import { OK, type RespValue } from '../../resp/value.ts';
 import { Refused } from '../../shard/transaction-limits.ts';
 import type { Run } from '../../shard/transaction.ts';
 import { atCoordinator } from '../execution/at-coordinator.ts';
-import type { Call, CommandRow } from '../command-row.ts';
+import type { Call, CommandSpec } from '../command-spec.ts';
 import { lifetime, readValueOptions, TIME_UNITS, type TimeUnit, type ValueOptions } from '../common/expiry-options.ts';
 import { keyProblem, operate, readValue, sizeProblem, withConsistency } from '../common/records.ts';
 import { SYNTAX_ERROR } from '../common/reply-errors.ts';
@@ -120,7 +120,7 @@ function put(call: Call, key: Buffer, operation: PutOperation, reply: (result: O
 
 const STRING = { firstKey: 1, lastKey: 1, keyStep: 1, group: 'string' } as const;
 
-export const SET_ROWS: readonly CommandRow[] = [
+export const SET_COMMANDS: readonly CommandSpec[] = [
   {
     name: 'set',
     arity: -3,
@@ -196,7 +196,7 @@ export const SET_ROWS: readonly CommandRow[] = [
     keyStep: 2,
     keyFlags: ['OW', 'insert'],
     findKeys: (args) => (args.length % 2 === 0 ? [] : args.filter((_, i) => i % 2 === 1)),
-    partsOf: () => [],
+    elementsOf: () => [],
     run: msetnx,
   }),
 ];

@@ -3,7 +3,7 @@ import { Buffer } from 'node:buffer';
 import { REPLY_BYTES_MAX } from '../../resp/limits.ts';
 import { OK } from '../../resp/value.ts';
 import { readInt64 } from '../../resp/decimal.ts';
-import type { Call, CommandRow } from '../command-row.ts';
+import type { Call, CommandSpec } from '../command-spec.ts';
 import { firstsOf, operate, readValue, readWinner, sizeProblem, withConsistency, withEach } from '../common/records.ts';
 import { NOT_AN_INTEGER, replyTooLarge, wrongArity } from '../common/reply-errors.ts';
 import { scatter, type Settled } from '../common/scatter.ts';
@@ -96,7 +96,7 @@ const RANGE = {
   handler: getrange,
 } as const;
 
-export const STRING_ROWS: readonly CommandRow[] = [
+export const STRING_COMMANDS: readonly CommandSpec[] = [
   {
     name: 'get',
     arity: 2,

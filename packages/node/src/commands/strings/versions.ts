@@ -25,7 +25,7 @@ import { REPLY_BYTES_MAX } from '../../resp/limits.ts';
 import { failure, mapOf, type RespValue } from '../../resp/value.ts';
 import { openContext, sealContext } from '../../sessions/context-token.ts';
 import { noteRead } from '../../sessions/queued.ts';
-import type { Call, CommandRow } from '../command-row.ts';
+import type { Call, CommandSpec } from '../command-spec.ts';
 import { lifetime, optionName, TIME_UNITS } from '../common/expiry-options.ts';
 import { keyProblem, sizeProblem, watchOf, withConsistency, written } from '../common/records.ts';
 import {
@@ -182,7 +182,7 @@ function write(call: Call, key: Buffer, operation: WriteOperation): void {
 
 const ONE_KEY = { firstKey: 1, lastKey: 1, keyStep: 1, group: 'kvd' } as const;
 
-export const VERSION_ROWS: readonly CommandRow[] = [
+export const VERSION_COMMANDS: readonly CommandSpec[] = [
   {
     name: 'kvd.get',
     arity: 2,

@@ -1,17 +1,17 @@
 /**
  * HSCAN, SSCAN and ZSCAN: the elements of a collection, some at a time, in the order of their names. Every element that
- * exists during the whole scan is returned at least once (part-cursor.ts).
+ * exists during the whole scan is returned at least once (element-cursor.ts).
  */
 import type { Buffer } from 'node:buffer';
 import { readInt64 } from '../../resp/decimal.ts';
 import type { RespValue } from '../../resp/value.ts';
 import { inTurns } from '../../shard/long-read.ts';
-import type { Collection, Part } from '../../shard/collection.ts';
+import type { Collection, Element } from '../../shard/collection.ts';
 import { Refused } from '../../shard/transaction-limits.ts';
 import type { Run } from '../../shard/transaction.ts';
 import { optionName } from '../common/expiry-options.ts';
 import { Glob, isPatternTooLong, MATCH_STEPS_MAX, PATTERN_TOO_LONG } from '../common/glob.ts';
-import { cursorAt, locate, markOf } from './part-cursor.ts';
+import { cursorAt, locate, markOf } from './element-cursor.ts';
 import { NOT_AN_INTEGER, SYNTAX } from '../common/refusals.ts';
 
 const COUNT_DEFAULT = 10;
@@ -30,10 +30,10 @@ interface ScanOptions {
 }
 
 /** `args`: the command's words; the cursor follows the key. `shownValue`: what the reply has after each name, if anything. */
-export function scanParts(
+export function scanElements(
   collection: Collection,
   args: readonly Buffer[],
-  shownValue?: (part: Part) => RespValue,
+  shownValue?: (element: Element) => RespValue,
 ): ReturnType<Run> {
   const cursor = (args[2] as Buffer).toString('latin1');
   if (!/^\d{1,20}$/.test(cursor)) throw new Refused('ERR invalid cursor');
@@ -70,26 +70,26 @@ function* page(
   collection: Collection,
   cursor: number,
   { match, count }: ScanOptions,
-  shownValue: ((part: Part) => RespValue) | undefined,
+  shownValue: ((element: Element) => RespValue) | undefined,
 ): Generator<undefined, RespValue> {
   const most = collection.size <= AT_ONCE_MAX ? Infinity : count;
   const { from, place, passed: marks } = yield* locate(collection, cursor);
   const passed = new Set(marks);
   const items: RespValue[] = [];
   let [seen, bytes, steps] = [0, 0, 0];
-  for (const part of collection.parts({ from })) {
-    const { name, value } = part;
+  for (const element of collection.elements({ from })) {
+    const { name, value } = element;
     const mark = markOf(name);
     const isFull = seen >= most || bytes >= PAGE_BYTES || steps >= MATCH_STEPS_MAX;
     // A cursor with the mark of an earlier name could lead back to that name, again and again.
     if (isFull && !passed.has(mark)) return [cursorAt(place + seen, mark), items];
     passed.add(mark);
-    const [partBytes, partSteps] = [PART_BYTES + name.length + value.bytes.length, match?.stepsFor(name) ?? 0];
-    collection.transaction.budget.work(STEP_BYTES * (partBytes + partSteps));
+    const [elementBytes, elementSteps] = [PART_BYTES + name.length + value.bytes.length, match?.stepsFor(name) ?? 0];
+    collection.transaction.budget.work(STEP_BYTES * (elementBytes + elementSteps));
     seen++;
-    bytes += partBytes;
-    steps += partSteps;
-    if (match === undefined || match.matches(name)) items.push(name, ...(shownValue ? [shownValue(part)] : []));
+    bytes += elementBytes;
+    steps += elementSteps;
+    if (match === undefined || match.matches(name)) items.push(name, ...(shownValue ? [shownValue(element)] : []));
     yield;
   }
   return ['0', items];

@@ -1,5 +1,5 @@
 /**
- * The shape of a row of the command table. A row says what a command is and does: it serves dispatch, arity errors, the order of a
+ * The shape of a spec of the command table. A spec says what a command is and does: it serves dispatch, arity errors, the order of a
  * connection's commands by key, and the replies of COMMAND. What people are told of it is in docs.json.
  */
 import type { Steps } from './execution/in-steps.ts';
@@ -53,7 +53,7 @@ export interface Call {
   readonly args: readonly Buffer[];
   /** Set by KVD.WITH; undefined: the session's settings apply. */
   readonly overrides: ConsistencyOverrides | undefined;
-  /** The client's own id for the request, 16 bytes, set by KVD.WITH REQUEST. Only for rows that are `repeatable`. */
+  /** The client's own id for the request, 16 bytes, set by KVD.WITH REQUEST. Only for specs that are `repeatable`. */
   readonly requestToken?: Uint8Array | undefined;
   /** Set by KVD.LOCAL: use only this node's own store. */
   readonly local: boolean;
@@ -63,7 +63,7 @@ export interface Call {
 
 export type Handler = (call: Call) => void;
 
-export interface CommandRow {
+export interface CommandSpec {
   /** In lower case. For a subcommand, only its own name. */
   readonly name: string;
   /** The number of words, including the name (and subcommand). A negative number means at least that many. */
@@ -83,16 +83,16 @@ export interface CommandRow {
   readonly findKeys?: (args: readonly Buffer[]) => readonly Buffer[];
   /** What is done with the keys of this very command, where that depends on its words. */
   readonly keyFlagsOf?: (args: readonly Buffer[]) => readonly KeyFlag[];
-  /** The words of the command that this one runs, for rows such as KVD.WITH; empty when there is none. */
+  /** The words of the command that this one runs, for specs such as KVD.WITH; empty when there is none. */
   readonly behind?: (args: readonly Buffer[]) => readonly Buffer[];
   readonly group: CommandGroup;
-  readonly subcommands?: readonly CommandRow[];
+  readonly subcommands?: readonly CommandSpec[];
   /** Absent where only the subcommands can be run. */
   readonly handler?: Handler;
   /** The code of a command that runs at the coordinator of its keys; `handler` sends it there. */
   readonly run?: Run;
   /** With `run`: the only parts of its key's collection that it looks at. Absent: it may look at all. */
-  readonly partsOf?: (args: readonly Buffer[]) => readonly Buffer[];
+  readonly elementsOf?: (args: readonly Buffer[]) => readonly Buffer[];
   /** With `run`: how to split a very large command into steps. Undefined: it runs in one step. */
   readonly steps?: (args: readonly Buffer[]) => Steps | undefined;
   /** With `run`: how to remove in steps when there is too much to remove atomically. */
@@ -117,17 +117,17 @@ export interface CommandRow {
   readonly alone?: boolean | 'behind-keys';
 }
 
-/** Whether the row accepts this number of words. */
-export function arityFits(row: CommandRow, words: number): boolean {
-  return row.arity >= 0 ? words === row.arity : words >= -row.arity;
+/** Whether the spec accepts this number of words. */
+export function arityFits(spec: CommandSpec, words: number): boolean {
+  return spec.arity >= 0 ? words === spec.arity : words >= -spec.arity;
 }
 
 const NO_KEYS: readonly Buffer[] = [];
 
-/** The keys among the words. The number of words must fit the row's arity. */
-export function keysOf(row: CommandRow, args: readonly Buffer[]): readonly Buffer[] {
-  if (row.findKeys !== undefined) return row.findKeys(args);
-  const { firstKey = 0, lastKey = 0, keyStep = 1 } = row;
+/** The keys among the words. The number of words must fit the spec's arity. */
+export function keysOf(spec: CommandSpec, args: readonly Buffer[]): readonly Buffer[] {
+  if (spec.findKeys !== undefined) return spec.findKeys(args);
+  const { firstKey = 0, lastKey = 0, keyStep = 1 } = spec;
   if (firstKey === 0) return NO_KEYS;
   const last = lastKey < 0 ? args.length + lastKey : lastKey;
   if (last === firstKey) return [args[firstKey] as Buffer];
@@ -136,12 +136,12 @@ export function keysOf(row: CommandRow, args: readonly Buffer[]): readonly Buffe
   return keys;
 }
 
-/** Commands of this row may have keys. */
-export function takesKeys({ findKeys, firstKey = 0 }: CommandRow): boolean {
+/** Commands of this spec may have keys. */
+export function takesKeys({ findKeys, firstKey = 0 }: CommandSpec): boolean {
   return findKeys !== undefined || firstKey !== 0;
 }
 
-/** True when a command of this row leaves what it reads as it is. */
-export function isReadOnly(row: CommandRow): boolean {
-  return row.flags.includes('readonly');
+/** True when a command of this spec leaves what it reads as it is. */
+export function isReadOnly(spec: CommandSpec): boolean {
+  return spec.flags.includes('readonly');
 }
