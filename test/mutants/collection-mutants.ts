@@ -42,7 +42,7 @@ export const COLLECTION_MUTANTS: readonly TestMutant[] = [
     bug: 'MULTI: of what was written as one an owner keeps the first record alone',
     edits: [
       {
-        file: 'packages/node/src/shard/replica.ts',
+        file: 'packages/node/src/shard/replica-merge.ts',
         find: "      if (refusal !== '') return refusal;\n",
         replace: '      return refusal;\n',
       },

@@ -41,7 +41,7 @@ export const DATACENTER_MUTANTS: readonly TestMutant[] = [
     bug: 'DC: of the writes that a whole data centre has missed, only so many are kept for it',
     edits: [
       {
-        file: 'packages/node/src/shard/replica.ts',
+        file: 'packages/node/src/shard/record-store.ts',
         find: '    this.counters.hintsStored++;\n',
         replace:
           "    if (target.startsWith('@') && this.#deps.hints.slotsOf(target) >= 2) return;\n    this.counters.hintsStored++;\n",

@@ -60,20 +60,20 @@ export const MUTANTS: readonly Mutant[] = [
     bug: 'B19: a delivered hint takes the place of what the owner holds, instead of being merged',
     edits: [
       {
-        file: 'packages/node/src/shard/replica.ts',
-        find: '  /** Calls back when all that this node has shown so far',
-        replace: '  #isHandoff = false;\n\n  /** Calls back when all that this node has shown so far',
+        file: 'packages/node/src/shard/replica-merge.ts',
+        find: '  /** Keeps a hint for an owner',
+        replace: '  #isHandoff = false;\n\n  /** Keeps a hint for an owner',
       },
       {
-        file: 'packages/node/src/shard/replica.ts',
+        file: 'packages/node/src/shard/replica-merge.ts',
         find: '      this.#isOvertaken = false;\n',
         replace: "      this.#isOvertaken = false;\n      this.#isHandoff = purpose === 'handoff';\n",
       },
       {
-        file: 'packages/node/src/shard/replica.ts',
+        file: 'packages/node/src/shard/replica-merge.ts',
         find: '    if (isHolder) this.#mergeInto(batch, address, record);\n',
         replace:
-          '    if (isHolder && this.#isHandoff) this.#deps.keeper.put(batch, address, this.read(address), Buffer.from(record));\n' +
+          '    if (isHolder && this.#isHandoff) this.#deps.keeper.put(batch, address, this.#store.own.read(address), Buffer.from(record));\n' +
           '    else if (isHolder) this.#mergeInto(batch, address, record);\n',
       },
     ],

@@ -52,7 +52,7 @@ export const RECOVERY_MUTANTS: readonly Mutant[] = [
     bug: 'LPOP: owners do not report that two coordinators have removed the same element',
     edits: [
       {
-        file: 'packages/node/src/shard/replica.ts',
+        file: 'packages/node/src/shard/replica-merge.ts',
         find: 'writer !== undefined && isConflict(',
         replace: 'writer !== undefined && !isPart(address) && isConflict(',
       },

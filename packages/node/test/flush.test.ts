@@ -223,7 +223,9 @@ describe('what was under way', () => {
     const address = addressOf('a');
     const told: string[] = [];
     for (const hintFor of [undefined, 'n1']) {
-      local.replica.replicate('', replicateOf(address, written('old'), { hintFor }), (reason) => told.push(reason));
+      local.replica.merges.replicate('', replicateOf(address, written('old'), { hintFor }), (reason) =>
+        told.push(reason),
+      );
     }
     expect(told).toEqual(['generation', 'generation']);
     expect(local.replica.fetch([address])).toMatchObject({ status: 'refused', reason: 'generation' });

@@ -341,10 +341,12 @@ export class Driver {
       run: calledBack.run,
       probe: (name) => runtime.probe?.(name),
     });
-    parts.replica.onForeign = (address) => this.whole.changed(address);
-    parts.replica.onBehind = (address) => this.whole.foundBehind(address);
-    parts.replica.onMisplacedHint = () => parts.leftSlots.wake();
-    parts.replica.isApart = (slot) => this.#isApart(slot);
+    parts.replica.store.events = {
+      onForeign: (address) => this.whole.changed(address),
+      onBehind: (address) => this.whole.foundBehind(address),
+      onMisplacedHint: () => parts.leftSlots.wake(),
+      isApart: (slot) => this.#isApart(slot),
+    };
     this.changes = new RingChanges({
       ...background,
       parts,
@@ -870,7 +872,7 @@ export class Driver {
       case 'replicate':
         if (message.purpose === 'datacenter') return this.#takeFromAfar(from, message, 'sloppy');
         if (message.purpose === 'datacenter-strict') return this.#takeFromAfar(from, message, 'strict');
-        return this.#parts.replica.replicate(from, message, (reason, refused) =>
+        return this.#parts.replica.merges.replicate(from, message, (reason, refused) =>
           this.#replicated(from, message, reason, refused),
         );
       case 'fetch':
@@ -1314,7 +1316,7 @@ export class Driver {
     // Replicate the whole incoming state, even if this node already holds it: the other owners may not.
     const merged = isFromAfar ? { seen: [...request.seen, operation.record], strict: true } : undefined;
     const counted = { ...request, hintFor, unanswered, ...merged };
-    this.#parts.replica.coordinate(counted, {
+    this.#parts.replica.writes.coordinate(counted, {
       merged: (state, context, result) =>
         this.#events.run(() => {
           if (!traces.isIdle) traces.merged(stream, state);

@@ -156,7 +156,7 @@ export class LocalReplicaStore implements ReplicaStore {
   #recent(address: Uint8Array, held: Uint8Array): Uint8Array | undefined {
     const { placement, replica, old } = this.#deps;
     const slot = slotOfAddress(address);
-    const doubtedBefore = replica.doubtedBefore(slot);
+    const doubtedBefore = replica.store.doubtedBefore(slot);
     return recentBytes(held, doubtedBefore > 0 || old() === 0 || placement.holds(slot) ? doubtedBefore : old());
   }
 

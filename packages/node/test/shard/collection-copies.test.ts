@@ -286,7 +286,7 @@ test('what a lost coordinator had added is taken away though others are lost all
 test('a hash that was given a longer life is compared where it had expired meanwhile (its fields went with the next write there)', () => {
   for (const node of [a, b]) node.clock.passedMs = node.clock.wallMs = () => node.wallMs;
   const behind: string[] = [];
-  b.replica.onBehind = (address) => void behind.push(Buffer.from(address).toString('hex'));
+  b.replica.store.events.onBehind = (address) => void behind.push(Buffer.from(address).toString('hex'));
   const expire = (ms: number): Buffer => {
     const operation = { type: 'expire', atMs: a.wallMs + ms, answer: 'presence' } as const;
     const { state } = a.coordinate('k', undefined, { operation });

@@ -24,7 +24,7 @@ const addressIn = (database: number, generation: number, key: string): Buffer =>
 
 function put(node: LocalNode, address: Buffer, value: string, counter = 1): string[] {
   const told: string[] = [];
-  node.replica.replicate('', replicateOf(address, written(value, { counter })), (reason) => told.push(reason));
+  node.replica.merges.replicate('', replicateOf(address, written(value, { counter })), (reason) => told.push(reason));
   node.settle();
   return told;
 }

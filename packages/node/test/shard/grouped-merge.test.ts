@@ -24,7 +24,7 @@ async function merged(items: readonly ReplicaItem[], perMessage: number) {
   const refused: RefusedItem[] = [];
   for (let from = 0; from < items.length; from += perMessage) {
     const some = items.slice(from, from + perMessage);
-    node.replica.replicate('', replicateOf(addressOf('a'), Buffer.alloc(0), { items: some }), (_, these) => {
+    node.replica.merges.replicate('', replicateOf(addressOf('a'), Buffer.alloc(0), { items: some }), (_, these) => {
       refused.push(...these.map(({ item, reason }) => ({ item: from + item, reason })));
     });
     node.settle();
@@ -58,7 +58,7 @@ it('a replica that is behind with its flushes refuses nothing, and answers once 
   let count = 0;
   while (node.engine.stats().sealedMemtables < 3 && count < 200) {
     const item = { address: addressOf(`k${count++}`), record: written('v'.repeat(1000)) };
-    node.replica.replicate('', replicateOf(item.address, item.record, { durability: 'memory' }), (reason) =>
+    node.replica.merges.replicate('', replicateOf(item.address, item.record, { durability: 'memory' }), (reason) =>
       told.push(reason),
     );
   }

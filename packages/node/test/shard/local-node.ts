@@ -379,7 +379,7 @@ export class LocalNode {
       hintFor: [],
       ...more,
     };
-    this.replica.coordinate(request, {
+    this.replica.writes.coordinate(request, {
       merged: (state, context, result) => {
         told.context = context;
         told.state = Buffer.from(state);
@@ -402,7 +402,9 @@ export class LocalNode {
 
   replicate(key: string, record: Uint8Array, more: Partial<ReplicateMessage> = {}): string[] {
     const told: string[] = [];
-    this.replica.replicate('', replicateOf(addressOf(key), record, more), (reason) => told.push(reason || 'stored'));
+    this.replica.merges.replicate('', replicateOf(addressOf(key), record, more), (reason) =>
+      told.push(reason || 'stored'),
+    );
     return told;
   }
 

@@ -63,7 +63,7 @@ test('does not take away the others with the last one that it has', () => {
 test('is to be compared before it is told of once a part of it has come late: there may be more (half of a COPY was told of)', () => {
   const behind: Uint8Array[] = [];
   partial.agree();
-  partial.replica.onBehind = (address) => void behind.push(address);
+  partial.replica.store.events.onBehind = (address) => void behind.push(address);
   const { state } = run(whole, 'RPUSH l a b');
   partial.replicate('l', state);
   partial.settle();

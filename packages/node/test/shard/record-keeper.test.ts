@@ -107,7 +107,7 @@ class History {
     const requestId = { entry: 'n1', incarnation: 1, n: 1 };
     const asked = { requestId, address, operation, seen: [], hintFor: [] } as const;
     const request = { ...asked, durability: 'sync', deadline: Infinity } as const;
-    node.replica.coordinate(request, {
+    node.replica.writes.coordinate(request, {
       unchanged: () => expect.unreachable(),
       merged: (bytes) => {
         state = Buffer.from(bytes);

@@ -114,7 +114,7 @@ describe('coordinate', () => {
   });
 
   it.each([
-    ['a link was lost', (node: LocalNode) => void (node.replica.isApart = () => true)],
+    ['a link was lost', (node: LocalNode) => void (node.replica.store.events.isApart = () => true)],
     ['the slot moved away', (node: LocalNode) => void (node.placement.holds = () => false)],
     ['the database was emptied', (node: LocalNode) => void (node.keyspaces.generationOf = () => 1)],
   ])('waits for no count any more once %s (what was counted of the collection stayed for ever)', async (_, happen) => {
@@ -306,7 +306,7 @@ describe('replicate', () => {
     ] as const) {
       const address = addressOf(key);
       const record = written('1');
-      node.replica.replicate('', replicateOf(address, record, { hintFor }), () => {});
+      node.replica.merges.replicate('', replicateOf(address, record, { hintFor }), () => {});
       address.fill(0xee);
       record.fill(0xee);
       expect(textOf(node.replica.fetch([addressOf(key)]).records[0] as Buffer)).toBe('1');
@@ -335,7 +335,9 @@ describe('replicate', () => {
     for (const address of [ofNode, untermininated, noDatabase, otherGeneration, Buffer.alloc(0)]) {
       for (const hintFor of [undefined, 'n2']) {
         const told: string[] = [];
-        node.replica.replicate('', replicateOf(address, written('1'), { hintFor }), (reason) => told.push(reason));
+        node.replica.merges.replicate('', replicateOf(address, written('1'), { hintFor }), (reason) =>
+          told.push(reason),
+        );
         expect(told).toEqual([address === otherGeneration ? 'generation' : 'corrupt']);
       }
       expect(node.replica.fetch([address]).status).toBe('refused');
@@ -354,11 +356,15 @@ describe('replicate', () => {
       { address: addressOf('c'), record: written('3') },
     ];
     const told: string[] = [];
-    node.replica.replicate('', replicateOf(addressOf('a'), written('1'), { items }), (reason) => told.push(reason));
+    node.replica.merges.replicate('', replicateOf(addressOf('a'), written('1'), { items }), (reason) =>
+      told.push(reason),
+    );
     node.settle();
     expect(told).toEqual(['corrupt']);
     expect([node.read('a'), node.read('c')]).toEqual(['1', '3']);
-    node.replica.replicate('', replicateOf(addressOf('a'), written('1'), { items: [] }), (reason) => told.push(reason));
+    node.replica.merges.replicate('', replicateOf(addressOf('a'), written('1'), { items: [] }), (reason) =>
+      told.push(reason),
+    );
     expect(told).toEqual(['corrupt', '']);
   });
 

@@ -427,7 +427,7 @@ export function lookedAt({ commands }: CommandsOperation, address: Uint8Array): 
     }
   }
   records.delete(Buffer.from(address).toString('latin1'));
-  // A transaction that reads a whole collection runs only on a node that is not behind on any of its keys (replica.ts).
+  // A transaction that reads a whole collection runs only on a node that is not behind on any of its keys (write-runner.ts).
   return { records: [...records.values()], collections: hasWhole ? [...keys.values()] : [], isTaking };
 }
 

@@ -1,0 +1,143 @@
+/**
+ * What writes, merges and reads of the local replica share: which stored records still count, what an incoming record
+ * reveals about this node's tenure and other coordinators, and hints.
+ */
+import { Buffer } from 'node:buffer';
+import type { WriteBatch } from '@kvd/lsm';
+import {
+  type CoordinateRequest,
+  decodeTrustedRecord,
+  type DottedRecord,
+  encodeRecord,
+  type HybridTime,
+  isPart,
+  keyAddressOf,
+  isForgotten,
+  mergeRecords,
+  SLOT_MAX,
+  slotOfAddress,
+  withoutFormerActors,
+  withoutFirstRuns,
+  withoutRemoved,
+} from '@kvd/replication';
+import { HeldRecords } from './held-records.ts';
+import type { ReplicaDependencies } from './replica-contract.ts';
+
+const NOTHING = Buffer.alloc(0);
+
+/** What the replica reports to, and asks of, the request path. */
+export interface ReplicaEvents {
+  /** Called for each key whose local record was changed by another node. */
+  onForeign: (address: Uint8Array) => void;
+  /**
+   * Called for each key of which other nodes know, or may know, more than this one: a command noticed it, or a part of
+   * the collection arrived late.
+   */
+  onBehind: (address: Uint8Array) => void;
+  /** Called for a late hint whose target no longer holds the slot. */
+  onMisplacedHint: () => void;
+  /** Whether others may write in the slot without this node. */
+  isApart: (slot: number) => boolean;
+}
+
+export class RecordStore {
+  readonly counters = {
+    coordinated: 0,
+    merges: 0,
+    mergesWithoutChange: 0,
+    fetches: 0,
+    hintsStored: 0,
+    hintsLost: 0,
+    refused: 0,
+    otherGeneration: 0,
+    /** Writes that were refused since they would have left too many siblings, or too large ones. */
+    siblingsRefused: 0,
+  };
+  events: ReplicaEvents = { onForeign() {}, onBehind() {}, onMisplacedHint() {}, isApart: () => false };
+  readonly own: HeldRecords;
+  readonly #deps: ReplicaDependencies;
+  /** For each slot, the latest time of any value received here that another node coordinated. */
+  readonly #othersWroteAt = new Float64Array(SLOT_MAX + 1);
+
+  constructor(dependencies: ReplicaDependencies) {
+    this.#deps = dependencies;
+    this.own = new HeldRecords(dependencies);
+  }
+
+  /** Values of the slot from before this time may have been deleted since (old-values.ts). 0: there are none. */
+  doubtedBefore(slot: number): HybridTime {
+    return this.#deps.copies.isUnconfirmed(slot) ? this.#deps.stable() : 0;
+  }
+
+  countRefusal(reason: string): void {
+    if (reason === 'generation') this.counters.otherGeneration++;
+    else this.counters.refused++;
+  }
+
+  isLate({ address, sending }: CoordinateRequest): boolean {
+    if (sending === undefined || sending.repeated) return false;
+    const latest = this.#othersWroteAt[slotOfAddress(address)] as number;
+    return latest >= sending.since && !this.#isOfWrongClocks(latest);
+  }
+
+  /** Whether the time is far ahead of this node's clock, which means that the clocks were ahead and were set back. */
+  #isOfWrongClocks(time: HybridTime): boolean {
+    const { hybrid } = this.#deps.dots;
+    return time > hybrid.highWater && !hybrid.believes(time, this.#deps.clock.wallMs());
+  }
+
+  noteOthers(slot: number, record: DottedRecord): void {
+    const latest = this.#deps.dots.latestOfOthers(record);
+    const known = this.#othersWroteAt[slot] as number;
+    if (latest > known ? !this.#isOfWrongClocks(latest) : this.#isOfWrongClocks(known))
+      this.#othersWroteAt[slot] = latest;
+  }
+
+  /** Called when a batch was refused: resets the slot's in-memory state to what the engine holds. */
+  undo(slot: number): void {
+    this.#deps.keeper.forget(slot);
+    this.#deps.dots.unsaved(slot);
+  }
+
+  /** For a part: what was not removed with its collection; undefined if all of it was. */
+  notRemoved(address: Uint8Array, record: DottedRecord): DottedRecord | undefined {
+    if (!isPart(address)) return record;
+    const keyAddress = keyAddressOf(address);
+    const { removed, reruns } = this.#deps.parts.of(keyAddress);
+    const own = withoutFirstRuns(record, reruns, address.subarray(keyAddress.length));
+    return own && withoutRemoved(own, removed);
+  }
+
+  /** `record` must be the locally stored record. */
+  mayForget(address: Uint8Array, record: DottedRecord): boolean {
+    return this.isForgotten(record) && !this.#deps.parts.needsKey(address, record);
+  }
+
+  isForgotten(record: DottedRecord): boolean {
+    return isForgotten(record, this.#deps.stable(), this.#deps.clock.wallMs());
+  }
+
+  /** The record without former actors, as other nodes may already have it: see `withoutFormerActors`. */
+  present(record: DottedRecord): DottedRecord {
+    return withoutFormerActors(record, this.#deps.stable());
+  }
+
+  /** A state that names a dot of this node's own which is not held here means that something was lost: the tenure ends. */
+  checkTenure(batch: WriteBatch, slot: number, mine: DottedRecord | undefined, theirs: DottedRecord): void {
+    if (this.#deps.dots.observe(slot, theirs.context, mine?.context, batch)) this.#deps.probe('tenure-lost');
+  }
+
+  /** An owner stores a reference. Any other node stores the state, merged with its existing hint for that target. */
+  putHint(batch: WriteBatch, target: string, address: Uint8Array, record: Uint8Array): void {
+    this.counters.hintsStored++;
+    const { hints, placement } = this.#deps;
+    const slot = slotOfAddress(address);
+    if (!placement.isHolder(slot, target)) this.events.onMisplacedHint();
+    const kept = hints.record(address, target);
+    // A hint that this node stored before it became an owner may be the only copy.
+    const isByReference = kept === undefined && placement.holds(slot);
+    const state =
+      kept === undefined ? record : encodeRecord(mergeRecords(decodeTrustedRecord(kept), decodeTrustedRecord(record)));
+    hints.put(batch, target, address, isByReference ? NOTHING : state);
+  }
+}
