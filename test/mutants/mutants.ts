@@ -141,8 +141,8 @@ export const MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: 'packages/node/src/shard/slot-sums.ts',
-        find: '    if (operand !== undefined) batch.merge(keyOf(prefix, slot), operand);\n',
-        replace: '    if (operand !== undefined && keys > 0) batch.merge(keyOf(prefix, slot), operand);\n',
+        find: '    if (batch !== undefined) addLanes(batch,',
+        replace: '    if (batch !== undefined && addition.readInt32LE(2 + KEYS_LANE * 4) > 0) addLanes(batch,',
       },
     ],
     foundBy: ['I11', 'I12'],

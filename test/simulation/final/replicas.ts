@@ -3,19 +3,19 @@ import {
   addHashes,
   decodeRecord,
   encodeRecord,
+  FAMILY,
   formatDot,
   type Hash128,
   hashesEqual,
   hashOfCluster,
   LEAF_BYTES,
   leafOfBytes,
+  localKey,
   recordHash,
   slotOfAddress,
-  slotPrefix,
   stripExpired,
   ZERO_HASH,
 } from '@kvd/replication';
-import { slotSumsPrefix } from '../../../packages/node/src/shard/slot-sums.ts';
 import type { Machine } from '../cluster.ts';
 import { InvariantViolation } from '../invariant.ts';
 import { placeOf } from '../key-names.ts';
@@ -58,22 +58,33 @@ export function replicasAreEqual({ machines, ring, replicas }: FinalState): void
 export function leavesAreSums({ machines }: FinalState): void {
   for (const { machine, records: all } of machines) {
     const seed = hashOfCluster(Buffer.from(machine.node?.services.stats().clusterId ?? '', 'hex'));
-    const sums = new Map<string, Hash128>();
+    const places = new Map<string, { database: number; generation: number; slot: number; sum: Hash128 }>();
     for (const { address, bytes } of all) {
-      const { database, generation } = placeOf(address);
-      const prefix = slotSumsPrefix(database, generation);
-      const leaf = Buffer.concat([prefix, slotPrefix(slotOfAddress(address))]).toString('latin1');
-      sums.set(leaf, addHashes(sums.get(leaf) ?? ZERO_HASH, recordHash(seed, address, bytes)));
+      const name = address.toString('latin1', 0, 8);
+      const place = places.get(name) ?? { ...placeOf(address), slot: slotOfAddress(address), sum: ZERO_HASH };
+      places.set(name, { ...place, sum: addHashes(place.sum, recordHash(seed, address, bytes)) });
     }
-    for (const [leaf, sum] of sums) {
-      const stored = machine.engine?.getSync(Buffer.from(leaf, 'latin1'));
-      if (stored !== undefined && hashesEqual(leafOfBytes(stored.subarray(0, LEAF_BYTES)), sum)) continue;
+    for (const { database, generation, slot, sum } of places.values()) {
+      if (hashesEqual(storedLeaf(machine, database, generation, slot), sum)) continue;
       throw new InvariantViolation(
         'I11 leaves',
-        `${machine.id}: the leaf of slot ${Buffer.from(leaf, 'latin1').readUInt16BE(leaf.length - 2)} is not the sum of its records`,
+        `${machine.id}: the leaf of slot ${slot} is not the sum of its records`,
       );
     }
   }
+}
+
+/** Reads a leaf as docs/reference/formats.md describes it: the slot's own entry plus its part of a page. */
+function storedLeaf({ engine }: Machine, database: number, generation: number, slot: number): Hash128 {
+  const leafIn = (entry: number, at: number): Hash128 => {
+    const name = Buffer.concat([Buffer.from('sums/')], 13);
+    name.writeUInt16BE(database, 5);
+    name.writeUInt32BE(generation, 7);
+    name.writeUInt16BE(entry, 11);
+    const stored = engine?.getSync(localKey(FAMILY.nodeState, name));
+    return stored === undefined ? ZERO_HASH : leafOfBytes(stored.subarray(at, at + LEAF_BYTES));
+  };
+  return addHashes(leafIn(slot, 0), leafIn(0x8000 + (slot >> 4), (slot & 15) * 24));
 }
 
 /** Bytes of expired values are stripped by each node in its own time; dots, deadlines, checksums and hashes stay. */

@@ -16,6 +16,8 @@ export const KIND_MERGE = 2;
 export const KIND_RANGE_DELETE = 3;
 /** Reserved in format 1: refused with LSM_INCOMPATIBLE_FORMAT until it exists. */
 export const KIND_BLOB_REFERENCE = 4;
+/** In batches only: a memtable stores it as part of a merge operand (addition.ts). */
+export const KIND_ADDITION = 5;
 
 export type EntryKind = 0 | 1 | 2 | 3 | 4;
 

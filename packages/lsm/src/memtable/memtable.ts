@@ -1,12 +1,21 @@
 /**
- * The newest writes, in memory and in order. Entries are never changed or removed: a newer entry of a key comes before
- * the older ones. Reads see an entry as soon as `add` returns. Range deletes are kept beside the list, as fragments.
+ * The newest writes, in memory and in order. Entries are never removed: a newer entry of a key comes before the older
+ * ones. Reads see an entry as soon as `add` returns. Range deletes are kept beside the list, as fragments. Only an
+ * addition changes an existing entry (encoding/addition.ts).
  */
 import { Buffer } from 'node:buffer';
+import { applyAddition, operandBytesOf } from '../encoding/addition.ts';
 import { copyBytes } from '../encoding/copy-bytes.ts';
 import { filterHash } from '../encoding/filter.ts';
 import type { InternalIterator } from '../iterator/iterator.ts';
-import { KIND_RANGE_DELETE, KIND_SEEK, sequenceAt, TRAILER_BYTES } from '../encoding/internal-key.ts';
+import {
+  KIND_ADDITION,
+  KIND_MERGE,
+  KIND_RANGE_DELETE,
+  KIND_SEEK,
+  sequenceAt,
+  TRAILER_BYTES,
+} from '../encoding/internal-key.ts';
 import type { Lookup } from '../reads/lookup.ts';
 import { type RangeDelete, rangeDeletesOf } from '../range-delete/fragment.ts';
 import { FragmentList } from '../range-delete/fragment-list.ts';
@@ -27,6 +36,8 @@ export class Memtable {
    * are for keys that lie in tables: for them one word is read, where a search of the list reads some twenty nodes.
    */
   readonly #filter: Int32Array;
+  /** By the hash of a key: its operand that takes further additions. It is always the key's newest write. */
+  #operands: Map<number, number> | undefined;
   #rangeDeleteBytes = 0;
   #fragments: FragmentList | undefined;
 
@@ -79,15 +90,46 @@ export class Memtable {
     readers?: () => readonly number[],
   ): void {
     if (kind === KIND_RANGE_DELETE) {
+      this.#operands = undefined;
       this.#addRangeDelete(copyOf(source, key), copyOf(source, value), sequence, readers?.());
       return;
     }
+    const hash = filterHash(source, key.length, key.start);
+    if (kind === KIND_ADDITION) {
+      this.#addInPlace(source, key, value, sequence, hash);
+      return;
+    }
+    this.#operands?.delete(hash | 0);
+    this.#insert(source, key, value, sequence, kind, hash);
+  }
+
+  #insert(source: Uint8Array, key: Span, value: Span, sequence: number, kind: number, hash: number): number {
     const high = Math.floor(sequence / 0x1000000);
     const low = (((sequence - high * 0x1000000) << 8) | kind) >>> 0;
-    this.#list.insert(source, key, high, low, value);
-    const hash = filterHash(source, key.length, key.start);
     const word = this.#wordOf(hash);
     this.#filter[word] = (this.#filter[word] as number) | bitsOf(hash);
+    return this.#list.insert(source, key, high, low, value);
+  }
+
+  #addInPlace(source: Uint8Array, key: Span, addition: Span, sequence: number, hash: number): void {
+    const list = this.#list;
+    const length = operandBytesOf(source, addition.start);
+    let node = this.#operands?.get(hash | 0);
+    if (node === undefined || list.valueLength(node) !== length || !this.#hasKey(node, source, key)) {
+      const entry = Buffer.concat([source.subarray(key.start, key.start + key.length)], key.length + length);
+      const zeros = { start: key.length, length };
+      node = this.#insert(entry, { start: 0, length: key.length }, zeros, sequence, KIND_MERGE, hash);
+      (this.#operands ??= new Map()).set(hash | 0, node);
+    }
+    applyAddition(source, addition.start, addition.length, list.view, list.keyStart(node) + key.length + TRAILER_BYTES);
+  }
+
+  #hasKey(node: number, source: Uint8Array, { start, length }: Span): boolean {
+    const list = this.#list;
+    if (list.userKeyLength(node) !== length) return false;
+    const at = list.keyStart(node);
+    for (let i = 0; i < length; i++) if (list.bytes[at + i] !== source[start + i]) return false;
+    return true;
   }
 
   /** Gives the entries of the lookup's key to it, newest first; true when it needs no more. */

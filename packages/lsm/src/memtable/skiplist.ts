@@ -31,7 +31,7 @@ const scratchView = new DataView(scratch.buffer);
 export class SkipList {
   readonly bytes: Buffer;
   readonly #words: Uint32Array;
-  readonly #view: DataView;
+  readonly view: DataView;
   /** Rightmost node of each level: ascending loads are appended without a search. */
   readonly #tails = new Uint32Array(HEIGHT_MAX);
   readonly #path = new Uint32Array(HEIGHT_MAX);
@@ -42,7 +42,7 @@ export class SkipList {
   constructor(arena: SharedArrayBuffer, used: number, seed: number) {
     this.bytes = Buffer.from(arena);
     this.#words = new Uint32Array(arena);
-    this.#view = new DataView(arena);
+    this.view = new DataView(arena);
     this.#used = used;
     this.#randomState = seed >>> 0 || 0x9e3779b9;
     this.#tails.fill(HEAD);
@@ -64,8 +64,8 @@ export class SkipList {
     return this.#words[1] as number;
   }
 
-  /** Adds an entry; the key with this trailer must be new, and must fit (NODE_OVERHEAD_MAX). */
-  insert(source: Uint8Array, key: Span, trailerHigh: number, trailerLow: number, value: Span): void {
+  /** Adds an entry; the key with this trailer must be new, and must fit (NODE_OVERHEAD_MAX). Returns its node. */
+  insert(source: Uint8Array, key: Span, trailerHigh: number, trailerLow: number, value: Span): number {
     const height = this.#randomHeight();
     const node = this.#used;
     const at = node + NODE_HEADER_BYTES + height * 4;
@@ -74,19 +74,20 @@ export class SkipList {
     this.#words[(node + 4) >>> 2] = value.length;
     this.#words[(node + 12) >>> 2] = height;
     copyInto(this.bytes, at, source, key);
-    this.#view.setUint32(at + key.length, trailerHigh);
-    this.#view.setUint32(at + key.length + 4, trailerLow);
+    this.view.setUint32(at + key.length, trailerHigh);
+    this.view.setUint32(at + key.length + 4, trailerLow);
     copyInto(this.bytes, at + key.length + TRAILER_BYTES, source, value);
     this.#link(node, height, at, key.length, trailerHigh, trailerLow);
+    return node;
   }
 
   #link(node: number, height: number, at: number, keyLength: number, trailerHigh: number, trailerLow: number): void {
     const words = this.#words;
     const path = this.#path;
     const last = this.#tails[0] as number;
-    if (last === HEAD || this.#compare(this.#view, at, keyLength, trailerHigh, trailerLow, last) > 0)
+    if (last === HEAD || this.#compare(this.view, at, keyLength, trailerHigh, trailerLow, last) > 0)
       path.set(this.#tails);
-    else this.#search(this.#view, at, keyLength, trailerHigh, trailerLow);
+    else this.#search(this.view, at, keyLength, trailerHigh, trailerLow);
     if (height > (words[0] as number)) words[0] = height;
     const following = words[((path[0] as number) + NODE_HEADER_BYTES) >>> 2] as number;
     words[(node + 8) >>> 2] = path[0] as number;
@@ -146,7 +147,7 @@ export class SkipList {
   hasSoughtKey(node: number, keyLength: number): boolean {
     return (
       this.userKeyLength(node) === keyLength &&
-      compareBytes(scratchView, 0, this.#view, this.keyStart(node), keyLength) === 0
+      compareBytes(scratchView, 0, this.view, this.keyStart(node), keyLength) === 0
     );
   }
 
@@ -180,12 +181,12 @@ export class SkipList {
     const words = this.#words;
     const nodeLength = words[node >>> 2] as number;
     const nodeAt = node + NODE_HEADER_BYTES + (words[(node + 12) >>> 2] as number) * 4;
-    const order = compareBytes(view, at, this.#view, nodeAt, length < nodeLength ? length : nodeLength);
+    const order = compareBytes(view, at, this.view, nodeAt, length < nodeLength ? length : nodeLength);
     if (order !== 0) return order;
     if (length !== nodeLength) return length - nodeLength;
-    const high = this.#view.getUint32(nodeAt + nodeLength);
+    const high = this.view.getUint32(nodeAt + nodeLength);
     if (high !== trailerHigh) return high - trailerHigh;
-    return this.#view.getUint32(nodeAt + nodeLength + 4) - trailerLow;
+    return this.view.getUint32(nodeAt + nodeLength + 4) - trailerLow;
   }
 
   /** 1 with probability 3/4, 2 with 3/16, …: xorshift, seeded by the engine's Random. */

@@ -7,14 +7,14 @@ import { expectedOf } from '../compaction/job-check.ts';
 import { JobMaker } from '../compaction/job-maker.ts';
 import { LsmError } from '../errors.ts';
 import { ArenaPool } from '../memtable/arena-pool.ts';
-import { EMPTY_ARENA_BYTES, ENTRY_OVERHEAD_BYTES_MAX, Memtable } from '../memtable/memtable.ts';
+import { EMPTY_ARENA_BYTES, Memtable } from '../memtable/memtable.ts';
 import { nextTurn } from '../promises.ts';
 import type { RecoveryDependencies } from './recovery.ts';
 import type { EngineState } from '../version/engine-state.ts';
 import type { TableMeta } from '../version/version.ts';
 import type { LogHistory } from '../wal/log-history.ts';
 import { isBatch } from '../wal/log-reader.ts';
-import { BatchReader } from '../writes/write-batch.ts';
+import { BatchReader, memtableBytesMax } from '../writes/write-batch.ts';
 
 /** After an unclean end the sequence goes on far beyond whatever was issued and lost: it is never issued twice. */
 export const SEQUENCE_GAP = 2 ** 30;
@@ -75,7 +75,7 @@ export class Replay {
   }
 
   async #replay(payload: Buffer, firstSequence: number, count: number): Promise<void> {
-    const bytes = payload.length + count * ENTRY_OVERHEAD_BYTES_MAX;
+    const bytes = memtableBytesMax(payload, count);
     if (this.#memtable !== undefined && this.#memtable.bytesFree < bytes) await this.#flush();
     const seed = this.#dependencies.random.uint32();
     this.#memtable ??= new Memtable(this.#arenas.take(bytes + EMPTY_ARENA_BYTES), seed);

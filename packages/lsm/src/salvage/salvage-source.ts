@@ -15,7 +15,7 @@ import { isLostForGood, typed } from '../file-system/io-error.ts';
 import type { InternalIterator } from '../iterator/iterator.ts';
 import { GlobalSequenceIterator } from '../iterator/global-sequence-iterator.ts';
 import { ArenaPool } from '../memtable/arena-pool.ts';
-import { EMPTY_ARENA_BYTES, ENTRY_OVERHEAD_BYTES_MAX, Memtable } from '../memtable/memtable.ts';
+import { EMPTY_ARENA_BYTES, Memtable } from '../memtable/memtable.ts';
 import { type RangeDelete, rangeDeletesOf } from '../range-delete/fragment.ts';
 import { createReadCounters } from '../sstable/read-counters.ts';
 import { footerOf } from '../sstable/table-check.ts';
@@ -25,7 +25,7 @@ import { type EngineState, stateOf } from '../version/engine-state.ts';
 import { readManifest } from '../version/manifest.ts';
 import type { TableMeta } from '../version/version.ts';
 import { isBatch, readLog } from '../wal/log-reader.ts';
-import { BatchReader } from '../writes/write-batch.ts';
+import { BatchReader, memtableBytesMax } from '../writes/write-batch.ts';
 import { type Loss, TolerantIterator } from './tolerant-iterator.ts';
 
 /** How file systems say that no file of that name is there. */
@@ -121,10 +121,7 @@ export class SalvageSource {
 
   #replay(name: string, log: ReturnType<typeof readLog>, durableLength: number): Memtable {
     const batches = [...log.records, ...(this.#takesBehind ? log.behind : [])].filter(isBatch);
-    const bytes = batches.reduce(
-      (sum, { payload, count }) => sum + payload.length + count * ENTRY_OVERHEAD_BYTES_MAX,
-      0,
-    );
+    const bytes = batches.reduce((sum, { payload, count }) => sum + memtableBytesMax(payload, count), 0);
     const arena = new ArenaPool(bytes + EMPTY_ARENA_BYTES, 1).take(bytes + EMPTY_ARENA_BYTES);
     const memtable = new Memtable(arena, 1);
     const reader = new BatchReader();

@@ -8,10 +8,11 @@
  * so that a commit copies it once into the log and once into the memtable, and looks at nothing else.
  */
 import { Buffer } from 'node:buffer';
+import { isAddition, operandBytesOf } from '../encoding/addition.ts';
 import { isBytes, readVarint, varintLength, writeVarint } from '../encoding/encoding.ts';
 import { LsmError } from '../errors.ts';
-import { KIND_DELETE, KIND_MERGE, KIND_PUT, KIND_RANGE_DELETE } from '../encoding/internal-key.ts';
-import type { Span } from '../memtable/skiplist.ts';
+import { KIND_ADDITION, KIND_DELETE, KIND_MERGE, KIND_PUT, KIND_RANGE_DELETE } from '../encoding/internal-key.ts';
+import { NODE_OVERHEAD_MAX, type Span } from '../memtable/skiplist.ts';
 
 /** Room for a kvd key: 64 KiB, twice that when every byte must be escaped, and its prefix. */
 export const KEY_BYTES_MAX = 132 * 1024;
@@ -27,15 +28,34 @@ const EMPTY = Buffer.alloc(0);
 /** The smallest key there is. */
 const FIRST_KEY = Buffer.from([0]);
 
+/** Set inside the class, so that these functions reach its private fields and stay out of its public API. */
+let internal: {
+  add(batch: WriteBatch, key: Uint8Array, addition: Uint8Array): void;
+  operandBytes(batch: WriteBatch): number;
+};
+
 export class WriteBatch {
   #buffer = Buffer.allocUnsafeSlow(INITIAL_BYTES);
   #length = 0;
   #count = 0;
   #merges = 0;
   #deletes = 0;
+  /** The size of the operands that the additions stand for. It may be too large after a rollback. */
+  #operandBytes = 0;
   #isEssential = false;
   #isPatient = false;
   #saved = { length: 0, count: 0, merges: 0, deletes: 0 };
+
+  static {
+    internal = {
+      add(batch, key, addition) {
+        batch.#append(KIND_ADDITION, key, addition);
+        batch.#merges++;
+        batch.#operandBytes += operandBytesOf(addition, 0);
+      },
+      operandBytes: (batch) => batch.#operandBytes,
+    };
+  }
 
   /** Writes in the batch. */
   get count(): number {
@@ -121,6 +141,7 @@ export class WriteBatch {
     this.#count = 0;
     this.#merges = 0;
     this.#deletes = 0;
+    this.#operandBytes = 0;
     this.#isEssential = false;
     this.#isPatient = false;
     this.savepoint();
@@ -161,6 +182,7 @@ export class WriteBatch {
     copy.#count = this.#count;
     copy.#merges = this.#merges;
     copy.#deletes = this.#deletes;
+    copy.#operandBytes = this.#operandBytes;
     copy.#isEssential = this.#isEssential;
     copy.#isPatient = this.#isPatient;
     return copy;
@@ -204,6 +226,26 @@ export class WriteBatch {
   }
 }
 
+/** Appends an addition (encoding/addition.ts) to the batch. The engine's merge operator must be `uint32-add`. */
+export function addLanes(batch: WriteBatch, key: Uint8Array, addition: Uint8Array): void {
+  if (!isAddition(addition, 0, addition.length)) throw new RangeError('an addition must lie within its operand');
+  internal.add(batch, key, addition);
+}
+
+/** The most memtable space that the batch's additions take beyond their encoded size. */
+export function operandBytesMax(batch: WriteBatch): number {
+  return internal.operandBytes(batch);
+}
+
+/** The most memtable space that a logged batch of `count` entries takes. Throws as `BatchReader.next` does. */
+export function memtableBytesMax(payload: Buffer, count: number): number {
+  let bytes = payload.length + count * NODE_OVERHEAD_MAX;
+  for (const reader = new BatchReader().reset(payload); reader.next(); ) {
+    if (reader.kind === KIND_ADDITION) bytes += operandBytesOf(payload, reader.value.start);
+  }
+  return bytes;
+}
+
 /** Checks a key: TypeError if not bytes, RangeError if empty or too long. */
 export function checkKey(key: Uint8Array): void {
   checkBytes(key, 'a key');
@@ -245,13 +287,15 @@ export class BatchReader {
     const at = this.#cursor.at;
     if (at >= this.source.length) return false;
     this.kind = this.source[at] as number;
-    if (this.kind > KIND_RANGE_DELETE) throw unknownKind(this.kind, at);
+    if (this.kind > KIND_RANGE_DELETE && this.kind !== KIND_ADDITION) throw unknownKind(this.kind, at);
     this.#cursor.at = at + 1;
     this.#span(this.key);
     if (this.key.length === 0 || this.key.length > KEY_BYTES_MAX) throw damaged('a key of no possible length', at);
     if (this.kind === KIND_DELETE) this.value.length = 0;
     else this.#span(this.value);
     if (this.kind === KIND_RANGE_DELETE) this.#checkRange(at);
+    if (this.kind === KIND_ADDITION && !isAddition(this.source, this.value.start, this.value.length))
+      throw damaged('an addition outside its operand', at);
     return true;
   }
 

@@ -19,8 +19,8 @@ import type { DeadSpans } from '../iterator/dead-spans.ts';
 import type { Logs } from '../wal/log-queue.ts';
 import type { RowCache } from '../cache/row-cache.ts';
 import type { SpaceWatch } from './space-watch.ts';
-import { KIND_MERGE, KIND_PUT, KIND_RANGE_DELETE } from '../encoding/internal-key.ts';
-import { BatchReader, type WriteBatch } from './write-batch.ts';
+import { KIND_DELETE, KIND_RANGE_DELETE } from '../encoding/internal-key.ts';
+import { BatchReader, operandBytesMax, type WriteBatch } from './write-batch.ts';
 
 export interface WritePathDependencies {
   readonly tree: Tree;
@@ -113,7 +113,7 @@ export class WritePath {
 
   #apply(batch: WriteBatch, bytes: number, overdraft: number): LsmError | undefined {
     const isLarge = bytes > this.#largeBytes;
-    const refusal = this.#makeRoom(bytes, isLarge, overdraft);
+    const refusal = this.#makeRoom(bytes + operandBytesMax(batch), isLarge, overdraft);
     if (refusal !== undefined) return refusal;
     const { tree, logs } = this.#dependencies;
     const first = tree.lastSequence + 1;
@@ -166,7 +166,7 @@ export class WritePath {
     const { rows, deadSpans } = this.#dependencies;
     for (let sequence = firstSequence; reader.next(); sequence++) {
       if (rows !== undefined) forgetRow(rows, reader);
-      if (reader.kind === KIND_PUT || reader.kind === KIND_MERGE)
+      if (reader.kind !== KIND_DELETE && reader.kind !== KIND_RANGE_DELETE)
         deadSpans.revive(payload, reader.key.start, reader.key.length);
       memtable.add(payload, reader.key, reader.value, sequence, reader.kind, this.#readers);
     }

@@ -31,7 +31,6 @@ import {
   isLive,
   isPart,
   keyAddressOf,
-  leafChange,
   prefixEnd,
   type Reruns,
   SLOT_MAX,
@@ -50,7 +49,7 @@ import type { DueRecord, ExpiryIndex } from './expiry-index.ts';
 import type { Generations } from './known-address.ts';
 import type { PartLedger, PartState } from './part-ledger.ts';
 import { isShown } from './part-types.ts';
-import type { KeyCount, SlotSums } from './slot-sums.ts';
+import { EXPIRING_LANE, KEYS_LANE, type KeyCount, newSums, type SlotSums } from './slot-sums.ts';
 
 /** The most expired but still stored keys that a count leaves out. Any more count until expiry processes them. */
 const DUE_MAX = 1000;
@@ -100,6 +99,7 @@ export class RecordKeeper {
    * By key: how far its parts have been swept, and for which removal. `isAgain`: the sweep began for another removal.
    */
   readonly #sweptTo = new Map<string, { readonly key: Buffer; readonly removal: string; readonly isAgain: boolean }>();
+  readonly #change = newSums();
   readonly #deps: RecordKeeperDependencies;
 
   constructor(dependencies: RecordKeeperDependencies) {
@@ -167,7 +167,7 @@ export class RecordKeeper {
     else this.forgetParts(batch, slot, cursor);
     for (const database of databases.list) {
       if (cursor === undefined) {
-        sums.set(database, slot, { leaf: ZERO_HASH, keys: 0, expiring: 0 }, batch);
+        sums.set(database, slot, newSums(), batch);
         continue;
       }
       const place = { slot, keyspace: database, generation: generations.generationOf(database) };
@@ -191,7 +191,7 @@ export class RecordKeeper {
         if (share.dueMs !== undefined) expiry.put(batch, { address, atMs: share.dueMs, endsKey });
         if (share.overSince !== undefined) over.put(batch, { address, atMs: share.overSince, endsKey: false });
       }
-      sums.set(database, slot, { leaf, keys, expiring }, batch);
+      sums.set(database, slot, Int32Array.of(...leaf, keys, expiring), batch);
     }
     return records;
   }
@@ -389,11 +389,10 @@ export class RecordKeeper {
     // A part counts only in its collection, not as a key.
     const ofPart = isPart(address);
     if (ofPart) parts.partChanged(batch, address, stateOf(before), stateOf(after));
-    const change = {
-      leaf: leafChange(before?.hash, after.hash),
-      keys: ofPart ? 0 : after.keys - (before?.keys ?? 0),
-      expiring: ofPart ? 0 : after.expiring - (before?.expiring ?? 0),
-    };
+    const change = this.#change;
+    for (let lane = 0; lane < 4; lane++) change[lane] = (after.hash[lane] as number) - (before?.hash[lane] ?? 0);
+    change[KEYS_LANE] = ofPart ? 0 : after.keys - (before?.keys ?? 0);
+    change[EXPIRING_LANE] = ofPart ? 0 : after.expiring - (before?.expiring ?? 0);
     sums.add(databaseOfAddress(address), slotOfAddress(address), change, batch);
     if (before?.overSince !== after.overSince) {
       if (before?.overSince !== undefined) over.remove(batch, address, before.overSince);

@@ -2,13 +2,19 @@
  * What the records of each slot add up to, kept by the write path: the 128-bit leaf by which replicas compare what they hold (the
  * lane-wise sum of the records' hashes), how many keys there are, and how many of them will expire.
  *
- *   node-local area   `sums/`, database u16, generation u32, slot u16 → leaf u32 × 4 | keys u32 | expiring u32
+ *   node-local area   `sums/`, database u16, generation u32, 0x8000 + page u16 → the sums of 16 slots
+ *                     `sums/`, database u16, generation u32, slot u16 → the sums of one slot, from earlier formats
+ *   sums              leaf u32 × 4 | keys u32 | expiring u32
  *
- * Each write adds new − old by a merge operand in the batch of the write itself, so that a replay after a crash is exact. All sums
- * of a database lie next to each other: a start reads them in one go, and they are in memory from then on.
+ * A slot's sums are its part of the page plus its own entry, if there is one. Each write logs new − old as an addition
+ * in its own batch, so the stored sums are exact after a crash, a refusal or a rollback. The engine applies additions
+ * in place: a page takes one memtable entry per flush, however many writes change it.
+ *
+ * All sums of a database lie next to each other: a start reads them in one go, and they are in memory from then on.
  */
 import { Buffer } from 'node:buffer';
 import { type Engine, WriteBatch } from '@kvd/lsm';
+import { addLanes } from '@kvd/lsm/internal';
 import {
   FAMILY,
   type Hash128,
@@ -30,20 +36,19 @@ export const MERGE_OPERATOR = 'uint32-add';
 
 const LANES = 6;
 const SUMS_BYTES = LANES * 4;
-const KEYS_LANE = 4;
-const EXPIRING_LANE = 5;
+export const KEYS_LANE = 4;
+export const EXPIRING_LANE = 5;
+/** On disk: docs/reference/formats.md "Keys". */
+const SLOTS_PER_PAGE = 16;
+const FIRST_PAGE = 0x8000;
 /** Work between two turns of the event loop, at the start: about a millisecond. */
-const SUMS_PER_TURN = 256;
+const ENTRIES_PER_TURN = 256;
 const LEAVES_PER_BATCH = 64;
 
 const NAME = Buffer.from('sums/');
 
-/** What a write changes. Counts may be negative. */
-export interface SumsChange {
-  readonly leaf: Hash128;
-  readonly keys: number;
-  readonly expiring: number;
-}
+/** Four lanes of the leaf, keys and expiring keys, modulo 2^32: the sums of a slot, or a change of them. */
+export type Sums = Int32Array;
 
 export interface KeyCount {
   readonly keys: number;
@@ -54,6 +59,8 @@ export interface KeyCount {
 /** The sums of one database, in its current generation. */
 interface Part {
   readonly prefix: Buffer;
+  /** The key of a page. Its last two bytes are overwritten at each use. */
+  readonly pageKey: Buffer;
   /** The sums of all slots, one behind the other. */
   readonly lanes: Uint32Array;
 }
@@ -69,8 +76,12 @@ export class SlotSums {
   readonly #parts: (Part | undefined)[] = [];
   /** Slots to reload from the engine before their sums are used: a batch was refused, or they were unreadable. */
   readonly #stale = new Set<number>();
-  /** The summed changes of one batch, by slot and database, to write once. If undefined, each is written separately. */
-  #gathered: Map<number, Int32Array> | undefined;
+  /** The changes of one slot that are not in a batch yet. */
+  readonly #change: Sums = newSums();
+  #changedPart: Part | undefined;
+  #changedSlot = 0;
+  #isGathering = false;
+  readonly #addition = Buffer.alloc(2 + SUMS_BYTES, SLOTS_PER_PAGE * LANES);
 
   constructor(dependencies: SlotSumsDependencies) {
     this.#deps = dependencies;
@@ -92,10 +103,14 @@ export class SlotSums {
 
   async #load(database: number, timers: Pick<Timers, 'defer'>): Promise<void> {
     const { prefix, lanes } = this.#part(database);
+    lanes.fill(0);
     using cursor = this.#deps.engine.cursor({ gte: prefix, lt: prefixEnd(prefix) });
     for (let read = 1; cursor.next(); read++) {
-      setLanes(lanes, cursor.key.readUInt16BE(prefix.length), cursor.value);
-      if (read % SUMS_PER_TURN === 0) await nextTurn(timers);
+      const [name, stored] = [cursor.key.readUInt16BE(prefix.length), cursor.valueView];
+      const first = (name < FIRST_PAGE ? name : (name - FIRST_PAGE) * SLOTS_PER_PAGE) * LANES;
+      for (let at = 0, lane = first; at < stored.length; at += 4, lane++)
+        lanes[lane] = (lanes[lane] as number) + stored.readUInt32LE(at);
+      if (read % ENTRIES_PER_TURN === 0) await nextTurn(timers);
     }
   }
 
@@ -136,57 +151,50 @@ export class SlotSums {
   }
 
   /** Changes the sums of the slot here and in the batch. */
-  add(database: number, slot: number, { leaf, keys, expiring }: SumsChange, batch: WriteBatch): void {
-    const { lanes, prefix } = this.#part(database);
-    const sum = this.#gathered === undefined ? undefined : this.#gatheredOf(database, slot);
-    const operand = sum === undefined ? Buffer.allocUnsafe(SUMS_BYTES) : undefined;
-    for (let lane = 0; lane < LANES; lane++) {
-      const change = lane === KEYS_LANE ? keys : lane === EXPIRING_LANE ? expiring : (leaf[lane] as number);
-      const at = slot * LANES + lane;
-      lanes[at] = (lanes[at] as number) + change;
-      if (sum !== undefined) sum[lane] = (sum[lane] as number) + change;
-      operand?.writeInt32LE(change | 0, lane * 4);
+  add(database: number, slot: number, change: Sums, batch: WriteBatch): void {
+    const part = this.#part(database);
+    if (part !== this.#changedPart || slot !== this.#changedSlot) this.#log(batch);
+    this.#changedPart = part;
+    this.#changedSlot = slot;
+    for (let lane = 0, at = slot * LANES; lane < LANES; lane++, at++) {
+      part.lanes[at] = (part.lanes[at] as number) + (change[lane] as number);
+      this.#change[lane] = (this.#change[lane] as number) + (change[lane] as number);
     }
-    if (operand !== undefined) batch.merge(keyOf(prefix, slot), operand);
+    if (!this.#isGathering) this.#log(batch);
   }
 
-  #gatheredOf(database: number, slot: number): Int32Array {
-    const gathered = this.#gathered as Map<number, Int32Array>;
-    const name = database * (SLOT_MAX + 1) + slot;
-    let sum = gathered.get(name);
-    if (sum === undefined) gathered.set(name, (sum = new Int32Array(LANES)));
-    return sum;
-  }
-
-  /** Buffers the following additions until `write`. */
+  /** Until `write`, consecutive changes of one slot become one addition. They must all be for the same batch. */
   gather(): void {
-    this.#gathered = new Map();
+    this.#isGathering = true;
   }
 
-  /** Puts what was gathered into the batch, or drops it. */
+  /** Puts the rest of what was gathered into the batch, or drops it. */
   write(batch: WriteBatch | undefined): void {
-    const gathered = this.#gathered ?? new Map<number, Int32Array>();
-    this.#gathered = undefined;
-    if (batch === undefined) return;
-    for (const [name, sum] of gathered) {
-      const operand = Buffer.allocUnsafe(SUMS_BYTES);
-      sum.forEach((change, lane) => void operand.writeInt32LE(change, lane * 4));
-      batch.merge(this.#key(Math.floor(name / (SLOT_MAX + 1)), name % (SLOT_MAX + 1)), operand);
-    }
+    this.#isGathering = false;
+    this.#log(batch);
   }
 
-  /** Overwrites the slot's sums, whatever was stored. */
-  set(database: number, slot: number, { leaf, keys, expiring }: SumsChange, batch: WriteBatch): void {
-    const { lanes, prefix } = this.#part(database);
-    const values = [...leaf, keys, expiring];
-    const isNothing = values.every((value, lane) => value === 0 && lanes[slot * LANES + lane] === 0);
-    // Check the engine too: older sums may have reappeared when newer ones were lost.
-    if (isNothing && this.#deps.engine.getSync(keyOf(prefix, slot)) === undefined) return;
-    const stored = Buffer.allocUnsafe(SUMS_BYTES);
-    values.forEach((value, lane) => void stored.writeUInt32LE(value >>> 0, lane * 4));
-    setLanes(lanes, slot, stored);
+  #log(batch: WriteBatch | undefined): void {
+    const part = this.#changedPart;
+    if (part === undefined) return;
+    this.#changedPart = undefined;
+    const addition = this.#addition;
+    addition[1] = (this.#changedSlot % SLOTS_PER_PAGE) * LANES;
+    for (let lane = 0; lane < LANES; lane++) {
+      addition.writeInt32LE(this.#change[lane] as number, 2 + lane * 4);
+      this.#change[lane] = 0;
+    }
+    if (batch !== undefined) addLanes(batch, pageKeyOf(part, this.#changedSlot), addition);
+  }
+
+  /** Overwrites the slot's sums, whatever was stored. The batch must not have changed them before. */
+  set(database: number, slot: number, sums: Sums, batch: WriteBatch): void {
+    const part = this.#part(database);
+    // Read the engine: older sums may have reappeared when newer ones were lost.
+    this.#reload(part, slot);
+    const change = sums.map((value, lane) => value - (part.lanes[slot * LANES + lane] as number));
+    if (change.some((lane) => lane !== 0)) this.add(database, slot, change, batch);
     this.#stale.delete(slot);
-    batch.put(keyOf(prefix, slot), stored);
   }
 
   /** The batch that changed the slot's sums was refused. */
@@ -240,23 +248,40 @@ export class SlotSums {
   #refresh(fromSlot: number, toSlot: number): void {
     for (const slot of this.#stale) {
       if (slot < fromSlot || slot > toSlot) continue;
-      for (const database of this.#deps.databases.list) {
-        setLanes(this.#part(database).lanes, slot, this.#deps.engine.getSync(this.#key(database, slot)));
-      }
+      for (const database of this.#deps.databases.list) this.#reload(this.#part(database), slot);
       this.#stale.delete(slot);
     }
   }
 
+  #reload(part: Part, slot: number): void {
+    const own = this.#deps.engine.getSync(keyOf(part.prefix, slot));
+    const page = this.#deps.engine.getSync(pageKeyOf(part, slot));
+    const inPage = (slot % SLOTS_PER_PAGE) * SUMS_BYTES;
+    for (let lane = 0; lane < LANES; lane++)
+      part.lanes[slot * LANES + lane] =
+        (own?.readUInt32LE(lane * 4) ?? 0) + (page?.readUInt32LE(inPage + lane * 4) ?? 0);
+  }
+
   #part(database: number): Part {
-    return (this.#parts[database] ??= {
-      prefix: slotSumsPrefix(database, this.#deps.generations.generationOf(database)),
-      lanes: new Uint32Array((SLOT_MAX + 1) * LANES),
-    });
+    const known = this.#parts[database];
+    if (known !== undefined) return known;
+    const prefix = slotSumsPrefix(database, this.#deps.generations.generationOf(database));
+    const lanes = new Uint32Array((SLOT_MAX + 1) * LANES);
+    return (this.#parts[database] = { prefix, pageKey: keyOf(prefix, 0), lanes });
   }
 
   #key(database: number, slot: number): Buffer {
     return keyOf(this.#part(database).prefix, slot);
   }
+}
+
+export function newSums(): Sums {
+  return new Int32Array(LANES);
+}
+
+function pageKeyOf({ pageKey }: Part, slot: number): Buffer {
+  pageKey.writeUInt16BE(FIRST_PAGE + Math.floor(slot / SLOTS_PER_PAGE), pageKey.length - 2);
+  return pageKey;
 }
 
 function keyOf(prefix: Buffer, slot: number): Buffer {
@@ -266,16 +291,12 @@ function keyOf(prefix: Buffer, slot: number): Buffer {
   return key;
 }
 
-/** The key prefix of the sums of one generation of a database. The slot follows it. */
-export function slotSumsPrefix(database: number, generation: number): Buffer {
+/** The key prefix of the sums of one generation of a database. */
+function slotSumsPrefix(database: number, generation: number): Buffer {
   const place = Buffer.allocUnsafe(6);
   place.writeUInt16BE(database, 0);
   place.writeUInt32BE(generation, 2);
   return localKey(FAMILY.nodeState, Buffer.concat([NAME, place]));
-}
-
-function setLanes(lanes: Uint32Array, slot: number, stored: Buffer | undefined): void {
-  for (let lane = 0; lane < LANES; lane++) lanes[slot * LANES + lane] = stored?.readUInt32LE(lane * 4) ?? 0;
 }
 
 function nextTurn(timers: Pick<Timers, 'defer'>): Promise<void> {
