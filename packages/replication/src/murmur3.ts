@@ -39,8 +39,16 @@ function partialWordAt(bytes: Uint8Array, at: number, end: number): number {
   return word;
 }
 
+const lanes = new Uint32Array(4);
+
 /** MurmurHash3_x86_128 of the first `length` bytes. */
 export function murmur3(bytes: Uint8Array, length: number, seed: number): Hash128 {
+  murmur3Into(lanes, bytes, length, seed);
+  return [lanes[0] as number, lanes[1] as number, lanes[2] as number, lanes[3] as number];
+}
+
+/** Like `murmur3`, but writes the four lanes into `hash` and allocates nothing. */
+export function murmur3Into(hash: Uint32Array | Int32Array, bytes: Uint8Array, length: number, seed: number): void {
   let h1 = seed | 0;
   let h2 = h1;
   let h3 = h1;
@@ -60,15 +68,13 @@ export function murmur3(bytes: Uint8Array, length: number, seed: number): Hash12
   h2 ^= mixKey(partialWordAt(bytes, tail + 4, length), C2, 16, C3) ^ length;
   h3 ^= mixKey(partialWordAt(bytes, tail + 8, length), C3, 17, C4) ^ length;
   h4 ^= mixKey(partialWordAt(bytes, tail + 12, length), C4, 18, C1) ^ length;
-  return spread(finalMixed(spread([h1, h2, h3, h4])));
-}
-
-function finalMixed(hash: Hash128): Hash128 {
-  return [finalMix(hash[0]), finalMix(hash[1]), finalMix(hash[2]), finalMix(hash[3])];
-}
-
-/** Every lane takes in all others. */
-function spread([h1, h2, h3, h4]: Hash128): Hash128 {
-  const sum = (h1 + h2 + h3 + h4) >>> 0;
-  return [sum, (h2 + sum) >>> 0, (h3 + sum) >>> 0, (h4 + sum) >>> 0];
+  h1 = (h1 + h2 + h3 + h4) | 0;
+  h2 = finalMix((h2 + h1) | 0);
+  h3 = finalMix((h3 + h1) | 0);
+  h4 = finalMix((h4 + h1) | 0);
+  h1 = (finalMix(h1) + h2 + h3 + h4) | 0;
+  hash[0] = h1;
+  hash[1] = h2 + h1;
+  hash[2] = h3 + h1;
+  hash[3] = h4 + h1;
 }

@@ -18,13 +18,13 @@ import { type Deadline, type DottedRecord, type DottedValue, type LiveValue, REC
 import { VersionVector } from './version-vector.ts';
 
 // On disk and on the wire.
-const FORMAT = 1;
+export const FORMAT = 1;
 const FLAG_TOMBSTONE = 1;
 const FLAG_DEADLINES = 2;
 const FLAG_EXTENSIONS = 4;
 const FLAG_DELTA = 8;
-const FLAG_PART = 16;
-const FLAG_MARK = 32;
+export const FLAG_PART = 16;
+export const FLAG_MARK = 32;
 const FLAGS_KNOWN = 63;
 /** The type of a record whose context is followed by what was removed with a collection. */
 const TYPE_WITH_REMOVED = 1;
@@ -164,11 +164,11 @@ function behindVarint(bytes: Buffer, at: number): number {
 
 function decode(bytes: Uint8Array, verify: boolean): DottedRecord {
   const reader = new ByteReader(bytes, 'REPLICATION_BAD_RECORD');
-  const prefix = readPrefix(reader);
-  const values = readHeaders(reader, prefix.context);
+  const { type, context, removed } = readPrefix(reader);
+  const values = readHeaders(reader, context);
   for (const value of values) readBody(reader, value, verify);
   reader.end();
-  return { ...prefix, values };
+  return removed === undefined ? { type, context, values } : { type, context, removed, values };
 }
 
 /**

@@ -253,8 +253,9 @@ export class VersionVector {
   writeTo(target: Buffer, at: number): number {
     at = writeVarint(target, at, this.size);
     for (let i = 0; i < this.size; i++) {
-      target.write(this.actorAt(i), at, ACTOR_BYTES, 'latin1');
-      at += ACTOR_BYTES;
+      // For ten bytes, a loop costs less than a call of `write`.
+      const actor = this.actorAt(i);
+      for (let byte = 0; byte < ACTOR_BYTES; byte++) target[at++] = actor.charCodeAt(byte);
       const gaps = this.#gapNumbers(i);
       if (gaps.length > 0) at = writeVarint(target, at, GAPS_FOLLOW);
       at = writeVarint(target, at, this.counterAt(i));

@@ -64,9 +64,9 @@ export class LeaseUsedUp extends Error {}
 export class DotIssuer {
   /** Starts above every time that was given out before the restart. */
   readonly hybrid: HybridClock;
+  readonly memberNumber: number;
   readonly #engine: Engine;
   readonly #clock: Clock;
-  readonly #memberNumber: number;
   readonly #probe: DotIssuerDependencies['probe'];
   readonly #isElsewhere: (memberNumber: number) => boolean;
   readonly #entropy: { uint32(): number };
@@ -84,7 +84,7 @@ export class DotIssuer {
     const { engine, clock, secrets, memberNumber, era, leaseCounters } = dependencies;
     this.#engine = engine;
     this.#clock = clock;
-    this.#memberNumber = memberNumber;
+    this.memberNumber = memberNumber;
     this.#probe = dependencies.probe;
     this.#isElsewhere = dependencies.isElsewhere ?? (() => false);
     this.#entropy = wordsFrom(secrets);
@@ -204,16 +204,19 @@ export class DotIssuer {
   latestOfOthers({ values }: DottedRecord): HybridTime {
     let latest = 0;
     for (const { dot, hybridTime } of values) {
-      if (hybridTime <= latest) continue;
-      const number = memberNumberOf(dot.actor);
-      if (number !== this.#memberNumber && !this.#isElsewhere(number)) latest = hybridTime;
+      if (hybridTime > latest && this.isNeighbour(memberNumberOf(dot.actor))) latest = hybridTime;
     }
     return latest;
   }
 
+  /** Whether the member is another node of this data centre. */
+  isNeighbour(memberNumber: number): boolean {
+    return memberNumber !== this.memberNumber && !this.#isElsewhere(memberNumber);
+  }
+
   /** Whether any actor of the context is, or was, this node. */
   isNamedIn(context: VersionVector): boolean {
-    for (let i = 0; i < context.size; i++) if (memberNumberOf(context.actorAt(i)) === this.#memberNumber) return true;
+    for (let i = 0; i < context.size; i++) if (memberNumberOf(context.actorAt(i)) === this.memberNumber) return true;
     return false;
   }
 

@@ -44,6 +44,7 @@ import {
   withoutRemoved,
   ZERO_HASH,
 } from '@kvd/replication';
+import { addPlainHash, PlainRecord } from '@kvd/replication/internal';
 import type { DatabasesInUse } from './databases-in-use.ts';
 import type { DueRecord, ExpiryIndex } from './expiry-index.ts';
 import type { Generations } from './known-address.ts';
@@ -100,6 +101,8 @@ export class RecordKeeper {
    */
   readonly #sweptTo = new Map<string, { readonly key: Buffer; readonly removal: string; readonly isAgain: boolean }>();
   readonly #change = newSums();
+  readonly #old = new PlainRecord();
+  readonly #new = new PlainRecord();
   readonly #deps: RecordKeeperDependencies;
 
   constructor(dependencies: RecordKeeperDependencies) {
@@ -121,11 +124,39 @@ export class RecordKeeper {
     const key = storageKey(address, FAMILY.records);
     databases.use(databaseOfAddress(address), batch);
     batch.put(key, state);
+    const isPlain = this.#new.read(state) && (before === undefined || this.#old.read(before));
+    if (isPlain && this.#isCounted(key)) return this.#movePlain(batch, address, before && this.#old, known);
     const old = before === undefined ? undefined : hashedRecord(seed, address, before, known.before);
     const present = hashedRecord(seed, address, state, known.state);
     if (!isPart(address)) this.#deps.parts.keyChanged(batch, address, old?.record, present.record);
     if (this.#isCounted(key)) this.#move(batch, address, old && this.#heldShare(address, old), shareOf(present));
     else this.#move(batch, address, old && uncounted(old), uncounted(present));
+  }
+
+  /** The bookkeeping for `#new` in place of `old`. Neither expires, so the indexes stay as they are. */
+  #movePlain(batch: WriteBatch, address: Uint8Array, old: PlainRecord | undefined, known: KnownRecords): void {
+    const { sums, parts, seed } = this.#deps;
+    const present = this.#new;
+    const ofPart = isPart(address);
+    // A header that replaces a header changes nothing in the collection's summary.
+    if (ofPart || present.isHeader !== (old?.isHeader ?? false)) {
+      const before = old && (known.before ?? decodeTrustedRecord(old.bytes));
+      const after = known.state ?? decodeTrustedRecord(present.bytes);
+      if (!ofPart) parts.keyChanged(batch, address, before, after);
+      else
+        parts.partChanged(
+          batch,
+          address,
+          { record: before, isLive: old !== undefined },
+          { record: after, isLive: true },
+        );
+    }
+    const change = this.#change;
+    for (let lane = 0; lane < change.length; lane++) change[lane] = 0;
+    addPlainHash(change, 1, seed, address, present);
+    if (old !== undefined) addPlainHash(change, -1, seed, address, old);
+    else if (!ofPart) change[KEYS_LANE] = 1;
+    sums.add(databaseOfAddress(address), slotOfAddress(address), change, batch);
   }
 
   /**

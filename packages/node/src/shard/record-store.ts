@@ -87,7 +87,11 @@ export class RecordStore {
   }
 
   noteOthers(slot: number, record: DottedRecord): void {
-    const latest = this.#deps.dots.latestOfOthers(record);
+    this.noteOthersAt(slot, this.#deps.dots.latestOfOthers(record));
+  }
+
+  /** `latest`: the time of a received value that another node has coordinated, or 0. */
+  noteOthersAt(slot: number, latest: HybridTime): void {
     const known = this.#othersWroteAt[slot] as number;
     if (latest > known ? !this.#isOfWrongClocks(latest) : this.#isOfWrongClocks(known))
       this.#othersWroteAt[slot] = latest;

@@ -9,6 +9,7 @@ import {
   decodeBundle,
   decodeRecord,
   decodeRecordBeside,
+  decodeRecordContext,
   type DottedRecord,
   encodeRecord,
   isBundle,
@@ -24,6 +25,7 @@ import {
   OVERTAKEN,
   type WatchedState,
 } from '@kvd/replication';
+import { PlainRecord } from '@kvd/replication/internal';
 import { hasChanged, isConflict, type Writer } from './conflicts.ts';
 import { GroupedMerge } from './grouped-merge.ts';
 import { addressProblem, isCurrent } from './known-address.ts';
@@ -35,6 +37,8 @@ export class ReplicaMerge {
   readonly #deps: ReplicaDependencies;
   readonly #store: RecordStore;
   readonly #batch = new WriteBatch();
+  readonly #incoming = new PlainRecord();
+  readonly #held = new PlainRecord();
   /** Whether the item that was merged last conflicts with what was held: see conflicts.ts. */
   #isOvertaken = false;
   /** The coordinator of the incoming item. Undefined for an earlier write: a hint or a repair. */
@@ -176,6 +180,7 @@ export class ReplicaMerge {
   #mergeInto(batch: WriteBatch, address: Uint8Array, incoming: Uint8Array): void {
     this.#store.counters.merges++;
     const held = this.#store.own.held(address, true);
+    if (this.#supersedes(address, incoming, held)) return this.#replace(batch, address, held);
     if (held?.equals(incoming)) {
       this.#store.counters.mergesWithoutChange++;
       return;
@@ -193,9 +198,7 @@ export class ReplicaMerge {
     this.#store.checkTenure(batch, slotOfAddress(address), mine, theirs);
     const writer = this.#writer;
     if (known !== undefined && writer !== undefined && isConflict(theirs, known, writer)) this.#isOvertaken = true;
-    if (!isPart(address)) this.#store.events.onForeign(address);
-    else if (writer === undefined && this.#deps.copies.areWhole(slotOfAddress(address)))
-      this.#store.events.onBehind(keyAddressOf(address));
+    this.#reportForeign(address);
     const state = this.#deps.rules.mergeBytes(address, known, theirs, { bytes, nowMs: this.#deps.clock.passedMs() });
     if (held?.equals(state)) this.#store.counters.mergesWithoutChange++;
     else
@@ -205,6 +208,48 @@ export class ReplicaMerge {
       });
     if (known?.values.some(isExpiredMark) && this.#isBack(address, known)) this.#store.events.onBehind(address);
     if (held !== undefined && state.length < held.length) batch.countAsDeletes();
+  }
+
+  /**
+   * Whether the incoming record is plain and valid, and is itself the result of the merge. That is the usual case. Such
+   * a record cannot conflict with the held one, and neither of them has ended or expired.
+   */
+  #supersedes(address: Uint8Array, bytes: Uint8Array, held: Uint8Array | undefined): boolean {
+    const incoming = this.#incoming;
+    if (!incoming.read(bytes)) return false;
+    if (held !== undefined) {
+      if (!this.#held.read(held) || !incoming.supersedes(this.#held)) return false;
+      // An old record may have to lose its former actors.
+      if (incoming.actors > 1 && incoming.hybridTime < this.#deps.stable()) return false;
+    }
+    if (isPart(address)) {
+      const { removed, reruns } = this.#deps.parts.of(keyAddressOf(address));
+      if (!removed.isEmpty || reruns.size > 0) return false;
+    }
+    return incoming.isIntact();
+  }
+
+  /** Stores `#incoming` as it came. */
+  #replace(batch: WriteBatch, address: Uint8Array, held: Uint8Array | undefined): void {
+    const { dots, keeper, probe } = this.#deps;
+    const incoming = this.#incoming;
+    const { bytes } = incoming;
+    const slot = slotOfAddress(address);
+    this.#store.noteOthersAt(slot, dots.isNeighbour(incoming.writer) ? incoming.hybridTime : 0);
+    // Only this node's own actors can show that it has lost a write.
+    const isNamed = incoming.names(dots.memberNumber);
+    const theirs = isNamed ? decodeRecordContext(bytes) : VersionVector.EMPTY;
+    if (dots.observe(slot, theirs, isNamed ? held && decodeRecordContext(held) : undefined, batch))
+      probe('tenure-lost');
+    this.#reportForeign(address);
+    keeper.put(batch, address, held, bytes);
+    if (held !== undefined && bytes.length < held.length) batch.countAsDeletes();
+  }
+
+  #reportForeign(address: Uint8Array): void {
+    if (!isPart(address)) this.#store.events.onForeign(address);
+    else if (this.#writer === undefined && this.#deps.copies.areWhole(slotOfAddress(address)))
+      this.#store.events.onBehind(keyAddressOf(address));
   }
 
   /**

@@ -8,7 +8,8 @@
 import { Buffer } from 'node:buffer';
 import { asBuffer } from '../encoding.ts';
 import type { Hash128 } from '../messages.ts';
-import { murmur3 } from '../murmur3.ts';
+import { murmur3, murmur3Into } from '../murmur3.ts';
+import type { PlainRecord } from '../plain-record.ts';
 import type { DottedRecord } from '../record.ts';
 import { decodeTrustedRecord, headerOf, recordHeaderBytes } from '../record-codec.ts';
 
@@ -48,14 +49,36 @@ export function hashedRecord(
   return { hash: hashOfHeader(seed, address, headerOf(record, recordBytes)), record };
 }
 
+const lanes = new Int32Array(4);
+
+/** Adds the record's hash to the first four lanes of `sums`, or subtracts it if `sign` is -1. Allocates nothing. */
+export function addPlainHash(
+  sums: Int32Array,
+  sign: 1 | -1,
+  seed: number,
+  address: Uint8Array,
+  record: PlainRecord,
+): void {
+  const length = assemble(address, record.bytes, record.headerBytes);
+  murmur3Into(lanes, scratch, length, seed);
+  for (let lane = 0; lane < 4; lane++) sums[lane] = (sums[lane] as number) + Math.imul(sign, lanes[lane] as number);
+}
+
 function hashOfHeader(seed: number, address: Uint8Array, header: Buffer): Hash128 {
-  const length = 4 + address.length + header.length;
-  if (scratch.length < length) scratch = Buffer.allocUnsafe(length * 2);
-  // The length of the address comes first, so that no two pairs give the same bytes.
-  scratch.writeUInt32LE(address.length, 0);
-  scratch.set(address, 4);
-  scratch.set(header, 4 + address.length);
+  const length = assemble(address, header, header.length);
   return murmur3(scratch, length, seed);
+}
+
+/** Puts the hashed bytes into `scratch`, which it may replace, and returns their length. */
+function assemble(address: Uint8Array, record: Uint8Array, headerBytes: number): number {
+  const headerAt = 4 + address.length;
+  if (scratch.length < headerAt + headerBytes) scratch = Buffer.allocUnsafe((headerAt + headerBytes) * 2);
+  const target = scratch;
+  // The length of the address comes first, so that no two pairs give the same bytes.
+  target.writeUInt32LE(address.length, 0);
+  target.set(address, 4);
+  for (let at = 0; at < headerBytes; at++) target[headerAt + at] = record[at] as number;
+  return headerAt + headerBytes;
 }
 
 export function addHashes(left: Hash128, right: Hash128): Hash128 {
