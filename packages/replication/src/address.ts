@@ -95,7 +95,8 @@ export function isPart(address: Uint8Array): boolean {
 /** The address of the key to which a part belongs; that of a key itself. A view. */
 export function keyAddressOf(address: Uint8Array): Buffer {
   const source = asBuffer(address);
-  return source.subarray(0, endOfEscaped(source, PLACE_BYTES));
+  const end = endOfEscaped(source, PLACE_BYTES);
+  return end === source.length ? source : source.subarray(0, end);
 }
 
 /** `type`: as in KEY_TYPES. */
@@ -142,10 +143,11 @@ function insertFamily(target: Buffer, address: Uint8Array, family: Family): void
 /** The inverse of `storageKey` without suffix. Throws REPLICATION_BAD_ADDRESS when the key is not of that family. */
 export function addressOfStorageKey(key: Uint8Array, family: Family): Buffer {
   if (key.length <= PLACE_BYTES || key[PLACE_BYTES] !== family) throw badAddress(`is not of family ${family}`);
-  const source = asBuffer(key);
-  const address = Buffer.allocUnsafe(source.length - 1);
-  source.copy(address, 0, 0, PLACE_BYTES);
-  source.copy(address, PLACE_BYTES, PLACE_BYTES + 1);
+  const address = Buffer.allocUnsafe(key.length - 1);
+  // Keys are short, so a loop costs less than two calls of `copy`.
+  if (key.length > SHORT_KEY_BYTES) address.set(key.subarray(1));
+  else for (let at = PLACE_BYTES; at < address.length; at++) address[at] = key[at + 1] as number;
+  for (let at = 0; at < PLACE_BYTES; at++) address[at] = key[at] as number;
   return address;
 }
 

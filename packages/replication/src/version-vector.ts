@@ -84,7 +84,7 @@ export class VersionVector {
     let gaps: Bounds[] | undefined;
     let previous = '';
     for (let i = 0; i < size; i++) {
-      const actor = reader.latin1(ACTOR_BYTES) as Actor;
+      const actor = readActor(reader);
       if (actor <= previous) reader.fail('actors do not ascend');
       let counter = reader.varint();
       if (counter === GAPS_FOLLOW) {
@@ -202,19 +202,12 @@ export class VersionVector {
     if (this.covers(dot)) return this;
     const index = this.indexOf(dot.actor);
     if (index >= 0 && this.counterAt(index) > dot.counter) return this.join(VersionVector.span(dot.counter, dot));
-    const actors = this.#actors.slice();
-    const counters = this.#counters.slice();
-    const gaps = this.#gaps?.slice();
-    if (index >= 0) {
-      counters[index] = dot.counter;
-    } else {
-      let at = 0;
-      while (at < actors.length && (actors[at] as Actor) < dot.actor) at++;
-      actors.splice(at, 0, dot.actor);
-      counters.splice(at, 0, dot.counter);
-      gaps?.splice(at, 0, NO_GAPS);
-    }
-    return new VersionVector(actors, counters, gaps);
+    if (index >= 0) return new VersionVector(this.#actors, this.#counters.with(index, dot.counter), this.#gaps);
+    if (this.isEmpty) return new VersionVector([dot.actor], [dot.counter], undefined);
+    let at = 0;
+    while (at < this.size && this.actorAt(at) < dot.actor) at++;
+    const [actors, counters] = [this.#actors.toSpliced(at, 0, dot.actor), this.#counters.toSpliced(at, 0, dot.counter)];
+    return new VersionVector(actors, counters, this.#gaps?.toSpliced(at, 0, NO_GAPS));
   }
 
   equals(other: VersionVector): boolean {
@@ -284,6 +277,14 @@ export class VersionVector {
     });
     return `{${seen.join(' ')}}`;
   }
+}
+
+const actorCodes = new Array<number>(ACTOR_BYTES).fill(0);
+
+/** Builds the string in JavaScript, which costs less than a call of `toString` for ten bytes. */
+function readActor(reader: ByteReader): Actor {
+  for (let i = 0; i < ACTOR_BYTES; i++) actorCodes[i] = reader.uint8();
+  return String.fromCharCode.apply(undefined, actorCodes) as Actor;
 }
 
 function rangeText(first: number, last: number): string {

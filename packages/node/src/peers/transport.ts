@@ -342,14 +342,14 @@ export class Transport implements ConnectionOwner {
     const peer = connection.peer as AcceptedPeer;
     const decoded = this.#decode(connection, type, payload);
     if (!decoded || this.#stopped) return;
-    const { hybridTime } = decoded;
-    let { message } = decoded;
+    const { message, hybridTime } = decoded;
     if (isReply(message) !== (connection.dialled !== undefined)) {
       this.#counters.droppedMisdirected++;
       return;
     }
     this.#counters.received++;
-    if (!isReply(message)) message = { ...message, stream: this.#take(connection, message.stream) };
+    // The decoder has just made this object, so nobody else sees the change.
+    if (!isReply(message)) (message as { stream: number }).stream = this.#take(connection, message.stream);
     if (isAnsweredAtLength(message) && this.#mustHold(connection)) {
       this.#counters.heldQuestions++;
       const deadline = this.now() + (remainingMs(message) ?? QUEUE_MS);

@@ -83,11 +83,11 @@ export class OrderCache {
   }
 
   /** Notes that an element with this sort key was added (1) or removed (-1). */
-  changed(keyAddress: Uint8Array, id: OrderId, sortKey: Buffer, by: 1 | -1): void {
+  changed(keyAddress: Uint8Array, id: OrderId, sortKey: Uint8Array, by: 1 | -1): void {
     if (this.#positions.size + this.#scores.size === 0) return;
     const name = textOf(keyAddress);
     const order = this.#positions.get(`${name}${id}`);
-    order?.changed(sortKey, by);
+    order?.changed(Buffer.from(sortKey), by);
     if (order !== undefined) this.#positions.set(`${name}${id}`, order, order.bytes);
     const scores = id === BY_SCORE ? this.#scores.get(name) : undefined;
     if (scores === undefined) return;

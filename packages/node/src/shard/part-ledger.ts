@@ -151,6 +151,8 @@ export class PartLedger {
   onEmptied: () => void = () => {};
   readonly #deps: PartLedgerDependencies;
   readonly #known = new Map<string, KnownParts>();
+  /** The position of eviction. A new iterator would have to skip the gaps of all entries that were evicted before. */
+  #oldest: MapIterator<[string, KnownParts]> | undefined;
   /** Summaries that were evicted from `#known`, and hold something that took a scan to find. */
   readonly #costly = new SizedCache<KnownParts>({ bytesMax: COSTLY_BYTES_MAX });
   /** Searches that continue in later turns, by the key of their list. */
@@ -284,8 +286,8 @@ export class PartLedger {
   }
 
   #remember(name: string, known: KnownParts): void {
-    for (const [oldest, each] of this.#known) {
-      if (this.#known.size < KEYS_MAX) break;
+    while (this.#known.size >= KEYS_MAX) {
+      const [oldest, each] = (this.#oldest ??= this.#known.entries()).next().value as [string, KnownParts];
       this.#known.delete(oldest);
       // A summary that is in use is kept for another round.
       if (each.isUsed) this.#known.set(oldest, each);
@@ -381,6 +383,8 @@ export class PartLedger {
   keyDropped(keyAddress: Uint8Array): void {
     const known = this.#known.get(nameOf(keyAddress));
     if (known?.stored === 0) this.#known.delete(nameOf(keyAddress));
+    // An idle iterator would keep each table alive that the map has replaced since.
+    this.#oldest = undefined;
     this.#costly.delete(nameOf(keyAddress));
   }
 
@@ -398,7 +402,7 @@ export class PartLedger {
     const isCountOfType = known.live !== undefined && known.types === 1 << code;
     if (wasLive && !isLive && (known.live === 0 || !isCountOfType)) this.#mayBeEmptied(batch, keyAddress);
     const name = address.subarray(keyAddress.length + 1);
-    if (isLive !== wasLive) this.orders.changed(keyAddress, code, Buffer.from(name), isLive ? 1 : -1);
+    if (isLive !== wasLive) this.orders.changed(keyAddress, code, name, isLive ? 1 : -1);
     if (this.#searches.size > 0 && code === LISTED)
       this.#tellSearches(keyAddress, address.subarray(keyAddress.length), shown, known.reruns);
     // The part may have existed before but been hidden, so the ends were found without it.
@@ -494,6 +498,7 @@ export class PartLedger {
   }
 
   #forgetWhere(isStale: (name: string) => boolean): void {
+    this.#oldest = undefined;
     this.orders.forgetWhere(isStale);
     this.#costly.deleteWhere(isStale);
     for (const byKey of [this.#known, this.#searches])
@@ -635,14 +640,15 @@ export function dotOf(value: Uint8Array): Dot {
 }
 
 function encodeParts({ live, types, stored, mayExpire, mayCount, isVolatile, seen, removed }: KnownParts): Buffer {
-  const vectors = [seen.encode(), removed.encode()] as const;
-  const head = Buffer.allocUnsafe(HEAD_BYTES);
-  head.writeUInt32BE(live === undefined ? 0 : live + 1, 0);
-  head.writeUInt32BE(stored, 4);
+  const seenBytes = seen.encodedLength;
+  const bytes = Buffer.allocUnsafe(HEAD_BYTES + seenBytes + removed.encodedLength);
+  bytes.writeUInt32BE(live === undefined ? 0 : live + 1, 0);
+  bytes.writeUInt32BE(stored, 4);
   const flags = (mayExpire ? MAY_EXPIRE : 0) | (mayCount ? MAY_COUNT : 0) | (isVolatile ? IS_VOLATILE : 0);
-  head.writeUInt8(flags | (types << TYPES_SHIFT), 8);
-  head.writeUInt32BE(vectors[0].length, 9);
-  return Buffer.concat([head, ...vectors]);
+  bytes.writeUInt8(flags | (types << TYPES_SHIFT), 8);
+  bytes.writeUInt32BE(seenBytes, 9);
+  removed.writeTo(bytes, seen.writeTo(bytes, HEAD_BYTES));
+  return bytes;
 }
 
 function decodeParts(bytes: Buffer): Omit<KnownParts, 'reruns'> {
@@ -662,8 +668,14 @@ function decodeParts(bytes: Buffer): Omit<KnownParts, 'reruns'> {
   };
 }
 
+let lastName = '';
+
+/** One write asks for the same name several times. Comparing a short one costs less than making and hashing it again. */
 function nameOf(bytes: Uint8Array): string {
-  return Buffer.prototype.latin1Slice.call(bytes);
+  let isSame = bytes.length === lastName.length && bytes.length <= NAME_BYTES;
+  for (let at = bytes.length - 1; isSame && at >= 0; at--) isSame = bytes[at] === lastName.charCodeAt(at);
+  if (!isSame) lastName = Buffer.prototype.latin1Slice.call(bytes);
+  return lastName;
 }
 
 function bytesOf(name: string): Buffer {
