@@ -1,12 +1,32 @@
 /**
  * The version of the peer protocol, and the explanation for nodes that have no version in common.
  *
- * Raise the version with every change of a message. Two releases with different messages both announce version 1, so no
- * later release accepts it.
+ * Raise the highest version when a message changes, at most once per release. From version 4 on, a release also speaks
+ * the version before its own: keep that version's codec in `CODECS`. Two releases with different messages both announce
+ * version 1, so no later release accepts it.
  */
+import { decodeMessage, encodeMessage, messageType } from '@kvd/replication';
 
 export const PROTOCOL_VERSION_MIN = 3;
 export const PROTOCOL_VERSION_MAX = 3;
+
+/** How messages are written and read in one version of the protocol. */
+export interface MessageCodec {
+  readonly typeOf: typeof messageType;
+  readonly encode: typeof encodeMessage;
+  readonly decode: typeof decodeMessage;
+}
+
+const CODECS: ReadonlyMap<number, MessageCodec> = new Map([
+  [PROTOCOL_VERSION_MAX, { typeOf: messageType, encode: encodeMessage, decode: decodeMessage }],
+]);
+
+/** Throws RangeError for a version that this release does not speak. */
+export function codecOf(version: number): MessageCodec {
+  const codec = CODECS.get(version);
+  if (codec === undefined) throw new RangeError(`there is no codec for peer protocol ${version}`);
+  return codec;
+}
 
 /** The protocol versions that a node speaks. */
 export interface Speaker {

@@ -11,7 +11,7 @@
  * had, and its reply gets the asker's number back.
  */
 import { Buffer } from 'node:buffer';
-import { decodeMessage, encodeMessage, type Message, messageType, type NodeId } from '@kvd/replication';
+import type { Message, NodeId } from '@kvd/replication';
 import { NodeError } from '../errors.ts';
 import { hostOf, isLoopback } from '../runtime/address.ts';
 import type { AgreedClock, ClockReading } from './agreed-clock.ts';
@@ -35,6 +35,7 @@ import { type CloseReason, type ConnectionOwner, PeerConnection } from './peer-c
 import { LinkPace } from './link-pace.ts';
 import { PeerLink } from './peer-link.ts';
 import { PeerSecret } from './peer-proof.ts';
+import { codecOf, type MessageCodec } from './protocol-version.ts';
 import { createCounters, type TransportCounters } from './transport-counters.ts';
 
 export interface PeerAddress {
@@ -222,9 +223,10 @@ export class Transport implements ConnectionOwner {
   }
 
   #put(connection: PeerConnection, message: Message): boolean {
-    const payload = encodeMessage(message, this.#setup.hybridNow());
+    const codec = codecOf((connection.peer as AcceptedPeer).version);
+    const payload = codec.encode(message, this.#setup.hybridNow());
     const deadline = this.now() + (remainingMs(message) ?? QUEUE_MS);
-    if (payload.length > MESSAGE_BYTES_MAX || !connection.send(messageType(message), payload, deadline)) {
+    if (payload.length > MESSAGE_BYTES_MAX || !connection.send(codec.typeOf(message), payload, deadline)) {
       this.#counters.droppedOverflow++;
       this.#setup.runtime.probe?.('transport-overflow');
       return false;
@@ -576,9 +578,9 @@ export class Transport implements ConnectionOwner {
     if (dialled && dialled !== connection && older(dialled)) dialled.close({ kind: 'replaced' });
   }
 
-  #decode(connection: PeerConnection, type: number, payload: Buffer): ReturnType<typeof decodeMessage> | undefined {
+  #decode(connection: PeerConnection, type: number, payload: Buffer): ReturnType<MessageCodec['decode']> | undefined {
     try {
-      return decodeMessage(type, payload);
+      return codecOf((connection.peer as AcceptedPeer).version).decode(type, payload);
     } catch (error) {
       if ((error as { code?: unknown }).code !== 'REPLICATION_BAD_MESSAGE') throw error;
       connection.close({ kind: 'bad-message', error: error as Error });

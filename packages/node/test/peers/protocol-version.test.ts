@@ -18,11 +18,17 @@ import {
 import { parseInitialMembers, Ring } from '@kvd/ring';
 import { expect, test } from 'vitest';
 import { controlFrame, TYPE_PING } from '../../src/peers/frame.ts';
-import { PROTOCOL_VERSION_MAX, speakerOf, versionMismatch } from '../../src/peers/protocol-version.ts';
+import {
+  codecOf,
+  PROTOCOL_VERSION_MAX,
+  PROTOCOL_VERSION_MIN,
+  speakerOf,
+  versionMismatch,
+} from '../../src/peers/protocol-version.ts';
 import { MESSAGE_SAMPLES } from './message-samples.ts';
 
 const FILE = new URL(`protocol-${PROTOCOL_VERSION_MAX}.golden.txt`, import.meta.url);
-const ADVICE = `The encoding differs from protocol ${PROTOCOL_VERSION_MAX}. Raise the version in src/peers/protocol-version.ts, then run this test with KVD_RECORD=1`;
+const ADVICE = `The encoding differs from protocol ${PROTOCOL_VERSION_MAX}. Raise the highest version in src/peers/protocol-version.ts and keep a codec for the one before, then run this test with KVD_RECORD=1`;
 /** More than any enumeration in a message has values. */
 const CHOICES = 20;
 
@@ -73,6 +79,29 @@ test('no encoding changes without a new protocol version', () => {
   if (process.env['KVD_RECORD'] === '1' && !existsSync(FILE)) writeFileSync(FILE, `${lines.join('\n')}\n`);
   expect(existsSync(FILE), 'Record the new version: run this test with KVD_RECORD=1').toBe(true);
   expect(lines, ADVICE).toEqual(readFileSync(FILE, 'utf8').trimEnd().split('\n'));
+});
+
+/** The first version that the next release must still speak. */
+const FIRST_KEPT_VERSION = 4;
+const SPOKEN = Array.from(
+  { length: PROTOCOL_VERSION_MAX - PROTOCOL_VERSION_MIN + 1 },
+  (_, i) => PROTOCOL_VERSION_MIN + i,
+);
+
+test('a release also speaks the version of the release before, so that a cluster can be upgraded node by node', () => {
+  expect(PROTOCOL_VERSION_MIN).toBeLessThanOrEqual(Math.max(FIRST_KEPT_VERSION, PROTOCOL_VERSION_MAX - 1));
+});
+
+test.each(SPOKEN)('the recorded messages of version %i are read, and written again byte for byte', (version) => {
+  const codec = codecOf(version);
+  const recorded = readFileSync(new URL(`protocol-${version}.golden.txt`, import.meta.url), 'utf8');
+  const messages = [...recorded.matchAll(/^(.+) type (\d+) choices \w+ (\w+)$/gm)];
+  expect(messages.length).toBeGreaterThan(0);
+  for (const [, name, type, hex = ''] of messages) {
+    const { message, hybridTime } = codec.decode(Number(type), Buffer.from(hex, 'hex'));
+    const written = [codec.typeOf(message), codec.encode(message, hybridTime).toString('hex')];
+    expect(written, name).toEqual([Number(type), hex]);
+  }
 });
 
 test('a node that names no version when it joins speaks version 1', () => {
