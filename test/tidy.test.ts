@@ -16,6 +16,7 @@ import {
 } from './tidy/document-rules.ts';
 import {
   checkArrows,
+  checkCircles,
   checkCliFiles,
   checkDeclared,
   checkLibraries,
@@ -44,6 +45,15 @@ describe('imports', () => {
     ];
     expect(checkRooms(planted)).toHaveLength(3);
     expect(checkRooms(sources)).toEqual([]);
+  });
+
+  test('the files of the command layer import each other in no circle', () => {
+    const planted = [
+      toSource('x/a.ts', "import { b } from './y/b.ts';\n"),
+      toSource('x/y/b.ts', "import type { A } from '../a.ts';\n"),
+    ];
+    expect(checkCircles(planted, 'x/')).toEqual(['x/a.ts -> x/y/b.ts -> x/a.ts']);
+    expect(checkCircles(sources, 'packages/node/src/commands/')).toEqual([]);
   });
 
   test('packages import along the arrows of the architecture only', () => {

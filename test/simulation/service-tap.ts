@@ -13,8 +13,8 @@ import {
   decodeRecord,
   decodeSeen,
   type ReadOutcome,
-  type Supersedes,
   siblings,
+  type Supersedes,
   VersionVector,
   type WriteOperation,
   type WriteOutcome,
@@ -24,7 +24,6 @@ import { idOfRequest } from '../../packages/replication/src/crdt/delta.ts';
 import { fitted } from '../../packages/node/src/keyspaces/consistency.ts';
 import type { NodeServices, RequestOptions } from '../../packages/node/src/requests/services.ts';
 import type { FlushOutcome } from '../../packages/node/src/keyspaces/flush.ts';
-import { wrappedServices } from '../../packages/node/src/requests/services.ts';
 import type { ClientsWorld } from './clients.ts';
 import type { Machine } from './cluster.ts';
 import type { WriteRecord } from './history.ts';
@@ -72,8 +71,7 @@ export class ServiceTap {
   #tapped(tapped: Tapped): NodeServices {
     const { services } = tapped;
     const others = new Map<number, NodeServices>();
-    return wrappedServices(services, {
-      isCausal: false,
+    return withReplaced(services, {
       read: (key, consistency, done, options) => this.#read(tapped, { key, consistency, options }, done),
       write: (key, operation, consistency, done, options) =>
         this.#write(tapped, { key, consistency, options }, operation, done),
@@ -102,6 +100,9 @@ export class ServiceTap {
     const { cluster, history, scheduler, acknowledgements } = this.#world;
     if (isLookedAtApart(keyName(services.database, key)))
       return services.write(key, operation, consistency, done, options);
+    // The history follows single keys. Two of them in one command may share a slot by chance: have them sent separately.
+    if (operation.type === 'commands')
+      return done({ status: 'failed', reason: 'limit', detail: 'not through this tap' });
     const madeIn = options?.madeIn ?? { generation: services.generation() };
     const ring = latestRing(cluster);
     const write = history.begin({
@@ -213,6 +214,17 @@ export class ServiceTap {
   }
 }
 
+/** A view of the services in which some members are replaced. */
+function withReplaced(services: NodeServices, replaced: Partial<NodeServices>): NodeServices {
+  return new Proxy(services, {
+    get(target, name) {
+      if (name in replaced) return Reflect.get(replaced, name) as unknown;
+      const member: unknown = Reflect.get(target, name);
+      return typeof member === 'function' ? member.bind(target) : member;
+    },
+  });
+}
+
 /** What a connection has seen of a key before a FLUSH it has not seen of the one behind it. */
 function seenAs(key: string, { generation }: { readonly generation: number }): string {
   return `${generation} ${key}`;
@@ -274,7 +286,7 @@ function meaningOf(operation: WriteOperation): Meaning {
     case 'sequence':
     case 'commands':
     case 'merge':
-      throw new Error('clients send commands one by one; the node joins them behind this tap');
+      throw new Error('pipelines are only for keys that are looked at apart');
   }
 }
 

@@ -93,6 +93,20 @@ export function checkRooms(sources: readonly SourceFile[]): string[] {
   });
 }
 
+/** No file below the folder imports itself, directly or through others. Type imports count too. */
+export function checkCircles(sources: readonly SourceFile[], folder: string): string[] {
+  const files = new Map(sources.filter(({ path }) => path.startsWith(folder)).map((file) => [file.path, file]));
+  const visited = new Set<string>();
+  const circlesFrom = (path: string, trail: readonly string[]): string[] => {
+    if (trail.includes(path)) return [[...trail.slice(trail.indexOf(path)), path].join(' -> ')];
+    if (visited.has(path)) return [];
+    visited.add(path);
+    const targets = (files.get(path)?.imports ?? []).map((specifier) => resolveImport(path, specifier));
+    return targets.flatMap((target) => circlesFrom(target, [...trail, path]));
+  };
+  return [...files.keys()].flatMap((path) => circlesFrom(path, []));
+}
+
 /** Clock, chance, sockets, files and the process only in the seams. The command line is outside the simulated world. */
 export function checkSeams(sources: readonly SourceFile[]): string[] {
   const core = sources.filter(({ path }) => packageOf(path) !== 'cli' && !SEAMS.includes(path));

@@ -3,8 +3,13 @@ import { type ConsistencyOptions, consistencyWords, type Preset, type RequestOpt
 import type { CommandParser, ModuleCommands, RedisArgument } from './redis-client.ts';
 import { fieldsOf, listOf, numberOf, textOf } from './reply-shapes.ts';
 
-/** One of: options, a preset, causal reads on or off, or a reset to the keyspace's settings. */
-export type SessionChange = ConsistencyOptions | { readonly preset: Preset } | { readonly causal: boolean } | 'reset';
+/** One of: options, a preset, causal reads on or off, order across slots on or off, or a reset to the keyspace's settings. */
+export type SessionChange =
+  | ConsistencyOptions
+  | { readonly preset: Preset }
+  | { readonly causal: boolean }
+  | { readonly ordered: boolean }
+  | 'reset';
 
 export type SessionSettings = {
   readonly n: number;
@@ -17,6 +22,8 @@ export type SessionSettings = {
   readonly durability: string;
   readonly timeoutMs: number;
   readonly causal: boolean;
+  /** Whether commands on different slots take effect in order too. */
+  readonly ordered: boolean;
   /** The settings that this session has changed. */
   readonly set: string[];
 };
@@ -46,6 +53,7 @@ function sessionWords(change: SessionChange): readonly string[] {
   if (change === 'reset') return ['RESET'];
   const words = consistencyWords(change as ConsistencyOptions);
   if ('causal' in change) words.unshift('CAUSAL', change.causal ? 'ON' : 'OFF');
+  if ('ordered' in change) words.unshift('ORDERED', change.ordered ? 'ON' : 'OFF');
   if ('preset' in change) words.unshift('PRESET', change.preset);
   return words;
 }
@@ -76,6 +84,7 @@ const session = {
       durability: textOf(fields['durability']),
       timeoutMs: numberOf(fields['timeout']),
       causal: textOf(fields['causal']) === 'on',
+      ordered: fields['ordered'] !== undefined && textOf(fields['ordered']) === 'on',
       set: listOf(fields['set']).map(textOf),
     };
   },

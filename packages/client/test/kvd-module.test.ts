@@ -104,7 +104,7 @@ test('keyspaces are listed, shown, set and unset', async () => {
 test('a session is shown and changed', async () => {
   const settings = { n: 3, r: 2, w: 2, pr: 0, pw: 0, dw: 0, mode: 'sloppy', durability: 'sync', timeout: 5000 };
   const { client, asked } = await connect({
-    'KVD.SESSION': resp3({ ...settings, causal: 'on', set: ['r'] }),
+    'KVD.SESSION': resp3({ ...settings, causal: 'on', ordered: 'on', set: ['r'] }),
     'KVD.SESSION PRESET fast-read': '+OK\r\n',
     'KVD.SESSION CAUSAL ON': '+OK\r\n',
     'KVD.SESSION R 3 SLOPPY': '+OK\r\n',
@@ -112,7 +112,7 @@ test('a session is shown and changed', async () => {
     'KVD.SESSION RESET': '+OK\r\n',
   });
   const { timeout, ...same } = settings;
-  expect(await client.kvd.session()).toEqual({ ...same, timeoutMs: timeout, causal: true, set: ['r'] });
+  expect(await client.kvd.session()).toEqual({ ...same, timeoutMs: timeout, causal: true, ordered: true, set: ['r'] });
   await client.kvd.setSession({ preset: 'fast-read' });
   await client.kvd.setSession({ causal: true });
   await client.kvd.setSession({ r: 3, mode: 'sloppy' });

@@ -3,12 +3,12 @@
  * it counts once. Requests go in at all nodes; one node at a time is away; messages are delivered step by step between.
  */
 import type { Consistency, WriteOperation, WriteOutcome } from '@kvd/replication';
-import fc from 'fast-check';
 import { expect, it } from 'vitest';
-import { commandsAtCoordinator } from '../src/commands/execution/at-coordinator.ts';
+import { commandsAtCoordinator } from '../src/commands/execution/coordinator.ts';
 import { OpenReads } from '../src/shard/open-reads.ts';
 import { DriverCluster } from './driver-cluster.ts';
 import { textOf } from './shard/local-node.ts';
+import fc from 'fast-check';
 
 const NODES = ['n1', 'n2', 'n3', 'n4'];
 const step = fc.oneof(

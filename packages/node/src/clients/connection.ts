@@ -14,7 +14,7 @@
  * No client holds the event loop: when a turn is spent (turn-budget.ts), commands that have been read and the rest of a long reply
  * wait for a later one.
  *
- * Invariants: Replies are in request order. Commands that share a key take effect in that order too (key-order.ts). A
+ * Invariants: Replies are in request order. Commands on one slot take effect in that order too (slot-queues.ts). A
  * command that is `alone` takes effect after all earlier commands and before all later ones. At most IN_FLIGHT_MAX
  * commands are unanswered, and fewer while all clients together send more than is answered in time (command-gauge.ts).
  * Nothing more is started while OUTPUT_PAUSE_BYTES wait to be sent. The commands limit the size of their replies. A
@@ -26,8 +26,9 @@
  */
 import { Buffer } from 'node:buffer';
 import { measure, RunningCommand } from './running-command.ts';
-import { isHeldBack, run } from '../commands/dispatch.ts';
+import { isHeldBack } from '../commands/dispatch.ts';
 import {
+  CLIENT_GONE,
   readFailed,
   STOPPED_UNANSWERED,
   STOPPING,
@@ -50,8 +51,6 @@ import {
   UNAUTHENTICATED_LIMITS,
   UNAUTHENTICATED_OUTPUT_BYTES,
 } from '../resp/limits.ts';
-import { KeyOrder, type Ordered } from '../requests/key-order.ts';
-import { CLIENT_GONE } from '../requests/pipelined-writes.ts';
 import { type Command, RespDecoder } from '../resp/decoder.ts';
 import type { ByteGauge } from '../sessions/byte-gauge.ts';
 import { loadOf } from '../sessions/command-gauge.ts';
@@ -75,6 +74,8 @@ import {
 import type { Socket } from '../runtime/runtime.ts';
 import type { NodeServices } from '../requests/services.ts';
 import type { Session } from '../sessions/session.ts';
+import { SlotQueues } from './slot-queues.ts';
+import { runPipeline } from '../commands/execution/pipeline.ts';
 
 /**
  * A reply is expected to be as large as earlier ones. A new connection has no history, so it starts with a high
@@ -113,14 +114,12 @@ export class Connection {
   /** Set by the owner while the connection is on its list of those to flush. */
   isFlushAwaited = false;
   readonly session: Session;
+  readonly queues: SlotQueues<RunningCommand> = new SlotQueues((entry) => this.#start(entry));
   readonly #owner: ConnectionOwner;
   readonly #socket: Socket;
   readonly #decoder = new RespDecoder();
-  readonly #order = new KeyOrder();
-  /** Commands that have waited for others, and may start now. */
-  readonly #startable: RunningCommand[] = [];
-  #isStarting = false;
-  readonly #startNext = (next: Ordered): void => this.#startInTurn(next as RunningCommand);
+  /** Answered commands whose statistics are not recorded yet. They share one reading of the clock. */
+  readonly #unmeasured: RunningCommand[] = [];
   readonly #output: ConnectionOutput;
   readonly #stall = new RequestStall();
   /** Commands that are unanswered or whose reply is unsent, oldest first. Entries before `#head` are done. */
@@ -145,11 +144,6 @@ export class Connection {
   readonly #onTurn = (): void => this.#takeTurn();
   #paused = false;
   #inputEnded = false;
-  /**
-   * The client has given up. Commands that have not started are refused: it may have written the same keys over another
-   * connection since.
-   */
-  #hasGivenUp = false;
   /** The node stops, and refuses the commands that have not started. */
   #isStopping = false;
   /** True if the socket was paused since the last `finishIfCaughtUp`, so input may wait in its buffers. */
@@ -157,6 +151,8 @@ export class Connection {
   /** Writes that were taken since the connection was last idle. They may all belong to one pipeline. */
   #recentWrites = 0;
   #receivedMs = 0;
+  /** The time at which this pump's commands on keys count as taken; undefined until it is read. */
+  #takenMs: number | undefined;
   #outputEnded = false;
   #closed = false;
   /** Request bytes of commands whose replies are not sent yet. */
@@ -251,13 +247,21 @@ export class Connection {
     entry.mayHoldError = error !== undefined || entry.resolved.name === 'exec';
     this.#unanswered--;
     this.#countLoad(this.#load - entry.load);
-    measure(entry, this.session, this.#owner.services);
+    this.#unmeasured.push(entry);
+    if (this.#closed || !entry.hasKeys) this.#measure();
     if (this.#closed) return this.#forgetInput();
     this.#output.addAnswered(entry.weight);
     this.#expectedBytes = Math.max(weight, this.#expectedBytes * 0.75);
-    if (entry.ordered) this.#order.leave(entry, this.#startNext);
+    if (entry.entries.length > 0) this.queues.leave(entry);
     if (this.#alone !== undefined) this.#settleAlone(entry);
     if (!this.#pumping) this.#owner.flushLater(this);
+  }
+
+  #measure(): void {
+    if (this.#unmeasured.length === 0) return;
+    const nowMs = this.#owner.services.runtime.clock.monotonicMs();
+    for (const entry of this.#unmeasured) measure(entry, nowMs);
+    this.#unmeasured.length = 0;
   }
 
   #expectPieces(entry: RunningCommand, { bytes, rest }: ValueInPieces, isRefused: boolean): void {
@@ -292,7 +296,7 @@ export class Connection {
     if (this.session.closing) return;
     if (this.#waits) this.#readAhead(chunk);
     else this.#decoder.push(chunk);
-    this.#pump();
+    this.#pump(this.#receivedMs);
     if (!this.#closed) this.#refuseIfTooMuch();
   }
 
@@ -314,10 +318,8 @@ export class Connection {
   #ended(): void {
     this.#inputEnded = true;
     const quietMs = this.#owner.services.runtime.clock.monotonicMs() - this.#receivedMs;
-    if (this.#unanswered > 0 && quietMs >= GIVEN_UP_MS) {
-      this.#hasGivenUp = true;
-      this.session.writeOptions.pipeline?.drop();
-    }
+    // Commands that have not started are refused: the client may have written their keys over another connection since.
+    if (this.#unanswered > 0 && quietMs >= GIVEN_UP_MS) this.session.isClientGone = true;
     // Hundreds of clients may leave at once.
     if (!this.#awaitsTurn && this.#owner.services.budget.isSpent) this.#awaitTurn();
     else this.#pump();
@@ -338,7 +340,8 @@ export class Connection {
     this.#output.close();
     this.#forgetInput();
     this.#held = undefined;
-    this.session.writeOptions.pipeline?.drop();
+    this.session.isClientGone = true;
+    this.#measure();
     this.session.clients.pause.forget(this.#goOn);
     this.#owner.closed(this);
   }
@@ -357,10 +360,11 @@ export class Connection {
   }
 
   /** Starts commands and sends replies until there is nothing to do or something to wait for. */
-  #pump(): void {
+  #pump(nowMs?: number): void {
     if (this.#pumping || this.#closed) return;
     this.#pumping = true;
-    while (this.#takeOne() || this.#send());
+    this.#takenMs = nowMs;
+    while (this.#takeOne() || this.queues.startHeld() || this.#send());
     this.#pumping = false;
     if (!this.#closed) this.#settle();
   }
@@ -440,7 +444,7 @@ export class Connection {
     const { services } = this.#owner;
     const { session } = this;
     session.clients.commandsProcessed++;
-    session.lastActiveMs = services.runtime.clock.monotonicMs();
+    session.lastActiveMs = this.#takenMs ??= services.runtime.clock.monotonicMs();
     session.clients.rates.look(session.lastActiveMs, session.clients);
     // Do this now, not when the command starts: a later SELECT must not affect it.
     const { queued } = session;
@@ -457,7 +461,7 @@ export class Connection {
     this.#entries.push(entry);
     this.#requestBytes += entry.requestBytes;
     this.#unanswered++;
-    entry.order(this.#order);
+    entry.classify();
     if (entry.mayWrite) this.#recentWrites++;
     entry.load = loadOf(entry);
     this.#countLoad(this.#load + entry.load);
@@ -465,8 +469,14 @@ export class Connection {
       this.#alone = entry;
       this.#aloneWaits = this.#unanswered > 1;
     }
-    if (entry.ordered) this.#order.enter(entry);
-    if (entry.waitsFor > 0 || (entry === this.#alone && this.#aloneWaits)) return;
+    if (entry.entries.length > 0) return this.queues.enter(entry);
+    const mustWait = entry.alone && this.#aloneWaits;
+    this.queues.startHeld();
+    if (mustWait) return;
+    // The command may show statistics, or hold the event loop.
+    this.#measure();
+    entry.startedMs = services.runtime.clock.monotonicMs();
+    this.#takenMs = undefined;
     this.#startInPlace(entry);
   }
 
@@ -525,21 +535,9 @@ export class Connection {
     return this.#expectedBytes >= REFUSED_REPLY_BYTES || this.#output.isHeldUp;
   }
 
-  /**
-   * A command that is refused at once starts the next one from within its answer. A loop starts them all, because a
-   * thousand nested calls would overflow the stack.
-   */
-  #startInTurn(entry: RunningCommand): void {
-    this.#startable.push(entry);
-    if (this.#isStarting) return;
-    this.#isStarting = true;
-    for (let next = this.#startable.shift(); next !== undefined; next = this.#startable.shift()) this.#start(next);
-    this.#isStarting = false;
-  }
-
   #start(entry: RunningCommand): void {
     if (this.#closed) return;
-    if (!entry.writes || !isLarge(entry.requestBytes)) return this.#begin(entry);
+    if (!entry.writes || !isLarge(entry.requestBytes) || entry.place !== undefined) return this.#begin(entry);
     this.session.clients.large.enter(this.session, entry.requestBytes, (place) => {
       entry.place = place;
       entry.startedMs = this.#owner.services.runtime.clock.monotonicMs();
@@ -556,15 +554,15 @@ export class Connection {
   #begin(entry: RunningCommand): void {
     entry.hasBegun = true;
     if (this.#closed) return;
-    if (this.#hasGivenUp) entry.reply(readFailed(CLIENT_GONE));
+    if (entry.failure !== undefined) entry.reply(entry.failure);
+    else if (this.session.isClientGone) entry.reply(readFailed(CLIENT_GONE));
     else if (this.#isStopping) entry.reply(STOPPING);
-    else if (entry.ordered && this.#owner.output.isFull && this.#hasLongReplies) entry.reply(TOO_MANY_REPLIES);
+    else if (entry.hasKeys && this.#owner.output.isFull && this.#hasLongReplies) entry.reply(TOO_MANY_REPLIES);
     else {
       const { doing } = this.#owner.services.runtime;
       doing?.(entry.resolved.name);
-      run(entry.resolved, entry);
+      runPipeline(entry);
       doing?.('');
-      if (entry.streamed) this.#order.begun(entry, this.#startNext);
     }
   }
 
@@ -577,6 +575,7 @@ export class Connection {
 
   /** True when something was sent. */
   #send(): boolean {
+    this.#measure();
     if (this.#output.isBlocked) return false;
     const { writer } = this.#owner;
     const pieces: Uint8Array[] = [];
@@ -622,7 +621,7 @@ export class Connection {
     const otherWrites = this.#recentWrites - (entry?.mayWrite === true ? 1 : 0);
     return guardAgainstResend(reply, {
       libraryName: this.session.libraryName,
-      hasKeys: entry?.ordered === true,
+      hasKeys: entry?.hasKeys === true,
       isAmongWrites: otherWrites > 0 || (entry !== undefined && (this.#paused || this.#hasUntakenInput)),
     });
   }

@@ -1,7 +1,7 @@
-/** One command of a connection on its way from its bytes to its reply; it is the call that its handler is given. */
-import { type Call, isReadOnly, keysOf, takesKeys } from '../commands/command-spec.ts';
+/** One command of a connection, from its arguments to its reply. It is the call that its handler gets. */
+import { slotOf } from '@kvd/ring';
+import { commonSlot, isReadOnly, keysOf, takesKeys } from '../commands/command-spec.ts';
 import { aloneOf, type Resolved } from '../commands/dispatch.ts';
-import { type KeyOrder, keyHashes, type Ordered } from '../requests/key-order.ts';
 import { ORDERED_KEYS_MAX } from '../resp/limits.ts';
 import type { Command } from '../resp/decoder.ts';
 import type { LongReply, RespProtocol } from '../resp/encoder.ts';
@@ -11,44 +11,50 @@ import type { ConsistencyOverrides } from '../keyspaces/consistency.ts';
 import type { ReplyInPieces } from './reply-in-pieces.ts';
 import type { Place } from '../sessions/large-requests.ts';
 import type { Session } from '../sessions/session.ts';
+import type { Grouping, PipelinedCall } from '../commands/execution/pipeline.ts';
+import type { QueuedCommand, QueueEntry, SlotQueues } from './slot-queues.ts';
 
-const NO_HASHES: readonly number[] = [];
+/** With ORDERED ON, all commands on keys wait in this one queue. */
+const ONLY_QUEUE = 0;
+const NO_ENTRIES: readonly QueueEntry<RunningCommand>[] = [];
 const NO_KEYS: readonly Buffer[] = [];
 
 /** What the connection does once a handler has answered. */
 export interface CommandOwner {
   readonly session: Session;
+  readonly queues: SlotQueues<RunningCommand>;
   answered(entry: RunningCommand, value: RespValue): void;
 }
 
-export class RunningCommand implements Call, Ordered {
+export class RunningCommand implements PipelinedCall, QueuedCommand<RunningCommand> {
   readonly #connection: CommandOwner;
   readonly services: NodeServices;
   readonly session: Session;
   readonly args: Command;
   readonly resolved: Resolved;
   readonly overrides: ConsistencyOverrides | undefined = undefined;
+  readonly requestToken = undefined;
+  readonly via = undefined;
   readonly local = false;
   readonly reply = (value: RespValue): void => this.#connection.answered(this, value);
-  keyHashes: readonly number[] = NO_HASHES;
-  writes = false;
+  /** Empty if the command has no keys, or too many to list. */
+  keys: readonly Buffer[] = NO_KEYS;
+  slot: number | undefined = undefined;
+  entries: readonly QueueEntry<RunningCommand>[] = NO_ENTRIES;
   waitsFor = 0;
-  followers: Ordered[] | undefined = undefined;
-  streamed = false;
   hasBegun = false;
-  hasEnded = false;
-  before: Ordered | undefined = undefined;
-  behind: Ordered | undefined = undefined;
-  nexts: Ordered[] | undefined = undefined;
-  /** True if the command has keys. */
-  ordered = false;
+  grouping: Grouping = 'slot';
+  failure: RespValue | undefined = undefined;
+  hasKeys = false;
+  /** True if the command has keys and may change them. */
+  writes = false;
   /** Takes effect after all earlier commands of its connection and before all later ones. */
   alone = false;
   value: RespValue | undefined = undefined;
   /** True from the reply until it is sent, if it is an error or the reply of EXEC. */
   mayHoldError = false;
   weight = 0;
-  /** Bytes of the command's words, overhead included. */
+  /** Bytes of the command's arguments, overhead included. */
   requestBytes = 0;
   /** What the command counts in the gauge of all clients' commands. */
   load = 0;
@@ -76,45 +82,56 @@ export class RunningCommand implements Call, Ordered {
 
   /** Unlike `writes`, also true for writes without keys, such as FLUSHDB. */
   get mayWrite(): boolean {
-    return this.writes || (!this.ordered && this.resolved.spec?.flags.includes('write') === true);
+    return this.writes || (!this.hasKeys && this.resolved.spec?.flags.includes('write') === true);
   }
 
-  /** `earlier`: the unanswered commands on keys. */
-  order(earlier: KeyOrder): void {
+  get next(): RunningCommand | undefined {
+    return this.entries[0]?.behind?.command;
+  }
+
+  restart(): void {
+    this.#connection.queues.start(this);
+  }
+
+  /** Finds the command's keys, and what it has to wait for: the queues of their slots, or everything if it is `alone`. */
+  classify(): void {
     const { spec } = this.resolved;
     if (spec === undefined) return;
     // A command may have 100,000 keys: do not even list them.
     const isLong = this.args.length - 1 > ORDERED_KEYS_MAX * (spec.keyStep ?? 1);
-    this.alone = spec.alone === true || isLong;
     const keys = isLong ? NO_KEYS : keysOf(spec, this.args);
-    if (isLong ? !takesKeys(spec) : keys.length === 0) {
-      const alone = aloneOf(spec, this.args);
-      this.alone ||= alone === true || (alone === 'behind-keys' && !earlier.isEmpty);
-      return;
-    }
-    if (!this.alone) this.keyHashes = keyHashes(keys);
-    this.writes = !isReadOnly(spec);
-    // With STORE, some commands have a second key.
-    this.streamed = spec.streamed === true && this.keyHashes.length === 1;
-    this.ordered = true;
+    this.keys = keys;
+    this.hasKeys = isLong ? takesKeys(spec) : keys.length > 0;
+    this.writes = this.hasKeys && !isReadOnly(spec);
+    const alone = this.hasKeys ? spec.alone : aloneOf(spec, this.args);
+    this.alone = isLong || alone === true || (alone === 'behind-keys' && !this.#connection.queues.isEmpty);
+    if (this.alone || !this.hasKeys) return;
+    this.slot = commonSlot(keys);
+    const queue = this.session.isOrdered ? ONLY_QUEUE : this.slot;
+    if (queue !== undefined) this.entries = [this.#entryIn(queue)];
+    else this.entries = Array.from(new Set(keys.map((key) => slotOf(key))), (slot) => this.#entryIn(slot));
+  }
+
+  #entryIn(queue: number): QueueEntry<RunningCommand> {
+    return { command: this, queue, behind: undefined, sibling: undefined };
   }
 }
 
-/** Records statistics when a command has its reply: its duration, whether it failed, and the slow log. */
 const SECRET_COMMANDS = new Set(['auth', 'hello', 'config|set']);
 
-export function measure(entry: RunningCommand, session: Session, services: NodeServices): void {
-  const nowMs = services.runtime.clock.monotonicMs();
+/** Records the statistics of an answered command: its duration, whether it failed, and the slow log. */
+export function measure(entry: RunningCommand, nowMs: number): void {
+  const { session, services } = entry;
   const elapsedMs = nowMs - entry.startedMs;
   const { times, slowLog, commandStats, commands } = session.clients;
-  if (entry.ordered) commands.answered(elapsedMs, nowMs);
+  if (entry.hasKeys) commands.answered(elapsedMs, nowMs);
   const { name } = entry.resolved;
   if (name !== '') {
     if (entry.resolved.spec === undefined) commandStats.reject(name);
     else commandStats.add(name, elapsedMs, errorOf(entry.value as RespValue) !== undefined);
   }
   if (slowLog.isSlow(elapsedMs)) noteSlow(entry, elapsedMs, session, services);
-  if (!entry.ordered) times.other.observe(elapsedMs);
+  if (!entry.hasKeys) times.other.observe(elapsedMs);
   else if (entry.writes) times.write.observe(elapsedMs);
   else times.read.observe(elapsedMs);
 }

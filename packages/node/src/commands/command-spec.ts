@@ -1,16 +1,21 @@
 /**
- * The shape of a spec of the command table. A spec says what a command is and does: it serves dispatch, arity errors, the order of a
- * connection's commands by key, and the replies of COMMAND. What people are told of it is in docs.json.
+ * A command spec says what a command is and does. It serves dispatch, arity errors, the order of a connection's commands
+ * and the replies of COMMAND. The text for people is in docs.json.
+ *
+ * What a command does to keys is its `run`: a function of a transaction on one slot. Its `handler` only decides how the
+ * command travels when it is sent alone (execution/).
  */
-import type { Steps } from './execution/in-steps.ts';
-import type { Pop } from './execution/large-pops.ts';
-import type { Removal } from './execution/large-removals.ts';
-import type { NodeServices } from '../requests/services.ts';
+import type { OperationResult, SingleOperation } from '@kvd/replication';
+import { slotOf } from '@kvd/ring';
+import type { KeyRequests, NodeServices } from '../requests/services.ts';
 import type { ConsistencyOverrides } from '../keyspaces/consistency.ts';
-import type { Run } from '../shard/transaction.ts';
+import type { Read, Run, Transaction } from '../shard/transaction.ts';
 import type { RespProtocol } from '../resp/encoder.ts';
 import type { RespValue } from '../resp/value.ts';
 import type { Session } from '../sessions/session.ts';
+import type { Steps } from './execution/in-steps.ts';
+import type { Pop } from './execution/large-pops.ts';
+import type { Removal } from './execution/large-removals.ts';
 
 export type CommandGroup =
   | 'connection'
@@ -57,41 +62,64 @@ export interface Call {
   readonly requestToken?: Uint8Array | undefined;
   /** Set by KVD.LOCAL: use only this node's own store. */
   readonly local: boolean;
+  /** Makes the command's requests in place of `services`, to trace or retry them. */
+  readonly via?: KeyRequests | undefined;
   /** To be called exactly once, now or later. */
   readonly reply: (value: RespValue) => void;
 }
 
 export type Handler = (call: Call) => void;
 
+/** A call like `call`, with the given fields replaced. */
+export function derivedCall(call: Call, changes: Partial<Call>): Call {
+  const { services, session, protocol, args, overrides, requestToken, local, via, reply } = call;
+  return { services, session, protocol, args, overrides, requestToken, local, via, reply, ...changes };
+}
+
+/** A command whose whole effect is one operation on the record of its key. */
+export interface KeyOperation {
+  /** Throws Refused. Undefined: with these arguments the command only reads, and its `read` applies. */
+  readonly parse: (args: readonly Buffer[], clock: Pick<Transaction, 'livesFromMs'>) => SingleOperation | undefined;
+  readonly reply: (result: OperationResult, operation: SingleOperation) => RespValue;
+}
+
 export interface CommandSpec {
   /** In lower case. For a subcommand, only its own name. */
   readonly name: string;
-  /** The number of words, including the name (and subcommand). A negative number means at least that many. */
+  /** The number of arguments, including the name (and subcommand). A negative number means at least that many. */
   readonly arity: number;
   readonly flags: readonly CommandFlag[];
   /** ACL categories beside those that the flags and the group imply. */
   readonly categories?: readonly string[];
   /**
-   * The position of the first key (0: no key), the position of the last key (-1: the last word), and the step between
+   * The position of the first key (0: no key), the position of the last key (-1: the last argument), and the step between
    * keys.
    */
   readonly firstKey?: number;
   readonly lastKey?: number;
   readonly keyStep?: number;
   readonly keyFlags?: readonly KeyFlag[];
-  /** Where the keys are, when their places depend on the words before them. */
+  /** Where the keys are, when their places depend on the arguments before them. */
   readonly findKeys?: (args: readonly Buffer[]) => readonly Buffer[];
-  /** What is done with the keys of this very command, where that depends on its words. */
+  /** What is done with the keys of this very command, where that depends on its arguments. */
   readonly keyFlagsOf?: (args: readonly Buffer[]) => readonly KeyFlag[];
-  /** The words of the command that this one runs, for specs such as KVD.WITH; empty when there is none. */
+  /** The arguments of the command that this one runs, for specs such as KVD.WITH; empty when there is none. */
   readonly behind?: (args: readonly Buffer[]) => readonly Buffer[];
   readonly group: CommandGroup;
   readonly subcommands?: readonly CommandSpec[];
   /** Absent where only the subcommands can be run. */
   readonly handler?: Handler;
-  /** The code of a command that runs at the coordinator of its keys; `handler` sends it there. */
+  /** What the command does to the keys of one slot. A command needs it to run inside MULTI, or together with others. */
   readonly run?: Run;
-  /** With `run`: the only parts of its key's collection that it looks at. Absent: it may look at all. */
+  /** The same as `run`, for a command that can be answered from records that the entry node has read. */
+  readonly read?: Read;
+  /** The source of `run`, for a command that can travel as one operation. */
+  readonly operation?: KeyOperation;
+  /** DEL and UNLINK: a value that only other replicas hold must be deleted too. */
+  readonly deletesKeys?: boolean;
+  /** For an EXEC that may share a request with its neighbours in a pipeline: its commands. */
+  readonly queued?: readonly (readonly Buffer[])[];
+  /** With `run`: the only elements of its key's collection that it reads. Absent: it may read all. */
   readonly elementsOf?: (args: readonly Buffer[]) => readonly Buffer[];
   /** With `run`: how to split a very large command into steps. Undefined: it runs in one step. */
   readonly steps?: (args: readonly Buffer[]) => Steps | undefined;
@@ -101,11 +129,6 @@ export interface CommandSpec {
   readonly pop?: Pop;
   /** May be given an id by KVD.WITH REQUEST, under which it takes effect once. */
   readonly repeatable?: boolean;
-  /**
-   * For commands on one key whose handler makes its first write before it returns, and any others through `withSteps`.
-   * The writes of a pipeline are sent together.
-   */
-  readonly streamed?: boolean;
   /** May run behind KVD.LOCAL. */
   readonly local?: boolean;
   /** May not run behind KVD.WITH or KVD.LOCAL. */
@@ -117,14 +140,14 @@ export interface CommandSpec {
   readonly alone?: boolean | 'behind-keys';
 }
 
-/** Whether the spec accepts this number of words. */
-export function arityFits(spec: CommandSpec, words: number): boolean {
-  return spec.arity >= 0 ? words === spec.arity : words >= -spec.arity;
+/** Whether the spec accepts this number of arguments. */
+export function arityFits(spec: CommandSpec, count: number): boolean {
+  return spec.arity >= 0 ? count === spec.arity : count >= -spec.arity;
 }
 
 const NO_KEYS: readonly Buffer[] = [];
 
-/** The keys among the words. The number of words must fit the spec's arity. */
+/** The keys among the arguments. The number of arguments must fit the spec's arity. */
 export function keysOf(spec: CommandSpec, args: readonly Buffer[]): readonly Buffer[] {
   if (spec.findKeys !== undefined) return spec.findKeys(args);
   const { firstKey = 0, lastKey = 0, keyStep = 1 } = spec;
@@ -136,6 +159,13 @@ export function keysOf(spec: CommandSpec, args: readonly Buffer[]): readonly Buf
   return keys;
 }
 
+/** The slot that all keys are in; undefined if they are in several. */
+export function commonSlot(keys: readonly Buffer[]): number | undefined {
+  const slot = slotOf(keys[0] as Buffer);
+  for (let i = 1; i < keys.length; i++) if (slotOf(keys[i] as Buffer) !== slot) return undefined;
+  return slot;
+}
+
 /** Commands of this spec may have keys. */
 export function takesKeys({ findKeys, firstKey = 0 }: CommandSpec): boolean {
   return findKeys !== undefined || firstKey !== 0;
@@ -145,3 +175,9 @@ export function takesKeys({ findKeys, firstKey = 0 }: CommandSpec): boolean {
 export function isReadOnly(spec: CommandSpec): boolean {
   return spec.flags.includes('readonly');
 }
+
+/** The fields of a command whose first argument is its only key. */
+export const ONE_KEY = { firstKey: 1, lastKey: 1, keyStep: 1 } as const;
+
+/** `elementsOf` for a command that reads only the records of its keys. */
+export const noElements = (): readonly Buffer[] => NO_KEYS;

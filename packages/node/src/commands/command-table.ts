@@ -1,61 +1,50 @@
-/** All commands, by name. The table is built on first use, because commands that describe it are also specs of it. */
-import { BIT_COMMANDS } from './strings/bits.ts';
-import { CHANGE_COMMANDS } from './strings/changes.ts';
-import { CLUSTER_COMMANDS } from './cluster/cluster.ts';
-import type { CommandSpec } from './command-spec.ts';
-import { CONNECTION_COMMANDS } from './connection/connection.ts';
-import { CLIENT_COMMANDS } from './connection/client.ts';
-import { CONFIG_COMMANDS } from './server/config.ts';
-import { EXPIRY_COMMANDS } from './keys/expiry.ts';
-import { FIELD_EXPIRY_COMMANDS } from './collections/field-expiry.ts';
-import { FLUSH_COMMANDS } from './keys/flush.ts';
-import { HASH_COMMANDS } from './collections/hashes.ts';
-import { HYPERLOGLOG_COMMANDS } from './strings/hyperloglogs.ts';
-import { INFO_COMMANDS } from './server/info.ts';
-import { INTROSPECTION_COMMANDS } from './server/introspection.ts';
-import { KEY_COMMANDS } from './keys/keys.ts';
-import { KEYSPACE_COMMANDS } from './cluster/keyspace.ts';
-import { KVD_CLUSTER_COMMANDS } from './cluster/kvd-cluster.ts';
-import { KVD_COMMANDS } from './cluster/kvd.ts';
-import { SET_COMMANDS } from './strings/string-writes.ts';
-import { SET_TYPE_COMMANDS } from './collections/sets.ts';
-import { EXPLAIN_COMMANDS } from './cluster/explain.ts';
-import { LCS_COMMANDS } from './strings/lcs.ts';
-import { LIST_COMMANDS } from './collections/lists.ts';
-import { PLACE_COMMANDS } from './collections/geo.ts';
-import { SESSION_COMMANDS } from './connection/session.ts';
-import { TRANSACTION_COMMANDS } from './connection/transactions.ts';
-import { VERSION_COMMANDS } from './strings/versions.ts';
-import { SORTED_SET_COMMANDS } from './collections/sorted-sets.ts';
-import { STRING_COMMANDS } from './strings/strings.ts';
-import { SCAN_COMMANDS } from './keys/scan.ts';
-import { SERVER_COMMANDS } from './server/server.ts';
-import { SLOW_LOG_COMMANDS } from './server/slow-log.ts';
-import { WAIT_COMMANDS } from './connection/wait.ts';
-import { WHOLE_KEY_COMMANDS } from './keys/whole-keys.ts';
+/** Finds a command by its name, and calls its handler. dispatch.ts fills the table. */
+import { Buffer } from 'node:buffer';
+import { arityFits, type Call, type CommandSpec } from './command-spec.ts';
+import {
+  hasCode,
+  internalError,
+  NOT_AUTHENTICATED,
+  unknownCommand,
+  unknownSubcommand,
+  wrongArity,
+} from './common/reply-errors.ts';
+import { refusedByDesign } from './refused.ts';
+import type { RespValue } from '../resp/value.ts';
 
-/** What a lookup answers: a spec that can be run, with its full name (`client|info`). */
+/** A command that can be run, with its full name (`client|info`). */
 export interface FoundSpec {
   readonly spec: CommandSpec;
   readonly name: string;
   readonly refusal: undefined;
 }
 
-export class CommandTable {
-  readonly specs: readonly CommandSpec[];
-  readonly #found = new Map<string, FoundSpec>();
-  readonly #subcommands = new Map<string, FoundSpec>();
+/** No command name is this long. */
+const NAME_BYTES_MAX = 32;
+const BUCKETS = 1024;
+/** Setting this bit makes an ASCII letter lower case. */
+const LOWER_CASE = 0x20;
 
-  constructor(specs: readonly CommandSpec[]) {
-    this.specs = [...specs].sort((a, b) => (a.name < b.name ? -1 : 1));
-    for (const spec of this.specs) {
-      if (this.#found.has(spec.name)) throw new Error(`two commands are called ${spec.name}`);
-      this.#found.set(spec.name, { spec, name: spec.name, refusal: undefined });
+export class CommandTable {
+  /** Sorted by name. */
+  readonly specs: CommandSpec[] = [];
+  readonly #byName = new Map<string, FoundSpec>();
+  /** The commands without their subcommands, by a hash of the name, so that a lookup creates no string. */
+  readonly #buckets = Array.from({ length: BUCKETS }, (): FoundSpec[] => []);
+
+  add(specs: readonly CommandSpec[]): void {
+    for (const spec of specs) {
+      if (this.#byName.has(spec.name)) throw new Error(`two commands are called ${spec.name}`);
+      const found = { spec, name: spec.name, refusal: undefined };
+      this.specs.push(spec);
+      this.#byName.set(spec.name, found);
+      this.#bucketOf(Buffer.from(spec.name)).push(found);
       for (const sub of spec.subcommands ?? []) {
         const name = `${spec.name}|${sub.name}`;
-        this.#subcommands.set(name, { spec: sub, name, refusal: undefined });
+        this.#byName.set(name, { spec: sub, name, refusal: undefined });
       }
     }
+    this.specs.sort((a, b) => (a.name < b.name ? -1 : 1));
   }
 
   get size(): number {
@@ -64,64 +53,96 @@ export class CommandTable {
 
   /** The number of names, including those of subcommands. */
   get nameCount(): number {
-    return this.#found.size + this.#subcommands.size;
+    return this.#byName.size;
   }
 
   /** `name` is in lower case, without a subcommand. */
   find(name: string): FoundSpec | undefined {
-    return this.#found.get(name);
+    return name.includes('|') ? undefined : this.#byName.get(name);
   }
 
   findSubcommand(command: string, name: string): FoundSpec | undefined {
-    return this.#subcommands.get(`${command}|${name}`);
+    return this.#byName.get(`${command}|${name}`);
+  }
+
+  /** Finds the command that a client names, in any case. */
+  lookUp(name: Buffer): FoundSpec | undefined {
+    if (name.length > NAME_BYTES_MAX) return undefined;
+    for (const found of this.#bucketOf(name)) if (spells(name, found.name)) return found;
+    return undefined;
+  }
+
+  #bucketOf(name: Buffer): FoundSpec[] {
+    let hash = 0;
+    for (let i = 0; i < name.length; i++) hash = (hash * 31 + ((name[i] as number) | LOWER_CASE)) % BUCKETS;
+    return this.#buckets[hash] as FoundSpec[];
   }
 }
 
-let table: CommandTable | undefined;
-
-export function commandTable(): CommandTable {
-  table ??= new CommandTable([
-    ...CONNECTION_COMMANDS,
-    ...CLIENT_COMMANDS,
-    ...INTROSPECTION_COMMANDS,
-    ...INFO_COMMANDS,
-    ...CONFIG_COMMANDS,
-    ...STRING_COMMANDS,
-    ...SET_COMMANDS,
-    ...CHANGE_COMMANDS,
-    ...KEY_COMMANDS,
-    ...HASH_COMMANDS,
-    ...SET_TYPE_COMMANDS,
-    ...SORTED_SET_COMMANDS,
-    ...LIST_COMMANDS,
-    ...FIELD_EXPIRY_COMMANDS,
-    ...PLACE_COMMANDS,
-    ...HYPERLOGLOG_COMMANDS,
-    ...BIT_COMMANDS,
-    ...LCS_COMMANDS,
-    ...WHOLE_KEY_COMMANDS,
-    ...TRANSACTION_COMMANDS,
-    ...SCAN_COMMANDS,
-    ...FLUSH_COMMANDS,
-    ...WAIT_COMMANDS,
-    ...SLOW_LOG_COMMANDS,
-    ...SERVER_COMMANDS,
-    ...EXPIRY_COMMANDS,
-    ...CLUSTER_COMMANDS,
-    ...KVD_COMMANDS,
-    ...KEYSPACE_COMMANDS,
-    ...KVD_CLUSTER_COMMANDS,
-    ...VERSION_COMMANDS,
-    ...SESSION_COMMANDS,
-    ...EXPLAIN_COMMANDS,
-  ]);
-  return table;
+/** Whether the bytes are the name in any case. `name` is in lower case. */
+export function spells(bytes: Uint8Array, name: string): boolean {
+  if (bytes.length !== name.length) return false;
+  for (let i = 0; i < bytes.length; i++) {
+    const byte = bytes[i] as number;
+    if ((byte >= 0x41 && byte <= 0x5a ? byte | LOWER_CASE : byte) !== name.charCodeAt(i)) return false;
+  }
+  return true;
 }
 
-/** No command name is this long, so a longer word need not be converted to text for the lookup. */
-const NAME_BYTES_MAX = 32;
+const TABLE = new CommandTable();
 
-/** Converts a word to a name for lookup: ASCII lower case, byte by byte. */
-export function nameOf(word: Buffer): string {
-  return word.length > NAME_BYTES_MAX ? '' : word.toString('latin1').toLowerCase();
+export function commandTable(): CommandTable {
+  return TABLE;
+}
+
+/** Converts an argument to a name for lookup: ASCII lower case, byte by byte. */
+export function nameOf(argument: Buffer): string {
+  return argument.length > NAME_BYTES_MAX ? '' : argument.toString('latin1').toLowerCase();
+}
+
+/** The error to reply with instead of running the command. */
+export interface Refusal {
+  readonly spec: undefined;
+  /** '' when there is no such command. */
+  readonly name: string;
+  readonly refusal: RespValue;
+}
+
+/** A command that can be run, or what to say instead. */
+export type Resolved = FoundSpec | Refusal;
+
+/** Finds the spec, that of the subcommand if there is one, and checks the number of arguments. */
+export function resolve(args: readonly Buffer[]): Resolved {
+  const found = TABLE.lookUp(args[0] as Buffer);
+  if (found === undefined) return refusal('', refusedByDesign(args) ?? unknownCommand(args));
+  if (found.spec.subcommands !== undefined && args.length > 1) return resolveSubcommand(found, args);
+  return arityFits(found.spec, args.length) ? found : refusal(found.name, wrongArity(found.name));
+}
+
+function resolveSubcommand(command: FoundSpec, args: readonly Buffer[]): Resolved {
+  const word = args[1] as Buffer;
+  const found = TABLE.findSubcommand(command.name, nameOf(word));
+  if (found === undefined) {
+    return refusal(command.name, refusedByDesign(args) ?? unknownSubcommand(command.name, word));
+  }
+  return arityFits(found.spec, args.length) ? found : refusal(found.name, wrongArity(found.name));
+}
+
+function refusal(name: string, refusal: RespValue): Refusal {
+  return { spec: undefined, name, refusal };
+}
+
+/** Runs a command that was looked up. */
+export function run(resolved: Resolved, call: Call): void {
+  if (resolved.spec === undefined) return call.reply(resolved.refusal);
+  if (!call.session.authenticated && !resolved.spec.flags.includes('no_auth')) return call.reply(NOT_AUTHENTICATED);
+  try {
+    // A spec without a handler has subcommands, and its arity asks for one.
+    resolved.spec.handler?.(call);
+  } catch (error) {
+    if (!hasCode(error)) throw error;
+    const fields = { command: resolved.name, code: error.code, error: error.message };
+    call.services.runtime.log('error', 'command-failed', fields);
+    call.reply(internalError(error));
+  }
 }

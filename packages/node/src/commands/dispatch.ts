@@ -1,54 +1,84 @@
 /**
- * From words to a handler. A command is looked up once; the spec then says what else must be known of it. `execute` does both
- * for callers that have no connection.
+ * The entry to the command layer. Importing this file fills the command table. The families cannot be imported by the
+ * table itself, because some of their commands look up other commands.
  */
+import { BIT_COMMANDS } from './strings/bits.ts';
+import { CHANGE_COMMANDS } from './strings/changes.ts';
+import { CLUSTER_COMMANDS } from './cluster/cluster.ts';
+import { CONNECTION_COMMANDS } from './connection/connection.ts';
+import { CLIENT_COMMANDS } from './connection/client.ts';
+import { CONFIG_COMMANDS } from './server/config.ts';
+import { EXPIRY_COMMANDS } from './keys/expiry.ts';
+import { FIELD_EXPIRY_COMMANDS } from './collections/field-expiry.ts';
+import { FLUSH_COMMANDS } from './keys/flush.ts';
+import { HASH_COMMANDS } from './collections/hashes.ts';
+import { HYPERLOGLOG_COMMANDS } from './strings/hyperloglogs.ts';
+import { INFO_COMMANDS } from './server/info.ts';
+import { INTROSPECTION_COMMANDS } from './server/introspection.ts';
+import { KEY_COMMANDS } from './keys/keys.ts';
+import { KEYSPACE_COMMANDS } from './cluster/keyspace.ts';
+import { KVD_CLUSTER_COMMANDS } from './cluster/kvd-cluster.ts';
+import { KVD_COMMANDS } from './cluster/kvd.ts';
+import { SET_COMMANDS } from './strings/string-writes.ts';
+import { SET_TYPE_COMMANDS } from './collections/sets.ts';
+import { EXPLAIN_COMMANDS } from './cluster/explain.ts';
+import { LCS_COMMANDS } from './strings/lcs.ts';
+import { LIST_COMMANDS } from './collections/lists.ts';
+import { PLACE_COMMANDS } from './collections/geo.ts';
+import { SESSION_COMMANDS } from './connection/session.ts';
+import { TRANSACTION_COMMANDS } from './connection/transactions.ts';
+import { VERSION_COMMANDS } from './strings/versions.ts';
+import { SORTED_SET_COMMANDS } from './collections/sorted-sets.ts';
+import { STRING_COMMANDS } from './strings/strings.ts';
+import { SCAN_COMMANDS } from './keys/scan.ts';
+import { SERVER_COMMANDS } from './server/server.ts';
+import { SLOW_LOG_COMMANDS } from './server/slow-log.ts';
+import { WAIT_COMMANDS } from './connection/wait.ts';
+import { WHOLE_KEY_COMMANDS } from './keys/whole-keys.ts';
 import type { NodeServices } from '../requests/services.ts';
 import type { RespValue } from '../resp/value.ts';
-import type { CausalSession } from '../sessions/causal-session.ts';
 import type { PauseMode } from '../sessions/client-pause.ts';
 import type { Session } from '../sessions/session.ts';
-import { arityFits, type Call, type CommandSpec } from './command-spec.ts';
-import { commandTable, type FoundSpec, nameOf } from './command-table.ts';
-import { refusedByDesign } from './refused.ts';
-import {
-  internalError,
-  NOT_AUTHENTICATED,
-  unknownCommand,
-  unknownSubcommand,
-  wrongArity,
-} from './common/reply-errors.ts';
+import type { CommandSpec } from './command-spec.ts';
+import { commandTable, resolve, type Resolved, run } from './command-table.ts';
 
-/** The error to reply with instead of running the command. */
-export interface Refusal {
-  readonly spec: undefined;
-  /** '' when there is no such command. */
-  readonly name: string;
-  readonly refusal: RespValue;
-}
+export { commandTable, type Resolved, resolve, run };
 
-/** A command that can be run, or what to say instead. */
-export type Resolved = FoundSpec | Refusal;
-
-/** Finds the spec, that of the subcommand if there is one, and checks the number of words. */
-export function resolve(args: readonly Buffer[]): Resolved {
-  const found = commandTable().find(nameOf(args[0] as Buffer));
-  if (found === undefined) return refuse('', refusedByDesign(args) ?? unknownCommand(args));
-  if (found.spec.subcommands !== undefined && args.length > 1) return resolveSubcommand(found, args);
-  return arityFits(found.spec, args.length) ? found : refuse(found.name, wrongArity(found.name));
-}
-
-function resolveSubcommand(command: FoundSpec, args: readonly Buffer[]): Resolved {
-  const word = args[1] as Buffer;
-  const found = commandTable().findSubcommand(command.name, nameOf(word));
-  if (found === undefined) {
-    return refuse(command.name, refusedByDesign(args) ?? unknownSubcommand(command.name, word));
-  }
-  return arityFits(found.spec, args.length) ? found : refuse(found.name, wrongArity(found.name));
-}
-
-function refuse(name: string, refusal: RespValue): Refusal {
-  return { spec: undefined, name, refusal };
-}
+commandTable().add([
+  ...CONNECTION_COMMANDS,
+  ...CLIENT_COMMANDS,
+  ...INTROSPECTION_COMMANDS,
+  ...INFO_COMMANDS,
+  ...CONFIG_COMMANDS,
+  ...STRING_COMMANDS,
+  ...SET_COMMANDS,
+  ...CHANGE_COMMANDS,
+  ...KEY_COMMANDS,
+  ...HASH_COMMANDS,
+  ...SET_TYPE_COMMANDS,
+  ...SORTED_SET_COMMANDS,
+  ...LIST_COMMANDS,
+  ...FIELD_EXPIRY_COMMANDS,
+  ...PLACE_COMMANDS,
+  ...HYPERLOGLOG_COMMANDS,
+  ...BIT_COMMANDS,
+  ...LCS_COMMANDS,
+  ...WHOLE_KEY_COMMANDS,
+  ...TRANSACTION_COMMANDS,
+  ...SCAN_COMMANDS,
+  ...FLUSH_COMMANDS,
+  ...WAIT_COMMANDS,
+  ...SLOW_LOG_COMMANDS,
+  ...SERVER_COMMANDS,
+  ...EXPIRY_COMMANDS,
+  ...CLUSTER_COMMANDS,
+  ...KVD_COMMANDS,
+  ...KEYSPACE_COMMANDS,
+  ...KVD_CLUSTER_COMMANDS,
+  ...VERSION_COMMANDS,
+  ...SESSION_COMMANDS,
+  ...EXPLAIN_COMMANDS,
+]);
 
 /**
  * Runs one command. `reply` is called exactly once, now or later; until then `args` must not change. For callers
@@ -70,32 +100,6 @@ export function execute(
     local: false,
     reply,
   });
-}
-
-/** Runs what was looked up already. */
-export function run(resolved: Resolved, call: Call): void {
-  if (resolved.spec === undefined) return call.reply(resolved.refusal);
-  if (!call.session.authenticated && !resolved.spec.flags.includes('no_auth')) return call.reply(NOT_AUTHENTICATED);
-  try {
-    // A spec without a handler has subcommands, and its arity asks for one.
-    resolved.spec.handler?.(call.session.causal === undefined ? call : causally(call, call.session.causal));
-  } catch (error) {
-    if (!hasCode(error)) throw error;
-    const fields = { command: resolved.name, code: error.code, error: error.message };
-    call.services.runtime.log('error', 'command-failed', fields);
-    call.reply(internalError(error));
-  }
-}
-
-/** The wrapper is small and lives as long as the command. Only sessions with causal guarantees pay for it. */
-function causally(call: Call, causal: CausalSession): Call {
-  const { services, session, protocol, args, overrides, requestToken, local, reply } = call;
-  return { services: causal.over(services), session, protocol, args, overrides, requestToken, local, reply };
-}
-
-/** Our own errors have one of our codes. Any other error is a bug and must not be hidden. */
-function hasCode(error: unknown): error is Error & { readonly code: string } {
-  return error instanceof Error && 'code' in error && typeof error.code === 'string' && !error.code.startsWith('ERR_');
 }
 
 /**

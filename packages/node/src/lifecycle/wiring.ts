@@ -1,11 +1,11 @@
 /** Builds the parts of a node on an open engine, and connects them. It starts none of them. */
 import type { Engine } from '@kvd/lsm';
-import { type Consistency, type HybridClock, hashOfCluster, SLOT_MAX, wallMsOf } from '@kvd/replication';
+import { type Consistency, hashOfCluster, type HybridClock, SLOT_MAX, wallMsOf } from '@kvd/replication';
 import type { Ring } from '@kvd/ring';
 import { FillWatch } from '../background/fill-watch.ts';
 import { DamageRepair } from '../background/damage-repair.ts';
 import { configIn, type NodeConfig } from '../settings/config.ts';
-import { commandsAtCoordinator, lookedAt } from '../commands/execution/at-coordinator.ts';
+import { commandsAtCoordinator, lookedAt } from '../commands/execution/coordinator.ts';
 import type { Access } from '../settings/access.ts';
 import { KeyspaceRegistry } from '../keyspaces/registry.ts';
 import { memoryShares } from '../settings/memory-shares.ts';
@@ -23,7 +23,7 @@ import { GenerationSweeper } from '../background/generation-sweeper.ts';
 import { HintStore } from '../shard/hint-store.ts';
 import { KnownIncarnations } from '../placement/known-incarnations.ts';
 import { LocalReplicaStore } from '../shard/local-replica-store.ts';
-import { type LocalState, hasWrittenNothing, saveLocalState } from '../shard/local-state.ts';
+import { hasWrittenNothing, type LocalState, saveLocalState } from '../shard/local-state.ts';
 import { RecordKeeper } from '../shard/record-keeper.ts';
 import { RecordRules } from '../shard/record-rules.ts';
 import { PartLedger } from '../shard/part-ledger.ts';

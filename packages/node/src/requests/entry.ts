@@ -260,15 +260,10 @@ export class Entry implements NodeServices {
     done: (outcome: WriteOutcome) => void,
     options?: RequestOptions,
   ): void {
-    const make = (what: WriteOperation, made: (outcome: WriteOutcome) => void): void => {
-      this.hot.note(this.database, slotOf(key), key);
-      const attempt = (timeoutMs: number, ended: typeof done): void =>
-        this.#write(key, what, within(consistency, timeoutMs), ended, options);
-      withRetries(this.runtime, consistency.timeoutMs, attempt, made);
-    };
-    if (options?.pipeline === undefined) return make(operation, done);
-    const isAlone = options.trace !== undefined || options.madeIn !== undefined;
-    options.pipeline.write({ database: this.database, key, operation, consistency, isAlone, make, done });
+    this.hot.note(this.database, slotOf(key), key);
+    const attempt = (timeoutMs: number, ended: typeof done): void =>
+      this.#write(key, operation, within(consistency, timeoutMs), ended, options);
+    withRetries(this.runtime, consistency.timeoutMs, attempt, done);
   }
 
   #write(

@@ -23,7 +23,6 @@ import type { FlushOutcome } from '../keyspaces/flush.ts';
 import type { SpreadDone } from '../keyspaces/spread.ts';
 import type { HotKeys } from '../stats/hot-keys.ts';
 import type { RemoteDatacenter } from './across-datacenters.ts';
-import type { PipelinedWrites } from './pipelined-writes.ts';
 import type { Trace } from './request-traces.ts';
 import type { Applicants } from '../placement/applicants.ts';
 import type { FillProgress } from '../placement/copies.ts';
@@ -40,8 +39,8 @@ export interface RequestOptions {
   readonly trace?: Trace;
   /** A read answers only with a record that has seen all of it, or fails. */
   readonly includes?: VersionVector;
-  /** The connection's pipeline: its writes to one key take effect in order, and are sent together if possible. */
-  readonly pipeline?: PipelinedWrites;
+  /** @deprecated It has no effect: a connection orders its commands before they become requests. */
+  readonly pipeline?: object;
   /** Receives the database generation of the request's last attempt. */
   readonly madeIn?: { generation: number };
   /** The node that has to coordinate it, and no other. */
@@ -106,7 +105,7 @@ export interface NodeServices {
   readonly hot: HotKeys;
   /** The database in which all keys are: that of SELECT, 0 to 15. */
   readonly database: number;
-  /** True: reads wait for what the connection has seen (CAUSAL ON). */
+  /** @deprecated Never set: causal guarantees belong to a connection. */
   readonly isCausal?: boolean;
   /** The time that deadlines go by, milliseconds since 1970: most members' clocks agree on it (peers/agreed-clock.ts). */
   nowMs(): number;
@@ -188,16 +187,5 @@ export interface NodeServices {
   flush(databases: readonly number[], done: (outcome: FlushOutcome) => void): void;
 }
 
-/** A view of `services` with `read`, `write` and any other members of `over` replaced. `services` is not changed. */
-export function wrappedServices(
-  services: NodeServices,
-  over: Pick<NodeServices, 'read' | 'write'> & Partial<NodeServices>,
-): NodeServices {
-  return new Proxy(services, {
-    get(target, name) {
-      if (name in over) return Reflect.get(over, name) as unknown;
-      const member: unknown = Reflect.get(target, name);
-      return typeof member === 'function' ? member.bind(target) : member;
-    },
-  });
-}
+/** The requests on one key. */
+export type KeyRequests = Pick<NodeServices, 'read' | 'write'>;

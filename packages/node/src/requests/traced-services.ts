@@ -1,8 +1,7 @@
-/** The services of a node for one command that is explained: each request it makes is traced, and kept with its outcome. */
+/** Makes the requests of a command behind KVD.EXPLAIN: each is traced, and kept with its outcome. */
 import type { Consistency, ReadOutcome, WriteOutcome } from '@kvd/replication';
 import { Trace } from './request-traces.ts';
-import type { NodeServices } from './services.ts';
-import { wrappedServices } from './services.ts';
+import type { KeyRequests, NodeServices } from './services.ts';
 
 export interface ExplainedRequest {
   readonly kind: 'read' | 'write';
@@ -15,7 +14,7 @@ export interface ExplainedRequest {
 }
 
 /** What is asked of the services is put into `requests`, in order. */
-export function tracedServices(services: NodeServices, requests: ExplainedRequest[]): NodeServices {
+export function tracedRequests(services: NodeServices, requests: ExplainedRequest[]): KeyRequests {
   const begin = (kind: 'read' | 'write', key: Uint8Array, consistency: Consistency): ExplainedRequest => {
     const trace = new Trace(() => services.runtime.clock.monotonicMs());
     const request: ExplainedRequest = { kind, key, consistency, trace, outcome: undefined, tookUs: 0 };
@@ -28,8 +27,7 @@ export function tracedServices(services: NodeServices, requests: ExplainedReques
     request.trace.note('ended', services.config.id, { note: outcome.status });
     return outcome;
   };
-  return wrappedServices(services, {
-    isCausal: services.isCausal === true,
+  return {
     read(key, consistency, done, options) {
       const request = begin('read', key, consistency);
       const { trace } = request;
@@ -41,5 +39,5 @@ export function tracedServices(services: NodeServices, requests: ExplainedReques
       const { trace } = request;
       services.write(key, operation, consistency, (outcome) => done(ended(request, outcome)), { ...options, trace });
     },
-  });
+  };
 }

@@ -22,7 +22,7 @@ export const READ_AHEAD_BYTES_MAX = 64 * 1024 * 1024;
 /** An array larger than this is written in parts, and a value of this size is sent without a copy. */
 export const LONG_REPLY_BYTES = 64 * 1024;
 /**
- * A command with more keys than this is not ordered key by key. It waits for all earlier commands of its connection,
+ * A command with more keys than this is not ordered slot by slot. It waits for all earlier commands of its connection,
  * and all later ones wait for it.
  */
 export const ORDERED_KEYS_MAX = 1000;

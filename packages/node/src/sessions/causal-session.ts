@@ -12,17 +12,19 @@
  * forgotten.
  */
 import { Buffer } from 'node:buffer';
-import { decodeRecordContext, decodeSeen, leafBytes, murmur3 } from '@kvd/replication';
-import type {
-  Consistency,
-  HybridTime,
-  ReadOutcome,
+import {
+  type Consistency,
+  decodeRecordContext,
+  decodeSeen,
+  type HybridTime,
+  leafBytes,
+  murmur3,
+  type ReadOutcome,
   VersionVector,
-  WriteOperation,
-  WriteOutcome,
+  type WriteOperation,
+  type WriteOutcome,
 } from '@kvd/replication';
-import type { NodeServices, RequestOptions } from '../requests/services.ts';
-import { wrappedServices } from '../requests/services.ts';
+import type { KeyRequests, NodeServices, RequestOptions } from '../requests/services.ts';
 
 /** Keys whose context a session remembers. */
 const KEYS_MAX = 4096;
@@ -34,6 +36,11 @@ interface Seen {
   readonly context: VersionVector;
   /** When the context was last updated. */
   readonly mark: HybridTime;
+}
+
+interface Caller {
+  readonly services: NodeServices;
+  readonly via?: KeyRequests | undefined;
 }
 
 export class CausalSession {
@@ -55,13 +62,27 @@ export class CausalSession {
     return this.#isForgetful;
   }
 
-  /** The same services, with the session's guarantees. */
-  over(services: NodeServices): NodeServices {
-    return services.isCausal === true ? services : causalServices(services, this);
+  /**
+   * Notes a record that was read without `read`, in that generation of its database. Returns false if the record may
+   * lack something that the session has seen.
+   */
+  observe(services: NodeServices, generation: number, key: Uint8Array, record: Uint8Array | undefined): boolean {
+    const name = nameOf(services.database, generation, key);
+    const seen = this.#seen.get(name);
+    const context = record === undefined ? VersionVector.EMPTY : decodeRecordContext(record);
+    if (seen === undefined ? this.#isForgetful : !services.isStable(seen.mark) && !context.includes(seen.context))
+      return false;
+    if (record !== undefined) this.#note(services, name, context);
+    return true;
+  }
+
+  /** Notes the record that one of the session's writes has made. */
+  wrote(services: NodeServices, generation: number, key: Uint8Array, context: VersionVector): void {
+    this.#note(services, nameOf(services.database, generation, key), context);
   }
 
   read(
-    services: NodeServices,
+    { services, via = services }: Caller,
     key: Uint8Array,
     consistency: Consistency,
     done: (outcome: ReadOutcome) => void,
@@ -78,12 +99,12 @@ export class CausalSession {
     const seen = this.#seen.get(name);
     if (seen === undefined) {
       const from = this.#isForgetful ? fromAllOwners(consistency) : consistency;
-      services.read(key, from, settle, { ...options, madeIn });
+      via.read(key, from, settle, { ...options, madeIn });
       return;
     }
     const attempt = (timeoutMs: number): void => {
       const includes = services.isStable(seen.mark) ? {} : { includes: seen.context };
-      services.read(key, { ...consistency, timeoutMs }, judge, { ...options, ...includes, madeIn });
+      via.read(key, { ...consistency, timeoutMs }, judge, { ...options, ...includes, madeIn });
     };
     const judge = (outcome: ReadOutcome): void => {
       const leftMs = deadlineMs - services.runtime.clock.monotonicMs() - RETRY_AFTER_MS;
@@ -97,23 +118,20 @@ export class CausalSession {
   }
 
   write(
-    services: NodeServices,
+    { services, via = services }: Caller,
     key: Uint8Array,
     operation: WriteOperation,
     consistency: Consistency,
     done: (outcome: WriteOutcome) => void,
     options: RequestOptions | undefined,
   ): void {
-    const madeIn = { generation: services.generation() };
-    const { database } = services;
-    services.write(
+    const madeIn = options?.madeIn ?? { generation: services.generation() };
+    via.write(
       key,
       operation,
       consistency,
       (outcome) => {
-        if (outcome.status === 'ok') {
-          this.#note(services, nameOf(database, madeIn.generation, key), decodeSeen(outcome.context).vector);
-        }
+        if (outcome.status === 'ok') this.wrote(services, madeIn.generation, key, decodeSeen(outcome.context).vector);
         done(outcome);
       },
       { ...options, madeIn },
@@ -143,13 +161,4 @@ function fromAllOwners(consistency: Consistency): Consistency {
 function nameOf(database: number, generation: number, key: Uint8Array): string {
   const hash = Buffer.from(leafBytes(murmur3(key, key.length, HASH_SEED))).toString('latin1');
   return `${database} ${generation} ${hash}`;
-}
-
-function causalServices(services: NodeServices, session: CausalSession): NodeServices {
-  return wrappedServices(services, {
-    isCausal: true,
-    read: (key, consistency, done, options) => session.read(services, key, consistency, done, options),
-    write: (key, operation, consistency, done, options) =>
-      session.write(services, key, operation, consistency, done, options),
-  });
 }

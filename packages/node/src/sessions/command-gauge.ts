@@ -22,8 +22,8 @@ const BYTES_PER_UNIT = 2048;
 const UNITS_MAX = 64;
 
 /** What a command counts: each key is a request of its own, and a long value costs as much as several. */
-export function loadOf(command: { readonly requestBytes: number; readonly keyHashes: readonly number[] }): number {
-  return Math.max(1, command.keyHashes.length) + Math.min(UNITS_MAX, Math.floor(command.requestBytes / BYTES_PER_UNIT));
+export function loadOf(command: { readonly requestBytes: number; readonly keys: readonly unknown[] }): number {
+  return Math.max(1, command.keys.length) + Math.min(UNITS_MAX, Math.floor(command.requestBytes / BYTES_PER_UNIT));
 }
 
 export class CommandGauge {

@@ -1,9 +1,7 @@
-/**
- * The writes of one connection: which are under way, so that a command on all keys can wait for them, and the last one that was
- * acknowledged, which WAIT asks about.
- */
+/** The last acknowledged write of a connection, which WAIT asks about. */
 import { Buffer } from 'node:buffer';
 import type { Consistency, WriteOutcome } from '@kvd/replication';
+import type { NodeServices } from '../requests/services.ts';
 
 export interface LastWrite {
   readonly key: Uint8Array;
@@ -16,45 +14,42 @@ export interface LastWrite {
   readonly generation: number;
 }
 
+const FIRST_BYTES = 128;
+
 export class ConnectionWrites {
-  /**
-   * The last write, with its bytes as text (one character per byte). A view would keep its whole buffer in memory as
-   * long as the connection lives, and there may be 10,000 connections.
-   */
-  #last: (Omit<LastWrite, 'key' | 'context'> & { readonly key: string; readonly context: string }) | undefined;
   /** Members that hold the last write, when that was a FLUSH: it is done once all do. */
   flushed: number | undefined;
-  #underWay = 0;
-  #waiting: (() => void)[] = [];
+  /** A copy of the key, then of the context. A view would keep its whole buffer in memory as long as the connection. */
+  #bytes = Buffer.alloc(0);
+  #keyEnd = 0;
+  #end = 0;
+  #consistency: Consistency | undefined;
+  #database = 0;
+  #generation = 0;
 
   get last(): LastWrite | undefined {
-    const last = this.#last;
-    return last && { ...last, key: Buffer.from(last.key, 'latin1'), context: Buffer.from(last.context, 'latin1') };
+    if (this.#consistency === undefined) return undefined;
+    const bytes = Buffer.from(this.#bytes);
+    const [key, context] = [bytes.subarray(0, this.#keyEnd), bytes.subarray(this.#keyEnd, this.#end)];
+    return { key, context, consistency: this.#consistency, database: this.#database, generation: this.#generation };
   }
 
-  begin(): void {
-    this.#underWay++;
+  note(
+    services: Pick<NodeServices, 'database' | 'generation'>,
+    key: Uint8Array,
+    consistency: Consistency,
+    outcome: WriteOutcome,
+  ): void {
+    if (outcome.status !== 'ok') return;
+    this.flushed = undefined;
+    if (!outcome.result.applied) return;
+    this.#keyEnd = key.length;
+    this.#end = key.length + outcome.context.length;
+    if (this.#end > this.#bytes.length) this.#bytes = Buffer.alloc(Math.max(FIRST_BYTES, this.#end));
+    this.#bytes.set(key);
+    this.#bytes.set(outcome.context, key.length);
+    this.#consistency = consistency;
+    this.#database = services.database;
+    this.#generation = services.generation();
   }
-
-  /** Call it after the client was answered: a command that waited for that answer may have started its own write. */
-  end(write: Omit<LastWrite, 'context'>, outcome: WriteOutcome): void {
-    if (outcome.status === 'ok' && outcome.result.applied) {
-      this.#last = { ...write, key: textOf(write.key), context: textOf(outcome.context) };
-    }
-    if (outcome.status === 'ok') this.flushed = undefined;
-    if (--this.#underWay > 0 || this.#waiting.length === 0) return;
-    const waiting = this.#waiting;
-    this.#waiting = [];
-    for (const go of waiting) go();
-  }
-
-  /** Calls `go` when no write is in flight, at once if none is now. */
-  whenSettled(go: () => void): void {
-    if (this.#underWay === 0) go();
-    else this.#waiting.push(go);
-  }
-}
-
-function textOf(bytes: Uint8Array): string {
-  return Buffer.prototype.latin1Slice.call(bytes);
 }

@@ -2,8 +2,7 @@
 import type { Consistency, Keyspace } from '@kvd/replication';
 import type { CausalSession } from './causal-session.ts';
 import type { RespProtocol } from '../resp/encoder.ts';
-import { PipelinedWrites } from '../requests/pipelined-writes.ts';
-import type { NodeServices, RequestOptions } from '../requests/services.ts';
+import type { NodeServices } from '../requests/services.ts';
 import type { ConsistencyOverrides } from '../keyspaces/consistency.ts';
 import { ConnectionWrites } from './connection-writes.ts';
 import type { QueuedCommands, WatchedKey } from './queued.ts';
@@ -58,10 +57,12 @@ export class Session {
   /** The full name of the last command, `client|info` with its subcommand. */
   lastCommand = 'NULL';
   lastActiveMs: number;
-  /** Writes under way, and the last one: for WAIT. */
+  /** ORDERED ON: commands on different slots take effect in order too. */
+  isOrdered = false;
+  /** The last acknowledged write, for WAIT. */
   readonly writes = new ConnectionWrites();
-  /** The options of this connection's writes. */
-  readonly writeOptions: RequestOptions = { pipeline: new PipelinedWrites() };
+  /** The client has closed the connection, or has given up waiting. No further write is started for it. */
+  isClientGone = false;
   /** CLIENT REPLY: `skip` is about the next command. */
   replies: 'on' | 'off' | 'skip' = 'on';
   /** Closes the connection synchronously. The connection sets this function. */
@@ -121,6 +122,7 @@ export class Session {
     this.database = 0;
     this.overrides = {};
     this.causal = undefined;
+    this.isOrdered = false;
     this.forgetTransaction();
   }
 

@@ -392,6 +392,7 @@ export class Collection {
       const names = firstNames(kind === 'names' ? this.#held(next) : this.#heldScores(next));
       order.count(names);
       counted += names.length;
+      if (transaction.isPipelined) transaction.passes(names.length);
     }
     if (counted > 0) order.isAwaited = false;
     return order;

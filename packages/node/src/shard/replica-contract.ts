@@ -90,7 +90,7 @@ const NOTHING = Buffer.alloc(0);
 
 /**
  * Used only between nodes: the last command of an operation that combines several commands of a pipeline
- * (requests/pipelined-writes.ts). Such an operation may change fewer records than a transaction. If it would change
+ * (commands/execution/pipeline.ts). Such an operation may change fewer records than a transaction. If it would change
  * more, it is refused, and each command is sent separately.
  */
 export const PIPELINED = 'pipelined';

@@ -44,6 +44,10 @@ export interface Touched {
    * there is one, living too long is the smaller harm.
    */
   isFoundEmpty?: boolean;
+  /** For a key: the record goes to the other owners even if it is unchanged. */
+  mustReplicate?: boolean;
+  /** For a key: the encoded context of a live value that other replicas hold. */
+  seenLive?: Uint8Array;
   /** The bytes of the values that this transaction has written here last. */
   writtenBytes?: number;
   /** For a key: its header does not name the changed elements yet. */

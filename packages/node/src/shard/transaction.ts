@@ -17,6 +17,7 @@ import {
   databaseOfAddress,
   deadlineMsOf,
   decodeRecord,
+  decodeSeen,
   decodeTrustedRecord,
   type DottedRecord,
   encodeAddress,
@@ -102,6 +103,20 @@ const TOUCHED_BYTES = 1280;
 const TWO_21 = 2 ** 21;
 const TWO_53 = 2 ** 53;
 
+/** What a command needs to read strings and whole keys. A transaction provides it, and so does a view of records. */
+export interface KeyReader {
+  readonly nowMs: number;
+  /** The key's value, or the header of its collection. */
+  valueOf(key: Buffer): LiveValue | undefined;
+  /** Like `valueOf`, but a collection without elements does not exist. */
+  find(key: Buffer): LiveValue | undefined;
+  /** Throws Refused if the key holds a collection. */
+  stringOf(key: Buffer): Uint8Array | undefined;
+}
+
+/** A `Run` that only needs a `KeyReader`. */
+export type Read = (reader: KeyReader, args: readonly Buffer[]) => RespValue;
+
 export interface TransactionDependencies {
   readonly engine: Engine;
   readonly own: Pick<HeldRecords, 'held' | 'decode'>;
@@ -128,7 +143,7 @@ export interface Changed {
   readonly record: Buffer;
 }
 
-export class Transaction {
+export class Transaction implements KeyReader {
   readonly nowMs: number;
   /** Throws TooMuch above its limits. */
   readonly budget: RequestBudget;
@@ -191,6 +206,11 @@ export class Transaction {
   get hasSeveralCommands(): boolean {
     const { operation } = this.#request;
     return operation.type === 'commands' && operation.commands.length > 1;
+  }
+
+  /** Whether the commands can also run separately, if they are too much together. */
+  get isPipelined(): boolean {
+    return this.#deps.passedMax !== undefined;
   }
 
   /** Whether the first command has changed nothing yet, so that it can cheaply be run again from the start. */
@@ -306,10 +326,25 @@ export class Transaction {
     });
   }
 
-  /** The value that the key has, its header if it is a collection. */
   valueOf(key: Uint8Array): LiveValue | undefined {
     const { record } = this.#touch(this.#addressOf(key));
     return record && winner(record, this.nowMs);
+  }
+
+  find(key: Uint8Array): LiveValue | undefined {
+    const type = this.typeOf(key);
+    // Elements may be missing here, unless the collection was just compared with the other owners.
+    const { isPartial, isWhole } = this.#request;
+    const isEmpty =
+      type !== undefined && type !== 'string' && isPartial && isWhole && this.collection(key, type).size === 0;
+    return type === undefined || isEmpty ? undefined : this.valueOf(key);
+  }
+
+  stringOf(key: Uint8Array): Uint8Array | undefined {
+    const value = this.find(key);
+    if (value?.collection === 'mark') throw new Refused(WRONG_TYPE);
+    this.budget.borrow(value?.bytes.length ?? 0);
+    return value?.bytes;
   }
 
   /** All that is held of the key. */
@@ -317,13 +352,23 @@ export class Transaction {
     return this.#touch(this.#addressOf(key)).record;
   }
 
+  /** The key's encoded record, for the entry node. A strict request also replicates it, so that later reads see it. */
+  exportRecord(key: Uint8Array): Buffer | undefined {
+    const touched = this.#touch(this.#addressOf(key));
+    touched.mustReplicate = this.#request.strict === true && !hasMark(touched.record);
+    const bytes = touched.record && encodeRecord(touched.record);
+    this.budget.borrow(bytes?.length ?? 0);
+    return bytes;
+  }
+
+  /** Notes that a read of R replicas has found a live value with this encoded context. */
+  noteSeenLive(key: Uint8Array, context: Uint8Array): void {
+    this.#touch(this.#addressOf(key)).seenLive = context;
+  }
+
   /** What a client has seen of the key under the address, encoded. */
   contextOf(address: Uint8Array): Buffer {
     return (this.#touch(address).record?.context ?? VersionVector.EMPTY).encode();
-  }
-
-  contextOfKey(key: Uint8Array): Buffer {
-    return this.contextOf(this.#addressOf(key));
   }
 
   /** A collection without elements has no type. Its record may still exist after its last element has expired. */
@@ -355,7 +400,10 @@ export class Transaction {
 
   /** False: there was no such key. */
   delete(key: Uint8Array): boolean {
-    return this.change(key, DELETE_HELD).applied;
+    if (this.change(key, DELETE_HELD).applied) return true;
+    const { record, seenLive } = this.#touch(this.#addressOf(key));
+    if (seenLive === undefined || record?.context.includes(decodeSeen(seenLive).vector)) return false;
+    return this.change(key, { ...DELETE_HELD, supersedes: seenLive }).applied;
   }
 
   /** The collection under the key, whether it exists or not. Throws Refused if the key has another type. */
@@ -399,13 +447,16 @@ export class Transaction {
       const type = touched.hasUnnamedElements ? this.#typeAt(touched.address) : undefined;
       if (type !== undefined && type !== 'string') this.writeHeader(touched.address, type, true, true);
     }
-    const items = [...this.#touched.values()].flatMap(({ address, held, record, before }) => {
+    const keys: Changed[] = [];
+    const elements: Changed[] = [];
+    for (const { address, held, record, before, key, mustReplicate } of this.#touched.values()) {
       // What was removed with its collection is taken away by each node in its own time.
-      const left = record === undefined || record === before ? undefined : this.#notRemoved(address, record);
-      return left === undefined ? [] : [{ address, held, record: encodeRecord(left) }];
-    });
-    const isNew = items.filter(({ held, record }) => !held?.equals(record));
-    return [...isNew.filter(({ address }) => !isPart(address)), ...isNew.filter(({ address }) => isPart(address))];
+      const left = record === before && !mustReplicate ? undefined : this.#notRemoved(address, record);
+      const bytes = left && encodeRecord(left);
+      if (bytes === undefined || (!mustReplicate && held?.equals(bytes))) continue;
+      (key === undefined ? keys : elements).push({ address, held, record: bytes });
+    }
+    return keys.concat(elements);
   }
 
   #addressOf(key: Uint8Array): Buffer {

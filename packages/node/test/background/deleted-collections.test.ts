@@ -1,8 +1,8 @@
 /** Goal: the members of a deleted collection leave the disk, and never return. */
-import { type CommandsOperation, FAMILY, hybridTimeOf, storageKey, prefixEnd } from '@kvd/replication';
+import { type CommandsOperation, FAMILY, hybridTimeOf, prefixEnd, storageKey } from '@kvd/replication';
 import { LsmError } from '@kvd/lsm';
 import { beforeEach, expect, test } from 'vitest';
-import { commandsAtCoordinator } from '../../src/commands/execution/at-coordinator.ts';
+import { commandsAtCoordinator } from '../../src/commands/execution/coordinator.ts';
 import type { NodeServices } from '../../src/requests/services.ts';
 import { OpenReads } from '../../src/shard/open-reads.ts';
 import { addressOf, LocalNode } from '../shard/local-node.ts';

@@ -2,7 +2,7 @@
 import { type CommandsOperation, hybridTimeOf, itemsOf } from '@kvd/replication';
 import { LsmError } from '@kvd/lsm';
 import { expect, test } from 'vitest';
-import { commandsAtCoordinator } from '../../src/commands/execution/at-coordinator.ts';
+import { commandsAtCoordinator } from '../../src/commands/execution/coordinator.ts';
 import type { NodeServices } from '../../src/requests/services.ts';
 import { OpenReads } from '../../src/shard/open-reads.ts';
 import { addressOf, LocalNode } from '../shard/local-node.ts';

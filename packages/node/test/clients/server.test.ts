@@ -1,9 +1,8 @@
 /** A server over a network in memory, where bytes arrive in small pieces, and a store that answers when the test says so. */
-import { type CommandsOperation, encodeResults, type WriteOperation } from '@kvd/replication';
-import { beginChange, nextStep, type Ring, stageMembers } from '@kvd/ring';
+import { type CommandsOperation, encodeResults } from '@kvd/replication';
+import { beginChange, nextStep, type Ring, slotOf, stageMembers } from '@kvd/ring';
 import { beforeEach, describe, expect, test } from 'vitest';
 import { ARGUMENT_OVERHEAD_BYTES, CONNECTIONS_MAX, IN_FLIGHT_MAX } from '../../src/resp/limits.ts';
-import type { NodeServices } from '../../src/requests/services.ts';
 import type { Socket } from '../../src/runtime/runtime.ts';
 import { RespServer } from '../../src/clients/server.ts';
 import { MemoryServices } from '../fakes/memory-services.ts';
@@ -139,27 +138,61 @@ describe('order', () => {
     expect(client.pieces).toBe(1);
   });
 
-  test('commands on one key take effect in their order, those on others do not wait', () => {
+  const held = (): string[] => services.requests.map(({ kind, key }) => `${kind} ${key}`);
+
+  test('a command waits for the earlier ones of its slots, and for no others', () => {
     services.hold = true;
     const client = new Client().send(
-      'SET k 1\r\nGET k\r\nGET k\r\nSET k 2\r\nGET other\r\nMGET k other\r\nKVD.WITH W 1 SET k 3\r\n',
+      'SET {t}a 1\r\nGET other\r\nKVD.WITH R 1 GET {t}b\r\nMGET {t}a other\r\nKVD.WITH W 1 SET {t}c 3\r\n',
     );
-    const held = (): string[] => services.requests.map(({ kind, key }) => `${kind} ${key}`);
-    expect(held()).toEqual(['write k', 'read other']);
+    expect(held()).toEqual(['write {t}a', 'read other']);
     services.release();
-    expect(held()).toEqual(['read other', 'read k', 'read k']);
-    services.release(2);
-    expect(held()).toEqual(['read other', 'read k']);
+    expect(held()).toEqual(['read other', 'read {t}b']);
     services.release(1);
-    expect(held()).toEqual(['read other', 'write k']);
-    services.release(1);
-    expect(held()).toEqual(['read other', 'read k', 'read other']);
-    services.release(1);
-    services.release(1);
-    expect(held()).toEqual(['read other', 'write k']);
-    services.releaseAll();
-    expect(client.take()).toBe('+OK\r\n$1\r\n1\r\n$1\r\n1\r\n+OK\r\n$-1\r\n*2\r\n$1\r\n2\r\n$-1\r\n+OK\r\n');
-    expect(services.peek('k')).toBe('3');
+    expect(held()).toEqual(['read other']);
+    services.release();
+    expect(held()).toEqual(['read {t}a', 'read other']);
+    services.release();
+    expect(held()).toEqual(['read other']);
+    services.release();
+    expect(held()).toEqual(['write {t}c']);
+    services.release();
+    expect(client.take()).toBe('+OK\r\n$-1\r\n$-1\r\n*2\r\n$1\r\n1\r\n$-1\r\n+OK\r\n');
+  });
+
+  test('commands that gather behind a request of their slot leave as one request', () => {
+    services.hold = true;
+    const client = new Client().send('SET {t}a 1\r\n').send('GET {t}a\r\nINCR {t}b\r\n').send('GET {t}b\r\n');
+    expect(held()).toEqual(['write {t}a']);
+    services.release();
+    expect(held()).toEqual(['write {t}b']);
+    services.release();
+    expect(client.take()).toBe('+OK\r\n$1\r\n1\r\n:1\r\n$1\r\n1\r\n');
+  });
+
+  test('with ORDERED ON a command waits for those of other slots too', () => {
+    services.hold = true;
+    const client = new Client().send('SET a 0\r\nKVD.SESSION ORDERED ON\r\nSET b 1\r\nGET c\r\n');
+    client.send('KVD.SESSION ORDERED OFF\r\nSET d 1\r\nGET e\r\n');
+    for (const request of ['write a', 'write b', 'read c']) {
+      expect(held()).toEqual([request]);
+      services.release();
+      services.time.advance(1);
+    }
+    expect(held()).toEqual(['write d', 'read e']);
+  });
+
+  test('a command that waits keeps the settings under which it was sent', () => {
+    services.hold = true;
+    new Client().send('SET k 1\r\n').send('SET k 2\r\nKVD.SESSION W 1\r\n');
+    services.release();
+    expect(services.requests.map(({ consistency }) => consistency.w)).toEqual([2]);
+  });
+
+  test('writes to one key of two databases are two requests', () => {
+    const client = new Client().send('SET k 1\r\nSELECT 1\r\nSET k 2\r\n');
+    expect(client.take()).toBe('+OK\r\n'.repeat(3));
+    expect([services.peek('k'), services.inDatabase(1).peek('k')]).toEqual(['1', '2']);
   });
 
   test.each(['GETEX k FOO BAR', 'KVD.WITH R 1 GETEX k FOO BAR', 'MSET k 1 k', 'SET k 1 FOO'])(
@@ -198,7 +231,7 @@ describe('order', () => {
     const scans: Parameters<MemoryServices['scan']>[] = [];
     const { scan } = services;
     services.scan = (...asked) => void scans.push(asked);
-    const client = new Client().send('SET a 1\r\nSCAN 0\r\nSCAN 0\r\nSCAN 0\r\n');
+    const client = new Client().send('SET a 1\r\n').send('SCAN 0\r\nSCAN 0\r\nSCAN 0\r\n');
     expect(scans).toHaveLength(3);
     for (const asked of scans) scan.apply(services, asked);
     expect(client.take()).toBe(`+OK\r\n${'*2\r\n$1\r\n0\r\n*1\r\n$1\r\na\r\n'.repeat(3)}`);
@@ -514,7 +547,7 @@ describe('bounds', () => {
     client.socket.pause();
     client.send('GET k\r\n'.repeat(50));
     const before = server.clients.commandsProcessed;
-    expect(before).toBeLessThan(10);
+    expect(before).toBeLessThan(15);
     client.socket.resume();
     services.time.advance(2000);
     expect(client.take()).toHaveLength(50 * 300_011);
@@ -564,7 +597,9 @@ describe('bounds', () => {
     const wave = (): Client[] => {
       const clients = Array.from({ length: 4 }, () => new Client().send('PING\r\n'.repeat(100)));
       for (const client of clients) client.take();
-      return clients.map((client) => client.send('GET k\r\n'.repeat(1000)));
+      // Keys of different slots, so that each command is a request.
+      const slots = new Map(Array.from({ length: 1100 }, (_, i) => [slotOf(Buffer.from(`k${i}`)), `GET k${i}\r\n`]));
+      return clients.map((client) => client.send([...slots.values()].slice(0, 1000).join('')));
     };
     const first = wave();
     const { bound } = server.clients.commands;
@@ -939,36 +974,24 @@ describe('ends', () => {
     expect(reading.take()).toBe(`%1\r\n$1\r\nf\r\n$1\r\nv\r\n${notice}`);
   });
 
-  /** Writes of one connection to one key wait for each other, as they do at a node. */
-  const orderByKey = (): void => {
-    const write = services.write.bind(services);
-    const ordered: NodeServices['write'] = (key, operation, consistency, done, options) => {
-      const make = (what: WriteOperation, made: typeof done): void => write(key, what, consistency, made);
-      options?.pipeline?.write({ database: 0, key, operation, consistency, isAlone: true, make, done });
-    };
-    services.write = ordered;
-  };
-
   test.each(['end', 'destroy'] as const)(
     'what waits for other commands when its client gives up (%s) is not begun (it replaced what the client had written elsewhere since)',
     (leave) => {
-      orderByKey();
       services.hold = true;
-      const client = new Client().send('SET k 1\r\nSET k 2\r\nSET l 1\r\nGET l\r\nSET l 2\r\n');
+      const client = new Client().send('SET k 1\r\nSET l 1\r\n').send('SET k 2\r\nGET l\r\nSET l 2\r\n');
       client.socket[leave]();
       services.time.advance(10);
       for (let i = 0; i < 5; i++) services.releaseAll();
       expect([services.peek('k'), services.peek('l')]).toEqual(['1', '1']);
       const refused =
         '-TRYAGAIN_NORESEND kvd: the client ended the connection while this waited for earlier commands; nothing was done\r\n';
-      expect(client.take()).toBe(leave === 'end' ? `+OK\r\n${refused}+OK\r\n${refused}${refused}` : '');
+      expect(client.take()).toBe(leave === 'end' ? `+OK\r\n+OK\r\n${refused.repeat(3)}` : '');
       services.time.advance(1000);
       expect(server.clients.size).toBe(0);
     },
   );
 
   test('of a long command that its client has given up, no further part is begun', () => {
-    orderByKey();
     services.hold = true;
     const keys = Array.from({ length: 200 }, (_, i) => `k${i}`);
     const client = new Client().send(`MSET ${keys.map((key) => `${key} 1`).join(' ')}\r\n`);

@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import { arityFits, type CommandSpec, takesKeys } from '../../src/commands/command-spec.ts';
-import { CommandTable, commandTable } from '../../src/commands/command-table.ts';
-import { execute } from '../../src/commands/dispatch.ts';
+import { CommandTable } from '../../src/commands/command-table.ts';
+import { commandTable, execute } from '../../src/commands/dispatch.ts';
 import { commandDocs, documentedNames } from '../../src/commands/docs.ts';
 import { globMatches } from '../../src/commands/common/glob.ts';
 import { keySpecsOf } from '../../src/commands/server/key-specs.ts';
@@ -69,7 +69,7 @@ describe('specs', () => {
 
   test('no name is given twice', () => {
     const [spec] = commandTable().specs as [CommandSpec];
-    expect(() => new CommandTable([spec, spec])).toThrow('two commands');
+    expect(() => new CommandTable().add([spec, spec])).toThrow('two commands');
   });
 
   test('every command answers too few words with its arity error', () => {

@@ -2,15 +2,17 @@
 import type { Cursor } from '@kvd/lsm';
 import { type Consistency, FAMILY, type WriteOperation, type WriteOutcome } from '@kvd/replication';
 import { whole } from '../../../../test/simulation/encoded-reply.ts';
-import { commandsAtCoordinator } from '../../src/commands/execution/at-coordinator.ts';
+import { commandsAtCoordinator } from '../../src/commands/execution/coordinator.ts';
 import { resolveFor } from '../../src/clients/queued-commands.ts';
-import { run } from '../../src/commands/dispatch.ts';
+import { type CommandOwner, RunningCommand } from '../../src/clients/running-command.ts';
+import { SlotQueues } from '../../src/clients/slot-queues.ts';
+import { runPipeline } from '../../src/commands/execution/pipeline.ts';
 import type { NodeServices } from '../../src/requests/services.ts';
 import { errorOf, type RespValue } from '../../src/resp/value.ts';
 import { TurnBudget } from '../../src/runtime/turn-budget.ts';
 import { Session } from '../../src/sessions/session.ts';
 import { OpenReads } from '../../src/shard/open-reads.ts';
-import { LocalNode, type LocalNodeOptions } from '../shard/local-node.ts';
+import { addressOf, LocalNode, type LocalNodeOptions } from '../shard/local-node.ts';
 
 /** In a key of the engine, the family follows slot, database and generation. */
 const FAMILY_AT = 8;
@@ -26,6 +28,10 @@ export class LocalEntry {
   scoreIndexWalks = 0;
   /** Called before each request. An outcome that it returns replaces the request. */
   intercept: (operation: WriteOperation) => WriteOutcome | undefined = () => undefined;
+  /** Calls of `NodeServices.read`. */
+  readRequests = 0;
+  /** Set over the consistency of all requests. */
+  consistency: Partial<Consistency> = {};
   #requests = 0;
   readonly #underWay = new Set<() => boolean>();
 
@@ -52,17 +58,32 @@ export class LocalEntry {
   pipeline(...lines: readonly string[]): readonly Reply[] {
     const replies: Reply[] = [];
     let waiting = lines.length;
-    for (const [i, line] of lines.entries()) {
-      const args = line.split(' ').map((word) => Buffer.from(word));
-      const reply = (value: RespValue): void =>
+    const owner: CommandOwner = {
+      session: this.session,
+      queues: new SlotQueues<RunningCommand>((command) => {
+        command.hasBegun = true;
+        if (command.failure === undefined) runPipeline(command);
+        else command.reply(command.failure);
+      }),
+      answered: (command, value) => {
         whole(value, (all) => {
-          replies[i] = plain(all);
+          replies[commands.indexOf(command)] = plain(all);
           waiting--;
         });
-      const { session } = this;
-      const call = { services: this.#services(), session, args, overrides: undefined, local: false, reply };
-      run(resolveFor(session, args, 0), { ...call, protocol: 2 });
+        if (command.entries.length > 0) owner.queues.leave(command);
+      },
+    };
+    const commands: RunningCommand[] = [];
+    const services = this.#services();
+    for (const line of lines) {
+      const args = line.split(' ').map((word) => Buffer.from(word));
+      const command = new RunningCommand(owner, services, args, resolveFor(this.session, args, 0));
+      commands.push(command);
+      command.classify();
+      if (command.entries.length > 0) owner.queues.enter(command);
+      else owner.queues.start(command);
     }
+    owner.queues.startHeld();
     for (let ms = 0; waiting > 0; ms++) {
       if (ms > 100_000) throw new Error(`no reply to ${lines.join(', ').slice(0, 100)}`);
       this.node.time.advance(1);
@@ -104,10 +125,11 @@ export class LocalEntry {
 
   #services(): NodeServices {
     const { time, ring } = this.node;
-    const write: NodeServices['write'] = (key, operation, consistency, done, options) => {
-      const make = (what: WriteOperation, made: typeof done): void => this.#write(key, what, made);
-      if (options?.pipeline === undefined) return make(operation, done);
-      options.pipeline.write({ database: 0, key, operation, consistency, isAlone: false, make, done });
+    const write: NodeServices['write'] = (key, operation, _consistency, done) => this.#write(key, operation, done);
+    const read: NodeServices['read'] = (key, _consistency, done) => {
+      this.readRequests++;
+      const record = this.node.replica.read(addressOf(String(key)));
+      time.set(0, () => done({ status: 'ok', record, answered: 1, degraded: false }));
     };
     const services = {
       config: { id: 'n1', maxValueBytes: 2 ** 23, transactions: 'per-slot' },
@@ -119,8 +141,10 @@ export class LocalEntry {
       ring: () => ring,
       members: () => [],
       keyspaceOf: () => undefined,
-      consistency: () => ({ mode: 'sloppy' }) as Consistency,
-      read: () => {},
+      consistency: () => ({ mode: 'sloppy', r: 1, w: 1, ...this.consistency }) as Consistency,
+      livesFromMs: () => this.node.wallMs,
+      hot: { note: () => {} },
+      read,
       write,
     };
     return services as unknown as NodeServices;

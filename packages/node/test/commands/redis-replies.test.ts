@@ -9,7 +9,7 @@ import { encodeReply, type RespProtocol } from '../../src/resp/encoder.ts';
 import type { RespValue } from '../../src/resp/value.ts';
 import { Session } from '../../src/sessions/session.ts';
 import { MemoryServices } from '../fakes/memory-services.ts';
-import { REDIS_COMMANDS, REDIS_SCENARIOS, REDIS_SHAPES, shapeOf, wordsOf } from './redis-scenarios.ts';
+import { REDIS_ROWS, REDIS_SCENARIOS, REDIS_SHAPES, shapeOf, wordsOf } from './redis-scenarios.ts';
 
 type Recorded = readonly [line: string, resp2: string, resp3: string];
 
@@ -17,7 +17,7 @@ const recorded: {
   readonly version: string;
   readonly scenarios: Readonly<Record<string, readonly Recorded[]>>;
   readonly shapes: readonly Recorded[];
-  readonly specs: readonly Recorded[];
+  readonly rows: readonly Recorded[];
 } = JSON.parse(readFileSync(new URL('./redis-replies.json', import.meta.url), 'utf8'));
 
 /** One connection, whose commands are done one after the other. */
@@ -75,9 +75,9 @@ describe.each([2, 3] as const)('RESP%i', (protocol) => {
   const OF_WHOLE_CLUSTER = new Set(['keys', 'randomkey']);
   const ASK_ALL_SHARDS = '2\r\n$25\r\nrequest_policy:all_shards\r\n';
 
-  test.each(REDIS_COMMANDS)('COMMAND INFO and DOCS of %s', (name) => {
+  test.each(REDIS_ROWS)('COMMAND INFO and DOCS of %s', (name) => {
     const replyTo = connection(protocol);
-    for (const reply of recorded.specs) {
+    for (const reply of recorded.rows) {
       const [line] = reply;
       if (!line.endsWith(` ${name}`) || (line.includes('DOCS') && OWN_WORDS.has(name))) continue;
       const ofRedis = reply[protocol - 1] as string;

@@ -16,6 +16,7 @@ import {
   type Keyspace,
   KeyspaceTable,
   type LiveValue,
+  type OperationResult,
   makeActor,
   type MemberView,
   type ReadOutcome,
@@ -48,9 +49,10 @@ import type { Copies, CopiesRequest, KeysHeld, NodeServices, NodeStats } from '.
 import type { FlushOutcome } from '../../src/keyspaces/flush.ts';
 import { OpenReads } from '../../src/shard/open-reads.ts';
 import { RequestBudget, UNLIMITED } from '../../src/shard/request-budget.ts';
-import { commandsAtCoordinator } from '../../src/commands/execution/at-coordinator.ts';
+import { commandsAtCoordinator } from '../../src/commands/execution/coordinator.ts';
 import { Refused } from '../../src/shard/transaction-limits.ts';
 import type { Transaction } from '../../src/shard/transaction.ts';
+import { DELETE_HELD } from '../../src/shard/touched-record.ts';
 import { ManualTime } from './manual-time.ts';
 
 export const MEMBERS = 'n1=127.0.0.1:7379,n2=127.0.0.1:7380,n3=127.0.0.1:7381';
@@ -299,21 +301,25 @@ export class MemoryServices implements NodeServices {
     this.#take('write', name, consistency, () => {
       if (this.writeFailure !== undefined) return done(this.writeFailure);
       if (operation.type === 'commands') return done(this.#runCommands(operation));
-      const applied = applyOperation(this.#records.get(name), operation, {
-        stamp: () => {
-          const counter = ++this.#counter;
-          return { dot: { actor: ACTOR, counter }, hybridTime: hybridTimeOf(counter) };
-        },
-        nowMs: this.nowMs(),
-        requestId: { entry: 'n1', incarnation: 1, n: ++this.#requestNumber },
-        valueBytesMax: this.config.maxValueBytes,
-      });
-      if ('rejected' in applied) return done({ status: 'failed', reason: 'rejected', detail: applied.rejected });
-      const { record, result } = applied;
-      // Copied, since the arguments of a command are valid until its reply only.
-      if (record !== undefined) this.#records.set(name, decodeRecord(encodeRecord(record)));
-      done({ status: 'ok', context: Buffer.alloc(0), acknowledged: consistency.w, hinted: 0, result });
+      done(this.#apply(name, operation, consistency));
     });
+  }
+
+  #apply(name: string, operation: WriteOperation, consistency: Consistency): WriteOutcome {
+    const applied = applyOperation(this.#records.get(name), operation, {
+      stamp: () => {
+        const counter = ++this.#counter;
+        return { dot: { actor: ACTOR, counter }, hybridTime: hybridTimeOf(counter) };
+      },
+      nowMs: this.nowMs(),
+      requestId: { entry: 'n1', incarnation: 1, n: ++this.#requestNumber },
+      valueBytesMax: this.config.maxValueBytes,
+    });
+    if ('rejected' in applied) return { status: 'failed', reason: 'rejected', detail: applied.rejected };
+    const { record, result } = applied;
+    // Copied, since the arguments of a command are valid until its reply only.
+    if (record !== undefined) this.#records.set(name, decodeRecord(encodeRecord(record)));
+    return { status: 'ok', context: Buffer.alloc(0), acknowledged: consistency.w, hinted: 0, result };
   }
 
   #commands: ReturnType<typeof commandsAtCoordinator> | undefined;
@@ -331,6 +337,11 @@ export class MemoryServices implements NodeServices {
       const record = this.#records.get(Buffer.from(key).toString('latin1'));
       return record && winner(record, this.nowMs());
     };
+    const change = (key: Uint8Array, single: WriteOperation): OperationResult => {
+      const outcome = this.#apply(Buffer.from(key).toString('latin1'), single, this.config.consistency as Consistency);
+      if (outcome.status === 'ok') return outcome.result;
+      throw new Refused(outcome.detail);
+    };
     const transaction = {
       nowMs: this.nowMs(),
       valueBytesMax: this.config.maxValueBytes,
@@ -339,15 +350,13 @@ export class MemoryServices implements NodeServices {
       valueOf: shown,
       typeOf: (key: Uint8Array) => (shown(key) === undefined ? undefined : 'string'),
       recordOf: (key: Uint8Array) => this.#records.get(Buffer.from(key).toString('latin1')),
-      contextOfKey: contextOf,
-      change: (key: Uint8Array, change: WriteOperation) => {
-        let outcome: WriteOutcome | undefined;
-        this.write(key, change, this.config.consistency as Consistency, (made) => {
-          outcome = made;
-        });
-        if (outcome?.status === 'ok') return outcome.result;
-        throw new Refused(outcome?.detail ?? 'held');
-      },
+      livesFromMs: () => this.nowMs(),
+      find: shown,
+      stringOf: (key: Uint8Array) => shown(key)?.bytes,
+      exportRecord: (key: Uint8Array) => this.readLocal(key),
+      noteSeenLive: () => {},
+      change,
+      delete: (key: Uint8Array) => change(key, DELETE_HELD).applied,
     } as unknown as Transaction;
     const value = isAsSeen
       ? encodeResults(

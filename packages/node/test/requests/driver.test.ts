@@ -1,16 +1,7 @@
 import { LsmError } from '@kvd/lsm';
-import {
-  type Consistency,
-  type ForwardMessage,
-  hybridTimeOf,
-  type ReadOutcome,
-  type WriteOperation,
-  type WriteOutcome,
-} from '@kvd/replication';
+import { type ForwardMessage, hybridTimeOf, type ReadOutcome } from '@kvd/replication';
 import { beginChange, nextStep, type Ring, slotOf, stageMembers } from '@kvd/ring';
 import { describe, expect, it } from 'vitest';
-import { PipelinedWrites } from '../../src/requests/pipelined-writes.ts';
-import { IN_FLIGHT_MAX } from '../../src/resp/limits.ts';
 import { addressOf, DriverCluster } from '../driver-cluster.ts';
 import { textOf } from '../shard/local-node.ts';
 import { written } from '../shard/records.ts';
@@ -207,25 +198,6 @@ describe('a write', () => {
     cluster.node(first).local.settle();
     expect(cluster.node(first).driver.inFlight).toBe(0);
   });
-});
-
-it('a pipeline of writes to one key is refused to its end by a node that has too much to do (the stack overflowed)', async () => {
-  const cluster = await DriverCluster.start(3);
-  const [first] = cluster.rowOf('a') as [string];
-  const { entry, driver } = cluster.node(first);
-  const pipeline = new PipelinedWrites();
-  const consistency = entry.consistency({}) as Consistency;
-  const outcomes: WriteOutcome[] = [];
-  for (let i = 0; i < IN_FLIGHT_MAX; i++) {
-    // The two kinds cannot leave as one.
-    const operation: WriteOperation =
-      i % 2 === 0 ? { type: 'append', value: Buffer.from('1') } : { type: 'add', delta: 1n };
-    entry.write(Buffer.from('a'), operation, consistency, (outcome) => outcomes.push(outcome), { pipeline });
-  }
-  Object.defineProperty(driver, 'inFlight', { get: () => 60_000 });
-  cluster.settle();
-  expect(outcomes).toHaveLength(IN_FLIGHT_MAX);
-  expect(outcomes.at(-1)).toMatchObject({ status: 'failed', reason: 'overload' });
 });
 
 it('of hints from another data centre one that cannot be read is to blame alone (none behind it ever came over)', async () => {

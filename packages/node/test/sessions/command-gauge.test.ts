@@ -72,9 +72,9 @@ describe('the gauge of commands that are under way', () => {
   });
 
   it('counts keys and long values', () => {
-    expect(loadOf({ requestBytes: 300, keyHashes: [1] })).toBe(1);
-    expect(loadOf({ requestBytes: 300, keyHashes: [] })).toBe(1);
-    expect(loadOf({ requestBytes: 300, keyHashes: [1, 2, 3] })).toBe(3);
-    expect(loadOf({ requestBytes: 100_000, keyHashes: [1] })).toBeGreaterThan(40);
+    expect(loadOf({ requestBytes: 300, keys: [1] })).toBe(1);
+    expect(loadOf({ requestBytes: 300, keys: [] })).toBe(1);
+    expect(loadOf({ requestBytes: 300, keys: [1, 2, 3] })).toBe(3);
+    expect(loadOf({ requestBytes: 100_000, keys: [1] })).toBeGreaterThan(40);
   });
 });

@@ -13,8 +13,7 @@ const OK: WriteOutcome = {
 it('the last write does not keep the whole request in memory for its key', () => {
   const writes = new ConnectionWrites();
   const request = Buffer.alloc(8 * 1024 * 1024, 'k');
-  writes.begin();
-  writes.end({ key: request.subarray(10, 13), consistency: {} as Consistency, database: 0, generation: 0 }, OK);
+  writes.note({ database: 0, generation: () => 0 }, request.subarray(10, 13), {} as Consistency, OK);
   expect(Buffer.from(writes.last?.key as Uint8Array).toString()).toBe('kkk');
   expect(writes.last?.key.buffer.byteLength).toBeLessThan(request.length);
 });

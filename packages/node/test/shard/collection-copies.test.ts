@@ -10,13 +10,13 @@ import {
   type ReplicaItem,
   type Sending,
 } from '@kvd/replication';
-import fc from 'fast-check';
 import { beforeEach, expect, test } from 'vitest';
-import { commandsAtCoordinator } from '../../src/commands/execution/at-coordinator.ts';
+import { commandsAtCoordinator } from '../../src/commands/execution/coordinator.ts';
 import type { NodeServices } from '../../src/requests/services.ts';
 import { OpenReads } from '../../src/shard/open-reads.ts';
 import { AT_ONCE } from '../../src/shard/part-ledger.ts';
 import { addressOf, LocalNode } from './local-node.ts';
+import fc from 'fast-check';
 
 let a: LocalNode;
 let b: LocalNode;

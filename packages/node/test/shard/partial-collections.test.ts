@@ -11,7 +11,7 @@ import {
 } from '@kvd/replication';
 import { slotOf } from '@kvd/ring';
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
-import { commandsAtCoordinator, lookedAt } from '../../src/commands/execution/at-coordinator.ts';
+import { commandsAtCoordinator, lookedAt } from '../../src/commands/execution/coordinator.ts';
 import type { NodeServices } from '../../src/requests/services.ts';
 import { OpenReads } from '../../src/shard/open-reads.ts';
 import { addressOf, type Coordinated, LocalNode } from './local-node.ts';

@@ -153,11 +153,9 @@ function keysInSlot(call: Call, most: number, done: (keys: readonly Buffer[]) =>
     for (const { key } of page.keys) keys.push(key);
     return keys.length < most;
   };
-  call.session.writes.whenSettled(() =>
-    withDefaultConsistency(call, (consistency) =>
-      walkPages(call, consistency, wanted, more, (_, failed) =>
-        failed === undefined ? done(keys.slice(0, most)) : call.reply(failed),
-      ),
+  withDefaultConsistency(call, (consistency) =>
+    walkPages(call, consistency, wanted, more, (_, failed) =>
+      failed === undefined ? done(keys.slice(0, most)) : call.reply(failed),
     ),
   );
 }

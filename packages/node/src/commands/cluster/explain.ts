@@ -1,10 +1,10 @@
 /** KVD.EXPLAIN: runs a command, and tells what was done for it. */
 import { explained } from '../../requests/explained.ts';
 import { collectPieces, errorOf, failure, isInPieces, mapOf, type RespValue } from '../../resp/value.ts';
-import { type ExplainedRequest, tracedServices } from '../../requests/traced-services.ts';
+import { type ExplainedRequest, tracedRequests } from '../../requests/traced-services.ts';
 import { type Call, type CommandSpec, keysOf } from '../command-spec.ts';
 import { isPrefix, readOptions } from '../common/consistency-options.ts';
-import { resolve, type Resolved, run } from '../dispatch.ts';
+import { resolve, type Resolved, run } from '../command-table.ts';
 import { notAvailable } from '../common/reply-errors.ts';
 
 /** Each key adds one or two requests to the report, each with its steps. */
@@ -24,7 +24,8 @@ function explain(call: Call): void {
     services.runtime.timers.defer(() => call.reply(explanation(call, reply, tookUs, requests)));
   };
   run(resolved, {
-    services: tracedServices(services, requests),
+    services,
+    via: tracedRequests(services, requests),
     session,
     protocol: call.protocol,
     args,

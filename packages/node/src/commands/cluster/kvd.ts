@@ -3,11 +3,10 @@ import { Buffer } from 'node:buffer';
 import { preferenceList, slotOf } from '@kvd/ring';
 import { readHealth, type ToldHealth } from '../../background/fill-watch.ts';
 import { failure, type RespValue, simple } from '../../resp/value.ts';
-import { type Call, type CommandSpec, keysOf } from '../command-spec.ts';
-import { commandTable } from '../command-table.ts';
+import { type Call, type CommandSpec, derivedCall, keysOf } from '../command-spec.ts';
+import { commandTable, resolve, run } from '../command-table.ts';
 import { ONE_COUNT } from '../connection/session.ts';
 import { isPrefix, readOptions } from '../common/consistency-options.ts';
-import { resolve, run } from '../dispatch.ts';
 import { commandDocs } from '../docs.ts';
 import { usage } from '../help.ts';
 import { notAvailable, wrongArity } from '../common/reply-errors.ts';
@@ -34,16 +33,7 @@ function runWith(call: Call): void {
   if (prefix.requestToken !== undefined && resolved.spec?.repeatable !== true && resolved.spec !== undefined) {
     return call.reply(notRepeatable(resolved.name));
   }
-  run(resolved, {
-    services: call.services,
-    session: call.session,
-    protocol: call.protocol,
-    args,
-    overrides: prefix.overrides,
-    requestToken: prefix.requestToken,
-    local: false,
-    reply: call.reply,
-  });
+  run(resolved, derivedCall(call, { args, overrides: prefix.overrides, requestToken: prefix.requestToken }));
 }
 
 /** The keys of the command behind the options: they order it among the commands of its connection. */
@@ -70,8 +60,7 @@ function runLocal(call: Call): void {
   if (resolved.spec !== undefined && !resolved.spec.local) {
     return call.reply(notAllowedBehind('KVD.LOCAL', resolved.name));
   }
-  const { services, session, protocol, reply } = call;
-  run(resolved, { services, session, protocol, args, overrides: undefined, local: true, reply });
+  run(resolved, derivedCall(call, { args, overrides: undefined, local: true }));
 }
 
 export function notAllowedBehind(prefix: string, name: string): RespValue {

@@ -2,7 +2,6 @@
 import { Buffer } from 'node:buffer';
 import { deadlineMsOf, FOREVER_MS } from '@kvd/replication';
 import { readInt64 } from '../../resp/decimal.ts';
-import { isFailure } from '../../resp/value.ts';
 import { Refused } from '../../shard/transaction-limits.ts';
 import type { Run } from '../../shard/transaction.ts';
 import { atCoordinator } from '../execution/at-coordinator.ts';
@@ -35,10 +34,9 @@ function fieldsAt(
 function expire(unit: TimeUnit): Run {
   return (transaction, args) => {
     const name = String(args[0]).toLowerCase();
-    const deadline = expiryTime(args[2] as Buffer, unit, transaction.livesFromMs(), name);
     if ((readInt64(args[2] as Buffer) ?? 0n) < 0n) throw new Refused('ERR invalid expire time, must be >= 0');
-    if ('refusal' in deadline) throw new Refused(isFailure(deadline.refusal) ? deadline.refusal.text : '');
-    if (deadline.atMs >= DEADLINE_MS_END) throw new Refused(`ERR invalid expire time in '${name}' command`);
+    const atMs = expiryTime(args[2] as Buffer, unit, transaction.livesFromMs(), name);
+    if (atMs >= DEADLINE_MS_END) throw new Refused(`ERR invalid expire time in '${name}' command`);
     const word = optionName(args[3] as Buffer);
     const condition = CONDITIONS.find((each) => each === word);
     const fields = fieldsAt(
@@ -47,7 +45,6 @@ function expire(unit: TimeUnit): Run {
       'ERR Parameter `numFields` should be greater than 0',
     );
     const hash = transaction.collection(args[1] as Buffer, 'hash');
-    const { atMs } = deadline;
     return fields.map((field) => {
       if (!hash.has(field)) return NO_FIELD;
       const { applied } = hash.change(field, {

@@ -1,7 +1,7 @@
 /** Sets: SADD and its family. An add wins over a remove that has not seen it. */
 import { Buffer } from 'node:buffer';
 import { INT64_MAX, readInt64 } from '../../resp/decimal.ts';
-import { failure, setOf } from '../../resp/value.ts';
+import { setOf } from '../../resp/value.ts';
 import { inSlices } from '../../shard/long-read.ts';
 import type { Collection, Element } from '../../shard/collection.ts';
 import { Refused } from '../../shard/transaction-limits.ts';
@@ -10,12 +10,13 @@ import { atCoordinator } from '../execution/at-coordinator.ts';
 import type { CommandSpec } from '../command-spec.ts';
 import { oneByOne } from './hashes.ts';
 import { drawnFrom, tellDrawn } from './random-members.ts';
-import { checkNumber, numberedKeys, overKeys } from '../execution/over-keys.ts';
+import { checkNumber, inOneSlotOr, numberedKeys, overKeys } from '../execution/over-keys.ts';
 import { scanElements } from './element-scan.ts';
 import { firstsOf } from '../common/records.ts';
 import { bySize, countUpTo, difference, intersection, limitAt } from './set-algebra.ts';
 import { type Filter, filterAcrossSlots } from './sets-across-slots.ts';
 import { NOT_AN_INTEGER, NOT_POSITIVE, SYNTAX } from '../common/refusals.ts';
+import { replyOfError } from '../common/reply-errors.ts';
 
 const NOTHING = Buffer.alloc(0);
 
@@ -126,11 +127,11 @@ function stored(combine: Combine): Run {
   };
 }
 
-/** SINTER and SDIFF. `run` serves transactions, whose keys are in one slot. */
+/** SINTER and SDIFF. */
 function filtered(combine: Combine, filter: Filter): Pick<CommandSpec, 'handler' | 'run'> {
   return {
     run: (transaction, args) => setOf(transaction.gather(combine(transaction, args.slice(1)))),
-    handler: (call) => filterAcrossSlots(call, call.args.slice(1), filter),
+    handler: inOneSlotOr(behind, (call) => filterAcrossSlots(call, behind(call.args), filter)),
   };
 }
 
@@ -141,21 +142,22 @@ function readCardinality(args: readonly Buffer[]): { readonly keys: readonly Buf
   return { keys, limit: limitAt(args, 2 + keys.length) };
 }
 
+const countedKeys = (args: readonly Buffer[]): readonly Buffer[] => numberedKeys(args, 1);
+
 const SINTERCARD: Pick<CommandSpec, 'handler' | 'run'> = {
   run: (transaction, args) => {
     const { keys, limit } = readCardinality(args);
     return countUpTo(intersectionOf(transaction, keys), limit);
   },
-  handler: (call) => {
+  handler: inOneSlotOr(countedKeys, (call) => {
     let wanted: ReturnType<typeof readCardinality>;
     try {
       wanted = readCardinality(call.args);
     } catch (error) {
-      if (!(error instanceof Refused)) throw error;
-      return call.reply(failure(error.message));
+      return call.reply(replyOfError(error));
     }
     filterAcrossSlots(call, wanted.keys, { isIntersection: true, countLimit: wanted.limit });
-  },
+  }),
 };
 
 const SMEMBERS = Buffer.from('SMEMBERS');
@@ -235,7 +237,7 @@ export const SET_TYPE_COMMANDS: readonly CommandSpec[] = [
     group: 'set',
     flags: ['readonly', 'movablekeys'],
     keyFlags: ['RO', 'access'],
-    findKeys: (args) => numberedKeys(args, 1),
+    findKeys: countedKeys,
     ...SINTERCARD,
   },
 ];

@@ -17,6 +17,11 @@ export function numberAt(source: Buffer, at = 0): { readonly value: number; read
   return { value: Number(source.toString('latin1', at + 1, end - 2)) || 0, end };
 }
 
+/** Whether the reply is null, in either protocol. It must be null or a bulk string. */
+export function isNull(source: Buffer): boolean {
+  return source[0] !== BULK || numberAt(source).value < 0;
+}
+
 /** The bulk strings of a reply in order, at any depth. It must contain only arrays and bulk strings. */
 export function bulkStrings(source: Buffer): readonly Buffer[] {
   const items: Buffer[] = [];

@@ -3,9 +3,8 @@
  * As in Redis every number of 64 bits is understood; but a time beyond `DEADLINE_MS_MAX` (the year 287396) is refused.
  */
 import { FOREVER_MS } from '@kvd/replication';
-import type { RespValue } from '../../resp/value.ts';
 import { INT64_MAX, readInt64 } from '../../resp/decimal.ts';
-import { invalidExpireTime, NOT_AN_INTEGER } from './reply-errors.ts';
+import { invalidExpireTime, NOT_AN_INTEGER, refuse } from './reply-errors.ts';
 
 const DEADLINE_MS_MAX = BigInt(FOREVER_MS) - 1n;
 const SECONDS_MAX = INT64_MAX / 1000n;
@@ -23,29 +22,19 @@ export const TIME_UNITS = {
   PXAT: { inSeconds: false, fromNow: false },
 } as const satisfies Record<string, TimeUnit>;
 
-/** Milliseconds since 1970 when the value expires; or what to tell the client of command `name`. */
-export type Deadline = { readonly atMs: number } | { readonly refusal: RespValue };
-
-/** The time for SET and GETEX. It must be positive; an absolute time may be in the past. */
-export function lifetime(word: Buffer, unit: TimeUnit, nowMs: number, name: string): Deadline {
-  const given = readInt64(word);
-  if (given === undefined) return { refusal: NOT_AN_INTEGER };
-  if (given <= 0n) return { refusal: invalidExpireTime(name) };
-  return deadline(given, unit, nowMs, name);
+/** The deadline for SET and GETEX, in ms since 1970. The time must be positive, but may be in the past. Throws Refused. */
+export function lifetime(time: Buffer, unit: TimeUnit, nowMs: number, command: string): number {
+  const deadlineMs = expiryTime(time, unit, nowMs, command);
+  return (readInt64(time) as bigint) > 0n ? deadlineMs : refuse(invalidExpireTime(command));
 }
 
-/** The time for the EXPIRE family. It may be in the past, even before 1970. */
-export function expiryTime(word: Buffer, unit: TimeUnit, nowMs: number, name: string): Deadline {
-  const given = readInt64(word);
-  return given === undefined ? { refusal: NOT_AN_INTEGER } : deadline(given, unit, nowMs, name);
-}
-
-function deadline(given: bigint, unit: TimeUnit, nowMs: number, name: string): Deadline {
-  if (unit.inSeconds && (given > SECONDS_MAX || given < -SECONDS_MAX)) return { refusal: invalidExpireTime(name) };
+/** The deadline for the EXPIRE family. The time may be in the past, even before 1970. Throws Refused. */
+export function expiryTime(time: Buffer, unit: TimeUnit, nowMs: number, command: string): number {
+  const given = readInt64(time) ?? refuse(NOT_AN_INTEGER);
   const atMs = (unit.inSeconds ? given * 1000n : given) + (unit.fromNow ? BigInt(nowMs) : 0n);
-  if (atMs > DEADLINE_MS_MAX) return { refusal: invalidExpireTime(name) };
+  if (atMs > DEADLINE_MS_MAX || (unit.inSeconds && given < -SECONDS_MAX)) refuse(invalidExpireTime(command));
   // A time before 1970 has the same effect as 1970.
-  return { atMs: atMs < 0n ? 0 : Number(atMs) };
+  return atMs < 0n ? 0 : Number(atMs);
 }
 
 /** The words of SET behind its value, or of GETEX behind its key. */

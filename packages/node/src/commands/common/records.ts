@@ -1,16 +1,12 @@
-/** Reads and writes keys for commands, and makes the error replies for failures. */
-import { Buffer } from 'node:buffer';
+/** Makes the requests of commands: chooses their consistency, reads and writes keys, and checks sizes. */
+import type { Buffer } from 'node:buffer';
 import {
   type Consistency,
-  type DottedRecord,
   decodeRecordContext,
   decodeTrustedRecord,
-  type LiveValue,
-  type OperationResult,
-  plainValue,
-  sequenceResults,
+  type DottedRecord,
+  type ReadOutcome,
   VersionVector,
-  winner,
   type WriteOperation,
   type WriteOutcome,
 } from '@kvd/replication';
@@ -19,15 +15,16 @@ import { failure, type RespValue } from '../../resp/value.ts';
 import { noteRead, type WatchedKey, watchName } from '../../sessions/queued.ts';
 import type { Call } from '../command-spec.ts';
 import {
-  internalError,
+  CLIENT_GONE,
   keyTooLarge,
   NOT_HERE_YET,
   readFailed,
+  replyOfError,
   valueTooLarge,
-  WRONG_TYPE,
   writeFailed,
 } from './reply-errors.ts';
 import type { Settled } from './scatter.ts';
+import type { NodeServices, RequestOptions } from '../../requests/services.ts';
 
 /** The command's consistency for a key, or for the default keyspace if no key is given; or the error for the client. */
 export function consistencyOf(call: Call, key?: Buffer): Consistency | { readonly refusal: RespValue } {
@@ -65,22 +62,6 @@ export function withDefaultConsistency(call: Call, go: (consistency: Consistency
   else go(consistency);
 }
 
-/** The string that GET shows, `undefined` when there is none. Behind KVD.LOCAL it is what this node holds. */
-export function readValue(call: Call, consistency: Consistency, key: Buffer, settled: Settled<Uint8Array>): void {
-  readBytes(call, consistency, key, (bytes, failed) => {
-    const plain = bytes && plainValue(bytes, 'string');
-    if (plain !== undefined) {
-      call.session.clients.keyHits++;
-      return settled(plain);
-    }
-    settleRecord(bytes, failed, (record, problem) => {
-      const value = winnerIn(call, record, problem);
-      if (value?.collection !== 'mark') return settled(value?.bytes, problem);
-      hasNoParts(call, consistency, key, (isGone) => settled(undefined, isGone ? undefined : WRONG_TYPE));
-    });
-  });
-}
-
 /**
  * The consistency for commands that only read at the coordinator. Unless the mode is strict, no other node has to store
  * anything before the client is answered.
@@ -90,69 +71,94 @@ export function ofReads(consistency: Consistency): Consistency {
   return { ...consistency, w: 1, pw: 0, dw: 0, durability: 'memory' };
 }
 
-/**
- * The record of a collection may outlive its last part: the part expired, or the coordinator that removed it could not
- * know that it was the last. So this asks the coordinator, which has the parts. Without an answer, the collection
- * counts as existing.
- */
-export function hasNoParts(
-  { services }: Call,
-  consistency: Consistency,
-  key: Buffer,
-  done: (isGone: boolean) => void,
-): void {
-  const operation = { type: 'commands', commands: [[TYPE, key]], protocol: 2, isReadOnly: true, watched: [] } as const;
-  services.write(key, operation, ofReads(consistency), (outcome) => {
-    const [found] = outcome.status === 'ok' ? sequenceResults(outcome.result) : [];
-    done(found !== undefined && 'value' in found && found.value !== undefined && NONE.equals(found.value));
-  });
+/** Whether requests with this consistency wait for other data centres. Those compare and merge only one record. */
+export function spansDatacenters(services: NodeServices, { datacenters, mode }: Consistency): boolean {
+  return services.ring().datacenters.size > 1 && (datacenters ?? (mode === 'strict' ? 'all' : 'local')) !== 'local';
 }
 
-const TYPE = Buffer.from('TYPE');
-const NONE = Buffer.from('+none\r\n');
+/** Starts a read, with the guarantees of the session. */
+export function sendRead(
+  call: Call,
+  key: Buffer,
+  consistency: Consistency,
+  done: (outcome: ReadOutcome) => void,
+  options?: RequestOptions,
+): void {
+  const { causal } = call.session;
+  if (causal === undefined) (call.via ?? call.services).read(key, consistency, done, options);
+  else causal.read(call, key, consistency, done, options);
+}
 
-/** Like `readValue`, but also gives the deadline. A key that the client has `named` is counted as a hit or a miss. */
-export function readWinner(
+/** Starts a write, or read-only commands. `done` should call `settleWrite` for a write. */
+export function sendWrite(
+  call: Call,
+  key: Buffer,
+  operation: WriteOperation,
+  consistency: Consistency,
+  done: (outcome: WriteOutcome) => void,
+  options?: RequestOptions,
+): void {
+  const { causal, isClientGone } = call.session;
+  if (isClientGone && !(operation.type === 'commands' && operation.isReadOnly)) done(CLIENT_GONE);
+  else if (causal === undefined) (call.via ?? call.services).write(key, operation, consistency, done, options);
+  else causal.write(call, key, operation, consistency, done, options);
+}
+
+/** Notes the write for WAIT. Returns the error reply if the write has not succeeded. */
+export function settleWrite(
+  call: Call,
+  key: Buffer,
+  consistency: Consistency,
+  outcome: WriteOutcome,
+): RespValue | undefined {
+  call.session.writes.note(call.services, key, consistency, outcome);
+  return outcome.status === 'ok' ? undefined : writeFailed(outcome, call.services);
+}
+
+/** Runs the operation atomically at the key's coordinator. */
+export function operate(
   call: Call,
   consistency: Consistency,
   key: Buffer,
-  settled: Settled<LiveValue>,
-  named = true,
+  operation: WriteOperation,
+  settled: Settled<Extract<WriteOutcome, { readonly status: 'ok' }>>,
 ): void {
-  readRecord(call, consistency, key, (record, failed) => settled(winnerIn(call, record, failed, named), failed));
+  sendWrite(call, key, operation, consistency, (outcome) =>
+    settled(outcome.status === 'ok' ? outcome : undefined, settleWrite(call, key, consistency, outcome)),
+  );
 }
 
-function winnerIn(
-  { session, services }: Call,
-  record: DottedRecord | undefined,
-  failed: RespValue | undefined,
-  named = true,
-): LiveValue | undefined {
-  const value = record && winner(record, services.nowMs());
-  if (named && value !== undefined) session.clients.keyHits++;
-  else if (named && failed === undefined) session.clients.keyMisses++;
-  return value;
-}
-
-/** Reads the whole record of the key. */
-export function readRecord(call: Call, consistency: Consistency, key: Buffer, settled: Settled<DottedRecord>): void {
-  readBytes(call, consistency, key, (bytes, failed) => settleRecord(bytes, failed, settled));
-}
-
-function readBytes(call: Call, consistency: Consistency, key: Buffer, settled: Settled<Uint8Array>): void {
+/** Reads the key's encoded record. Behind KVD.LOCAL it is the one that this node holds. */
+export function readBytes(call: Call, consistency: Consistency, key: Buffer, settled: Settled<Uint8Array>): void {
   const problem = keyProblem(key);
   if (problem !== undefined) return settled(undefined, problem);
   if (call.local) {
     const held = call.services.readLocal(key);
     return held === null ? settled(undefined, NOT_HERE_YET) : settled(held);
   }
-  call.services.read(key, consistency, (outcome) => {
+  sendRead(call, key, consistency, (outcome) => {
     if (outcome.status !== 'ok') return settled(undefined, readFailed(outcome));
-    const { record } = outcome;
-    const watched = watchOf(call, key);
-    if (watched !== undefined) noteRead(watched, record ? decodeRecordContext(record) : VersionVector.EMPTY);
-    settled(record);
+    noteIfWatched(call, key, outcome.record);
+    settled(outcome.record);
   });
+}
+
+/** Like `readBytes`, but decodes the record. */
+export function readRecord(call: Call, consistency: Consistency, key: Buffer, settled: Settled<DottedRecord>): void {
+  readBytes(call, consistency, key, (bytes, failed) => {
+    let record: DottedRecord | undefined;
+    try {
+      record = bytes && decodeTrustedRecord(bytes);
+    } catch (error) {
+      return settled(undefined, replyOfError(error));
+    }
+    settled(record, failed);
+  });
+}
+
+export function noteIfWatched(call: Call, key: Buffer, record: Uint8Array | undefined): void {
+  const watched = watchOf(call, key);
+  if (watched !== undefined) noteRead(watched, record ? decodeRecordContext(record) : VersionVector.EMPTY);
 }
 
 /** The key's entry, if the connection watches it. */
@@ -161,68 +167,10 @@ export function watchOf({ session, services }: Call, key: Buffer): WatchedKey | 
   return watched?.hasBegun === true ? watched : undefined;
 }
 
-function settleRecord(
-  bytes: Uint8Array | undefined,
-  failed: RespValue | undefined,
-  settled: Settled<DottedRecord>,
-): void {
-  if (bytes === undefined) return settled(undefined, failed);
-  let record: DottedRecord;
-  try {
-    record = decodeTrustedRecord(bytes);
-  } catch (error) {
-    return settled(undefined, internalError(error as Error & { readonly code: string }));
-  }
-  settled(record);
-}
-
-/** Runs the operation atomically at the key's coordinator. The result says what it found and wrote. */
-export function operate(
-  call: Call,
-  consistency: Consistency,
-  key: Buffer,
-  operation: WriteOperation,
-  settled: Settled<OperationResult>,
-): void {
-  written(call, key, consistency, operation, (outcome) => {
-    if (outcome.status === 'ok') settled(outcome.result);
-    else
-      settled(
-        undefined,
-        writeFailed(outcome, () => call.services.members()),
-      );
-  });
-}
-
-/** Every write of a connection goes this way: WAIT asks about the last one, and commands on all keys wait for it. */
-export function written(
-  call: Call,
-  key: Buffer,
-  consistency: Consistency,
-  operation: WriteOperation,
-  done: (outcome: WriteOutcome) => void,
-): void {
-  const { writes, writeOptions } = call.session;
-  writes.begin();
-  const settled = (outcome: WriteOutcome): void => {
-    done(outcome);
-    const { database } = call.services;
-    writes.end({ key, consistency, database, generation: call.services.generation() }, outcome);
-  };
-  call.services.write(key, operation, consistency, settled, writeOptions);
-}
-
-/**
- * Why the key and value (or a value of this length) may not be written; `undefined` if they may. Call it before any
- * write.
- */
-export function sizeProblem(call: Call, key: Buffer, value: Uint8Array | number): RespValue | undefined {
-  const { maxValueBytes } = call.services.config;
-  return keyProblem(key) ?? valueProblem(typeof value === 'number' ? value : value.length, maxValueBytes);
-}
-
-function valueProblem(bytes: number, bytesMax: number): RespValue | undefined {
-  return bytes > bytesMax ? valueTooLarge(bytes, bytesMax) : undefined;
+/** Why the key or the value is too large; `undefined` if they may be written. */
+export function sizeProblem({ services }: Call, key: Buffer, { length }: Uint8Array): RespValue | undefined {
+  const { maxValueBytes } = services.config;
+  return keyProblem(key) ?? (length > maxValueBytes ? valueTooLarge(length, maxValueBytes) : undefined);
 }
 
 /** Why the key is invalid; `undefined` if it is valid. */
@@ -237,4 +185,10 @@ export function firstsOf(): (key: Buffer) => boolean {
     const text = key.toString('latin1');
     return !seen.has(text) && seen.add(text) !== undefined;
   };
+}
+
+/** Whether all name the same key. */
+export function areOneKey(keys: readonly Buffer[]): boolean {
+  for (let i = 1; i < keys.length; i++) if (!(keys[i] as Buffer).equals(keys[0] as Buffer)) return false;
+  return true;
 }

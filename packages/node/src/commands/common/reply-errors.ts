@@ -4,9 +4,10 @@
  * The connection changes a prefix where a client would resend too much after it (clients/resends.ts).
  */
 import { Buffer } from 'node:buffer';
-import type { MemberView, ReadOutcome, WriteOutcome } from '@kvd/replication';
-import { failure, type RespValue } from '../../resp/value.ts';
-import { CROSS_SLOT as CROSS_SLOT_TEXT } from '../../shard/transaction-limits.ts';
+import type { ReadOutcome, WriteOutcome } from '@kvd/replication';
+import { errorOf, failure, type RespValue } from '../../resp/value.ts';
+import { CROSS_SLOT as CROSS_SLOT_TEXT, Refused } from '../../shard/transaction-limits.ts';
+import type { NodeServices } from '../../requests/services.ts';
 
 /** As in Redis, an error repeats this many bytes of the name, and about as many of the arguments. */
 const REPEATED_BYTES_MAX = 128;
@@ -126,15 +127,15 @@ function megabytes(bytes: number): string {
   return `${tenths % 10 === 0 ? tenths / 10 : (tenths / 10).toFixed(1)} MB`;
 }
 
-type WriteFailure = Exclude<WriteOutcome, { readonly status: 'ok' }>;
+export type WriteFailure = Exclude<WriteOutcome, { readonly status: 'ok' }>;
 type ReadFailure = Exclude<ReadOutcome, { readonly status: 'ok' }>;
 
 /**
  * The error says whether the write may have happened. It names members that refuse writes because their disks are full.
  */
-export function writeFailed(outcome: WriteFailure, members: () => readonly MemberView[]): RespValue {
+export function writeFailed(outcome: WriteFailure, services: Pick<NodeServices, 'members'>): RespValue {
   const isFewerThanAsked = outcome.reason === 'quorum' || outcome.reason === 'refused';
-  const full = isFewerThanAsked ? members().filter(({ health }) => health === 'READ_ONLY') : [];
+  const full = isFewerThanAsked ? services.members().filter(({ health }) => health === 'READ_ONLY') : [];
   const names = full.map(({ id }) => id).join(', ');
   const more = full.length === 0 ? '' : `; there is no room on the disk of ${names}`;
   if (outcome.status === 'failed') return failed(outcome, more);
@@ -181,3 +182,27 @@ export const NOT_HERE_YET = failure(
 export function internalError(error: Error & { readonly code: string }): RespValue {
   return failure(`ERR kvd: ${error.code}: ${error.message}`);
 }
+
+/** Our own errors have one of our codes. Any other error is a bug and must not be hidden. */
+export function hasCode(error: unknown): error is Error & { readonly code: string } {
+  return error instanceof Error && 'code' in error && typeof error.code === 'string' && !error.code.startsWith('ERR_');
+}
+
+/** The reply for what a command has thrown. Throws any error that is a bug. */
+export function replyOfError(error: unknown): RespValue {
+  if (error instanceof Refused) return failure(error.message);
+  if (hasCode(error)) return internalError(error);
+  throw error;
+}
+
+/** Ends a `run` with this error reply. */
+export function refuse(reply: RespValue): never {
+  throw new Refused(errorOf(reply) as string);
+}
+
+/** The outcome of a write whose client has gone. Run now, it could replace what the client has written since. */
+export const CLIENT_GONE = {
+  status: 'failed',
+  reason: 'late',
+  detail: 'the client ended the connection while this waited for earlier commands; nothing was done',
+} as const;

@@ -4,10 +4,10 @@
  * effect, its errors never have those prefixes.
  */
 import type { WriteOutcome } from '@kvd/replication';
-import { CLIENT_GONE, type PipelinedWrites } from '../../requests/pipelined-writes.ts';
-import { type NodeServices, wrappedServices } from '../../requests/services.ts';
 import { errorOf, failure, type RespValue } from '../../resp/value.ts';
-import type { Call } from '../command-spec.ts';
+import { type Call, derivedCall } from '../command-spec.ts';
+import { CLIENT_GONE } from './reply-errors.ts';
+import type { KeyRequests } from '../../requests/services.ts';
 
 const RESEND_PREFIX = /^(?:TRYAGAIN|CLUSTERDOWN|NOREPLICAS|LOADING) /;
 /** How long a step is retried. Waiting is better than leaving the command half done. */
@@ -24,20 +24,15 @@ export function withoutResend(reply: RespValue): RespValue {
   return failure(`${error.replace(RESEND_PREFIX, 'UNCERTAIN ')}; the command may be partly done`);
 }
 
-/**
- * The call for a command that writes to one key step by step. Later writes of the connection to that key wait until
- * it has replied. Once a step is done, a later one that certainly failed is retried.
- */
-export function withSteps(call: Call, key: Buffer): Call {
-  const { services, session } = call;
+/** The call for a command that writes step by step. Once a step is done, a later one that certainly failed is retried. */
+export function withSteps(call: Call): Call {
+  const { services, session, via = services } = call;
   const { clock, timers } = services.runtime;
-  const pipeline = session.writeOptions.pipeline as PipelinedWrites;
-  const release = pipeline.hold(key);
   let hasBegun = false;
-  const write: NodeServices['write'] = (stepKey, operation, consistency, done, { pipeline: _, ...options } = {}) => {
+  const write: KeyRequests['write'] = (key, operation, consistency, done, options) => {
     let untilMs: number | undefined;
     const attempt = (delayMs: number): void => {
-      if (pipeline.isClientGone) return done(CLIENT_GONE);
+      if (session.isClientGone) return done(CLIENT_GONE);
       const settled = (outcome: WriteOutcome): void => {
         untilMs ??= clock.monotonicMs() + RETRY_FOR_MS;
         const mayPass = outcome.status === 'failed' && !FINAL_REASONS.has(outcome.reason);
@@ -48,13 +43,10 @@ export function withSteps(call: Call, key: Buffer): Call {
         hasBegun ||= outcome.status === 'ok';
         done(outcome);
       };
-      services.write(stepKey, operation, consistency, settled, options);
+      via.write(key, operation, consistency, settled, options);
     };
     attempt(FIRST_DELAY_MS);
   };
-  const reply = (value: RespValue): void => {
-    call.reply(hasBegun ? withoutResend(value) : value);
-    release();
-  };
-  return { ...call, services: wrappedServices(services, { read: services.read.bind(services), write }), reply };
+  const reply = (value: RespValue): void => call.reply(hasBegun ? withoutResend(value) : value);
+  return derivedCall(call, { via: { read: via.read.bind(via), write }, reply });
 }

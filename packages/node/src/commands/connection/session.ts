@@ -19,6 +19,7 @@ function session(call: Call): void {
   if (word === 'RESET' && args.length === 2) return reset(call);
   if (word === 'PRESET' && args.length === 3) return preset(call, (args[2] as Buffer).toString('latin1').toLowerCase());
   if (word === 'CAUSAL' && args.length === 3) return causal(call, optionName(args[2] as Buffer));
+  if (word === 'ORDERED' && args.length === 3) return ordered(call, optionName(args[2] as Buffer));
   options(call);
 }
 
@@ -32,15 +33,17 @@ function show(call: Call): void {
       ['timeout', made.timeoutMs],
       ...datacentersIn(services, made),
       ['causal', session.causal === undefined ? 'off' : 'on'],
+      ['ordered', session.isOrdered ? 'on' : 'off'],
       ['set', Object.keys(session.overrides).map((name) => (name === 'timeoutMs' ? 'timeout' : name))],
     ]),
   );
 }
 
-/** Returns to the keyspace's settings and turns causal guarantees off. The rest of the session is unchanged. */
+/** Returns to the keyspace's settings and turns CAUSAL and ORDERED off. The rest of the session is unchanged. */
 function reset(call: Call): void {
   call.session.overrides = {};
   call.session.causal = undefined;
+  call.session.isOrdered = false;
   call.reply(OK);
 }
 
@@ -104,6 +107,12 @@ function causal(call: Call, word: string): void {
   call.reply(OK);
 }
 
+function ordered(call: Call, word: string): void {
+  if (word !== 'ON' && word !== 'OFF') return call.reply(SYNTAX_ERROR);
+  call.session.isOrdered = word === 'ON';
+  call.reply(OK);
+}
+
 export const SESSION_COMMANDS: readonly CommandSpec[] = [
   {
     name: 'kvd.session',
@@ -111,6 +120,8 @@ export const SESSION_COMMANDS: readonly CommandSpec[] = [
     flags: ['noscript', 'loading', 'stale', 'fast'],
     group: 'kvd',
     outermost: true,
+    // Earlier commands that still wait must run with the settings under which they were sent.
+    alone: 'behind-keys',
     handler: session,
   },
 ];

@@ -4,10 +4,10 @@ import { decodeRecord, encodeAddress, shownUntilMs, VersionVector } from '@kvd/r
 import { slotOf } from '@kvd/ring';
 import { failure, OK, type RespValue } from '../../resp/value.ts';
 import { noteRead, type QueuedCommands, type WatchedKey } from '../../sessions/queued.ts';
-import { mayRunThere, runThere } from '../execution/at-coordinator.ts';
-import { type Call, type CommandSpec, isReadOnly, keysOf } from '../command-spec.ts';
-import { resolve, run } from '../dispatch.ts';
-import { keyProblem, withEach } from '../common/records.ts';
+import { runThere } from '../execution/at-coordinator.ts';
+import { type Call, type CommandSpec, commonSlot, derivedCall, isReadOnly, keysOf } from '../command-spec.ts';
+import { resolve, run } from '../command-table.ts';
+import { keyProblem, sendRead, withEach } from '../common/records.ts';
 import { CROSS_SLOT, notAvailable, readFailed } from '../common/reply-errors.ts';
 import { scatter } from '../common/scatter.ts';
 
@@ -46,7 +46,7 @@ function watch(call: Call, keys: readonly WatchedKey[]): void {
       const problem = keyProblem(watched.key);
       if (problem !== undefined) return settled(undefined, problem);
       withEach(call, watched.key, settled, (consistency) =>
-        services.read(watched.key, consistency, (outcome) => {
+        sendRead(call, watched.key, consistency, (outcome) => {
           if (outcome.status !== 'ok') return settled(undefined, readFailed(outcome));
           const record = outcome.record && decodeRecord(outcome.record);
           const untilMs = record === undefined ? 0 : shownUntilMs(record);
@@ -72,7 +72,7 @@ function unwatch({ session, reply }: Call): void {
  * refused SELECT, the other commands would write to the wrong database.
  */
 export function whyNotInside(spec: CommandSpec, args: readonly Buffer[]): RespValue | undefined {
-  const isElsewhere = keysOf(spec, args).length > 0 && !mayRunThere(spec);
+  const isElsewhere = keysOf(spec, args).length > 0 && spec.run === undefined;
   if (!isElsewhere && !spec.outermost) return undefined;
   const name = String(args[0]).toUpperCase();
   const advice =
@@ -93,8 +93,10 @@ export function execSpec({ commands, isBroken }: QueuedCommands, watched: readon
     return { args, spec, keys: keysOf(spec, args) };
   });
   const keys = [...queued.flatMap((each) => each.keys), ...watched.map(({ key }) => key)];
+  const mayShare = !isBroken && watched.length === 0 && queued.every((each) => each.keys.length > 0);
   return {
     ...EXEC,
+    ...(mayShare && queued.some(({ spec }) => !isReadOnly(spec)) && { queued: commands }),
     findKeys: () => keys,
     alone: queued.some(({ spec }) => spec.alone !== undefined),
     handler: (call) => (isBroken ? call.reply(BROKEN) : exec(call, queued, watched)),
@@ -162,7 +164,7 @@ function execPerSlot(call: Call, queued: readonly Queued[], there: readonly Queu
         keys: own.flatMap(({ keys }) => keys),
         isReadOnly: own.every(({ spec }) => isReadOnly(spec)),
       };
-      runThere({ ...call, reply: (failed) => answer(() => failed) }, what, (told) =>
+      runThere(derivedCall(call, { reply: (failed) => answer(() => failed) }), what, (told) =>
         answer((place) => told?.[place] as RespValue),
       );
     },
@@ -172,8 +174,7 @@ function execPerSlot(call: Call, queued: readonly Queued[], there: readonly Queu
 
 /** Such a command is refused in a transaction, even with `--transactions per-slot`. */
 function spansSlots({ keys }: Queued): boolean {
-  const slot = slotOf(keys[0] as Buffer);
-  return keys.some((key) => slotOf(key) !== slot);
+  return commonSlot(keys) === undefined;
 }
 
 const SEVERAL_SLOTS = failure(
@@ -188,7 +189,7 @@ const OTHER_DATABASE = failure('ERR kvd: a key that is watched is in another dat
 
 /** Runs the commands without keys on this node, one by one, after those with keys. Then answers all in their order. */
 function callHere(call: Call, queued: readonly Queued[], replies: Map<Queued, RespValue>): void {
-  const { services, session, protocol, overrides } = call;
+  const { services } = call;
   const here = queued.filter((each) => !replies.has(each));
   let begun = 0;
   const goOn = (): void => {
@@ -202,7 +203,7 @@ function callHere(call: Call, queued: readonly Queued[], replies: Map<Queued, Re
         replies.set(next, value);
         if (!isWithinCall) goOn();
       };
-      run(resolve(args), { services, session, protocol, args, overrides, local: false, reply });
+      run(resolve(args), derivedCall(call, { args, reply }));
       isWithinCall = false;
       if (!replies.has(next)) return;
     }

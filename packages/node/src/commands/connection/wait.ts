@@ -82,17 +82,15 @@ function ask(
   reply: (copies: Copies) => RespValue,
 ): void {
   const { writes } = call.session;
-  writes.whenSettled(() => {
-    if (writes.flushed !== undefined) return call.reply(reply({ nodes: writes.flushed, here: true }));
-    const { last } = writes;
-    if (last === undefined) return call.reply(reply(reachableCopies(call)));
-    const services = call.services.inDatabase(last.database);
-    // If the database was flushed since the write, no node holds the write or ever will.
-    if (last.generation !== services.generation()) return call.reply(reply(NO_COPIES));
-    const { key, context, consistency } = last;
-    const request = { key, context, consistency, durability, isEnough, timeoutMs };
-    services.countCopies(request, (copies) => call.reply(reply(copies)));
-  });
+  if (writes.flushed !== undefined) return call.reply(reply({ nodes: writes.flushed, here: true }));
+  const { last } = writes;
+  if (last === undefined) return call.reply(reply(reachableCopies(call)));
+  const services = call.services.inDatabase(last.database);
+  // If the database was flushed since the write, no node holds the write or ever will.
+  if (last.generation !== services.generation()) return call.reply(reply(NO_COPIES));
+  const { key, context, consistency } = last;
+  const request = { key, context, consistency, durability, isEnough, timeoutMs };
+  services.countCopies(request, (copies) => call.reply(reply(copies)));
 }
 
 const GENERIC = { flags: ['noscript'], categories: ['connection'], group: 'generic', alone: true } as const;

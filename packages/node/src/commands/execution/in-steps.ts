@@ -5,11 +5,11 @@
  */
 import type { Buffer } from 'node:buffer';
 import { errorOf, failure, isFailure, type RespValue } from '../../resp/value.ts';
-import type { Call } from '../command-spec.ts';
 import { bytesOfReply, numberAt } from '../common/encoded-replies.ts';
+import type { RespProtocol } from '../../resp/encoder.ts';
 
-/** A command with more words runs alone on its connection: see running-command.ts. */
-export const WORDS_AT_ONCE = 1000;
+/** A command with more arguments runs alone on its connection: see running-command.ts. */
+export const ARGUMENTS_AT_ONCE = 1000;
 
 export interface Steps {
   /** The position of the first item among the words. */
@@ -20,23 +20,26 @@ export interface Steps {
   readonly tells: 'sum' | 'last';
 }
 
+/** The command that runs in steps. */
+export interface StepwiseCall {
+  readonly args: readonly Buffer[];
+  readonly protocol: RespProtocol;
+  readonly reply: (value: RespValue) => void;
+}
+
 /** Sends one step to the coordinator. `done` gets the encoded reply, or the error. */
 export type RunStep = (args: readonly Buffer[], done: (reply: RespValue) => void) => void;
 
 /** False: the command is short or invalid, and must run unchanged. */
 export function needsSteps(args: readonly Buffer[], { from, width }: Steps): boolean {
   const words = args.length - from;
-  return words > WORDS_AT_ONCE && words % width === 0;
+  return words > ARGUMENTS_AT_ONCE && words % width === 0;
 }
 
-export function runInSteps(
-  { args, reply }: Pick<Call, 'args' | 'reply'>,
-  { from, width, tells }: Steps,
-  run: RunStep,
-): void {
+export function runInSteps({ args, reply }: StepwiseCall, { from, width, tells }: Steps, run: RunStep): void {
   let sum = 0;
   const next = (at: number): void => {
-    const end = Math.min(at + WORDS_AT_ONCE, args.length);
+    const end = Math.min(at + ARGUMENTS_AT_ONCE, args.length);
     run([...args.slice(0, from), ...args.slice(at, end)], (told) => {
       const error = errorOf(told);
       if (error !== undefined)

@@ -8,9 +8,8 @@
 import { Buffer } from 'node:buffer';
 import { REPLY_BYTES_MAX } from '../../resp/limits.ts';
 import { errorOf, failure } from '../../resp/value.ts';
-import type { Call } from '../command-spec.ts';
 import { bytesOfReply, numberAt } from '../common/encoded-replies.ts';
-import { isTooMuch, type RunStep } from './in-steps.ts';
+import { isTooMuch, type RunStep, type StepwiseCall } from './in-steps.ts';
 
 /** SPOP looks up this many members one by one, without a walk over the whole set. */
 const POPPED_PER_STEP = 250;
@@ -28,7 +27,7 @@ export function hasCount(args: readonly Buffer[], { namesKey }: Pop): boolean {
 }
 
 export function popInSteps(
-  { args, protocol, reply }: Pick<Call, 'args' | 'protocol' | 'reply'>,
+  { args, protocol, reply }: StepwiseCall,
   { namesKey = false, hasFlatScores = false }: Pop,
   run: RunStep,
 ): void {

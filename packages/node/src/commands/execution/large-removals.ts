@@ -10,9 +10,8 @@ import { Buffer } from 'node:buffer';
 import { errorOf, failure, OK, type RespValue } from '../../resp/value.ts';
 import type { Collection, ElementRange } from '../../shard/collection.ts';
 import type { Transaction } from '../../shard/transaction.ts';
-import type { Call } from '../command-spec.ts';
 import { bulkStrings, bytesOfReply } from '../common/encoded-replies.ts';
-import type { RunStep } from './in-steps.ts';
+import type { RunStep, StepwiseCall } from './in-steps.ts';
 
 /** An internal command between nodes. Its arguments are the progress, empty at first, and the client's command. */
 export const REMOVAL_STEP = 'removal-step';
@@ -45,7 +44,7 @@ export function after(key: Uint8Array): Buffer {
 }
 
 /** The entry node's side. */
-export function removeInSteps({ args, reply }: Pick<Call, 'args' | 'reply'>, removal: Removal, run: RunStep): void {
+export function removeInSteps({ args, reply }: StepwiseCall, removal: Removal, run: RunStep): void {
   let removed = 0;
   const next = (progress: Buffer): void =>
     run([Buffer.from(REMOVAL_STEP), progress, ...args], (result) => {

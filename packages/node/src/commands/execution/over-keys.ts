@@ -1,6 +1,6 @@
 /**
- * Commands that read several collections and combine them. Each is read at its own coordinator, so the keys may be in
- * different slots. In a transaction all keys are in one slot and are read there.
+ * Commands that read several collections and combine them. Keys of one slot are read in one transaction at its
+ * coordinator. Keys of different slots are each read at their own.
  */
 import type { Buffer } from 'node:buffer';
 import { REPLY_BYTES_MAX } from '../../resp/limits.ts';
@@ -15,14 +15,16 @@ import {
 import { LongRead } from '../../shard/long-read.ts';
 import { GATHERED_MAX, Refused, TOO_MANY_TO_GATHER } from '../../shard/transaction-limits.ts';
 import type { Run } from '../../shard/transaction.ts';
-import { REST_LOST, runThere } from './at-coordinator.ts';
-import type { Call, CommandSpec } from '../command-spec.ts';
-import { resolve } from '../dispatch.ts';
+import { REST_LOST } from './reply-pieces.ts';
+import { isRejected, runThere } from './at-coordinator.ts';
+import { type Call, type CommandSpec, commonSlot, derivedCall, type Handler } from '../command-spec.ts';
+import { resolve } from '../command-table.ts';
 import { bulkStrings, bytesOfReply, numberAt } from '../common/encoded-replies.ts';
 import { optionName } from '../common/expiry-options.ts';
 import { readInt64 } from '../../resp/decimal.ts';
 import { scatter } from '../common/scatter.ts';
 import { SYNTAX } from '../common/refusals.ts';
+import type { WriteFailure } from '../common/reply-errors.ts';
 
 /** The keys that follow their count, which is at `at`. The command itself reports an invalid count. */
 export function numberedKeys(args: readonly Buffer[], at: number): readonly Buffer[] {
@@ -74,7 +76,7 @@ export function overKeys(
   };
   return {
     run,
-    handler: (call) => {
+    handler: inOneSlotOr(keys, (call) => {
       const { args } = call;
       const all = keys(args);
       const room = { items: GATHERED_MAX, bytes: REPLY_BYTES_MAX };
@@ -84,7 +86,24 @@ export function overKeys(
         (i, settled) => readThere(call, read(all[i] as Buffer), room, settled),
         (found, failed) => call.reply(failed ?? tell(found as readonly (readonly Buffer[])[], args)),
       );
-    },
+    }),
+  };
+}
+
+/**
+ * A handler that runs a read of keys in one slot at its coordinator, so that it sees one moment. `separately` serves
+ * keys of several slots, and collections that are too large to combine in one turn.
+ */
+export function inOneSlotOr(keysIn: (args: readonly Buffer[]) => readonly Buffer[], separately: Handler): Handler {
+  return (call) => {
+    const keys = keysIn(call.args);
+    if (keys.length < 2 || commonSlot(keys) === undefined) return separately(call);
+    const recover = (failure: WriteFailure): boolean => {
+      if (isRejected(failure)) separately(call);
+      return isRejected(failure);
+    };
+    const request = { commands: [call.args], keys, isReadOnly: true, isPipelined: true, recover };
+    runThere(call, request, (replies) => call.reply(replies?.[0] as RespValue));
   };
 }
 
@@ -99,9 +118,8 @@ function readThere(
   room: { items: number; bytes: number },
   done: (found: readonly Buffer[] | undefined, failed?: RespValue) => void,
 ): void {
-  const { services, session, protocol, overrides } = call;
   const reply = (failed: RespValue): void => done(undefined, failed);
-  const asked = { services, session, protocol, overrides, args, local: false, reply };
+  const asked = derivedCall(call, { args, reply });
   const what = {
     commands: [args],
     keys: [args[1] as Buffer],

@@ -4,12 +4,12 @@
  * must see them.
  */
 import { Buffer } from 'node:buffer';
-import { type Consistency, type KeyType, typeOfValue } from '@kvd/replication';
+import { type Consistency, type KeyType, typeOfValue, winner } from '@kvd/replication';
 import type { RespValue } from '../../resp/value.ts';
-import type { ScanOutcome, ScannedKey, ScanPlace } from '../../requests/scan-reader.ts';
+import type { ScannedKey, ScanOutcome, ScanPlace } from '../../requests/scan-reader.ts';
 import type { Call } from '../command-spec.ts';
 import { type Glob, MATCH_STEPS_MAX } from '../common/glob.ts';
-import { readWinner } from '../common/records.ts';
+import { readRecord } from '../common/records.ts';
 import { readFailed } from '../common/reply-errors.ts';
 import { scatter } from '../common/scatter.ts';
 
@@ -82,13 +82,10 @@ function settleDiffering(
     call.services.budget,
     differing.length,
     (i, settled) =>
-      readWinner(
-        call,
-        consistency,
-        (differing[i] as ScannedKey).key,
-        (value, failed) => settled(value && typeOfValue(value), failed),
-        false,
-      ),
+      readRecord(call, consistency, (differing[i] as ScannedKey).key, (record, failed) => {
+        const value = record && winner(record, call.services.nowMs());
+        settled(value && typeOfValue(value), failed);
+      }),
     (found, failed) => {
       if (failed !== undefined) return done(undefined, failed);
       const shown = new Map(differing.map((key, i) => [key, found[i]]));

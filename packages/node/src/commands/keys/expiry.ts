@@ -1,10 +1,12 @@
 /** EXPIRE PEXPIRE EXPIREAT PEXPIREAT PERSIST TTL PTTL EXPIRETIME PEXPIRETIME: when a key expires. */
-import { deadlineMsOf, type ExpireOperation, FOREVER_MS } from '@kvd/replication';
-import { failure, type RespValue } from '../../resp/value.ts';
-import type { Call, CommandSpec } from '../command-spec.ts';
+import { deadlineMsOf, type ExpireOperation, FOREVER_MS, type OperationResult } from '@kvd/replication';
+import { failure } from '../../resp/value.ts';
+import { type CommandSpec, type KeyOperation, noElements, ONE_KEY } from '../command-spec.ts';
 import { expiryTime, optionName, TIME_UNITS, type TimeUnit } from '../common/expiry-options.ts';
-import { hasNoParts, keyProblem, operate, readWinner, withConsistency } from '../common/records.ts';
-import { unsupportedOption } from '../common/reply-errors.ts';
+import { refuse, unsupportedOption } from '../common/reply-errors.ts';
+import type { Read } from '../../shard/transaction.ts';
+import { asOperation } from '../execution/as-operation.ts';
+import { atEntry } from '../execution/at-entry.ts';
 
 const NX_EXCLUDES = failure('ERR NX and XX, GT or LT options at the same time are not compatible');
 const GT_EXCLUDES_LT = failure('ERR GT and LT options at the same time are not compatible');
@@ -14,136 +16,62 @@ const NO_DEADLINE = -1;
 
 type Condition = NonNullable<ExpireOperation['condition']>;
 
-/** Reads the options after the time. As in Redis, an unknown word is reported before a conflict between options. */
-function readCondition(words: readonly Buffer[]): Condition | undefined | { readonly refusal: RespValue } {
+/** Reads the options after the time. As in Redis, an unknown option is reported before a conflict between options. */
+function readCondition(options: readonly Buffer[]): Condition | undefined {
   const given = new Set<string>();
-  for (const word of words) {
-    const option = optionName(word);
-    if (!['NX', 'XX', 'GT', 'LT'].includes(option)) return { refusal: unsupportedOption(word) };
+  for (const argument of options) {
+    const option = optionName(argument);
+    if (!['NX', 'XX', 'GT', 'LT'].includes(option)) refuse(unsupportedOption(argument));
     given.add(option);
   }
-  if (given.has('NX') && given.size > 1) return { refusal: NX_EXCLUDES };
-  if (given.has('GT') && given.has('LT')) return { refusal: GT_EXCLUDES_LT };
+  if (given.has('NX') && given.size > 1) refuse(NX_EXCLUDES);
+  if (given.has('GT') && given.has('LT')) refuse(GT_EXCLUDES_LT);
   if (given.has('XX') && given.has('LT')) return 'XX-LT';
   // GT never applies to a key without a deadline, so GT implies XX.
   if (given.has('GT')) return 'GT';
   return [...given][0] as Condition | undefined;
 }
 
-function expire(name: string, unit: TimeUnit): (call: Call) => void {
-  return (call) => {
-    const condition = readCondition(call.args.slice(3));
-    if (typeof condition === 'object') return call.reply(condition.refusal);
-    const deadline = expiryTime(call.args[2] as Buffer, unit, call.services.livesFromMs(), name);
-    if ('refusal' in deadline) return call.reply(deadline.refusal);
-    changeDeadline(call, {
-      type: 'expire',
-      atMs: deadline.atMs,
-      ...(condition !== undefined && { condition }),
-      answer: 'presence',
-    });
+const wasApplied = ({ applied }: OperationResult): number => Number(applied);
+
+function expire(name: string, unit: TimeUnit): CommandSpec {
+  const parse: KeyOperation['parse'] = (args, clock) => {
+    const condition = readCondition(args.slice(3));
+    const atMs = expiryTime(args[2] as Buffer, unit, clock.livesFromMs(), name);
+    return { type: 'expire', atMs, ...(condition && { condition }), answer: 'presence' };
   };
+  return asOperation({ name, arity: -3, ...WRITES, operation: { parse, reply: wasApplied } });
 }
 
-/** XX: a value that never expires is left as it is, and 0 is the answer. */
-function persist(call: Call): void {
-  changeDeadline(call, { type: 'expire', atMs: FOREVER_MS, condition: 'XX', answer: 'presence' });
-}
-
-function changeDeadline(call: Call, operation: ExpireOperation): void {
-  const key = call.args[1] as Buffer;
-  const problem = keyProblem(key);
-  if (problem !== undefined) return call.reply(problem);
-  withConsistency(call, key, (consistency) =>
-    operate(call, consistency, key, operation, (result, failed) => call.reply(failed ?? (result?.applied ? 1 : 0))),
-  );
-}
+/** XX: a value that never expires is left as it is, and the reply is 0. */
+const persist: KeyOperation = {
+  parse: () => ({ type: 'expire', atMs: FOREVER_MS, condition: 'XX', answer: 'presence' }),
+  reply: wasApplied,
+};
 
 /** Shows the deadline as time left or as time since 1970, in seconds (rounded) or milliseconds. */
-function show({ fromNow, inSeconds }: TimeUnit): (call: Call) => void {
-  return (call) =>
-    withConsistency(call, call.args[1] as Buffer, (consistency) =>
-      readWinner(call, consistency, call.args[1] as Buffer, (value, failed) => {
-        if (value === undefined) return call.reply(failed ?? NO_KEY);
-        const atMs = deadlineMsOf(value);
-        const shown = (atMs ?? 0) - (fromNow ? Math.min(atMs ?? 0, call.services.nowMs()) : 0);
-        const reply = atMs === undefined ? NO_DEADLINE : inSeconds ? Math.floor((shown + 500) / 1000) : shown;
-        if (value.collection !== 'mark') return call.reply(reply);
-        hasNoParts(call, consistency, call.args[1] as Buffer, (isGone) => call.reply(isGone ? NO_KEY : reply));
-      }),
-    );
+function show(name: string, { fromNow, inSeconds }: TimeUnit): CommandSpec {
+  const read: Read = (reader, args) => {
+    const value = reader.find(args[1] as Buffer);
+    const atMs = value && deadlineMsOf(value);
+    if (atMs === undefined) return value === undefined ? NO_KEY : NO_DEADLINE;
+    const ms = fromNow ? Math.max(0, atMs - reader.nowMs) : atMs;
+    return inSeconds ? Math.floor((ms + 500) / 1000) : ms;
+  };
+  return atEntry({ name, arity: 2, ...GENERIC, flags: ['readonly', 'fast'], keyFlags: ['RO', 'access'], read });
 }
 
-const GENERIC = { firstKey: 1, lastKey: 1, keyStep: 1, group: 'generic' } as const;
-const EXPIRES = {
-  arity: -3,
-  flags: ['write', 'fast'],
-  ...GENERIC,
-  keyFlags: ['RW', 'update'],
-} as const;
-const SHOWS = {
-  arity: 2,
-  flags: ['readonly', 'fast'],
-  ...GENERIC,
-  keyFlags: ['RO', 'access'],
-  local: true,
-} as const;
-const SHOWS_REST = {
-  ...SHOWS,
-} as const;
+const GENERIC = { ...ONE_KEY, group: 'generic', elementsOf: noElements } as const;
+const WRITES = { ...GENERIC, flags: ['write', 'fast'], keyFlags: ['RW', 'update'] } as const;
 
 export const EXPIRY_COMMANDS: readonly CommandSpec[] = [
-  {
-    name: 'expire',
-    ...EXPIRES,
-    streamed: true,
-    handler: expire('expire', TIME_UNITS.EX),
-  },
-  {
-    name: 'pexpire',
-    ...EXPIRES,
-    streamed: true,
-    handler: expire('pexpire', TIME_UNITS.PX),
-  },
-  {
-    name: 'expireat',
-    ...EXPIRES,
-    streamed: true,
-    handler: expire('expireat', TIME_UNITS.EXAT),
-  },
-  {
-    name: 'pexpireat',
-    ...EXPIRES,
-    streamed: true,
-    handler: expire('pexpireat', TIME_UNITS.PXAT),
-  },
-  {
-    name: 'persist',
-    arity: 2,
-    flags: ['write', 'fast'],
-    ...GENERIC,
-    keyFlags: ['RW', 'update'],
-    streamed: true,
-    handler: persist,
-  },
-  {
-    name: 'ttl',
-    ...SHOWS_REST,
-    handler: show(TIME_UNITS.EX),
-  },
-  {
-    name: 'pttl',
-    ...SHOWS_REST,
-    handler: show(TIME_UNITS.PX),
-  },
-  {
-    name: 'expiretime',
-    ...SHOWS,
-    handler: show(TIME_UNITS.EXAT),
-  },
-  {
-    name: 'pexpiretime',
-    ...SHOWS,
-    handler: show(TIME_UNITS.PXAT),
-  },
+  expire('expire', TIME_UNITS.EX),
+  expire('pexpire', TIME_UNITS.PX),
+  expire('expireat', TIME_UNITS.EXAT),
+  expire('pexpireat', TIME_UNITS.PXAT),
+  asOperation({ name: 'persist', arity: 2, ...WRITES, operation: persist }),
+  show('ttl', TIME_UNITS.EX),
+  show('pttl', TIME_UNITS.PX),
+  show('expiretime', TIME_UNITS.EXAT),
+  show('pexpiretime', TIME_UNITS.PXAT),
 ];

@@ -18,16 +18,14 @@ function flushing(name: string, databasesOf: (call: Call) => readonly number[]):
     if (args.length > 2 || !isKnown) return call.reply(SYNTAX_ERROR);
     if (services.config.flush === 'no') return call.reply(notAvailable(name, FORBIDDEN));
     const databases = databasesOf(call);
-    session.writes.whenSettled(() => {
-      const keys = keysIn(services, databases);
-      services.flush(databases, (outcome) => {
-        const detail = outcome.status === 'ok' ? undefined : { detail: outcome.detail };
-        const database = databases.length === 1 ? services.database : 'all';
-        const fields = { client: session.described, command: name, database, keys };
-        const level = outcome.status === 'failed' ? 'info' : 'warn';
-        services.runtime.log(level, 'flush', { ...fields, outcome: outcome.status, ...detail });
-        call.reply(told(call, outcome));
-      });
+    const keys = keysIn(services, databases);
+    services.flush(databases, (outcome) => {
+      const detail = outcome.status === 'ok' ? undefined : { detail: outcome.detail };
+      const database = databases.length === 1 ? services.database : 'all';
+      const fields = { client: session.described, command: name, database, keys };
+      const level = outcome.status === 'failed' ? 'info' : 'warn';
+      services.runtime.log(level, 'flush', { ...fields, outcome: outcome.status, ...detail });
+      call.reply(told(call, outcome));
     });
   };
 }

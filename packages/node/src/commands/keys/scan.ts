@@ -34,7 +34,7 @@ function scan(call: Call): void {
   if (cursor === undefined) return call.reply(INVALID_CURSOR);
   const options = readScanOptions(call.args);
   if ('refusal' in options) return call.reply(options.refusal);
-  afterWrites(call, (consistency) =>
+  withDefaultConsistency(call, (consistency) =>
     placeOf(call, consistency, word, cursor, (place, failed) => {
       if (place === undefined) return call.reply(failed as RespValue);
       scanFrom(call, consistency, place, options);
@@ -132,10 +132,7 @@ function tooMany(most: number): RespValue {
 }
 
 function dbsize(call: Call): void {
-  const { session, services } = call;
-  session.writes.whenSettled(() =>
-    services.countKeys((outcome) => call.reply(outcome.status === 'ok' ? outcome.keys : readFailed(outcome))),
-  );
+  call.services.countKeys((outcome) => call.reply(outcome.status === 'ok' ? outcome.keys : readFailed(outcome)));
 }
 
 /** Starts at a random slot and wraps around, so keys that follow empty slots are more likely than others. */
@@ -162,15 +159,11 @@ function everyKey(
   more: (page: KeyPage) => boolean,
   done: (next: ScanPlace | undefined) => void,
 ): void {
-  afterWrites(call, (consistency) =>
+  withDefaultConsistency(call, (consistency) =>
     walkPages(call, consistency, wanted, more, (next, failed) =>
       failed === undefined ? done(next) : call.reply(failed),
     ),
   );
-}
-
-function afterWrites(call: Call, go: (consistency: Consistency) => void): void {
-  call.session.writes.whenSettled(() => withDefaultConsistency(call, go));
 }
 
 const READS = { flags: ['readonly'], group: 'generic' } as const;

@@ -128,12 +128,11 @@ const restore: Run = (transaction, args) => {
   const given = readInt64(ttl);
   if (given === undefined) throw new Refused(NOT_AN_INTEGER);
   if (given < 0n) throw new Refused('ERR Invalid TTL value, must be >= 0');
-  const deadline = expiryTime(ttl, isAbsolute ? TIME_UNITS.PXAT : TIME_UNITS.PX, transaction.livesFromMs(), 'restore');
-  if ('refusal' in deadline) throw new Refused("ERR invalid expire time in 'restore' command");
+  const atMs = expiryTime(ttl, isAbsolute ? TIME_UNITS.PXAT : TIME_UNITS.PX, transaction.livesFromMs(), 'restore');
   const content = readPayload(payload, transaction.valueBytesMax);
   transaction.mayChange(content.elements.length);
   for (const { name, value } of content.elements) mayCopy(transaction, name, value);
-  const deadlineMs = given === 0n ? undefined : deadline.atMs;
+  const deadlineMs = given === 0n ? undefined : atMs;
   if (deadlineMs !== undefined && deadlineMs <= transaction.nowMs) transaction.delete(key);
   else write(transaction, key, content, deadlineMs);
   return OK;

@@ -5,9 +5,7 @@
  * left beside it. A writer that always gives its last context has one value, whoever else writes.
  */
 import {
-  type Consistency,
   deadlineMsOf,
-  decodeTrustedRecord,
   type DottedRecord,
   type DottedValue,
   encodeSeen,
@@ -24,24 +22,15 @@ import type { NodeServices } from '../../requests/services.ts';
 import { REPLY_BYTES_MAX } from '../../resp/limits.ts';
 import { failure, mapOf, type RespValue } from '../../resp/value.ts';
 import { openContext, sealContext } from '../../sessions/context-token.ts';
-import { noteRead } from '../../sessions/queued.ts';
-import type { Call, CommandSpec } from '../command-spec.ts';
+import { type Call, type CommandSpec, ONE_KEY } from '../command-spec.ts';
 import { lifetime, optionName, TIME_UNITS } from '../common/expiry-options.ts';
-import { keyProblem, sizeProblem, watchOf, withConsistency, written } from '../common/records.ts';
-import {
-  internalError,
-  NOT_HERE_YET,
-  readFailed,
-  replyTooLarge,
-  SYNTAX_ERROR,
-  WRONG_TYPE,
-  writeFailed,
-} from '../common/reply-errors.ts';
+import { keyProblem, operate, readRecord, sizeProblem, withConsistency } from '../common/records.ts';
+import { replyOfError, replyTooLarge, SYNTAX_ERROR, WRONG_TYPE } from '../common/reply-errors.ts';
 
 const NOTHING_SEEN = VersionVector.EMPTY.encode();
 
 function kvdGet(call: Call): void {
-  readRecord(call, (record, key) => {
+  replyFromRecord(call, (record, key) => {
     const values = record === undefined ? [] : siblings(record, call.services.nowMs());
     if (values.some(({ collection }) => collection === 'mark')) return WRONG_TYPE;
     const shown = values.map((value) => value.bytes);
@@ -51,7 +40,7 @@ function kvdGet(call: Call): void {
 }
 
 function kvdSiblings(call: Call): void {
-  readRecord(call, (record, key) =>
+  replyFromRecord(call, (record, key) =>
     mapOf([
       ['context', tokenOf(call.services, key, record)],
       ['vector', record?.context.toString() ?? VersionVector.EMPTY.toString()],
@@ -67,34 +56,11 @@ function tokenOf(services: NodeServices, key: Buffer, record: DottedRecord | und
 /**
  * Reads the record and answers with what `reply` returns for it. `reply` gets `undefined` if the key was never written.
  */
-function readRecord(call: Call, reply: (record: DottedRecord | undefined, key: Buffer) => RespValue): void {
+function replyFromRecord(call: Call, reply: (record: DottedRecord | undefined, key: Buffer) => RespValue): void {
   const key = call.args[1] as Buffer;
-  const problem = keyProblem(key);
-  if (problem !== undefined) return call.reply(problem);
-  const shown = (record: DottedRecord | undefined): RespValue => {
-    const watched = watchOf(call, key);
-    if (watched !== undefined) noteRead(watched, record?.context ?? VersionVector.EMPTY);
-    return reply(record, key);
-  };
-  const settle = (bytes: Uint8Array | undefined): void => call.reply(decoded(bytes, shown));
-  withConsistency(call, key, (consistency) => {
-    if (call.local) {
-      const held = call.services.readLocal(key);
-      return held === null ? call.reply(NOT_HERE_YET) : settle(held);
-    }
-    call.services.read(key, consistency, (outcome) => {
-      if (outcome.status === 'ok') settle(outcome.record);
-      else call.reply(readFailed(outcome));
-    });
-  });
-}
-
-function decoded(bytes: Uint8Array | undefined, reply: (record: DottedRecord | undefined) => RespValue): RespValue {
-  try {
-    return reply(bytes === undefined ? undefined : decodeTrustedRecord(bytes));
-  } catch (error) {
-    return internalError(error as Error & { readonly code: string });
-  }
+  withConsistency(call, key, (consistency) =>
+    readRecord(call, consistency, key, (record, failed) => call.reply(failed ?? reply(record, key))),
+  );
 }
 
 function describe(services: NodeServices, value: DottedValue): RespValue {
@@ -159,62 +125,30 @@ function readOptions(
       if (typeof opened === 'string') return { refusal: failure(`ERR ${opened}`) };
       context = opened;
     } else if (mayExpire && (option === 'EX' || option === 'PX') && deadlineMs === undefined) {
-      const deadline = lifetime(word, TIME_UNITS[option], services.livesFromMs(), 'kvd.put');
-      if ('refusal' in deadline) return deadline;
-      deadlineMs = deadline.atMs;
+      try {
+        deadlineMs = lifetime(word, TIME_UNITS[option], services.livesFromMs(), 'kvd.put');
+      } catch (error) {
+        return { refusal: replyOfError(error) };
+      }
     } else return { refusal: SYNTAX_ERROR };
   }
   return { context, deadlineMs };
 }
 
 function write(call: Call, key: Buffer, operation: WriteOperation): void {
-  const { services } = call;
-  withConsistency(call, key, (consistency: Consistency) =>
-    written(call, key, consistency, operation, (outcome) =>
-      call.reply(
-        outcome.status === 'ok'
-          ? sealContext(services, key, outcome.context)
-          : writeFailed(outcome, () => services.members()),
-      ),
+  withConsistency(call, key, (consistency) =>
+    operate(call, consistency, key, operation, (outcome, failed) =>
+      call.reply(outcome === undefined ? (failed as RespValue) : sealContext(call.services, key, outcome.context)),
     ),
   );
 }
 
-const ONE_KEY = { firstKey: 1, lastKey: 1, keyStep: 1, group: 'kvd' } as const;
+const READS = { ...ONE_KEY, group: 'kvd', arity: 2, flags: ['readonly', 'fast'], local: true } as const;
+const WRITES = { ...ONE_KEY, group: 'kvd' } as const;
 
 export const VERSION_COMMANDS: readonly CommandSpec[] = [
-  {
-    name: 'kvd.get',
-    arity: 2,
-    flags: ['readonly', 'fast'],
-    ...ONE_KEY,
-    keyFlags: ['RO', 'access'],
-    local: true,
-    handler: kvdGet,
-  },
-  {
-    name: 'kvd.siblings',
-    arity: 2,
-    flags: ['readonly', 'fast'],
-    ...ONE_KEY,
-    keyFlags: ['RO'],
-    local: true,
-    handler: kvdSiblings,
-  },
-  {
-    name: 'kvd.put',
-    arity: -3,
-    flags: ['write', 'denyoom'],
-    ...ONE_KEY,
-    keyFlags: ['OW', 'update'],
-    handler: kvdPut,
-  },
-  {
-    name: 'kvd.del',
-    arity: -2,
-    flags: ['write'],
-    ...ONE_KEY,
-    keyFlags: ['RM', 'delete'],
-    handler: kvdDel,
-  },
+  { name: 'kvd.get', ...READS, keyFlags: ['RO', 'access'], handler: kvdGet },
+  { name: 'kvd.siblings', ...READS, keyFlags: ['RO'], handler: kvdSiblings },
+  { name: 'kvd.put', arity: -3, ...WRITES, flags: ['write', 'denyoom'], keyFlags: ['OW', 'update'], handler: kvdPut },
+  { name: 'kvd.del', arity: -2, ...WRITES, flags: ['write'], keyFlags: ['RM', 'delete'], handler: kvdDel },
 ];

@@ -112,7 +112,7 @@ describe('KVD.KEYSPACE', () => {
       'APPEND a:k v',
       'KVD.PUT a:k v',
       'EXPIRE a:k 10',
-      'MSET a:k v b:k v',
+      'MSET b:k v a:k v',
       'MGET b:k a:k',
     ]) {
       expect([command, asked(command)]).toEqual([command, '3/1/1 memory']);

@@ -98,7 +98,10 @@ test.each(['SRANDMEMBER {t}few -100000000', 'HRANDFIELD hash -9000000 WITHVALUES
 test('the reply of a transaction is not collected for a client that has gone', () => {
   const leaving = new LocalEntry(entry.node);
   let requests = 0;
-  leaving.intercept = () => void (++requests === 1 && leaving.session.writeOptions.pipeline?.drop());
+  leaving.intercept = () => {
+    leaving.session.isClientGone = ++requests >= 1;
+    return undefined;
+  };
   leaving.pipeline('MULTI', 'SRANDMEMBER {t}few -1000000', 'EXEC');
   expect(requests).toBe(2);
 });

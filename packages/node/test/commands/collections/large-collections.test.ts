@@ -8,12 +8,12 @@ import {
   slotOfAddress,
   winner,
 } from '@kvd/replication';
-import fc from 'fast-check';
 import { beforeAll, expect, test } from 'vitest';
-import { commandsAtCoordinator } from '../../../src/commands/execution/at-coordinator.ts';
+import { commandsAtCoordinator } from '../../../src/commands/execution/coordinator.ts';
 import type { NodeServices } from '../../../src/requests/services.ts';
 import { OpenReads } from '../../../src/shard/open-reads.ts';
 import { addressOf, type Coordinated, LocalNode } from '../../shard/local-node.ts';
+import fc from 'fast-check';
 
 const ELEMENTS = 140_000;
 let queues = 0;

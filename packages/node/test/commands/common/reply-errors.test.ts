@@ -5,7 +5,7 @@ import { writeFailed } from '../../../src/commands/common/reply-errors.ts';
 it('where too few replicas took a write, those without room on their disks are named', () => {
   const members = ['OK', 'READ_ONLY', 'READ_ONLY'].map((health, i) => ({ id: `n${i + 1}`, health }) as MemberView);
   const told = (reason: 'quorum' | 'unreachable') =>
-    writeFailed({ status: 'indeterminate', reason, detail: 'wrote to 1 of W=2' }, () => members);
+    writeFailed({ status: 'indeterminate', reason, detail: 'wrote to 1 of W=2' }, { members: () => members });
   expect(told('quorum')).toMatchObject({
     text: 'UNCERTAIN kvd: wrote to 1 of W=2; there is no room on the disk of n2, n3; the write may still appear',
   });

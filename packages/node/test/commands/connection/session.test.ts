@@ -34,6 +34,7 @@ describe('KVD.SESSION', () => {
       durability: 'sync',
       timeout: 5000,
       causal: 'off',
+      ordered: 'off',
       set: [],
     });
     expect(run('KVD.SESSION R 1 timeout 250 STRICT')).toBe('OK');

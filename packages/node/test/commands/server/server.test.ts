@@ -63,16 +63,6 @@ describe('commands on all keys', () => {
     expect(wire('KEYS *')).toMatch(/^\*2/);
   });
 
-  test('they wait for the earlier writes of their connection', () => {
-    services.hold = true;
-    const replies: unknown[] = [];
-    execute(services, session, [Buffer.from('SET'), Buffer.from('k'), Buffer.from('v')], () => {});
-    execute(services, session, [Buffer.from('DBSIZE')], (reply) => replies.push(reply));
-    expect(replies).toEqual([]);
-    services.releaseAll();
-    expect(replies).toEqual([1]);
-  });
-
   test('a client that makes a number of a cursor comes back with the same one', () => {
     expect(cursorOf(undefined)).toBe('0');
     expect(readCursor(Buffer.from(cursorOf({ slot: 9, after: Buffer.alloc(0) })))).toEqual({ slot: 9, mark: 0 });

@@ -1,0 +1,71 @@
+/**
+ * Commands whose whole effect is one operation on one record. Alone, such a command travels as that operation, which a
+ * fallback can coordinate too. In a transaction, the same operation is applied there.
+ */
+import type { Buffer } from 'node:buffer';
+import type { SingleOperation } from '@kvd/replication';
+import { consistencyOf, keyProblem, sendWrite, settleWrite } from '../common/records.ts';
+import { type Call, type CommandSpec, type KeyOperation, noElements } from '../command-spec.ts';
+import { refuse, replyOfError, resultTooLarge, TOO_LONG, valueTooLarge } from '../common/reply-errors.ts';
+import type { Read, Run } from '../../shard/transaction.ts';
+import { readAtEntry } from './at-entry.ts';
+import { errorOf, type RespValue } from '../../resp/value.ts';
+
+/** Completes the spec of such a command. */
+export function asOperation(spec: CommandSpec & { readonly operation: KeyOperation }): CommandSpec {
+  const { operation: command, read } = spec;
+  const run: Run = (transaction, args) => {
+    const operation = checked(command.parse(args, transaction), args, transaction.valueBytesMax);
+    if (operation === undefined) return (read as Read)(transaction, args);
+    return command.reply(transaction.change(args[1] as Buffer, operation), operation);
+  };
+  const handler = (call: Call): void => {
+    let operation: SingleOperation | undefined;
+    try {
+      operation = operationOf(call, command);
+    } catch (error) {
+      return call.reply(replyOfError(error));
+    }
+    if (operation === undefined) readAtEntry(call, read as Read, [call.args[1] as Buffer]);
+    else send(call, command, operation);
+  };
+  return { ...spec, elementsOf: noElements, run, handler };
+}
+
+/** The operation that the call asks for. Throws Refused. */
+export function operationOf(
+  { args, services, requestToken }: Call,
+  command: KeyOperation,
+): SingleOperation | undefined {
+  const operation = checked(command.parse(args, services), args, services.config.maxValueBytes);
+  return requestToken === undefined ? operation : ({ ...operation, requestToken } as SingleOperation);
+}
+
+function checked(
+  operation: SingleOperation | undefined,
+  args: readonly Buffer[],
+  bytesMax: number,
+): SingleOperation | undefined {
+  const problem = keyProblem(args[1] as Buffer);
+  if (problem !== undefined) refuse(problem);
+  if (operation === undefined || !('value' in operation)) return operation;
+  const bytes = operation.value.length + (operation.type === 'set-range' ? operation.offset : 0);
+  return bytes > bytesMax ? refuse(valueTooLarge(bytes, bytesMax)) : operation;
+}
+
+function send(call: Call, command: KeyOperation, operation: SingleOperation): void {
+  const key = call.args[1] as Buffer;
+  const consistency = consistencyOf(call, key);
+  if ('refusal' in consistency) return call.reply(consistency.refusal);
+  sendWrite(call, key, operation, consistency, (outcome) => {
+    const failed = settleWrite(call, key, consistency, outcome);
+    call.reply(
+      outcome.status === 'ok' ? command.reply(outcome.result, operation) : withLimit(call, failed as RespValue),
+    );
+  });
+}
+
+/** Adds the limit to a "too long" error. Only the coordinator knows the resulting length, and only this layer the limit's name. */
+export function withLimit({ services }: Call, failed: RespValue): RespValue {
+  return errorOf(failed) === errorOf(TOO_LONG) ? resultTooLarge(services.config.maxValueBytes) : failed;
+}

@@ -1,0 +1,117 @@
+/**
+ * Reads that the entry node answers itself: it fetches the records, and runs the command on a view of them.
+ *
+ * One key is read from R replicas. Several keys of a slot are read in one transaction at its coordinator, so that they
+ * show one moment.
+ */
+import { Buffer } from 'node:buffer';
+import { areOneKey, consistencyOf, noteIfWatched, readBytes, spansDatacenters, withEach } from '../common/records.ts';
+import { type Call, type CommandSpec, derivedCall } from '../command-spec.ts';
+import { READ_RECORDS, recordsIn } from './internal-commands.ts';
+import { scatter, type Settled } from '../common/scatter.ts';
+import { bytesOfReply, numberAt } from '../common/encoded-replies.ts';
+import { replyOfError, replyTooLarge, type WriteFailure } from '../common/reply-errors.ts';
+import { type EncodedRecords, RecordView } from './record-view.ts';
+import type { Read } from '../../shard/transaction.ts';
+import { errorOf, type RespValue } from '../../resp/value.ts';
+import { isRejected, lacksOwner, runThere } from './at-coordinator.ts';
+import { REPLY_BYTES_MAX } from '../../resp/limits.ts';
+
+const EXISTS = Buffer.from('EXISTS');
+
+/** Completes the spec of a read of one key. */
+export function atEntry(spec: CommandSpec & { readonly read: Read }): CommandSpec {
+  return {
+    ...spec,
+    local: true,
+    run: spec.read,
+    handler: (call) => readAtEntry(call, spec.read, [call.args[1] as Buffer]),
+  };
+}
+
+/** `keys` must share a slot and a keyspace. */
+export function readAtEntry(call: Call, read: Read, keys: readonly Buffer[]): void {
+  readRecords(call, keys, (records, failed) => {
+    if (records === undefined) return call.reply(failed as RespValue);
+    const view = new RecordView(call, keys, records);
+    const reply = replyFrom(view, read, call.args);
+    if (view.isUnsure && !call.local) confirmCollections(call, read, keys, reply);
+    else call.reply(reply);
+  });
+}
+
+export function replyFrom(view: RecordView, read: Read, args: readonly Buffer[]): RespValue {
+  try {
+    return read(view, args);
+  } catch (error) {
+    return replyOfError(error);
+  }
+}
+
+/** Asks the coordinator whether the collections still have elements. Without an answer, `reply` stands. */
+function confirmCollections(call: Call, read: Read, keys: readonly Buffer[], reply: RespValue): void {
+  const request = { commands: [[EXISTS, ...keys]], keys, isReadOnly: true };
+  runThere(derivedCall(call, { reply: () => call.reply(reply) }), request, (replies) => {
+    const answer = replies?.[0] as RespValue;
+    if (errorOf(answer) !== undefined) return call.reply(reply);
+    const { value: count } = numberAt(bytesOfReply(answer));
+    // Of the reads of several keys, only EXISTS and TOUCH look at collections.
+    if (keys.length > 1) call.reply(count);
+    else call.reply(count > 0 ? reply : replyFrom(new RecordView(call, keys, []), read, call.args));
+  });
+}
+
+/**
+ * Reads the records of keys that share a slot and a keyspace, at one moment. If no owner can do that, or the records are
+ * too large for one request, `otherwise` is called. By default it reads the keys separately.
+ */
+export function readRecords(
+  call: Call,
+  keys: readonly Buffer[],
+  settled: Settled<EncodedRecords>,
+  otherwise = readSeparately,
+): void {
+  const { services, session } = call;
+  const first = keys[0] as Buffer;
+  const consistency = consistencyOf(call, first);
+  if ('refusal' in consistency) return settled(undefined, consistency.refusal);
+  if (areOneKey(keys)) {
+    return readBytes(call, consistency, first, (record, failed) =>
+      settled(failed === undefined ? keys.map(() => record) : undefined, failed),
+    );
+  }
+  if (call.local || spansDatacenters(services, consistency)) return otherwise(call, keys, settled);
+  const recover = (failure: WriteFailure): boolean => {
+    const mayRecover = isRejected(failure) || (lacksOwner(failure) && consistency.mode === 'sloppy');
+    if (mayRecover) otherwise(call, keys, settled);
+    return mayRecover;
+  };
+  const madeIn = { generation: services.generation() };
+  const request = { commands: [[READ_RECORDS, ...keys]], keys, isReadOnly: true, options: { madeIn }, recover };
+  runThere(derivedCall(call, { reply: (failed) => settled(undefined, failed) }), request, (replies) => {
+    const reply = replies?.[0] as RespValue;
+    if (errorOf(reply) !== undefined) return settled(undefined, reply);
+    const records = recordsIn(reply);
+    const isStale = keys.some(
+      (key, i) => session.causal?.observe(services, madeIn.generation, key, records[i]) === false,
+    );
+    if (isStale) return otherwise(call, keys, settled);
+    for (const [i, key] of keys.entries()) noteIfWatched(call, key, records[i]);
+    settled(records);
+  });
+}
+
+/** Reads each key from R replicas. */
+function readSeparately(call: Call, keys: readonly Buffer[], settled: Settled<EncodedRecords>): void {
+  let bytes = 0;
+  const readOne = (i: number, done: Settled<Uint8Array>): void =>
+    withEach(call, keys[i] as Buffer, done, (consistency) =>
+      readBytes(call, consistency, keys[i] as Buffer, (record, failed) => {
+        bytes += record?.length ?? 0;
+        done(record, bytes > 2 * REPLY_BYTES_MAX ? replyTooLarge(REPLY_BYTES_MAX) : failed);
+      }),
+    );
+  const finish = (records: EncodedRecords, failed: RespValue | undefined): void =>
+    settled(failed === undefined ? records : undefined, failed);
+  scatter(call.services.budget, keys.length, readOne, finish, { mayRepeat: true });
+}

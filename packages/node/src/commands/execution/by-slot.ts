@@ -1,0 +1,86 @@
+/**
+ * MGET, EXISTS, MSET and DEL take keys of any slots. Their keys are grouped by slot and keyspace, and each group runs
+ * as a command of its own: a read sees one moment, and a write is atomic.
+ */
+import type { Buffer } from 'node:buffer';
+import type { Keyspace } from '@kvd/replication';
+import { slotOf } from '@kvd/ring';
+import { type Call, derivedCall } from '../command-spec.ts';
+import { scatter, type Settled } from '../common/scatter.ts';
+import type { NodeServices } from '../../requests/services.ts';
+import { errorOf, type RespValue } from '../../resp/value.ts';
+
+/** A group with more keys runs as several commands, one after the other. */
+const GROUP_KEYS_MAX = 1000;
+/** A command with more keys starts in a turn of its own. */
+const KEYS_PER_TURN = 16;
+
+export interface BySlot {
+  /** Arguments per key. */
+  readonly width: 1 | 2;
+  readonly isWrite: boolean;
+  /** Runs the command on the keys of one group. */
+  readonly runGroup: (call: Call, keys: readonly Buffer[]) => void;
+  /** Takes the reply of a group; `positions` are those of its keys among all keys. May return an error. */
+  readonly take: (reply: RespValue, positions: readonly number[]) => RespValue | undefined;
+  readonly result: () => RespValue;
+}
+
+export function runBySlot(call: Call, { width, isWrite, runGroup, take, result }: BySlot): void {
+  const { args, services } = call;
+  const keyAt = (position: number): Buffer => args[1 + position * width] as Buffer;
+  const runFrom = (group: readonly number[], from: number, hadEffect: boolean, settled: Settled<boolean>): void => {
+    const positions = group.slice(from, from + GROUP_KEYS_MAX);
+    const own = [args[0] as Buffer, ...positions.flatMap((at) => args.slice(1 + at * width, 1 + (at + 1) * width))];
+    const reply = (value: RespValue): void => {
+      const failed = errorOf(value) === undefined ? take(value, positions) : value;
+      const hasEffect = hadEffect || (failed === undefined && value !== 0);
+      if (failed !== undefined || from + positions.length === group.length) settled(hasEffect, failed);
+      else runFrom(group, from + positions.length, hasEffect, settled);
+    };
+    const start = (): void => runGroup(derivedCall(call, { args: own, reply }), positions.map(keyAt));
+    if (positions.length > KEYS_PER_TURN) services.budget.later(start);
+    else start();
+  };
+  groupKeys(services, (args.length - 1) / width, keyAt, (groups) =>
+    scatter<boolean>(
+      services.budget,
+      groups.length,
+      (i, settled) => runFrom(groups[i] as number[], 0, false, settled),
+      (_, failed) => call.reply(failed ?? result()),
+      // Repeating a group of several commands would take the first replies twice.
+      { mayRepeat: !isWrite && groups.every(({ length }) => length <= GROUP_KEYS_MAX) },
+    ),
+  );
+}
+
+/** Groups the positions of the keys. Very many keys take several turns. */
+function groupKeys(
+  services: NodeServices,
+  count: number,
+  keyAt: (position: number) => Buffer,
+  done: (groups: readonly (readonly number[])[]) => void,
+): void {
+  const byKeyspace = new Map<Keyspace, Map<number, number[]>>();
+  const groups: number[][] = [];
+  const goOn = (from: number): void => {
+    for (let at = from; at < count; at++) {
+      if (at > from && at % GROUP_KEYS_MAX === 0 && services.budget.isSpent)
+        return services.budget.later(() => goOn(at));
+      const [keyspace, slot] = [services.keyspaceOf(keyAt(at)), slotOf(keyAt(at))];
+      const bySlot = byKeyspace.get(keyspace) ?? new Map<number, number[]>();
+      const group = bySlot.get(slot) ?? [];
+      if (group.push(at) > 1) continue;
+      byKeyspace.set(keyspace, bySlot.set(slot, group));
+      groups.push(group);
+    }
+    done(groups);
+  };
+  goOn(0);
+}
+
+/** `take` and `result` for a command that replies with a count. */
+export function summed(): Pick<BySlot, 'take' | 'result'> {
+  let sum = 0;
+  return { take: (count) => void (sum += count as number), result: () => sum };
+}

@@ -1,0 +1,141 @@
+/** The coordinator's side of a `commands` operation: runs the commands on one transaction, and encodes their replies. */
+import { Buffer } from 'node:buffer';
+import {
+  type CommandsOperation,
+  decodeAddress,
+  encodeAddress,
+  KEY_TYPES,
+  type KeyType,
+  partAddress,
+  ReplicationError,
+  type SequenceResult,
+} from '@kvd/replication';
+import type { LookedAt } from '../../requests/node-parts.ts';
+import type { NodeServices } from '../../requests/services.ts';
+import { type RespProtocol, RespWriter } from '../../resp/encoder.ts';
+import { failure, type RespValue } from '../../resp/value.ts';
+import { LongRead } from '../../shard/long-read.ts';
+import type { OpenRead, OpenReads } from '../../shard/open-reads.ts';
+import { PIPELINED, type UnfinishedCommands } from '../../shard/replica-contract.ts';
+import { bytesIn } from '../../shard/request-budget.ts';
+import { Refused, TooMuch } from '../../shard/transaction-limits.ts';
+import type { Run, Transaction } from '../../shard/transaction.ts';
+import { type CommandGroup, keysOf } from '../command-spec.ts';
+import { resolve } from '../dispatch.ts';
+import { removeSome } from './large-removals.ts';
+import { internalSpec, NEXT_PIECE, unwrapped } from './internal-commands.ts';
+import { spells } from '../command-table.ts';
+
+const NOTHING = Buffer.alloc(0);
+
+export function commandsAtCoordinator(
+  services: () => NodeServices,
+  openReads: OpenReads,
+): (transaction: Transaction, operation: CommandsOperation) => readonly SequenceResult[] | UnfinishedCommands {
+  const writer = new RespWriter();
+  return (transaction, operation) => {
+    const protocol = operation.protocol === 3 ? 3 : 2;
+    const replies: SequenceResult[] = [];
+    for (const command of operation.commands) {
+      const args = argumentsOf(command);
+      if (spells(args[0] as Buffer, NEXT_PIECE)) return nextPiece(openReads, args);
+      if (spells(args[0] as Buffer, PIPELINED)) break;
+      const reply = replyTo(transaction, args);
+      if (reply instanceof LongRead) {
+        transaction.budget.lift();
+        return inPieces(reply, protocol, (open) => `${services().config.id} ${openReads.put(open)}`);
+      }
+      // A reply is in memory twice: encoded here, and in the message that carries it.
+      transaction.budget.keep(2 * bytesIn(reply));
+      writer.write(reply as RespValue, protocol);
+      replies.push({ applied: true, value: writer.take() });
+    }
+    return replies;
+  };
+}
+
+/** `keep` stores the open read for the request for the next piece, and returns where it is. */
+function inPieces(read: LongRead, protocol: RespProtocol, keep: (open: OpenRead) => string): OpenRead {
+  const open = {
+    goOn: (): readonly SequenceResult[] | undefined => {
+      const piece = read.goOn(protocol);
+      if (piece === undefined) return undefined;
+      const told = { applied: true, value: piece.bytes };
+      return piece.isLast ? [told] : [told, { applied: true, value: Buffer.from(keep(open)) }];
+    },
+    close: () => read.close(),
+  };
+  return open;
+}
+
+function nextPiece(openReads: OpenReads, [, name, isDropped]: readonly Buffer[]): readonly SequenceResult[] | OpenRead {
+  const open = openReads.take(String(name));
+  if (open !== undefined && isDropped === undefined) return open;
+  open?.close();
+  return [{ rejected: 'ERR kvd: the rest of the reply is not here any more' }];
+}
+
+function argumentsOf(command: readonly Uint8Array[]): readonly Buffer[] {
+  return command.every(Buffer.isBuffer) ? (command as readonly Buffer[]) : command.map((each) => Buffer.from(each));
+}
+
+function replyTo(transaction: Transaction, command: readonly Buffer[]): ReturnType<Run> {
+  const { args, progress } = unwrapped(command);
+  const spec = internalSpec(args) ?? resolve(args).spec;
+  if (spec?.run === undefined) return resolve(args).refusal ?? failure('ERR kvd: the command does not run on keys');
+  const { run, removal } = spec;
+  try {
+    return transaction.run(() =>
+      progress !== undefined && removal !== undefined
+        ? removeSome(transaction, removal, args, progress)
+        : run(transaction, args),
+    );
+  } catch (error) {
+    if (error instanceof TooMuch) throw error;
+    if (error instanceof Refused && !error.isUnclear) return failure(error.message);
+    if (error instanceof ReplicationError && error.code.startsWith('REPLICATION_'))
+      return failure(`ERR kvd: ${error.message}`);
+    throw error;
+  }
+}
+
+/** Key flags of commands that return elements to the client and remove them. */
+const TAKES = ['access', 'delete'] as const;
+
+/** The records and collections that the commands read. `address`: the record of their first key. */
+export function lookedAt({ commands }: CommandsOperation, address: Uint8Array): LookedAt {
+  const { slot, keyspace, generation } = decodeAddress(address);
+  const records = new Map<string, Uint8Array>();
+  const keys = new Map<string, Uint8Array>();
+  let hasWhole = false;
+  let isTaking = false;
+  for (const command of commands) {
+    const { args } = unwrapped(argumentsOf(command));
+    const spec = internalSpec(args) ?? resolve(args).spec;
+    if (spec === undefined) continue;
+    const isWhole = spec.elementsOf === undefined;
+    hasWhole ||= isWhole;
+    isTaking ||= isWhole && TAKES.every((flag) => spec.keyFlags?.includes(flag) === true);
+    for (const key of keysOf(spec, args)) {
+      const ofKey = encodeAddress({ slot, keyspace, generation, key, subkey: NOTHING });
+      records.set(ofKey.toString('latin1'), ofKey);
+      keys.set(ofKey.toString('latin1'), ofKey);
+      const type = KEY_TYPES.indexOf(TYPE_OF_GROUP[spec.group] ?? 'string');
+      for (const name of spec.elementsOf?.(args) ?? []) {
+        const element = partAddress(ofKey, type, name);
+        records.set(element.toString('latin1'), element);
+      }
+    }
+  }
+  records.delete(Buffer.from(address).toString('latin1'));
+  // A transaction that reads a whole collection runs only on a node that is not behind on any of its keys (write-runner.ts).
+  return { records: [...records.values()], collections: hasWhole ? [...keys.values()] : [], isTaking };
+}
+
+const TYPE_OF_GROUP: Readonly<Partial<Record<CommandGroup, KeyType>>> = {
+  hash: 'hash',
+  set: 'set',
+  'sorted-set': 'zset',
+  list: 'list',
+  geo: 'zset',
+};

@@ -1,0 +1,53 @@
+/** Commands that only nodes send, inside a `commands` operation: docs/reference/protocol.md "Internal commands". */
+import { Buffer } from 'node:buffer';
+import { spells } from '../command-table.ts';
+import { bulkStrings, bytesOfReply } from '../common/encoded-replies.ts';
+import { type CommandSpec, noElements } from '../command-spec.ts';
+import { REMOVAL_STEP } from './large-removals.ts';
+import type { RespValue } from '../../resp/value.ts';
+
+/** Gives the next piece of a long reply, or drops the rest. */
+export const NEXT_PIECE = 'next-piece';
+/** `read-records key …` replies with the encoded record of each key, empty if there is none. */
+export const READ_RECORDS: Buffer = Buffer.from('read-records');
+/** `seen-live key context …` names values that other replicas hold, so that a later DEL removes them too. */
+export const SEEN_LIVE: Buffer = Buffer.from('seen-live');
+
+const NOTHING = Buffer.alloc(0);
+const INTERNAL = { arity: -2, flags: [], group: 'kvd', firstKey: 1, lastKey: -1, elementsOf: noElements } as const;
+
+const SPECS: readonly CommandSpec[] = [
+  {
+    ...INTERNAL,
+    name: String(READ_RECORDS),
+    run: (transaction, args) => args.slice(1).map((key) => transaction.exportRecord(key) ?? NOTHING),
+  },
+  {
+    ...INTERNAL,
+    name: String(SEEN_LIVE),
+    keyStep: 2,
+    run: (transaction, args) => {
+      for (let i = 1; i + 1 < args.length; i += 2) transaction.noteSeenLive(args[i] as Buffer, args[i + 1] as Buffer);
+      return null;
+    },
+  },
+];
+
+export function internalSpec(args: readonly Buffer[]): CommandSpec | undefined {
+  for (const spec of SPECS) if (spells(args[0] as Buffer, spec.name)) return spec;
+  return undefined;
+}
+
+/** The records in a reply of READ_RECORDS. */
+export function recordsIn(reply: RespValue): readonly (Buffer | undefined)[] {
+  return bulkStrings(bytesOfReply(reply)).map((record) => (record.length === 0 ? undefined : record));
+}
+
+/** The client's command, and its progress if this is a step of a large removal. */
+export function unwrapped(command: readonly Buffer[]): {
+  readonly args: readonly Buffer[];
+  readonly progress?: Buffer;
+} {
+  const isStep = spells(command[0] as Buffer, REMOVAL_STEP);
+  return isStep ? { args: command.slice(2), progress: command[1] as Buffer } : { args: command };
+}
