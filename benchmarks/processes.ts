@@ -40,6 +40,7 @@ export function run(program: string, args: readonly string[], options: RunOption
 export interface Service {
   /** What it has written, for the message when it does not come up. */
   readonly output: () => string;
+  readonly hasPrinted: (text: string) => boolean;
   readonly hasEnded: () => boolean;
   /** Microseconds of processor time that it and all its children have taken, by /proc; NaN where there is none. */
   readonly processorUs: () => number;
@@ -66,7 +67,8 @@ export function serve(program: string, args: readonly string[]): Service {
     clearTimeout(timer);
   };
   const processorUs = () => processorUsOf(child.pid ?? 0);
-  return { output: () => lastLines(output.all()), hasEnded: () => isEnded, processorUs, stop };
+  const hasPrinted = (text: string) => output.stdout().includes(text);
+  return { output: () => lastLines(output.all()), hasPrinted, hasEnded: () => isEnded, processorUs, stop };
 }
 
 /** /proc counts in ticks of a hundredth of a second on every Linux that Node.js runs on. */

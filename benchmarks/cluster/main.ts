@@ -1,0 +1,230 @@
+/**
+ * `npm run bench:cluster`: kvd beside Valkey, etcd and Kvrocks, and the CPU time of kvd's commands beside each other.
+ * All systems of a comparison run at once and take turns under load, so that the machine's drift affects them alike.
+ */
+import { spawnSync } from 'node:child_process';
+import { mkdirSync, writeFileSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { parseArgs } from 'node:util';
+import { describeMachine, machineLine, noiseWarning } from '../machine.ts';
+import { removeDataAtExit, withDirectory } from '../places.ts';
+import type { Service } from '../processes.ts';
+import { median } from '../results.ts';
+import { freePort, isInstalled } from '../server-subjects.ts';
+import { type Figures, type Load, respLoad } from './load.ts';
+import { type Cost, draw, type Results, type Throughput, tables } from './report.ts';
+import { ETCD, KVROCKS, kvd, type Place, PORTS, type System, VALKEY } from './systems.ts';
+
+const HELP = `npm run bench:cluster -- [flags]
+
+Compares three kvd nodes with Valkey (two replicas) and etcd, and one node with Kvrocks.
+Then compares the CPU time of kvd's commands. A system that is not on the PATH is skipped.
+
+  --only PART    throughput or cpu (default both)
+  --clients N    connections, each with one request in flight (default 64)
+  --keys N       distinct keys (default 100000)
+  --seconds N    about how long each measurement lasts (default 2)
+  --rounds N     measurements of each kind; the median counts (default 3)
+  --port N       the first of 30 ports (default: free ones)
+  --json FILE    also write the results as JSON; with -, print them instead of the tables
+  --plot FILE    draw the throughput as SVG`;
+
+/** Each kvd cluster, followed by the systems that it is compared with. */
+const COMPARISONS: readonly (readonly [System, ...System[]])[] = [
+  [kvd(3), VALKEY, ETCD],
+  [kvd(1), KVROCKS],
+];
+
+/** redis-benchmark's own tests, which use one collection each. RPOP takes what LPUSH has added. */
+const COMMANDS = [
+  ...['SET', 'HSET', 'SADD', 'ZADD', 'LPUSH', 'RPOP'].map((name) => command(name, 'SET')),
+  command('GET', 'GET'),
+  { ...command('HGET', 'GET'), workload: ['HGET', 'myhash', 'element:__rand_int__'] },
+  { ...command('SET', 'SET'), name: 'SET, 5 nodes', cluster: 1 },
+];
+/** Flushes and compactions that follow a run within this time count towards it. */
+const SETTLE_MS = 500;
+/** Requests per client in the run that finds out how many fit into a measurement. */
+const PROBE_REQUESTS = 50;
+/** Reads are cheap. With too few of them, the nodes' idle work would hide the difference between two commands. */
+const READS_PER_WRITE = 4;
+const BAR_WIDTH = 30;
+
+function command(name: string, relativeTo: string) {
+  return { name, relativeTo, workload: ['-t', name.toLowerCase()], cluster: 0 };
+}
+
+function parseSettings() {
+  const text = { type: 'string' } as const;
+  const { values } = parseArgs({
+    options: {
+      ...{ only: text, clients: text, keys: text, seconds: text, rounds: text, port: text, json: text, plot: text },
+      help: { type: 'boolean' },
+    },
+  });
+  const number = (name: 'clients' | 'keys' | 'seconds' | 'rounds' | 'port', otherwise: number): number => {
+    const value = Number(values[name] ?? otherwise);
+    if (values[name] === undefined || (value > 0 && (name === 'seconds' || Number.isInteger(value)))) return value;
+    throw new Error(`--${name} takes a positive ${name === 'seconds' ? 'number' : 'integer'}, not '${values[name]}'`);
+  };
+  if (![undefined, 'throughput', 'cpu'].includes(values.only)) throw new Error('--only takes throughput or cpu');
+  if (values.only === 'cpu' && values.plot !== undefined)
+    throw new Error('--plot draws the throughput: drop --only cpu');
+  const load = { clients: number('clients', 64), keys: number('keys', 100_000) };
+  return { ...values, ...load, seconds: number('seconds', 2), rounds: number('rounds', 3), port: number('port', 0) };
+}
+
+type Settings = ReturnType<typeof parseSettings>;
+
+/** Reports the start of a step: as a bar on a terminal, and as a line elsewhere. */
+function progressOf(part: string, steps: number): (doing: string) => void {
+  let done = 0;
+  return (doing) => {
+    const bar = '█'.repeat(Math.round((BAR_WIDTH * done) / steps)).padEnd(BAR_WIDTH, '░');
+    const text = `${part} ${++done}/${steps}: ${doing}`;
+    process.stderr.write(process.stderr.isTTY ? `\r\x1b[K${bar} ${text}` : `${text}\n`);
+  };
+}
+
+interface Running extends Place {
+  readonly system: System;
+  readonly measure: Awaited<ReturnType<System['prepare']>>;
+}
+
+/** Runs the systems while `use` runs. Their processes and data are gone afterwards. */
+function withSystems<Result>(
+  systems: readonly System[],
+  settings: Settings,
+  step: (doing: string) => void,
+  use: (running: readonly Running[]) => Promise<Result>,
+): Promise<Result> {
+  return withDirectory(async (root) => {
+    const first = settings.port || (await freePort(PORTS * systems.length));
+    const started: Service[] = [];
+    const running: Running[] = [];
+    try {
+      for (const [i, system] of systems.entries()) {
+        step(`starting and filling ${system.name}`);
+        const [port, directory] = [first + i * PORTS, join(root, `${i}`)];
+        mkdirSync(directory);
+        const place = { port, directory, services: system.serve(port, directory) as [Service] };
+        started.push(...place.services);
+        running.push({ ...place, system, measure: await system.prepare(place, { ...settings, requests: 0 }) });
+      }
+      return await use(running);
+    } finally {
+      if (process.stderr.isTTY) process.stderr.write('\r\x1b[K');
+      await Promise.all(started.map((service) => service.stop()));
+    }
+  });
+}
+
+/** Makes a short run, which also warms the server up, and returns a load that lasts `settings.seconds`. */
+async function calibrated(settings: Settings, measure: (load: Load) => Promise<Figures>): Promise<Load> {
+  const probe = { ...settings, requests: settings.clients * PROBE_REQUESTS };
+  const { perSecond } = await measure(probe);
+  return { ...probe, requests: Math.max(probe.requests, Math.round(perSecond * settings.seconds)) };
+}
+
+function medianRatio(left: readonly number[], right: readonly number[]): number {
+  return median(left.map((value, round) => value / (right[round] as number)));
+}
+
+function compareThroughput(systems: readonly System[], settings: Settings): Promise<Throughput[]> {
+  const step = progressOf('throughput', systems.length * (1 + 2 * settings.rounds));
+  return withSystems(systems, settings, step, async (running) => {
+    const rows: Throughput[] = [];
+    for (const operation of ['write', 'read'] as const) {
+      const loads = new Map<System, Load>();
+      const runs = new Map(systems.map((system) => [system, [] as Figures[]]));
+      for (let round = 0; round < settings.rounds; round++) {
+        for (const { system, measure } of running) {
+          step(`${operation}s of ${system.name}`);
+          const load = loads.get(system) ?? (await calibrated(settings, (probe) => measure(operation, probe)));
+          loads.set(system, load);
+          runs.get(system)?.push(await measure(operation, load));
+          if (operation === 'write') await sleep(SETTLE_MS);
+        }
+      }
+      const all = (system: System, figure: keyof Figures): number[] =>
+        (runs.get(system) ?? []).map((run) => run[figure]);
+      for (const system of systems) {
+        const [ours] = COMPARISONS.find((group) => group.includes(system)) ?? [system];
+        const ratio = medianRatio(all(ours, 'perSecond'), all(system, 'perSecond'));
+        rows.push({
+          ...{ system: system.name, operation, perSecond: median(all(system, 'perSecond')) },
+          ...{ p50Ms: median(all(system, 'p50Ms')), p99Ms: median(all(system, 'p99Ms')) },
+          ...(system !== ours && { kvd: { system: ours.name, ratio } }),
+        });
+      }
+    }
+    return rows;
+  });
+}
+
+function compareCosts(settings: Settings): Promise<Cost[]> {
+  const step = progressOf('cpu', 2 + COMMANDS.length * (1 + settings.rounds));
+  return withSystems([kvd(3), kvd(5)], settings, step, async (clusters) => {
+    // All writes get the same number of requests, so that RPOP never finds the list empty.
+    const writes = await calibrated(settings, (probe) => (clusters[0] as Running).measure('write', probe));
+    const costs = new Map(COMMANDS.map(({ name }) => [name, [] as number[]]));
+    // Round 0 only warms the code of each command up.
+    for (let round = 0; round <= settings.rounds; round++) {
+      for (const { name, relativeTo, workload, cluster } of COMMANDS) {
+        const load = relativeTo === 'GET' ? { ...writes, requests: READS_PER_WRITE * writes.requests } : writes;
+        step(round === 0 ? `warming up ${name}` : name);
+        const { port, services } = clusters[cluster] as Running;
+        const before = services[0].processorUs();
+        await respLoad('redis-benchmark', port, load, workload);
+        await sleep(SETTLE_MS);
+        if (round > 0) costs.get(name)?.push((services[0].processorUs() - before) / load.requests);
+      }
+    }
+    return COMMANDS.map(({ name, relativeTo }) => {
+      const [own, base] = [costs.get(name) ?? [], costs.get(relativeTo) ?? []];
+      return { name, microseconds: median(own), relativeTo, ratio: medianRatio(own, base) };
+    });
+  });
+}
+
+function save(path: string, text: string): void {
+  mkdirSync(dirname(path), { recursive: true });
+  writeFileSync(path, text);
+}
+
+async function main(): Promise<void> {
+  const settings = parseSettings();
+  if (settings.help) return console.log(HELP);
+  if (!isInstalled('redis-benchmark')) throw new Error('it needs redis-benchmark on the PATH (Debian: redis-tools)');
+  removeDataAtExit();
+  const machine = describeMachine();
+  const skipped: string[] = [];
+  const systems = (settings.only === 'cpu' ? [] : COMPARISONS.flat()).filter(({ name, missing }) => {
+    const reason = missing();
+    if (reason !== undefined) skipped.push(`Skipped ${name}: ${reason}.`);
+    return reason === undefined;
+  });
+  const hasCosts = settings.only !== 'throughput' && process.platform === 'linux';
+  if (settings.only !== 'throughput' && !hasCosts) skipped.push('Skipped the CPU times: they need Linux.');
+  const versions: Record<string, string> = {};
+  for (const { program } of systems) {
+    if (program === undefined) continue;
+    versions[program] = /\d+\.\d+\.\d+/.exec(spawnSync(program, ['--version']).stdout.toString())?.[0] ?? 'unknown';
+  }
+  const programs = Object.entries(versions).map((entry) => entry.join(' '));
+  for (const line of [machineLine(machine), programs.join(', '), noiseWarning(machine), ...skipped])
+    if (line) console.error(line);
+  const throughput = systems.length === 0 ? [] : await compareThroughput(systems, settings);
+  const costs = hasCosts ? await compareCosts(settings) : [];
+  const { clients, keys, rounds, json, plot } = settings;
+  const results: Results = { machine, clients, keys, rounds, versions, skipped, throughput, costs };
+  console.log(json === '-' ? JSON.stringify(results, undefined, 2) : `\n${tables(results)}`);
+  if (json !== undefined && json !== '-') save(json, `${JSON.stringify(results, undefined, 2)}\n`);
+  if (plot !== undefined) save(plot, draw(results));
+}
+
+await main().catch((error: Error) => {
+  console.error(`bench:cluster: ${error.message}`);
+  process.exitCode = 1;
+});

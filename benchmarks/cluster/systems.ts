@@ -1,0 +1,167 @@
+/** The systems that are compared. Each replies to a write only after a majority of its processes has synced it. */
+import { spawnSync } from 'node:child_process';
+import { mkdirSync } from 'node:fs';
+import { connect } from 'node:net';
+import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { rootDirectory } from '../places.ts';
+import { run, type Service, serve } from '../processes.ts';
+import { isInstalled, whenReady } from '../server-subjects.ts';
+import { etcdLoad, type Figures, HOST, type Load, respLoad } from './load.ts';
+
+export type Operation = 'write' | 'read';
+
+export interface System {
+  readonly name: string;
+  /** The program whose `--version` is recorded. */
+  readonly program?: string;
+  /** Why it cannot run here, and what to install. */
+  missing(): string | undefined;
+  /** Starts its processes on up to `PORTS` ports from `port`. */
+  serve(port: number, directory: string): Service[];
+  /** Waits until it is ready, and stores keys for the reads to find. */
+  prepare(place: Place, load: Load): Promise<(operation: Operation, load: Load) => Promise<Figures>>;
+}
+
+export interface Place {
+  readonly port: number;
+  readonly directory: string;
+  readonly services: readonly [Service, ...Service[]];
+}
+
+export const PORTS = 6;
+const MEMBERS = [0, 1, 2];
+const READY_MS = 60_000;
+const TICK_MS = 20;
+const TESTS = { write: ['-t', 'set'], read: ['-t', 'get'] } as const;
+
+export function kvd(nodes: number): System {
+  const program = join(rootDirectory, 'packages/cli/dist/bin/kvd.js');
+  return {
+    name: nodes === 1 ? 'kvd, 1 node' : `kvd, ${nodes} nodes`,
+    missing: () => undefined,
+    serve: (port, data) => [
+      serve(process.execPath, [program, 'dev', '--supervised', ...flags({ nodes, host: HOST, port, data })]),
+    ],
+    async prepare({ port, services }, load) {
+      await until(services, 'kvd', async () => services[0].hasPrinted('kvd ready'));
+      return prefilled(port, load);
+    },
+  };
+}
+
+export const VALKEY: System = {
+  name: 'Valkey, 2 replicas',
+  program: 'valkey-server',
+  missing() {
+    const help = spawnSync('valkey-benchmark', ['--help'], { encoding: 'utf8' }).stdout ?? '';
+    if (isInstalled('valkey-server') && help.includes('__data__')) return undefined;
+    return 'it needs valkey-server and valkey-benchmark 9 or newer (conda-forge: valkey-server)';
+  },
+  serve: (first, directory) =>
+    MEMBERS.map((i) => {
+      const dir = join(directory, `${i}`);
+      mkdirSync(dir);
+      const settings = { port: first + i, bind: HOST, dir, save: '', appendonly: 'yes', appendfsync: 'always' };
+      const role = i === 0 ? flags({ 'repl-diskless-sync-delay': 0 }) : ['--replicaof', HOST, `${first}`];
+      return serve('valkey-server', [...flags(settings), ...role]);
+    }),
+  async prepare({ port, services }, load) {
+    await until(
+      services,
+      'Valkey',
+      async () => (await ask(port, 'INFO', 'replication')).split('state=online').length === 3,
+    );
+    const measure = await prefilled(port, load);
+    const write = ['--', 'SET', 'key:__rand_int__', '__data__', ';', 'WAITAOF', '1', '1', '0'];
+    return async (operation, load) => {
+      if (operation === 'read') return measure(operation, load);
+      // A replica reports its sync when the next WAITAOF asks, or once a second. Without this extra client, the last
+      // requests would wait up to a second and lower the rate of the whole run.
+      const socket = connect(port, HOST)
+        .on('error', () => {})
+        .resume();
+      const asking = setInterval(() => socket.write('SET tick 1\r\nWAITAOF 1 1 10\r\n'), TICK_MS);
+      try {
+        // valkey-benchmark counts each of the two commands as a request, and its latencies do not cover both.
+        const { perSecond } = await respLoad('valkey-benchmark', port, { ...load, requests: 2 * load.requests }, write);
+        return { perSecond: perSecond / 2, p50Ms: Number.NaN, p99Ms: Number.NaN };
+      } finally {
+        clearInterval(asking);
+        socket.destroy();
+      }
+    };
+  },
+};
+
+export const KVROCKS: System = {
+  name: 'Kvrocks',
+  program: 'kvrocks',
+  missing: () => (isInstalled('kvrocks') ? undefined : 'it needs kvrocks (conda-forge: kvrocks)'),
+  serve: (port, dir) => [serve('kvrocks', flags({ port, bind: HOST, dir, 'rocksdb.write_options.sync': 'yes' }))],
+  async prepare({ port, services }, load) {
+    await whenReady(services[0], [port]);
+    const setting = await ask(port, 'CONFIG', 'GET', 'rocksdb.write_options.sync');
+    if (!setting.trim().endsWith('yes')) throw new Error(`Kvrocks does not sync its writes: ${setting}`);
+    return prefilled(port, load);
+  },
+};
+
+export const ETCD: System = {
+  name: 'etcd, 3 members',
+  program: 'etcd',
+  missing() {
+    if (!isInstalled('etcd')) return 'it needs etcd (conda-forge: etcd; Debian: etcd-server)';
+    return isInstalled('h2load') ? undefined : 'it needs h2load (Debian: nghttp2-client)';
+  },
+  serve(port, directory) {
+    const url = (i: number, offset: number): string => `http://${HOST}:${port + 2 * i + offset}`;
+    const settingsOf = (i: number) => ({
+      name: `m${i}`,
+      'data-dir': join(directory, `m${i}`),
+      'listen-client-urls': url(i, 0),
+      'advertise-client-urls': url(i, 0),
+      'listen-peer-urls': url(i, 1),
+      'initial-advertise-peer-urls': url(i, 1),
+      'initial-cluster': MEMBERS.map((each) => `m${each}=${url(each, 1)}`).join(','),
+      'log-level': 'error',
+    });
+    return MEMBERS.map((i) => serve('etcd', flags(settingsOf(i))));
+  },
+  async prepare({ port, directory, services }) {
+    const isLeader = async (at: number): Promise<boolean> =>
+      /^etcd_server_is_leader 1$/m.test(await (await fetch(`http://${HOST}:${at}/metrics`)).text());
+    return async (operation, load) => {
+      // The leader is the fastest member to ask, and may change between two runs.
+      let leader = port;
+      await until(services, 'etcd', () => {
+        leader = port + ((leader - port + 2) % PORTS);
+        return isLeader(leader);
+      });
+      return etcdLoad(leader, operation === 'write' ? 'Put' : 'Range', load, directory);
+    };
+  },
+};
+
+/** Writes two values per key at random, so that 86 % of the reads find one. This also warms the server up. */
+async function prefilled(port: number, load: Load): ReturnType<System['prepare']> {
+  await respLoad('redis-benchmark', port, { ...load, requests: 2 * load.keys }, ['-P', '16', ...TESTS.write]);
+  return (operation, load) => respLoad('redis-benchmark', port, load, TESTS[operation]);
+}
+
+function flags(settings: Readonly<Record<string, string | number>>): string[] {
+  return Object.entries(settings).flatMap(([name, value]) => [`--${name}`, `${value}`]);
+}
+
+function ask(port: number, ...command: string[]): Promise<string> {
+  return run('redis-cli', ['-h', HOST, '-p', `${port}`, ...command], { timeoutMs: READY_MS });
+}
+
+async function until(services: readonly Service[], name: string, isReady: () => Promise<boolean>): Promise<void> {
+  const deadline = Date.now() + READY_MS;
+  while (!(await isReady().catch(() => false))) {
+    const failed = Date.now() > deadline ? services[0] : services.find((each) => each.hasEnded());
+    if (failed !== undefined) throw new Error(`${name} did not become ready: ${failed.output()}`);
+    await sleep(100);
+  }
+}
