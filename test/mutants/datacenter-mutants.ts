@@ -7,17 +7,16 @@ export const DATACENTER_MUTANTS: readonly TestMutant[] = [
     bug: 'DC: a write that needs a quorum here counts what another data centre has answered',
     edits: [
       {
-        file: 'packages/node/src/requests/driver.ts',
-        find: '          if (!isFromAfar) this.across.spread(stream, address, state, absent);\n',
-        replace:
-          '          const { near, self } = this.#parts.placement;\n' +
-          '          const another = near.row(slotOfAddress(address)).find((id) => id !== self) as string;\n' +
-          "          const reply = { kind: 'replicate-reply', stream, status: 'stored', reason: '', refused: [] } as const;\n" +
-          '          const told = (_: string, isHeld: boolean): void =>\n' +
-          '            void (isHeld && this.#events.run(() => writes.receive(another, reply, this.now())));\n' +
-          "          const waiting = { mode: 'sloppy', told } as const;\n" +
-          '          if (!isFromAfar)\n' +
-          '            for (const name of this.across.others) this.across.writes.spread(name, address, state, this.now(), waiting);\n',
+        file: 'packages/node/src/requests/local-writes.ts',
+        find: "      if (hasOthers && operation.type !== 'merge') across.spread(remoteStream, address, state, absent);\n",
+        replace: `      const { near, self } = this.#context.parts.placement;
+      const another = near.row(slotOfAddress(address)).find((id) => id !== self) as string;
+      const reply = { kind: 'replicate-reply', stream, status: 'stored', reason: '', refused: [] } as const;
+      const told = (_: string, isHeld: boolean): void =>
+        void (isHeld && this.#context.run(() => this.batches.receive(another, reply, this.#context.now())));
+      if (operation.type !== 'merge')
+        for (const name of across.others) across.writes.spread(name, address, state, now, { mode: 'sloppy', told });
+`,
       },
     ],
     test: 'test/simulation/datacenters.test.ts',
@@ -28,7 +27,7 @@ export const DATACENTER_MUTANTS: readonly TestMutant[] = [
     bug: 'DC: a node that gets a write from afar acknowledges it before the others there hold it, and dies',
     edits: [
       {
-        file: 'packages/node/src/requests/driver.ts',
+        file: 'packages/node/src/requests/datacenter-gateway.ts',
         find: '    if (open === 0) return answer();\n    const { budget }',
         replace: '    answer();\n    const { budget }',
       },

@@ -98,9 +98,9 @@ export const MUTANTS: readonly Mutant[] = [
       // Each reply comes twice: harmless by itself.
       {
         file: 'packages/replication/src/coordinator/write-groups.ts',
-        find: '    group.streams.forEach((stream, item) => {\n',
+        find: '      first += member.count;\n',
         replace:
-          '    [...group.streams, ...group.streams].forEach((stream, at) => {\n      const item = at % group.streams.length;\n',
+          '      this.#deps.told(from, member.stream, replyFor(member, first, reply));\n      first += member.count;\n',
       },
     ],
     foundBy: ['I1', 'I4'],
@@ -133,7 +133,7 @@ export const MUTANTS: readonly Mutant[] = [
       },
     ],
     foundBy: ['I8', 'I7', 'I4', 'I13'],
-    seed: 1,
+    seed: 5,
   },
   {
     name: 'leaf-not-in-the-batch',
@@ -209,9 +209,9 @@ export const MUTANTS: readonly Mutant[] = [
     bug: 'B28: a write that was in time for some replicas and not for its client is told to have failed for certain',
     edits: [
       {
-        file: 'packages/replication/src/coordinator/write-coordinator.ts',
-        find: "    this.#report(entry.request, { status: 'indeterminate', reason, detail });\n",
-        replace: "    this.#report(entry.request, { status: 'failed', reason, detail });\n",
+        file: 'packages/replication/src/coordinator/write-batches.ts',
+        find: "    this.#report(entry.takeUnanswered(), { status: 'indeterminate', reason, detail });\n",
+        replace: "    this.#report(entry.takeUnanswered(), { status: 'failed', reason, detail });\n",
       },
     ],
     foundBy: ['I9'],
@@ -288,8 +288,8 @@ export const MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: 'packages/node/src/requests/driver.ts',
-        find: '    return this.#parts.runtime.clock.monotonicMs();\n',
-        replace: '    return this.#parts.runtime.clock.wallMs();\n',
+        find: '    return this.parts.runtime.clock.monotonicMs();\n',
+        replace: '    return this.parts.runtime.clock.wallMs();\n',
       },
     ],
     foundBy: ['I11', 'I17', 'I19'],
@@ -324,7 +324,7 @@ export const MUTANTS: readonly Mutant[] = [
       },
     ],
     foundBy: ['I24', 'I11'],
-    seed: 25,
+    seed: 11,
     flags: '--workloads registers,flushes --nodes 4 --drills='.split(' '),
   },
   {
@@ -365,9 +365,9 @@ export const MUTANTS: readonly Mutant[] = [
         replace: "    return 'new';\n",
       },
       {
-        file: 'packages/node/src/requests/driver.ts',
-        find: 'Math.max(underWay, this.#unread.since(slot, this.now()))',
-        replace: 'underWay',
+        file: 'packages/node/src/requests/unread-answers.ts',
+        find: 'Math.max(open, this.#since(slot, nowMs))',
+        replace: 'open',
       },
     ],
     foundBy: ['I16'],

@@ -56,10 +56,17 @@ export const RECOVERY_MUTANTS: readonly Mutant[] = [
         find: 'writer !== undefined && isConflict(',
         replace: 'writer !== undefined && !isPart(address) && isConflict(',
       },
+      // Second owners coordinate their own clients' writes, as they do when the first is slow. This makes two
+      // coordinators common, and is harmless while conflicts are reported.
+      {
+        file: 'packages/node/src/requests/planner.ts',
+        find: 'const able = [...owners.filter((node) => !isFilling(node)), ...owners.filter(isFilling)];',
+        replace: 'const able = owners[1] === self ? [self, ...owners.filter((node) => node !== self)] : owners;',
+      },
     ],
     foundBy: ['I35'],
-    seed: 5,
-    flags: ['--nodes', '3', '--workloads', 'pops', ...PAUSES],
+    seed: 2,
+    flags: ['--nodes', '3', '--workloads', 'pops', '--same-members', ...PAUSES],
   },
   {
     name: 'watch-wins-twice',
@@ -79,7 +86,7 @@ export const RECOVERY_MUTANTS: readonly Mutant[] = [
       },
     ],
     foundBy: ['I35'],
-    seed: 3,
+    seed: 49,
     flags: ['--nodes', '3', '--workloads', 'swaps', ...PAUSES],
   },
   {

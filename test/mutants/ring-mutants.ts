@@ -44,7 +44,7 @@ export const RING_MUTANTS: readonly TestMutant[] = [
     edits: [
       {
         file: 'packages/node/src/shard/replica.ts',
-        find: "      if (placement.isOutdated(slot, ringEpoch)) return refusedFetch('epoch');\n",
+        find: "    if (placement.isOutdated(slot, ringEpoch)) return 'epoch';\n",
         replace: '',
       },
     ],

@@ -44,6 +44,7 @@ export class DriverNode {
   readonly entry: Entry;
   readonly currentSlots: CurrentSlots;
   isFailed = false;
+  #isGathering = false;
   newerSelf: number[] = [];
 
   constructor(local: LocalNode, cluster: DriverCluster) {
@@ -146,13 +147,30 @@ export class DriverNode {
   run(key: string, operation: WriteOperation, more: Partial<Consistency> = {}): WriteOutcome[] {
     const outcomes: WriteOutcome[] = [];
     this.entry.write(Buffer.from(key), operation, this.#consistency(more), (outcome) => outcomes.push(outcome));
+    this.#startBatches();
     return outcomes;
   }
 
   read(key: string, more: Partial<Consistency> = {}): ReadOutcome[] {
     const outcomes: ReadOutcome[] = [];
     this.entry.read(Buffer.from(key), this.#consistency(more), (outcome) => outcomes.push(outcome));
+    this.#startBatches();
     return outcomes;
+  }
+
+  /** The requests that `make` issues share batches, like those of one turn. Others start at once. */
+  together(make) {
+    this.#isGathering = true;
+    const made = make();
+    this.#isGathering = false;
+    this.#startBatches();
+    return made;
+  }
+
+  #startBatches() {
+    if (this.#isGathering) return;
+    this.driver.run(() => this.driver.router.flush());
+    this.driver.run(() => this.driver.readRouter.flush());
   }
 
   #consistency(more: Partial<Consistency>): Consistency {
@@ -295,6 +313,8 @@ export class DriverCluster {
 
   settle(): void {
     do {
+      // Requests start at the end of their turn.
+      this.time.advance(0);
       for (const { local } of this.nodes.values()) local.settle();
     } while (this.deliver());
   }

@@ -223,7 +223,7 @@ describe('a node that stood still', () => {
     const { cluster, row, first } = await scene(3);
     const plan = () => {
       const told: unknown[] = [];
-      cluster.node(first).driver.forceRing(false, (each) => told.push(each));
+      cluster.node(first).driver.ringAdmin.force(false, (each) => told.push(each));
       cluster.advance(500);
       return told;
     };
@@ -269,7 +269,7 @@ describe('a write that another node coordinates though the first owner can be re
     const { cluster, first, row, run } = await scene(3);
     const said = (kind: string): Sent[] =>
       cluster.said.filter(({ to, message }) => to === first && message.kind === kind);
-    cluster.isLate = ({ to, message: { kind } }) => to === first && (kind === 'forward' || kind === 'replicate');
+    cluster.isLate = ({ to, message: { kind } }) => to === first && (kind === 'forward-batch' || kind === 'replicate');
     const outcomes = cluster.node(row[1] as string).run('a', NX);
     while (said('replicate').length === 0) {
       cluster.time.advance(10);
@@ -277,7 +277,7 @@ describe('a write that another node coordinates though the first owner can be re
     }
     // The first owner refuses what has come too late, and the client has its answer.
     cluster.ageMs = 5000;
-    cluster.wire.push(...said('forward'));
+    cluster.wire.push(...said('forward-batch'));
     cluster.deliver();
     cluster.ageMs = 0;
     cluster.settle();

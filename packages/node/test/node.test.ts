@@ -641,6 +641,7 @@ describe('a node', () => {
       const consistency = again.services.consistency({}) as Consistency;
       again.services.read(Buffer.from(key), consistency, (outcome) => outcomes.push(outcome));
     }
+    await world.run(new Promise((resolve) => world.time.set(1, resolve)));
     const lost = outcomes.filter((outcome) => (outcome as { status: string }).status === 'failed');
     expect(lost.length).toBeGreaterThan(0);
     expect(lost.length).toBeLessThan(keys.length);

@@ -40,7 +40,7 @@ export interface CoordinateRequest {
   readonly requestId: RequestId;
   readonly address: Uint8Array;
   readonly operation: WriteOperation;
-  readonly sending?: Sending;
+  readonly sending?: Sending | undefined;
   /** Others may be writing the record without this node. */
   readonly isApart?: boolean;
   /** Writes of the slot that the coordinator runs and has not answered, this one among them: any of them may be run elsewhere, too. */

@@ -34,12 +34,15 @@ import type { HybridTime } from './hybrid-clock.ts';
 import { sizeHint } from './message-size.ts';
 import type {
   Consistency,
+  ForwardedOutcome,
+  ForwardedWrite,
   MemberDigest,
   Message,
   RefusedItem,
   ReplicaItem,
   RequestHeader,
   ScannedRecord,
+  Sending,
   SlotsOfRun,
   TraceStep,
 } from './messages.ts';
@@ -94,6 +97,8 @@ const consistency: Field<Consistency> = {
     return datacenters === undefined ? read : { ...read, datacenters };
   },
 };
+
+const sending = structure<Sending>({ since: time, repeated: flag });
 
 const items = list(structure<ReplicaItem>({ address: bytes, record: bytes }));
 
@@ -156,7 +161,7 @@ const MESSAGES: Variants<Message, 'kind'> = {
     consistency,
     address: bytes,
     operation,
-    sending: structure({ since: time, repeated: flag }),
+    sending,
   },
   'forward-reply': { stream: number, outcome, trace: optional(list(step)) },
   replicate: {
@@ -173,7 +178,13 @@ const MESSAGES: Variants<Message, 'kind'> = {
     reason: text,
     refused: list(structure<RefusedItem>({ item: number, reason: text })),
   },
-  fetch: { stream: number, header, addresses: list(bytes), durability: optional(durability) },
+  fetch: {
+    stream: number,
+    header,
+    addresses: list(bytes),
+    durability: optional(durability),
+    isBatch: optional(constant(true as const)),
+  },
   'fetch-reply': {
     stream: number,
     status,
@@ -266,6 +277,18 @@ const MESSAGES: Variants<Message, 'kind'> = {
     ranges: list(structure({ shared: number, rest: bytes, sum: hash })),
   },
   'exchange-ranges-reply': { stream: number, status, differing: list(number) },
+  'forward-batch': {
+    stream: number,
+    header,
+    consistency,
+    writes: list(structure<ForwardedWrite>({ n: number, address: bytes, operation, sending })),
+  },
+  'forward-batch-reply': {
+    stream: number,
+    outcomes: list(structure<ForwardedOutcome>({ item: number, outcome })),
+    isLast: flag,
+    trace: optional(list(step)),
+  },
 };
 
 /** Types 1 to 15 are free. Types from 0xF0 on belong to the connection. */

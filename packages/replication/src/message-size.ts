@@ -4,14 +4,24 @@ import type { Message, WriteOperation } from './messages.ts';
 const LEAF_BYTES = 19;
 const SMALL_MESSAGE_BYTES = 256;
 const LENGTHS_BYTES = 16;
+/** What a forwarded write, or its outcome, takes beside its key and value. */
+const ITEM_BYTES = 40;
 
 /** Estimates the message's size, so that a large one is not copied again and again while the writer grows. */
 export function sizeHint(message: Message): number {
   switch (message.kind) {
-    case 'forward':
-      return SMALL_MESSAGE_BYTES + message.address.length + valueBytesOf(message.operation);
-    case 'forward-reply':
-      return SMALL_MESSAGE_BYTES + (message.outcome.status === 'ok' ? (message.outcome.result.value?.length ?? 0) : 0);
+    case 'forward-batch':
+      return message.writes.reduce(
+        (sum, { address, operation }) => sum + ITEM_BYTES + address.length + valueBytesOf(operation),
+        SMALL_MESSAGE_BYTES,
+      );
+    case 'forward-batch-reply':
+      return message.outcomes.reduce(
+        (sum, { outcome }) => sum + ITEM_BYTES + (outcome.status === 'ok' ? (outcome.result.value?.length ?? 0) : 0),
+        SMALL_MESSAGE_BYTES,
+      );
+    case 'fetch':
+      return message.addresses.reduce((sum, { length }) => sum + 2 + length, SMALL_MESSAGE_BYTES);
     case 'replicate':
       return SMALL_MESSAGE_BYTES + itemsBytes(message.items);
     case 'fetch-reply':
@@ -35,7 +45,9 @@ export function sizeHint(message: Message): number {
   }
 }
 
-function valueBytesOf(operation: WriteOperation): number {
+/** About how many bytes of values and arguments the operation has. */
+export function valueBytesOf(operation: WriteOperation): number {
+  if (operation.type === 'sequence') return operation.operations.reduce((sum, each) => sum + valueBytesOf(each), 0);
   if (operation.type === 'merge') return operation.record.length;
   if (operation.type === 'commands')
     return operation.commands.reduce((all, words) => words.reduce((sum, word) => sum + word.length + 2, all), 0);

@@ -110,6 +110,41 @@ export interface Sending {
   readonly repeated: boolean;
 }
 
+/** One write of a `forward-batch`. */
+export interface ForwardedWrite {
+  /** The number in its request id. The rest of the id is that of the message. */
+  readonly n: number;
+  readonly address: Uint8Array;
+  readonly operation: WriteOperation;
+  readonly sending: Sending;
+}
+
+/** Writes that the receiver is asked to coordinate. */
+export interface ForwardBatchMessage {
+  readonly kind: 'forward-batch';
+  readonly stream: number;
+  readonly header: RequestHeader;
+  readonly consistency: Consistency;
+  readonly writes: readonly ForwardedWrite[];
+}
+
+export interface ForwardedOutcome {
+  /** The write's index in the `forward-batch`. */
+  readonly item: number;
+  readonly outcome: WriteOutcome;
+}
+
+/** The outcomes that are known so far. A slow write does not hold up the others, so a batch may get several replies. */
+export interface ForwardBatchReplyMessage {
+  readonly kind: 'forward-batch-reply';
+  readonly stream: number;
+  readonly outcomes: readonly ForwardedOutcome[];
+  readonly isLast: boolean;
+  /** What the coordinator did, if the request's header named a trace. */
+  readonly trace?: readonly TraceStep[] | undefined;
+}
+
+/** @deprecated Nodes send `forward-batch`. */
 export interface ForwardMessage {
   readonly kind: 'forward';
   readonly stream: number;
@@ -120,6 +155,7 @@ export interface ForwardMessage {
   readonly sending: Sending;
 }
 
+/** @deprecated Nodes send `forward-batch-reply`. */
 export interface ForwardReplyMessage {
   readonly kind: 'forward-reply';
   readonly stream: number;
@@ -196,7 +232,15 @@ export interface FetchMessage {
   readonly addresses: readonly Uint8Array[];
   /** Answer once what is shown is held to this degree; absent: at once. */
   readonly durability?: Durability;
+  /** The addresses belong to several requests, so the receiver may refuse with MIXED. */
+  readonly isBatch?: true;
 }
+
+/**
+ * Why a batch of reads is refused: the receiver would not treat all of them alike, or the records are too large for one
+ * reply. The sender asks for each read by itself.
+ */
+export const MIXED = 'mixed';
 
 export interface FetchReplyMessage {
   readonly kind: 'fetch-reply';
@@ -510,6 +554,8 @@ export interface RingVoteReplyMessage {
 export type Message =
   | ScanMessage
   | ScanReplyMessage
+  | ForwardBatchMessage
+  | ForwardBatchReplyMessage
   | ForwardMessage
   | ForwardReplyMessage
   | ReplicateMessage
@@ -562,6 +608,8 @@ export type ReadOutcome =
       readonly status: 'ok';
       /** The merge of all answers, `undefined` = absent everywhere asked. */
       readonly record: Uint8Array | undefined;
+      /** If the read has named elements of the key's collection: the merge for each, like `record`. */
+      readonly elements?: readonly (Uint8Array | undefined)[] | undefined;
       readonly answered: number;
       /** A fallback's answer was needed: what owners hold may be newer. */
       readonly degraded: boolean;

@@ -137,7 +137,12 @@ const FIELDS: { readonly [K in Message['kind']]: { readonly [field: string]: fc.
     reason: text,
     refused: list(fc.record({ item: fc.nat(), reason: text })),
   },
-  fetch: { header, addresses: list(bytes), durability: fc.option(durability, { nil: undefined }) },
+  fetch: {
+    header,
+    addresses: list(bytes),
+    durability: fc.option(durability, { nil: undefined }),
+    isBatch: fc.constantFrom(true, undefined),
+  },
   'fetch-reply': {
     status,
     reason: text,
@@ -242,6 +247,18 @@ const FIELDS: { readonly [K in Message['kind']]: { readonly [field: string]: fc.
     ranges: list(fc.record({ shared: count, rest: bytes, sum: hash })),
   },
   'exchange-ranges-reply': { status, differing: list(count) },
+  'forward-batch': {
+    header,
+    consistency,
+    writes: list(
+      fc.record({ n: count, address: bytes, operation, sending: fc.record({ since: count, repeated: fc.boolean() }) }),
+    ),
+  },
+  'forward-batch-reply': {
+    outcomes: list(fc.record({ item: fc.nat(), outcome })),
+    isLast: fc.boolean(),
+    trace: fc.option(list(step), { nil: undefined }),
+  },
 };
 const KINDS = Object.keys(FIELDS) as Message['kind'][];
 
@@ -266,7 +283,7 @@ describe('the message codec', () => {
   it('has a type of its own for each kind, which never changes', () => {
     const types = KINDS.map((kind) => messageType({ ...SAMPLE, kind } as Message));
     expect(types).toEqual([
-      16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 31, 32, 33, 34, 35, 36, 37, 38, 39, 40,
+      16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 31, 32, 33, 34, 35, 36, 37, 38, 39, 40, 41, 42,
     ]);
   });
 

@@ -153,12 +153,12 @@ export function buildParts(node: NodeContext, host: Host, engine: Engine, state:
     placement,
     loss: state.loss,
     isUncounted,
-    isGone: (node) => running.driver?.isGone(node) === true,
+    isGone: (node) => running.driver?.status.isGone(node) === true,
     isKnown: (node) => incarnations.of(node) > 0,
-    isFilling: (node) => running.driver?.isFilling(node) !== false,
+    isFilling: (node) => running.driver?.status.isFilling(node) !== false,
     afar: {
-      mayHold: (datacenter) => running.driver?.mayHold(datacenter) !== false,
-      isFilling: (datacenter) => running.driver?.isFillingAfar(datacenter) === true,
+      mayHold: (datacenter) => running.driver?.status.mayHold(datacenter) !== false,
+      isFilling: (datacenter) => running.driver?.status.isFillingAfar(datacenter) === true,
     },
   });
   running.copies = copies;
@@ -332,7 +332,7 @@ function makeTransport(
     onReachable: (node) => running.driver?.connected(node),
     onUnreachable: (node) => running.driver?.disconnected(node),
     onCaller: (node, isThere) => running.driver?.calledBy(node, isThere),
-    onTurnEnd: () => running.driver?.sendGroups(),
+    onTurnEnd: () => running.driver?.endTurn(),
   });
 }
 

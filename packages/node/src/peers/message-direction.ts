@@ -2,6 +2,8 @@
 import type { Message } from '@kvd/replication';
 
 const REPLIES: Readonly<Record<Message['kind'], boolean>> = {
+  'forward-batch': false,
+  'forward-batch-reply': true,
   forward: false,
   'forward-reply': true,
   replicate: false,

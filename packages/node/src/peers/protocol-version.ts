@@ -7,8 +7,8 @@
  */
 import { decodeMessage, encodeMessage, messageType } from '@kvd/replication';
 
-export const PROTOCOL_VERSION_MIN = 3;
-export const PROTOCOL_VERSION_MAX = 3;
+export const PROTOCOL_VERSION_MIN = 4;
+export const PROTOCOL_VERSION_MAX = 4;
 
 /** How messages are written and read in one version of the protocol. */
 export interface MessageCodec {

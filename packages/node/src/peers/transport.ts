@@ -218,7 +218,7 @@ export class Transport implements ConnectionOwner {
       this.#counters.droppedReplies++;
       return false;
     }
-    connection.unanswered.delete(message.stream);
+    if (message.kind !== 'forward-batch-reply' || message.isLast) connection.unanswered.delete(message.stream);
     return this.#put(connection, { ...message, stream });
   }
 

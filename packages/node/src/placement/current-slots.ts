@@ -41,6 +41,8 @@ interface Agreements {
 }
 
 export class CurrentSlots {
+  /** Rises whenever an answer of `isCurrent` or `suspects` may have changed. */
+  version = 0;
   #ring: Ring;
   readonly #self: string;
   readonly #peers = new Map<string, Peer>();
@@ -142,6 +144,7 @@ export class CurrentSlots {
     const peer = this.#peers.get(id);
     if (peer === undefined || !isLinked(peer)) return false;
     const isNews = peer.wasAway || this.#hasBrought(peer, keeping);
+    if (!isNews && peer.keeping?.size === keeping.length && keeping.every((id) => peer.keeping?.has(id))) return false;
     peer.keeping = keeping.length === 0 ? NOBODY : new Set(keeping);
     peer.wasAway = false;
     if (isNews) this.#upset(peer, nowMs);
@@ -163,6 +166,7 @@ export class CurrentSlots {
 
   /** A write was sent here and not taken. */
   missed(slot: number, nowMs: number): void {
+    this.version++;
     this.#missedMs.set(slot, nowMs);
     this.#agreedMs.fill(-Infinity, slot * this.#width, (slot + 1) * this.#width);
   }
@@ -212,7 +216,10 @@ export class CurrentSlots {
   #agree(slot: number, position: number, sinceMs: number): void {
     if (this.#missedMs.size > 0 && sinceMs <= (this.#missedMs.get(slot) ?? -Infinity)) return;
     const at = slot * this.#width + position;
-    if ((this.#agreedMs[at] as number) < sinceMs) this.#agreedMs[at] = sinceMs;
+    const beforeMs = this.#agreedMs[at] as number;
+    if (beforeMs >= sinceMs) return;
+    this.#agreedMs[at] = sinceMs;
+    if (beforeMs <= this.#upsetMs) this.version++;
   }
 
   /**
@@ -280,6 +287,7 @@ export class CurrentSlots {
   }
 
   #findTroubled(): void {
+    this.version++;
     this.#troubled = [...this.#peers.values()].filter((peer) => !isLinked(peer) || peer.keeping !== NOBODY);
   }
 }

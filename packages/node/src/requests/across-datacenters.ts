@@ -88,6 +88,10 @@ export interface WriteAcross {
   readonly operation: WriteOperation;
 }
 
+export type ReadAcross = Pick<ReadRequest, 'header' | 'consistency' | 'address' | 'rule' | 'done'> & {
+  readonly includes: ReadRequest['includes'];
+};
+
 export class AcrossDatacenters {
   readonly writes: RemoteWrites;
   readonly #deps: AcrossDatacentersDependencies;
@@ -265,10 +269,9 @@ export class AcrossDatacenters {
   }
 
   /** `readHere` asks the owners of this data centre. */
-  read(request: Omit<ReadRequest, 'stream'>, readHere: (request: Omit<ReadRequest, 'stream'>) => void): void {
+  read(request: ReadAcross, readHere: (consistency: Consistency, done: ReadAcross['done']) => void): void {
     const { here } = this;
-    const { includes, done, ...asked } = request;
-    const { consistency, address, header } = request;
+    const { consistency, address, header, includes, done } = request;
     const tally = this.#tallyFor('read', consistency, address);
     const answers: Answer[] = [];
     let answered = 0;
@@ -298,13 +301,10 @@ export class AcrossDatacenters {
       else this.#give({ address, merged, answers, consistency }, (isHeld) => done(isHeld ? outcome : notTaken(tally)));
     };
     const quorum = Math.floor(consistency.n / 2) + 1;
-    readHere({
-      ...asked,
-      consistency: { ...consistency, r: Math.max(consistency.r, quorum) },
-      done: (outcome) => {
-        if (outcome.status === 'ok') answered += outcome.answered;
-        take(here, outcome.status === 'ok' ? outcome.record : undefined, outcome.status === 'ok' ? undefined : outcome);
-      },
+    readHere({ ...consistency, r: Math.max(consistency.r, quorum) }, (outcome) => {
+      if (outcome.status !== 'ok') return take(here, undefined, outcome);
+      answered += outcome.answered;
+      take(here, outcome.record);
     });
     this.#consultAll(
       { kind: 'consult', address, mode: consistency.mode },

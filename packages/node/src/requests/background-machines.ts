@@ -21,6 +21,8 @@ export type BackgroundNeeds = HandoffDependencies &
   Pick<AntiEntropyDependencies, 'reach'> & {
     readonly now: () => number;
     readonly bypassed: BypassedOwners;
+    /** Called when what a member, or this node, says of its health has changed. */
+    readonly changed: () => void;
     /** Called when the member has announced a new address. */
     readonly moved: (member: string) => void;
   };
@@ -51,6 +53,7 @@ export function backgroundMachines(parts: NodeParts, needs: BackgroundNeeds): Ba
     knownLife: (id) => parts.incarnations.lifeOf(id),
     onChange: (member, before) => {
       const { id, incarnation, life, health } = member;
+      if (health !== before?.health) needs.changed();
       if (id === self) return;
       if (before !== undefined && !isSameAddress(member, before)) needs.moved(id);
       parts.incarnations.note(id, { incarnation, life });

@@ -8,13 +8,13 @@ import { Buffer } from 'node:buffer';
 import {
   type Consistency,
   type HybridTime,
+  decodeAddress,
   decodeSeen,
   encodeAddress,
   type Keyspace,
   type KeyspaceTable,
   type MemberView,
   type ReadOutcome,
-  type RequestHeader,
   type WriteOperation,
   type WriteOutcome,
 } from '@kvd/replication';
@@ -23,7 +23,6 @@ import {
   checkedTable,
   type ConsistencyLimits,
   consistencyOver,
-  fitted,
   type ConsistencyOverrides,
   inheritedBy,
 } from '../keyspaces/consistency.ts';
@@ -41,17 +40,13 @@ import type { Driver } from './driver.ts';
 import type { KeyCountOutcome } from './key-count.ts';
 import type { NodeParts } from './node-parts.ts';
 import type { Trace } from './request-traces.ts';
-import { withRetries } from './retries.ts';
+import { Read, Write } from './request.ts';
+import { retryOrEnd, withRetries } from './retries.ts';
 import type { ScanPage, ScanRange } from '../shard/record-scan.ts';
 import type { ScanOutcome, ScanRequest } from './scan-reader.ts';
 import type { Copies, CopiesRequest, KeysHeld, NodeServices, NodeStats, RequestOptions } from './services.ts';
 
 const NO_SUBKEY = Buffer.alloc(0);
-/**
- * One in this many reads asks all N replicas, so that read repair happens even with a small R. A KVD.EXPLAIN read never
- * does, so that it shows the same behaviour each time.
- */
-const REPAIR_ONE_IN = 16;
 const CONTEXT_KEY_LABEL = Buffer.from('kvd context tokens 1');
 
 export class Entry implements NodeServices {
@@ -149,11 +144,11 @@ export class Entry implements NodeServices {
   }
 
   changeRing(make: (ring: Ring) => Ring, done: (error?: Error) => void): void {
-    this.#driver.changeRing(make, done);
+    this.#driver.ringAdmin.change(make, done);
   }
 
   forceRing(isMeant: boolean, done: (told: ForcedPlan | Error) => void): void {
-    this.#driver.forceRing(isMeant, done);
+    this.#driver.ringAdmin.force(isMeant, done);
   }
 
   ringWaitsFor(): readonly string[] {
@@ -162,7 +157,7 @@ export class Entry implements NodeServices {
 
   members(): readonly MemberView[] {
     const { membership } = this.#driver;
-    return membership.members().map((member) => ({ ...member, health: this.#driver.healthOf(member.id) }));
+    return membership.members().map((member) => ({ ...member, health: this.#driver.status.healthOf(member.id) }));
   }
 
   reachable(id: string): boolean {
@@ -217,41 +212,30 @@ export class Entry implements NodeServices {
     done: (outcome: ReadOutcome) => void,
     options?: RequestOptions,
   ): void {
-    const seenIn = this.generation();
-    this.hot.note(this.database, slotOf(key), key);
-    const attempt = (timeoutMs: number, ended: typeof done): void =>
-      this.#read(key, within(consistency, timeoutMs), ended, options, seenIn);
-    withRetries(this.runtime, consistency.timeoutMs, attempt, done);
+    const slot = slotOf(key);
+    this.hot.note(this.database, slot, key);
+    this.#read(key, new Read(this.#addressOf(slot, key), consistency, done), options, options?.includes);
   }
 
-  /** `seenIn`: the generation in which the connection has seen what the answer must include. */
-  #read(
-    key: Uint8Array,
-    consistency: Consistency,
-    done: (outcome: ReadOutcome) => void,
-    options: RequestOptions | undefined,
-    seenIn: number,
-  ): void {
-    const slot = slotOf(key);
-    const keyspace = this.keyspaceOf(key);
-    const address = this.#addressOf(slot, key);
-    const includes = this.generation() === seenIn ? options?.includes : undefined;
-    const list = preferenceList(this.#parts.placement.near, slot, consistency.n);
-    const { owners } = list;
-    if (options?.madeIn !== undefined) options.madeIn.generation = this.generation();
-    this.#driver.read({
-      header: this.#header(consistency, address, keyspace.version, options?.trace),
-      consistency: fitted(consistency, owners.length),
-      address,
-      row: owners,
-      fallbacks: this.#driver.fallbacksOf(list),
-      isOwner: owners.includes(this.#parts.self),
-      rule: keyspace.rule,
-      repair: options?.trace === undefined && this.runtime.random.uint32() % REPAIR_ONE_IN === 0,
-      ...(includes === undefined ? undefined : { includes }),
-      done,
-    });
+  #read(key: Uint8Array, read: Read, options: RequestOptions | undefined, includes: Read['includes']): void {
+    const { rule, version } = this.keyspaceOf(key);
+    read.rule = rule;
+    read.keyspaceVersion = version;
+    read.includes = includes;
+    read.elements = options?.subkeys?.map((subkey) => Buffer.concat([read.address, subkey]));
+    read.onFailure = this.#retryRead;
+    if (options !== undefined) this.#apply(options, read);
+    this.#driver.readRouter.read(read);
   }
+
+  readonly #retryRead = (failed: Read, failure: ReadOutcome): void =>
+    retryOrEnd(this.runtime, failed, failure, (leftMs) => {
+      const { slot, key, generation } = decodeAddress(failed.address);
+      const read = new Read(this.#addressOf(slot, key), within(failed.consistency, leftMs), failed.done);
+      read.tries = failed.tries + 1;
+      // What the connection has seen is gone if the database was emptied since.
+      this.#read(key, read, failed.options, generation === this.generation() ? failed.includes : undefined);
+    });
 
   write(
     key: Uint8Array,
@@ -260,10 +244,7 @@ export class Entry implements NodeServices {
     done: (outcome: WriteOutcome) => void,
     options?: RequestOptions,
   ): void {
-    this.hot.note(this.database, slotOf(key), key);
-    const attempt = (timeoutMs: number, ended: typeof done): void =>
-      this.#write(key, operation, within(consistency, timeoutMs), ended, options);
-    withRetries(this.runtime, consistency.timeoutMs, attempt, done);
+    this.#write(key, operation, consistency, done, options);
   }
 
   #write(
@@ -272,21 +253,32 @@ export class Entry implements NodeServices {
     consistency: Consistency,
     done: (outcome: WriteOutcome) => void,
     options: RequestOptions | undefined,
+    tries = 1,
   ): void {
     const slot = slotOf(key);
-    const address = this.#addressOf(slot, key);
-    const owners = preferenceList(this.#parts.placement.near, slot, consistency.n);
-    // Commands need an owner: a fallback holds only its hints, not the whole collection.
-    const mode = operation.type === 'commands' ? 'strict' : consistency.mode;
-    if (options?.madeIn !== undefined) options.madeIn.generation = this.generation();
-    this.#driver.write({
-      header: this.#header(consistency, address, this.keyspaceOf(key).version, options?.trace, requestsIn(operation)),
-      consistency,
-      address,
-      operation,
-      candidates: options?.at === undefined ? this.#driver.coordinators(owners, mode) : [options.at],
-      done,
+    const id = this.#driver.ids.next(requestsIn(operation));
+    const write = new Write(this.#addressOf(slot, key), consistency, done, operation, id);
+    if (tries === 1) this.hot.note(this.database, slot, key);
+    write.tries = tries;
+    write.keyspaceVersion = this.keyspaceOf(key).version;
+    write.onFailure = this.#retryWrite;
+    if (options !== undefined) this.#apply(options, write);
+    this.#driver.router.write(write);
+  }
+
+  readonly #retryWrite = (failed: Write, failure: WriteOutcome): void =>
+    retryOrEnd(this.runtime, failed, failure, (leftMs) => {
+      const { address, operation, consistency, done, options, tries } = failed;
+      this.#write(decodeAddress(address).key, operation, within(consistency, leftMs), done, options, tries + 1);
     });
+
+  #apply(options: RequestOptions, request: Read | Write): void {
+    request.options = options;
+    if (options.madeIn !== undefined) options.madeIn.generation = this.generation();
+    if (options.trace === undefined) return;
+    const id = this.#driver.ids.next();
+    request.traceId = id.n;
+    this.#driver.traces.begin({ id, traceId: id.n }, request.address, options.trace);
   }
 
   /** Derived from the cluster id, so that tokens of another cluster are invalid here. */
@@ -305,7 +297,8 @@ export class Entry implements NodeServices {
   scan(request: ScanRequest, done: (outcome: ScanOutcome) => void): void {
     const attempt = (timeoutMs: number, ended: typeof done): void => {
       const consistency = within(request.consistency, timeoutMs);
-      this.#driver.scan({ ...request, consistency, database: this.database, generation: this.generation() }, ended);
+      const scan = { ...request, consistency, database: this.database, generation: this.generation() };
+      this.#driver.admit(consistency.r <= 1, ended, (now) => this.#driver.scans.start(scan, now, ended));
     };
     withRetries(this.runtime, request.consistency.timeoutMs, attempt, done);
   }
@@ -324,8 +317,10 @@ export class Entry implements NodeServices {
   }
 
   countKeys(done: (outcome: KeyCountOutcome) => void): void {
-    const attempt = (timeoutMs: number, ended: typeof done): void =>
-      this.#driver.countKeys({ database: this.database, generation: this.generation(), timeoutMs }, ended);
+    const attempt = (timeoutMs: number, ended: typeof done): void => {
+      const count = { database: this.database, generation: this.generation(), timeoutMs };
+      this.#driver.admit(true, ended, (now) => this.#driver.keys.start(count, now, ended));
+    };
     withRetries(this.runtime, (this.config.consistency as Consistency).timeoutMs, attempt, done);
   }
 
@@ -347,7 +342,9 @@ export class Entry implements NodeServices {
         if (outcome.status !== 'ok' || outcome.record === undefined) return done(seen(new Set()));
         const request = { address: this.#addressOf(slot, key), record: outcome.record, owners, durability, timeoutMs };
         const enough = (holders: ReadonlySet<string>): boolean => isEnough(seen(holders));
-        this.#driver.countCopies({ ...request, isEnough: enough }, (holders) => done(seen(holders)));
+        const count = (now: number): void =>
+          this.#driver.copies.start({ ...request, isEnough: enough }, now, (holders) => done(seen(holders)));
+        this.#driver.admit(false, () => done(seen(new Set())), count);
       },
       { includes },
     );
@@ -361,20 +358,6 @@ export class Entry implements NodeServices {
 
   #addressOf(slot: number, key: Uint8Array): Buffer {
     return encodeAddress({ slot, keyspace: this.database, generation: this.generation(), key, subkey: NO_SUBKEY });
-  }
-
-  #header(
-    { timeoutMs }: Consistency,
-    address: Uint8Array,
-    keyspaceVersion: number,
-    trace: Trace | undefined,
-    requests = 1,
-  ): RequestHeader {
-    const header = this.#driver.header(timeoutMs, this.database, keyspaceVersion, requests);
-    if (trace === undefined) return header;
-    const traced = { ...header, traceId: header.id.n };
-    this.#driver.traces.begin(traced, address, trace);
-    return traced;
   }
 }
 

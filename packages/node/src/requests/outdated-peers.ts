@@ -5,6 +5,7 @@
 import { Buffer } from 'node:buffer';
 import type { Message } from '@kvd/replication';
 import { refusedFetch, refusedScan } from '../shard/replica-contract.ts';
+import { refusalOfAll } from './refusals.ts';
 
 const NOTHING = Buffer.alloc(0);
 
@@ -15,9 +16,9 @@ export function refusalOfOutdated(request: Message): Message | undefined {
     const refused = request.items.map((_, item) => ({ item, reason: 'failed' }));
     return { kind: 'replicate-reply', stream, status: 'refused', reason: 'failed', refused };
   }
-  if (request.kind !== 'forward' || request.operation.type !== 'merge') return undefined;
-  const outcome = { status: 'failed', reason: 'refused', detail: 'the data directory is an old copy' } as const;
-  return { kind: 'forward-reply', stream, outcome };
+  if (request.kind !== 'forward-batch' || request.writes.every(({ operation }) => operation.type !== 'merge'))
+    return undefined;
+  return refusalOfAll(request, { status: 'failed', reason: 'refused', detail: 'the data directory is an old copy' });
 }
 
 /** Turns a reply about the peer's records into a refusal. Returns any other message unchanged. */

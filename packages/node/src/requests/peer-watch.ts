@@ -18,7 +18,7 @@ import type { CurrentSlots } from '../placement/current-slots.ts';
 
 /**
  * A timer that is this late means that the process was paused. A timer is always due within BEAT_MS, so every pause as
- * long as an entry node's patience with a coordinator is noticed (write-router.ts).
+ * long as an entry node's patience with a coordinator is noticed (failovers.ts).
  */
 const STANDSTILL_MS = 500;
 const BEAT_MS = 250;
@@ -118,12 +118,16 @@ export class PeerWatch {
    * Returns true if nothing has run since a timer was due, so writes meant for this node may have gone to others. If
    * other work ran meanwhile, the timer is late only because of load.
    */
-  noticeStandstill(now: number, dueMs: number): boolean {
+  wasPaused(now: number, dueMs: number): boolean {
     const sinceMs = Math.max(dueMs, this.#lookedMs);
     this.#lookedMs = now;
     if (now - sinceMs < STANDSTILL_MS) return false;
     this.#currentSlots.stoodStill();
-    for (const peer of this.#currentSlots.toAsk()) this.#deps.membership.reachable(peer);
     return true;
+  }
+
+  /** Called after a pause: asks the peers which hints they keep. */
+  resumed(): void {
+    for (const peer of this.#currentSlots.toAsk()) this.#deps.membership.reachable(peer);
   }
 }

@@ -88,7 +88,7 @@ export class RequestTraces {
     return this.#open.size === 0;
   }
 
-  begin(header: RequestHeader, address: Uint8Array, trace: Trace): void {
+  begin(header: Pick<RequestHeader, 'id' | 'traceId'>, address: Uint8Array, trace: Trace): void {
     const key = keyOf(header);
     if (header.traceId === 0 || this.#open.size >= TRACES_MAX || this.#open.has(key)) return;
     this.#open.set(key, { key, trace, address, streams: new Set(), awaited: new Set() });
@@ -145,7 +145,7 @@ export class RequestTraces {
   }
 
   sending(to: string, message: Message): void {
-    if (message.kind !== 'fetch' && message.kind !== 'replicate' && message.kind !== 'forward') return;
+    if (message.kind !== 'fetch' && message.kind !== 'replicate' && message.kind !== 'forward-batch') return;
     const open = this.#open.get(keyOf(message.header));
     if (open === undefined) return;
     const { trace } = open;
@@ -153,20 +153,20 @@ export class RequestTraces {
     this.#link(open, message.stream);
     open.awaited.add(to);
     if (message.kind === 'fetch') return trace.note('asked', to);
-    if (message.kind === 'forward') return trace.note('forwarded', to);
+    if (message.kind === 'forward-batch') return trace.note('forwarded', to);
     const { hintFor } = message;
     if (hintFor === undefined) trace.note('sent', to, { role: 'owner' });
     else trace.note('sent', to, { role: 'fallback', note: `to be kept for ${hintFor}` });
   }
 
   receiving(from: string, message: Message): void {
-    if (message.kind !== 'fetch-reply' && message.kind !== 'replicate-reply' && message.kind !== 'forward-reply')
+    if (message.kind !== 'fetch-reply' && message.kind !== 'replicate-reply' && message.kind !== 'forward-batch-reply')
       return;
     const open = this.#byStream.get(message.stream);
     if (open === undefined) return;
     open.awaited.delete(from);
     const { trace } = open;
-    if (message.kind === 'forward-reply') {
+    if (message.kind === 'forward-batch-reply') {
       if (message.trace !== undefined) trace.relayed.push({ by: from, steps: message.trace });
       return trace.note('answered', from);
     }
@@ -192,6 +192,6 @@ export class RequestTraces {
   }
 }
 
-function keyOf({ id, traceId }: RequestHeader): string {
+function keyOf({ id, traceId }: Pick<RequestHeader, 'id' | 'traceId'>): string {
   return `${id.entry}.${traceId}`;
 }

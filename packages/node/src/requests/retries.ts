@@ -21,24 +21,43 @@ interface Outcome {
  * moment.
  */
 export function withRetries<Result extends Outcome>(
-  { clock, timers }: Pick<Runtime, 'clock' | 'timers'>,
+  runtime: Pick<Runtime, 'clock' | 'timers'>,
   timeoutMs: number,
   attempt: (timeoutMs: number, done: (outcome: Result) => void) => void,
   done: (outcome: Result) => void,
 ): void {
-  const untilMs = clock.monotonicMs() + timeoutMs;
-  let tries = 1;
-  const ended = (outcome: Result): void => {
-    if (!isTemporary(outcome, tries)) return done(outcome);
-    const delayMs = Math.min(FIRST_DELAY_MS * 2 ** (tries++ - 1), DELAY_MS_MAX);
-    if (clock.monotonicMs() + delayMs + Math.min(ATTEMPT_MS_MIN, timeoutMs / 2) > untilMs) return done(outcome);
-    timers.set(delayMs, () => {
-      const leftMs = Math.floor(untilMs - clock.monotonicMs());
-      if (leftMs > 0) attempt(leftMs, ended);
-      else done(outcome);
-    });
+  const request = { deadline: runtime.clock.monotonicMs() + timeoutMs, tries: 0, consistency: { timeoutMs }, done };
+  const again = (leftMs: number): void => {
+    request.tries++;
+    attempt(leftMs, (outcome) => retryOrEnd(runtime, request, outcome, again));
   };
-  attempt(timeoutMs, ended);
+  again(timeoutMs);
+}
+
+interface Attempt<Result> {
+  readonly deadline: number;
+  /** The number of this attempt, from 1. */
+  readonly tries: number;
+  readonly consistency: { readonly timeoutMs: number };
+  readonly done: (outcome: Result) => void;
+}
+
+/** Calls `again` with the time that is left after a delay, or ends the request with the outcome. */
+export function retryOrEnd<Result extends Outcome>(
+  { clock, timers }: Pick<Runtime, 'clock' | 'timers'>,
+  { deadline, tries, consistency, done }: Attempt<Result>,
+  outcome: Result,
+  again: (leftMs: number) => void,
+): void {
+  if (!isTemporary(outcome, tries)) return done(outcome);
+  const delayMs = Math.min(FIRST_DELAY_MS * 2 ** (tries - 1), DELAY_MS_MAX);
+  if (clock.monotonicMs() + delayMs + Math.min(ATTEMPT_MS_MIN, consistency.timeoutMs / 2) > deadline)
+    return done(outcome);
+  timers.set(delayMs, () => {
+    const leftMs = Math.floor(deadline - clock.monotonicMs());
+    if (leftMs > 0) again(leftMs);
+    else done(outcome);
+  });
 }
 
 /** A replica is being rebuilt or compared, or a member has another ring or database generation. */

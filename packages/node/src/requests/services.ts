@@ -43,6 +43,11 @@ export interface RequestOptions {
   readonly pipeline?: object;
   /** Receives the database generation of the request's last attempt. */
   readonly madeIn?: { generation: number };
+  /**
+   * For a read: elements of the key's collection that each replica shows together with the key, by what `partAddress`
+   * appends to the key's address. The outcome has their records in `elements`. Only for sloppy reads in one data centre.
+   */
+  readonly subkeys?: readonly Uint8Array[];
   /** The node that has to coordinate it, and no other. */
   readonly at?: string;
 }

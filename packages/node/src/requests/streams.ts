@@ -2,8 +2,9 @@
  * Numbers for requests in flight. The low two bits say which machine asked, so that a reply finds it without a table. They
  * wrap within 32 bits: a number is used again only after a thousand million others.
  */
-import type { Message, ReadCoordinator, WriteCoordinator, WriteOutcome } from '@kvd/replication';
+import type { Message, ReadCoordinator, WriteCoordinator } from '@kvd/replication';
 import type { KeyCounter } from './key-count.ts';
+import { type Refusal, refusalOfAll } from './refusals.ts';
 import type { ScanReader } from './scan-reader.ts';
 import type { WriteRouter } from './write-router.ts';
 
@@ -38,7 +39,7 @@ export function streamKind(stream: number): StreamKind {
 export interface Askers {
   readonly writes: Pick<WriteCoordinator, 'undelivered'>;
   readonly reads: Pick<ReadCoordinator, 'undelivered'>;
-  readonly router: Pick<WriteRouter, 'answer'>;
+  readonly router: Pick<WriteRouter, 'receive'>;
   readonly scans: Pick<ScanReader, 'undelivered'>;
   readonly keys: Pick<KeyCounter, 'undelivered'>;
 }
@@ -51,7 +52,7 @@ export interface Askers {
  */
 export function tellUndelivered(askers: Askers, to: string, message: Message, now: number): void {
   const { kind, stream } = message;
-  if (kind === 'forward') askers.router.answer(to, stream, notSent(to), now);
+  if (kind === 'forward-batch') askers.router.receive(to, refusalOfAll(message, notSent(to)));
   else if (kind === 'scan') (message.counted === undefined ? askers.scans : askers.keys).undelivered(stream, to, now);
   else if (kind !== 'replicate' && kind !== 'fetch') return;
   else if (streamKind(stream) === STREAM_WRITE) askers.writes.undelivered(stream, to, now);
@@ -59,6 +60,6 @@ export function tellUndelivered(askers: Askers, to: string, message: Message, no
 }
 
 /** Certainly nothing happened there: another coordinator may be asked. */
-function notSent(to: string): WriteOutcome {
+function notSent(to: string): Refusal {
   return { status: 'failed', reason: 'overload', detail: `too much waits to be sent to ${to}` };
 }

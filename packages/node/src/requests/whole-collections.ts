@@ -220,6 +220,11 @@ export class WholeCollections {
     return untilMs !== undefined && this.#deps.now() < untilMs && this.#known.get(nameOf(address))?.isCaughtUp !== true;
   }
 
+  /** False if `isBehind` is false for every key of the slot. */
+  mayBeBehind(slot: number): boolean {
+    return this.#behind.size > 0 || this.#behindSlots.has(slot);
+  }
+
   /**
    * Starts a background comparison of a key that is behind. Until it ends, each command on its parts asks the other
    * owners.

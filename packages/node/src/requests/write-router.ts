@@ -1,400 +1,264 @@
 /**
- * The entry node's part of a write: it goes to the first node of the preference list that can be reached, which coordinates
- * it; when that node is lost or silent before it has answered, to the next one, under the same request id and with the time of its
- * first sending: by that the next one finds out whether it may run the write (replication repeated.ts).
+ * The entry node's part of a write. The writes of one turn that have the same coordinator leave as one batch: in one
+ * message, under one deadline. A write whose coordinator fails, is lost or stays silent goes on alone (failovers.ts).
  *
- * A write that its entry node coordinates comes here only if it has failed there (`takeOver`).
- *
- * - Every request ends with exactly one outcome. Once a coordinator may have begun, a request without an answer is
- *   `indeterminate`, never `failed`.
- * - A silent coordinator may wake up and run the write later than the one that took its place. So no client is told `ok`
- *   while another node may still run its request: run then, it would supersede what the client writes next. The entry waits
- *   until each node that has the request has answered, or is lost (it runs nothing that is older than FORWARD_AGE_MAX_MS, and
- *   a silent connection is closed later than that), or the request's time is over.
+ *   write ─► pending batch ─► end of the turn, or full ─┬─► local-writes.ts
+ *                                                       └─► forward-batch ─► another node ─► forward-batch-reply
  */
 import {
-  type AddFloatOperation,
-  type AddOperation,
-  type Consistency,
   DeadlineQueue,
-  type ForwardReplyMessage,
-  type HybridTime,
-  type Message,
+  type ForwardBatchReplyMessage,
   restsOnHeld,
-  type Reachability,
-  type RequestHeader,
   type Sending,
-  type Wakeups,
-  type WriteOperation,
+  slotOfAddress,
   type WriteOutcome,
 } from '@kvd/replication';
+import { valueBytesOf } from '@kvd/replication/internal';
+import { Failovers, type Failover, patienceWith } from './failovers.ts';
+import type { LocalWrites } from './local-writes.ts';
+import { UNSURE_AND_ALONE, STOPPING, type Refusal } from './refusals.ts';
+import type { RequestContext } from './request-context.ts';
+import { type Write, type WriteOrigin, mayShareBatch, BATCH_REQUESTS_MAX } from './request.ts';
+import { STREAM_FORWARD } from './streams.ts';
 
-/** A silent coordinator is given up for the next one after this share of the request's time. */
-const PATIENCE = 0.25;
-const PATIENCE_MAX_MS = 1000;
-/**
- * The patience with commands that write. They may change thousands of records; a second coordinator would repeat that
- * work, and the two results would have to be compared.
- */
-const PATIENCE_WITH_COMMANDS_MS = 1500;
-/**
- * How often a write is resent when its coordinator says that others have written since. After that it is run as a
- * repeated write.
- */
-const LATE_MAX = 3;
-/** A coordinator whose engine has no room is asked again after this time: it is writing out what it has taken. */
-const BUSY_MS = 25;
-/**
- * A forwarded write that is older than this is refused by its coordinator. More than the patience, and less than what it takes
- * a silent connection to be closed (3 s), with room for clocks that differ by up to a second.
- */
-export const FORWARD_AGE_MAX_MS = 2000;
+/** A batch leaves at once when its values are this large. */
+const BATCH_BYTES_MAX = 128 * 1024;
+/** Nodes that can reach each other reconnect within this time. */
+const RECONNECT_MS = 400;
+const RECONNECT_POLL_MS = 10;
 
-export interface RoutedWrite {
-  readonly stream: number;
-  readonly header: RequestHeader;
-  readonly consistency: Consistency;
-  readonly address: Uint8Array;
-  readonly operation: WriteOperation;
-  /** Owners, then (sloppy) fallbacks, in order of preference. */
-  readonly candidates: readonly string[];
-  /** Called once. */
-  readonly done: (outcome: WriteOutcome) => void;
-}
-
-export interface RouterEffects extends Wakeups {
-  send(to: string, message: Message): void;
-  /** This node coordinates; `answer` must be called with the outcome. */
-  coordinateHere(write: RoutedWrite, remainingMs: number, sending: Sending): void;
-  /** The next time of this node's hybrid clock. */
-  hybridNow(): HybridTime;
-}
-
-interface Routed {
-  readonly write: RoutedWrite;
+interface PendingBatch {
+  readonly node: string;
   readonly deadline: number;
-  tried: readonly string[];
-  /** Nodes that have the request and may still run it: neither answered nor lost. One, nearly always. */
-  open: readonly string[];
-  /** The node that was asked last. */
-  at: string;
-  giveUpAt: number;
-  /** A node was lost without an answer: it may have begun. */
-  doubtful: boolean;
-  /** The node that was asked last while certainly nobody had run the write. */
-  unwarned: string;
-  /** Another node has answered, and it knew that the write may have been run elsewhere. */
-  isMarked: boolean;
-  /** When the write was first given to a node that may have run it. */
-  since: HybridTime;
-  /** How often it was late, and certainly not run. */
-  lateCount: number;
-  /** The answer that the client will be given, once no node may run the request any more. */
-  answer: WriteOutcome | undefined;
-  /**
-   * The first failure of a coordinator that could not reach enough nodes. The client gets it if no other coordinator
-   * can either.
-   */
-  shortage: WriteOutcome | undefined;
+  readonly writes: Write[];
+  bytes: number;
 }
 
-export class WriteRouter {
-  readonly counters = { forwarded: 0, rerouted: 0 };
-  readonly #self: string;
-  readonly #reach: Reachability;
-  readonly #out: RouterEffects;
-  readonly #routed = new Map<number, Routed>();
+interface SentBatch {
+  readonly node: string;
+  readonly deadline: number;
+  /** By index in the message; undefined once answered. */
+  readonly writes: (Write | undefined)[];
+  wakeAt: number;
+}
+
+export class WriteRouter implements WriteOrigin {
+  /** Client writes without an outcome. */
+  inFlight = 0;
+  readonly #context: RequestContext;
+  readonly #local: Pick<LocalWrites, 'coordinate'>;
+  readonly #failovers: Failovers;
+  readonly #sent = new Map<number, SentBatch>();
   readonly #deadlines: DeadlineQueue;
+  #pending: PendingBatch[] = [];
+  #forwarded = 0;
   #isStopped = false;
 
-  constructor(self: string, reach: Reachability, out: RouterEffects) {
-    this.#self = self;
-    this.#reach = reach;
-    this.#out = out;
-    this.#deadlines = new DeadlineQueue(out, (stream, at) => this.#routed.get(stream)?.giveUpAt === at);
+  constructor(context: RequestContext, local: Pick<LocalWrites, 'coordinate'>) {
+    this.#context = context;
+    this.#local = local;
+    this.#deadlines = new DeadlineQueue(context, (stream, at) => this.#sent.get(stream)?.wakeAt === at);
+    this.#failovers = new Failovers(context.parts.self, context.status, {
+      send: (node, attempt, now) => this.#send(node, [attempt], attempt.deadline, now),
+      finish: (write, outcome) => this.#finish(write, outcome),
+      hybridNow: () => context.parts.hybridNow(),
+      wakeAt: (at) => context.wakeAt(at),
+    });
   }
 
-  get inFlight(): number {
-    return this.#routed.size;
+  get counters(): { readonly forwarded: number; readonly rerouted: number } {
+    return { forwarded: this.#forwarded, rerouted: this.#failovers.counters.rerouted };
   }
 
-  start(write: RoutedWrite, now: number): void {
-    this.#next(this.#enter(write, now), now);
+  /** Routes the write. It ends exactly once, possibly within this call. */
+  write(write: Write): void {
+    const { routes, keyspaces, status } = this.#context;
+    const { consistency, operation } = write;
+    const refusal = this.#context.refusal();
+    this.inFlight++;
+    if (refusal !== undefined) return this.#refuse(write, refusal);
+    // With W above 1, the second node refuses a generation that a flush has ended.
+    if (consistency.w <= 1 && keyspaces.mayHaveMissedFlush()) return this.#refuse(write, UNSURE_AND_ALONE);
+    const route = routes.of(slotOfAddress(write.address), consistency.n);
+    const needsOwner = consistency.mode === 'strict' || operation.type === 'commands';
+    const at = write.options?.at;
+    const { candidates, coordinator } =
+      at === undefined
+        ? needsOwner
+          ? route.owners
+          : route.ownersOrFallbacks
+        : { candidates: [at], coordinator: status.reachable(at) ? at : undefined };
+    write.candidates = candidates;
+    write.ringEpoch = this.#context.parts.placement.ring.epoch;
+    if (coordinator === undefined || (coordinator !== candidates[0] && this.#awaitsFirstOwner(write)))
+      this.#routeAlone(write);
+    else this.#add(write, coordinator);
   }
 
-  /** Goes on with a write that this node began to coordinate at `begunMs`, and certainly has not run. */
-  takeOver(
-    write: RoutedWrite,
-    begunMs: number,
-    failure: WriteOutcome & { readonly status: 'failed' },
-    now: number,
-  ): void {
-    if (this.#isStopped) return write.done(failure);
-    const routed = this.#enter(write, begunMs);
-    routed.at = this.#self;
-    routed.tried = [this.#self];
-    this.#failed(routed, this.#self, failure, now);
+  #refuse(write: Write, refusal: Refusal): void {
+    write.deadline = this.#context.now() + write.consistency.timeoutMs;
+    // As an event: otherwise each refusal would start the pipeline's next write, and recurse.
+    this.#context.run(() => {
+      if (refusal === UNSURE_AND_ALONE) this.#context.keyspaces.exchangeWithAll();
+      this.#finish(write, refusal);
+    });
   }
 
-  #enter(write: RoutedWrite, begunMs: number): Routed {
-    const deadline = begunMs + write.header.remainingMs;
-    const routed: Routed = {
-      write,
-      deadline,
-      tried: NOBODY,
-      open: NOBODY,
-      at: '',
-      giveUpAt: deadline,
-      doubtful: false,
-      unwarned: '',
-      isMarked: false,
-      since: 0,
-      lateCount: 0,
-      shortage: undefined,
-      answer: undefined,
-    };
-    this.#routed.set(write.stream, routed);
-    return routed;
+  #add(write: Write, node: string): void {
+    const batch = this.#batchFor(write, node);
+    write.deadline = batch.deadline;
+    batch.writes.push(write);
+    batch.bytes += write.address.length + valueBytesOf(write.operation);
+    if (batch.writes.length < BATCH_REQUESTS_MAX && batch.bytes < BATCH_BYTES_MAX) return;
+    this.#pending.splice(this.#pending.indexOf(batch), 1);
+    this.#context.run(() => this.#start(batch));
   }
 
-  /** A coordinator's answer, from here or from another node. */
-  answer(from: string, stream: number, outcome: WriteOutcome, now: number): void {
-    const routed = this.#routed.get(stream);
-    if (routed === undefined || !close(routed, from)) return;
-    if (outcome.status === 'failed') this.#failed(routed, from, outcome, now);
-    else if (isRead(routed.write.operation)) this.#finish(routed, outcome);
+  #batchFor(write: Write, node: string): PendingBatch {
+    for (const batch of this.#pending)
+      if (batch.node === node && mayShareBatch(batch.writes[0] as Write, write)) return batch;
+    const batch = { node, deadline: this.#context.now() + write.consistency.timeoutMs, writes: [], bytes: 0 };
+    this.#pending.push(batch);
+    this.#context.flushSoon();
+    return batch;
+  }
+
+  /** Starts the batches of this turn. */
+  flush(): void {
+    if (this.#pending.length === 0) return;
+    const pending = this.#pending;
+    this.#pending = [];
+    for (const batch of pending) this.#start(batch);
+  }
+
+  #start({ node, writes, deadline }: PendingBatch): void {
+    const { parts, status } = this.#context;
+    const now = this.#context.now();
+    if (this.#isStopped) for (const write of writes) this.#finish(write, STOPPING);
+    else if (now >= deadline || !status.reachable(node)) for (const write of writes) this.#routeAlone(write);
     else {
-      if (from !== routed.unwarned) routed.isMarked = true;
-      if (certainty(outcome) > certainty(routed.answer)) routed.answer = outcome;
-      this.#settle(routed, now);
+      // Each write has a time of its own: that identifies what two coordinators have made of it.
+      for (const write of writes) write.sending = { since: parts.hybridNow(), repeated: false };
+      this.#send(node, writes, deadline, now);
     }
   }
 
-  receive(from: string, message: ForwardReplyMessage, now: number): void {
-    this.answer(from, message.stream, message.outcome, now);
+  #send(node: string, writes: readonly Write[], deadline: number, now: number): void {
+    const context = this.#context;
+    const first = writes[0] as Write;
+    const { consistency } = first;
+    const header = context.ids.headerOf(first, Math.max(1, Math.floor(deadline - now)));
+    if (node === context.parts.self) {
+      for (const write of writes) write.origin = this;
+      return context.run(() => this.#local.coordinate(header, writes));
+    }
+    let patience = 0;
+    const forwarded = writes.map(({ requestId: { n }, address, operation, sending }) => {
+      patience = Math.max(patience, patienceWith(operation, deadline - now));
+      return { n, address, operation, sending: sending as Sending };
+    });
+    const stream = context.nextStream(STREAM_FORWARD);
+    this.#sent.set(stream, { node, deadline, writes: [...writes], wakeAt: now + patience });
+    this.#deadlines.schedule(now + patience, stream);
+    this.#forwarded += writes.length;
+    context.send(node, { kind: 'forward-batch', stream, header, consistency, writes: forwarded });
+  }
+
+  /** The outcome of a write that this node has coordinated itself. */
+  coordinated(write: Write, outcome: WriteOutcome): void {
+    this.#answered(write, this.#context.parts.self, outcome);
+  }
+
+  receive(from: string, { stream, outcomes, isLast }: ForwardBatchReplyMessage): void {
+    const sent = this.#sent.get(stream);
+    if (sent?.node !== from) return;
+    for (const { item, outcome } of outcomes) {
+      const write = sent.writes[item];
+      if (write === undefined) continue;
+      sent.writes[item] = undefined;
+      this.#answered(write, from, outcome);
+    }
+    // An earlier reply may have been dropped. Its writes are then treated like those of a silent node.
+    if (isLast && sent.writes.every((write) => write === undefined)) this.#sent.delete(stream);
+  }
+
+  #answered(write: Write, from: string, outcome: WriteOutcome): void {
+    if (write.failover === undefined && (outcome.status !== 'failed' || this.#isStopped))
+      return this.#finish(write, outcome);
+    const failover = write.failover ?? this.#failovers.adopt(write, from);
+    this.#failovers.answer(failover, from, outcome, this.#context.now());
   }
 
   unreachable(node: string, now: number): void {
-    for (const routed of [...this.#routed.values()]) {
-      if (!close(routed, node)) continue;
-      routed.doubtful = true;
-      // The lost node may have applied the write, although another node found nothing to do.
-      if (certainty(routed.answer) === NOTHING_DONE) routed.answer = unknown(`the connection to ${node} was lost`);
-      if (routed.answer !== undefined || routed.at !== node) this.#settle(routed, now);
-      else this.#reroute(routed, now);
+    for (const [stream, sent] of this.#sent) {
+      if (sent.node !== node) continue;
+      this.#sent.delete(stream);
+      this.#handOver(sent);
     }
+    this.#failovers.unreachable(node, now);
   }
 
   tick(now: number): void {
     this.#deadlines.drain(now, (stream) => {
-      const routed = this.#routed.get(stream);
-      if (routed === undefined) return;
-      if (now < routed.deadline) this.#reroute(routed, now);
-      else this.#end(routed, `no coordinator answered in ${Math.round(routed.write.header.remainingMs)} ms`);
+      const sent = this.#sent.get(stream) as SentBatch;
+      // Keep the batch until its deadline, because the silent node may still answer.
+      sent.wakeAt = sent.deadline;
+      if (now < sent.deadline) this.#deadlines.schedule(sent.deadline, stream);
+      else this.#sent.delete(stream);
+      for (const failover of this.#handOver(sent)) this.#failovers.silent(failover, now);
     });
+    this.#failovers.tick(now);
   }
 
   stop(): void {
     this.#isStopped = true;
-    for (const routed of [...this.#routed.values()]) {
-      this.#finish(routed, { status: 'indeterminate', reason: 'stopping', detail: 'the node is stopping' });
-    }
+    this.flush();
+    for (const sent of this.#sent.values()) this.#handOver(sent);
+    this.#sent.clear();
+    this.#failovers.stop();
   }
 
-  /** Certainly nothing happened at that node. */
-  #failed(routed: Routed, from: string, outcome: WriteOutcome & { readonly status: 'failed' }, now: number): void {
-    const isLast = routed.at === from && routed.answer === undefined;
-    if (SHORTAGES.has(outcome.reason)) routed.shortage ??= outcome;
-    if (outcome.reason === 'late' && isLast && !mayHaveRun(routed)) this.#sendAnew(routed, from, now);
-    else if (isLast && isBusy(outcome) && this.#isToWaitFor(routed, now)) {
-      routed.tried = without(routed.tried, from);
-      this.#giveUp(routed, now + BUSY_MS);
-    } else if (isLast && goesElsewhere(outcome.reason)) this.#next(routed, now, outcome.detail);
-    else if (routed.open.length > 0 || routed.answer !== undefined) this.#settle(routed, now);
-    else if (routed.doubtful) this.#end(routed, outcome.detail);
-    else this.#finish(routed, outcome);
+  /** Gives the unanswered first attempts of the batch to the failovers. */
+  #handOver({ writes, node }: SentBatch): readonly Failover[] {
+    return writes.flatMap((write) =>
+      write === undefined || write.failover !== undefined ? [] : this.#failovers.adopt(write, node),
+    );
   }
 
-  /**
-   * Whether to wait for the busy coordinator, for a limited time. Other writes continue there, and a second coordinator
-   * would not see them.
-   */
-  #isToWaitFor({ write, deadline }: Routed, now: number): boolean {
-    return restsOnHeld(write.operation) && deadline - now > write.header.remainingMs / 2;
-  }
-
-  /** No node has run the write, so the same node may get it again, as a newly sent write. */
-  #sendAnew(routed: Routed, node: string, now: number): void {
-    routed.lateCount++;
-    routed.tried = without(routed.tried, node);
-    this.#next(routed, now, `${node} has been written to by others meanwhile`);
-  }
-
-  /** The node that was asked last is silent or gone. */
-  #reroute(routed: Routed, now: number): void {
-    this.counters.rerouted++;
-    this.#next(routed, now, `${routed.at} did not answer`);
-  }
-
-  /** Gives the answer, or waits for the nodes that may still run the request. */
-  #settle(routed: Routed, now: number): void {
-    if (routed.open.length === 0) this.#end(routed, 'the connection to the coordinator was lost');
-    else if (routed.giveUpAt < routed.deadline && routed.answer !== undefined) this.#giveUp(routed, routed.deadline);
-    else if (now >= routed.deadline) this.#end(routed, 'no coordinator answered in time');
-  }
-
-  #next(routed: Routed, now: number, detail = 'none was asked'): void {
-    const { write, deadline } = routed;
-    if (now >= deadline) return this.#end(routed, detail);
-    const node = write.candidates.find((id) => !routed.tried.includes(id) && this.#reach.reachable(id));
-    if (node === undefined) {
-      this.#noneLeft(routed, now, detail);
-      return;
-    }
-    const mayHaveBegun = mayHaveRun(routed);
-    if (!mayHaveBegun) {
-      routed.since = this.#out.hybridNow();
-      routed.unwarned = node;
-    }
-    const sending = { since: routed.since, repeated: mayHaveBegun || routed.lateCount > LATE_MAX };
-    routed.at = node;
-    routed.tried = [...routed.tried, node];
-    routed.open = [...routed.open, node];
-    const remainingMs = deadline - now;
-    // This node answers by itself in any case; another one is given up when it is silent.
-    const patience = node === this.#self ? remainingMs : patienceWith(write.operation, remainingMs);
-    this.#giveUp(routed, now + patience);
-    const asked = mayHaveBegun ? { ...write, operation: repeated(write.operation) } : write;
-    if (node === this.#self) this.#out.coordinateHere(asked, remainingMs, sending);
-    else this.#forward(node, asked, remainingMs, sending);
-  }
-
-  #giveUp(routed: Routed, at: number): void {
-    routed.giveUpAt = at;
-    this.#deadlines.schedule(at, routed.write.stream);
-  }
-
-  #forward(node: string, write: RoutedWrite, remainingMs: number, sending: Sending): void {
-    this.counters.forwarded++;
-    this.#out.send(node, {
-      kind: 'forward',
-      stream: write.stream,
-      header: { ...write.header, remainingMs: Math.max(1, Math.floor(remainingMs)) },
-      consistency: write.consistency,
-      address: write.address,
-      operation: write.operation,
-      sending,
-    });
-  }
-
-  /** Nobody else can be asked. Those who have the request may still answer. */
-  #noneLeft(routed: Routed, now: number, detail: string): void {
-    if (routed.tried.length === 0) {
-      const names = routed.write.candidates.join(', ');
-      this.#finish(routed, { status: 'failed', reason: 'unreachable', detail: `none of ${names} can be reached` });
-    } else if (routed.open.length > 0 && now < routed.deadline) {
-      this.#giveUp(routed, routed.deadline);
-    } else if (routed.doubtful || routed.open.length > 0) {
-      this.#end(routed, `${detail}, and no other coordinator can be reached`);
-    } else if (isBusy(routed.shortage) && now + BUSY_MS < routed.deadline) {
-      // Certainly nobody has run it: all are asked anew.
-      routed.tried = NOBODY;
-      routed.shortage = undefined;
-      this.#giveUp(routed, now + BUSY_MS);
-    } else {
-      this.#finish(routed, routed.shortage ?? { status: 'failed', reason: 'refused', detail });
-    }
+  #finish(write: Write, outcome: WriteOutcome): void {
+    this.inFlight--;
+    write.end(outcome);
   }
 
   /**
-   * Ends with the known answer. The outcome is indeterminate if there is none, or if one node found nothing to do and
-   * another may still apply the write.
+   * Whether the write should wait for its first owner, which is only briefly disconnected: this node was paused, or that
+   * owner has just dialled in. It still coordinates for other nodes, and a second coordinator would not see its writes.
    */
-  #end(routed: Routed, detail: string): void {
-    const { answer, open } = routed;
-    // The lost node may come back with an addition that no node knows to be a duplicate.
-    const mayAddAgain = routed.doubtful && !routed.isMarked && isAddition(routed.write.operation);
-    const isKnown = answer !== undefined && !mayAddAgain && (open.length === 0 || certainty(answer) !== NOTHING_DONE);
-    this.#finish(routed, isKnown ? answer : unknown(detail));
+  #awaitsFirstOwner({ operation, candidates: [first] }: Write): boolean {
+    const { status } = this.#context;
+    if (first === undefined || !restsOnHeld(operation) || status.reachable(first)) return false;
+    const now = this.#context.now();
+    return now - Math.max(this.#context.noticePause(now), status.calledAtMs(first)) < RECONNECT_MS;
   }
 
-  #finish(routed: Routed, outcome: WriteOutcome): void {
-    if (this.#routed.delete(routed.write.stream)) routed.write.done(outcome);
+  /** For a write that cannot go to its coordinator now. It may wait a little for the first owner. */
+  #routeAlone(write: Write): void {
+    const context = this.#context;
+    const { timeoutMs } = write.consistency;
+    write.deadline ||= context.now() + timeoutMs;
+    const untilMs = context.now() + Math.min(RECONNECT_MS, timeoutMs / 4);
+    const poll = (): void => {
+      const now = context.now();
+      if (this.#isStopped) this.#finish(write, STOPPING);
+      else if (now >= write.deadline)
+        this.#finish(write, {
+          status: 'failed',
+          reason: 'unreachable',
+          detail: `${write.candidates[0]} was waited for`,
+        });
+      else if (now >= untilMs || !this.#awaitsFirstOwner(write)) this.#failovers.start(write, now);
+      else context.parts.runtime.timers.set(RECONNECT_POLL_MS, () => context.run(poll));
+    };
+    context.run(poll);
   }
-}
-
-function patienceWith(operation: WriteOperation, remainingMs: number): number {
-  if (operation.type !== 'commands' || operation.isReadOnly) return Math.min(remainingMs * PATIENCE, PATIENCE_MAX_MS);
-  return Math.min(remainingMs / 2, PATIENCE_WITH_COMMANDS_MS);
-}
-
-const NOBODY: readonly string[] = [];
-
-function without(nodes: readonly string[], node: string): readonly string[] {
-  return nodes.length === 1 && nodes[0] === node ? NOBODY : nodes.filter((each) => each !== node);
-}
-
-/** The node will not run the request any more. False: it did not have it. */
-function close(routed: Routed, node: string): boolean {
-  if (!routed.open.includes(node)) return false;
-  routed.open = without(routed.open, node);
-  return true;
-}
-
-function unknown(detail: string): WriteOutcome {
-  return { status: 'indeterminate', reason: 'quorum', detail };
-}
-
-const NOTHING_DONE = 1;
-
-/** Ranks outcomes. If two coordinators have run one write, the client gets the outcome with the higher rank. */
-function certainty(outcome: WriteOutcome | undefined): number {
-  if (outcome === undefined) return 0;
-  if (outcome.status !== 'ok') return 2;
-  return outcome.result.applied ? 3 : NOTHING_DONE;
-}
-
-/** Some node has the write, or had it when it was lost. */
-function mayHaveRun({ doubtful, open }: Routed): boolean {
-  return doubtful || open.length > 0;
-}
-
-/**
- * Marks an addition as repeated: the counter must remember for a long time that the request may also be in another
- * coordinator's sum.
- */
-function repeated(operation: WriteOperation): WriteOperation {
-  return isAddition(operation) ? { ...operation, repeated: true } : operation;
-}
-
-function isAddition(operation: WriteOperation): operation is AddOperation | AddFloatOperation {
-  return operation.type === 'add' || operation.type === 'add-float';
-}
-
-function isBusy(outcome: WriteOutcome | undefined): boolean {
-  return outcome?.status === 'failed' && outcome.reason === 'busy';
-}
-
-/** Read-only commands are harmless when they run twice, or late. */
-function isRead(operation: WriteOperation): boolean {
-  return operation.type === 'commands' && operation.isReadOnly;
-}
-
-/**
- * Failures after which another node is tried: nothing happened, and another node may accept the write or reach more
- * peers.
- */
-const GOES_ELSEWHERE: ReadonlySet<string> = new Set([
-  'refused',
-  'engine',
-  'stopping',
-  'overload',
-  'busy',
-  'unreachable',
-  'filling',
-]);
-const SHORTAGES: ReadonlySet<string> = new Set(['unreachable', 'overload', 'busy', 'filling']);
-
-function goesElsewhere(reason: string): boolean {
-  return GOES_ELSEWHERE.has(reason);
 }

@@ -6,7 +6,6 @@ import {
   type FailureReason,
   type FetchReplyMessage,
   type HybridTime,
-  type OperationResult,
   ReplicationError,
   type ScanReplyMessage,
   type SequenceResult,
@@ -77,12 +76,14 @@ export interface ReplicaDependencies {
   readonly changesMax?: number;
 }
 
-/** The replica calls `failed`, or `unchanged`, or `merged` and then `stored`. */
-export interface CoordinateCallbacks {
-  merged(state: Uint8Array, context: Uint8Array, result: OperationResult): void;
-  /** There was nothing to write, and nothing that other nodes were seen to hold is new here. */
-  unchanged(context: Uint8Array, result: OperationResult): void;
-  failed(reason: FailureReason, detail: string): void;
+/** Learns what becomes of a batch of writes. Each write is refused, or postponed, or among those of `merged`. */
+export interface WriteListener<Write> {
+  refused(write: Write, reason: FailureReason, detail: string): void;
+  /** The writes will run later, as a batch of their own. Returns the listener for that batch. */
+  postponed(writes: readonly Write[]): WriteListener<Write>;
+  /** These writes have run and are in the memtable. Called at most once, and never without a write. */
+  merged(writes: readonly Write[]): void;
+  /** Follows `merged`, when the writes and all that they have read are as durable as asked, or never will be. */
   stored(error?: Error): void;
 }
 

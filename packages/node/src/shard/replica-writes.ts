@@ -1,34 +1,63 @@
 /**
- * Runs and commits the writes that this node coordinates.
+ * Runs and commits the writes that this node coordinates. The writes of a batch share an engine batch, except that two
+ * writes of one slot never do: the second must read what the first has stored.
  *
  * - A record is read and inserted into the memtable in one synchronous section, so no two writes build on the same base.
- * - A batch that the engine has refused changes nothing: not the slot's sums, and not its tenure.
+ * - A write that is refused or postponed changes nothing: not the slot's sums, and not its tenure.
+ * - A write that changes nothing waits for the disk like any other, because its reply rests on earlier writes.
  */
-import type { Buffer } from 'node:buffer';
-import { type Durability, WriteBatch } from '@kvd/lsm';
+import { WriteBatch } from '@kvd/lsm';
 import {
   buildsOnHeld,
   type CoordinateRequest,
   encodeResults,
-  type SequenceResult,
   type FailureReason,
+  type SequenceResult,
   slotOfAddress,
 } from '@kvd/replication';
+import type { BatchedWrite } from '@kvd/replication/internal';
+import { WORK_MS } from '../runtime/turn-budget.ts';
 import { LeaseUsedUp } from './dot-issuer.ts';
 import { isCurrent } from './known-address.ts';
+import type { RecordStore } from './record-store.ts';
 import {
-  type CoordinateCallbacks,
   detailOfError,
   isAboutSiblings,
   reasonOfError,
   reasonOfRefusal,
   type ReplicaDependencies,
   type UnfinishedCommands,
+  type WriteListener,
 } from './replica-contract.ts';
-import type { RecordStore } from './record-store.ts';
 import { type Ran, WriteRunner } from './write-runner.ts';
 
-const STILL_REBUILDING = 'the coordinator is rebuilding its replica, and has not heard from an owner that is in sync';
+/** When the records and replies of a batch are this large, its other writes wait for a later turn. */
+const BATCH_BYTES_MAX = 128 * 1024;
+
+const refusal = (refused: FailureReason, detail: string): Ran => ({ refused, detail });
+const FLUSHED = refusal('outdated', 'the database was emptied while the write was on its way; try again');
+const CORRUPTED = refusal('outdated', 'data of the key were damaged while the request was on its way; try again');
+const MOVED = refusal('outdated', 'the slot has other owners now; try again');
+const REBUILDING = refusal(
+  'filling',
+  'the coordinator is rebuilding its replica, and has not heard from an owner that is in sync',
+);
+
+/** The replica sets `state`, `context` and `result`. */
+export type LocalWrite = CoordinateRequest & Pick<BatchedWrite, 'state' | 'context' | 'result'>;
+
+/** One batch while it runs, and until it is durable. */
+interface Run<Write> {
+  readonly listener: WriteListener<Write>;
+  /** The ring's epoch when the run began. */
+  readonly epoch: number;
+  /** Writes that are in the engine batch, which is not committed yet. */
+  uncommitted: Write[];
+  readonly committed: Write[];
+  /** Commits that are not durable yet, and the run itself. */
+  open: number;
+  error: Error | undefined;
+}
 
 export class ReplicaWrites {
   readonly #deps: ReplicaDependencies;
@@ -42,106 +71,196 @@ export class ReplicaWrites {
     this.#runner = new WriteRunner(dependencies, store);
   }
 
-  /** Runs one write here; see CoordinateRequest. */
-  coordinate(request: CoordinateRequest, callbacks: CoordinateCallbacks): void {
+  /** Runs writes that have one durability. */
+  coordinate<Write extends LocalWrite>(writes: readonly Write[], listener: WriteListener<Write>): void {
     const { epoch } = this.#deps.placement.ring;
     let hasWaited = false;
     this.#deps.dots.whenReady((error) => {
-      if (hasWaited) this.#coordinateLater(error, epoch, request, callbacks);
-      else if (error !== undefined) callbacks.failed(reasonOfRefusal(error), error.message);
-      else this.#coordinateNow(request, callbacks);
+      if (hasWaited || error !== undefined) this.#resume(writes, listener, epoch, error);
+      else this.#run(writes, listener);
     });
     hasWaited = true;
   }
 
   /**
-   * Runs a write that has waited here since the ring of `epoch`. The local copy may have been a sufficient base then,
+   * Runs writes that have waited here since the ring of `epoch`. The local copy may have been a sufficient base then,
    * but not now. The client may have given up and written again. `error` says why no dots are available.
    */
-  #coordinateLater(
-    error: Error | undefined,
+  #resume<Write extends LocalWrite>(
+    writes: readonly Write[],
+    listener: WriteListener<Write>,
     epoch: number,
-    request: CoordinateRequest,
-    callbacks: CoordinateCallbacks,
+    error?: Error,
   ): void {
-    const slot = slotOfAddress(request.address);
-    const mayLack =
-      (request.isApart === false && this.#store.events.isApart(slot)) || this.#deps.placement.isOutdated(slot, epoch);
-    const { operation } = request;
-    // A late read is harmless, and leaves less to count for the next request.
-    const isRead = operation.type === 'commands' && operation.isReadOnly;
-    if (error !== undefined) this.#refuse(request, callbacks, reasonOfRefusal(error), error.message);
-    else if (!isRead && this.#deps.clock.monotonicMs() >= request.deadline) {
-      this.#refuse(request, callbacks, 'quorum', 'the time of the write was over while it waited at its coordinator');
-    } else if (mayLack && buildsOnHeld(operation)) {
-      const detail = 'others may have written to the key while the write waited here; try again';
-      this.#refuse(request, callbacks, 'outdated', detail);
-    } else this.#coordinateNow(request, callbacks);
+    const { placement, clock } = this.#deps;
+    const ready: Write[] = [];
+    for (const write of writes) {
+      const { address, operation } = write;
+      const slot = slotOfAddress(address);
+      const mayLack =
+        (write.isApart === false && this.#store.events.isApart(slot)) || placement.isOutdated(slot, epoch);
+      // A late read is harmless, and leaves less to count for the next request.
+      const isRead = operation.type === 'commands' && operation.isReadOnly;
+      if (error !== undefined) this.#refuse(write, listener, reasonOfRefusal(error), error.message);
+      else if (!isRead && clock.monotonicMs() >= write.deadline) {
+        this.#refuse(write, listener, 'quorum', 'the time of the write was over while it waited at its coordinator');
+      } else if (mayLack && buildsOnHeld(operation)) {
+        this.#refuse(
+          write,
+          listener,
+          'outdated',
+          'others may have written to the key while the write waited here; try again',
+        );
+      } else ready.push(write);
+    }
+    if (ready.length > 0) this.#run(ready, listener);
   }
 
-  /** Fails the write. Its commands may have waited for parts to be counted; that count may now be dropped. */
-  #refuse(
-    { address, operation }: CoordinateRequest,
-    callbacks: CoordinateCallbacks,
+  #run<Write extends LocalWrite>(writes: readonly Write[], listener: WriteListener<Write>): void {
+    const { clock, placement, budget } = this.#deps;
+    const run: Run<Write> = {
+      listener,
+      epoch: placement.ring.epoch,
+      uncommitted: [],
+      committed: [],
+      open: 1,
+      error: undefined,
+    };
+    const untilMs = writes.length > 1 ? clock.monotonicMs() + WORK_MS : Infinity;
+    let [next, bytes] = [0, 0];
+    this.#batch.clear().waitForRoom();
+    while (next < writes.length && bytes < BATCH_BYTES_MAX) {
+      const write = writes[next++] as Write;
+      this.#add(run, write);
+      bytes += (write.state?.length ?? 0) + (write.result.value?.length ?? 0);
+      // Only commands can take long without being large.
+      if (write.operation.type === 'commands' && clock.monotonicMs() > untilMs) break;
+    }
+    this.#commit(run);
+    if (next < writes.length) {
+      const rest = writes.slice(next);
+      const later = listener.postponed(rest);
+      budget.later(() => this.#resume(rest, later, run.epoch));
+    }
+    if (run.committed.length === 0) return;
+    listener.merged(run.committed);
+    this.#close(run);
+  }
+
+  /** Runs the write into the engine batch, or leaves nothing of it there. */
+  #add<Write extends LocalWrite>(run: Run<Write>, write: Write): void {
+    const { dots, budget } = this.#deps;
+    const { listener, epoch } = run;
+    const slot = slotOfAddress(write.address);
+    for (const { address } of run.uncommitted) {
+      if (slotOfAddress(address) !== slot) continue;
+      this.#commit(run);
+      break;
+    }
+    const batch = this.#batch;
+    batch.savepoint();
+    let ran: Ran;
+    try {
+      ran = this.#refusalOf(write, slot) ?? this.#runner.run(write, batch);
+    } catch (error) {
+      batch.rollback();
+      this.#store.undo(slot);
+      if (isAboutSiblings(error)) this.#store.counters.siblingsRefused++;
+      if (!(error instanceof LeaseUsedUp))
+        return this.#refuse(write, listener, reasonOfError(error), detailOfError(error));
+      const later = listener.postponed([write]);
+      // In a later turn: the engine may answer at once, while the engine batch is still in use.
+      return dots.leaseMore((failure) => budget.later(() => this.#resume([write], later, epoch, failure)));
+    }
+    if (!('state' in ran) || ran.state === undefined) {
+      // What the write has changed of the slot's tenure goes into the slot's next commit.
+      batch.rollback();
+      dots.unsaved(slot);
+    }
+    if ('state' in ran) {
+      write.state = ran.state;
+      write.context = ran.context;
+      write.result = ran.result;
+      run.uncommitted.push(write);
+    } else if ('refused' in ran) this.#refuse(write, listener, ran.refused, ran.detail);
+    else if ('unfinished' in ran) {
+      write.context = ran.context;
+      this.#buildLongReply(write, ran.unfinished, listener.postponed([write]));
+    } else {
+      const later = listener.postponed([write]);
+      budget.later(() => this.#resume([write], later, epoch));
+    }
+  }
+
+  #refusalOf(write: CoordinateRequest, slot: number): Ran | undefined {
+    const { generations, copies, placement } = this.#deps;
+    const isCommands = write.operation.type === 'commands';
+    // After corruption, a sorted set would seem to have fewer members than it has.
+    if (isCommands) this.#deps.countNow(slot);
+    if (!isCurrent(write.address, generations)) {
+      this.#store.counters.otherGeneration++;
+      return FLUSHED;
+    }
+    // Lost data would look deleted, and the delete would spread to the nodes that still have it.
+    if (write.isLacking === false && copies.isMissing(slot)) return CORRUPTED;
+    // It waited here for dots or for a count, and the slot moved away meanwhile.
+    if (isCommands && !placement.holds(slot)) return MOVED;
+    return this.#runner.mayBuildOnDeleted(write) ? REBUILDING : undefined;
+  }
+
+  /** Commits the engine batch, and begins a new one. The engine refuses within the call, or not at all. */
+  #commit<Write extends LocalWrite>(run: Run<Write>): void {
+    const writes = run.uncommitted;
+    const [first] = writes;
+    if (first === undefined) return;
+    run.uncommitted = [];
+    run.open++;
+    let hasReturned = false;
+    let refusal: Error | undefined;
+    this.#deps.engine.commit(this.#batch, first.durability, (error) => {
+      if (error !== undefined) for (const { address } of writes) this.#store.undo(slotOfAddress(address));
+      if (hasReturned) run.error ??= error;
+      else refusal = error;
+      this.#close(run);
+    });
+    hasReturned = true;
+    this.#batch.clear().waitForRoom();
+    if (refusal === undefined) {
+      for (const write of writes) {
+        run.committed.push(write);
+        if (write.state !== undefined) this.#store.counters.coordinated++;
+      }
+    } else if (writes.length === 1 || reasonOfRefusal(refusal) !== 'overload') {
+      for (const write of writes) run.listener.refused(write, reasonOfRefusal(refusal), refusal.message);
+    } else {
+      // A nearly full disk takes deletes only, and they must not be refused with their neighbours.
+      for (const write of writes) {
+        this.#add(run, write);
+        this.#commit(run);
+      }
+    }
+  }
+
+  #close<Write>(run: Run<Write>): void {
+    if (--run.open === 0) run.listener.stored(run.error);
+  }
+
+  /** Its commands may have waited for elements to be counted; that count may now be dropped. */
+  #refuse<Write extends LocalWrite>(
+    write: Write,
+    listener: WriteListener<Write>,
     reason: FailureReason,
     detail: string,
   ): void {
-    if (operation.type === 'commands') this.#deps.parts.endWait(address);
-    callbacks.failed(reason, detail);
+    if (write.operation.type === 'commands') this.#deps.parts.endWait(write.address);
+    listener.refused(write, reason, detail);
   }
 
-  #coordinateNow(request: CoordinateRequest, callbacks: CoordinateCallbacks): void {
-    // After damage a sorted set would seem to have fewer members than it has.
-    if (request.operation.type === 'commands') this.#deps.countNow(slotOfAddress(request.address));
-    const batch = this.#batch.clear().waitForRoom();
-    const slot = slotOfAddress(request.address);
-    if (!isCurrent(request.address, this.#deps.generations)) {
-      this.#store.counters.otherGeneration++;
-      const detail = 'the database was emptied while the write was on its way; try again';
-      this.#refuse(request, callbacks, 'outdated', detail);
-      return;
-    }
-    if (request.isLacking === false && this.#deps.copies.isMissing(slot)) {
-      // Lost data would look deleted, and the delete would spread to the nodes that still have it.
-      const detail = 'data of the key were damaged while the request was on its way; try again';
-      this.#refuse(request, callbacks, 'outdated', detail);
-      return;
-    }
-    const { operation } = request;
-    const { epoch } = this.#deps.placement.ring;
-    if (operation.type === 'commands' && !this.#deps.placement.holds(slot)) {
-      // It waited here for dots or for a count, and the slot moved away meanwhile.
-      this.#refuse(request, callbacks, 'outdated', 'the slot has other owners now; try again');
-      return;
-    }
-    let ran: Ran;
-    try {
-      if (this.#runner.mayBuildOnDeleted(request)) return this.#refuse(request, callbacks, 'filling', STILL_REBUILDING);
-      ran = this.#runner.run(request, batch);
-    } catch (error) {
-      this.#store.undo(slot);
-      if (error instanceof LeaseUsedUp)
-        return this.#deps.dots.leaseMore((failure) => this.#coordinateLater(failure, epoch, request, callbacks));
-      if (isAboutSiblings(error)) this.#store.counters.siblingsRefused++;
-      this.#refuse(request, callbacks, reasonOfError(error), detailOfError(error));
-      return;
-    }
-    if ('isToRunAgain' in ran || 'unfinished' in ran) {
-      // The batch is not committed: what it says of the slot's tenure goes into the next one.
-      this.#deps.dots.unsaved(slot);
-      if ('unfinished' in ran) return this.#tellLater(ran, callbacks);
-      return this.#deps.budget.later(() => this.#coordinateLater(undefined, epoch, request, callbacks));
-    }
-    if ('refused' in ran || ran.state === undefined) return this.#nothingWritten(slot, ran, request, callbacks);
-    const { state, context, result } = ran;
-    const merged = () => callbacks.merged(state, context, result);
-    this.#commitCoordinated(batch, slot, request.durability, callbacks, merged);
-  }
-
-  /** Builds a long reply, as much per turn as the budget allows. */
-  #tellLater(
-    { unfinished, context }: { readonly unfinished: UnfinishedCommands; readonly context: Buffer },
-    callbacks: CoordinateCallbacks,
+  /** Builds as much of the reply in each turn as the budget allows. */
+  #buildLongReply<Write extends LocalWrite>(
+    write: Write,
+    unfinished: UnfinishedCommands,
+    listener: WriteListener<Write>,
   ): void {
     const { budget } = this.#deps;
     let results: readonly SequenceResult[] | undefined;
@@ -149,61 +268,12 @@ export class ReplicaWrites {
       do results = unfinished.goOn();
       while (results === undefined && !budget.isSpent);
     } catch (error) {
-      return callbacks.failed(reasonOfError(error), detailOfError(error));
+      return listener.refused(write, reasonOfError(error), detailOfError(error));
     }
-    if (results === undefined) return budget.later(() => this.#tellLater({ unfinished, context }, callbacks));
-    callbacks.unchanged(context, { applied: false, value: encodeResults(results) });
-  }
-
-  /**
-   * The engine may call back synchronously. Then `stored` is delayed until `merged` has been called. If the engine
-   * refused the batch, neither is called, because nothing is stored here.
-   */
-  #commitCoordinated(
-    batch: WriteBatch,
-    slot: number,
-    durability: Durability,
-    callbacks: CoordinateCallbacks,
-    merged: () => void,
-  ): void {
-    let told = false;
-    let early: { readonly error: Error | undefined } | undefined;
-    this.#commit(batch, slot, durability, (error) => {
-      if (told) callbacks.stored(error);
-      else early = { error };
-    });
-    if (early?.error !== undefined) {
-      callbacks.failed(reasonOfRefusal(early.error), early.error.message);
-      return;
-    }
-    this.#store.counters.coordinated++;
-    told = true;
-    merged();
-    if (early !== undefined) callbacks.stored();
-  }
-
-  #commit(batch: WriteBatch, slot: number, durability: Durability, done: (error?: Error) => void): void {
-    this.#deps.engine.commit(batch, durability, (error) => {
-      if (error !== undefined) this.#store.undo(slot);
-      done(error);
-    });
-  }
-
-  /**
-   * The batch is not committed: what it says of the slot's tenure goes into the next one. What the client is told of the record rests
-   * on writes that may still be on their way to the disk: an empty batch waits for them.
-   */
-  #nothingWritten(
-    slot: number,
-    ran: Exclude<Ran, { readonly unfinished: unknown } | { readonly isToRunAgain: true }>,
-    request: CoordinateRequest,
-    callbacks: CoordinateCallbacks,
-  ): void {
-    this.#deps.dots.unsaved(slot);
-    if ('refused' in ran) return this.#refuse(request, callbacks, ran.refused, ran.detail);
-    this.#deps.engine.commit(this.#batch.clear(), request.durability, (error) => {
-      if (error === undefined) callbacks.unchanged(ran.context, ran.result);
-      else callbacks.failed(reasonOfRefusal(error), error.message);
-    });
+    if (results === undefined) return budget.later(() => this.#buildLongReply(write, unfinished, listener));
+    write.state = undefined;
+    write.result = { applied: false, value: encodeResults(results) };
+    listener.merged([write]);
+    listener.stored();
   }
 }

@@ -17,7 +17,8 @@ import {
   slotOfAddress,
   type SlotsOfRun,
 } from '@kvd/replication';
-import { addressProblem } from './known-address.ts';
+import { MIXED } from '@kvd/replication/internal';
+import { type AddressProblem, addressProblem } from './known-address.ts';
 import { recentBytes } from './old-values.ts';
 import { type ScanRange, scanRecords } from './record-scan.ts';
 import { isDamage, refusedFetch, refusedScan, type ReplicaDependencies } from './replica-contract.ts';
@@ -26,6 +27,27 @@ import { ReplicaMerge } from './replica-merge.ts';
 import { ReplicaWrites } from './replica-writes.ts';
 
 const NOTHING = Buffer.alloc(0);
+const BATCH_REPLY_BYTES_MAX = 256 * 1024;
+
+/** What this node is to the slot of an address, or why it refuses to show the record. */
+type Standing =
+  | 'owner'
+  | 'unverified-owner'
+  | 'holder'
+  | 'unverified-holder'
+  | 'fallback'
+  | Exclude<AddressProblem, ''>
+  | 'epoch'
+  | 'filling';
+
+/** A holder is a future or a previous owner. It answers like any fallback, with what it has. */
+const SHOWN_AS: Readonly<Partial<Record<Standing, Pick<FetchReplyMessage, 'role' | 'doubt'>>>> = {
+  owner: { role: 'owner', doubt: false },
+  'unverified-owner': { role: 'owner', doubt: true },
+  holder: { role: 'fallback', doubt: false },
+  'unverified-holder': { role: 'fallback', doubt: true },
+  fallback: { role: 'fallback', doubt: false },
+};
 
 export class Replica {
   readonly store: RecordStore;
@@ -66,50 +88,54 @@ export class Replica {
   }
 
   /**
-   * Returns records to a read coordinator: from the store, or from hints if this node is a fallback. `ringEpoch` is the
-   * epoch of the coordinator's ring; if absent, this node's ring applies.
+   * Returns records to a coordinator: from the store, or from hints if this node is a fallback. `ringEpoch` is the epoch
+   * of the coordinator's ring; if absent, this node's ring applies. A batch is answered only if all of it is treated
+   * alike and its records are small.
    */
   fetch(
     addresses: readonly Uint8Array[],
     ringEpoch: number = Number.POSITIVE_INFINITY,
+    isBatch = false,
   ): Omit<FetchReplyMessage, 'kind' | 'stream'> {
-    this.store.counters.fetches++;
-    try {
-      const problem = this.#problemOf(addresses);
-      if (problem !== '') return refusedFetch(problem);
-      const slot = addresses[0] === undefined ? 0 : slotOfAddress(addresses[0]);
-      const { copies, placement } = this.#deps;
-      if (placement.isOutdated(slot, ringEpoch)) return refusedFetch('epoch');
-      const owner = placement.near.isOwner(slot, placement.self);
-      const holder = placement.holds(slot);
-      // A future or previous owner answers like any fallback: with what it has.
-      if (owner && !copies.answer(slot)) return refusedFetch('filling');
-      const doubtedBefore = this.store.doubtedBefore(slot);
-      const records = addresses.map((address) => recentBytes(this.store.own.held(address, holder), doubtedBefore));
-      if (!holder && records.some((record) => record !== undefined)) this.#deps.probe('read-from-hints');
-      return {
-        status: 'ok',
-        reason: '',
-        role: owner ? 'owner' : 'fallback',
-        doubt: holder && !copies.areWhole(slot),
-        records,
-      };
-    } catch {
-      this.store.counters.refused++;
-      return refusedFetch('corrupt');
+    this.counters.fetches++;
+    const [first] = addresses;
+    const standing = first === undefined ? 'owner' : this.#standingOf(first, ringEpoch);
+    for (let i = 1; i < addresses.length; i++) {
+      const other = this.#standingOf(addresses[i] as Uint8Array, ringEpoch);
+      if (other !== standing) return refusedFetch(isBatch ? MIXED : 'corrupt');
     }
+    if (standing === 'corrupt' || standing === 'generation') this.store.countRefusal(standing);
+    const shown = SHOWN_AS[standing];
+    if (shown === undefined) return refusedFetch(standing);
+    const records: (Uint8Array | undefined)[] = [];
+    let bytes = 0;
+    try {
+      for (const address of addresses) {
+        const held = this.store.own.held(address, standing !== 'fallback');
+        records.push(shown.doubt ? recentBytes(held, this.store.doubtedBefore(slotOfAddress(address))) : held);
+        bytes += held?.length ?? 0;
+        if (isBatch && bytes > BATCH_REPLY_BYTES_MAX) return refusedFetch(MIXED);
+      }
+    } catch {
+      this.counters.refused++;
+      return refusedFetch(isBatch ? MIXED : 'corrupt');
+    }
+    if (standing === 'fallback' && bytes > 0) this.#deps.probe('read-from-hints');
+    return { status: 'ok', reason: '', role: shown.role, doubt: shown.doubt, records };
   }
 
-  /** Returns and counts the first problem with any of the addresses. */
-  #problemOf(addresses: readonly Uint8Array[]): string {
-    for (const address of addresses) {
-      const problem = addressProblem(address, this.#deps.generations);
-      if (problem !== '') {
-        this.store.countRefusal(problem);
-        return problem;
-      }
+  #standingOf(address: Uint8Array, ringEpoch: number): Standing {
+    const { copies, placement, generations } = this.#deps;
+    const problem = addressProblem(address, generations);
+    if (problem !== '') return problem;
+    const slot = slotOfAddress(address);
+    if (placement.isOutdated(slot, ringEpoch)) return 'epoch';
+    if (placement.near.isOwner(slot, placement.self)) {
+      if (copies.areWhole(slot)) return 'owner';
+      return copies.answer(slot) ? 'unverified-owner' : 'filling';
     }
-    return '';
+    if (!placement.holds(slot)) return 'fallback';
+    return copies.areWhole(slot) ? 'holder' : 'unverified-holder';
   }
 
   /** A page for a reading coordinator; refused when this node cannot vouch for all of the range, or cannot read it. */

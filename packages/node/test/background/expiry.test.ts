@@ -54,7 +54,8 @@ describe('expiry', () => {
 
   it('gives the room back, also when the node stops before it could', async () => {
     const node = await LocalNode.start({ engine: { codec: 'none' } });
-    for (let i = 0; i < 700; i++) put(node, `k${i}`, START_MS + 1000);
+    // One slot, so that the tables hold records and hardly any slot sums.
+    for (let i = 0; i < 700; i++) put(node, `{k}${i}`, START_MS + 1000);
     await node.run(node.engine.flush());
     const tableBytes = (): number => node.engine.stats().levels.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0);
     expect(tableBytes()).toBeGreaterThan(700 * VALUE.length);

@@ -59,7 +59,16 @@ const MESSAGES: Samples<Message, 'kind'> = {
   },
   replicate: { header, purpose: 'repair', hintFor: 'h', durability: 'sync', items },
   'replicate-reply': { status: 'refused', reason: 'x', refused: [{ item: 2, reason: 'y' }] },
-  fetch: { header, addresses: [address], durability: 'sync' },
+  fetch: { header, addresses: [address], durability: 'sync', isBatch: true },
+  'forward-batch': {
+    header,
+    consistency: { n: 3, r: 2, w: 2, pr: 0, pw: 0, dw: 0, mode: 'sloppy', durability: 'sync', timeoutMs: 5000 },
+    writes: [{ n: 9, address, operation: { type: 'append', value: record }, sending: { since: 7, repeated: true } }],
+  },
+  'forward-batch-reply': {
+    outcomes: [{ item: 1, outcome: { status: 'failed', reason: 'late', detail: 'x' } }],
+    isLast: true,
+  },
   'fetch-reply': { status: 'ok', reason: 'x', role: 'owner', doubt: true, records: [record, undefined] },
   gossip,
   'gossip-reply': gossip,

@@ -83,10 +83,10 @@ describe('handshake with a secret', () => {
     const { proof, unproven } = splitProof(answer);
     expect(withProof(unproven, proof)).toEqual(answer);
     expect(proof.toString('hex')).toMatchInlineSnapshot(
-      `"367b5605babf46ab891a0c564702e0ea84e881defd5c6c38e0820c002db6ba34"`,
+      `"7b8ff482b9e729513d1d7b5c611613bedd62c0a5c238a907fab8c590c566e7ac"`,
     );
     expect(proofOf(dialler.receive(TYPE_HELLO, answer)).toString('hex')).toMatchInlineSnapshot(
-      `"1f3d3bd0f9c24dd2880b9937b3845546398b5be5f4a639f739a48477c12e07da"`,
+      `"7de63770fb61da5fcc0317ccee7e4f19dd75b25e48d0746bb7cffc7bb118786f"`,
     );
   });
 });

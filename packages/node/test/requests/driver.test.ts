@@ -1,5 +1,5 @@
 import { LsmError } from '@kvd/lsm';
-import { type ForwardMessage, hybridTimeOf, type ReadOutcome } from '@kvd/replication';
+import { type ForwardBatchMessage, hybridTimeOf, type ReadOutcome } from '@kvd/replication';
 import { beginChange, nextStep, type Ring, slotOf, stageMembers } from '@kvd/ring';
 import { describe, expect, it } from 'vitest';
 import { addressOf, DriverCluster } from '../driver-cluster.ts';
@@ -123,7 +123,7 @@ describe('a write', () => {
     cluster.said.length = 0;
     const outcomes = cluster.node(other).write('a', '1');
     cluster.settle();
-    expect(cluster.said.find(({ message }) => message.kind === 'forward')?.to).toBe(second);
+    expect(cluster.said.find(({ message }) => message.kind === 'forward-batch')?.to).toBe(second);
     expect(outcomes).toMatchObject([{ status: 'ok' }]);
   });
 
@@ -209,7 +209,7 @@ it('of hints from another data centre one that cannot be read is to blame alone 
     { address: addressOf('a'), record: written('1') },
     { address: addressOf('b'), record: Buffer.alloc(0) },
   ];
-  const asked = { stream: 3, header: driver.header(5000), hintFor: undefined, durability: 'sync', items } as const;
+  const asked = { stream: 3, header: driver.ids.header(5000), hintFor: undefined, durability: 'sync', items } as const;
   driver.receive(second, { kind: 'replicate', purpose: 'datacenter', ...asked }, local.dots.hybrid.now(local.wallMs));
   cluster.settle();
   const replies = cluster.said.filter(({ to, message }) => to === second && message.stream === 3);
@@ -263,15 +263,21 @@ it('what a strict read has shown while the slot moves is there when it has moved
 });
 
 describe('a forwarded write', () => {
-  async function forwarded(): Promise<{ cluster: DriverCluster; forward: ForwardMessage; from: string; to: string }> {
+  async function forwarded(): Promise<{
+    cluster: DriverCluster;
+    forward: ForwardBatchMessage;
+    from: string;
+    to: string;
+  }> {
     const cluster = await DriverCluster.start(4);
     const row = cluster.rowOf('a') as [string, string, string, string];
     cluster.node(row[3]).write('a', '1');
-    const sent = cluster.said.find(({ message }) => message.kind === 'forward');
-    return { cluster, forward: sent?.message as ForwardMessage, from: row[3], to: row[0] };
+    const sent = cluster.said.find(({ message }) => message.kind === 'forward-batch');
+    return { cluster, forward: sent?.message as ForwardBatchMessage, from: row[3], to: row[0] };
   }
 
-  const repliesIn = (cluster: DriverCluster) => cluster.said.filter(({ message }) => message.kind === 'forward-reply');
+  const repliesIn = (cluster: DriverCluster) =>
+    cluster.said.filter(({ message }) => message.kind === 'forward-batch-reply');
 
   it('is run once, however often it comes', async () => {
     const { cluster, forward, from, to } = await forwarded();
@@ -283,15 +289,14 @@ describe('a forwarded write', () => {
     expect(repliesIn(cluster)).toHaveLength(1);
   });
 
-  it('that comes again after its end is answered with what it had', async () => {
+  it('that comes again after its end is not run again', async () => {
     const { cluster, forward, from, to } = await forwarded();
     cluster.settle();
     cluster.node(to).write('a', '2');
     cluster.settle();
     cluster.post(from, to, forward);
     cluster.settle();
-    const [first, second] = repliesIn(cluster);
-    expect(second?.message).toEqual(first?.message);
+    expect(repliesIn(cluster)).toHaveLength(1);
     expect(cluster.node(to).local.read('a')).toBe('2');
   });
 
@@ -301,7 +306,9 @@ describe('a forwarded write', () => {
     cluster.node(row[0]).isFailed = true;
     const outcomes = cluster.node(row[3]).write('a', '1');
     cluster.settle();
-    expect(repliesIn(cluster)[0]?.message).toMatchObject({ outcome: { status: 'failed', reason: 'engine' } });
+    expect(repliesIn(cluster)[0]?.message).toMatchObject({
+      outcomes: [{ outcome: { status: 'failed', reason: 'engine' } }],
+    });
     expect(outcomes).toMatchObject([{ status: 'ok' }]);
     expect(cluster.node(row[0]).local.replica.counters.coordinated).toBe(0);
   });
@@ -327,7 +334,9 @@ describe('a forwarded write', () => {
     cluster.deliver();
     cluster.ageMs = 0;
     cluster.settle();
-    expect(repliesIn(cluster)[0]?.message).toMatchObject({ outcome: { status: 'failed', reason: 'refused' } });
+    expect(repliesIn(cluster)[0]?.message).toMatchObject({
+      outcomes: [{ outcome: { status: 'failed', reason: 'refused' } }],
+    });
     expect(cluster.node(to).local.replica.counters.coordinated).toBe(0);
   });
 
@@ -342,22 +351,29 @@ describe('a forwarded write', () => {
     cluster.deliver();
     cluster.ageMs = 0;
     cluster.settle();
-    expect(repliesIn(cluster)[0]?.message).toMatchObject({ outcome: { status: 'ok' } });
+    expect(repliesIn(cluster)[0]?.message).toMatchObject({ outcomes: [{ outcome: { status: 'ok' } }] });
   });
 
   it('that makes no sense is refused and harms nobody', async () => {
     const { cluster, forward, from, to } = await forwarded();
     cluster.wire = [];
-    const wrong: Partial<ForwardMessage>[] = [
-      { address: Buffer.from('?') },
-      { address: Buffer.alloc(20, 0xff) },
+    const wrong: Partial<ForwardBatchMessage>[] = [
+      { writes: [{ ...forward.writes[0], address: Buffer.from('?') }] },
+      { writes: [{ ...forward.writes[0], address: Buffer.alloc(20, 0xff) }] },
       { consistency: { ...forward.consistency, n: 0 } },
       { consistency: { ...forward.consistency, w: 9 } },
     ];
     for (const [i, part] of wrong.entries()) {
-      cluster.post(from, to, { ...forward, ...part, stream: 1002 + 4 * i });
+      cluster.post(from, to, {
+        ...forward,
+        ...part,
+        header: cluster.node(from).driver.ids.header(5000),
+        stream: 1002 + 4 * i,
+      });
       cluster.settle();
-      expect(repliesIn(cluster)[i]?.message).toMatchObject({ outcome: { status: 'failed', reason: 'refused' } });
+      expect(repliesIn(cluster)[i]?.message).toMatchObject({
+        outcomes: [{ outcome: { status: 'failed', reason: 'refused' } }],
+      });
     }
   });
 });

@@ -13,6 +13,7 @@ function runAt(node: DriverNode, operation: WriteOperation): string[] {
   node.entry.write(Buffer.from('a'), operation, consistency, ({ status }) => statuses.push(status), {
     at: node.local.self,
   });
+  node.driver.run(() => node.driver.router.flush());
   return statuses;
 }
 

@@ -14,7 +14,7 @@ describe('a request that its peer has no room for', () => {
     const outcomes = cluster.node(first).write('a', '1', { w: 3 });
     cluster.settle();
     expect(outcomes).toMatchObject([{ status: 'ok', acknowledged: 3, hinted: 2 }]);
-    expect([...cluster.node(fallback).local.store.hintTargets()]).toEqual([second]);
+    expect([...cluster.node(fallback).local.store.hintTargets()]).toEqual([second, third].sort().slice(0, 1));
   });
 
   it('a write that was answered before keeps the hint here at once, and the owner has it soon', async () => {

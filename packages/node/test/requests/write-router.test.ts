@@ -1,8 +1,10 @@
 /** The router is driven by hand; what it does is recorded. */
-import type { Consistency, Message, Sending, WriteOperation, WriteOutcome } from '@kvd/replication';
+import type { Consistency, Sending, WriteOperation, WriteOutcome } from '@kvd/replication';
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { type RoutedWrite, WriteRouter } from '../../src/requests/write-router.ts';
+import { EventQueue } from '../../src/requests/event-queue.ts';
+import { Write } from '../../src/requests/request.ts';
+import { WriteRouter } from '../../src/requests/write-router.ts';
 
 const CONSISTENCY: Consistency = {
   n: 3,
@@ -44,50 +46,71 @@ class Scene {
   hybrid = 100;
   #wakeAt = Number.POSITIVE_INFINITY;
 
+  /** By node: gives the router that node's outcome for the attempt that it got last. */
+  readonly #replies = new Map();
+  #candidates = [];
+
   constructor(self = 'n0') {
-    this.router = new WriteRouter(
-      self,
-      { reachable: (node) => !this.down.has(node) },
-      {
-        send: (to: string, message: Message) => {
-          this.sent.push(to);
-          if (message.kind !== 'forward') return;
-          this.ids.push(message.header.id.n);
-          this.operations.push(message.operation);
-          this.sendings.push(message.sending as Sending);
-        },
-        coordinateHere: () => void this.sent.push('here'),
-        hybridNow: () => ++this.hybrid,
-        wakeAt: (at) => {
-          this.#wakeAt = Math.min(this.#wakeAt, at);
+    const events = new EventQueue();
+    const reachable = (node) => !this.down.has(node);
+    let streams = 0;
+    const context = {
+      parts: { self, placement: { ring: { epoch: 1 } }, hybridNow: () => ++this.hybrid },
+      status: { reachable, calledAtMs: () => -Infinity },
+      keyspaces: { mayHaveMissedFlush: () => false },
+      ids: { headerOf: (_, remainingMs) => ({ remainingMs }) },
+      routes: {
+        of: () => {
+          const among = { candidates: this.#candidates, coordinator: this.#candidates.find(reachable) };
+          return { owners: among, ownersOrFallbacks: among };
         },
       },
-    );
+      now: () => this.now,
+      run: (event) => events.run(event),
+      nextStream: () => ++streams,
+      refusal: () => undefined,
+      noticePause: () => -Infinity,
+      flushSoon: () => {},
+      send: (to, { stream, writes: [{ n, operation, sending }] }) => {
+        this.sent.push(to);
+        this.ids.push(n);
+        this.operations.push(operation);
+        this.sendings.push(sending);
+        this.#replies.set(to, (outcome) =>
+          this.router.receive(to, { stream, outcomes: [{ item: 0, outcome }], isLast: true }),
+        );
+      },
+      wakeAt: (at) => {
+        this.#wakeAt = Math.min(this.#wakeAt, at);
+      },
+    };
+    const coordinate = (_, [write]) => {
+      this.sent.push('here');
+      this.#replies.set(self, (outcome) => this.router.coordinated(write, outcome));
+    };
+    this.router = new WriteRouter(context, { coordinate });
   }
 
   start(candidates = ['n1', 'n2', 'n3'], operation: WriteOperation = PUT): this {
-    this.router.start(this.#write(candidates, operation), this.now);
+    const done = (outcome) => void this.outcomes.push(outcome);
+    this.#candidates = candidates;
+    this.router.write(
+      new Write(Buffer.from('address'), CONSISTENCY, done, operation, { entry: 'n0', incarnation: 1, n: 77 }),
+    );
+    this.router.flush();
     return this;
   }
 
-  /** The write began here at time 0, without the router. */
-  takeOver(failure: WriteOutcome): this {
-    this.router.takeOver(this.#write(['n0', 'n1'], PUT), 0, failure as WriteOutcome & { status: 'failed' }, this.now);
+  /** The write began here at time 0, and fails now. */
+  takeOver(failure: WriteOutcome, before = () => {}): this {
+    const { now } = this;
+    this.now = 0;
+    this.start(['n0', 'n1']);
+    this.now = now;
+    this.sent.length = 0;
+    before();
+    this.answer('n0', failure);
     return this;
-  }
-
-  #write(candidates: string[], operation: WriteOperation): RoutedWrite {
-    const id = { entry: 'n0', incarnation: 1, n: 77 };
-    const header = { id, remainingMs: 4000, ringEpoch: 1, slotPhase: 0, keyspace: 0, keyspaceVersion: 1, traceId: 0 };
-    return {
-      stream: 6,
-      header,
-      consistency: CONSISTENCY,
-      address: Buffer.from('address'),
-      operation,
-      candidates,
-      done: (outcome) => void this.outcomes.push(outcome),
-    };
   }
 
   lose(node: string): void {
@@ -96,7 +119,7 @@ class Scene {
   }
 
   answer(from: string, outcome: WriteOutcome): void {
-    this.router.answer(from, 6, outcome, this.now);
+    this.#replies.get(from)?.(outcome);
   }
 
   /** Ticks whenever a wake-up that was asked for is due. */
@@ -162,7 +185,7 @@ describe('a routed write', () => {
   });
 
   it('that only reads is answered by the next at once, though the silent one still has it', () => {
-    const command = { words: [Buffer.from('HGETALL')], isReadOnly: true };
+    const command = [Buffer.from('HGETALL')];
     const operation = { type: 'commands', isReadOnly: true, commands: [command] } as unknown as WriteOperation;
     const scene = new Scene().start(undefined, operation);
     scene.advance(1000);
@@ -419,8 +442,7 @@ describe('a write that has failed at its own entry node', () => {
 
   it('is sent nowhere once the node stops', () => {
     const scene = new Scene();
-    scene.router.stop();
-    scene.takeOver(failed('engine'));
+    scene.takeOver(failed('engine'), () => scene.router.stop());
     expect([scene.sent, scene.outcomes]).toEqual([[], [failed('engine')]]);
   });
 });

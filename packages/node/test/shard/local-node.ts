@@ -379,24 +379,24 @@ export class LocalNode {
       hintFor: [],
       ...more,
     };
-    this.replica.writes.coordinate(request, {
-      merged: (state, context, result) => {
-        told.context = context;
-        told.state = Buffer.from(state);
-        told.result = result;
-        told.events.push('merged');
-      },
-      unchanged: (context, result) => {
-        told.context = context;
-        told.result = result;
-        told.events.push('unchanged');
-      },
-      failed: (reason, detail) => {
+    const write = { ...request, state: undefined, context: Buffer.alloc(0), result: { applied: false } };
+    const listener = {
+      postponed: () => listener,
+      refused: (_, reason, detail) => {
         told.detail = detail;
         told.events.push(`failed ${reason}`);
       },
-      stored: (error) => void told.events.push(error === undefined ? 'stored' : 'lost'),
-    });
+      merged: () => {
+        told.context = write.context;
+        told.result = write.result;
+        if (write.state === undefined) return;
+        told.state = Buffer.from(write.state);
+        told.events.push('merged');
+      },
+      stored: (error) =>
+        told.events.push(error !== undefined ? 'lost' : write.state === undefined ? 'unchanged' : 'stored'),
+    };
+    this.replica.writes.coordinate([write], listener);
     return told;
   }
 

@@ -63,6 +63,6 @@ describe('a long reply', () => {
     const items = () => partsOf(30_000).values();
     expect(() =>
       told({ shape: 'map', tell: ({ name, value }) => [name, value.bytes], items, count: 29_999 }, 2),
-    ).toThrow('30000 parts were found, and 29999 announced');
+    ).toThrow('30000 elements were found, and 29999 announced');
   });
 });

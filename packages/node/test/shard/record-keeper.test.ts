@@ -107,9 +107,9 @@ class History {
     const requestId = { entry: 'n1', incarnation: 1, n: 1 };
     const asked = { requestId, address, operation, seen: [], hintFor: [] } as const;
     const request = { ...asked, durability: 'sync', deadline: Infinity } as const;
-    node.replica.writes.coordinate(request, {
-      unchanged: () => expect.unreachable(),
-      merged: (bytes) => {
+    node.replica.writes.coordinate([{ ...request, result: {} }], {
+      postponed: () => expect.unreachable(),
+      merged: ([{ state: bytes }]) => {
         state = Buffer.from(bytes);
         const { context, values } = decodeRecord(state);
         const dot = values[0]?.dot;
@@ -118,7 +118,7 @@ class History {
         this.#dots.add(name);
         expect(context.covers(dot as never)).toBe(true);
       },
-      failed: () => {},
+      refused: () => {},
       stored: (error) => {
         if (error === undefined) this.#acknowledged.push({ key, state: state as Buffer });
       },

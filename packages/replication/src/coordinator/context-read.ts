@@ -12,9 +12,10 @@
  */
 import { remainingMs } from '../deadline-queue.ts';
 import type { Millis } from '../effects.ts';
-import { type FetchMessage, type FetchReplyMessage, isOutdated, type NodeId } from '../messages.ts';
+import { type FetchMessage, type FetchReplyMessage, isOutdated, MIXED, type NodeId } from '../messages.ts';
 import { encodeBundle } from '../bundle.ts';
 import { isSoundRecord } from './merge-answers.ts';
+import type { BatchedWrite, PreRead } from './write-batch.ts';
 import type { WriteEntry } from './write-entry.ts';
 
 /** A link that comes and goes must not keep a write for ever. */
@@ -23,18 +24,19 @@ const READS_AGAIN_MAX = 8;
 /** Expects answers from the owners that have a planned role. `coordinate` merges in the coordinator's own record. */
 export function expectContexts(entry: WriteEntry, self: NodeId): void {
   const { n, r, mode } = entry.request.consistency;
+  const { ownCopy, suspects = [] } = entry.request.preRead as PreRead;
   let owners = 0;
   for (let i = 0; i < entry.placeCount; i++) if (entry.isRead(i)) owners++;
   // While the slot gets more owners than it had, only those from before are read, and they may be fewer than R.
   entry.readTally.reset({ r: n > owners ? Math.min(r, owners) : r, pr: 0, mode });
   for (let i = 0; i < entry.placeCount; i++) {
     const { owner, ownerState } = entry.place(i);
-    const mayAnswer = owner === self ? entry.request.isMute !== true : ownerState === 'planned';
+    const mayAnswer = owner === self ? ownCopy !== 'rebuilding' : ownerState === 'planned';
     if (!entry.isRead(i) || !mayAnswer) continue;
     entry.readTally.expect(owner, 'owner');
-    if (owner === self) entry.readTally.answer(owner, 'owner', entry.request.isInDoubt === true);
+    if (owner === self) entry.readTally.answer(owner, 'owner', ownCopy !== 'in-sync');
   }
-  entry.suspects = (entry.request.suspects ?? []).filter((node) => node !== self);
+  entry.suspects = suspects.filter((node) => node !== self);
 }
 
 /** Everybody to ask: the owners that are expected, and the suspects, who may be fallbacks. */
@@ -74,31 +76,45 @@ function dropSuspect(entry: WriteEntry, node: NodeId): boolean {
   return place >= 0;
 }
 
-export function contextFetch(entry: WriteEntry, now: Millis): FetchMessage {
-  const { stream, header, address, parts = [] } = entry.request;
-  const left = remainingMs(entry.deadline, now);
-  return { kind: 'fetch', stream, header: { ...header, remainingMs: left }, addresses: [address, ...parts] };
+export function contextFetch({ request, writes, deadline }: WriteEntry, now: Millis): FetchMessage {
+  const header = { ...request.header, remainingMs: remainingMs(deadline, now) };
+  const fetch = { kind: 'fetch', stream: request.stream, header, addresses: writes.flatMap(addressesOf) } as const;
+  return writes.length > 1 ? { ...fetch, isBatch: true } : fetch;
 }
 
-/** Takes one reply in. A record that cannot be decoded is a refusal: it must never be merged. */
-export function noteContext(entry: WriteEntry, from: NodeId, reply: FetchReplyMessage): void {
-  const { address, parts = [] } = entry.request;
-  const records = reply.records.filter((each) => each !== undefined);
-  if (reply.status === 'refused' || reply.records.length !== 1 + parts.length || !records.every(isSoundRecord)) {
+function addressesOf({ address, parts = [] }: BatchedWrite): readonly Uint8Array[] {
+  return [address, ...parts];
+}
+
+/**
+ * Takes one reply in. A record that cannot be decoded is a refusal: it must never be merged. Returns false, and takes
+ * nothing in, if the reply does not hold for all writes alike. They must then be read one by one.
+ */
+export function noteContext(entry: WriteEntry, from: NodeId, reply: FetchReplyMessage): boolean {
+  const { writes } = entry;
+  const asked = writes.reduce((sum, { parts }) => sum + 1 + (parts?.length ?? 0), 0);
+  const isSound = reply.records.every((record) => record === undefined || isSoundRecord(record));
+  if (writes.length > 1 && (reply.reason === MIXED || !isSound)) return false;
+  if (reply.status === 'refused' || reply.records.length !== asked || !isSound) {
     if (isOutdated(reply.reason)) entry.isOutdated = true;
     if (reply.reason === 'filling') entry.filling++;
     entry.readTally.withdraw(from);
     dropSuspect(entry, from);
-    return;
+    return true;
   }
   const wasSuspect = dropSuspect(entry, from);
-  const wasExpected = entry.readTally.answer(from, reply.role, reply.doubt);
-  if (!(wasSuspect || wasExpected) || records.length === 0) return;
-  const items = [address, ...parts].flatMap((each, i) => {
-    const record = reply.records[i];
-    return record === undefined ? [] : [{ address: each, record }];
-  });
-  entry.seen.push(parts.length === 0 ? (records[0] as Uint8Array) : encodeBundle(items));
+  if (!entry.readTally.answer(from, reply.role, reply.doubt) && !wasSuspect) return true;
+  let next = 0;
+  for (const write of writes) {
+    const addresses = addressesOf(write);
+    const items = addresses.flatMap((address) => {
+      const record = reply.records[next++];
+      return record === undefined ? [] : [{ address, record }];
+    });
+    const [first] = items;
+    if (first !== undefined) write.seen = [...write.seen, addresses.length === 1 ? first.record : encodeBundle(items)];
+  }
+  return true;
 }
 
 /** Ends the wait for suspects, or the whole wait. The write still waits for R answers while R nodes are reachable. */

@@ -1,57 +1,66 @@
 /**
- * What a read coordinator knows of one request in flight: whom it has asked and what they said. Entries are reused: `begin`
+ * What a read coordinator knows of one batch in flight: whom it has asked and what they said. Entries are reused: `begin`
  * fills one, `clear` lets go of the bytes it held.
  */
 import type { Millis, Reachability } from '../effects.ts';
 import type { ConflictRule } from '../keyspaces/settings.ts';
-import type { Consistency, NodeId, ReadOutcome, RequestHeader } from '../messages.ts';
+import type { Consistency, NodeId, RequestHeader } from '../messages.ts';
 import { ReadTally, type ReplicaRole } from '../quorum.ts';
 import type { VersionVector } from '../version-vector.ts';
-import type { Answer } from './read-repair.ts';
 
-export interface ReadRequest {
-  /** Not 0, and not in use: the driver must not give one again while replies to its earlier use may still come. */
+export interface BatchedRead {
+  readonly address: Uint8Array;
+  /** Addresses of elements of the key's collection. Each replica shows them together with the key. Never repaired. */
+  readonly elements: readonly Uint8Array[] | undefined;
+  /** What becomes of concurrent values. */
+  readonly rule: ConflictRule;
+}
+
+/** Reads that ask the same replicas with the same consistency. */
+export interface ReadBatchRequest<Read extends BatchedRead = BatchedRead> {
+  /** Not 0, and not in use: replies to an earlier use must no longer be able to arrive. */
   readonly stream: number;
   readonly header: RequestHeader;
   readonly consistency: Consistency;
-  readonly address: Uint8Array;
-  /** The owners: the first N of the slot's row. */
+  /** The owners, in the order in which they are asked. */
   readonly row: readonly NodeId[];
-  /** For a strict read while the slot moves: the two rows of its writers. W owners in each must hold the answer. */
+  /** For strict reads while the slots move: both replica sets. W owners in each must hold the answers. */
   readonly rows?: readonly (readonly NodeId[])[] | undefined;
   /** The nodes that may answer in place of owners, nearest first. May include this node. Unused in strict mode. */
   readonly fallbacks: readonly NodeId[];
-  /** This node is in the row: it asks itself first. */
+  /** This node is an owner, and asks itself first. */
   readonly isOwner: boolean;
-  /** Ask all owners, to find those that are behind; the caller decides how often. */
+  /** Ask all owners, to find those that are behind. */
   readonly repair: boolean;
-  /**
-   * What the answer must include. Replicas are asked until their merged records have seen all of it, or the read fails.
-   */
-  readonly includes?: VersionVector;
-  /**
-   * What becomes of concurrent values.
-   * @default 'siblings'
-   */
-  readonly rule?: ConflictRule;
-  /** Called once. */
-  readonly done: (outcome: ReadOutcome) => void;
+  /** For a batch of one: replicas are asked until their merged records have seen all of this, or the read fails. */
+  readonly includes?: VersionVector | undefined;
+  readonly reads: readonly Read[];
 }
 
 /** The request of a free entry. The entry must not keep its last request alive. */
-const NO_REQUEST = Object.freeze({ stream: 0, row: [], fallbacks: [] }) as unknown as ReadRequest;
+const NO_REQUEST = Object.freeze({ stream: 0, row: [], fallbacks: [] }) as unknown as ReadBatchRequest<never>;
+const NONE: readonly never[] = Object.freeze([]);
 
-/** One node that was chosen. `given`: has been sent `record`, the answer of a strict read, and is
- * to say that it holds it. `answered` and `lost` are final, save that an answer may come from one believed lost. */
-export interface Asked extends Answer {
+/** One record for each address of a batch; undefined means absent. */
+export type Records = readonly (Uint8Array | undefined)[];
+
+/**
+ * One node that was chosen. `given`: it has been sent the answers of strict reads, and is to say that it holds them.
+ * `answered` and `lost` are final, except that an answer may come from a node believed lost.
+ */
+export interface Asked {
+  readonly node: NodeId;
   state: 'chosen' | 'sent' | 'answered' | 'given' | 'lost';
   askedMs: Millis;
+  /** `owner` only if the ring says so and the node says so itself. */
   role: ReplicaRole;
-  record: Uint8Array | undefined;
+  records: Records;
 }
 
-export class ReadEntry {
-  request: ReadRequest = NO_REQUEST;
+export class ReadEntry<Read extends BatchedRead = BatchedRead> {
+  request: ReadBatchRequest<Read> = NO_REQUEST;
+  /** For each read: its key, then its elements. */
+  addresses: readonly Uint8Array[] = NONE;
   startedAt: Millis = 0;
   deadline: Millis = 0;
   /** When the next owner is asked beside those that are late. */
@@ -73,8 +82,8 @@ export class ReadEntry {
   heldBytes: number = 0;
   /** An answer was dropped because there was no room. */
   isCrowdedOut: boolean = false;
-  /** The answer given, updated by late answers. In a strict read, also the answer that owners are given first. */
-  merged: Uint8Array | undefined;
+  /** The merge of the answers, updated by late ones. Strict reads give it to the owners before they answer. */
+  merged: Records = NONE;
   /** A strict read has its answer, and waits until W owners hold it. */
   isSettling: boolean = false;
   readonly tally = new ReadTally();
@@ -85,10 +94,11 @@ export class ReadEntry {
   #nextFallback = 0;
 
   /** `hedgeAfterMs`: silence after which one owner more is asked. */
-  begin(request: ReadRequest, now: Millis, hedgeAfterMs: Millis, standInAfterMs: Millis): void {
+  begin(request: ReadBatchRequest<Read>, now: Millis, hedgeAfterMs: Millis, standInAfterMs: Millis): void {
     const { header, consistency, fallbacks } = request;
     const timeoutMs = Math.min(header.remainingMs, consistency.timeoutMs);
     this.request = request;
+    this.addresses = addressesOf(request.reads);
     this.startedAt = now;
     this.deadline = now + timeoutMs;
     this.hedgeAt = now + hedgeAfterMs;
@@ -111,7 +121,8 @@ export class ReadEntry {
   clear(): void {
     this.request = NO_REQUEST;
     this.asked = [];
-    this.merged = undefined;
+    this.addresses = NONE;
+    this.merged = NONE;
     this.heldBytes = 0;
   }
 
@@ -185,7 +196,16 @@ export class ReadEntry {
 
   #choose(node: NodeId, role: ReplicaRole): boolean {
     if (!this.tally.expect(node, role)) return false;
-    this.asked.push({ node, role, state: 'chosen', askedMs: 0, record: undefined });
+    this.asked.push({ node, role, state: 'chosen', askedMs: 0, records: NONE });
     return true;
   }
+}
+
+function addressesOf(reads: readonly BatchedRead[]): readonly Uint8Array[] {
+  const addresses: Uint8Array[] = [];
+  for (const { address, elements } of reads) {
+    addresses.push(address);
+    if (elements !== undefined) for (const element of elements) addresses.push(element);
+  }
+  return addresses;
 }

@@ -1,64 +1,17 @@
 /**
- * What a write coordinator knows of one request in flight. Entries are reused: `begin` fills one, `clear` lets go of the
- * bytes it held.
+ * What a write coordinator knows of one batch in flight. Entries are reused: `begin` fills one, and `clear` releases its
+ * bytes.
  *
  * Each owner of the row has a place. A place is settled when nobody needs to care for it any more: its owner holds the
  * write, or a hint for that owner does (here, or at a fallback that has acknowledged it).
  */
 import type { Millis } from '../effects.ts';
-import type {
-  Consistency,
-  NodeId,
-  OperationResult,
-  ReplicateMessage,
-  RequestHeader,
-  Sending,
-  WriteOperation,
-  WriteOutcome,
-} from '../messages.ts';
+import type { NodeId, ReplicaItem, ReplicateMessage } from '../messages.ts';
 import type { CoordinatorOptions } from '../options.ts';
 import { restsOnHeld } from '../operation.ts';
 import { ReadTally, type RowPlaces, WriteTally } from '../quorum.ts';
 import type { ByteBudget } from './byte-budget.ts';
-
-export interface WriteRequest {
-  /** Not 0, and not in use: the driver must not give one again while replies to its earlier use may still come. */
-  readonly stream: number;
-  readonly header: RequestHeader;
-  readonly consistency: Consistency;
-  readonly address: Uint8Array;
-  readonly operation: WriteOperation;
-  /** With `preRead`: other records of the same slot that the operation reads. */
-  readonly parts?: readonly Uint8Array[] | undefined;
-  /** See CoordinateRequest. */
-  readonly isWhole?: boolean;
-  readonly isPartial?: boolean;
-  readonly isLacking?: boolean;
-  /** Absent: the write is run for the first time, and by nobody else. */
-  readonly sending?: Sending | undefined;
-  /** Others may be writing the record without this node: it is not the first owner, or its copy is not current. */
-  readonly isApart?: boolean;
-  /** The owners: the first N of the slot's row; while the slot moves, those of both rows. */
-  readonly row: readonly NodeId[];
-  /** While the slot moves: the two rows, that of readers first. The quorum must be met in each. */
-  readonly rows?: readonly (readonly NodeId[])[];
-  /** The nodes that may stand in for owners, nearest first. Unused in strict mode. */
-  readonly fallbacks: readonly NodeId[];
-  /** Read the contexts of R replicas before writing: the coordinator is not first in the row, or its copy is not current. */
-  readonly preRead: boolean;
-  /** With `preRead`: the coordinator's own copy is not whole. */
-  readonly isInDoubt?: boolean;
-  /** With `preRead`: the coordinator's copy lacks so much that it answers no reads and does not count for R. */
-  readonly isMute?: boolean;
-  /** With `preRead`: the operation only reads, so R owners must answer even in sloppy mode. */
-  readonly isQuorumRead?: boolean;
-  /** What other data centres hold of the record. */
-  readonly seen?: readonly Uint8Array[];
-  /** With `preRead`: nodes that may hold what the R replicas do not. They are also asked and waited for. */
-  readonly suspects?: readonly NodeId[];
-  /** Called once. */
-  readonly done: (outcome: WriteOutcome) => void;
-}
+import type { BatchedWrite, WriteBatchRequest } from './write-batch.ts';
 
 /**
  * The state of a node that should hold the write. `none`: nobody, or out of reach; `planned`: will be sent it; `sent`:
@@ -79,10 +32,10 @@ export interface Place {
 }
 
 /**
- * `reading`: contexts are awaited; `coordinating`: the local replica has the operation; `merged`: the state is known and is
- * being spread; `free`: not in use.
+ * `reading`: the pre-read is under way. `coordinating`: the local replica has the operations. `merged`: the new records
+ * are being replicated. `syncing`: nothing has changed, and the replies wait for the local disk. `free`: not in use.
  */
-export type WritePhase = 'free' | 'reading' | 'coordinating' | 'merged';
+export type WritePhase = 'free' | 'reading' | 'coordinating' | 'merged' | 'syncing';
 
 /** The delay that a busy event loop may add to `preReadTimeoutMs`. */
 const LATE_MS = 200;
@@ -92,15 +45,19 @@ const DOUBT_MS = 500;
  * connection.
  */
 const READ_MAX_MS = 2000;
-const NO_BYTES = new Uint8Array(0);
-/** The request of a free entry. The entry must not keep the value of its last request alive. */
-const NO_REQUEST = Object.freeze({ stream: 0, row: [], fallbacks: [] }) as unknown as WriteRequest;
-/** The result of an operation that was applied and returns no value. */
-export const MADE: OperationResult = Object.freeze({ applied: true, value: undefined });
+const NONE: readonly never[] = Object.freeze([]);
+/** The request of a free entry. The entry must not keep the values of its last request alive. */
+const NO_REQUEST = Object.freeze({ stream: 0 }) as unknown as WriteBatchRequest<never>;
 
-export class WriteEntry {
+export class WriteEntry<Write extends BatchedWrite = BatchedWrite> {
   phase: WritePhase = 'free';
-  request: WriteRequest = NO_REQUEST;
+  request: WriteBatchRequest<Write> = NO_REQUEST;
+  /** The writes that are still in this batch. */
+  writes: readonly Write[] = NONE;
+  /** Those of them that have no outcome yet. */
+  unanswered: readonly Write[] = NONE;
+  /** The new record of each write, once merged. */
+  items: readonly ReplicaItem[] = NONE;
   startedAt: Millis = 0;
   deadline: Millis = 0;
   preReadUntil: Millis = Infinity;
@@ -113,13 +70,9 @@ export class WriteEntry {
   standInAt: Millis = Infinity;
   /** The one deadline that is in force; see DeadlineQueue. */
   wakeAt: Millis = Infinity;
-  /** The outcome has been told. */
-  finished: boolean = false;
   expired: boolean = false;
   selfState: PlaceState = 'none';
   engineError: string | undefined;
-  /** An owner held a write of another coordinator that this one has not seen. */
-  isOvertaken: boolean = false;
   /**
    * Until this time all owners must answer before the client gets its reply, because another owner may be coordinating
    * writes of the key and holding them. A paused owner coordinates none.
@@ -133,13 +86,8 @@ export class WriteEntry {
   filling: number = 0;
   /** The next fallback that has no role in this request yet. */
   nextFallback: number = 0;
-  state: Uint8Array = NO_BYTES;
-  context: Uint8Array = NO_BYTES;
-  /** What the operation found and made. */
-  result: OperationResult = MADE;
   /** The message that all owners get. */
   message: ReplicateMessage | undefined;
-  seen: Uint8Array[] = [];
   /** The suspects of the request that have not answered the pre-read. */
   suspects: NodeId[] = [];
   readonly tally = new WriteTally();
@@ -148,8 +96,8 @@ export class WriteEntry {
   rowPlaces: readonly RowPlaces[] | undefined;
   readonly #places: Place[] = [];
   #placeCount = 0;
-  /** The budget shared by all writes that are answered and still await owners. */
   readonly #options: Required<CoordinatorOptions>;
+  /** The budget shared by all writes that are answered and still await owners. */
   readonly #awaiting: ByteBudget;
   #awaitingBytes = 0;
 
@@ -158,32 +106,57 @@ export class WriteEntry {
     this.#awaiting = awaiting;
   }
 
-  begin(request: WriteRequest, now: Millis): void {
+  begin(request: WriteBatchRequest<Write>, now: Millis): void {
     this.request = request;
+    this.writes = request.writes;
+    this.unanswered = request.writes;
     this.startedAt = now;
-    this.finished = false;
     this.expired = false;
     this.selfState = 'none';
     this.engineError = undefined;
     this.isOutdated = false;
-    this.filling = request.isMute === true ? 1 : 0;
-    this.isOvertaken = false;
+    this.filling = request.preRead?.ownCopy === 'rebuilding' ? 1 : 0;
     this.doubtUntil = -Infinity;
     this.readAgain = 0;
     this.wakeAt = Infinity;
-    if (request.seen !== undefined && request.seen.length > 0) this.seen = [...request.seen];
     this.#setDeadlines();
     this.#setPlaces();
   }
 
-  /** The slot has other owners than when the request began. */
-  reroute(request: WriteRequest): void {
+  /** Takes some writes out of `parent`, and continues with them from where it is. The tally must be set up anew. */
+  inherit(parent: WriteEntry<Write>, stream: number, writes: readonly Write[]): void {
+    this.begin({ ...parent.request, stream, writes }, parent.startedAt);
+    this.unanswered = writes.filter((write) => parent.unanswered.includes(write));
+    this.phase = parent.phase;
+    this.expired = parent.expired;
+    this.selfState = parent.selfState;
+    this.engineError = parent.engineError;
+    this.doubtUntil = parent.doubtUntil;
+    for (let i = 0; i < this.#placeCount; i++) Object.assign(this.place(i), parent.place(i));
+    parent.remove(writes);
+  }
+
+  remove(writes: readonly Write[]): void {
+    const isKept = (write: Write): boolean => !writes.includes(write);
+    this.writes = this.writes.filter(isKept);
+    this.unanswered = this.unanswered.filter(isKept);
+  }
+
+  /** Returns the writes that have no outcome yet. The caller must give each one an outcome. */
+  takeUnanswered(): readonly Write[] {
+    const { unanswered } = this;
+    this.unanswered = NONE;
+    return unanswered;
+  }
+
+  /** The slots have other owners than when the request began. */
+  reroute(request: WriteBatchRequest<Write>): void {
     this.request = request;
     this.#setPlaces();
   }
 
   #setPlaces(): void {
-    const { row, rows } = this.request;
+    const { row, rows } = this.request.holders;
     this.#placeCount = 0;
     for (const owner of row) this.#addPlace(owner);
     this.rowPlaces = rows?.map((each) => this.#placesOf(each));
@@ -199,16 +172,20 @@ export class WriteEntry {
     this.request = NO_REQUEST;
     this.#awaiting.give(this.#awaitingBytes);
     this.#awaitingBytes = 0;
-    this.state = NO_BYTES;
-    this.context = NO_BYTES;
-    this.result = MADE;
+    this.writes = NONE;
+    this.unanswered = NONE;
+    this.items = NONE;
     this.message = undefined;
-    if (this.seen.length > 0) this.seen = [];
     if (this.suspects.length > 0) this.suspects = [];
   }
 
   get stream(): number {
     return this.request.stream;
+  }
+
+  /** All writes have their outcomes. */
+  get finished(): boolean {
+    return this.unanswered.length === 0;
   }
 
   get sloppy(): boolean {
@@ -217,7 +194,7 @@ export class WriteEntry {
 
   /** Whether the write may go on without R contexts when nobody else can be asked. Never if it may have run before. */
   get mayGoOnUnread(): boolean {
-    return this.sloppy && this.request.sending?.repeated !== true && this.request.isQuorumRead !== true;
+    return this.sloppy && this.request.preRead?.isRequired !== true;
   }
 
   /** Whether the place belongs to an owner that answers reads. */
@@ -225,16 +202,10 @@ export class WriteEntry {
     return this.rowPlaces === undefined || ((this.rowPlaces[0] as RowPlaces) & (1 << index)) !== 0;
   }
 
-  /** If the result depends on the held value, waits for all owners, for as long as one that is not paused may need. */
+  /** Makes writes that depend on the held value wait for all owners, as long as one that is not paused may need. */
   doubt(now: Millis): void {
-    const { operation } = this.request;
-    if (restsOnHeld(operation) && operation.type !== 'commands')
+    if (this.unanswered.some(isDoubted))
       this.doubtUntil = now + Math.min(DOUBT_MS, (this.deadline - this.startedAt) / 2);
-  }
-
-  /** Whether the write has changed something, and its reply is wrong if another coordinator has written meanwhile. */
-  get isConditional(): boolean {
-    return this.result.applied && restsOnHeld(this.request.operation);
   }
 
   /**
@@ -244,7 +215,7 @@ export class WriteEntry {
   get isUnchecked(): boolean {
     const { hinted, acknowledged } = this.tally;
     const { n, w } = this.request.consistency;
-    return hinted > 0 && 2 * w > n && 2 * (acknowledged - hinted) <= this.#placeCount && this.isConditional;
+    return hinted > 0 && 2 * w > n && 2 * (acknowledged - hinted) <= this.#placeCount;
   }
 
   /** Whether an owner has been sent the write and has not replied yet. */
@@ -279,18 +250,16 @@ export class WriteEntry {
     return undefined;
   }
 
-  /** The local replica has run the operation. */
-  take(state: Uint8Array, context: Uint8Array, result: OperationResult): void {
+  /** The local replica has run the operations, and each has a new record. */
+  takeRecords(): void {
     this.phase = 'merged';
-    this.state = state;
-    this.context = context;
-    this.result = result;
+    this.items = this.writes.map(({ address, state }) => ({ address, record: state as Uint8Array }));
   }
 
   /** The next time at which a timer may change what must be done. */
   get nextLookAt(): Millis {
     if (this.phase === 'reading') return Math.min(this.deadline, this.preReadUntil);
-    if (this.finished) return this.deadline;
+    if (this.finished || this.phase === 'syncing') return this.deadline;
     const doubtUntil = this.doubtUntil === -Infinity ? Infinity : this.doubtUntil;
     return Math.min(this.deadline, this.standInAt, doubtUntil);
   }
@@ -346,19 +315,20 @@ export class WriteEntry {
   /** Whether an answered write may go on waiting for owners. False if other waiting writes leave no room. */
   mayAwaitOwners(): boolean {
     if (this.#awaitingBytes > 0) return true;
-    if (!this.#awaiting.take(this.state.length)) return false;
-    this.#awaitingBytes = this.state.length;
+    const bytes = this.items.reduce((sum, { record }) => sum + record.length, 0);
+    if (!this.#awaiting.take(bytes)) return false;
+    this.#awaitingBytes = bytes;
     return true;
   }
 
   #setDeadlines(): void {
-    const { header, consistency, fallbacks } = this.request;
+    const { header, consistency, holders, preRead } = this.request;
     const timeoutMs = Math.min(header.remainingMs, consistency.timeoutMs);
-    const mayStandIn = this.sloppy && fallbacks.length > 0;
+    const mayStandIn = this.sloppy && holders.fallbacks.length > 0;
     this.deadline = this.startedAt + timeoutMs;
     const preReadMs = Math.min(this.#options.preReadTimeoutMs, timeoutMs / 4);
     this.readBy = Math.min(this.deadline, this.startedAt + (this.mayGoOnUnread ? preReadMs + LATE_MS : READ_MAX_MS));
-    const hasPatience = this.mayGoOnUnread || this.request.suspects !== undefined;
+    const hasPatience = this.mayGoOnUnread || preRead?.suspects !== undefined;
     this.preReadUntil = hasPatience ? this.startedAt + preReadMs : this.readBy;
     this.standInAt = mayStandIn ? this.startedAt + Math.min(this.#options.standInAfterMs, timeoutMs / 2) : Infinity;
   }
@@ -373,6 +343,16 @@ export class WriteEntry {
     place.standInState = 'none';
     place.hinted = false;
   }
+}
+
+/** Whether the write has changed something, and its reply is wrong if another coordinator has written meanwhile. */
+export function isConditional({ result, operation }: BatchedWrite): boolean {
+  return result.applied && restsOnHeld(operation);
+}
+
+/** Whether the write waits for all owners while the batch is in doubt. */
+export function isDoubted({ operation }: BatchedWrite): boolean {
+  return operation.type !== 'commands' && restsOnHeld(operation);
 }
 
 /** Somebody keeps, or has been asked to keep, a hint for the place's owner. */

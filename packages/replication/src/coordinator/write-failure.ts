@@ -17,8 +17,7 @@ export function whyNotRead(entry: WriteEntry, now: Millis): string {
   const { r } = entry.request.consistency;
   const { answered } = entry.readTally;
   const ms = Math.round(now - entry.startedAt);
-  const { operation } = entry.request;
-  const isRead = operation.type === 'commands' && operation.isReadOnly;
+  const isRead = entry.writes.every(({ operation }) => operation.type === 'commands' && operation.isReadOnly);
   const then = isRead ? '' : ', before writing';
   if (answered >= r) return `the owners took ${ms} ms to say what they hold${then}, and are busy`;
   return `read from ${answered} of R=${r} in ${ms} ms${then}`;

@@ -1,18 +1,18 @@
 /**
- * Replication is grouped as commits are. States of writes that go to the same node share a message: the receiver merges them in one batch,
- * syncs once, and answers once. At most a few messages are on their way; what comes up meanwhile leaves with the next one.
+ * Replication is grouped as commits are. Batches of writes that go to the same node share a message: the receiver merges
+ * them together, syncs once, and answers once. At most a few messages are on their way; what comes up meanwhile leaves
+ * with the next one.
  *
- *   write coordinator ── replicate (one state) ──► add ─┐ end of the turn
+ *   write coordinator ── replicate (one batch) ──► add ─┐ end of the turn
  *                                                       ├─► replicate (many) ──► node
  *   write coordinator ◄── replicate-reply (one) ◄── answered ◄── replicate-reply (many)
  *
- * The writes of a message are of one kind: they have the same purpose, durability and owner to keep a hint for. Each kind has a lane, with messages
- * of its own on their way, so that kinds which come by turns do not wait for each other. States of one record may overtake each other in two
- * lanes: the receiver merges them, in whatever order they come.
+ * The writes of a message have the same purpose, durability and owner to keep a hint for. Each such kind has a lane with
+ * its own messages in flight, so that alternating kinds do not wait for each other. States of one record may overtake
+ * each other in two lanes: the receiver merges them in any order.
  *
- * A write that is alone waits for nothing. What becomes of each write is told to its coordinator as if it had travelled
- * by itself, so a group never outlives the timeouts of its writes. A group that is silently lost frees its room when
- * they expire.
+ * A lone write waits for nothing. Each batch gets a reply as if it had travelled by itself, so a group never outlives
+ * the timeouts of its writes. A group that is silently lost frees its place when they expire.
  */
 import { Alarm } from '../alarm.ts';
 import { remainingMs } from '../deadline-queue.ts';
@@ -68,11 +68,18 @@ export interface WriteGroupsDependencies {
 interface Waiting {
   readonly message: ReplicateMessage;
   readonly deadline: Millis;
+  readonly bytes: number;
+}
+
+/** The items that one coordinator has added to a message. */
+interface Member {
+  readonly stream: number;
+  readonly count: number;
 }
 
 interface Group {
-  /** Streams of the writes, in the order of the message's items. */
-  readonly streams: readonly number[];
+  /** In the order of the message's items. */
+  readonly members: readonly Member[];
   readonly sentMs: Millis;
   readonly deadline: Millis;
 }
@@ -105,18 +112,19 @@ export class WriteGroups {
     this.#limits = dependencies.limits ?? WITHIN_A_DATACENTER;
   }
 
-  /** Whether the state is small enough to share a message. */
+  /** Whether the records are small enough to share a message. */
   takes({ purpose, items }: ReplicateMessage): boolean {
-    return purpose === 'write' && items.length === 1 && bytesOf(items[0]) <= this.#limits.bytes;
+    return purpose === 'write' && items.length <= this.#limits.writes && bytesOf(items) <= this.#limits.bytes;
   }
 
-  /** Takes one write for the node. False: too much waits for it. */
+  /** Takes one batch for the node. False: too much waits for it. */
   add(to: NodeId, message: ReplicateMessage, now: Millis): boolean {
     const receiver = this.#receiver(to);
     if (receiver.waitingBytes >= WAITING_BYTES_MAX) return false;
     const lane = laneOf(receiver, message);
-    lane.waiting.push({ message, deadline: now + message.header.remainingMs });
-    receiver.waitingBytes += bytesOf(message.items[0]);
+    const bytes = bytesOf(message.items);
+    lane.waiting.push({ message, deadline: now + message.header.remainingMs, bytes });
+    receiver.waitingBytes += bytes;
     if (lane.groups.size < this.#limits.groups) this.#deps.out.flushSoon();
     return true;
   }
@@ -140,17 +148,11 @@ export class WriteGroups {
     if (lane === undefined || group === undefined) return;
     lane.groups.delete(reply.stream);
     if (lane.waiting.length > 0) this.#deps.out.flushSoon();
-    const isOvertaken = ({ reason }: RefusedItem): boolean => reason === OVERTAKEN;
-    const reasons = new Map(
-      reply.refused.filter((each) => !isOvertaken(each)).map(({ item, reason }) => [item, reason]),
-    );
-    const overtaken = new Set(reply.refused.filter(isOvertaken).map(({ item }) => item));
-    group.streams.forEach((stream, item) => {
-      const reason = reasons.get(item) ?? '';
-      const status = reason === '' ? 'stored' : 'refused';
-      const refused = overtaken.has(item) ? [{ item: 0, reason: OVERTAKEN }] : [];
-      this.#deps.told(from, stream, { kind: 'replicate-reply', stream, status, reason, refused });
-    });
+    let first = 0;
+    for (const member of group.members) {
+      this.#deps.told(from, member.stream, replyFor(member, first, reply));
+      first += member.count;
+    }
   }
 
   /** The connection to the node is lost. The coordinator is told separately. */
@@ -209,23 +211,22 @@ export class WriteGroups {
     const { ringEpoch } = (lane.waiting[0] as Waiting).message.header;
     const { writes, answerMs = 0 } = this.#limits;
     const items: ReplicaItem[] = [];
-    const streams: number[] = [];
+    const members: Member[] = [];
     let header: RequestHeader | undefined;
     let deadline = 0;
     let bytes = 0;
     let taken = 0;
-    for (const { message, deadline: until } of lane.waiting) {
-      const item = message.items[0] as ReplicaItem;
-      if (message.header.ringEpoch !== ringEpoch || items.length === writes) break;
-      if (bytes > 0 && bytes + bytesOf(item) > receiver.bytesMax) break;
+    for (const { message, deadline: until, bytes: more } of lane.waiting) {
+      if (message.header.ringEpoch !== ringEpoch) break;
+      if (items.length > 0 && (items.length + message.items.length > writes || bytes + more > receiver.bytesMax)) break;
       taken++;
-      receiver.waitingBytes -= bytesOf(item);
+      receiver.waitingBytes -= more;
       if (until - answerMs <= now) continue;
       header ??= message.header;
       deadline = Math.max(deadline, until);
-      bytes += bytesOf(item);
-      items.push(item);
-      streams.push(message.stream);
+      bytes += more;
+      for (const item of message.items) items.push(item);
+      members.push({ stream: message.stream, count: message.items.length });
     }
     lane.waiting = lane.waiting.slice(taken);
     if (header === undefined) return;
@@ -235,7 +236,7 @@ export class WriteGroups {
       this.#resize(receiver, isLate ? 0.8 : 1.25);
     }
     const stream = this.#deps.nextStream();
-    lane.groups.set(stream, { streams, sentMs: now, deadline });
+    lane.groups.set(stream, { members, sentMs: now, deadline });
     const message: ReplicateMessage = {
       kind: 'replicate',
       stream,
@@ -247,7 +248,7 @@ export class WriteGroups {
     };
     if (this.#deps.out.send(node, message)) return;
     lane.groups.delete(stream);
-    for (const each of streams) this.#deps.told(node, each, undefined);
+    for (const member of members) this.#deps.told(node, member.stream, undefined);
   }
 }
 
@@ -261,8 +262,19 @@ function laneOf({ lanes }: Receiver, { purpose, hintFor, durability }: Replicate
   return lane;
 }
 
-function bytesOf(item: ReplicaItem | undefined): number {
-  return item === undefined ? 0 : item.address.length + item.record.length;
+/** The member's share of a group's reply. Its items begin at index `first`. */
+function replyFor({ stream, count }: Member, first: number, reply: ReplicateReplyMessage): ReplicateReplyMessage {
+  const refused = reply.refused
+    .filter(({ item }) => item >= first && item < first + count)
+    .map(({ item, reason }): RefusedItem => ({ item: item - first, reason }));
+  const reason = refused.findLast((each) => each.reason !== OVERTAKEN)?.reason ?? '';
+  return { kind: 'replicate-reply', stream, status: reason === '' ? 'stored' : 'refused', reason, refused };
+}
+
+function bytesOf(items: readonly ReplicaItem[]): number {
+  let bytes = 0;
+  for (const { address, record } of items) bytes += address.length + record.length;
+  return bytes;
 }
 
 function firstDeadline({ groups }: Lane): Millis {

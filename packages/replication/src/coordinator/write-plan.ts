@@ -3,9 +3,10 @@
  * request. A fallback is taken only in sloppy mode, only if it is reachable now, and never twice.
  */
 import { remainingMs } from '../deadline-queue.ts';
-import type { CoordinateRequest, Millis, Reachability } from '../effects.ts';
+import type { Millis, Reachability } from '../effects.ts';
 import type { Consistency, Durability, NodeId, ReplicateMessage } from '../messages.ts';
-import type { Place, WriteEntry, WriteRequest } from './write-entry.ts';
+import type { WriteBatchRequest } from './write-batch.ts';
+import type { Place, WriteEntry } from './write-entry.ts';
 
 const NOBODY: readonly NodeId[] = Object.freeze([]);
 
@@ -29,7 +30,7 @@ export function assignRoles(entry: WriteEntry, self: NodeId, reach: Reachability
 }
 
 /** Assigns roles by the current ring. A node that has acknowledged the write need not be sent it again. */
-export function reassignRoles(entry: WriteEntry, request: WriteRequest, self: NodeId, reach: Reachability): void {
+export function reassignRoles(entry: WriteEntry, request: WriteBatchRequest, self: NodeId, reach: Reachability): void {
   const stored = entry.storedAtOwners();
   entry.reroute(request);
   const isOwner = entry.placeOfOwner(self) !== undefined;
@@ -47,7 +48,10 @@ export function reassignRoles(entry: WriteEntry, request: WriteRequest, self: No
 
 /** The next fallback for the place that can be reached and has no role yet; the tally expects it from now on. */
 export function takeFallback(entry: WriteEntry, place: Place, self: NodeId, reach: Reachability): NodeId | undefined {
-  const { fallbacks, consistency } = entry.request;
+  const {
+    holders: { fallbacks },
+    consistency,
+  } = entry.request;
   if (!entry.sloppy) return undefined;
   while (entry.nextFallback < fallbacks.length) {
     const node = fallbacks[entry.nextFallback++] as NodeId;
@@ -72,30 +76,9 @@ export function hintsOfTheBatch(entry: WriteEntry, self: NodeId): readonly NodeI
   return hintFor ?? NOBODY;
 }
 
-/** What the local replica is asked to do. */
-export function coordinateRequest(entry: WriteEntry, hintFor: readonly NodeId[]): CoordinateRequest {
-  const { address, operation, header, consistency, sending } = entry.request;
-  const { isApart = false, isWhole = false, isPartial = false, isLacking = false } = entry.request;
-  const request = {
-    requestId: header.id,
-    address,
-    operation,
-    seen: entry.seen,
-    durability: localDurability(consistency),
-    deadline: entry.deadline,
-    hintFor,
-    strict: !entry.sloppy,
-    isApart,
-    isWhole,
-    isPartial,
-    isLacking,
-  };
-  return sending === undefined ? request : { ...request, sending };
-}
-
-/** The state on its way to an owner, or to a fallback with the owner that the hint is for. */
+/** The records on their way to an owner, or to a fallback with the owner that the hint is for. */
 export function replicateMessage(entry: WriteEntry, hintFor: NodeId | undefined, now: Millis): ReplicateMessage {
-  const { stream, header, address, consistency } = entry.request;
+  const { stream, header, consistency } = entry.request;
   return {
     kind: 'replicate',
     stream,
@@ -103,12 +86,12 @@ export function replicateMessage(entry: WriteEntry, hintFor: NodeId | undefined,
     purpose: 'write',
     hintFor,
     durability: remoteDurability(consistency),
-    items: [{ address, record: entry.state }],
+    items: entry.items,
   };
 }
 
 /** DW=1 is met by the coordinator's own sync; only a larger one makes the others sync too. */
-function localDurability(consistency: Consistency): Durability {
+export function localDurability(consistency: Consistency): Durability {
   return consistency.dw > 0 ? 'sync' : consistency.durability;
 }
 

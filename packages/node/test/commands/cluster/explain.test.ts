@@ -25,6 +25,7 @@ describe('KVD.EXPLAIN', () => {
     client.run('SET', 'k', 'old');
     cluster.cut(row[2]);
     client.run('SET', 'k', 'new');
+    cluster.isLate = ({ message }) => message.purpose === 'handoff';
     cluster.join(row[2]);
     const explained = client.run('KVD.EXPLAIN', 'KVD.WITH', 'R', '3', 'GET', 'k') as Fields;
     expect(explained).toMatchObject({ reply: 'new', error: null });

@@ -1,0 +1,128 @@
+/**
+ * Takes the batches of writes that other nodes forward to this one, and replies with their outcomes. Outcomes that are
+ * known in the same turn share a reply.
+ */
+import {
+  checkConsistency,
+  type ForwardBatchMessage,
+  type ForwardedOutcome,
+  type HybridTime,
+  wallMsOf,
+  type WriteOutcome,
+} from '@kvd/replication';
+import { CLOCKS_APART_MS } from '../peers/agreed-clock.ts';
+import { isAddress } from '../shard/known-address.ts';
+import type { LocalWrites } from './local-writes.ts';
+import { NOT_UNDERSTOOD, STOPPING, FORWARD_AGE_MAX_MS, refusalOfAll } from './refusals.ts';
+import type { RequestContext } from './request-context.ts';
+import { RecentRequests } from './request-ids.ts';
+import { Trace } from './request-traces.ts';
+import { Write, type WriteOrigin, NO_REPLY } from './request.ts';
+
+/** A reply leaves at once when its values are this large. */
+const REPLY_BYTES_MAX = 128 * 1024;
+
+interface ReceivedBatch {
+  readonly from: string;
+  readonly message: ForwardBatchMessage;
+  /** When the sender gives up. */
+  readonly untilMs: number;
+  /** Writes without an outcome. */
+  open: number;
+  /** Outcomes that have not been sent. */
+  outcomes: ForwardedOutcome[];
+  bytes: number;
+}
+
+export class ForwardedWrites {
+  /** Whether forwarded writes are refused, so that they go to the next owner. */
+  isLeaving = false;
+  readonly #context: RequestContext;
+  readonly #local: LocalWrites;
+  readonly #recent = new RecentRequests();
+  /** Batches that have unsent outcomes, and wait for more. */
+  readonly #partlyDone = new Set<ReceivedBatch>();
+
+  constructor(context: RequestContext, local: LocalWrites) {
+    this.#context = context;
+    this.#local = local;
+  }
+
+  /**
+   * Whether a batch sent at that hybrid time is too old to run. If this node or the link was paused, another node may
+   * have run the writes by now, and their clients may have written again. Also true if either node does not know the time.
+   */
+  isStale(sentAt: HybridTime): boolean {
+    const { clock, stable, runtime } = this.#context.parts;
+    // No message has a time before the stable time, however far the clocks were set back.
+    const ageMs = Math.max(clock.wallMs(), wallMsOf(stable.now)) - wallMsOf(sentAt);
+    const isStale = !clock.isKnown || ageMs > FORWARD_AGE_MAX_MS || ageMs < -CLOCKS_APART_MS;
+    if (isStale) runtime.probe?.('stale-forward');
+    return isStale;
+  }
+
+  receive(from: string, message: ForwardBatchMessage, now: number): void {
+    const context = this.#context;
+    const { header, consistency } = message;
+    const { length } = context.parts.placement.near.members;
+    // A second run would supersede what was written since. The first run sends the replies.
+    if (!this.#recent.add(header.id, now)) return;
+    const isSound = message.writes.length > 0 && message.writes.every(({ address }) => isAddress(address));
+    if (!isSound || checkConsistency(consistency, length) !== undefined)
+      return context.send(from, refusalOfAll(message, NOT_UNDERSTOOD));
+    if (this.isLeaving) return context.send(from, refusalOfAll(message, STOPPING));
+    const batch = {
+      from,
+      message,
+      untilMs: now + header.remainingMs,
+      open: message.writes.length,
+      outcomes: [],
+      bytes: 0,
+    };
+    const origin: WriteOrigin = { coordinated: (write, outcome) => this.#coordinated(batch, write, outcome) };
+    const { entry, incarnation } = header.id;
+    const writes = message.writes.map(({ n, address, operation, sending }, item) => {
+      const write = new Write(address, consistency, NO_REPLY, operation, { entry, incarnation, n });
+      write.sending = sending;
+      write.origin = origin;
+      write.item = item;
+      return write;
+    });
+    if (header.traceId !== 0)
+      context.traces.begin(header, (writes[0] as Write).address, new Trace(() => context.now()));
+    this.#local.coordinate(header, writes);
+  }
+
+  #coordinated(batch: ReceivedBatch, write: Write, outcome: WriteOutcome): void {
+    this.#local.additions.answered(batch.from, write, batch.untilMs);
+    batch.outcomes.push({ item: write.item, outcome });
+    if (outcome.status === 'ok') batch.bytes += outcome.result.value?.length ?? 0;
+    if (--batch.open === 0 || batch.bytes >= REPLY_BYTES_MAX) this.#reply(batch);
+    else if (batch.outcomes.length === 1) {
+      this.#partlyDone.add(batch);
+      this.#context.flushSoon();
+    }
+  }
+
+  /** Sends the outcomes of this turn. */
+  flush(): void {
+    for (const batch of this.#partlyDone) this.#reply(batch);
+  }
+
+  #reply(batch: ReceivedBatch): void {
+    const context = this.#context;
+    const {
+      from,
+      outcomes,
+      message: { stream, header },
+    } = batch;
+    this.#partlyDone.delete(batch);
+    batch.outcomes = [];
+    batch.bytes = 0;
+    const trace = header.traceId === 0 ? undefined : context.traces.finish(header);
+    context.send(from, { kind: 'forward-batch-reply', stream, outcomes, isLast: batch.open === 0, trace });
+    if (!outcomes.some(({ outcome }) => outcome.status === 'failed' && outcome.reason === 'outdated')) return;
+    context.keyspaces.exchangeWith(from);
+    context.changes.teach(from, context.now());
+  }
+}

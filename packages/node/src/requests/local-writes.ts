@@ -1,0 +1,316 @@
+/**
+ * Coordinates writes on this node, for its own clients and for other nodes. It sorts them into batches by their
+ * replicas and their plan (planner.ts), and joins the batch coordinator to the local replica.
+ *
+ *   coordinate ─► refuse, or plan ─► batch ─► pre-read ─► replica runs it ─► replicate ─► origin gets each outcome
+ */
+import {
+  type CommandsOperation,
+  hintTargetOf,
+  isPart,
+  type RequestHeader,
+  slotOfAddress,
+  type WriteOutcome,
+} from '@kvd/replication';
+import { localDurability, WriteBatches, type WriteBatchRequest } from '@kvd/replication/internal';
+import { fitted } from '../keyspaces/consistency.ts';
+import { memoryShares } from '../settings/memory-shares.ts';
+import { isCurrent } from '../shard/known-address.ts';
+import type { WriteListener } from '../shard/replica-contract.ts';
+import type { PeerWatch } from './peer-watch.ts';
+import { type WriteReplicas, type WritePlan, planWrite, preReadOf } from './planner.ts';
+import {
+  ENGINE_FAILED,
+  OVERLOADED,
+  NO_OWNER,
+  NO_ROOM,
+  NOT_ACROSS,
+  NOT_WHOLE,
+  OTHER_GENERATION,
+  OTHER_RING,
+  type Refusal,
+} from './refusals.ts';
+import type { RequestContext } from './request-context.ts';
+import type { Write, WriteOrigin } from './request.ts';
+import { STREAM_WRITE } from './streams.ts';
+import { UnreadAnswers } from './unread-answers.ts';
+import type { WholeCollections } from './whole-collections.ts';
+
+/**
+ * How long a write waits for its collection to be brought up to date; a later write will find it so. No write may wait
+ * longer, because its client may have had it run elsewhere.
+ */
+const COMPARE_WITHIN_MS = 900;
+
+interface PlannedBatch {
+  readonly replicas: WriteReplicas;
+  readonly plan: WritePlan;
+  readonly writes: Write[];
+}
+
+export interface LocalWritesDependencies {
+  readonly whole: WholeCollections;
+  readonly watch: PeerWatch;
+  /** Called when this node coordinates in place of a reachable first owner, until that time. */
+  readonly bypasses: (firstOwner: string, untilMs: number) => void;
+  readonly isOverloaded: () => boolean;
+}
+
+export class LocalWrites {
+  /** Writes that this node coordinates and has not answered. */
+  inFlight = 0;
+  readonly batches: WriteBatches<Write>;
+  readonly additions = new UnreadAnswers();
+  readonly #context: RequestContext;
+  readonly #deps: LocalWritesDependencies;
+
+  constructor(context: RequestContext, dependencies: LocalWritesDependencies) {
+    this.#context = context;
+    this.#deps = dependencies;
+    const { parts, traces } = context;
+    this.batches = new WriteBatches<Write>({
+      self: parts.self,
+      reach: context.status,
+      options: { awaitingBytesMax: memoryShares(parts.config.maxMemoryBytes).awaitingBytes },
+      out: {
+        send: (to, message) => context.send(to, message),
+        wakeAt: (at) => context.wakeAt(at),
+        coordinate: (batch, hintFor, deadline) => context.run(() => this.#runOnReplica(batch, hintFor, deadline)),
+        keepHint: (target, address, record) => {
+          if (!traces.isIdle) traces.hint(target, address);
+          dependencies.watch.keepHint(target, address, record);
+        },
+        finish: (write, outcome) => this.#finish(write, outcome),
+      },
+      nextStream: () => context.nextStream(STREAM_WRITE),
+      reroute: ({ header, consistency }, { address }) => {
+        const { placement } = parts;
+        const slot = slotOfAddress(address);
+        if (!placement.isOutdated(slot, header.ringEpoch)) return undefined;
+        const { holders } = context.routes.of(slot, consistency.n).writes;
+        return { header: { ...header, ringEpoch: placement.ring.epoch }, holders };
+      },
+    });
+  }
+
+  /** The writes have one consistency. Each one's `origin` gets its outcome. Call it within an event. */
+  coordinate(header: RequestHeader, writes: readonly Write[]): void {
+    const { parts, across } = this.#context;
+    const now = this.#context.now();
+    const ofAll = parts.failed() ? ENGINE_FAILED : this.#deps.isOverloaded() ? OVERLOADED : undefined;
+    const planned: PlannedBatch[] = [];
+    this.#context.noticePause(now);
+    this.inFlight += writes.length;
+    for (const write of writes) {
+      const { address, consistency, operation } = write;
+      this.additions.begins(write);
+      // A record from another data centre is never late here, whoever has written since.
+      if (operation.type === 'merge') write.sending = undefined;
+      const refusal = ofAll ?? this.#refusalOf(write);
+      if (refusal !== undefined) this.#finish(write, refusal);
+      else if (operation.type === 'merge' || !across.crosses('write', consistency, address))
+        this.#plan(write, header, planned);
+      else this.#consultDatacenters(write, header, now);
+    }
+    for (const batch of planned) this.#start(batch, header, now);
+  }
+
+  #refusalOf({ address, consistency, operation }: Write): Refusal | undefined {
+    const { parts, across } = this.#context;
+    if (!isCurrent(address, parts.keyspaces)) return OTHER_GENERATION;
+    if (operation.type !== 'commands' || !across.crosses(operation.isReadOnly ? 'read' : 'write', consistency, address))
+      return undefined;
+    // The client asks for an answer from all data centres, and these commands answer from only one.
+    const readsHere =
+      operation.isReadOnly || operation.watched.length > 0 || parts.lookedAt(operation, address).isTaking;
+    return readsHere ? NOT_ACROSS : undefined;
+  }
+
+  /** Reads what the other data centres hold, and then runs the write alone. */
+  #consultDatacenters(write: Write, header: RequestHeader, begunMs: number): void {
+    const context = this.#context;
+    const { consistency, address, operation } = write;
+    write.remoteStream = context.nextStream(STREAM_WRITE);
+    context.across.prepare({ stream: write.remoteStream, header, consistency, address, operation }, (seen, problem) =>
+      context.run(() => {
+        if (problem !== undefined) return this.#finish(write, problem);
+        const now = context.now();
+        const left = afterWait(header, now - begunMs);
+        const planned: PlannedBatch[] = [];
+        context.noticePause(now);
+        write.seen = seen;
+        this.#plan(write, left, planned);
+        for (const batch of planned) this.#start(batch, left, now);
+      }),
+    );
+  }
+
+  /** Adds the write to the batch with its replicas and plan, unless it is refused or has to wait. */
+  #plan(write: Write, header: RequestHeader, planned: PlannedBatch[]): void {
+    const { parts, routes } = this.#context;
+    const { address, consistency, operation } = write;
+    const slot = slotOfAddress(address);
+    const replicas = routes.of(slot, consistency.n).writes;
+    if (!replicas.isOwner && consistency.mode === 'strict' && parts.placement.isOutdated(slot, header.ringEpoch))
+      return this.#finish(write, OTHER_RING);
+    write.isPartial = replicas.freshness !== 'current';
+    const plan =
+      operation.type === 'commands'
+        ? this.#planCommands(write, operation, header, replicas)
+        : planWrite(replicas, write, false);
+    if (plan === undefined) return;
+    for (const batch of planned)
+      if (batch.replicas === replicas && batch.plan === plan) return void batch.writes.push(write);
+    planned.push({ replicas, plan, writes: [write] });
+  }
+
+  /** Undefined if the commands are refused, or wait until their collections are up to date. */
+  #planCommands(
+    write: Write,
+    operation: CommandsOperation,
+    header: RequestHeader,
+    replicas: WriteReplicas,
+  ): WritePlan | undefined {
+    const { parts, status } = this.#context;
+    const { whole } = this.#deps;
+    const { address } = write;
+    if (!replicas.isOwner) return void this.#finish(write, NO_OWNER);
+    const others = whole.mayBeBehind(slotOfAddress(address)) ? parts.lookedAt(operation, address).records : undefined;
+    const behind =
+      others === undefined ? [] : [address, ...others].filter((each) => !isPart(each) && whole.isBehind(each));
+    const plan = planWrite(replicas, write, behind.length > 0);
+    const looked = plan === 'write' ? undefined : parts.lookedAt(operation, address);
+    const stale = looked?.collections.filter((each) => write.isPartial || whole.isBehind(each)) ?? [];
+    // A node with a full disk could not even store what the others have. Another node will answer.
+    const isFull = status.healthOf(parts.self) === 'READ_ONLY';
+    if (isFull && (!operation.isReadOnly || stale.length > 0)) return void this.#finish(write, NO_ROOM);
+    write.parts = looked?.records;
+    write.isWhole = looked !== undefined && looked.collections.length > 0;
+    if (stale.length > 0) this.#compareFirst(stale, { replicas, plan, writes: [write] }, header);
+    if (!isFull) for (const key of behind) whole.catchUp(key);
+    return stale.length > 0 ? undefined : plan;
+  }
+
+  /** Brings collections up to date before commands read them: other nodes may have written to them without this one. */
+  #compareFirst(collections: readonly Uint8Array[], batch: PlannedBatch, header: RequestHeader): void {
+    const context = this.#context;
+    const { placement } = context.parts;
+    const write = batch.writes[0] as Write;
+    const slot = slotOfAddress(write.address);
+    const { n, r, w, mode } = fitted(write.consistency, placement.near.row(slot).length);
+    const isWrite = write.operation.type === 'commands' && !write.operation.isReadOnly;
+    const mayLack = mode === 'sloppy' && (isWrite || batch.plan === 'read-first');
+    const [begunMs, { epoch }] = [context.now(), placement.ring];
+    let open = collections.length;
+    let [least, leastInSync] = [Infinity, Infinity];
+    for (const address of collections) {
+      this.#deps.whole.ensure(address, { enough: r, withinMs: header.remainingMs }, (compared) => {
+        least = Math.min(least, compared.nodes);
+        leastInSync = Math.min(leastInSync, compared.whole);
+        if (--open > 0) return;
+        const now = context.now();
+        if (least < (mayLack ? 1 : r) || now - begunMs > COMPARE_WITHIN_MS) return this.#finish(write, NOT_WHOLE);
+        // The comparison was with the earlier owners.
+        if (placement.isOutdated(slot, epoch)) return this.#finish(write, OTHER_RING);
+        // Any N - W + 1 in-sync copies together hold every write that W nodes have acknowledged.
+        write.isPartial = leastInSync < n - w + 1;
+        const replicas = context.routes.of(slot, write.consistency.n).writes;
+        this.#start({ ...batch, replicas }, afterWait(header, now - begunMs), now);
+      });
+    }
+  }
+
+  #start({ replicas, plan, writes }: PlannedBatch, sent: RequestHeader, now: number): void {
+    const { parts, status, traces } = this.#context;
+    const { holders, freshness } = replicas;
+    const { epoch } = parts.placement.ring;
+    const header = sent.ringEpoch === epoch ? sent : { ...sent, ringEpoch: epoch };
+    const stream = this.#context.nextStream(STREAM_WRITE);
+    const [first = parts.self] = holders.row;
+    if (first !== parts.self && status.reachable(first)) this.#deps.bypasses(first, now + header.remainingMs);
+    if (!traces.isIdle) traces.coordinates(header, stream, plan === 'write' ? '' : 'asks others first');
+    const isLacking = freshness === 'incomplete' || freshness === 'rebuilding';
+    for (const write of writes) write.isLacking = isLacking;
+    const { consistency } = writes[0] as Write;
+    const [isApart, preRead] = [freshness !== 'current', preReadOf(plan, replicas)];
+    this.batches.start({ stream, header, consistency, holders, isApart, preRead, writes }, now);
+  }
+
+  #runOnReplica(batch: WriteBatchRequest<Write>, absentOwners: readonly string[], deadline: number): void {
+    const { parts, across, traces } = this.#context;
+    const { stream, consistency, isApart } = batch;
+    // Undefined if the node has stopped meanwhile.
+    const writes = this.batches.awaitingReplica(stream);
+    if (writes === undefined) return;
+    const { absent } = across;
+    const hintFor = absent.length === 0 ? absentOwners : [...absentOwners, ...absent.map(hintTargetOf)];
+    const [durability, now] = [localDurability(consistency), this.#context.now()];
+    for (const write of writes) {
+      const { operation } = write;
+      write.durability = durability;
+      write.deadline = deadline;
+      write.isApart = isApart;
+      write.unanswered = this.additions.idsToRemember(write, now);
+      // A record from another data centre is replicated even if this node holds it already: the other owners may not.
+      write.strict = consistency.mode === 'strict' || operation.type === 'merge';
+      write.hintFor = operation.type === 'merge' ? absentOwners : hintFor;
+      if (operation.type === 'merge') write.seen = [...write.seen, operation.record];
+    }
+    if (!traces.isIdle) traces.operation(stream, hintFor);
+    parts.replica.writes.coordinate(writes, this.#listenerFor(stream, writes.length, absent));
+  }
+
+  /** The replica may call back synchronously, so the coordinator is told through the event queue. */
+  #listenerFor(stream: number, count: number, absent: readonly string[]): WriteListener<Write> {
+    const context = this.#context;
+    const { batches } = this;
+    let left = count;
+    const listener: WriteListener<Write> = {
+      refused: (write, reason, detail) => {
+        left--;
+        context.run(() => batches.refused(stream, write, reason, detail));
+      },
+      postponed: (writes) => {
+        if (writes.length === left) return listener;
+        const to = context.nextStream(STREAM_WRITE);
+        left -= writes.length;
+        context.run(() => batches.detach(stream, writes, to));
+        return this.#listenerFor(to, writes.length, absent);
+      },
+      merged: (writes) => context.run(() => this.#merged(stream, writes, absent)),
+      stored: (error) =>
+        context.run(() => {
+          if (!context.traces.isIdle) context.traces.stored(stream, error);
+          batches.stored(stream, error, context.now());
+        }),
+    };
+    return listener;
+  }
+
+  #merged(stream: number, writes: readonly Write[], absent: readonly string[]): void {
+    const { across, traces } = this.#context;
+    const now = this.#context.now();
+    const hasOthers = across.others.length > 0;
+    const { state: first } = writes[0] as Write;
+    if (!traces.isIdle && first !== undefined) traces.merged(stream, first);
+    this.batches.merged(stream, now);
+    for (const { state, address, operation, remoteStream, hintFor } of writes) {
+      if (state === undefined) continue;
+      if (hasOthers && operation.type !== 'merge') across.spread(remoteStream, address, state, absent);
+      for (const target of hintFor) this.#deps.watch.kept(target, now);
+    }
+  }
+
+  #finish(write: Write, outcome: WriteOutcome): void {
+    const origin = write.origin as WriteOrigin;
+    this.inFlight--;
+    this.additions.ends(write);
+    if (write.remoteStream === 0) origin.coordinated(write, outcome);
+    else this.#context.across.settle(write.remoteStream, outcome, (final) => origin.coordinated(write, final));
+  }
+}
+
+/** The header with the remaining time. A write that runs after that time could replace the client's later writes. */
+function afterWait(header: RequestHeader, waitedMs: number): RequestHeader {
+  return { ...header, remainingMs: Math.max(0, Math.floor(header.remainingMs - waitedMs)) };
+}

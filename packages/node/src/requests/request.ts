@@ -1,0 +1,135 @@
+/**
+ * One attempt at a read or a write of one key, from the entry to its outcome. Every stage reads and fills the same
+ * object. What a whole batch has in common is not stored here.
+ */
+import {
+  type ConflictRule,
+  type Consistency,
+  type CoordinateRequest,
+  databaseOfAddress,
+  type Durability,
+  type OperationResult,
+  type ReadOutcome,
+  type RequestId,
+  type Sending,
+  type VersionVector,
+  type WriteOperation,
+  type WriteOutcome,
+} from '@kvd/replication';
+import { type BatchedRead, type BatchedWrite, MADE } from '@kvd/replication/internal';
+import type { Failover } from './failovers.ts';
+import type { RequestOptions } from './services.ts';
+
+/** The most requests in one batch. This many run well within one turn's budget. */
+export const BATCH_REQUESTS_MAX = 64;
+
+const NONE: readonly never[] = Object.freeze([]);
+const NO_BYTES = new Uint8Array(0);
+
+/** For a write whose outcome only its `origin` needs. */
+export const NO_REPLY = (): void => {};
+
+export abstract class Request<Outcome extends ReadOutcome | WriteOutcome> {
+  readonly address: Uint8Array;
+  readonly consistency: Consistency;
+  readonly done: (outcome: Outcome) => void;
+  options: RequestOptions | undefined = undefined;
+  /** The version of the keyspace's settings that the request uses. */
+  keyspaceVersion = 0;
+  /** The epoch of the ring by which the request was routed. */
+  ringEpoch = 0;
+  /** Not 0 for a request that KVD.EXPLAIN traces. It then travels alone. */
+  traceId = 0;
+  /** Set when the request joins a batch; monotonic ms. */
+  deadline = 0;
+  /** The number of this attempt, from 1. */
+  tries = 1;
+  /** Gets a failure before `done` does. It may make another attempt, and calls `done` otherwise. */
+  onFailure: ((request: this, failure: Outcome) => void) | undefined = undefined;
+
+  constructor(address: Uint8Array, consistency: Consistency, done: (outcome: Outcome) => void) {
+    this.address = address;
+    this.consistency = consistency;
+    this.done = done;
+  }
+
+  /** To be called once. */
+  end(outcome: Outcome): void {
+    if (outcome.status === 'failed' && this.onFailure !== undefined) this.onFailure(this, outcome);
+    else this.done(outcome);
+  }
+}
+
+export class Read extends Request<ReadOutcome> implements BatchedRead {
+  elements: readonly Uint8Array[] | undefined = undefined;
+  rule: ConflictRule = 'siblings';
+  /** What the answer must include. Such a read travels alone. */
+  includes: VersionVector | undefined = undefined;
+}
+
+/** Who has asked this node to coordinate a write. */
+export interface WriteOrigin {
+  coordinated(write: Write, outcome: WriteOutcome): void;
+}
+
+export class Write extends Request<WriteOutcome> implements BatchedWrite, CoordinateRequest {
+  readonly operation: WriteOperation;
+  readonly requestId: RequestId;
+
+  // At the entry node.
+  /** The nodes that may coordinate the write, best first. */
+  candidates: readonly string[] = NONE;
+  sending: Sending | undefined = undefined;
+  /** Set once the first coordinator has failed, or is silent. */
+  failover: Failover | undefined = undefined;
+
+  // At the coordinator. See BatchedWrite and CoordinateRequest.
+  origin: WriteOrigin | undefined = undefined;
+  /** The write's index in the message that has brought it. */
+  item = 0;
+  /** Not 0 if other data centres must hold the write too: its number in across-datacenters.ts. */
+  remoteStream = 0;
+  parts: readonly Uint8Array[] | undefined = undefined;
+  seen: readonly Uint8Array[] = NONE;
+  hintFor: readonly string[] = NONE;
+  durability: Durability = 'sync';
+  unanswered = 0;
+  strict = false;
+  isApart = false;
+  isWhole = false;
+  isPartial = false;
+  isLacking = false;
+  state: Uint8Array | undefined = undefined;
+  context: Uint8Array = NO_BYTES;
+  result: OperationResult = MADE;
+  isOvertaken = false;
+
+  constructor(
+    address: Uint8Array,
+    consistency: Consistency,
+    done: (outcome: WriteOutcome) => void,
+    operation: WriteOperation,
+    requestId: RequestId,
+  ) {
+    super(address, consistency, done);
+    this.operation = operation;
+    this.requestId = requestId;
+  }
+}
+
+/** Whether two requests agree on everything that their batch would decide for both. */
+export function mayShareBatch(a: Read | Write, b: Read | Write): boolean {
+  return (
+    a.traceId === b.traceId &&
+    a.ringEpoch === b.ringEpoch &&
+    a.keyspaceVersion === b.keyspaceVersion &&
+    databaseOfAddress(a.address) === databaseOfAddress(b.address) &&
+    (a.consistency === b.consistency || areEqual(a.consistency, b.consistency))
+  );
+}
+
+function areEqual(a: Consistency, b: Consistency): boolean {
+  const areCountsEqual = a.n === b.n && a.r === b.r && a.w === b.w && a.pr === b.pr && a.pw === b.pw && a.dw === b.dw;
+  const isAlike = a.mode === b.mode && a.durability === b.durability && a.datacenters === b.datacenters;
+  return areCountsEqual && isAlike && a.timeoutMs === b.timeoutMs;
+}
