@@ -20,6 +20,60 @@ export const SEEDED_COLLECTION_MUTANTS: readonly Mutant[] = [
     seed: 5,
     flags: '--workloads mixed-collections --faults partition --nodes 4 --datacenters 2 --operations 400'.split(' '),
   },
+  {
+    name: 'order-by-key',
+    bug: 'pipelines: a command waits only for earlier ones on its own key, and overtakes others of its slot',
+    edits: [
+      {
+        file: 'packages/node/src/clients/running-command.ts',
+        find: 'ONLY_QUEUE : this.slot;',
+        replace: 'ONLY_QUEUE : slotOf(Buffer.from(String(keys[0]).replace(/[{}]/g, "")));',
+      },
+    ],
+    foundBy: ['I37'],
+    seed: 1,
+    flags: '--workloads pipelines --faults slow-host --nodes 3 --operations 60'.split(' '),
+  },
+  {
+    name: 'mget-reads-key-by-key',
+    bug: 'MGET: the keys of one slot are read separately, and show half of a transaction',
+    edits: [
+      {
+        file: 'packages/node/src/commands/execution/at-entry.ts',
+        find: 'if (call.local || spansDatacenters(services, consistency)) return',
+        replace: 'if (keys.length > 1) return',
+      },
+      // Requests of one turn share a batch, which would hide the bug.
+      {
+        file: 'packages/node/src/requests/entry.ts',
+        find: 'this.#driver.readRouter.read(read);',
+        replace: 'this.runtime.timers.set(this.runtime.random.uint32() % 4, () => this.#driver.readRouter.read(read));',
+      },
+    ],
+    foundBy: ['I38'],
+    seed: 1,
+    flags: '--workloads pipelines --faults slow-host --nodes 3 --operations 60'.split(' '),
+  },
+  {
+    name: 'mset-writes-key-by-key',
+    bug: 'MSET, DEL: the keys of one slot are written separately, and a reader sees only some of them',
+    edits: [
+      {
+        file: 'packages/node/src/commands/execution/atomic-writes.ts',
+        find: 'if (areOneKey(keys) || spansDatacenters(services, consistency)) return',
+        replace: 'if (keys.length > 0) return',
+      },
+      // Requests of one turn share a batch, which would hide the bug.
+      {
+        file: 'packages/node/src/requests/entry.ts',
+        find: 'this.#driver.router.write(write);',
+        replace: 'this.runtime.timers.set(this.runtime.random.uint32() % 4, () => this.#driver.router.write(write));',
+      },
+    ],
+    foundBy: ['I38'],
+    seed: 1,
+    flags: '--workloads pipelines --faults slow-host --nodes 3 --operations 60'.split(' '),
+  },
 ];
 
 /** A scripted test finds each of these. */

@@ -10,6 +10,7 @@ import type { Acknowledgements } from './acknowledgements.ts';
 import type { Cluster } from './cluster.ts';
 import { appendsAreKept } from './final/appends.ts';
 import { claimsAreUnique } from './final/claims.ts';
+import { pipelinesAreSeenInOrder } from './final/pipelines.ts';
 import { collectionsAreWhole } from './final/collections.ts';
 import { countersAreSums, mixedCountersAreSums } from './final/counters.ts';
 import { nothingElseWasDropped, nothingEmptiedIsLeft, unequalTables, unswept } from './final/databases.ts';
@@ -58,6 +59,7 @@ export function checkFinal(
   collectionsAreWhole(history, state, acknowledgements);
   appendsAreKept(state, faults);
   claimsAreUnique(history, state, faults);
+  pipelinesAreSeenInOrder(history, state, faults);
 }
 
 /** Leaves and numbers of keys are made anew after damage. Undefined once they are. */

@@ -12,6 +12,7 @@ import type { Cluster, Machine } from './cluster.ts';
 import { whole } from './encoded-reply.ts';
 import type { History } from './history.ts';
 import type { HostProcess } from './host-process.ts';
+import { sendPipeline } from './piped-connection.ts';
 import { EVENT, type Scheduler } from './scheduler.ts';
 import type { Operation, Schedule } from './schedule.ts';
 import { ServiceTap } from './service-tap.ts';
@@ -201,6 +202,7 @@ export class Clients {
       settings: schedule.settings,
       nowMs: () => scheduler.nowMs,
       call: (words, done) => this.#call(client, words, done),
+      pipeline: (place, commands, done) => this.#pipeline(client.number, place, commands, done),
       move: (place) => {
         client.connection = undefined;
         const { up } = cluster;
@@ -244,11 +246,46 @@ export class Clients {
     return registry;
   }
 
+  #pipeline(
+    number: number,
+    place: number,
+    commands: readonly (readonly string[])[],
+    done: (reply: Reply) => void,
+  ): void {
+    const { up } = this.#world.cluster;
+    const machine = up[Math.floor(place * up.length)];
+    const client = new Client(number, false);
+    if (machine === undefined || !this.#connectTo(client, machine)) return done(LOST);
+    this.#request(client, done, ({ services, session }, settle) =>
+      sendPipeline(services, session.clients, commands, settle),
+    );
+  }
+
   #call(client: Client, words: readonly string[], done: (reply: Reply) => void): void {
+    const args = words.map((word) => Buffer.from(word, 'latin1'));
+    this.#request(client, done, ({ services, session }, settle) => {
+      const call = {
+        services: session.servicesOf(services),
+        session,
+        protocol: session.protocol,
+        args,
+        overrides: undefined,
+        local: false,
+      };
+      run(resolveFor(session, args, 0), { ...call, reply: (reply) => whole(reply, settle) });
+    });
+  }
+
+  /** Calls `send` inside the node's process. `done` gets its reply, or LOST. */
+  #request(
+    client: Client,
+    done: (reply: Reply) => void,
+    send: (connection: Connection, settle: (reply: Reply) => void) => void,
+  ): void {
     const { connection } = client;
     const { scheduler } = this.#world;
     if (connection === undefined) return done(LOST);
-    const { machine, process, services, session } = connection;
+    const { machine, process } = connection;
     if (!process.alive) return done(LOST);
     this.counters.commands++;
     const settle = (reply: Reply): void => {
@@ -261,19 +298,7 @@ export class Clients {
     this.#waiting.add(waiting);
     const label = { node: -1, kind: EVENT.client, digest: client.number };
     const timeout = scheduler.after(TIMEOUT_MS, label, () => settle(LOST));
-    const args = words.map((word) => Buffer.from(word, 'latin1'));
-    process.enter(() => {
-      const { protocol } = session;
-      const call = {
-        services: session.servicesOf(services),
-        session,
-        protocol,
-        args,
-        overrides: undefined,
-        local: false,
-      };
-      run(resolveFor(session, args, 0), { ...call, reply: (reply) => whole(reply, settle) });
-    });
+    process.enter(() => send(connection, settle));
   }
 
   /** Whoever waits for a reply learns that there will be none. */

@@ -15,12 +15,23 @@ function plain(reply: RespValue): RespValue {
   return isEncoded ? new Reader(Buffer.from(reply.bytes)).next() : reply;
 }
 
+/** The replies in the bytes, which must end with a whole one. */
+export function repliesIn(bytes: Buffer): readonly RespValue[] {
+  const [reader, replies] = [new Reader(bytes), [] as RespValue[]];
+  while (!reader.isAtEnd) replies.push(reader.next());
+  return replies;
+}
+
 class Reader {
   readonly #bytes: Buffer;
   #at = 0;
 
   constructor(bytes: Buffer) {
     this.#bytes = bytes;
+  }
+
+  get isAtEnd(): boolean {
+    return this.#at === this.#bytes.length;
   }
 
   next(): RespValue {

@@ -93,6 +93,13 @@ export class History {
   readonly registers: Map<string, RegisterCall[]> = new Map();
   /** What clients were told of keys that nobody else uses, and Redis would not have said. */
   readonly oddReplies: { readonly key: string; readonly atMs: number; readonly text: string }[] = [];
+  /** What was seen out of order, or half written (workloads/pipelines.ts). */
+  readonly anomalies: {
+    readonly invariant: string;
+    readonly key: string;
+    readonly atMs: number;
+    readonly text: string;
+  }[] = [];
   /** What clients did to collections that others use, too. */
   readonly collections: CollectionCall[] = [];
   /** What was acknowledged to keys that only grow. */

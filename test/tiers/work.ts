@@ -20,6 +20,12 @@ export const SIMULATIONS: readonly SeedRange[] = [
     flags: '--workloads pops,swaps,numbers --faults pause,standstill,slow-host --operations 300'.split(' '),
     seeds: 20,
   },
+  // Pipelines on one slot are watched from other nodes while coordinators pause.
+  {
+    script: 'sim',
+    flags: '--workloads pipelines --faults pause,standstill,slow-host --same-members --operations 100'.split(' '),
+    seeds: 20,
+  },
   // Each client has keys of its own, and gets the same replies as from Redis.
   { script: 'sim', flags: ['--same-members', '--nodes', '3', '--workloads', 'owned,registers'], seeds: 40 },
 ];

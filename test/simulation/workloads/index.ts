@@ -22,6 +22,7 @@ import type { WorkloadKind } from './kind.ts';
 import { LATEST_KINDS, LATEST_PREPARATION } from './latest.ts';
 import { DrawnNames } from './names.ts';
 import { OWNED_COLLECTION_KINDS, OWNED_KINDS } from './owned.ts';
+import { PIPELINE_KINDS } from './pipelines.ts';
 import { QUESTION_KINDS } from './questions.ts';
 import { REGISTER_KINDS } from './registers.ts';
 import { SCAN_KINDS } from './scan.ts';
@@ -51,6 +52,7 @@ export const WORKLOADS: Readonly<Record<string, readonly WorkloadKind[]>> = {
   pops: POP_KINDS,
   swaps: SWAP_KINDS,
   numbers: NUMBER_KINDS,
+  pipelines: PIPELINE_KINDS,
   'owned-collections': OWNED_COLLECTION_KINDS,
   'mixed-collections': MIXED_COLLECTION_KINDS,
 };

@@ -31,6 +31,8 @@ export interface Step {
   readonly nowMs: () => number;
   /** Sends a command on the client's connection; answers once. */
   call(words: readonly string[], done: (reply: Reply) => void): void;
+  /** Sends the commands at once over a new connection, to a node by `place` in [0, 1). Answers with all replies. */
+  pipeline(place: number, commands: readonly (readonly string[])[], done: (replies: Reply) => void): void;
   /** Connects to another node, by `place` in [0, 1). False: none is up. */
   move(place: number): boolean;
   /** Another connection, to another node than the client's, by `place` in [0, 1); undefined: no other is up. */
