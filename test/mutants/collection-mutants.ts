@@ -109,9 +109,9 @@ export const COLLECTION_MUTANTS: readonly TestMutant[] = [
     bug: 'TTL: what was in a hash that has expired is there again with the next write',
     edits: [
       {
-        file: 'packages/node/src/shard/transaction.ts',
-        find: 'removedIn(stripExpired(record, this.nowMs))',
-        replace: 'removedIn(record)',
+        file: 'packages/node/src/shard/part-ledger.ts',
+        find: 'removedIn(stripExpired(header, nowMs))',
+        replace: 'removedIn(header)',
       },
     ],
     test: TEST,

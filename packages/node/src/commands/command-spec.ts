@@ -5,7 +5,7 @@
  * What a command does to keys is its `run`: a function of a transaction on one slot. Its `handler` only decides how the
  * command travels when it is sent alone (execution/).
  */
-import type { OperationResult, SingleOperation } from '@kvd/replication';
+import type { KeyType, OperationResult, SingleOperation } from '@kvd/replication';
 import { slotOf } from '@kvd/ring';
 import type { KeyRequests, NodeServices } from '../requests/services.ts';
 import type { ConsistencyOverrides } from '../keyspaces/consistency.ts';
@@ -31,6 +31,15 @@ export type CommandGroup =
   | 'geo'
   | 'hyperloglog'
   | 'transactions';
+
+/** The type of collection whose elements the commands of a group name. */
+export const TYPE_OF_GROUP: Readonly<Partial<Record<CommandGroup, KeyType>>> = {
+  hash: 'hash',
+  set: 'set',
+  'sorted-set': 'zset',
+  list: 'list',
+  geo: 'zset',
+};
 
 export type CommandFlag =
   | 'readonly'
@@ -181,3 +190,5 @@ export const ONE_KEY = { firstKey: 1, lastKey: 1, keyStep: 1 } as const;
 
 /** `elementsOf` for a command that reads only the records of its keys. */
 export const noElements = (): readonly Buffer[] => NO_KEYS;
+/** `elementsOf` for a command whose arguments after the key all name elements. */
+export const allAfterKey = (args: readonly Buffer[]): readonly Buffer[] => args.slice(2);

@@ -21,12 +21,14 @@ import {
   FAMILY,
   keyAddressOf,
   KEY_TYPES,
+  type LiveValue,
   partShown,
   prefixEnd,
   type Reruns,
   rerunsIn,
   shownUntilMs,
   storageKey,
+  stripExpired,
   tellOfAdditions,
   VersionVector,
   winner,
@@ -190,10 +192,7 @@ export class PartLedger {
     // Expiry may not have processed the last parts yet.
     const prefix = storageKey(keyAddress, FAMILY.records, Buffer.from([code]));
     using cursor = this.#deps.engine.cursor({ gte: prefix, lt: prefixEnd(prefix) });
-    while (cursor.next()) {
-      const shown = partShown(decodeTrustedRecord(cursor.valueView), removed);
-      if (shown !== undefined && winner(shown, nowMs) !== undefined) return false;
-    }
+    while (cursor.next()) if (elementValue(decodeTrustedRecord(cursor.valueView), removed, nowMs)) return false;
     return true;
   }
 
@@ -542,6 +541,24 @@ export function isOfCounter({ delta, extensions }: DottedValue): boolean {
 export function removedIn({ context, values, removed = VersionVector.EMPTY }: DottedRecord): VersionVector {
   const isThere = values.some(({ collection, bytes }) => collection === 'mark' && bytes !== undefined);
   return isThere ? removed : removed.join(context);
+}
+
+/** Like `removedIn`, for a reader at that time. An expired key no longer exists, whether or not expiry has processed it. */
+export function removedAt(header: DottedRecord, nowMs: number): VersionVector {
+  const removed = removedIn(stripExpired(header, nowMs));
+  // Of two concurrent headers the later one decides, even if only the earlier one is still live.
+  const hasEnded = header.values.length > 1 && winner(header, nowMs) === undefined;
+  return hasEnded ? removed.join(header.context) : removed;
+}
+
+/** The value that readers see of an element at that time. */
+export function elementValue(
+  record: DottedRecord | undefined,
+  removed: VersionVector,
+  nowMs: number,
+): LiveValue | undefined {
+  const shown = record && partShown(record, removed);
+  return shown && winner(shown, nowMs);
 }
 
 /** What readers see of the part, at least until expiry processes it. */

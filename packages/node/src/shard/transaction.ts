@@ -69,6 +69,7 @@ import {
   type OrderKind,
   orderOfScore,
   type PartLedger,
+  removedAt,
   removedIn,
   scoreOf,
 } from './part-ledger.ts';
@@ -117,6 +118,15 @@ export interface KeyReader {
 /** A `Run` that only needs a `KeyReader`. */
 export type Read = (reader: KeyReader, args: readonly Buffer[]) => RespValue;
 
+/** What a command needs to look elements up by name. A transaction provides it, and so does a view of records. */
+export interface ElementReader {
+  readonly nowMs: number;
+  collection(key: Buffer, type: KeyType): Pick<Collection, 'get'>;
+}
+
+/** A `Run` that only needs an `ElementReader`. */
+export type Lookup = (reader: ElementReader, args: readonly Buffer[]) => RespValue;
+
 export interface TransactionDependencies {
   readonly engine: Engine;
   readonly own: Pick<HeldRecords, 'held' | 'decode'>;
@@ -143,7 +153,7 @@ export interface Changed {
   readonly record: Buffer;
 }
 
-export class Transaction implements KeyReader {
+export class Transaction implements KeyReader, ElementReader {
   readonly nowMs: number;
   /** Throws TooMuch above its limits. */
   readonly budget: RequestBudget;
@@ -544,13 +554,7 @@ export class Transaction implements KeyReader {
   #removedWith(key: Touched): VersionVector {
     const { record } = key;
     if (record === undefined) return VersionVector.EMPTY;
-    if (key.removed?.of !== record) {
-      // An expired key no longer exists, whether or not expiry has processed it.
-      const vector = removedIn(stripExpired(record, this.nowMs));
-      // Of two concurrent headers the later one decides, even if only the earlier one is still live.
-      const hasEnded = record.values.length > 1 && winner(record, this.nowMs) === undefined;
-      key.removed = { of: record, vector: hasEnded ? vector.join(record.context) : vector };
-    }
+    if (key.removed?.of !== record) key.removed = { of: record, vector: removedAt(record, this.nowMs) };
     return key.removed.vector;
   }
 

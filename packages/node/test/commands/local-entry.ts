@@ -1,6 +1,13 @@
 /** Runs client commands against one LocalNode, without sockets, and counts the records that they read. */
 import type { Cursor } from '@kvd/lsm';
-import { type Consistency, FAMILY, type WriteOperation, type WriteOutcome } from '@kvd/replication';
+import {
+  type Consistency,
+  FAMILY,
+  type ReadOutcome,
+  VersionVector,
+  type WriteOperation,
+  type WriteOutcome,
+} from '@kvd/replication';
 import { whole } from '../../../../test/simulation/encoded-reply.ts';
 import { commandsAtCoordinator } from '../../src/commands/execution/coordinator.ts';
 import { resolveFor } from '../../src/clients/queued-commands.ts';
@@ -16,6 +23,7 @@ import { addressOf, LocalNode, type LocalNodeOptions } from '../shard/local-node
 
 /** In a key of the engine, the family follows slot, database and generation. */
 const FAMILY_AT = 8;
+const NO_CONTEXT = VersionVector.EMPTY.encode();
 
 export type Reply = string | number | null | readonly Reply[];
 
@@ -28,6 +36,8 @@ export class LocalEntry {
   scoreIndexWalks = 0;
   /** Called before each request. An outcome that it returns replaces the request. */
   intercept: (operation: WriteOperation) => WriteOutcome | undefined = () => undefined;
+  /** May replace the outcome of each read. */
+  interceptRead: (outcome: ReadOutcome) => ReadOutcome = (outcome) => outcome;
   /** Calls of `NodeServices.read`. */
   readRequests = 0;
   /** Set over the consistency of all requests. */
@@ -126,10 +136,12 @@ export class LocalEntry {
   #services(): NodeServices {
     const { time, ring } = this.node;
     const write: NodeServices['write'] = (key, operation, _consistency, done) => this.#write(key, operation, done);
-    const read: NodeServices['read'] = (key, _consistency, done) => {
+    const read: NodeServices['read'] = (key, _consistency, done, options) => {
       this.readRequests++;
-      const record = this.node.replica.read(addressOf(String(key)));
-      time.set(0, () => done({ status: 'ok', record, answered: 1, degraded: false }));
+      const address = addressOf(String(key));
+      const record = this.node.replica.read(address);
+      const elements = options?.subkeys?.map((subkey) => this.node.replica.read(Buffer.concat([address, subkey])));
+      time.set(0, () => done(this.interceptRead({ status: 'ok', record, elements, answered: 1, degraded: false })));
     };
     const services = {
       config: { id: 'n1', maxValueBytes: 2 ** 23, transactions: 'per-slot' },
@@ -137,6 +149,7 @@ export class LocalEntry {
       budget: new TurnBudget({ timers: time }),
       database: 0,
       generation: () => 0,
+      mark: () => 0,
       nowMs: () => this.node.wallMs,
       ring: () => ring,
       members: () => [],
@@ -157,7 +170,7 @@ export class LocalEntry {
     const told = this.node.coordinate(String(key), undefined, { operation, requestId, isPartial: false });
     this.#underWay.add(() => {
       const { result, events, detail } = told;
-      if (result !== undefined) done({ status: 'ok', context: Buffer.alloc(0), acknowledged: 1, hinted: 0, result });
+      if (result !== undefined) done({ status: 'ok', context: NO_CONTEXT, acknowledged: 1, hinted: 0, result });
       else if (events.length > 0) done({ status: 'failed', reason: 'rejected', detail: detail ?? '' });
       return events.length > 0;
     });

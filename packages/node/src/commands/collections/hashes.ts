@@ -5,9 +5,10 @@ import { OK, type RespValue } from '../../resp/value.ts';
 import { inSlices } from '../../shard/long-read.ts';
 import type { Collection, Element } from '../../shard/collection.ts';
 import { Refused } from '../../shard/transaction-limits.ts';
-import type { Run, Transaction } from '../../shard/transaction.ts';
+import type { ElementReader, Lookup, Run, Transaction } from '../../shard/transaction.ts';
 import { atCoordinator } from '../execution/at-coordinator.ts';
-import type { CommandSpec } from '../command-spec.ts';
+import { lookUpAtEntry } from '../execution/at-entry.ts';
+import { allAfterKey, type CommandSpec } from '../command-spec.ts';
 import { drawnFrom, tellDrawn } from './random-members.ts';
 import { optionName } from '../common/expiry-options.ts';
 import type { Steps } from '../execution/in-steps.ts';
@@ -45,16 +46,19 @@ const hsetnx: Run = (transaction, args) => {
   return 1;
 };
 
-const hget: Run = (transaction, args) => hashOf(transaction, args).get(args[2] as Buffer)?.bytes ?? null;
+const fieldsOf = (reader: ElementReader, args: readonly Buffer[]): Pick<Collection, 'get'> =>
+  reader.collection(args[1] as Buffer, 'hash');
 
-const hmget: Run = (transaction, args) => {
-  const hash = hashOf(transaction, args);
+const hget: Lookup = (reader, args) => fieldsOf(reader, args).get(args[2] as Buffer)?.bytes ?? null;
+
+const hmget: Lookup = (reader, args) => {
+  const hash = fieldsOf(reader, args);
   return args.slice(2).map((field) => hash.get(field)?.bytes ?? null);
 };
 
-const hexists: Run = (transaction, args) => Number(hashOf(transaction, args).has(args[2] as Buffer));
+const hexists: Lookup = (reader, args) => Number(fieldsOf(reader, args).get(args[2] as Buffer) !== undefined);
+const hstrlen: Lookup = (reader, args) => fieldsOf(reader, args).get(args[2] as Buffer)?.bytes.length ?? 0;
 const hlen: Run = (transaction, args) => hashOf(transaction, args).size;
-const hstrlen: Run = (transaction, args) => hashOf(transaction, args).get(args[2] as Buffer)?.bytes.length ?? 0;
 
 const hdel: Run = (transaction, args) => {
   const hash = hashOf(transaction, args);
@@ -139,7 +143,7 @@ const READS = { ...HASH, flags: ['readonly', 'fast'], keyFlags: ['RO', 'access']
 const READS_ALL = { ...HASH, flags: ['readonly'], keyFlags: ['RO', 'access'] } as const;
 const WRITES = { ...HASH, flags: ['write', 'denyoom', 'fast'] } as const;
 const one = (args: readonly Buffer[]): readonly Buffer[] => args.slice(2, 3);
-const allBehind = (args: readonly Buffer[]): readonly Buffer[] => args.slice(2);
+const LOOKS_UP = { ...READS, elementsOf: allAfterKey } as const;
 
 export const HASH_COMMANDS: readonly CommandSpec[] = [
   {
@@ -161,10 +165,6 @@ export const HASH_COMMANDS: readonly CommandSpec[] = [
     run: hmset,
   } as const,
   { name: 'hsetnx', arity: 4, ...WRITES, keyFlags: ['RW', 'insert'], elementsOf: one, run: hsetnx } as const,
-  { name: 'hget', arity: 3, ...READS, elementsOf: one, run: hget } as const,
-  { name: 'hmget', arity: -3, ...READS, elementsOf: allBehind, run: hmget } as const,
-  { name: 'hexists', arity: 3, ...READS, keyFlags: ['RO'], elementsOf: one, run: hexists } as const,
-  { name: 'hstrlen', arity: 3, ...READS, keyFlags: ['RO'], elementsOf: one, run: hstrlen } as const,
   { name: 'hlen', arity: 2, ...READS, keyFlags: ['RO'], run: hlen } as const,
   {
     name: 'hdel',
@@ -196,4 +196,13 @@ export const HASH_COMMANDS: readonly CommandSpec[] = [
   } as const,
   { name: 'hrandfield', arity: -2, ...READS_ALL, run: hrandfield } as const,
   { name: 'hscan', arity: -3, ...READS_ALL, run: hscan } as const,
-].map(atCoordinator);
+]
+  .map(atCoordinator)
+  .concat(
+    [
+      { name: 'hget', arity: 3, ...LOOKS_UP, run: hget } as const,
+      { name: 'hmget', arity: -3, ...LOOKS_UP, run: hmget } as const,
+      { name: 'hexists', arity: 3, ...LOOKS_UP, keyFlags: ['RO'], run: hexists } as const,
+      { name: 'hstrlen', arity: 3, ...LOOKS_UP, keyFlags: ['RO'], run: hstrlen } as const,
+    ].map(lookUpAtEntry),
+  );

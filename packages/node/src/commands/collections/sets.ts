@@ -5,9 +5,10 @@ import { setOf } from '../../resp/value.ts';
 import { inSlices } from '../../shard/long-read.ts';
 import type { Collection, Element } from '../../shard/collection.ts';
 import { Refused } from '../../shard/transaction-limits.ts';
-import type { Run, Transaction } from '../../shard/transaction.ts';
+import type { Lookup, Run, Transaction } from '../../shard/transaction.ts';
 import { atCoordinator } from '../execution/at-coordinator.ts';
-import type { CommandSpec } from '../command-spec.ts';
+import { lookUpAtEntry } from '../execution/at-entry.ts';
+import { allAfterKey, type CommandSpec } from '../command-spec.ts';
 import { oneByOne } from './hashes.ts';
 import { drawnFrom, tellDrawn } from './random-members.ts';
 import { checkNumber, inOneSlotOr, numberedKeys, overKeys } from '../execution/over-keys.ts';
@@ -35,11 +36,12 @@ const srem: Run = (transaction, args) => {
   return args.slice(2).filter((member) => set.remove(member)).length;
 };
 
-const sismember: Run = (transaction, args) => Number(setAt(transaction, args[1]).has(args[2] as Buffer));
+const sismember: Lookup = (reader, args) =>
+  Number(reader.collection(args[1] as Buffer, 'set').get(args[2] as Buffer) !== undefined);
 
-const smismember: Run = (transaction, args) => {
-  const set = setAt(transaction, args[1]);
-  return args.slice(2).map((member) => Number(set.has(member)));
+const smismember: Lookup = (reader, args) => {
+  const set = reader.collection(args[1] as Buffer, 'set');
+  return args.slice(2).map((member) => Number(set.get(member) !== undefined));
 };
 
 const scard: Run = (transaction, args) => setAt(transaction, args[1]).size;
@@ -169,7 +171,6 @@ const ALL_KEYS = { firstKey: 1, lastKey: -1, keyStep: 1, group: 'set' } as const
 const COMBINES = { arity: -2, ...ALL_KEYS, flags: ['readonly'], keyFlags: ['RO', 'access'] } as const;
 const STORES = { arity: -3, ...ALL_KEYS, flags: ['write', 'denyoom'], keyFlags: ['OW', 'update'] } as const;
 const behind = (args: readonly Buffer[]): readonly Buffer[] => args.slice(1);
-const membersGiven = (args: readonly Buffer[]): readonly Buffer[] => args.slice(2);
 
 export const SET_TYPE_COMMANDS: readonly CommandSpec[] = [
   ...[
@@ -179,7 +180,7 @@ export const SET_TYPE_COMMANDS: readonly CommandSpec[] = [
       ...SET,
       flags: ['write', 'denyoom', 'fast'],
       keyFlags: ['RW', 'insert'],
-      elementsOf: membersGiven,
+      elementsOf: allAfterKey,
       steps: oneByOne,
       run: sadd,
     } as const,
@@ -192,8 +193,6 @@ export const SET_TYPE_COMMANDS: readonly CommandSpec[] = [
       steps: oneByOne,
       run: srem,
     } as const,
-    { name: 'sismember', arity: 3, ...READS, elementsOf: membersGiven, run: sismember } as const,
-    { name: 'smismember', arity: -3, ...READS, elementsOf: membersGiven, run: smismember } as const,
     { name: 'scard', arity: 2, ...READS, run: scard } as const,
     { name: 'smembers', arity: 2, ...READS_ALL, run: smembers } as const,
     {
@@ -220,6 +219,8 @@ export const SET_TYPE_COMMANDS: readonly CommandSpec[] = [
     { name: 'sinterstore', ...STORES, run: stored(intersectionOf) } as const,
     { name: 'sdiffstore', ...STORES, run: stored(differenceOf) } as const,
   ].map(atCoordinator),
+  lookUpAtEntry({ name: 'sismember', arity: 3, ...READS, elementsOf: allAfterKey, run: sismember }),
+  lookUpAtEntry({ name: 'smismember', arity: -3, ...READS, elementsOf: allAfterKey, run: smismember }),
   {
     name: 'sunion',
     ...COMBINES,

@@ -10,9 +10,10 @@ import { orderOfScore, type ScoredMember, scoreOf } from '../../shard/part-ledge
 import { inSlices } from '../../shard/long-read.ts';
 import { type Collection, type ElementRange, sliceOf } from '../../shard/collection.ts';
 import { Refused, REMOVED } from '../../shard/transaction-limits.ts';
-import type { Run } from '../../shard/transaction.ts';
+import type { Lookup, Run } from '../../shard/transaction.ts';
 import { atCoordinator } from '../execution/at-coordinator.ts';
-import type { CommandSpec } from '../command-spec.ts';
+import { lookUpAtEntry } from '../execution/at-entry.ts';
+import { allAfterKey, type CommandSpec } from '../command-spec.ts';
 import { drawnFrom, tellDrawn } from './random-members.ts';
 import { optionName } from '../common/expiry-options.ts';
 import { countToDraw, oneByOne } from './hashes.ts';
@@ -28,7 +29,7 @@ import { SORTED_SET_ALGEBRA_COMMANDS } from './sorted-set-algebra.ts';
 const NOTHING = Buffer.alloc(0);
 const NO_ARRAY: RespValue = { kind: 'null-array' };
 
-function scoreAt(set: Collection, member: Uint8Array): number | undefined {
+function scoreAt(set: Pick<Collection, 'get'>, member: Uint8Array): number | undefined {
   const value = set.get(member);
   return value && scoreOf(value.bytes);
 }
@@ -133,10 +134,10 @@ function told(score: number | undefined): RespValue {
   return score === undefined ? null : double(score);
 }
 
-const zscore: Run = (transaction, args) => told(scoreAt(sortedSetAt(transaction, args[1]), args[2] as Buffer));
+const zscore: Lookup = (reader, args) => told(scoreAt(reader.collection(args[1] as Buffer, 'zset'), args[2] as Buffer));
 
-const zmscore: Run = (transaction, args) => {
-  const set = sortedSetAt(transaction, args[1]);
+const zmscore: Lookup = (reader, args) => {
+  const set = reader.collection(args[1] as Buffer, 'zset');
   return args.slice(2).map((member) => told(scoreAt(set, member)));
 };
 
@@ -412,7 +413,6 @@ const POPS = {
   keyFlags: ['RW', 'access', 'delete'],
   pop: { hasFlatScores: true },
 } as const;
-const behind = (args: readonly Buffer[]): readonly Buffer[] => args.slice(2);
 const third = (args: readonly Buffer[]): readonly Buffer[] => args.slice(3, 4);
 const membersOfAdd = (args: readonly Buffer[]): readonly Buffer[] => {
   try {
@@ -444,8 +444,6 @@ export const SORTED_SET_COMMANDS: readonly CommandSpec[] = [
     run: zincrby,
   } as const,
   { name: 'zrem', arity: -3, ...REMOVES, flags: ['write', 'fast'], steps: oneByOne, run: zrem } as const,
-  { name: 'zscore', arity: 3, ...READS, elementsOf: behind, run: zscore } as const,
-  { name: 'zmscore', arity: -3, ...READS, elementsOf: behind, run: zmscore } as const,
   { name: 'zcard', arity: 2, ...READS, keyFlags: ['RO'], run: zcard } as const,
   { name: 'zrank', arity: -3, ...READS, run: rank(false) } as const,
   { name: 'zrevrank', arity: -3, ...READS, run: rank(true) } as const,
@@ -485,4 +483,8 @@ export const SORTED_SET_COMMANDS: readonly CommandSpec[] = [
   { name: 'zscan', arity: -3, ...READS_ALL, run: zscan } as const,
 ]
   .map(atCoordinator)
-  .concat(SORTED_SET_ALGEBRA_COMMANDS);
+  .concat(
+    lookUpAtEntry({ name: 'zscore', arity: 3, ...READS, elementsOf: allAfterKey, run: zscore }),
+    lookUpAtEntry({ name: 'zmscore', arity: -3, ...READS, elementsOf: allAfterKey, run: zmscore }),
+    SORTED_SET_ALGEBRA_COMMANDS,
+  );

@@ -2,19 +2,30 @@
  * Reads that the entry node answers itself: it fetches the records, and runs the command on a view of them.
  *
  * One key is read from R replicas. Several keys of a slot are read in one transaction at its coordinator, so that they
- * show one moment.
+ * show one moment. The same holds for one element of a collection, and for several.
  */
 import { Buffer } from 'node:buffer';
-import { areOneKey, consistencyOf, noteIfWatched, readBytes, spansDatacenters, withEach } from '../common/records.ts';
-import { type Call, type CommandSpec, derivedCall } from '../command-spec.ts';
+import { type Consistency, KEY_TYPES, type KeyType, type ReadOutcome } from '@kvd/replication';
+import {
+  areOneKey,
+  consistencyOf,
+  keyProblem,
+  noteIfWatched,
+  readBytes,
+  sendRead,
+  spansDatacenters,
+  watchOf,
+  withEach,
+} from '../common/records.ts';
+import { type Call, type CommandSpec, derivedCall, type Handler, TYPE_OF_GROUP } from '../command-spec.ts';
 import { READ_RECORDS, recordsIn } from './internal-commands.ts';
 import { scatter, type Settled } from '../common/scatter.ts';
 import { bytesOfReply, numberAt } from '../common/encoded-replies.ts';
-import { replyOfError, replyTooLarge, type WriteFailure } from '../common/reply-errors.ts';
-import { type EncodedRecords, RecordView } from './record-view.ts';
-import type { Read } from '../../shard/transaction.ts';
+import { readFailed, replyOfError, replyTooLarge, type WriteFailure } from '../common/reply-errors.ts';
+import { elementView, type EncodedRecords, RecordView } from './record-view.ts';
+import type { Lookup, Read } from '../../shard/transaction.ts';
 import { errorOf, type RespValue } from '../../resp/value.ts';
-import { isRejected, lacksOwner, runThere } from './at-coordinator.ts';
+import { argumentProblem, atCoordinator, isRejected, lacksOwner, runThere } from './at-coordinator.ts';
 import { REPLY_BYTES_MAX } from '../../resp/limits.ts';
 
 const EXISTS = Buffer.from('EXISTS');
@@ -40,7 +51,48 @@ export function readAtEntry(call: Call, read: Read, keys: readonly Buffer[]): vo
   });
 }
 
-export function replyFrom(view: RecordView, read: Read, args: readonly Buffer[]): RespValue {
+/**
+ * Completes the spec of a command that looks elements up by name. Several elements go to the coordinator: hints and
+ * repairs arrive record by record, so R replicas may together show half of a write.
+ */
+export function lookUpAtEntry(
+  spec: CommandSpec & Required<Pick<CommandSpec, 'elementsOf'>> & { readonly run: Lookup },
+): CommandSpec {
+  const toCoordinator = atCoordinator(spec).handler as Handler;
+  const type = TYPE_OF_GROUP[spec.group] as KeyType;
+  const code = Buffer.from([KEY_TYPES.indexOf(type)]);
+  const handler = (call: Call): void => {
+    const key = call.args[1] as Buffer;
+    const names = spec.elementsOf(call.args);
+    const consistency = consistencyOf(call, key);
+    if (names.length !== 1 || 'refusal' in consistency || !mayLookUp(call, key, consistency))
+      return toCoordinator(call);
+    const subkey = Buffer.concat([code, names[0] as Buffer]);
+    const done = (outcome: ReadOutcome): void => {
+      // The coordinator may reach owners that this node cannot, but a read that has timed out leaves it no time.
+      if (outcome.status !== 'ok' && outcome.reason !== 'unreachable') return call.reply(readFailed(outcome));
+      const view = outcome.status === 'ok' ? elementView(outcome, type, subkey, call.services.nowMs()) : undefined;
+      if (view === undefined) toCoordinator(call);
+      else call.reply(replyFrom(view, spec.run, call.args));
+    };
+    sendRead(call, key, consistency, done, { subkeys: [subkey] });
+  };
+  return { ...spec, handler };
+}
+
+/** STRICT, CAUSAL, WATCH and other data centres need the coordinator's copy. It also refuses what is too large. */
+function mayLookUp(call: Call, key: Buffer, consistency: Consistency): boolean {
+  const isPlain =
+    consistency.mode === 'sloppy' && call.session.causal === undefined && watchOf(call, key) === undefined;
+  const problem = keyProblem(key) ?? argumentProblem(call, call.args);
+  return isPlain && problem === undefined && !spansDatacenters(call.services, consistency);
+}
+
+export function replyFrom<View>(
+  view: View,
+  read: (view: View, args: readonly Buffer[]) => RespValue,
+  args: readonly Buffer[],
+): RespValue {
   try {
     return read(view, args);
   } catch (error) {

@@ -5,7 +5,6 @@ import {
   decodeAddress,
   encodeAddress,
   KEY_TYPES,
-  type KeyType,
   partAddress,
   ReplicationError,
   type SequenceResult,
@@ -20,7 +19,7 @@ import { PIPELINED, type UnfinishedCommands } from '../../shard/replica-contract
 import { bytesIn } from '../../shard/request-budget.ts';
 import { Refused, TooMuch } from '../../shard/transaction-limits.ts';
 import type { Run, Transaction } from '../../shard/transaction.ts';
-import { type CommandGroup, keysOf } from '../command-spec.ts';
+import { keysOf, TYPE_OF_GROUP } from '../command-spec.ts';
 import { resolve } from '../dispatch.ts';
 import { removeSome } from './large-removals.ts';
 import { internalSpec, NEXT_PIECE, unwrapped } from './internal-commands.ts';
@@ -131,11 +130,3 @@ export function lookedAt({ commands }: CommandsOperation, address: Uint8Array): 
   // A transaction that reads a whole collection runs only on a node that is not behind on any of its keys (write-runner.ts).
   return { records: [...records.values()], collections: hasWhole ? [...keys.values()] : [], isTaking };
 }
-
-const TYPE_OF_GROUP: Readonly<Partial<Record<CommandGroup, KeyType>>> = {
-  hash: 'hash',
-  set: 'set',
-  'sorted-set': 'zset',
-  list: 'list',
-  geo: 'zset',
-};

@@ -1,9 +1,20 @@
-/** A read-only transaction over records that the entry node has read. A command's `read` cannot tell it from a real one. */
+/** Read-only transactions over records that the entry node has read. A command cannot tell them from a real one. */
 import type { Buffer } from 'node:buffer';
-import { decodeTrustedRecord, type LiveValue, plainValue, winner } from '@kvd/replication';
+import {
+  decodeTrustedRecord,
+  type KeyType,
+  type LiveValue,
+  plainValue,
+  type ReadOutcome,
+  rerunsIn,
+  typeOfValue,
+  winner,
+  withoutFirstRuns,
+} from '@kvd/replication';
+import { elementValue, removedAt } from '../../shard/part-ledger.ts';
 import { Refused, WRONG_TYPE } from '../../shard/transaction-limits.ts';
 import type { Call } from '../command-spec.ts';
-import type { KeyReader } from '../../shard/transaction.ts';
+import type { ElementReader, KeyReader } from '../../shard/transaction.ts';
 
 export type EncodedRecords = readonly (Uint8Array | undefined)[];
 
@@ -55,4 +66,25 @@ export class RecordView implements KeyReader {
   #bytesOf(key: Buffer): Uint8Array | undefined {
     return this.#records[this.#keys.indexOf(key)];
   }
+}
+
+/**
+ * A view of one element, from its record and its collection's header. Undefined if the coordinator must decide: a
+ * fallback has answered, which holds only hints, or the key has another type, and may be an empty collection.
+ */
+export function elementView(
+  { record, elements, degraded }: Extract<ReadOutcome, { readonly status: 'ok' }>,
+  type: KeyType,
+  subkey: Uint8Array,
+  nowMs: number,
+): ElementReader | undefined {
+  if (degraded || elements === undefined) return undefined;
+  const header = record && decodeTrustedRecord(record);
+  const found = header && winner(header, nowMs);
+  if (found !== undefined && typeOfValue(found) !== type) return undefined;
+  // Element records outlive a deleted or expired key, and may arrive before their header.
+  const stored = found && elements[0] && decodeTrustedRecord(elements[0]);
+  const element = header && stored && withoutFirstRuns(stored, rerunsIn(header.values), subkey);
+  const value = header && element && elementValue(element, removedAt(header, nowMs), nowMs);
+  return { nowMs, collection: () => ({ get: () => value }) };
 }
