@@ -2,6 +2,7 @@
 export { addPlainHash } from './anti-entropy/record-hash.ts';
 export { PlainRecord } from './plain-record.ts';
 export { valueBytesOf } from './message-size.ts';
+export { PreReads } from './coordinator/pre-reads.ts';
 export { ReadBatches } from './coordinator/read-batches.ts';
 export type { BatchedRead } from './coordinator/read-entry.ts';
 export {

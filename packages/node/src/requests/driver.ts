@@ -24,7 +24,7 @@ import {
   slotOfAddress,
   WriteGroups,
 } from '@kvd/replication';
-import type { ReadBatches, WriteBatches } from '@kvd/replication/internal';
+import type { PreReads, ReadBatches, WriteBatches } from '@kvd/replication/internal';
 import { Alarm } from '../background/alarm.ts';
 import { RingChanges } from '../background/ring-changes.ts';
 import { KeyspaceSpread } from '../keyspaces/spread.ts';
@@ -103,6 +103,8 @@ export class Driver implements RequestContext {
   readonly readRouter: ReadRouter;
   readonly writes: WriteBatches<Write>;
   readonly reads: ReadBatches<Read>;
+  /** Those of commands that only read; `writes` has its own. */
+  readonly preReads: PreReads<Write>;
   readonly groups: WriteGroups;
   readonly scans: ScanReader;
   readonly copies: CopyCounter;
@@ -229,6 +231,7 @@ export class Driver implements RequestContext {
     this.readRouter = new ReadRouter(this);
     this.writes = this.#local.batches;
     this.reads = this.readRouter.batches;
+    this.preReads = this.#local.reads.preReads;
     this.#forwarded = new ForwardedWrites(this, this.#local);
     this.#replicaRequests = new ReplicaRequests(this, this.#watch);
     this.#gateway = new DatacenterGateway(this, this.router, this.readRouter);
@@ -373,6 +376,7 @@ export class Driver implements RequestContext {
       }
       this.writes.unreachable(node, now);
       this.reads.unreachable(node, now);
+      this.preReads.unreachable(node, now);
       this.router.unreachable(node, now);
       this.scans.unreachable(node, now);
       this.keys.unreachable(node, now);
@@ -415,6 +419,7 @@ export class Driver implements RequestContext {
       this.across.tick(now);
       this.writes.tick(now);
       this.reads.tick(now);
+      this.preReads.tick(now);
       this.scans.tick(now);
       this.keys.tick(now);
       this.copies.tick(now);
@@ -464,6 +469,7 @@ export class Driver implements RequestContext {
     this.across.stop();
     this.whole.stop();
     this.writes.stop(this.now());
+    this.preReads.stop();
     this.readRouter.stop(this.now());
     this.#forwarded.flush();
     this.scans.stop();
@@ -543,6 +549,7 @@ export class Driver implements RequestContext {
         this.#handedOver(from, message, now);
         return this.antiEntropy.receive(from, message, now);
       case 'fetch-reply':
+        if (this.preReads.has(message.stream)) return this.preReads.receive(from, message, now);
         if (streamKind(message.stream) === STREAM_WRITE) return this.writes.receive(from, message, now);
         return this.reads.receive(from, message, now);
       case 'exchange-keys-reply':

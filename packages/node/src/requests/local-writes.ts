@@ -17,6 +17,7 @@ import { fitted } from '../keyspaces/consistency.ts';
 import { memoryShares } from '../settings/memory-shares.ts';
 import { isCurrent } from '../shard/known-address.ts';
 import type { WriteListener } from '../shard/replica-contract.ts';
+import { CoordinatedReads } from './coordinated-reads.ts';
 import type { PeerWatch } from './peer-watch.ts';
 import { type WriteReplicas, type WritePlan, planWrite, preReadOf } from './planner.ts';
 import {
@@ -45,6 +46,8 @@ const COMPARE_WITHIN_MS = 900;
 interface PlannedBatch {
   readonly replicas: WriteReplicas;
   readonly plan: WritePlan;
+  /** Whether coordinated-reads.ts runs the batch. */
+  readonly isRead: boolean;
   readonly writes: Write[];
 }
 
@@ -60,6 +63,7 @@ export class LocalWrites {
   /** Writes that this node coordinates and has not answered. */
   inFlight = 0;
   readonly batches: WriteBatches<Write>;
+  readonly reads: CoordinatedReads;
   readonly additions = new UnreadAnswers();
   readonly #context: RequestContext;
   readonly #deps: LocalWritesDependencies;
@@ -68,6 +72,7 @@ export class LocalWrites {
     this.#context = context;
     this.#deps = dependencies;
     const { parts, traces } = context;
+    this.reads = new CoordinatedReads(context, (read, outcome) => this.#finish(read, outcome));
     this.batches = new WriteBatches<Write>({
       self: parts.self,
       reach: context.status,
@@ -159,9 +164,11 @@ export class LocalWrites {
         ? this.#planCommands(write, operation, header, replicas)
         : planWrite(replicas, write, false);
     if (plan === undefined) return;
+    const isRead = isSloppyRead(write);
     for (const batch of planned)
-      if (batch.replicas === replicas && batch.plan === plan) return void batch.writes.push(write);
-    planned.push({ replicas, plan, writes: [write] });
+      if (batch.replicas === replicas && batch.plan === plan && batch.isRead === isRead)
+        return void batch.writes.push(write);
+    planned.push({ replicas, plan, isRead, writes: [write] });
   }
 
   /** Undefined if the commands are refused, or wait until their collections are up to date. */
@@ -186,7 +193,8 @@ export class LocalWrites {
     if (isFull && (!operation.isReadOnly || stale.length > 0)) return void this.#finish(write, NO_ROOM);
     write.parts = looked?.records;
     write.isWhole = looked !== undefined && looked.collections.length > 0;
-    if (stale.length > 0) this.#compareFirst(stale, { replicas, plan, writes: [write] }, header);
+    if (stale.length > 0)
+      this.#compareFirst(stale, { replicas, plan, isRead: isSloppyRead(write), writes: [write] }, header);
     if (!isFull) for (const key of behind) whole.catchUp(key);
     return stale.length > 0 ? undefined : plan;
   }
@@ -220,20 +228,21 @@ export class LocalWrites {
     }
   }
 
-  #start({ replicas, plan, writes }: PlannedBatch, sent: RequestHeader, now: number): void {
+  #start({ replicas, plan, isRead, writes }: PlannedBatch, sent: RequestHeader, now: number): void {
     const { parts, status, traces } = this.#context;
     const { holders, freshness } = replicas;
     const { epoch } = parts.placement.ring;
     const header = sent.ringEpoch === epoch ? sent : { ...sent, ringEpoch: epoch };
     const stream = this.#context.nextStream(STREAM_WRITE);
     const [first = parts.self] = holders.row;
-    if (first !== parts.self && status.reachable(first)) this.#deps.bypasses(first, now + header.remainingMs);
+    if (!isRead && first !== parts.self && status.reachable(first))
+      this.#deps.bypasses(first, now + header.remainingMs);
     if (!traces.isIdle) traces.coordinates(header, stream, plan === 'write' ? '' : 'asks others first');
     const isLacking = freshness === 'incomplete' || freshness === 'rebuilding';
     for (const write of writes) write.isLacking = isLacking;
     const { consistency } = writes[0] as Write;
     const [isApart, preRead] = [freshness !== 'current', preReadOf(plan, replicas)];
-    this.batches.start({ stream, header, consistency, holders, isApart, preRead, writes }, now);
+    (isRead ? this.reads : this.batches).start({ stream, header, consistency, holders, isApart, preRead, writes }, now);
   }
 
   #runOnReplica(batch: WriteBatchRequest<Write>, absentOwners: readonly string[], deadline: number): void {
@@ -308,6 +317,10 @@ export class LocalWrites {
     if (write.remoteStream === 0) origin.coordinated(write, outcome);
     else this.#context.across.settle(write.remoteStream, outcome, (final) => origin.coordinated(write, final));
   }
+}
+
+function isSloppyRead({ operation, consistency }: Write): boolean {
+  return operation.type === 'commands' && operation.isReadOnly && consistency.mode === 'sloppy';
 }
 
 /** The header with the remaining time. A write that runs after that time could replace the client's later writes. */

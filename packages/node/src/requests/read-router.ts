@@ -6,10 +6,11 @@ import { type Consistency, slotOfAddress } from '@kvd/replication';
 import { ReadBatches } from '@kvd/replication/internal';
 import { fitted } from '../keyspaces/consistency.ts';
 import { memoryShares } from '../settings/memory-shares.ts';
+import { type Batch, BATCH_BYTES_MAX, OpenBatches } from './open-batches.ts';
 import type { ReadReplicas } from './planner.ts';
 import { NEW_AND_ALONE } from './refusals.ts';
 import type { RequestContext } from './request-context.ts';
-import { Read, mayShareBatch, BATCH_REQUESTS_MAX } from './request.ts';
+import { Read } from './request.ts';
 import { STREAM_READ } from './streams.ts';
 
 /**
@@ -18,19 +19,14 @@ import { STREAM_READ } from './streams.ts';
  */
 const REPAIR_ONE_IN = 16;
 
-interface PendingBatch {
-  readonly replicas: ReadReplicas;
-  readonly deadline: number;
-  readonly reads: Read[];
-}
-
 export class ReadRouter {
   readonly batches: ReadBatches<Read>;
   readonly #context: RequestContext;
-  #pending: PendingBatch[] = [];
+  readonly #open: OpenBatches<ReadReplicas, Read>;
 
   constructor(context: RequestContext) {
     this.#context = context;
+    this.#open = new OpenBatches(context, (batch) => this.#start(batch));
     const { parts, status } = context;
     this.batches = new ReadBatches<Read>({
       self: parts.self,
@@ -82,33 +78,15 @@ export class ReadRouter {
 
   #add(read: Read, replicas: ReadReplicas): void {
     read.ringEpoch = this.#context.parts.placement.ring.epoch;
-    const batch = this.#batchFor(read, replicas);
-    read.deadline = batch.deadline;
-    if (batch.reads.push(read) < BATCH_REQUESTS_MAX && read.includes === undefined) return;
-    this.#pending.splice(this.#pending.indexOf(batch), 1);
-    this.#context.run(() => this.#start(batch));
-  }
-
-  #batchFor(read: Read, replicas: ReadReplicas): PendingBatch {
-    if (read.includes === undefined) {
-      for (const batch of this.#pending)
-        if (batch.replicas === replicas && mayShareBatch(batch.reads[0] as Read, read)) return batch;
-    }
-    const batch = { replicas, deadline: this.#context.now() + read.consistency.timeoutMs, reads: [] };
-    this.#pending.push(batch);
-    this.#context.flushSoon();
-    return batch;
+    this.#open.add(read, replicas, read.includes === undefined ? read.address.length : BATCH_BYTES_MAX);
   }
 
   /** Starts the batches of this turn. */
   flush(): void {
-    if (this.#pending.length === 0) return;
-    const pending = this.#pending;
-    this.#pending = [];
-    for (const batch of pending) this.#start(batch);
+    this.#open.flush();
   }
 
-  #start({ replicas, deadline, reads }: PendingBatch): void {
+  #start({ target: replicas, deadline, requests: reads }: Batch<ReadReplicas, Read>): void {
     const context = this.#context;
     const now = context.now();
     const first = reads[0] as Read;

@@ -2,26 +2,22 @@
  * One attempt at a read or a write of one key, from the entry to its outcome. Every stage reads and fills the same
  * object. What a whole batch has in common is not stored here.
  */
-import {
-  type ConflictRule,
-  type Consistency,
-  type CoordinateRequest,
-  databaseOfAddress,
-  type Durability,
-  type OperationResult,
-  type ReadOutcome,
-  type RequestId,
-  type Sending,
-  type VersionVector,
-  type WriteOperation,
-  type WriteOutcome,
+import type {
+  ConflictRule,
+  Consistency,
+  CoordinateRequest,
+  Durability,
+  OperationResult,
+  ReadOutcome,
+  RequestId,
+  Sending,
+  VersionVector,
+  WriteOperation,
+  WriteOutcome,
 } from '@kvd/replication';
 import { type BatchedRead, type BatchedWrite, MADE } from '@kvd/replication/internal';
 import type { Failover } from './failovers.ts';
 import type { RequestOptions } from './services.ts';
-
-/** The most requests in one batch. This many run well within one turn's budget. */
-export const BATCH_REQUESTS_MAX = 64;
 
 const NONE: readonly never[] = Object.freeze([]);
 const NO_BYTES = new Uint8Array(0);
@@ -115,21 +111,4 @@ export class Write extends Request<WriteOutcome> implements BatchedWrite, Coordi
     this.operation = operation;
     this.requestId = requestId;
   }
-}
-
-/** Whether two requests agree on everything that their batch would decide for both. */
-export function mayShareBatch(a: Read | Write, b: Read | Write): boolean {
-  return (
-    a.traceId === b.traceId &&
-    a.ringEpoch === b.ringEpoch &&
-    a.keyspaceVersion === b.keyspaceVersion &&
-    databaseOfAddress(a.address) === databaseOfAddress(b.address) &&
-    (a.consistency === b.consistency || areEqual(a.consistency, b.consistency))
-  );
-}
-
-function areEqual(a: Consistency, b: Consistency): boolean {
-  const areCountsEqual = a.n === b.n && a.r === b.r && a.w === b.w && a.pr === b.pr && a.pw === b.pw && a.dw === b.dw;
-  const isAlike = a.mode === b.mode && a.durability === b.durability && a.datacenters === b.datacenters;
-  return areCountsEqual && isAlike && a.timeoutMs === b.timeoutMs;
 }

@@ -3,6 +3,8 @@
  * wrap within 32 bits: a number is used again only after a thousand million others.
  */
 import type { Message, ReadCoordinator, WriteCoordinator } from '@kvd/replication';
+import type { PreReads } from '@kvd/replication/internal';
+import type { Write } from './request.ts';
 import type { KeyCounter } from './key-count.ts';
 import { type Refusal, refusalOfAll } from './refusals.ts';
 import type { ScanReader } from './scan-reader.ts';
@@ -39,6 +41,7 @@ export function streamKind(stream: number): StreamKind {
 export interface Askers {
   readonly writes: Pick<WriteCoordinator, 'undelivered'>;
   readonly reads: Pick<ReadCoordinator, 'undelivered'>;
+  readonly preReads: Pick<PreReads<Write>, 'has' | 'undelivered'>;
   readonly router: Pick<WriteRouter, 'receive'>;
   readonly scans: Pick<ScanReader, 'undelivered'>;
   readonly keys: Pick<KeyCounter, 'undelivered'>;
@@ -55,6 +58,7 @@ export function tellUndelivered(askers: Askers, to: string, message: Message, no
   if (kind === 'forward-batch') askers.router.receive(to, refusalOfAll(message, notSent(to)));
   else if (kind === 'scan') (message.counted === undefined ? askers.scans : askers.keys).undelivered(stream, to, now);
   else if (kind !== 'replicate' && kind !== 'fetch') return;
+  else if (askers.preReads.has(stream)) askers.preReads.undelivered(stream, to, now);
   else if (streamKind(stream) === STREAM_WRITE) askers.writes.undelivered(stream, to, now);
   else if (streamKind(stream) === STREAM_READ) askers.reads.undelivered(stream, to, now);
 }

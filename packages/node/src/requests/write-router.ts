@@ -16,23 +16,15 @@ import {
 import { valueBytesOf } from '@kvd/replication/internal';
 import { Failovers, type Failover, patienceWith } from './failovers.ts';
 import type { LocalWrites } from './local-writes.ts';
+import { type Batch, OpenBatches } from './open-batches.ts';
 import { UNSURE_AND_ALONE, STOPPING, type Refusal } from './refusals.ts';
 import type { RequestContext } from './request-context.ts';
-import { type Write, type WriteOrigin, mayShareBatch, BATCH_REQUESTS_MAX } from './request.ts';
+import type { Write, WriteOrigin } from './request.ts';
 import { STREAM_FORWARD } from './streams.ts';
 
-/** A batch leaves at once when its values are this large. */
-const BATCH_BYTES_MAX = 128 * 1024;
 /** Nodes that can reach each other reconnect within this time. */
 const RECONNECT_MS = 400;
 const RECONNECT_POLL_MS = 10;
-
-interface PendingBatch {
-  readonly node: string;
-  readonly deadline: number;
-  readonly writes: Write[];
-  bytes: number;
-}
 
 interface SentBatch {
   readonly node: string;
@@ -50,13 +42,14 @@ export class WriteRouter implements WriteOrigin {
   readonly #failovers: Failovers;
   readonly #sent = new Map<number, SentBatch>();
   readonly #deadlines: DeadlineQueue;
-  #pending: PendingBatch[] = [];
+  readonly #open: OpenBatches<string, Write>;
   #forwarded = 0;
   #isStopped = false;
 
   constructor(context: RequestContext, local: Pick<LocalWrites, 'coordinate'>) {
     this.#context = context;
     this.#local = local;
+    this.#open = new OpenBatches(context, (batch) => this.#start(batch));
     this.#deadlines = new DeadlineQueue(context, (stream, at) => this.#sent.get(stream)?.wakeAt === at);
     this.#failovers = new Failovers(context.parts.self, context.status, {
       send: (node, attempt, now) => this.#send(node, [attempt], attempt.deadline, now),
@@ -92,7 +85,7 @@ export class WriteRouter implements WriteOrigin {
     write.ringEpoch = this.#context.parts.placement.ring.epoch;
     if (coordinator === undefined || (coordinator !== candidates[0] && this.#awaitsFirstOwner(write)))
       this.#routeAlone(write);
-    else this.#add(write, coordinator);
+    else this.#open.add(write, coordinator, write.address.length + valueBytesOf(operation));
   }
 
   #refuse(write: Write, refusal: Refusal): void {
@@ -104,34 +97,12 @@ export class WriteRouter implements WriteOrigin {
     });
   }
 
-  #add(write: Write, node: string): void {
-    const batch = this.#batchFor(write, node);
-    write.deadline = batch.deadline;
-    batch.writes.push(write);
-    batch.bytes += write.address.length + valueBytesOf(write.operation);
-    if (batch.writes.length < BATCH_REQUESTS_MAX && batch.bytes < BATCH_BYTES_MAX) return;
-    this.#pending.splice(this.#pending.indexOf(batch), 1);
-    this.#context.run(() => this.#start(batch));
-  }
-
-  #batchFor(write: Write, node: string): PendingBatch {
-    for (const batch of this.#pending)
-      if (batch.node === node && mayShareBatch(batch.writes[0] as Write, write)) return batch;
-    const batch = { node, deadline: this.#context.now() + write.consistency.timeoutMs, writes: [], bytes: 0 };
-    this.#pending.push(batch);
-    this.#context.flushSoon();
-    return batch;
-  }
-
   /** Starts the batches of this turn. */
   flush(): void {
-    if (this.#pending.length === 0) return;
-    const pending = this.#pending;
-    this.#pending = [];
-    for (const batch of pending) this.#start(batch);
+    this.#open.flush();
   }
 
-  #start({ node, writes, deadline }: PendingBatch): void {
+  #start({ target: node, requests: writes, deadline }: Batch<string, Write>): void {
     const { parts, status } = this.#context;
     const now = this.#context.now();
     if (this.#isStopped) for (const write of writes) this.#finish(write, STOPPING);

@@ -7,18 +7,10 @@
  * - A write that changes nothing waits for the disk like any other, because its reply rests on earlier writes.
  */
 import { WriteBatch } from '@kvd/lsm';
-import {
-  buildsOnHeld,
-  type CoordinateRequest,
-  encodeResults,
-  type FailureReason,
-  type SequenceResult,
-  slotOfAddress,
-} from '@kvd/replication';
+import { type CoordinateRequest, type FailureReason, slotOfAddress } from '@kvd/replication';
 import type { BatchedWrite } from '@kvd/replication/internal';
 import { WORK_MS } from '../runtime/turn-budget.ts';
 import { LeaseUsedUp } from './dot-issuer.ts';
-import { isCurrent } from './known-address.ts';
 import type { RecordStore } from './record-store.ts';
 import {
   detailOfError,
@@ -29,19 +21,16 @@ import {
   type UnfinishedCommands,
   type WriteListener,
 } from './replica-contract.ts';
+import { buildLongReply } from './replica-reads.ts';
 import { type Ran, WriteRunner } from './write-runner.ts';
 
 /** When the records and replies of a batch are this large, its other writes wait for a later turn. */
 const BATCH_BYTES_MAX = 128 * 1024;
 
-const refusal = (refused: FailureReason, detail: string): Ran => ({ refused, detail });
-const FLUSHED = refusal('outdated', 'the database was emptied while the write was on its way; try again');
-const CORRUPTED = refusal('outdated', 'data of the key were damaged while the request was on its way; try again');
-const MOVED = refusal('outdated', 'the slot has other owners now; try again');
-const REBUILDING = refusal(
-  'filling',
-  'the coordinator is rebuilding its replica, and has not heard from an owner that is in sync',
-);
+const TOO_LATE = {
+  refused: 'quorum',
+  detail: 'the time of the write was over while it waited at its coordinator',
+} as const;
 
 /** The replica sets `state`, `context` and `result`. */
 export type LocalWrite = CoordinateRequest & Pick<BatchedWrite, 'state' | 'context' | 'result'>;
@@ -92,26 +81,13 @@ export class ReplicaWrites {
     epoch: number,
     error?: Error,
   ): void {
-    const { placement, clock } = this.#deps;
     const ready: Write[] = [];
     for (const write of writes) {
-      const { address, operation } = write;
-      const slot = slotOfAddress(address);
-      const mayLack =
-        (write.isApart === false && this.#store.events.isApart(slot)) || placement.isOutdated(slot, epoch);
-      // A late read is harmless, and leaves less to count for the next request.
-      const isRead = operation.type === 'commands' && operation.isReadOnly;
+      const isLate = this.#deps.clock.monotonicMs() >= write.deadline;
+      const refusal = isLate ? TOO_LATE : this.#runner.refusalAfterWait(write, epoch);
       if (error !== undefined) this.#refuse(write, listener, reasonOfRefusal(error), error.message);
-      else if (!isRead && clock.monotonicMs() >= write.deadline) {
-        this.#refuse(write, listener, 'quorum', 'the time of the write was over while it waited at its coordinator');
-      } else if (mayLack && buildsOnHeld(operation)) {
-        this.#refuse(
-          write,
-          listener,
-          'outdated',
-          'others may have written to the key while the write waited here; try again',
-        );
-      } else ready.push(write);
+      else if (refusal !== undefined) this.#refuse(write, listener, refusal.refused, refusal.detail);
+      else ready.push(write);
     }
     if (ready.length > 0) this.#run(ready, listener);
   }
@@ -161,7 +137,7 @@ export class ReplicaWrites {
     batch.savepoint();
     let ran: Ran;
     try {
-      ran = this.#refusalOf(write, slot) ?? this.#runner.run(write, batch);
+      ran = this.#runner.run(write, batch);
     } catch (error) {
       batch.rollback();
       this.#store.undo(slot);
@@ -190,22 +166,6 @@ export class ReplicaWrites {
       const later = listener.postponed([write]);
       budget.later(() => this.#resume([write], later, epoch));
     }
-  }
-
-  #refusalOf(write: CoordinateRequest, slot: number): Ran | undefined {
-    const { generations, copies, placement } = this.#deps;
-    const isCommands = write.operation.type === 'commands';
-    // After corruption, a sorted set would seem to have fewer members than it has.
-    if (isCommands) this.#deps.countNow(slot);
-    if (!isCurrent(write.address, generations)) {
-      this.#store.counters.otherGeneration++;
-      return FLUSHED;
-    }
-    // Lost data would look deleted, and the delete would spread to the nodes that still have it.
-    if (write.isLacking === false && copies.isMissing(slot)) return CORRUPTED;
-    // It waited here for dots or for a count, and the slot moved away meanwhile.
-    if (isCommands && !placement.holds(slot)) return MOVED;
-    return this.#runner.mayBuildOnDeleted(write) ? REBUILDING : undefined;
   }
 
   /** Commits the engine batch, and begins a new one. The engine refuses within the call, or not at all. */
@@ -256,24 +216,18 @@ export class ReplicaWrites {
     listener.refused(write, reason, detail);
   }
 
-  /** Builds as much of the reply in each turn as the budget allows. */
+  /** For a strict read with a long reply. */
   #buildLongReply<Write extends LocalWrite>(
     write: Write,
-    unfinished: UnfinishedCommands,
+    reply: UnfinishedCommands,
     listener: WriteListener<Write>,
   ): void {
-    const { budget } = this.#deps;
-    let results: readonly SequenceResult[] | undefined;
-    try {
-      do results = unfinished.goOn();
-      while (results === undefined && !budget.isSpent);
-    } catch (error) {
-      return listener.refused(write, reasonOfError(error), detailOfError(error));
-    }
-    if (results === undefined) return budget.later(() => this.#buildLongReply(write, unfinished, listener));
-    write.state = undefined;
-    write.result = { applied: false, value: encodeResults(results) };
-    listener.merged([write]);
-    listener.stored();
+    buildLongReply(this.#deps.budget, reply, (value, error) => {
+      if (value === undefined) return listener.refused(write, reasonOfError(error), detailOfError(error));
+      write.state = undefined;
+      write.result = { applied: false, value };
+      listener.merged([write]);
+      listener.stored();
+    });
   }
 }

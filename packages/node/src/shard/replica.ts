@@ -24,6 +24,7 @@ import { type ScanRange, scanRecords } from './record-scan.ts';
 import { isDamage, refusedFetch, refusedScan, type ReplicaDependencies } from './replica-contract.ts';
 import { RecordStore } from './record-store.ts';
 import { ReplicaMerge } from './replica-merge.ts';
+import { ReplicaReads } from './replica-reads.ts';
 import { ReplicaWrites } from './replica-writes.ts';
 
 const NOTHING = Buffer.alloc(0);
@@ -52,6 +53,7 @@ const SHOWN_AS: Readonly<Partial<Record<Standing, Pick<FetchReplyMessage, 'role'
 export class Replica {
   readonly store: RecordStore;
   readonly writes: ReplicaWrites;
+  readonly reads: ReplicaReads;
   readonly merges: ReplicaMerge;
   readonly #deps: ReplicaDependencies;
   readonly #empty = new WriteBatch();
@@ -60,6 +62,7 @@ export class Replica {
     this.#deps = dependencies;
     this.store = new RecordStore(dependencies);
     this.writes = new ReplicaWrites(dependencies, this.store);
+    this.reads = new ReplicaReads(dependencies, this.store);
     this.merges = new ReplicaMerge(dependencies, this.store);
   }
 

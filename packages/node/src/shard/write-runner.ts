@@ -7,6 +7,7 @@ import type { WriteBatch } from '@kvd/lsm';
 import {
   type Applied,
   applyOperation,
+  buildsOnHeld,
   type CommandsOperation,
   type CoordinateRequest,
   datacenterOf,
@@ -31,6 +32,7 @@ import {
   type WriteOperation,
 } from '@kvd/replication';
 import { CHANGES_MAX } from '../settings/memory-shares.ts';
+import { isCurrent } from './known-address.ts';
 import { recentBytes } from './old-values.ts';
 import type { KnownRecords } from './record-keeper.ts';
 import { hasMark } from './part-ledger.ts';
@@ -60,13 +62,28 @@ export type Ran =
   | { readonly isToRunAgain: true }
   | { readonly unfinished: UnfinishedCommands; readonly context: Buffer }
   | { readonly state: Buffer | undefined; readonly context: Buffer; readonly result: OperationResult }
-  | { readonly refused: FailureReason; readonly detail: string };
+  | Refusal;
+
+interface Refusal {
+  readonly refused: FailureReason;
+  readonly detail: string;
+}
 
 /** The write may have been given to another coordinator too, and others may have built on it there. It is sent again. */
 const LATE: Ran = {
   refused: 'late',
   detail: 'another node has written to the slot since the write was sent; try again',
 };
+
+const refusal = (refused: FailureReason, detail: string): Refusal => ({ refused, detail });
+const FLUSHED = refusal('outdated', 'the database was emptied while the write was on its way; try again');
+const CORRUPTED = refusal('outdated', 'data of the key were damaged while the request was on its way; try again');
+const MOVED = refusal('outdated', 'the slot has other owners now; try again');
+const REBUILDING = refusal(
+  'filling',
+  'the coordinator is rebuilding its replica, and has not heard from an owner that is in sync',
+);
+const OUTRUN = refusal('outdated', 'others may have written to the key while the request waited here; try again');
 
 const NO_KEY: OperationResult = { applied: false, value: undefined };
 /** DEL checks whether a collection is empty only if it has at most this many stored parts. */
@@ -84,13 +101,39 @@ export class WriteRunner {
   /** Throws LeaseUsedUp, and what the engine or the operation throws. */
   run(request: CoordinateRequest, batch: WriteBatch): Ran {
     const { operation } = request;
+    const refusal = this.#refusalOf(request, slotOfAddress(request.address));
+    if (refusal !== undefined) return refusal;
     return operation.type === 'commands'
       ? this.#runCommands(request, operation, batch)
       : this.#runOperation(request, batch);
   }
 
+  /** For a request that has waited here since the ring of `epoch`: the local copy may no longer be a sufficient base. */
+  refusalAfterWait({ address, operation, isApart }: CoordinateRequest, epoch: number): Refusal | undefined {
+    const slot = slotOfAddress(address);
+    const mayLack =
+      (isApart === false && this.#store.events.isApart(slot)) || this.#deps.placement.isOutdated(slot, epoch);
+    return mayLack && buildsOnHeld(operation) ? OUTRUN : undefined;
+  }
+
+  #refusalOf(write: CoordinateRequest, slot: number): Refusal | undefined {
+    const { generations, copies, placement } = this.#deps;
+    const isCommands = write.operation.type === 'commands';
+    // After corruption, a sorted set would seem to have fewer members than it has.
+    if (isCommands) this.#deps.countNow(slot);
+    if (!isCurrent(write.address, generations)) {
+      this.#store.counters.otherGeneration++;
+      return FLUSHED;
+    }
+    // Lost data would look deleted, and the delete would spread to the nodes that still have it.
+    if (write.isLacking === false && copies.isMissing(slot)) return CORRUPTED;
+    // It waited here for dots or for a count, and the slot moved away meanwhile.
+    if (isCommands && !placement.holds(slot)) return MOVED;
+    return this.#mayBuildOnDeleted(write) ? REBUILDING : undefined;
+  }
+
   /** Whether the operation would read a value that may have been deleted since. A plain SET reads none. */
-  mayBuildOnDeleted({ address, operation }: CoordinateRequest): boolean {
+  #mayBuildOnDeleted({ address, operation }: CoordinateRequest): boolean {
     const doubtedBefore = this.#store.doubtedBefore(slotOfAddress(address));
     if (doubtedBefore === 0 || isPlainSet(operation)) return false;
     if (operation.type === 'commands') return true;

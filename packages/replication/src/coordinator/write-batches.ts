@@ -3,9 +3,9 @@
  * one tally and one deadline. Every owner ends with the writes or with hints for them.
  *
  * ```
- *  start ─► reading ─► coordinating ─► merged ─────────────► free
- *           R replicas   out.coordinate   replicate to all;    all settled,
- *           (preRead)                     finish at W          or the deadline
+ *  start ─► pre-reads.ts ─► coordinating ─► merged ─────────────► free
+ *           if asked for    out.coordinate   replicate to all;    all settled,
+ *                                            finish at W          or the deadline
  * ```
  *
  * When its writes can no longer be treated alike, the batch is split: a replica refuses only some of them, some slots
@@ -33,35 +33,19 @@ import {
 } from '../messages.ts';
 import { type CoordinatorOptions, resolveCoordinatorOptions } from '../options.ts';
 import { ByteBudget } from './byte-budget.ts';
-import {
-  contextFetch,
-  contextSources,
-  endPatience,
-  expectContexts,
-  expectNewSources,
-  loseContext,
-  noteContext,
-  readingState,
-} from './context-read.ts';
 import { newWriteCounters, type WriteCounters } from './counters.ts';
 import { EntryTable } from './entry-table.ts';
+import { PreReads } from './pre-reads.ts';
 import { siblingsLeft } from './siblings-left.ts';
 import type { BatchedWrite, Holders, WriteBatchRequest } from './write-batch.ts';
 import { isConditional, isCovered, isDoubted, isOnItsWay, type Place, WriteEntry } from './write-entry.ts';
-import {
-  STILL_FILLING,
-  WHY_OVERTAKEN,
-  WHY_UNCHECKED,
-  whyGivenUp,
-  whyLate,
-  whyNotRead,
-  whyNotTried,
-  whyStopped,
-} from './write-failure.ts';
+import { WHY_OVERTAKEN, WHY_UNCHECKED, whyGivenUp, whyLate, whyNotTried, whyStopped } from './write-failure.ts';
 import { assignRoles, hintsOfTheBatch, reassignRoles, replicateMessage, takeFallback } from './write-plan.ts';
 
 /** After a pause, owners may seem unreachable for this long only because their connections have to be made again. */
 const RECONNECT_MS = 1000;
+/** Stands for all pre-reads in the deadline queue. They share it, so that the caller needs only one timer. */
+const PRE_READS = 0;
 
 export interface WriteBatchEffects<Write extends BatchedWrite> extends Sender, Wakeups {
   /**
@@ -97,6 +81,7 @@ export class WriteBatches<Write extends BatchedWrite> {
   readonly #out: WriteBatchEffects<Write>;
   readonly #entries: EntryTable<WriteEntry<Write>>;
   readonly #deadlines: DeadlineQueue;
+  readonly #preReads: PreReads<Write>;
   /** By stream: the batches that were split off after the local commit, and wait for the same sync. */
   readonly #heirs = new Map<number, number[]>();
   #stopped = false;
@@ -111,12 +96,30 @@ export class WriteBatches<Write extends BatchedWrite> {
     this.#entries = new EntryTable(() => new WriteEntry<Write>(awaiting, options));
     this.#reach = dependencies.reach;
     this.#out = dependencies.out;
-    this.#deadlines = new DeadlineQueue(this.#out, (stream, at) => this.#entries.get(stream)?.wakeAt === at);
+    this.#deadlines = new DeadlineQueue(
+      this.#out,
+      (stream, at) => stream === PRE_READS || this.#entries.get(stream)?.wakeAt === at,
+    );
+    this.#preReads = new PreReads<Write>({
+      ...dependencies,
+      hasMoved: (batch) => this.#hasMoved(batch, batch.writes),
+      out: {
+        send: (to, message) => this.#out.send(to, message),
+        wakeAt: (at) => this.#deadlines.schedule(at, PRE_READS),
+        fail: ({ writes }, reason, detail) => this.#report(writes, { status: 'failed', reason, detail }),
+        ready: (batch, { startedAt, isComplete }) => {
+          if (!isComplete) this.counters.preReadSkipped += batch.writes.length;
+          const entry = this.#entries.take(batch.stream);
+          entry.begin(batch, startedAt);
+          if (this.#plan(entry)) this.#coordinate(entry);
+        },
+      },
+    });
   }
 
   /** Batches that are not answered, or answered and still wait for owners. */
   get inFlight(): number {
-    return this.#entries.size;
+    return this.#entries.size + this.#preReads.inFlight;
   }
 
   /** The writes on that stream, if they wait for the local replica. */
@@ -128,6 +131,7 @@ export class WriteBatches<Write extends BatchedWrite> {
   /** Throws RangeError for a stream in use or an empty replica set: mistakes of the caller, not of a client. */
   start(request: WriteBatchRequest<Write>, now: Millis): void {
     if (request.holders.row.length === 0) throw new RangeError('a write needs a row of owners');
+    if (this.#preReads.has(request.stream)) throw new RangeError(`stream ${request.stream} is in use`);
     const entry = this.#entries.take(request.stream);
     entry.begin(request, now);
     if (this.#stopped) return this.#fail(entry, 'stopping', 'the node is stopping');
@@ -137,9 +141,10 @@ export class WriteBatches<Write extends BatchedWrite> {
       return this.#fail(entry, 'refused', `${this.#self} is not an owner; strict writes are coordinated by owners`);
     }
     if (!this.#plan(entry)) return;
-    if (request.preRead === undefined) return this.#coordinate(entry, now);
-    this.counters.preReads += entry.writes.length;
-    this.#startReading(entry, now);
+    if (request.preRead === undefined) return this.#coordinate(entry);
+    this.#entries.release(entry, request.stream);
+    this.counters.preReads += request.writes.length;
+    this.#preReads.start(request, now);
   }
 
   /**
@@ -173,7 +178,7 @@ export class WriteBatches<Write extends BatchedWrite> {
       if (unchanged.length === entry.writes.length) return void (entry.phase = 'syncing');
       this.#heirOf(entry, unchanged).phase = 'syncing';
     }
-    if (entry.writes.length > 1 && this.#hasMoved(entry)) {
+    if (entry.writes.length > 1 && this.#hasMoved(entry.request, entry.writes)) {
       for (const heir of this.#split(entry)) this.merged(heir.stream, now);
       return;
     }
@@ -209,14 +214,9 @@ export class WriteBatches<Write extends BatchedWrite> {
   }
 
   receive(from: NodeId, message: ReplicateReplyMessage | FetchReplyMessage, now: Millis): void {
+    if (message.kind === 'fetch-reply') return this.#preReads.receive(from, message, now);
     const entry = this.#entries.get(message.stream);
-    if (entry === undefined || from === this.#self) return;
-    if (message.kind === 'replicate-reply') {
-      if (entry.phase === 'merged') this.#replicated(entry, from, message, now);
-    } else if (entry.phase === 'reading') {
-      if (noteContext(entry, from, message)) this.#judgeReading(entry, now);
-      else for (const heir of this.#split(entry)) if (this.#plan(heir)) this.#startReading(heir, now);
-    }
+    if (entry?.phase === 'merged' && from !== this.#self) this.#replicated(entry, from, message, now);
   }
 
   /** This node was paused, and others may have taken over. Puts its merged, unanswered writes in doubt (`doubt`). */
@@ -232,16 +232,15 @@ export class WriteBatches<Write extends BatchedWrite> {
   /** The connection to the node is lost. It may never have received what it has not acknowledged. */
   unreachable(node: NodeId, now: Millis): void {
     if (node === this.#self) return;
+    this.#preReads.unreachable(node, now);
     for (const [stream] of this.#entries) this.undelivered(stream, node, now);
   }
 
   /** This request's message to the node was dropped before it left. The node counts as unreachable for it. */
   undelivered(stream: number, node: NodeId, now: Millis): void {
     const entry = this.#entries.get(stream);
-    if (entry?.phase === 'reading') {
-      loseContext(entry, node);
-      this.#judgeReading(entry, now);
-    } else if (entry?.phase === 'merged') this.#lose(entry, node, now);
+    if (entry?.phase === 'merged') this.#lose(entry, node, now);
+    else this.#preReads.undelivered(stream, node, now);
   }
 
   /** This node has a new ring. Writes in flight also go to the new owners. */
@@ -249,7 +248,7 @@ export class WriteBatches<Write extends BatchedWrite> {
     for (const [stream, entry] of [...this.#entries]) {
       if (!this.#entries.holds(entry, stream) || entry.phase !== 'merged') continue;
       if (entry.writes.length > 1) {
-        if (this.#hasMoved(entry)) this.#resendEach(entry, now);
+        if (this.#hasMoved(entry.request, entry.writes)) this.#resendEach(entry, now);
         continue;
       }
       const request = this.#rerouted(entry);
@@ -261,17 +260,15 @@ export class WriteBatches<Write extends BatchedWrite> {
     this.#deadlines.drain(now, (stream) => {
       const entry = this.#entries.get(stream);
       if (entry !== undefined) this.#onTime(entry, now);
+      else this.#preReads.tick(now);
     });
   }
 
   /** Ends every request with `stopping`, keeping hints for owners that have not acknowledged. Later starts fail. */
   stop(_now: Millis): void {
     this.#stopped = true;
+    this.#preReads.stop();
     for (const [stream, entry] of this.#entries) {
-      if (entry.phase === 'reading') {
-        this.#fail(entry, 'stopping', 'the node is stopping');
-        continue;
-      }
       if (!entry.finished) this.#indeterminate(entry, 'stopping', whyStopped(entry));
       if (entry.phase === 'merged') this.#abandon(entry);
       else this.#entries.release(entry, stream);
@@ -302,7 +299,7 @@ export class WriteBatches<Write extends BatchedWrite> {
     return heirs;
   }
 
-  #hasMoved({ request, writes }: WriteEntry<Write>): boolean {
+  #hasMoved(request: WriteBatchRequest<Write>, writes: readonly Write[]): boolean {
     return writes.some((write) => this.#deps.reroute(request, write) !== undefined);
   }
 
@@ -340,8 +337,7 @@ export class WriteBatches<Write extends BatchedWrite> {
     const stream = entry.stream;
     entry.wakeAt = Infinity;
     if (now >= entry.deadline) return this.#expire(entry, now);
-    if (entry.phase === 'reading' && now >= entry.preReadUntil) this.#judgeReading(entry, now, endPatience(entry, now));
-    else if (entry.phase !== 'syncing' && !entry.finished && now >= entry.standInAt) this.#replaceSilent(entry, now);
+    if (entry.phase !== 'syncing' && !entry.finished && now >= entry.standInAt) this.#replaceSilent(entry, now);
     else if (!entry.finished && now >= entry.doubtUntil && entry.doubtUntil > 0) {
       entry.doubtUntil = -Infinity;
       this.#judge(entry, stream, now);
@@ -350,46 +346,10 @@ export class WriteBatches<Write extends BatchedWrite> {
   }
 
   #expire(entry: WriteEntry<Write>, now: Millis): void {
-    if (entry.phase === 'reading') return this.#fail(entry, 'quorum', whyNotRead(entry, now));
     if (!entry.finished) this.#indeterminate(entry, 'quorum', whyLate(entry, now));
     // Without the state there is nothing to hint yet: wait for the local replica, which always answers.
     entry.expired = true;
     if (entry.phase === 'merged') this.#abandon(entry);
-  }
-
-  // The pre-read.
-
-  #startReading(entry: WriteEntry<Write>, now: Millis): void {
-    const stream = entry.stream;
-    entry.phase = 'reading';
-    expectContexts(entry, this.#self);
-    this.#reschedule(entry);
-    if (readingState(entry) === 'wait') this.#fetchContexts(entry, contextSources(entry), now);
-    if (this.#entries.holds(entry, stream) && entry.phase === 'reading') this.#judgeReading(entry, now);
-  }
-
-  #fetchContexts(entry: WriteEntry<Write>, sources: readonly NodeId[], now: Millis): void {
-    const stream = entry.stream;
-    const fetch = contextFetch(entry, now);
-    for (const source of sources) {
-      if (this.#entries.holds(entry, stream) && entry.phase === 'reading') this.#out.send(source, fetch);
-    }
-  }
-
-  #judgeReading(entry: WriteEntry<Write>, now: Millis, state = readingState(entry)): void {
-    if (state === 'enough') this.#coordinate(entry, now);
-    else if (state === 'too-few') {
-      // A write that waited this long for silent owners would wait in vain at another coordinator too.
-      const isInVain = !entry.mayGoOnUnread && now >= entry.readBy;
-      const detail = whyNotRead(entry, now);
-      if (entry.isOutdated) this.#fail(entry, 'outdated', detail);
-      else if (isInVain) this.#fail(entry, 'quorum', detail);
-      else if (entry.readTally.isShortOnlyOf(entry.filling))
-        this.#fail(entry, 'filling', `${detail}: ${STILL_FILLING}`);
-      else if (!entry.sloppy && entry.readTally.isShortOnlyOf(entry.filling + entry.readTally.doubtful))
-        this.#fail(entry, 'filling', `${detail}: an owner is still comparing with the others after a start`);
-      else this.#fail(entry, 'unreachable', detail);
-    }
   }
 
   // Writing.
@@ -402,17 +362,7 @@ export class WriteBatches<Write extends BatchedWrite> {
     return false;
   }
 
-  #coordinate(entry: WriteEntry<Write>, now: Millis): void {
-    if (entry.phase === 'reading') {
-      // Other owners may hold what these have not shown.
-      if (this.#hasMoved(entry)) return this.#fail(entry, 'outdated', 'the slot has other owners');
-      if (now > entry.readBy) return this.#fail(entry, 'unreachable', whyNotRead(entry, now));
-      if (!this.#plan(entry)) return;
-      const isRead = entry.readTally.verdict() === 'met' && entry.suspects.length === 0;
-      const unasked = isRead ? [] : expectNewSources(entry, this.#self);
-      if (unasked.length > 0) return this.#fetchContexts(entry, unasked, now);
-      if (!isRead) this.counters.preReadSkipped += entry.writes.length;
-    }
+  #coordinate(entry: WriteEntry<Write>): void {
     entry.phase = 'coordinating';
     entry.setSelf(this.#self, 'sent');
     this.#reschedule(entry);

@@ -9,7 +9,7 @@ import type { Millis } from '../effects.ts';
 import type { NodeId, ReplicaItem, ReplicateMessage } from '../messages.ts';
 import type { CoordinatorOptions } from '../options.ts';
 import { restsOnHeld } from '../operation.ts';
-import { ReadTally, type RowPlaces, WriteTally } from '../quorum.ts';
+import { type RowPlaces, WriteTally } from '../quorum.ts';
 import type { ByteBudget } from './byte-budget.ts';
 import type { BatchedWrite, WriteBatchRequest } from './write-batch.ts';
 
@@ -32,19 +32,12 @@ export interface Place {
 }
 
 /**
- * `reading`: the pre-read is under way. `coordinating`: the local replica has the operations. `merged`: the new records
- * are being replicated. `syncing`: nothing has changed, and the replies wait for the local disk. `free`: not in use.
+ * `coordinating`: the local replica has the operations. `merged`: the new records are being replicated. `syncing`:
+ * nothing has changed, and the replies wait for the local disk. `free`: not begun, or not in use.
  */
-export type WritePhase = 'free' | 'reading' | 'coordinating' | 'merged' | 'syncing';
+export type WritePhase = 'free' | 'coordinating' | 'merged' | 'syncing';
 
-/** The delay that a busy event loop may add to `preReadTimeoutMs`. */
-const LATE_MS = 200;
 const DOUBT_MS = 500;
-/**
- * How long a write that needs R answers waits for them. Less than the 3 s after which its entry node closes a silent
- * connection.
- */
-const READ_MAX_MS = 2000;
 const NONE: readonly never[] = Object.freeze([]);
 /** The request of a free entry. The entry must not keep the values of its last request alive. */
 const NO_REQUEST = Object.freeze({ stream: 0 }) as unknown as WriteBatchRequest<never>;
@@ -60,12 +53,6 @@ export class WriteEntry<Write extends BatchedWrite = BatchedWrite> {
   items: readonly ReplicaItem[] = NONE;
   startedAt: Millis = 0;
   deadline: Millis = 0;
-  preReadUntil: Millis = Infinity;
-  /**
-   * If the contexts arrive after this time, the write is not made. Its client may have had it run by another node, and
-   * written again.
-   */
-  readBy: Millis = Infinity;
   /** When fallbacks replace silent owners. Infinity if that is done or will never happen. */
   standInAt: Millis = Infinity;
   /** The one deadline that is in force; see DeadlineQueue. */
@@ -78,20 +65,11 @@ export class WriteEntry<Write extends BatchedWrite = BatchedWrite> {
    * writes of the key and holding them. A paused owner coordinates none.
    */
   doubtUntil: Millis = -Infinity;
-  /** How often the pre-read has looked for owners that became reachable after the first ones were asked. */
-  readAgain: number = 0;
-  /** An owner that was asked for its context is in another generation of the database, or uses another ring. */
-  isOutdated: boolean = false;
-  /** The number of owners that do not answer the pre-read because they are being filled. This node may be one of them. */
-  filling: number = 0;
   /** The next fallback that has no role in this request yet. */
   nextFallback: number = 0;
   /** The message that all owners get. */
   message: ReplicateMessage | undefined;
-  /** The suspects of the request that have not answered the pre-read. */
-  suspects: NodeId[] = [];
   readonly tally = new WriteTally();
-  readonly readTally = new ReadTally();
   /** Places of each row, while the slot moves. */
   rowPlaces: readonly RowPlaces[] | undefined;
   readonly #places: Place[] = [];
@@ -114,10 +92,7 @@ export class WriteEntry<Write extends BatchedWrite = BatchedWrite> {
     this.expired = false;
     this.selfState = 'none';
     this.engineError = undefined;
-    this.isOutdated = false;
-    this.filling = request.preRead?.ownCopy === 'rebuilding' ? 1 : 0;
     this.doubtUntil = -Infinity;
-    this.readAgain = 0;
     this.wakeAt = Infinity;
     this.#setDeadlines();
     this.#setPlaces();
@@ -176,7 +151,6 @@ export class WriteEntry<Write extends BatchedWrite = BatchedWrite> {
     this.unanswered = NONE;
     this.items = NONE;
     this.message = undefined;
-    if (this.suspects.length > 0) this.suspects = [];
   }
 
   get stream(): number {
@@ -190,16 +164,6 @@ export class WriteEntry<Write extends BatchedWrite = BatchedWrite> {
 
   get sloppy(): boolean {
     return this.request.consistency.mode === 'sloppy';
-  }
-
-  /** Whether the write may go on without R contexts when nobody else can be asked. Never if it may have run before. */
-  get mayGoOnUnread(): boolean {
-    return this.sloppy && this.request.preRead?.isRequired !== true;
-  }
-
-  /** Whether the place belongs to an owner that answers reads. */
-  isRead(index: number): boolean {
-    return this.rowPlaces === undefined || ((this.rowPlaces[0] as RowPlaces) & (1 << index)) !== 0;
   }
 
   /** Makes writes that depend on the held value wait for all owners, as long as one that is not paused may need. */
@@ -258,7 +222,6 @@ export class WriteEntry<Write extends BatchedWrite = BatchedWrite> {
 
   /** The next time at which a timer may change what must be done. */
   get nextLookAt(): Millis {
-    if (this.phase === 'reading') return Math.min(this.deadline, this.preReadUntil);
     if (this.finished || this.phase === 'syncing') return this.deadline;
     const doubtUntil = this.doubtUntil === -Infinity ? Infinity : this.doubtUntil;
     return Math.min(this.deadline, this.standInAt, doubtUntil);
@@ -322,14 +285,10 @@ export class WriteEntry<Write extends BatchedWrite = BatchedWrite> {
   }
 
   #setDeadlines(): void {
-    const { header, consistency, holders, preRead } = this.request;
+    const { header, consistency, holders } = this.request;
     const timeoutMs = Math.min(header.remainingMs, consistency.timeoutMs);
     const mayStandIn = this.sloppy && holders.fallbacks.length > 0;
     this.deadline = this.startedAt + timeoutMs;
-    const preReadMs = Math.min(this.#options.preReadTimeoutMs, timeoutMs / 4);
-    this.readBy = Math.min(this.deadline, this.startedAt + (this.mayGoOnUnread ? preReadMs + LATE_MS : READ_MAX_MS));
-    const hasPatience = this.mayGoOnUnread || preRead?.suspects !== undefined;
-    this.preReadUntil = hasPatience ? this.startedAt + preReadMs : this.readBy;
     this.standInAt = mayStandIn ? this.startedAt + Math.min(this.#options.standInAfterMs, timeoutMs / 2) : Infinity;
   }
 

@@ -12,17 +12,6 @@ export function whyNotTried(entry: WriteEntry): string {
   return `can reach ${entry.tally.possible} of W=${entry.request.consistency.w} nodes${pw > 0 ? `, PW=${pw}` : ''}${where}`;
 }
 
-/** The contexts that must be read first could not be: nothing was written. */
-export function whyNotRead(entry: WriteEntry, now: Millis): string {
-  const { r } = entry.request.consistency;
-  const { answered } = entry.readTally;
-  const ms = Math.round(now - entry.startedAt);
-  const isRead = entry.writes.every(({ operation }) => operation.type === 'commands' && operation.isReadOnly);
-  const then = isRead ? '' : ', before writing';
-  if (answered >= r) return `the owners took ${ms} ms to say what they hold${then}, and are busy`;
-  return `read from ${answered} of R=${r} in ${ms} ms${then}`;
-}
-
 export function whyLate(entry: WriteEntry, now: Millis): string {
   return `${progress(entry)} in ${Math.round(now - entry.startedAt)} ms`;
 }
