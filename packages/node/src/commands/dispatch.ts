@@ -4,25 +4,25 @@
  */
 import { BIT_COMMANDS } from './strings/bits.ts';
 import { CHANGE_COMMANDS } from './strings/changes.ts';
-import { CLUSTER_COMMANDS } from './cluster/cluster.ts';
+import { CLUSTER_COMMAND } from './cluster/cluster.ts';
 import { CONNECTION_COMMANDS } from './connection/connection.ts';
-import { CLIENT_COMMANDS } from './connection/client.ts';
-import { CONFIG_COMMANDS } from './server/config.ts';
+import { CLIENT_COMMAND } from './connection/client.ts';
+import { CONFIG_COMMAND } from './server/config.ts';
 import { EXPIRY_COMMANDS } from './keys/expiry.ts';
 import { FIELD_EXPIRY_COMMANDS } from './collections/field-expiry.ts';
 import { FLUSH_COMMANDS } from './keys/flush.ts';
 import { HASH_COMMANDS } from './collections/hashes.ts';
 import { HYPERLOGLOG_COMMANDS } from './strings/hyperloglogs.ts';
 import { INFO_COMMANDS } from './server/info.ts';
-import { INTROSPECTION_COMMANDS } from './server/introspection.ts';
+import { INTROSPECTION_COMMAND } from './server/introspection.ts';
 import { KEY_COMMANDS } from './keys/keys.ts';
-import { KEYSPACE_COMMANDS } from './cluster/keyspace.ts';
-import { KVD_CLUSTER_COMMANDS } from './cluster/kvd-cluster.ts';
+import { KEYSPACE_COMMAND } from './cluster/keyspace.ts';
+import { KVD_CLUSTER_COMMAND } from './cluster/kvd-cluster.ts';
 import { KVD_COMMANDS } from './cluster/kvd.ts';
 import { SET_COMMANDS } from './strings/string-writes.ts';
 import { SET_TYPE_COMMANDS } from './collections/sets.ts';
 import { EXPLAIN_COMMANDS } from './cluster/explain.ts';
-import { LCS_COMMANDS } from './strings/lcs.ts';
+import { LCS_COMMAND } from './strings/lcs.ts';
 import { LIST_COMMANDS } from './collections/lists.ts';
 import { PLACE_COMMANDS } from './collections/geo.ts';
 import { SESSION_COMMANDS } from './connection/session.ts';
@@ -41,15 +41,17 @@ import type { PauseMode } from '../sessions/client-pause.ts';
 import type { Session } from '../sessions/session.ts';
 import type { CommandSpec } from './command-spec.ts';
 import { commandTable, resolve, type Resolved, run } from './command-table.ts';
+import { MEMORY_COMMAND } from './server/memory.ts';
+import { OBJECT_COMMAND } from './keys/object.ts';
 
 export { commandTable, type Resolved, resolve, run };
 
 commandTable().add([
   ...CONNECTION_COMMANDS,
-  ...CLIENT_COMMANDS,
-  ...INTROSPECTION_COMMANDS,
+  CLIENT_COMMAND,
+  INTROSPECTION_COMMAND,
   ...INFO_COMMANDS,
-  ...CONFIG_COMMANDS,
+  CONFIG_COMMAND,
   ...STRING_COMMANDS,
   ...SET_COMMANDS,
   ...CHANGE_COMMANDS,
@@ -62,7 +64,7 @@ commandTable().add([
   ...PLACE_COMMANDS,
   ...HYPERLOGLOG_COMMANDS,
   ...BIT_COMMANDS,
-  ...LCS_COMMANDS,
+  LCS_COMMAND,
   ...WHOLE_KEY_COMMANDS,
   ...TRANSACTION_COMMANDS,
   ...SCAN_COMMANDS,
@@ -70,11 +72,13 @@ commandTable().add([
   ...WAIT_COMMANDS,
   ...SLOW_LOG_COMMANDS,
   ...SERVER_COMMANDS,
+  OBJECT_COMMAND,
+  MEMORY_COMMAND,
   ...EXPIRY_COMMANDS,
-  ...CLUSTER_COMMANDS,
+  CLUSTER_COMMAND,
   ...KVD_COMMANDS,
-  ...KEYSPACE_COMMANDS,
-  ...KVD_CLUSTER_COMMANDS,
+  KEYSPACE_COMMAND,
+  KVD_CLUSTER_COMMAND,
   ...VERSION_COMMANDS,
   ...SESSION_COMMANDS,
   ...EXPLAIN_COMMANDS,

@@ -7,9 +7,9 @@ import { readDecimal } from '../../resp/decimal.ts';
 import { type KeyPage, walkPages } from '../keys/all-keys.ts';
 import type { Call, CommandSpec } from '../command-spec.ts';
 import { clusterIdOf, type ClusterNode, type ClusterView, clusterView, type SlotRange } from './cluster-view.ts';
-import { helpSpec } from '../help.ts';
 import { withDefaultConsistency } from '../common/records.ts';
 import { NOT_AN_INTEGER } from '../common/reply-errors.ts';
+import { container, family } from '../spec-builders.ts';
 
 const NO_METADATA = mapOf([]);
 
@@ -212,85 +212,22 @@ const PAGE_MAX = 250;
 const INVALID_SLOT = failure('ERR Invalid slot');
 const INVALID_COUNT = failure('ERR Invalid slot or number of keys');
 
-const STALE = { flags: ['stale'], group: 'cluster' } as const;
+const anyone = family({ flags: ['stale'], group: 'cluster' });
+const admin = family({ flags: ['admin', 'stale'], group: 'cluster' });
 
-const ADMIN = { flags: ['admin', 'stale'], group: 'cluster' } as const;
-
-const SUBCOMMANDS: readonly CommandSpec[] = [
-  {
-    name: 'countkeysinslot',
-    arity: 3,
-    ...STALE,
-    alone: 'behind-keys',
-    handler: countKeysInSlot,
-  },
-  {
-    name: 'getkeysinslot',
-    arity: 4,
-    ...STALE,
-    alone: 'behind-keys',
-    handler: getKeysInSlot,
-  },
-  {
-    name: 'links',
-    arity: 2,
-    ...STALE,
-    handler: links,
-  },
-  {
-    name: 'info',
-    arity: 2,
-    ...STALE,
-    handler: info,
-  },
-  {
-    name: 'keyslot',
-    arity: 3,
-    ...STALE,
-    handler: (call) => call.reply(slotOf(call.args[2] as Buffer)),
-  },
-  {
-    name: 'myid',
-    arity: 2,
-    ...STALE,
-    handler: (call) => call.reply(clusterIdOf(call.services.config.id)),
-  },
-  {
-    name: 'myshardid',
-    arity: 2,
-    ...STALE,
-    // A master without replicas is a shard of its own. The space keeps the id apart from those of all nodes.
-    handler: (call) => call.reply(clusterIdOf(`shard ${call.services.config.id}`)),
-  },
-  { name: 'replicas', arity: 3, ...ADMIN, handler: replicas },
-  { name: 'slaves', arity: 3, ...ADMIN, handler: replicas },
-  { name: 'count-failure-reports', arity: 3, ...ADMIN, handler: countFailureReports },
-  {
-    name: 'nodes',
-    arity: 2,
-    ...STALE,
-    handler: nodes,
-  },
-  {
-    name: 'shards',
-    arity: 2,
-    ...STALE,
-    handler: shards,
-  },
-  {
-    name: 'slots',
-    arity: 2,
-    ...STALE,
-    handler: slots,
-  },
-];
-
-export const CLUSTER_COMMANDS: readonly CommandSpec[] = [
-  {
-    name: 'cluster',
-    arity: -2,
-    flags: [],
-    group: 'cluster',
-    subcommands: [...SUBCOMMANDS, helpSpec('cluster', SUBCOMMANDS)],
-  },
-];
+export const CLUSTER_COMMAND: CommandSpec = container('cluster', [
+  anyone('countkeysinslot', 3, countKeysInSlot, { alone: 'behind-keys' }),
+  anyone('getkeysinslot', 4, getKeysInSlot, { alone: 'behind-keys' }),
+  anyone('links', 2, links),
+  anyone('info', 2, info),
+  anyone('keyslot', 3, (call) => call.reply(slotOf(call.args[2] as Buffer))),
+  anyone('myid', 2, (call) => call.reply(clusterIdOf(call.services.config.id))),
+  // A master without replicas is a shard of its own. The space keeps the id apart from those of all nodes.
+  anyone('myshardid', 2, (call) => call.reply(clusterIdOf(`shard ${call.services.config.id}`))),
+  admin('replicas', 3, replicas),
+  admin('slaves', 3, replicas),
+  admin('count-failure-reports', 3, countFailureReports),
+  anyone('nodes', 2, nodes),
+  anyone('shards', 2, shards),
+  anyone('slots', 2, slots),
+]);

@@ -17,9 +17,9 @@ import { failure, mapOf, type RespValue } from '../../resp/value.ts';
 import type { Call, CommandSpec } from '../command-spec.ts';
 import { isPrefix, readOptions } from '../common/consistency-options.ts';
 import { optionName } from '../common/expiry-options.ts';
-import { helpSpec } from '../help.ts';
 import { givenTwice, internalError, SYNTAX_ERROR } from '../common/reply-errors.ts';
 import { datacentersIn, NO_SUCH_PRESET, presetOf } from '../connection/session.ts';
+import { container, family } from '../spec-builders.ts';
 
 /** The most bytes of a word that are logged. Only a prefix can be longer. */
 const WORD_BYTES_LOGGED = 128;
@@ -209,43 +209,11 @@ function withPreset(
   };
 }
 
-const SEES = { flags: ['loading', 'stale', 'fast'], group: 'kvd', outermost: true } as const;
-const CHANGES = { flags: ['admin'], group: 'kvd', outermost: true } as const;
+const reads = family({ flags: ['loading', 'stale', 'fast'], group: 'kvd', outermost: true });
+const changes = family({ flags: ['admin'], group: 'kvd', outermost: true });
 
-const SUBCOMMANDS: readonly CommandSpec[] = [
-  {
-    name: 'list',
-    arity: 2,
-    ...SEES,
-    handler: list,
-  },
-  {
-    name: 'show',
-    arity: 3,
-    ...SEES,
-    handler: show,
-  },
-  {
-    name: 'set',
-    arity: -4,
-    ...CHANGES,
-    handler: set,
-  },
-  {
-    name: 'unset',
-    arity: -3,
-    ...CHANGES,
-    handler: unset,
-  },
-];
-
-export const KEYSPACE_COMMANDS: readonly CommandSpec[] = [
-  {
-    name: 'kvd.keyspace',
-    arity: -2,
-    flags: [],
-    group: 'kvd',
-    outermost: true,
-    subcommands: [...SUBCOMMANDS, helpSpec('kvd.keyspace', SUBCOMMANDS)],
-  },
-];
+export const KEYSPACE_COMMAND: CommandSpec = container(
+  'kvd.keyspace',
+  [reads('list', 2, list), reads('show', 3, show), changes('set', -4, set), changes('unset', -3, unset)],
+  { outermost: true },
+);

@@ -30,7 +30,7 @@ import type { NodeServices } from '../../requests/services.ts';
 import { JOIN_VERSIONS, speakerOf, versionMismatch } from '../../peers/protocol-version.ts';
 import { failure } from '../../resp/value.ts';
 import type { Call, CommandSpec } from '../command-spec.ts';
-import { helpSpec } from '../help.ts';
+import { container, family } from '../spec-builders.ts';
 
 const NO_WEIGHT = failure('ERR kvd: a weight is a number above 0, and at most 1000');
 const NO_RATE = failure('ERR kvd: THROTTLE takes a number of MiB a second, from 1 to 65535; 0 lifts the limit');
@@ -352,44 +352,28 @@ function plan(call: Call): void {
   );
 }
 
-const ADMIN = { flags: ['admin'], group: 'kvd' } as const;
-const SEEN = { flags: ['stale'], group: 'kvd' } as const;
+function abort(call: Call): void {
+  change(call, (ring) => (ring.change?.state === 'staged' ? unstage(ring) : abortChange(ring)));
+}
 
-const SUBCOMMANDS: readonly CommandSpec[] = [
-  {
-    name: 'abort',
-    arity: 2,
-    ...ADMIN,
-    handler: (call) => change(call, (ring) => (ring.change?.state === 'staged' ? unstage(ring) : abortChange(ring))),
-  },
-  { name: 'apply', arity: 3, ...ADMIN, handler: apply },
-  { name: 'commit', arity: 2, ...ADMIN, handler: commit },
-  { name: 'datacenter', arity: 3, ...ADMIN, handler: name },
-  { name: 'force', arity: -2, ...ADMIN, handler: force },
-  { name: 'join', arity: 3, ...ADMIN, handler: join },
-  { name: 'leave', arity: -3, ...ADMIN, handler: leave },
-  { name: 'lost', arity: 3, ...ADMIN, handler: lose },
-  { name: 'pause', arity: 2, ...ADMIN, handler: (call) => change(call, pauseChange) },
-  { name: 'plan', arity: 2, ...SEEN, handler: plan },
-  { name: 'replace', arity: 4, ...ADMIN, handler: replace },
-  { name: 'resume', arity: 2, ...ADMIN, handler: (call) => change(call, resumeChange) },
-  { name: 'status', arity: 2, ...SEEN, handler: (call) => call.reply(JSON.stringify(stateOf(call.services))) },
-  {
-    name: 'throttle',
-    arity: 3,
-    ...ADMIN,
-    handler: throttle,
-  },
-  { name: 'weight', arity: 4, ...ADMIN, handler: weigh },
-  { name: 'zone', arity: 4, ...ADMIN, handler: moveToZone },
-];
+const admin = family({ flags: ['admin'], group: 'kvd' });
+const anyone = family({ flags: ['stale'], group: 'kvd' });
 
-export const KVD_CLUSTER_COMMANDS: readonly CommandSpec[] = [
-  {
-    name: 'kvd.cluster',
-    arity: -2,
-    flags: [],
-    group: 'kvd',
-    subcommands: [...SUBCOMMANDS, helpSpec('kvd.cluster', SUBCOMMANDS)],
-  },
-];
+export const KVD_CLUSTER_COMMAND: CommandSpec = container('kvd.cluster', [
+  admin('abort', 2, abort),
+  admin('apply', 3, apply),
+  admin('commit', 2, commit),
+  admin('datacenter', 3, name),
+  admin('force', -2, force),
+  admin('join', 3, join),
+  admin('leave', -3, leave),
+  admin('lost', 3, lose),
+  admin('pause', 2, (call) => change(call, pauseChange)),
+  anyone('plan', 2, plan),
+  admin('replace', 4, replace),
+  admin('resume', 2, (call) => change(call, resumeChange)),
+  anyone('status', 2, (call) => call.reply(JSON.stringify(stateOf(call.services)))),
+  admin('throttle', 3, throttle),
+  admin('weight', 4, weigh),
+  admin('zone', 4, moveToZone),
+]);

@@ -8,8 +8,8 @@ import { commandTable, resolve, run } from '../command-table.ts';
 import { ONE_COUNT } from '../connection/session.ts';
 import { isPrefix, readOptions } from '../common/consistency-options.ts';
 import { commandDocs } from '../docs.ts';
-import { usage } from '../help.ts';
 import { notAvailable, wrongArity } from '../common/reply-errors.ts';
+import { family, usage } from '../spec-builders.ts';
 
 /** Keys and slots that KVD.HOT tells of, unless it is asked for another number. */
 const HOT_COUNT = 10;
@@ -155,59 +155,15 @@ function lines(): readonly RespValue[] {
   );
 }
 
+const prefix = family({ flags: ['movablekeys'], group: 'kvd', outermost: true });
+const report = family({ flags: ['loading', 'stale'], group: 'kvd' });
+
 export const KVD_COMMANDS: readonly CommandSpec[] = [
-  {
-    name: 'kvd.with',
-    arity: -2,
-    flags: ['movablekeys'],
-    findKeys: keysBehindOptions,
-    behind: commandBehindOptions,
-    group: 'kvd',
-    outermost: true,
-    handler: runWith,
-  },
-  {
-    name: 'kvd.local',
-    arity: -2,
-    flags: ['readonly', 'movablekeys'],
-    findKeys: (args) => keysFrom(args, 1),
-    group: 'kvd',
-    outermost: true,
-    handler: runLocal,
-  },
-  {
-    name: 'kvd.members',
-    arity: 1,
-    flags: ['loading', 'stale'],
-    group: 'kvd',
-    handler: members,
-  },
-  {
-    name: 'kvd.locate',
-    arity: 2,
-    flags: ['loading', 'stale'],
-    group: 'kvd',
-    handler: locate,
-  },
-  {
-    name: 'kvd.hot',
-    arity: -1,
-    flags: ['loading', 'stale'],
-    group: 'kvd',
-    handler: hot,
-  },
-  {
-    name: 'kvd.stats',
-    arity: 1,
-    flags: ['loading', 'stale'],
-    group: 'kvd',
-    handler: stats,
-  },
-  {
-    name: 'kvd.help',
-    arity: 1,
-    flags: ['loading', 'stale'],
-    group: 'kvd',
-    handler: (call) => call.reply(lines()),
-  },
+  prefix('kvd.with', -2, runWith, { findKeys: keysBehindOptions, behind: commandBehindOptions }),
+  prefix('kvd.local', -2, runLocal, { flags: ['readonly', 'movablekeys'], findKeys: (args) => keysFrom(args, 1) }),
+  report('kvd.members', 1, members),
+  report('kvd.locate', 2, locate),
+  report('kvd.hot', -1, hot),
+  report('kvd.stats', 1, stats),
+  report('kvd.help', 1, (call) => call.reply(lines())),
 ];

@@ -4,9 +4,9 @@ import { deadlineMsOf, FOREVER_MS } from '@kvd/replication';
 import { readInt64 } from '../../resp/decimal.ts';
 import { Refused } from '../../shard/transaction-limits.ts';
 import type { Run } from '../../shard/transaction.ts';
-import { atCoordinator } from '../execution/at-coordinator.ts';
 import type { CommandSpec } from '../command-spec.ts';
 import { expiryTime, optionName, TIME_UNITS, type TimeUnit } from '../common/expiry-options.ts';
+import { coordinatedFamily } from '../spec-builders.ts';
 
 /** As in Redis, where the deadline of a field has 46 bits. */
 const DEADLINE_MS_END = 2 ** 46;
@@ -84,18 +84,17 @@ function show({ fromNow, inSeconds }: TimeUnit): Run {
   };
 }
 
-const HASH = { firstKey: 1, lastKey: 1, keyStep: 1, group: 'hash' } as const;
-const EXPIRES = { ...HASH, arity: -6, flags: ['write', 'denyoom', 'fast'], keyFlags: ['RW', 'update'] } as const;
-const SHOWS = { ...HASH, arity: -5, flags: ['readonly', 'fast'], keyFlags: ['RO', 'access'] } as const;
+const writes = coordinatedFamily({ group: 'hash', flags: ['write', 'denyoom', 'fast'], keyFlags: ['RW', 'update'] });
+const reads = coordinatedFamily({ group: 'hash', flags: ['readonly', 'fast'], keyFlags: ['RO', 'access'] });
 
 export const FIELD_EXPIRY_COMMANDS: readonly CommandSpec[] = [
-  { name: 'hexpire', ...EXPIRES, run: expire(TIME_UNITS.EX) } as const,
-  { name: 'hpexpire', ...EXPIRES, run: expire(TIME_UNITS.PX) } as const,
-  { name: 'hexpireat', ...EXPIRES, run: expire(TIME_UNITS.EXAT) } as const,
-  { name: 'hpexpireat', ...EXPIRES, run: expire(TIME_UNITS.PXAT) } as const,
-  { name: 'hpersist', ...EXPIRES, arity: -5, flags: ['write', 'fast'], run: persist } as const,
-  { name: 'httl', ...SHOWS, run: show(TIME_UNITS.EX) } as const,
-  { name: 'hpttl', ...SHOWS, run: show(TIME_UNITS.PX) } as const,
-  { name: 'hexpiretime', ...SHOWS, run: show(TIME_UNITS.EXAT) } as const,
-  { name: 'hpexpiretime', ...SHOWS, run: show(TIME_UNITS.PXAT) } as const,
-].map(atCoordinator);
+  writes('hexpire', -6, expire(TIME_UNITS.EX)),
+  writes('hpexpire', -6, expire(TIME_UNITS.PX)),
+  writes('hexpireat', -6, expire(TIME_UNITS.EXAT)),
+  writes('hpexpireat', -6, expire(TIME_UNITS.PXAT)),
+  writes('hpersist', -5, persist, { flags: ['write', 'fast'] }),
+  reads('httl', -5, show(TIME_UNITS.EX)),
+  reads('hpttl', -5, show(TIME_UNITS.PX)),
+  reads('hexpiretime', -5, show(TIME_UNITS.EXAT)),
+  reads('hpexpiretime', -5, show(TIME_UNITS.PXAT)),
+];

@@ -5,7 +5,6 @@ import { orderOfScore, type ScoredMember, scoreOf } from '../../shard/part-ledge
 import { type Collection, sliceOf } from '../../shard/collection.ts';
 import { Refused } from '../../shard/transaction-limits.ts';
 import type { Run, Transaction } from '../../shard/transaction.ts';
-import { atCoordinator } from '../execution/at-coordinator.ts';
 import type { CommandSpec } from '../command-spec.ts';
 import { optionName } from '../common/expiry-options.ts';
 import {
@@ -24,6 +23,7 @@ import { keysWithStore } from '../execution/over-keys.ts';
 import { sortedSetAt } from './scores.ts';
 import { addMembers } from './sorted-sets.ts';
 import { NOT_AN_INTEGER, SYNTAX } from '../common/refusals.ts';
+import { coordinatedFamily } from '../spec-builders.ts';
 
 const NOTHING = Buffer.alloc(0);
 const METRES = { M: 1, KM: 1000, FT: 0.3048, MI: 1609.34 } as const;
@@ -278,47 +278,26 @@ function georadius(isByMember: boolean, isReadOnly: boolean): Run {
   };
 }
 
-const SORTED = { firstKey: 1, lastKey: 1, keyStep: 1, group: 'geo' } as const;
-const READS = { ...SORTED, flags: ['readonly'], keyFlags: ['RO', 'access'] } as const;
-const RADIUS = { ...SORTED, flags: ['write', 'denyoom', 'movablekeys'], keyFlags: ['RO', 'access'] } as const;
-const WORDS_BEHIND = { COUNT: 1, STORE: 1, STOREDIST: 1 };
+const reads = coordinatedFamily({ group: 'geo', flags: ['readonly'], keyFlags: ['RO', 'access'] });
+const writes = coordinatedFamily({ group: 'geo', flags: ['write', 'denyoom'], keyFlags: ['RW', 'update'] });
+
+/** The traits of a search that may store its result. Its options begin at `from`. */
+function mayStore(from: number): Partial<CommandSpec> {
+  return {
+    flags: ['write', 'denyoom', 'movablekeys'],
+    findKeys: (args) => keysWithStore(args, from, { COUNT: 1, STORE: 1, STOREDIST: 1 }),
+  };
+}
 
 export const PLACE_COMMANDS: readonly CommandSpec[] = [
-  {
-    name: 'geoadd',
-    arity: -5,
-    ...SORTED,
-    flags: ['write', 'denyoom'],
-    keyFlags: ['RW', 'update'],
-    run: geoadd,
-  } as const,
-  { name: 'geopos', arity: -2, ...READS, run: geopos } as const,
-  { name: 'geohash', arity: -2, ...READS, run: geohash } as const,
-  { name: 'geodist', arity: -4, ...READS, run: geodist } as const,
-  { name: 'geosearch', arity: -7, ...READS, run: geosearch } as const,
-  {
-    name: 'geosearchstore',
-    arity: -8,
-    ...SORTED,
-    lastKey: 2,
-    flags: ['write', 'denyoom'],
-    keyFlags: ['OW', 'update'],
-    run: geosearchstore,
-  } as const,
-  {
-    name: 'georadius',
-    arity: -6,
-    ...RADIUS,
-    findKeys: (args: readonly Buffer[]) => keysWithStore(args, 6, WORDS_BEHIND),
-    run: georadius(false, false),
-  } as const,
-  {
-    name: 'georadiusbymember',
-    arity: -5,
-    ...RADIUS,
-    findKeys: (args: readonly Buffer[]) => keysWithStore(args, 5, WORDS_BEHIND),
-    run: georadius(true, false),
-  } as const,
-  { name: 'georadius_ro', arity: -6, ...READS, run: georadius(false, true) } as const,
-  { name: 'georadiusbymember_ro', arity: -5, ...READS, run: georadius(true, true) } as const,
-].map(atCoordinator);
+  writes('geoadd', -5, geoadd),
+  reads('geopos', -2, geopos),
+  reads('geohash', -2, geohash),
+  reads('geodist', -4, geodist),
+  reads('geosearch', -7, geosearch),
+  writes('geosearchstore', -8, geosearchstore, { lastKey: 2, keyFlags: ['OW', 'update'] }),
+  reads('georadius', -6, georadius(false, false), mayStore(6)),
+  reads('georadiusbymember', -5, georadius(true, false), mayStore(5)),
+  reads('georadius_ro', -6, georadius(false, true)),
+  reads('georadiusbymember_ro', -5, georadius(true, true)),
+];

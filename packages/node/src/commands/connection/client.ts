@@ -1,15 +1,13 @@
-/** CLIENT: names the connection, and lists the other clients. */
+/** CLIENT: names and configures the connection, and lists and pauses the other clients. */
 import { addressText } from '../../runtime/address.ts';
-import { failure, OK, verbatim } from '../../resp/value.ts';
-import { readDecimal } from '../../resp/decimal.ts';
+import { failure, mapOf, OK, setOf, verbatim } from '../../resp/value.ts';
+import { readDecimal, readInt64 } from '../../resp/decimal.ts';
 import type { Session } from '../../sessions/session.ts';
 import { CLIENT_TYPES, kill } from './client-kill.ts';
-import { CLIENT_PAUSE_COMMANDS } from './client-pause.ts';
-import { CLIENT_TRACKING_COMMANDS } from './client-tracking.ts';
-import type { Call, CommandSpec } from '../command-spec.ts';
+import type { Call, CommandSpec, Handler } from '../command-spec.ts';
 import { nameProblem } from './connection.ts';
-import { helpSpec } from '../help.ts';
-import { NOT_AN_INTEGER, SYNTAX_ERROR, wrongUse } from '../common/reply-errors.ts';
+import { NOT_AN_INTEGER, notAvailable, SYNTAX_ERROR, wrongUse } from '../common/reply-errors.ts';
+import { container, family } from '../spec-builders.ts';
 
 function setName(call: Call): void {
   const name = call.args[2] as Buffer;
@@ -110,11 +108,11 @@ function describe(call: Call, session: Session): string {
 }
 
 /** A switch that is on or off; kvd evicts no clients and keeps no access times, so it only remembers it. */
-function toggle(set: (session: Session, on: boolean) => void): (call: Call) => void {
+function toggle(field: 'noEvict' | 'noTouch' | 'wantsNotices'): Handler {
   return (call) => {
     const word = (call.args[2] as Buffer).toString('latin1', 0, 8).toLowerCase();
     if (word !== 'on' && word !== 'off') return call.reply(SYNTAX_ERROR);
-    set(call.session, word === 'on');
+    call.session[field] = word === 'on';
     call.reply(OK);
   };
 }
@@ -123,104 +121,83 @@ function toggle(set: (session: Session, on: boolean) => void): (call: Call) => v
 function maintNotifications(call: Call): void {
   if (call.args.length % 2 === 0) return call.reply(SYNTAX_ERROR);
   if (call.session.protocol !== 3) return call.reply(failure('ERR kvd: notifications need RESP3; send HELLO 3 first'));
-  toggle((session, on) => {
-    session.wantsNotices = on;
-  })(call);
+  toggle('wantsNotices')(call);
 }
 
-const CONNECTION = { group: 'connection', flags: ['noscript', 'loading', 'stale'] } as const;
+const BAD_MODE = failure('ERR CLIENT PAUSE mode must be WRITE or ALL');
+const BAD_TIME = failure('ERR timeout is not an integer or out of range');
+const NEGATIVE_TIME = failure('ERR timeout is negative');
 
-const SUBCOMMANDS: readonly CommandSpec[] = [
-  {
-    name: 'id',
-    arity: 2,
-    ...CONNECTION,
-    handler: (call) => call.reply(call.session.id),
-  },
-  {
-    name: 'setname',
-    arity: 3,
-    ...CONNECTION,
-    handler: setName,
-  },
-  {
-    name: 'getname',
-    arity: 2,
-    ...CONNECTION,
-    handler: (call) => call.reply(call.session.name === '' ? null : call.session.name),
-  },
-  {
-    name: 'setinfo',
-    arity: 4,
-    ...CONNECTION,
-    handler: setInfo,
-  },
-  {
-    name: 'info',
-    arity: 2,
-    ...CONNECTION,
-    handler: (call) => call.reply(verbatim(describe(call, call.session))),
-  },
-  {
-    name: 'list',
-    arity: -2,
-    ...CONNECTION,
-    flags: ['admin', 'noscript', 'loading', 'stale'],
-    handler: list,
-  },
-  {
-    name: 'kill',
-    arity: -3,
-    ...CONNECTION,
-    flags: ['admin', 'noscript', 'loading', 'stale'],
-    handler: kill,
-  },
-  {
-    name: 'reply',
-    arity: 3,
-    ...CONNECTION,
-    handler: reply,
-  },
-  {
-    name: 'unblock',
-    arity: -3,
-    ...CONNECTION,
-    flags: ['admin', 'noscript', 'loading', 'stale'],
-    handler: unblock,
-  },
-  ...CLIENT_TRACKING_COMMANDS,
-  ...CLIENT_PAUSE_COMMANDS,
-  {
-    name: 'no-evict',
-    arity: 3,
-    ...CONNECTION,
-    flags: ['admin', 'noscript', 'loading', 'stale'],
-    handler: toggle((session, on) => {
-      session.noEvict = on;
-    }),
-  },
-  {
-    name: 'no-touch',
-    arity: 3,
-    ...CONNECTION,
-    handler: toggle((session, on) => {
-      session.noTouch = on;
-    }),
-  },
-  {
-    name: 'maint_notifications',
-    arity: -3,
-    ...CONNECTION,
-    handler: maintNotifications,
-  },
-];
+/** `CLIENT PAUSE milliseconds [WRITE | ALL]`: holds back the clients of this node (sessions/client-pause.ts). */
+function pause(call: Call): void {
+  const { args, session, services } = call;
+  if (args.length > 4) return call.reply(wrongUse('client', args[1] as Buffer));
+  const mode = args[3]?.toString('latin1', 0, 8).toLowerCase() ?? 'all';
+  if (mode !== 'write' && mode !== 'all') return call.reply(BAD_MODE);
+  const forMs = readInt64(args[2] as Buffer);
+  if (forMs === undefined) return call.reply(BAD_TIME);
+  if (forMs < 0n) return call.reply(NEGATIVE_TIME);
+  session.clients.pause.begin(mode, Number(forMs), services.runtime);
+  const fields = { client: session.described, mode, ms: Number(forMs) };
+  services.runtime.log('warn', 'clients-paused', fields);
+  call.reply(OK);
+}
 
-export const CLIENT_COMMANDS: readonly CommandSpec[] = [
-  {
-    name: 'client',
-    arity: -2,
-    flags: [],
-    group: 'connection',
-    subcommands: [...SUBCOMMANDS, helpSpec('client', SUBCOMMANDS)],
-  },
-];
+function unpause(call: Call): void {
+  const { session, services } = call;
+  const { pause } = session.clients;
+  if (pause.isOn) services.runtime.log('info', 'clients-unpaused', { client: session.described });
+  pause.end(services.runtime);
+  call.reply(OK);
+}
+
+const NO_TRACKING = notAvailable(
+  'CLIENT TRACKING ON',
+  'a node does not tell clients what has changed; keep values for a time instead',
+);
+const NOT_TRACKING = failure(
+  'ERR CLIENT CACHING can be called only when the client is in tracking mode with OPTIN or OPTOUT mode enabled',
+);
+const TRACKING_INFO = mapOf([
+  ['flags', setOf(['off'])],
+  ['redirect', -1],
+  ['prefixes', []],
+]);
+const SWITCHES = new Set(['bcast', 'optin', 'optout', 'noloop']);
+const WITH_VALUE = new Set(['redirect', 'prefix']);
+
+/** A node never notifies clients of changes. So OFF changes nothing, and ON, with options that Redis knows, is refused. */
+function tracking(call: Call): void {
+  const words = call.args.slice(2).map((word) => word.toString('latin1', 0, 16).toLowerCase());
+  for (let i = 1; i < words.length; i++) {
+    const word = words[i] as string;
+    if (WITH_VALUE.has(word) && i + 1 < words.length) i++;
+    else if (!SWITCHES.has(word)) return call.reply(SYNTAX_ERROR);
+  }
+  if (words[0] === 'off') return call.reply(OK);
+  call.reply(words[0] === 'on' ? NO_TRACKING : SYNTAX_ERROR);
+}
+
+const anyone = family({ group: 'connection', flags: ['noscript', 'loading', 'stale'] });
+const admin = family({ group: 'connection', flags: ['admin', 'noscript', 'loading', 'stale'] });
+
+export const CLIENT_COMMAND: CommandSpec = container('client', [
+  anyone('id', 2, (call) => call.reply(call.session.id)),
+  anyone('setname', 3, setName),
+  anyone('getname', 2, (call) => call.reply(call.session.name === '' ? null : call.session.name)),
+  anyone('setinfo', 4, setInfo),
+  anyone('info', 2, (call) => call.reply(verbatim(describe(call, call.session)))),
+  admin('list', -2, list),
+  admin('kill', -3, kill),
+  anyone('reply', 3, reply),
+  admin('unblock', -3, unblock),
+  anyone('tracking', -3, tracking),
+  anyone('caching', 3, (call) => call.reply(NOT_TRACKING)),
+  anyone('getredir', 2, (call) => call.reply(-1)),
+  anyone('trackinginfo', 2, (call) => call.reply(TRACKING_INFO)),
+  admin('pause', -3, pause),
+  admin('unpause', 2, unpause),
+  admin('no-evict', 3, toggle('noEvict')),
+  anyone('no-touch', 3, toggle('noTouch')),
+  anyone('maint_notifications', -3, maintNotifications),
+]);

@@ -7,6 +7,7 @@ import { readInt64 } from '../../resp/decimal.ts';
 import type { Call, CommandSpec } from '../command-spec.ts';
 import { NOT_AN_INTEGER, SYNTAX_ERROR, wrongArity } from '../common/reply-errors.ts';
 import { REDIS_VERSION } from '../server/version.ts';
+import { family } from '../spec-builders.ts';
 
 const PONG = simple('PONG');
 const WRONG_PASSWORD = failure('WRONGPASS invalid username-password pair or user is disabled.');
@@ -122,61 +123,19 @@ export function nameProblem(what: string, name: Buffer): RespValue | undefined {
   return failure(`ERR ${what} cannot contain spaces, newlines or special characters.`);
 }
 
-const EARLY = ['noscript', 'loading', 'stale', 'fast', 'no_auth', 'allow_busy'] as const;
+const basic = family({ group: 'connection', flags: ['loading', 'stale', 'fast'] });
+const beforeAuth = family({
+  group: 'connection',
+  flags: ['noscript', 'loading', 'stale', 'fast', 'no_auth', 'allow_busy'],
+});
 
 export const CONNECTION_COMMANDS: readonly CommandSpec[] = [
-  {
-    name: 'ping',
-    arity: -1,
-    flags: ['fast'],
-    group: 'connection',
-    handler: ping,
-  },
-  {
-    name: 'echo',
-    arity: 2,
-    flags: ['loading', 'stale', 'fast'],
-    group: 'connection',
-    handler: echo,
-  },
-  {
-    name: 'hello',
-    arity: -1,
-    flags: EARLY,
-    group: 'connection',
-    handler: hello,
-  },
-  {
-    name: 'auth',
-    arity: -2,
-    flags: EARLY,
-    group: 'connection',
-    handler: auth,
-  },
-  {
-    name: 'select',
-    arity: 2,
-    flags: ['loading', 'stale', 'fast'],
-    group: 'connection',
-    outermost: true,
-    handler: select,
-  },
-  {
-    name: 'quit',
-    arity: -1,
-    flags: EARLY,
-    group: 'connection',
-    outermost: true,
-    handler: quit,
-  },
-  {
-    name: 'reset',
-    arity: 1,
-    flags: EARLY,
-    group: 'connection',
-    // Earlier commands that still wait must run with the password, database and consistency that they were sent with.
-    alone: true,
-    outermost: true,
-    handler: reset,
-  },
+  basic('ping', -1, ping, { flags: ['fast'] }),
+  basic('echo', 2, echo),
+  basic('select', 2, select, { outermost: true }),
+  beforeAuth('hello', -1, hello),
+  beforeAuth('auth', -2, auth),
+  beforeAuth('quit', -1, quit, { outermost: true }),
+  // Earlier commands that still wait must run with the password, database and consistency that they were sent with.
+  beforeAuth('reset', 1, reset, { alone: true, outermost: true }),
 ];

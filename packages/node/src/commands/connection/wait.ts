@@ -7,6 +7,7 @@ import { readInt64 } from '../../resp/decimal.ts';
 import type { Copies } from '../../requests/services.ts';
 import type { Call, CommandSpec } from '../command-spec.ts';
 import { NOT_AN_INTEGER } from '../common/reply-errors.ts';
+import { family } from '../spec-builders.ts';
 
 const TIMEOUT_NOT_AN_INTEGER = failure('ERR timeout is not an integer or out of range');
 const TIMEOUT_NEGATIVE = failure('ERR timeout is negative');
@@ -93,19 +94,6 @@ function ask(
   services.countCopies(request, (copies) => call.reply(reply(copies)));
 }
 
-const GENERIC = { flags: ['noscript'], categories: ['connection'], group: 'generic', alone: true } as const;
+const waiting = family({ flags: ['noscript'], categories: ['connection'], group: 'generic', alone: true });
 
-export const WAIT_COMMANDS: readonly CommandSpec[] = [
-  {
-    name: 'wait',
-    arity: 3,
-    ...GENERIC,
-    handler: wait,
-  },
-  {
-    name: 'waitaof',
-    arity: 4,
-    ...GENERIC,
-    handler: waitAof,
-  },
-];
+export const WAIT_COMMANDS: readonly CommandSpec[] = [waiting('wait', 3, wait), waiting('waitaof', 4, waitAof)];

@@ -6,28 +6,26 @@ import type { FlushOutcome } from '../../keyspaces/flush.ts';
 import type { Call, CommandSpec } from '../command-spec.ts';
 import { keysOfCluster } from '../server/info.ts';
 import { notAvailable, SYNTAX_ERROR } from '../common/reply-errors.ts';
+import { family } from '../spec-builders.ts';
 
 const FORBIDDEN = 'the setting flush of this node is no; kvd start --flush yes allows it';
 
 /** ASYNC and SYNC mean the same: the keys disappear at once, and their space is freed in the background. */
-function flushing(name: string, databasesOf: (call: Call) => readonly number[]): (call: Call) => void {
-  return (call) => {
-    const { args, services, session } = call;
-    const word = args[1]?.toString('latin1', 0, 8).toUpperCase();
-    const isKnown = word === undefined || word === 'ASYNC' || word === 'SYNC';
-    if (args.length > 2 || !isKnown) return call.reply(SYNTAX_ERROR);
-    if (services.config.flush === 'no') return call.reply(notAvailable(name, FORBIDDEN));
-    const databases = databasesOf(call);
-    const keys = keysIn(services, databases);
-    services.flush(databases, (outcome) => {
-      const detail = outcome.status === 'ok' ? undefined : { detail: outcome.detail };
-      const database = databases.length === 1 ? services.database : 'all';
-      const fields = { client: session.described, command: name, database, keys };
-      const level = outcome.status === 'failed' ? 'info' : 'warn';
-      services.runtime.log(level, 'flush', { ...fields, outcome: outcome.status, ...detail });
-      call.reply(told(call, outcome));
-    });
-  };
+function flushDatabases(call: Call, name: string, databases: readonly number[]): void {
+  const { args, services, session } = call;
+  const word = args[1]?.toString('latin1', 0, 8).toUpperCase();
+  const isKnown = word === undefined || word === 'ASYNC' || word === 'SYNC';
+  if (args.length > 2 || !isKnown) return call.reply(SYNTAX_ERROR);
+  if (services.config.flush === 'no') return call.reply(notAvailable(name, FORBIDDEN));
+  const keys = keysIn(services, databases);
+  services.flush(databases, (outcome) => {
+    const detail = outcome.status === 'ok' ? undefined : { detail: outcome.detail };
+    const database = databases.length === 1 ? services.database : 'all';
+    const fields = { client: session.described, command: name, database, keys };
+    const level = outcome.status === 'failed' ? 'info' : 'warn';
+    services.runtime.log(level, 'flush', { ...fields, outcome: outcome.status, ...detail });
+    call.reply(told(call, outcome));
+  });
 }
 
 /** The number of keys in the databases, estimated from what this node holds. */
@@ -50,24 +48,15 @@ function told({ session }: Call, outcome: FlushOutcome): RespValue {
 
 const ALL_DATABASES: readonly number[] = Array.from({ length: DATABASES }, (_, database) => database);
 
-const FLUSH = {
-  arity: -1,
+const flush = family({
   flags: ['write'],
   categories: ['keyspace', 'dangerous'],
   group: 'server',
   alone: true,
   outermost: true,
-} as const;
+});
 
 export const FLUSH_COMMANDS: readonly CommandSpec[] = [
-  {
-    name: 'flushdb',
-    ...FLUSH,
-    handler: flushing('FLUSHDB', ({ services }) => [services.database]),
-  },
-  {
-    name: 'flushall',
-    ...FLUSH,
-    handler: flushing('FLUSHALL', () => ALL_DATABASES),
-  },
+  flush('flushdb', -1, (call) => flushDatabases(call, 'FLUSHDB', [call.services.database])),
+  flush('flushall', -1, (call) => flushDatabases(call, 'FLUSHALL', ALL_DATABASES)),
 ];

@@ -3,8 +3,9 @@ import { Buffer } from 'node:buffer';
 import { failure, type RespValue } from '../../resp/value.ts';
 import type { Collection } from '../../shard/collection.ts';
 import type { Run, Transaction } from '../../shard/transaction.ts';
-import { atCoordinator } from '../execution/at-coordinator.ts';
 import type { CommandSpec } from '../command-spec.ts';
+import { container, coordinatedFamily } from '../spec-builders.ts';
+import { notAvailable } from '../common/reply-errors.ts';
 
 const NOTHING = Buffer.alloc(0);
 /** Redis embeds a string of up to this many bytes in its object header. */
@@ -62,38 +63,17 @@ function encodingOfString(value: Uint8Array): string {
   return value.length <= EMBEDDED_BYTES_MAX ? 'embstr' : 'raw';
 }
 
-/** Row fields for subcommands that read the key that follows them. */
-export const READS_KEY = {
-  arity: 3,
-  flags: ['readonly'],
-  firstKey: 2,
-  lastKey: 2,
-  keyStep: 1,
-  keyFlags: ['RO'],
-  group: 'generic',
-} as const;
+/** The traits of a subcommand that reads the key after its name. */
+export const READS_KEY = { flags: ['readonly'], firstKey: 2, lastKey: 2, keyFlags: ['RO'] } as const;
 
-export const OBJECT_COMMANDS: readonly CommandSpec[] = (
-  [
-    {
-      name: 'encoding',
-      ...READS_KEY,
-      run: ofKey(encodingOf),
-    },
-    {
-      name: 'freq',
-      ...READS_KEY,
-      run: ofKey(() => failure(`ERR ${NO_POLICY.FREQ}`)),
-    },
-    {
-      name: 'idletime',
-      ...READS_KEY,
-      run: ofKey(() => failure(`ERR kvd: OBJECT IDLETIME is not available: ${NO_POLICY.IDLETIME}`)),
-    },
-    {
-      name: 'refcount',
-      ...READS_KEY,
-      run: ofKey(() => 1),
-    },
-  ] as const
-).map(atCoordinator);
+const freq = ofKey(() => failure(`ERR ${NO_POLICY.FREQ}`));
+const idleTime = ofKey(() => notAvailable('OBJECT IDLETIME', NO_POLICY.IDLETIME));
+const refCount = ofKey(() => 1);
+const reads = coordinatedFamily({ ...READS_KEY, group: 'generic' });
+
+export const OBJECT_COMMAND: CommandSpec = container('object', [
+  reads('encoding', 3, ofKey(encodingOf)),
+  reads('freq', 3, freq),
+  reads('idletime', 3, idleTime),
+  reads('refcount', 3, refCount),
+]);

@@ -9,6 +9,7 @@ import { Glob, isPatternTooLong, PATTERN_TOO_LONG } from '../common/glob.ts';
 import { withDefaultConsistency } from '../common/records.ts';
 import { NOT_AN_INTEGER, readFailed, SYNTAX_ERROR } from '../common/reply-errors.ts';
 import { cursorOf, markOf, readCursor, type ScanCursor } from '../../sessions/scan-cursor.ts';
+import { family } from '../spec-builders.ts';
 
 const INVALID_CURSOR = failure('ERR invalid cursor');
 const COUNT_DEFAULT = 10;
@@ -166,38 +167,11 @@ function everyKey(
   );
 }
 
-const READS = { flags: ['readonly'], group: 'generic' } as const;
+const reads = family({ flags: ['readonly'], group: 'generic', alone: true });
 
 export const SCAN_COMMANDS: readonly CommandSpec[] = [
-  {
-    name: 'scan',
-    arity: -2,
-    ...READS,
-    categories: ['keyspace'],
-    alone: 'behind-keys',
-    handler: scan,
-  },
-  {
-    name: 'keys',
-    arity: 2,
-    ...READS,
-    categories: ['dangerous'],
-    alone: true,
-    handler: keys,
-  },
-  {
-    name: 'dbsize',
-    arity: 1,
-    ...READS,
-    group: 'server',
-    alone: true,
-    handler: dbsize,
-  },
-  {
-    name: 'randomkey',
-    arity: 1,
-    ...READS,
-    alone: true,
-    handler: randomKey,
-  },
+  reads('scan', -2, scan, { categories: ['keyspace'], alone: 'behind-keys' }),
+  reads('keys', 2, keys, { categories: ['dangerous'] }),
+  reads('dbsize', 1, dbsize, { group: 'server' }),
+  reads('randomkey', 1, randomKey),
 ];

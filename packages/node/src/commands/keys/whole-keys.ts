@@ -5,7 +5,6 @@ import { readInt64 } from '../../resp/decimal.ts';
 import { errorOf, OK, type RespValue } from '../../resp/value.ts';
 import { Refused } from '../../shard/transaction-limits.ts';
 import type { Run, Transaction } from '../../shard/transaction.ts';
-import { atCoordinator } from '../execution/at-coordinator.ts';
 import type { CommandSpec } from '../command-spec.ts';
 import { type Content, contentOf, deadlineOf, mayCopy, write } from './contents.ts';
 import { expiryTime, optionName, TIME_UNITS } from '../common/expiry-options.ts';
@@ -15,6 +14,7 @@ import { integerOf } from '../collections/lists.ts';
 import { keysWithStore } from '../execution/over-keys.ts';
 import { NOT_AN_INTEGER, SYNTAX, WRONG_TYPE } from '../common/refusals.ts';
 import { valueTooLarge } from '../common/reply-errors.ts';
+import { coordinatedFamily } from '../spec-builders.ts';
 
 const NOTHING = Buffer.alloc(0);
 /** For the budget of SORT: the work of one lookup, the memory of one result, and how often a weight is compared. */
@@ -260,57 +260,25 @@ function numberIn(text: string): number {
   return Number(text.replace(/inf(inity)?$/i, 'Infinity'));
 }
 
-const ONE = { firstKey: 1, lastKey: 1, keyStep: 1, group: 'generic' } as const;
-const TWO = { ...ONE, lastKey: 2 } as const;
+const sortReadOnly: Run = (transaction, args) => {
+  if (readSort(args).store !== undefined) throw new Refused(SYNTAX);
+  return sort(transaction, args);
+};
+
+const reads = coordinatedFamily({ group: 'generic', flags: ['readonly'], keyFlags: ['RO', 'access'] });
+const writes = coordinatedFamily({ group: 'generic', flags: ['write', 'denyoom'], keyFlags: ['RO', 'access'] });
+const MOVES = { lastKey: 2, keyFlags: ['RW', 'access', 'delete'] } as const;
 
 export const WHOLE_KEY_COMMANDS: readonly CommandSpec[] = [
-  {
-    name: 'rename',
-    arity: 3,
-    ...TWO,
-    flags: ['write'],
-    keyFlags: ['RW', 'access', 'delete'],
-    run: rename(false),
-  } as const,
-  {
-    name: 'renamenx',
-    arity: 3,
-    ...TWO,
-    flags: ['write', 'fast'],
-    keyFlags: ['RW', 'access', 'delete'],
-    run: rename(true),
-  } as const,
-  { name: 'copy', arity: -3, ...TWO, flags: ['write', 'denyoom'], keyFlags: ['RO', 'access'], run: copy } as const,
-  { name: 'dump', arity: 2, ...ONE, flags: ['readonly'], keyFlags: ['RO', 'access'], run: dump } as const,
-  {
-    name: 'restore',
-    arity: -4,
-    ...ONE,
-    flags: ['write', 'denyoom'],
-    categories: ['dangerous'],
-    keyFlags: ['OW', 'update'],
-    run: restore,
-  } as const,
-  {
-    name: 'sort',
-    arity: -2,
-    ...ONE,
+  writes('rename', 3, rename(false), { ...MOVES, flags: ['write'] }),
+  writes('renamenx', 3, rename(true), { ...MOVES, flags: ['write', 'fast'] }),
+  writes('copy', -3, copy, { lastKey: 2 }),
+  reads('dump', 2, dump),
+  writes('restore', -4, restore, { categories: ['dangerous'], keyFlags: ['OW', 'update'] }),
+  writes('sort', -2, sort, {
     flags: ['write', 'denyoom', 'movablekeys'],
     categories: ['dangerous'],
-    keyFlags: ['RO', 'access'],
-    findKeys: (args: readonly Buffer[]) => keysWithStore(args, 2, { BY: 1, GET: 1, LIMIT: 2, STORE: 1 }),
-    run: sort,
-  } as const,
-  {
-    name: 'sort_ro',
-    arity: -2,
-    ...ONE,
-    flags: ['readonly', 'movablekeys'],
-    categories: ['dangerous'],
-    keyFlags: ['RO', 'access'],
-    run: (transaction: Transaction, args: readonly Buffer[]) => {
-      if (readSort(args).store !== undefined) throw new Refused(SYNTAX);
-      return sort(transaction, args);
-    },
-  } as const,
-].map(atCoordinator);
+    findKeys: (args) => keysWithStore(args, 2, { BY: 1, GET: 1, LIMIT: 2, STORE: 1 }),
+  }),
+  reads('sort_ro', -2, sortReadOnly, { flags: ['readonly', 'movablekeys'], categories: ['dangerous'] }),
+];

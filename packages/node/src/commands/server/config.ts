@@ -15,9 +15,9 @@ import { LIVE_SETTINGS } from '../../settings/live-settings.ts';
 import type { NodeServices } from '../../requests/services.ts';
 import type { Call, CommandSpec } from '../command-spec.ts';
 import { globMatches, isPatternTooLong, PATTERN_TOO_LONG } from '../common/glob.ts';
-import { helpSpec } from '../help.ts';
 import { expiredKeys } from './info.ts';
 import { notAvailable, SYNTAX_ERROR } from '../common/reply-errors.ts';
+import { container, family } from '../spec-builders.ts';
 
 const NOT_WHILE_RUNNING =
   'settings are flags of kvd start, KVD_* variables or the config file, and are read when it starts';
@@ -217,41 +217,11 @@ const NO_REWRITE = notAvailable(
   'what CONFIG SET has set holds until the node ends; what shall stay belongs into the flags, variables or config file of kvd start',
 );
 
-const ADMIN = { flags: ['admin', 'noscript', 'loading', 'stale'], group: 'server' } as const;
+const admin = family({ flags: ['admin', 'noscript', 'loading', 'stale'], group: 'server' });
 
-const SUBCOMMANDS: readonly CommandSpec[] = [
-  {
-    name: 'get',
-    arity: -3,
-    ...ADMIN,
-    handler: get,
-  },
-  {
-    name: 'set',
-    arity: -4,
-    ...ADMIN,
-    handler: set,
-  },
-  {
-    name: 'resetstat',
-    arity: 2,
-    ...ADMIN,
-    handler: resetStat,
-  },
-  {
-    name: 'rewrite',
-    arity: 2,
-    ...ADMIN,
-    handler: (call) => call.reply(NO_REWRITE),
-  },
-];
-
-export const CONFIG_COMMANDS: readonly CommandSpec[] = [
-  {
-    name: 'config',
-    arity: -2,
-    flags: [],
-    group: 'server',
-    subcommands: [...SUBCOMMANDS, helpSpec('config', SUBCOMMANDS)],
-  },
-];
+export const CONFIG_COMMAND: CommandSpec = container('config', [
+  admin('get', -3, get),
+  admin('set', -4, set),
+  admin('resetstat', 2, resetStat),
+  admin('rewrite', 2, (call) => call.reply(NO_REWRITE)),
+]);

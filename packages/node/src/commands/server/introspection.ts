@@ -5,9 +5,9 @@ import { arityFits, type Call, type CommandSpec, keysOf } from '../command-spec.
 import { commandTable, type FoundSpec, nameOf } from '../command-table.ts';
 import { type ArgumentDoc, commandDocs } from '../docs.ts';
 import { globMatches, isPatternTooLong, PATTERN_TOO_LONG } from '../common/glob.ts';
-import { helpSpec } from '../help.ts';
 import { keySpecReply, keySpecsOf, specIndexOf } from './key-specs.ts';
 import { SYNTAX_ERROR } from '../common/reply-errors.ts';
+import { container, family } from '../spec-builders.ts';
 
 const GROUP_CATEGORIES: Readonly<Record<CommandSpec['group'], string | undefined>> = {
   connection: 'connection',
@@ -197,53 +197,16 @@ function isFound(found: WithKeys | RespValue): found is WithKeys {
   return typeof found === 'object' && found !== null && 'spec' in found;
 }
 
-const SERVER = { flags: ['loading', 'stale'], categories: ['connection'], group: 'server' } as const;
+const anyone = family({ flags: ['loading', 'stale'], categories: ['connection'], group: 'server' });
 
 const SUBCOMMANDS: readonly CommandSpec[] = [
-  {
-    name: 'count',
-    arity: 2,
-    ...SERVER,
-    handler: (call) => call.reply(commandTable().size),
-  },
-  {
-    name: 'docs',
-    arity: -2,
-    ...SERVER,
-    handler: docs,
-  },
-  {
-    name: 'getkeys',
-    arity: -4,
-    ...SERVER,
-    handler: getKeys,
-  },
-  {
-    name: 'getkeysandflags',
-    arity: -4,
-    ...SERVER,
-    handler: getKeysAndFlags,
-  },
-  {
-    name: 'info',
-    arity: -2,
-    ...SERVER,
-    handler: info,
-  },
-  {
-    name: 'list',
-    arity: -2,
-    ...SERVER,
-    handler: list,
-  },
+  anyone('count', 2, (call) => call.reply(commandTable().size)),
+  anyone('docs', -2, docs),
+  anyone('getkeys', -4, getKeys),
+  anyone('getkeysandflags', -4, getKeysAndFlags),
+  anyone('info', -2, info),
+  anyone('list', -2, list),
 ];
 
-export const INTROSPECTION_COMMANDS: readonly CommandSpec[] = [
-  {
-    name: 'command',
-    arity: -1,
-    ...SERVER,
-    subcommands: [...SUBCOMMANDS, helpSpec('command', SUBCOMMANDS)],
-    handler: (call) => call.reply(allRows().map(infoOf)),
-  },
-];
+/** Without a subcommand, COMMAND is COMMAND INFO. */
+export const INTROSPECTION_COMMAND: CommandSpec = container('command', SUBCOMMANDS, anyone('command', -1, info));

@@ -6,10 +6,10 @@ import { allocatedBytes, type MemoryParts, memoryParts } from '../../stats/memor
 import { inSlices } from '../../shard/long-read.ts';
 import { Refused } from '../../shard/transaction-limits.ts';
 import type { Run, Transaction } from '../../shard/transaction.ts';
-import { atCoordinator } from '../execution/at-coordinator.ts';
 import type { Call, CommandSpec } from '../command-spec.ts';
 import { ofKey, READS_KEY } from '../keys/object.ts';
 import { NOT_AN_INTEGER, SYNTAX } from '../common/refusals.ts';
+import { container, coordinatedFamily, family } from '../spec-builders.ts';
 
 /** Approximate bytes of a record beyond its key and value: header, context of one writer, and the engine's entry. */
 const RECORD_OVERHEAD_BYTES = 64;
@@ -76,10 +76,6 @@ function stats(call: Call): void {
   call.reply(mapOf(entries));
 }
 
-function doctor(call: Call): void {
-  call.reply(verbatim(diagnosis(call.services)));
-}
-
 function diagnosis(services: NodeServices): string {
   const parts = partsOf(services);
   const resident = allocatedBytes(parts) + parts.program;
@@ -96,34 +92,13 @@ function megabytes(bytes: number): string {
   return (bytes / (1024 * 1024)).toFixed(1);
 }
 
-const SERVER = { arity: 2, flags: [], group: 'server' } as const;
+const ofNode = family({ flags: [], group: 'server' });
+const ofOneKey = coordinatedFamily({ ...READS_KEY, group: 'server' });
 
-export const MEMORY_COMMANDS: readonly CommandSpec[] = [
-  {
-    name: 'doctor',
-    ...SERVER,
-    handler: doctor,
-  },
-  {
-    name: 'malloc-stats',
-    ...SERVER,
-    handler: (call) => call.reply('Stats not supported for the current allocator'),
-  },
-  {
-    name: 'purge',
-    ...SERVER,
-    handler: (call) => call.reply(OK),
-  },
-  {
-    name: 'stats',
-    ...SERVER,
-    handler: stats,
-  },
-  atCoordinator({
-    name: 'usage',
-    ...READS_KEY,
-    group: 'server',
-    arity: -3,
-    run: usage,
-  }),
-];
+export const MEMORY_COMMAND: CommandSpec = container('memory', [
+  ofNode('doctor', 2, (call) => call.reply(verbatim(diagnosis(call.services)))),
+  ofNode('malloc-stats', 2, (call) => call.reply('Stats not supported for the current allocator')),
+  ofNode('purge', 2, (call) => call.reply(OK)),
+  ofNode('stats', 2, stats),
+  ofOneKey('usage', -3, usage),
+]);

@@ -5,9 +5,9 @@ import type { CommandCount } from '../../stats/command-stats.ts';
 import type { SlowCommand } from '../../stats/slow-log.ts';
 import type { Call, CommandSpec } from '../command-spec.ts';
 import { commandTable } from '../command-table.ts';
-import { helpSpec } from '../help.ts';
 import { latencyGraph } from './latency-graph.ts';
 import { wrongUse } from '../common/reply-errors.ts';
+import { container, family } from '../spec-builders.ts';
 
 const COUNT_DEFAULT = 10;
 const COUNT_OUT_OF_RANGE = failure('ERR count should be greater than or equal to -1');
@@ -93,78 +93,26 @@ function histogramOf({ calls, times }: CommandCount): RespValue {
   ]);
 }
 
-const ADMIN = { flags: ['admin', 'loading', 'stale'], group: 'server' } as const;
-const LATENCY_FLAGS = { ...ADMIN, flags: ['admin', 'noscript', 'loading', 'stale'] } as const;
-const REPORT = {
-  ...LATENCY_FLAGS,
-} as const;
+function resetSlowLog(call: Call): void {
+  call.session.clients.slowLog.clear();
+  call.reply(OK);
+}
 
-const SLOWLOG: readonly CommandSpec[] = [
-  {
-    name: 'get',
-    arity: -2,
-    ...ADMIN,
-    handler: get,
-  },
-  {
-    name: 'len',
-    arity: 2,
-    ...ADMIN,
-    handler: (call) => call.reply(call.session.clients.slowLog.length),
-  },
-  {
-    name: 'reset',
-    arity: 2,
-    ...ADMIN,
-    handler: (call) => {
-      call.session.clients.slowLog.clear();
-      call.reply(OK);
-    },
-  },
-];
-
-const LATENCY: readonly CommandSpec[] = [
-  { name: 'doctor', arity: 2, ...REPORT, handler: doctor },
-  { name: 'graph', arity: 3, ...REPORT, handler: graph },
-  {
-    name: 'histogram',
-    arity: -2,
-    ...REPORT,
-    handler: histogram,
-  },
-  {
-    name: 'history',
-    arity: 3,
-    ...REPORT,
-    handler: history,
-  },
-  {
-    name: 'latest',
-    arity: 2,
-    ...REPORT,
-    handler: latest,
-  },
-  {
-    name: 'reset',
-    arity: -2,
-    ...LATENCY_FLAGS,
-    handler: resetLatency,
-  },
-];
+const slowlog = family({ flags: ['admin', 'loading', 'stale'], group: 'server' });
+const latency = family({ flags: ['admin', 'noscript', 'loading', 'stale'], group: 'server' });
 
 export const SLOW_LOG_COMMANDS: readonly CommandSpec[] = [
-  {
-    name: 'slowlog',
-    arity: -2,
-    flags: [],
-    group: 'server',
-    subcommands: [...SLOWLOG, helpSpec('slowlog', SLOWLOG)],
-  },
-  {
-    name: 'latency',
-    arity: -2,
-    flags: [],
-    group: 'server',
-    subcommands: [...LATENCY, helpSpec('latency', LATENCY)],
-  },
+  container('slowlog', [
+    slowlog('get', -2, get),
+    slowlog('len', 2, (call) => call.reply(call.session.clients.slowLog.length)),
+    slowlog('reset', 2, resetSlowLog),
+  ]),
+  container('latency', [
+    latency('doctor', 2, doctor),
+    latency('graph', 3, graph),
+    latency('histogram', -2, histogram),
+    latency('history', 3, history),
+    latency('latest', 2, latest),
+    latency('reset', -2, resetLatency),
+  ]),
 ];

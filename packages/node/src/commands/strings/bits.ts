@@ -7,12 +7,12 @@ import { readInt64 } from '../../resp/decimal.ts';
 import { errorOf, type RespValue } from '../../resp/value.ts';
 import { Refused } from '../../shard/transaction-limits.ts';
 import type { Run, Transaction } from '../../shard/transaction.ts';
-import { atCoordinator } from '../execution/at-coordinator.ts';
-import type { CommandSpec } from '../command-spec.ts';
+import { type CommandSpec, noElements } from '../command-spec.ts';
 import { optionName } from '../common/expiry-options.ts';
 import { integerOf, placesOf } from '../collections/lists.ts';
 import { NOT_AN_INTEGER, SYNTAX, WRONG_TYPE } from '../common/refusals.ts';
 import { resultTooLarge } from '../common/reply-errors.ts';
+import { coordinatedFamily } from '../spec-builders.ts';
 
 const BAD_OFFSET = 'ERR bit offset is not an integer or out of range';
 const NOTHING = Buffer.alloc(0);
@@ -290,16 +290,16 @@ function numberOf(value: bigint): RespValue {
   return BigInt(Number(value)) === value && Number.isSafeInteger(Number(value)) ? Number(value) : value;
 }
 
-const STRING = { firstKey: 1, lastKey: 1, keyStep: 1, group: 'string', elementsOf: () => [] } as const;
-const READS = { ...STRING, flags: ['readonly'], keyFlags: ['RO', 'access'] } as const;
-const WRITES = { ...STRING, flags: ['write', 'denyoom'], keyFlags: ['RW', 'access', 'update'] } as const;
+const STRING = { group: 'string', elementsOf: noElements } as const;
+const reads = coordinatedFamily({ ...STRING, flags: ['readonly'], keyFlags: ['RO', 'access'] });
+const writes = coordinatedFamily({ ...STRING, flags: ['write', 'denyoom'], keyFlags: ['RW', 'access', 'update'] });
 
 export const BIT_COMMANDS: readonly CommandSpec[] = [
-  { name: 'setbit', arity: 4, ...WRITES, run: setbit } as const,
-  { name: 'getbit', arity: 3, ...READS, flags: ['readonly', 'fast'], run: getbit } as const,
-  { name: 'bitcount', arity: -2, ...READS, run: bitcount } as const,
-  { name: 'bitpos', arity: -3, ...READS, run: bitpos } as const,
-  { name: 'bitop', arity: -4, ...WRITES, firstKey: 2, lastKey: -1, run: bitop } as const,
-  { name: 'bitfield', arity: -2, ...WRITES, run: bitfield(false) } as const,
-  { name: 'bitfield_ro', arity: -2, ...READS, flags: ['readonly', 'fast'], run: bitfield(true) } as const,
-].map(atCoordinator);
+  writes('setbit', 4, setbit),
+  reads('getbit', 3, getbit, { flags: ['readonly', 'fast'] }),
+  reads('bitcount', -2, bitcount),
+  reads('bitpos', -3, bitpos),
+  writes('bitop', -4, bitop, { firstKey: 2, lastKey: -1 }),
+  writes('bitfield', -2, bitfield(false)),
+  reads('bitfield_ro', -2, bitfield(true), { flags: ['readonly', 'fast'] }),
+];

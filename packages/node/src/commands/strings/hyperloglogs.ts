@@ -9,9 +9,10 @@ import { OK, type RespValue } from '../../resp/value.ts';
 import { Refused } from '../../shard/transaction-limits.ts';
 import type { Run, Transaction } from '../../shard/transaction.ts';
 import { atCoordinator } from '../execution/at-coordinator.ts';
-import type { CommandSpec } from '../command-spec.ts';
+import { type CommandSpec, noElements, ONE_KEY } from '../command-spec.ts';
 import { overKeys } from '../execution/over-keys.ts';
 import { WRONG_TYPE } from '../common/refusals.ts';
+import { coordinatedFamily } from '../spec-builders.ts';
 
 const MAGIC = Buffer.from('HYLL');
 /** The header: magic, encoding of the registers, and the count that Redis caches. */
@@ -208,47 +209,20 @@ function tellCount(found: readonly (readonly Buffer[])[]): RespValue {
   return estimateOf(all);
 }
 
-const KEYS = { firstKey: 1, lastKey: 1, keyStep: 1, group: 'hyperloglog', elementsOf: () => [] } as const;
 const GET_REGISTERS = Buffer.from('KVD.REGISTERS');
+const pfcount = overKeys(
+  (key) => [GET_REGISTERS, key],
+  (args) => args.slice(1),
+  tellCount,
+);
+
+const SKETCH = { ...ONE_KEY, group: 'hyperloglog', elementsOf: noElements } as const;
+const READS = { ...SKETCH, flags: ['readonly'], keyFlags: ['RO', 'access'] } as const;
+const writes = coordinatedFamily({ ...SKETCH, flags: ['write', 'denyoom'] });
 
 export const HYPERLOGLOG_COMMANDS: readonly CommandSpec[] = [
-  {
-    name: 'pfadd',
-    arity: -2,
-    ...KEYS,
-    flags: ['write', 'denyoom', 'fast'],
-    keyFlags: ['RW', 'insert'],
-    run: pfadd,
-  } as const,
-  {
-    name: 'pfmerge',
-    arity: -2,
-    ...KEYS,
-    lastKey: -1,
-    flags: ['write', 'denyoom'],
-    keyFlags: ['RW', 'access', 'insert'],
-    run: pfmerge,
-  } as const,
-  {
-    name: 'kvd.registers',
-    arity: 2,
-    ...KEYS,
-    flags: ['readonly'],
-    keyFlags: ['RO', 'access'],
-    run: registersOf,
-  } as const,
-]
-  .map(atCoordinator)
-  .concat({
-    name: 'pfcount',
-    arity: -2,
-    ...KEYS,
-    lastKey: -1,
-    flags: ['readonly'],
-    keyFlags: ['RO', 'access'],
-    ...overKeys(
-      (key) => [GET_REGISTERS, key],
-      (args) => args.slice(1),
-      tellCount,
-    ),
-  });
+  writes('pfadd', -2, pfadd, { flags: ['write', 'denyoom', 'fast'], keyFlags: ['RW', 'insert'] }),
+  writes('pfmerge', -2, pfmerge, { lastKey: -1, keyFlags: ['RW', 'access', 'insert'] }),
+  atCoordinator({ name: 'kvd.registers', arity: 2, ...READS, run: registersOf }),
+  { name: 'pfcount', arity: -2, ...READS, lastKey: -1, ...pfcount },
+];

@@ -4,10 +4,10 @@ import { readInt64 } from '../../resp/decimal.ts';
 import { mapOf, type RespValue } from '../../resp/value.ts';
 import { Refused } from '../../shard/transaction-limits.ts';
 import type { Run, Transaction } from '../../shard/transaction.ts';
-import { atCoordinator } from '../execution/at-coordinator.ts';
-import type { CommandSpec } from '../command-spec.ts';
+import { type CommandSpec, noElements } from '../command-spec.ts';
 import { optionName } from '../common/expiry-options.ts';
 import { NOT_AN_INTEGER, SYNTAX } from '../common/refusals.ts';
+import { coordinatedFamily } from '../spec-builders.ts';
 
 /** The limit on the product of both lengths: about 20 ms of work, during which nobody else is served. */
 const CELLS_MAX = 2 ** 22;
@@ -99,17 +99,6 @@ const lcs: Run = (transaction, args) => {
   ]);
 };
 
-export const LCS_COMMANDS: readonly CommandSpec[] = [
-  {
-    name: 'lcs',
-    arity: -3,
-    firstKey: 1,
-    lastKey: 2,
-    keyStep: 1,
-    group: 'string',
-    flags: ['readonly'],
-    keyFlags: ['RO', 'access'],
-    elementsOf: () => [],
-    run: lcs,
-  } as const,
-].map(atCoordinator);
+const reads = coordinatedFamily({ group: 'string', flags: ['readonly'], keyFlags: ['RO', 'access'] });
+
+export const LCS_COMMAND: CommandSpec = reads('lcs', -3, lcs, { lastKey: 2, elementsOf: noElements });

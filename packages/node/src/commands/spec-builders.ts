@@ -1,0 +1,59 @@
+/**
+ * Builds command specs. A family states once what its commands share, so that each row of its table has only a name, an
+ * arity and a function. A command with subcommands gets a HELP in the format of Redis.
+ */
+import { type RespValue, simple } from '../resp/value.ts';
+import { type CommandSpec, type Handler, ONE_KEY } from './command-spec.ts';
+import { type ArgumentDoc, commandDocs } from './docs.ts';
+import type { Run } from '../shard/transaction.ts';
+import { atCoordinator } from './execution/at-coordinator.ts';
+
+/** The fields of a spec other than its name and arity. */
+type Traits = Omit<CommandSpec, 'name' | 'arity'>;
+
+/** Builds the spec of one command of a family. `own` overrides the traits of the family. */
+type SpecBuilder<Action> = (name: string, arity: number, action: Action, own?: Partial<Traits>) => CommandSpec;
+
+/** A family of commands whose handlers run at the entry node. */
+export function family(shared: Traits): SpecBuilder<Handler> {
+  return (name, arity, handler, own) => ({ name, arity, ...shared, ...own, handler });
+}
+
+/** A family of commands that run at the coordinator of their keys. By default, the first argument is the only key. */
+export function coordinatedFamily(shared: Traits): SpecBuilder<Run> {
+  return (name, arity, run, own) => atCoordinator({ name, arity, ...ONE_KEY, ...shared, ...own, run });
+}
+
+/** A command with these subcommands and HELP. It belongs to the group of its first subcommand. */
+export function container(name: string, subcommands: readonly CommandSpec[], own?: Partial<CommandSpec>): CommandSpec {
+  const { group, categories } = subcommands[0] as CommandSpec;
+  const lines = helpLines(name, subcommands);
+  const helping = family({ flags: ['loading', 'stale'], group, ...(categories && { categories }) });
+  const help = helping('help', 2, (call) => call.reply(lines));
+  return { name, arity: -2, flags: [], group, subcommands: [...subcommands, help], ...own };
+}
+
+function helpLines(command: string, subcommands: readonly CommandSpec[]): readonly RespValue[] {
+  const lines = [`${command.toUpperCase()} <subcommand> [<arg> [value] [opt] ...]. Subcommands are:`];
+  for (const { name } of subcommands) {
+    const { arguments: docs = [], summary } = commandDocs(`${command}|${name}`);
+    const sentence = summary.endsWith('.') ? summary : `${summary}.`;
+    lines.push([name.toUpperCase(), ...docs.map(usage)].join(' '), `    ${sentence}`);
+  }
+  lines.push('HELP', '    Print this help.');
+  return lines.map(simple);
+}
+
+/** An argument as Redis writes it: `<key>`, `[TYPE <type>]`. */
+export function usage(doc: ArgumentDoc): string {
+  const parts = doc.type === 'pure-token' ? [] : [inner(doc)];
+  if (doc.token !== undefined) parts.unshift(doc.token);
+  const text = `${parts.join(' ')}${doc.multiple ? ' ...' : ''}`;
+  return doc.optional ? `[${text}]` : text;
+}
+
+function inner(doc: ArgumentDoc): string {
+  if (doc.type === 'block') return (doc.arguments ?? []).map(usage).join(' ');
+  if (doc.type === 'oneof') return (doc.arguments ?? []).map(usage).join(' | ');
+  return `<${doc.name}>`;
+}
