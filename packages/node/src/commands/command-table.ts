@@ -10,7 +10,8 @@ import {
   wrongArity,
 } from './common/reply-errors.ts';
 import { refusedByDesign } from './refused.ts';
-import type { RespValue } from '../resp/value.ts';
+import { failure, type RespValue } from '../resp/value.ts';
+import { Refused } from '../shard/transaction-limits.ts';
 
 /** A command that can be run, with its full name (`client|info`). */
 export interface FoundSpec {
@@ -132,7 +133,7 @@ function refusal(name: string, refusal: RespValue): Refusal {
   return { spec: undefined, name, refusal };
 }
 
-/** Runs a command that was looked up. */
+/** Runs a command that was looked up. A handler may reject its arguments by throwing Refused. */
 export function run(resolved: Resolved, call: Call): void {
   if (resolved.spec === undefined) return call.reply(resolved.refusal);
   if (!call.session.authenticated && !resolved.spec.flags.includes('no_auth')) return call.reply(NOT_AUTHENTICATED);
@@ -140,6 +141,7 @@ export function run(resolved: Resolved, call: Call): void {
     // A spec without a handler has subcommands, and its arity asks for one.
     resolved.spec.handler?.(call);
   } catch (error) {
+    if (error instanceof Refused) return call.reply(failure(error.message));
     if (!hasCode(error)) throw error;
     const fields = { command: resolved.name, code: error.code, error: error.message };
     call.services.runtime.log('error', 'command-failed', fields);

@@ -4,7 +4,7 @@
  */
 import { type RespValue, simple } from '../resp/value.ts';
 import { type CommandSpec, type Handler, ONE_KEY } from './command-spec.ts';
-import { type ArgumentDoc, commandDocs } from './docs.ts';
+import { type ArgumentDoc, commandDocs, type CommandDocs } from './docs.ts';
 import type { Run } from '../shard/transaction.ts';
 import { atCoordinator } from './execution/at-coordinator.ts';
 
@@ -34,18 +34,19 @@ export function container(name: string, subcommands: readonly CommandSpec[], own
 }
 
 function helpLines(command: string, subcommands: readonly CommandSpec[]): readonly RespValue[] {
-  const lines = [`${command.toUpperCase()} <subcommand> [<arg> [value] [opt] ...]. Subcommands are:`];
-  for (const { name } of subcommands) {
-    const { arguments: docs = [], summary } = commandDocs(`${command}|${name}`);
-    const sentence = summary.endsWith('.') ? summary : `${summary}.`;
-    lines.push([name.toUpperCase(), ...docs.map(usage)].join(' '), `    ${sentence}`);
-  }
-  lines.push('HELP', '    Print this help.');
-  return lines.map(simple);
+  const title = `${command.toUpperCase()} <subcommand> [<arg> [value] [opt] ...]. Subcommands are:`;
+  const entries = subcommands.flatMap(({ name }) => helpEntry(name, commandDocs(`${command}|${name}`)));
+  return [title, ...entries, 'HELP', '    Print this help.'].map(simple);
+}
+
+/** The two lines of HELP for one command: its usage and its summary. */
+export function helpEntry(name: string, { arguments: docs = [], summary }: CommandDocs): readonly string[] {
+  const sentence = summary.endsWith('.') ? summary : `${summary}.`;
+  return [[name.toUpperCase(), ...docs.map(usage)].join(' '), `    ${sentence}`];
 }
 
 /** An argument as Redis writes it: `<key>`, `[TYPE <type>]`. */
-export function usage(doc: ArgumentDoc): string {
+function usage(doc: ArgumentDoc): string {
   const parts = doc.type === 'pure-token' ? [] : [inner(doc)];
   if (doc.token !== undefined) parts.unshift(doc.token);
   const text = `${parts.join(' ')}${doc.multiple ? ' ...' : ''}`;

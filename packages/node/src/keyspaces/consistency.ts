@@ -6,8 +6,13 @@
  * Inherited values adapt to what is set above them: if only N is set, R and W are capped at N. Values that are set
  * explicitly must be consistent with all the rest, or they are refused.
  */
-import { Buffer } from 'node:buffer';
-import { type Consistency, checkConsistency, type KeyspaceSettings, type KeyspaceTable } from '@kvd/replication';
+import {
+  checkConsistency,
+  type Consistency,
+  type DatacenterScope,
+  type KeyspaceSettings,
+  type KeyspaceTable,
+} from '@kvd/replication';
 import { TIMEOUT_MS_MAX } from '../settings/config.ts';
 import { NodeError } from '../errors.ts';
 
@@ -59,6 +64,11 @@ export function consistencyOver(
   if (wanted.timeoutMs > TIMEOUT_MS_MAX) return `kvd: TIMEOUT must be at most ${TIMEOUT_MS_MAX} milliseconds`;
   const problem = checkConsistency(wanted, members);
   return problem === undefined ? wanted : `kvd: ${problem}`;
+}
+
+/** The data centres that must answer a request. */
+export function scopeOf({ datacenters, mode }: Consistency): DatacenterScope {
+  return datacenters ?? (mode === 'strict' ? 'all' : 'local');
 }
 
 /** What a keyspace's settings say about replicas in a data centre. */

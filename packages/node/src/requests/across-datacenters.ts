@@ -29,6 +29,7 @@ import {
   type WriteOutcome,
 } from '@kvd/replication';
 import type { Ring } from '@kvd/ring';
+import { scopeOf } from '../keyspaces/consistency.ts';
 
 /** If a node of another data centre is silent for this share of the request's time, a second node is asked too. */
 const PATIENCE = 0.25;
@@ -445,10 +446,6 @@ const BEHIND: ReadOutcome = {
   reason: 'quorum',
   detail: 'the data centres that answer are behind what this connection has seen',
 };
-
-function scopeOf({ datacenters, mode }: Consistency): 'local' | 'each' | 'all' {
-  return datacenters ?? (mode === 'strict' ? 'all' : 'local');
-}
 
 function unreachable(tally: DatacenterTally): { status: 'failed'; reason: 'unreachable'; detail: string } {
   const detail = `the request needs other data centres, and of ${tally.missing.join(', ')} too few owners answer`;

@@ -46,17 +46,21 @@ export function clusterIdOf(name: string): string {
   return id;
 }
 
+/** Whether the member is this node, or connected to it. */
+export function isReachable(services: NodeServices, id: string): boolean {
+  return id === services.config.id || services.reachable(id);
+}
+
 export function clusterView(services: NodeServices): ClusterView {
   const ring = services.ring();
   const states = new Map(services.members().map(({ id, state }) => [id, state]));
   const byId = new Map<string, ClusterNode>();
   for (const member of ring.members) {
-    const isSelf = member.id === services.config.id;
     byId.set(member.id, {
       member,
       clusterId: clusterIdOf(member.id),
-      isSelf,
-      isReachable: isSelf || services.reachable(member.id),
+      isSelf: member.id === services.config.id,
+      isReachable: isReachable(services, member.id),
       state: states.get(member.id) ?? 'alive',
     });
   }
@@ -75,7 +79,7 @@ function reachableFirst(row: readonly string[], byId: ReadonlyMap<string, Cluste
 }
 
 /** Merges neighbouring ranges with the same nodes. Ranges that differed may be equal once some nodes are left out. */
-function joined(ranges: readonly SlotRange[]): readonly SlotRange[] {
+export function joined(ranges: readonly SlotRange[]): readonly SlotRange[] {
   const result: SlotRange[] = [];
   for (const range of ranges) {
     const last = result.at(-1);

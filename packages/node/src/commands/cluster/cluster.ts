@@ -1,13 +1,18 @@
 /** CLUSTER: what cluster clients ask to find the owner of a key, in the shapes of Redis 7. */
 import { Buffer } from 'node:buffer';
 import { preferenceList, SLOT_COUNT, slotOf } from '@kvd/ring';
-import type { Consistency } from '@kvd/replication';
 import { failure, mapOf, type RespValue, verbatim } from '../../resp/value.ts';
 import { readDecimal } from '../../resp/decimal.ts';
 import { type KeyPage, walkPages } from '../keys/all-keys.ts';
 import type { Call, CommandSpec } from '../command-spec.ts';
-import { clusterIdOf, type ClusterNode, type ClusterView, clusterView, type SlotRange } from './cluster-view.ts';
-import { withDefaultConsistency } from '../common/records.ts';
+import {
+  clusterIdOf,
+  type ClusterNode,
+  type ClusterView,
+  clusterView,
+  joined,
+  type SlotRange,
+} from './cluster-view.ts';
 import { NOT_AN_INTEGER } from '../common/reply-errors.ts';
 import { container, family } from '../spec-builders.ts';
 
@@ -19,14 +24,8 @@ const NO_METADATA = mapOf([]);
  */
 function slots(call: Call): void {
   const { ranges } = clusterView(call.services);
-  const byFirst: { from: number; to: number; readonly node: ClusterNode }[] = [];
-  for (const { from, to, nodes } of ranges) {
-    const last = byFirst.at(-1);
-    const [node] = nodes as readonly [ClusterNode];
-    if (last?.node === node && last.to === from - 1) last.to = to;
-    else byFirst.push({ from, to, node });
-  }
-  call.reply(byFirst.map(({ from, to, node }) => [from, to, nodeOfSlots(node)]));
+  const byFirst = joined(ranges.map((range) => ({ ...range, nodes: range.nodes.slice(0, 1) })));
+  call.reply(byFirst.map(({ from, to, nodes }) => [from, to, ...nodes.map(nodeOfSlots)]));
 }
 
 function nodeOfSlots({ member, clusterId }: ClusterNode): RespValue {
@@ -36,13 +35,7 @@ function nodeOfSlots({ member, clusterId }: ClusterNode): RespValue {
 /** A shard is the slots that have the same nodes in the same order. */
 function shards(call: Call): void {
   const { ranges } = clusterView(call.services);
-  const byRow = new Map<string, SlotRange[]>();
-  for (const range of ranges) {
-    const row = range.nodes.map(({ member }) => member.id).join(' ');
-    const shard = byRow.get(row);
-    if (shard === undefined) byRow.set(row, [range]);
-    else shard.push(range);
-  }
+  const byRow = Map.groupBy(ranges, ({ nodes }) => nodes.map(({ member }) => member.id).join(' '));
   call.reply([...byRow.values()].map(shardOf));
 }
 
@@ -79,18 +72,8 @@ function lineOf(node: ClusterNode, { ring, ranges }: ClusterView): string {
   const flags = `${isSelf ? 'myself,' : ''}master${STATE_FLAGS[state]}`;
   const link = isReachable ? 'connected' : 'disconnected';
   const owned = ranges.filter(({ nodes: [first] }) => first === node).map(rangeText);
-  const fields = [
-    clusterId,
-    `${member.host}:${member.port}@${member.peerPort}`,
-    flags,
-    '-',
-    0,
-    0,
-    ring.epoch,
-    link,
-    ...owned,
-  ];
-  return `${fields.join(' ')}\n`;
+  const address = `${member.host}:${member.port}@${member.peerPort}`;
+  return `${[clusterId, address, flags, '-', 0, 0, ring.epoch, link, ...owned].join(' ')}\n`;
 }
 
 function rangeText({ from, to }: SlotRange): string {
@@ -125,7 +108,7 @@ function info(call: Call): void {
 function isAnswering({ services, session }: Call, all: readonly ClusterNode[]): boolean {
   const made = session.consistency(services);
   if (typeof made === 'string') return false;
-  const needed = neededNodes(made);
+  const needed = Math.max(made.r, made.w);
   const near = services.ring().near(services.config.id);
   const reachable = new Set(near.members.map(({ id }) => id));
   for (const { member, isReachable } of all) if (!isReachable) reachable.delete(member.id);
@@ -139,10 +122,6 @@ function isAnswering({ services, session }: Call, all: readonly ClusterNode[]): 
   });
 }
 
-function neededNodes({ r, w }: Consistency): number {
-  return Math.max(r, w);
-}
-
 /** Keys of a slot, as R owners hold them. */
 function keysInSlot(call: Call, most: number, done: (keys: readonly Buffer[]) => void): void {
   const slot = readDecimal(call.args[2] as Buffer);
@@ -153,11 +132,7 @@ function keysInSlot(call: Call, most: number, done: (keys: readonly Buffer[]) =>
     for (const { key } of page.keys) keys.push(key);
     return keys.length < most;
   };
-  withDefaultConsistency(call, (consistency) =>
-    walkPages(call, consistency, wanted, more, (_, failed) =>
-      failed === undefined ? done(keys.slice(0, most)) : call.reply(failed),
-    ),
-  );
+  walkPages(call, wanted, more, () => done(keys.slice(0, most)));
 }
 
 function countKeysInSlot(call: Call): void {

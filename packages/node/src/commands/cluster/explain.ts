@@ -3,12 +3,12 @@ import { explained } from '../../requests/explained.ts';
 import { collectPieces, errorOf, failure, isInPieces, mapOf, type RespValue } from '../../resp/value.ts';
 import { type ExplainedRequest, tracedRequests } from '../../requests/traced-services.ts';
 import { type Call, type CommandSpec, keysOf } from '../command-spec.ts';
-import { isPrefix, readOptions } from '../common/consistency-options.ts';
-import { resolve, type Resolved, run } from '../command-table.ts';
-import { notAvailable } from '../common/reply-errors.ts';
+import { nameOf, resolve, type Resolved, run } from '../command-table.ts';
+import { commandBehindOptions, keysOfInner, notAllowedBehind } from './kvd.ts';
 
 /** Each key adds one or two requests to the report, each with its steps. */
 const KEYS_MAX = 16;
+const REST_LOST = failure('NOREPLICAS kvd: the rest of the reply was lost; try again');
 
 function explain(call: Call): void {
   const { services, session } = call;
@@ -31,39 +31,26 @@ function explain(call: Call): void {
     args,
     overrides: undefined,
     local: false,
-    reply: (reply) => {
-      if (isInPieces(reply)) {
-        const lost = failure('NOREPLICAS kvd: the rest of the reply was lost; try again');
-        return collectPieces(reply, (whole) => tell(whole ?? lost));
-      }
-      tell(reply);
-    },
+    reply: (reply) => (isInPieces(reply) ? collectPieces(reply, (whole) => tell(whole ?? REST_LOST)) : tell(reply)),
   });
 }
 
 function whyNot(resolved: Resolved, args: readonly Buffer[]): RespValue | undefined {
   if (resolved.spec === undefined) return resolved.refusal;
   const command = commandOf(args);
-  const { spec, name } = command === args ? resolved : resolve(command);
+  const inner = resolve(command);
+  const { spec } = inner;
   if (spec === undefined) return undefined;
   const keys = spec.outermost || spec.group === 'cluster' ? [] : keysOf(spec, command);
   if (keys.length > 0 && keys.length <= KEYS_MAX) return undefined;
   const why = `it runs commands on 1 to ${KEYS_MAX} keys, and those behind KVD.WITH`;
-  return notAvailable(`${name.toUpperCase().replace('|', ' ')} behind KVD.EXPLAIN`, why);
+  return notAllowedBehind('KVD.EXPLAIN', inner, why);
 }
 
-/** The words after KVD.WITH and its options. For any other command, the words unchanged. */
+/** The command after KVD.WITH and its options. Any other command is returned unchanged. */
 function commandOf(args: readonly Buffer[]): readonly Buffer[] {
-  if (args[0]?.toString('latin1').toLowerCase() !== 'kvd.with') return args;
-  const prefix = readOptions(args);
-  return isPrefix(prefix) && prefix.commandAt < args.length ? args.slice(prefix.commandAt) : args;
-}
-
-function keysBehind(args: readonly Buffer[]): readonly Buffer[] {
-  const command = commandOf(args.slice(1));
-  if (command.length === 0) return [];
-  const { spec } = resolve(command);
-  return spec === undefined || spec.outermost ? [] : keysOf(spec, command);
+  const inner = args[0] !== undefined && nameOf(args[0]) === 'kvd.with' ? commandBehindOptions(args) : [];
+  return inner.length > 0 ? inner : args;
 }
 
 function explanation(call: Call, reply: RespValue, tookUs: number, requests: readonly ExplainedRequest[]): RespValue {
@@ -82,7 +69,7 @@ export const EXPLAIN_COMMANDS: readonly CommandSpec[] = [
     name: 'kvd.explain',
     arity: -2,
     flags: ['movablekeys'],
-    findKeys: keysBehind,
+    findKeys: (args) => keysOfInner(commandOf(args.slice(1))),
     behind: (args) => args.slice(1),
     group: 'kvd',
     outermost: true,

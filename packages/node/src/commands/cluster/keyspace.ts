@@ -1,10 +1,10 @@
 /** KVD.KEYSPACE: what is set for keys by their prefix, at all members. Grammar and replies: docs/reference/commands.md "KVD.KEYSPACE". */
 import { Buffer } from 'node:buffer';
 import {
-  applyPreset,
   CONFLICT_RULES,
   type ConflictRule,
   type Consistency,
+  isPresetName,
   type Keyspace,
   type KeyspaceSettings,
   type PresetName,
@@ -17,9 +17,10 @@ import { failure, mapOf, type RespValue } from '../../resp/value.ts';
 import type { Call, CommandSpec } from '../command-spec.ts';
 import { isPrefix, readOptions } from '../common/consistency-options.ts';
 import { optionName } from '../common/expiry-options.ts';
-import { givenTwice, internalError, SYNTAX_ERROR } from '../common/reply-errors.ts';
-import { datacentersIn, NO_SUCH_PRESET, presetOf } from '../connection/session.ts';
+import { givenTwice, internalError, refuse, SYNTAX_ERROR } from '../common/reply-errors.ts';
+import { consistencyFields, NO_SUCH_PRESET, presetOverrides } from '../connection/session.ts';
 import { container, family } from '../spec-builders.ts';
+import { Refused } from '../../shard/transaction-limits.ts';
 
 /** The most bytes of a word that are logged. Only a prefix can be longer. */
 const WORD_BYTES_LOGGED = 128;
@@ -72,9 +73,7 @@ function shown(services: NodeServices, keyspace: Keyspace, key: Uint8Array | und
   return mapOf([
     ['prefix', keyspace.prefix],
     ['version', keyspace.version],
-    ...(['n', 'r', 'w', 'pr', 'pw', 'dw', 'mode', 'durability'] as const).map((name) => [name, made[name]] as const),
-    ['timeout', made.timeoutMs],
-    ...datacentersIn(services, made),
+    ...consistencyFields(services, made),
     ...(copies.length === 0 ? [] : [['copies', copies.join(',')] as const]),
     ['rule', keyspace.rule],
     ['set', Object.keys(known).map((name) => SHOWN_AS[name] ?? name)],
@@ -83,13 +82,9 @@ function shown(services: NodeServices, keyspace: Keyspace, key: Uint8Array | und
 
 /** What is not named stays as it was. */
 function set(call: Call): void {
-  const target = readTarget(call.args);
-  if (target === undefined) return call.reply(NO_TARGET);
-  const given = readSettings(call.args, target.at);
-  if (!('settings' in given)) return call.reply(given.refusal);
-  const { prefix } = target;
-  const problem = copiesProblem(call.services, given.settings);
-  if (problem !== undefined) return call.reply(problem);
+  const { prefix, at } = readTarget(call.args);
+  const given = readSettings(call.args, at);
+  checkCopies(call.services, given.settings);
   change(call, prefix, (table, stamp) => {
     const before = table.entryOf(prefix)?.settings ?? {};
     const inherited = prefix.length === 0 ? {} : table.default.settings;
@@ -98,21 +93,18 @@ function set(call: Call): void {
   });
 }
 
-function copiesProblem(services: NodeServices, { copiesIn = {} }: KeyspaceSettings): RespValue | undefined {
+function checkCopies(services: NodeServices, { copiesIn = {} }: KeyspaceSettings): void {
   const { datacenters } = services.ring();
   for (const [name, n] of Object.entries(copiesIn)) {
     const there = datacenters.get(name);
-    if (there === undefined) return failure(`ERR kvd: there is no data centre '${name}'`);
+    if (there === undefined) throw new Refused(`ERR kvd: there is no data centre '${name}'`);
     if (n > there.copies)
-      return failure(`ERR kvd: N ${n} is more than the ${there.copies} replicas that ${name} keeps`);
+      throw new Refused(`ERR kvd: N ${n} is more than the ${there.copies} replicas that ${name} keeps`);
   }
-  return undefined;
 }
 
 function unset(call: Call): void {
-  const target = readTarget(call.args);
-  if (target === undefined) return call.reply(NO_TARGET);
-  const { prefix, at } = target;
+  const { prefix, at } = readTarget(call.args);
   if (at < call.args.length) return call.reply(SYNTAX_ERROR);
   if (call.services.keyspaces().entryOf(prefix) === undefined) return call.reply(NOT_SET);
   change(call, prefix, (table, stamp) => table.withUnset({ prefix, ...stamp }));
@@ -152,37 +144,34 @@ function refusalOf(error: Error): RespValue {
   return internalError(Object.assign(error, { code }));
 }
 
-function readTarget(args: readonly Buffer[]): Target | undefined {
+function readTarget(args: readonly Buffer[]): Target {
   const word = args[2] === undefined ? '' : optionName(args[2]);
   if (word === 'DEFAULT') return { prefix: NO_PREFIX, at: 3 };
   const prefix = args[3];
-  return word === 'PREFIX' && prefix !== undefined && prefix.length > 0 ? { prefix, at: 4 } : undefined;
+  return word === 'PREFIX' && prefix !== undefined && prefix.length > 0 ? { prefix, at: 4 } : refuse(NO_TARGET);
 }
 
 /** The options of KVD.WITH, and RULE and PRESET among them. */
-function readSettings(args: readonly Buffer[], from: number): Given | { readonly refusal: RespValue } {
+function readSettings(args: readonly Buffer[], from: number): Given {
   let settings: KeyspaceSettings = {};
   let preset: PresetName | undefined;
   for (let at = from; at < args.length; at += 2) {
     const options = readOptions(args, at, settings);
-    if (!isPrefix(options)) return { refusal: options };
-    if (options.requestToken !== undefined) return { refusal: NO_REQUEST };
+    if (!isPrefix(options)) refuse(options);
+    if (options.requestToken !== undefined) refuse(NO_REQUEST);
     settings = { ...settings, ...options.overrides };
     if (options.copiesIn !== undefined) settings = { ...settings, copiesIn: options.copiesIn };
     at = options.commandAt;
     if (at === args.length) break;
     const word = optionName(args[at] as Buffer);
     const value = args[at + 1]?.toString('latin1').toLowerCase();
-    if (value === undefined || (word !== 'RULE' && word !== 'PRESET')) return { refusal: SYNTAX_ERROR };
-    if (word === 'RULE' ? settings.rule !== undefined : preset !== undefined) return { refusal: givenTwice(word) };
-    if (word === 'RULE' && !isRule(value)) return { refusal: NO_RULE };
-    if (word === 'PRESET' && presetOf(value) === undefined) return { refusal: NO_SUCH_PRESET };
-    if (word === 'PRESET') preset = presetOf(value);
-    else if (isRule(value)) settings = { ...settings, rule: value };
+    if (value === undefined || (word !== 'RULE' && word !== 'PRESET')) refuse(SYNTAX_ERROR);
+    if (word === 'RULE' ? settings.rule !== undefined : preset !== undefined) refuse(givenTwice(word));
+    if (word === 'PRESET') preset = isPresetName(value) ? value : refuse(NO_SUCH_PRESET);
+    else settings = { ...settings, rule: isRule(value) ? value : refuse(NO_RULE) };
   }
-  if (preset !== undefined && SET_BY_PRESET.some((name) => settings[name] !== undefined))
-    return { refusal: PRESET_ALONE };
-  return preset === undefined && Object.keys(settings).length === 0 ? { refusal: NO_SETTING } : { settings, preset };
+  if (preset !== undefined && SET_BY_PRESET.some((name) => settings[name] !== undefined)) refuse(PRESET_ALONE);
+  return preset === undefined && Object.keys(settings).length === 0 ? refuse(NO_SETTING) : { settings, preset };
 }
 
 function isRule(word: string): word is ConflictRule {
@@ -200,13 +189,7 @@ function withPreset(
   const configured = services.config.consistency as Consistency;
   const base = { ...inheritedBy(configured, inherited), ...consistencyIn(settings) };
   const { datacenters: _, ...kept } = settings;
-  const { r, w, pr, pw, dw, durability, datacenters } = applyPreset(base, preset);
-  return {
-    ...kept,
-    ...{ r, w, pr, pw, dw },
-    ...(durability !== base.durability && { durability }),
-    ...(services.ring().datacenters.size > 0 && datacenters !== undefined && { datacenters }),
-  };
+  return { ...kept, ...presetOverrides(services, base, preset) };
 }
 
 const reads = family({ flags: ['loading', 'stale', 'fast'], group: 'kvd', outermost: true });

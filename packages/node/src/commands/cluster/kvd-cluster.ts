@@ -31,6 +31,7 @@ import { JOIN_VERSIONS, speakerOf, versionMismatch } from '../../peers/protocol-
 import { failure } from '../../resp/value.ts';
 import type { Call, CommandSpec } from '../command-spec.ts';
 import { container, family } from '../spec-builders.ts';
+import { isReachable } from './cluster-view.ts';
 
 const NO_WEIGHT = failure('ERR kvd: a weight is a number above 0, and at most 1000');
 const NO_RATE = failure('ERR kvd: THROTTLE takes a number of MiB a second, from 1 to 65535; 0 lifts the limit');
@@ -52,10 +53,6 @@ function change(call: Call, make: (ring: Ring) => Ring): void {
     });
     call.reply(JSON.stringify(stateOf(services)));
   });
-}
-
-function isReachable(services: NodeServices, id: string): boolean {
-  return id === services.config.id || services.reachable(id);
 }
 
 /** Without a majority no change can be decided, so the error names the only way out. */

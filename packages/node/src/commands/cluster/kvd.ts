@@ -4,21 +4,20 @@ import { preferenceList, slotOf } from '@kvd/ring';
 import { readHealth, type ToldHealth } from '../../background/fill-watch.ts';
 import { failure, type RespValue, simple } from '../../resp/value.ts';
 import { type Call, type CommandSpec, derivedCall, keysOf } from '../command-spec.ts';
-import { commandTable, resolve, run } from '../command-table.ts';
+import { commandTable, resolve, type Resolved, run } from '../command-table.ts';
 import { ONE_COUNT } from '../connection/session.ts';
 import { isPrefix, readOptions } from '../common/consistency-options.ts';
 import { commandDocs } from '../docs.ts';
 import { notAvailable, wrongArity } from '../common/reply-errors.ts';
-import { family, usage } from '../spec-builders.ts';
+import { family, helpEntry } from '../spec-builders.ts';
+import { isReachable } from './cluster-view.ts';
 
 /** Keys and slots that KVD.HOT tells of, unless it is asked for another number. */
 const HOT_COUNT = 10;
 const HOT_COUNT_MAX = 256;
-
-function notRepeatable(name: string): RespValue {
-  const why = 'only INCR, DECR, INCRBY, DECRBY and INCRBYFLOAT take effect once under an id; leave REQUEST out';
-  return notAvailable(`${name.toUpperCase().replace('|', ' ')} behind KVD.WITH REQUEST`, why);
-}
+const ONLY_KEYS = 'it runs commands on keys, and no other KVD.WITH';
+const ONLY_COUNTERS = 'only INCR, DECR, INCRBY, DECRBY and INCRBYFLOAT take effect once under an id; leave REQUEST out';
+const ONLY_STRING_READS = 'it runs commands that only read strings: GET, MGET, EXISTS, KVD.GET and their like';
 
 function runWith(call: Call): void {
   const prefix = readOptions(call.args);
@@ -28,46 +27,37 @@ function runWith(call: Call): void {
   if (args.length === 0) return call.reply(wrongArity('kvd.with'));
   const resolved = resolve(args);
   if (resolved.spec?.outermost || resolved.spec?.group === 'connection') {
-    return call.reply(notAllowedBehind('KVD.WITH', resolved.name));
+    return call.reply(notAllowedBehind('KVD.WITH', resolved, ONLY_KEYS));
   }
   if (prefix.requestToken !== undefined && resolved.spec?.repeatable !== true && resolved.spec !== undefined) {
-    return call.reply(notRepeatable(resolved.name));
+    return call.reply(notAllowedBehind('KVD.WITH REQUEST', resolved, ONLY_COUNTERS));
   }
   run(resolved, derivedCall(call, { args, overrides: prefix.overrides, requestToken: prefix.requestToken }));
 }
 
-/** The keys of the command behind the options: they order it among the commands of its connection. */
-function keysBehindOptions(args: readonly Buffer[]): readonly Buffer[] {
-  const prefix = readOptions(args);
-  return isPrefix(prefix) ? keysFrom(args, prefix.commandAt) : [];
-}
-
-function commandBehindOptions(args: readonly Buffer[]): readonly Buffer[] {
+/** The command that KVD.WITH runs; empty if there is none, or an option is invalid. */
+export function commandBehindOptions(args: readonly Buffer[]): readonly Buffer[] {
   const prefix = readOptions(args);
   return isPrefix(prefix) ? args.slice(prefix.commandAt) : [];
 }
 
-export function keysFrom(args: readonly Buffer[], at: number): readonly Buffer[] {
-  const words = args.slice(at);
-  if (words.length === 0) return [];
-  const { spec } = resolve(words);
-  return spec === undefined || spec.outermost ? [] : keysOf(spec, words);
+/** The keys of a command behind a prefix. They order it among the commands of its connection. */
+export function keysOfInner(command: readonly Buffer[]): readonly Buffer[] {
+  if (command.length === 0) return [];
+  const { spec } = resolve(command);
+  return spec === undefined || spec.outermost ? [] : keysOf(spec, command);
 }
 
 function runLocal(call: Call): void {
   const args = call.args.slice(1);
   const resolved = resolve(args);
   if (resolved.spec !== undefined && !resolved.spec.local) {
-    return call.reply(notAllowedBehind('KVD.LOCAL', resolved.name));
+    return call.reply(notAllowedBehind('KVD.LOCAL', resolved, ONLY_STRING_READS));
   }
   run(resolved, derivedCall(call, { args, overrides: undefined, local: true }));
 }
 
-export function notAllowedBehind(prefix: string, name: string): RespValue {
-  const why =
-    prefix === 'KVD.LOCAL'
-      ? 'it runs commands that only read strings: GET, MGET, EXISTS, KVD.GET and their like'
-      : 'it runs commands on keys, and no other KVD.WITH';
+export function notAllowedBehind(prefix: string, { name }: Resolved, why: string): RespValue {
   return notAvailable(`${name.toUpperCase().replace('|', ' ')} behind ${prefix}`, why);
 }
 
@@ -98,7 +88,7 @@ function members(call: Call): void {
     suspectedBy: member.suspectedBy,
     isLost: ring.member(member.id)?.isLost === true,
     ...healthOf(member.health),
-    reachable: member.id === self || services.reachable(member.id),
+    reachable: isReachable(services, member.id),
     refusal: services.refusal(member.id) ?? null,
     clockAheadMs: services.clockAheadMs(member.id) ?? null,
     self: member.id === self,
@@ -121,7 +111,6 @@ function locate(call: Call): void {
   const ring = services.ring();
   const { copiesIn, n = consistency.n } = services.keyspaceOf(key).settings;
   const { owners, fallbacks } = preferenceList(ring.near(services.config.id), slot, consistency.n);
-  const isReachable = (id: string): boolean => id === services.config.id || services.reachable(id);
   const location = {
     key: key.toString('utf8'),
     slot,
@@ -132,7 +121,7 @@ function locate(call: Call): void {
       [...ring.datacenters].map(([name, there]) => [name, there.row(slot).slice(0, copiesIn?.[name] ?? n)]),
     ),
     zones: Object.fromEntries(ring.members.flatMap(({ id, zone }) => (zone === undefined ? [] : [[id, zone]]))),
-    firstReachable: [...owners, ...fallbacks].find(isReachable) ?? null,
+    firstReachable: [...owners, ...fallbacks].find((id) => isReachable(services, id)) ?? null,
   };
   call.reply(JSON.stringify(location));
 }
@@ -146,21 +135,22 @@ function stats(call: Call): void {
 /** The lines of KVD.HELP: kvd's own commands, in the format of Redis's HELP, made from the table. */
 function lines(): readonly RespValue[] {
   const own = commandTable().specs.filter(({ group }) => group === 'kvd');
-  const told = own.flatMap(({ name }) => {
-    const { arguments: words = [], summary } = commandDocs(name);
-    return [[name.toUpperCase(), ...words.map(usage)].join(' '), `    ${summary}.`];
-  });
-  return ['Commands of kvd beside those of Redis; docs/reference/commands.md says more. They are:', ...told].map(
-    simple,
-  );
+  const title = 'Commands of kvd beside those of Redis; docs/reference/commands.md says more. They are:';
+  return [title, ...own.flatMap(({ name }) => helpEntry(name, commandDocs(name)))].map(simple);
 }
 
 const prefix = family({ flags: ['movablekeys'], group: 'kvd', outermost: true });
 const report = family({ flags: ['loading', 'stale'], group: 'kvd' });
 
 export const KVD_COMMANDS: readonly CommandSpec[] = [
-  prefix('kvd.with', -2, runWith, { findKeys: keysBehindOptions, behind: commandBehindOptions }),
-  prefix('kvd.local', -2, runLocal, { flags: ['readonly', 'movablekeys'], findKeys: (args) => keysFrom(args, 1) }),
+  prefix('kvd.with', -2, runWith, {
+    findKeys: (args) => keysOfInner(commandBehindOptions(args)),
+    behind: commandBehindOptions,
+  }),
+  prefix('kvd.local', -2, runLocal, {
+    flags: ['readonly', 'movablekeys'],
+    findKeys: (args) => keysOfInner(args.slice(1)),
+  }),
   report('kvd.members', 1, members),
   report('kvd.locate', 2, locate),
   report('kvd.hot', -1, hot),

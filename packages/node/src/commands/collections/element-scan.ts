@@ -3,18 +3,15 @@
  * exists during the whole scan is returned at least once (element-cursor.ts).
  */
 import type { Buffer } from 'node:buffer';
-import { readInt64 } from '../../resp/decimal.ts';
 import type { RespValue } from '../../resp/value.ts';
 import { inTurns } from '../../shard/long-read.ts';
 import type { Collection, Element } from '../../shard/collection.ts';
 import { Refused } from '../../shard/transaction-limits.ts';
 import type { Run } from '../../shard/transaction.ts';
-import { optionName } from '../common/expiry-options.ts';
-import { Glob, isPatternTooLong, MATCH_STEPS_MAX, PATTERN_TOO_LONG } from '../common/glob.ts';
+import { MATCH_STEPS_MAX } from '../common/glob.ts';
 import { cursorAt, locate, markOf } from './element-cursor.ts';
-import { NOT_AN_INTEGER, SYNTAX } from '../common/refusals.ts';
+import { readScanOptions, type ScanOptions } from '../keys/scan.ts';
 
-const COUNT_DEFAULT = 10;
 /** A collection up to this size is returned in one reply, as Redis does for its compact collections. */
 const AT_ONCE_MAX = 512;
 /** A page ends after this many bytes, whatever COUNT says. Each element counts PART_BYTES more. */
@@ -22,12 +19,6 @@ const PAGE_BYTES = 16 * 1024 * 1024;
 const PART_BYTES = 128;
 /** For the budget: the work of one byte of the page, or one step of matching. */
 const STEP_BYTES = 4;
-
-interface ScanOptions {
-  readonly match: Glob | undefined;
-  readonly count: number;
-  readonly hasValues: boolean;
-}
 
 /** `args`: the command's words; the cursor follows the key. `shownValue`: what the reply has after each name, if anything. */
 export function scanElements(
@@ -38,32 +29,8 @@ export function scanElements(
   const cursor = (args[2] as Buffer).toString('latin1');
   if (!/^\d{1,20}$/.test(cursor)) throw new Refused('ERR invalid cursor');
   if (collection.size === 0) return ['0', []];
-  const options = readOptions(collection, args);
+  const options = readScanOptions(args, collection.type);
   return inTurns(collection, page(collection, Number(cursor), options, options.hasValues ? shownValue : undefined));
-}
-
-function readOptions({ type }: Collection, args: readonly Buffer[]): ScanOptions {
-  let match: Buffer | undefined;
-  let [count, hasValues] = [COUNT_DEFAULT, true];
-  for (let i = 3; i < args.length; i++) {
-    const option = optionName(args[i] as Buffer);
-    if (option === 'NOVALUES') {
-      if (type !== 'hash') throw new Refused('ERR NOVALUES option can only be used in HSCAN');
-      hasValues = false;
-      continue;
-    }
-    const value = args[++i];
-    if (value === undefined || (option !== 'MATCH' && option !== 'COUNT')) throw new Refused(SYNTAX);
-    if (option === 'MATCH' && isPatternTooLong(value)) throw new Refused(PATTERN_TOO_LONG);
-    if (option === 'MATCH') match = value;
-    else {
-      const number = readInt64(value);
-      if (number === undefined) throw new Refused(NOT_AN_INTEGER);
-      if (number < 1n) throw new Refused(SYNTAX);
-      count = Number(number);
-    }
-  }
-  return { match: match && new Glob(match), count, hasValues };
 }
 
 function* page(

@@ -18,11 +18,10 @@ import {
   scoreOfPlace,
 } from './geohash.ts';
 import { isFloat } from './hashes.ts';
-import { readInt64 } from '../../resp/decimal.ts';
 import { keysWithStore } from '../execution/over-keys.ts';
-import { sortedSetAt } from './scores.ts';
+import { sortedSetAt, store } from './scores.ts';
 import { addMembers } from './sorted-sets.ts';
-import { NOT_AN_INTEGER, SYNTAX } from '../common/refusals.ts';
+import { int64Of, NOT_A_FLOAT, SYNTAX } from '../common/refusals.ts';
 import { coordinatedFamily } from '../spec-builders.ts';
 
 const NOTHING = Buffer.alloc(0);
@@ -35,14 +34,8 @@ function unitOf(word: Buffer | undefined): number {
   return METRES[name as keyof typeof METRES];
 }
 
-function numberOf(word: Buffer | undefined, problem: string): number {
-  const number = lengthOf(word, problem);
-  if (!Number.isFinite(number)) throw new Refused(problem);
-  return number;
-}
-
-/** The length may be infinite: then the whole globe is searched. */
-function lengthOf(word: Buffer | undefined, problem: string): number {
+/** Accepts an infinity: with an infinite length, the whole globe is searched. */
+function floatOf(word: Buffer | undefined, problem: string): number {
   const text = String(word);
   if (word === undefined || !isFloat(text)) throw new Refused(problem);
   if (!/inf/i.test(text)) return Number(text);
@@ -50,9 +43,8 @@ function lengthOf(word: Buffer | undefined, problem: string): number {
 }
 
 function placeFrom(longitudeWord: Buffer | undefined, latitudeWord: Buffer | undefined): Place {
-  const [longitude, latitude] = [longitudeWord, latitudeWord].map((word) =>
-    numberOf(word, 'ERR value is not a valid float'),
-  ) as [number, number];
+  const [longitude, latitude] = [floatOf(longitudeWord, NOT_A_FLOAT), floatOf(latitudeWord, NOT_A_FLOAT)];
+  if (!Number.isFinite(longitude) || !Number.isFinite(latitude)) throw new Refused(NOT_A_FLOAT);
   if (Math.abs(longitude) > LONGITUDE_MAX || Math.abs(latitude) > LATITUDE_MAX)
     throw new Refused(`ERR invalid longitude,latitude pair ${longitude.toFixed(6)},${latitude.toFixed(6)}`);
   return { longitude, latitude };
@@ -110,12 +102,31 @@ const geodist: Run = (transaction, args) => {
   return from === undefined || to === undefined ? null : (distanceM(from, to) / unit).toFixed(4);
 };
 
-interface Search {
-  readonly middle: Place;
+interface Shape {
   readonly widthM: number;
   readonly heightM: number;
   readonly isRound: boolean;
   readonly unit: number;
+}
+
+const POINT: Shape = { widthM: 0, heightM: 0, isRound: true, unit: 1 };
+
+function circleOf(radiusWord: Buffer | undefined, unitWord: Buffer | undefined): Shape {
+  const radius = floatOf(radiusWord, 'ERR need numeric radius');
+  if (radius < 0) throw new Refused('ERR radius cannot be negative');
+  const unit = unitOf(unitWord);
+  return { widthM: 2 * radius * unit, heightM: 2 * radius * unit, isRound: true, unit };
+}
+
+/** The place of the member in the middle of a search. In an empty set, any place will do. */
+function middleAt(set: Collection, member: Buffer | undefined): Place {
+  const place = placeAt(set, member);
+  if (place === undefined && set.size > 0) throw new Refused('ERR could not decode requested zset member');
+  return place ?? { longitude: 0, latitude: 0 };
+}
+
+interface Search extends Shape {
+  readonly middle: Place;
   readonly order: 'ASC' | 'DESC' | undefined;
   readonly count: number | undefined;
   readonly isAny: boolean;
@@ -136,15 +147,15 @@ function readSearch(
   set: Collection,
   args: readonly Buffer[],
   from: number,
-  old?: Pick<Search, 'middle' | 'widthM' | 'unit'>,
+  old?: { readonly middle: Place; readonly shape: Shape },
 ): Search {
   let middle: Place | undefined = old?.middle;
-  let shape = old && { widthM: old.widthM, heightM: old.widthM, isRound: true, unit: old.unit };
+  let shape = old?.shape;
   let order: Search['order'];
   let count: number | undefined;
   let isAny = false;
   let storesDistance = false;
-  let store: Buffer | undefined;
+  let target: Buffer | undefined;
   const withs = new Set<string>();
   for (let i = from; i < args.length; i++) {
     const option = optionName(args[i] as Buffer);
@@ -152,27 +163,21 @@ function readSearch(
     else if (option === 'ASC' || option === 'DESC') order = option;
     else if (option === 'ANY') isAny = true;
     else if (option === 'COUNT' && args[i + 1] !== undefined) {
-      const given = readInt64(args[++i] as Buffer);
-      if (given === undefined) throw new Refused(NOT_AN_INTEGER);
+      const given = int64Of(args[++i]);
       if (given < 1n) throw new Refused('ERR COUNT must be > 0');
       count = Number(given);
-    } else if (old === undefined && option === 'FROMMEMBER' && args[i + 1] !== undefined && middle === undefined) {
-      middle = placeAt(set, args[++i]);
-      if (middle === undefined && set.size > 0) throw new Refused('ERR could not decode requested zset member');
-      middle ??= { longitude: 0, latitude: 0 };
-    } else if (old === undefined && option === 'FROMLONLAT' && args[i + 2] !== undefined && middle === undefined) {
+    } else if (option === 'FROMMEMBER' && args[i + 1] !== undefined && middle === undefined) {
+      middle = middleAt(set, args[++i]);
+    } else if (option === 'FROMLONLAT' && args[i + 2] !== undefined && middle === undefined) {
       middle = placeFrom(args[i + 1], args[i + 2]);
       i += 2;
-    } else if (old === undefined && option === 'BYRADIUS' && args[i + 2] !== undefined && shape === undefined) {
-      const radius = lengthOf(args[i + 1], 'ERR need numeric radius');
-      if (radius < 0) throw new Refused('ERR radius cannot be negative');
-      const unit = unitOf(args[i + 2]);
-      shape = { widthM: 2 * radius * unit, heightM: 2 * radius * unit, isRound: true, unit };
+    } else if (option === 'BYRADIUS' && args[i + 2] !== undefined && shape === undefined) {
+      shape = circleOf(args[i + 1], args[i + 2]);
       i += 2;
-    } else if (old === undefined && option === 'BYBOX' && args[i + 3] !== undefined && shape === undefined) {
+    } else if (option === 'BYBOX' && args[i + 3] !== undefined && shape === undefined) {
       const [width, height] = [
-        lengthOf(args[i + 1], 'ERR need numeric width'),
-        lengthOf(args[i + 2], 'ERR need numeric height'),
+        floatOf(args[i + 1], 'ERR need numeric width'),
+        floatOf(args[i + 2], 'ERR need numeric height'),
       ];
       if (width < 0 || height < 0) throw new Refused('ERR height or width cannot be negative');
       const unit = unitOf(args[i + 3]);
@@ -181,19 +186,19 @@ function readSearch(
     } else if (option === 'STOREDIST' && old === undefined) storesDistance = true;
     else if ((option === 'STORE' || option === 'STOREDIST') && old !== undefined && args[i + 1] !== undefined) {
       storesDistance = option === 'STOREDIST';
-      store = args[++i];
+      target = args[++i];
     } else throw new Refused(SYNTAX);
   }
   const name = String(args[0]).toLowerCase();
-  if (withs.size > 0 && (store !== undefined || name === 'geosearchstore')) {
-    const what = store === undefined ? 'GEOSEARCHSTORE' : 'STORE option in GEORADIUS';
+  if (withs.size > 0 && (target !== undefined || name === 'geosearchstore')) {
+    const what = target === undefined ? 'GEOSEARCHSTORE' : 'STORE option in GEORADIUS';
     throw new Refused(`ERR ${what} is not compatible with WITHDIST, WITHHASH and WITHCOORD options`);
   }
   if (middle === undefined)
     throw new Refused(`ERR exactly one of FROMMEMBER or FROMLONLAT can be specified for ${name}`);
   if (shape === undefined) throw new Refused(`ERR exactly one of BYRADIUS and BYBOX can be specified for ${name}`);
   if (isAny && count === undefined) throw new Refused('ERR the ANY argument requires COUNT argument');
-  return { middle, ...shape, order, count, isAny, withs, storesDistance, store };
+  return { middle, ...shape, order, count, isAny, withs, storesDistance, store: target };
 }
 
 function search(set: Collection, wanted: Search): readonly Found[] {
@@ -238,12 +243,11 @@ function keep(
   found: readonly Found[],
   { storesDistance, unit }: Search,
 ): number {
-  transaction.mayChange(found.length);
-  transaction.delete(key);
-  const none = { nx: false, xx: false, gt: false, lt: false, ch: false, incr: false };
-  const pairs = found.map(({ member, score, distance }) => [storesDistance ? distance / unit : score, member] as const);
-  addMembers(sortedSetAt(transaction, key), pairs, none);
-  return found.length;
+  const scored = found.map(({ member, score, distance }) => ({
+    member,
+    score: storesDistance ? distance / unit : score,
+  }));
+  return store(transaction, key, scored);
 }
 
 const geosearch: Run = (transaction, args) => {
@@ -263,15 +267,10 @@ function georadius(isByMember: boolean, isReadOnly: boolean): Run {
   return (transaction, args) => {
     const set = sortedSetAt(transaction, args[1]);
     const at = isByMember ? 3 : 4;
-    const middle = isByMember ? placeAt(set, args[2]) : placeFrom(args[2], args[3]);
+    const given = isByMember ? undefined : placeFrom(args[2], args[3]);
     // As in Redis, the radius is not read if the set has no members.
-    const isNowhere = isByMember && set.size === 0;
-    const radius = isNowhere ? 0 : lengthOf(args[at], 'ERR need numeric radius');
-    if (radius < 0) throw new Refused('ERR radius cannot be negative');
-    const unit = isNowhere ? 1 : unitOf(args[at + 1]);
-    if (middle === undefined && set.size > 0) throw new Refused('ERR could not decode requested zset member');
-    const old = { middle: middle ?? { longitude: 0, latitude: 0 }, widthM: 2 * radius * unit, unit };
-    const wanted = readSearch(set, args, at + 2, old);
+    const shape = isByMember && set.size === 0 ? POINT : circleOf(args[at], args[at + 1]);
+    const wanted = readSearch(set, args, at + 2, { middle: given ?? middleAt(set, args[2]), shape });
     if (wanted.store === undefined) return tell(search(set, wanted), wanted);
     if (isReadOnly) throw new Refused(SYNTAX);
     return keep(transaction, wanted.store, search(set, wanted), wanted);

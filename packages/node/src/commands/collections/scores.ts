@@ -7,10 +7,10 @@ import type { Collection } from '../../shard/collection.ts';
 import { Refused } from '../../shard/transaction-limits.ts';
 import type { Transaction } from '../../shard/transaction.ts';
 import { isFloat, pairsOf } from './hashes.ts';
+import { NOT_A_FLOAT } from '../common/refusals.ts';
 
 /** The largest number has 309 digits before the point. */
 const SCORE_LENGTH_MAX = 5120;
-const NOT_A_FLOAT = 'ERR value is not a valid float';
 
 export function sortedSetAt(transaction: Transaction, key: Buffer | undefined): Collection {
   return transaction.collection(key as Buffer, 'zset');

@@ -1,6 +1,5 @@
 /** ZUNION, ZINTER, ZDIFF, ZINTERCARD and the STORE forms. A source may be a plain set, whose members score 1. */
 import { Buffer } from 'node:buffer';
-import { readInt64 } from '../../resp/decimal.ts';
 import { orderOfScore, type ScoredMember, scoreOf } from '../../shard/part-ledger.ts';
 import type { Collection, Element } from '../../shard/collection.ts';
 import { Refused } from '../../shard/transaction-limits.ts';
@@ -9,7 +8,7 @@ import { atCoordinator } from '../execution/at-coordinator.ts';
 import type { CommandSpec } from '../command-spec.ts';
 import { optionName } from '../common/expiry-options.ts';
 import { numberedKeys } from '../execution/over-keys.ts';
-import { NOT_AN_INTEGER, SYNTAX } from '../common/refusals.ts';
+import { int64Of, SYNTAX } from '../common/refusals.ts';
 import { bySize, countUpTo, difference, intersection, limitAt } from './set-algebra.ts';
 import { membersAndScores, readScore, store } from './scores.ts';
 
@@ -68,8 +67,7 @@ const differenceOf: Combine = (transaction, sources) =>
 /** The sources, whose number stands at `at`. */
 function setsAt(transaction: Transaction, args: readonly Buffer[], at: number): Collection[] {
   const name = (args[0] as Buffer).toString('latin1').toLowerCase();
-  const count = readInt64(args[at] as Buffer);
-  if (count === undefined) throw new Refused(NOT_AN_INTEGER);
+  const count = int64Of(args[at]);
   if (count < 1n) throw new Refused(`ERR at least 1 input key is needed for '${name}' command`);
   if (count > args.length - at - 1) throw new Refused(SYNTAX);
   return numberedKeys(args, at).map((key) =>

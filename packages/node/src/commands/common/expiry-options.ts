@@ -3,8 +3,9 @@
  * As in Redis every number of 64 bits is understood; but a time beyond `DEADLINE_MS_MAX` (the year 287396) is refused.
  */
 import { FOREVER_MS } from '@kvd/replication';
-import { INT64_MAX, readInt64 } from '../../resp/decimal.ts';
-import { invalidExpireTime, NOT_AN_INTEGER, refuse } from './reply-errors.ts';
+import { INT64_MAX } from '../../resp/decimal.ts';
+import { invalidExpireTime, refuse } from './reply-errors.ts';
+import { int64Of } from './refusals.ts';
 
 const DEADLINE_MS_MAX = BigInt(FOREVER_MS) - 1n;
 const SECONDS_MAX = INT64_MAX / 1000n;
@@ -25,12 +26,12 @@ export const TIME_UNITS = {
 /** The deadline for SET and GETEX, in ms since 1970. The time must be positive, but may be in the past. Throws Refused. */
 export function lifetime(time: Buffer, unit: TimeUnit, nowMs: number, command: string): number {
   const deadlineMs = expiryTime(time, unit, nowMs, command);
-  return (readInt64(time) as bigint) > 0n ? deadlineMs : refuse(invalidExpireTime(command));
+  return int64Of(time) > 0n ? deadlineMs : refuse(invalidExpireTime(command));
 }
 
 /** The deadline for the EXPIRE family. The time may be in the past, even before 1970. Throws Refused. */
 export function expiryTime(time: Buffer, unit: TimeUnit, nowMs: number, command: string): number {
-  const given = readInt64(time) ?? refuse(NOT_AN_INTEGER);
+  const given = int64Of(time);
   const atMs = (unit.inSeconds ? given * 1000n : given) + (unit.fromNow ? BigInt(nowMs) : 0n);
   if (atMs > DEADLINE_MS_MAX || (unit.inSeconds && given < -SECONDS_MAX)) refuse(invalidExpireTime(command));
   // A time before 1970 has the same effect as 1970.

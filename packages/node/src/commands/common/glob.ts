@@ -6,17 +6,19 @@
  * each 32 items. A name may have 64 KB, so the length of clients' patterns is limited too.
  */
 import { Buffer } from 'node:buffer';
+import { Refused } from '../../shard/transaction-limits.ts';
 
 const PATTERN_MAX = 1024;
-export const PATTERN_TOO_LONG = `ERR kvd: a pattern has at most ${PATTERN_MAX} characters`;
 /** The steps of matching after which a command lets others run: a few milliseconds. */
 export const MATCH_STEPS_MAX = 1_000_000;
 
 const BYTE_VALUES = 256;
 const [STAR, ANY, OPEN, CLOSE, NOT, RANGE, ESCAPE] = Buffer.from('*?[]^-\\');
 
-export function isPatternTooLong(pattern: Buffer): boolean {
-  return pattern.length > PATTERN_MAX;
+/** Returns a client's pattern. Throws Refused if it is too long. */
+export function checkedPattern(pattern: Buffer): Buffer {
+  if (pattern.length > PATTERN_MAX) throw new Refused(`ERR kvd: a pattern has at most ${PATTERN_MAX} characters`);
+  return pattern;
 }
 
 /** For a single short text. Both have one character per byte. */

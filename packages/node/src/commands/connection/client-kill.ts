@@ -1,68 +1,69 @@
 /** CLIENT KILL: ends connections by their address, or by filters that must all fit. */
 import { Buffer } from 'node:buffer';
 import { addressText } from '../../runtime/address.ts';
-import { failure, OK, type RespValue } from '../../resp/value.ts';
-import { readDecimal, readInt64 } from '../../resp/decimal.ts';
+import { failure, OK } from '../../resp/value.ts';
+import { readDecimal } from '../../resp/decimal.ts';
 import type { Session } from '../../sessions/session.ts';
 import type { Call } from '../command-spec.ts';
 import { SYNTAX_ERROR } from '../common/reply-errors.ts';
+import { Refused } from '../../shard/transaction-limits.ts';
+import { int64Of, SYNTAX } from '../common/refusals.ts';
+import { optionName } from '../common/expiry-options.ts';
 
-/** The client types of Redis. kvd has only normal clients. */
-export const CLIENT_TYPES: ReadonlySet<string> = new Set(['normal', 'master', 'replica', 'slave', 'pubsub']);
+type Filter = (other: Session) => boolean;
+
+/** Whether the client type of Redis is `normal`, the only one that kvd has. Throws Refused for an unknown type. */
+export function isNormalType(type: string): boolean {
+  const name = type.toLowerCase();
+  if (['master', 'replica', 'slave', 'pubsub'].includes(name)) return false;
+  if (name !== 'normal') throw new Refused(`ERR Unknown client type '${type}'`);
+  return true;
+}
 
 /** `CLIENT KILL address`, or filters that must all match. Answers how many connections were ended. */
 export function kill(call: Call): void {
   const { args, session } = call;
   if (args.length === 3) return killByAddress(call, String(args[2]));
   if (args.length % 2 !== 0) return call.reply(SYNTAX_ERROR);
-  const filters: ((other: Session) => boolean)[] = [];
+  const filters: Filter[] = [];
   let spareMe = true;
   for (let i = 2; i < args.length; i += 2) {
-    const name = (args[i] as Buffer).toString('latin1', 0, 16).toUpperCase();
+    const name = optionName(args[i] as Buffer);
     const value = String(args[i + 1]);
-    if (name === 'SKIPME' && /^(yes|no)$/i.test(value)) {
-      spareMe = /^yes$/i.test(value);
-      continue;
-    }
-    const filter = filterOf(call, name, value);
-    if (typeof filter !== 'function') return call.reply(filter.refusal);
-    filters.push(filter);
+    if (name === 'SKIPME' && /^(yes|no)$/i.test(value)) spareMe = /^yes$/i.test(value);
+    else filters.push(filterOf(call, name, value));
   }
+  if (spareMe) filters.push((other) => other !== session);
   const victims = [...session.clients.sessions()].filter((other) => filters.every((fits) => fits(other)));
-  call.reply(
-    end(
-      call,
-      victims.filter((other) => !spareMe || other !== session),
-    ),
-  );
+  call.reply(end(call, victims));
 }
-
-type Filter = ((other: Session) => boolean) | { readonly refusal: RespValue };
 
 function filterOf({ services }: Call, name: string, value: string): Filter {
   switch (name) {
     case 'ID': {
       const id = readDecimal(Buffer.from(value));
-      return id > 0 ? (other) => other.id === id : { refusal: failure('ERR client-id should be greater than 0') };
+      if (!(id > 0)) throw new Refused('ERR client-id should be greater than 0');
+      return (other) => other.id === id;
     }
     case 'MAXAGE': {
-      const seconds = readInt64(Buffer.from(value));
-      if (seconds === undefined) return { refusal: failure('ERR maxage is not an integer or out of range') };
-      if (seconds <= 0n) return { refusal: failure('ERR maxage should be greater than 0') };
+      const seconds = int64Of(Buffer.from(value), 'ERR maxage is not an integer or out of range');
+      if (seconds <= 0n) throw new Refused('ERR maxage should be greater than 0');
       const createdMsMax = services.runtime.clock.monotonicMs() - Number(seconds) * 1000;
       return (other) => other.createdMs <= createdMsMax;
     }
-    case 'TYPE':
-      if (!CLIENT_TYPES.has(value.toLowerCase())) return { refusal: failure(`ERR Unknown client type '${value}'`) };
-      return () => value.toLowerCase() === 'normal';
+    case 'TYPE': {
+      const isNormal = isNormalType(value);
+      return () => isNormal;
+    }
     case 'ADDR':
       return (other) => other.address === value;
     case 'LADDR':
       return () => addressText(services.config.host, services.config.port) === value;
     case 'USER':
-      return value === 'default' ? () => true : { refusal: failure(`ERR No such user '${value}'`) };
+      if (value !== 'default') throw new Refused(`ERR No such user '${value}'`);
+      return () => true;
     default:
-      return { refusal: SYNTAX_ERROR };
+      throw new Refused(SYNTAX);
   }
 }
 

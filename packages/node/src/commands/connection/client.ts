@@ -1,19 +1,20 @@
 /** CLIENT: names and configures the connection, and lists and pauses the other clients. */
 import { addressText } from '../../runtime/address.ts';
 import { failure, mapOf, OK, setOf, verbatim } from '../../resp/value.ts';
-import { readDecimal, readInt64 } from '../../resp/decimal.ts';
+import { readDecimal } from '../../resp/decimal.ts';
 import type { Session } from '../../sessions/session.ts';
-import { CLIENT_TYPES, kill } from './client-kill.ts';
+import { isNormalType, kill } from './client-kill.ts';
 import type { Call, CommandSpec, Handler } from '../command-spec.ts';
-import { nameProblem } from './connection.ts';
 import { NOT_AN_INTEGER, notAvailable, SYNTAX_ERROR, wrongUse } from '../common/reply-errors.ts';
 import { container, family } from '../spec-builders.ts';
+import { Refused } from '../../shard/transaction-limits.ts';
+import { SYNTAX } from '../common/refusals.ts';
+import { checkedName } from './connection.ts';
+import { optionName } from '../common/expiry-options.ts';
+import { timeoutOf } from './wait.ts';
 
 function setName(call: Call): void {
-  const name = call.args[2] as Buffer;
-  const problem = nameProblem('Client names', name);
-  if (problem !== undefined) return call.reply(problem);
-  call.session.name = String(name);
+  call.session.name = checkedName('Client names', call.args[2] as Buffer);
   call.reply(OK);
 }
 
@@ -22,9 +23,7 @@ function setInfo(call: Call): void {
   const option = (args[2] as Buffer).toString('latin1', 0, 128);
   const name = option.toLowerCase();
   if (name !== 'lib-name' && name !== 'lib-ver') return call.reply(failure(`ERR Unrecognized option '${option}'`));
-  const problem = nameProblem(name, args[3] as Buffer);
-  if (problem !== undefined) return call.reply(problem);
-  const value = String(args[3]);
+  const value = checkedName(name, args[3] as Buffer);
   if (name === 'lib-name') session.libraryName = value;
   else session.libraryVersion = value;
   call.reply(OK);
@@ -32,31 +31,19 @@ function setInfo(call: Call): void {
 
 /** `CLIENT LIST [TYPE type | ID id …]`. */
 function list(call: Call): void {
-  const { args, session } = call;
-  if (args.length === 2) return call.reply(verbatim(lines(call, session.clients.sessions())));
-  const option = (args[2] as Buffer).toString('latin1', 0, 8).toUpperCase();
-  if (option === 'TYPE' && args.length === 4) return listType(call, (args[3] as Buffer).toString('latin1', 0, 128));
-  if (option === 'ID' && args.length > 3) return listIds(call);
-  call.reply(SYNTAX_ERROR);
+  call.reply(verbatim(Array.from(listed(call), (session) => describe(call, session)).join('')));
 }
 
-function listType(call: Call, type: string): void {
-  if (!CLIENT_TYPES.has(type.toLowerCase())) return call.reply(failure(`ERR Unknown client type '${type}'`));
-  const shown = type.toLowerCase() === 'normal' ? call.session.clients.sessions() : [];
-  call.reply(verbatim(lines(call, shown)));
-}
-
-function listIds(call: Call): void {
-  const ids = call.args.slice(3).map((word) => readDecimal(word));
-  if (ids.some((id) => Number.isNaN(id))) return call.reply(failure('ERR Invalid client ID'));
-  const found = ids.map((id) => call.session.clients.get(id)).filter((session) => session !== undefined);
-  call.reply(verbatim(lines(call, found)));
-}
-
-function lines(call: Call, sessions: Iterable<Session>): string {
-  let text = '';
-  for (const session of sessions) text += describe(call, session);
-  return text;
+function listed({ args, session: { clients } }: Call): Iterable<Session> {
+  if (args.length === 2) return clients.sessions();
+  const option = optionName(args[2] as Buffer);
+  if (option === 'TYPE' && args.length === 4) {
+    return isNormalType((args[3] as Buffer).toString('latin1', 0, 128)) ? clients.sessions() : [];
+  }
+  if (option !== 'ID' || args.length === 3) throw new Refused(SYNTAX);
+  const ids = args.slice(3).map((word) => readDecimal(word));
+  if (ids.some((id) => Number.isNaN(id))) throw new Refused('ERR Invalid client ID');
+  return ids.flatMap((id) => clients.get(id) ?? []);
 }
 
 function reply(call: Call): void {
@@ -125,8 +112,6 @@ function maintNotifications(call: Call): void {
 }
 
 const BAD_MODE = failure('ERR CLIENT PAUSE mode must be WRITE or ALL');
-const BAD_TIME = failure('ERR timeout is not an integer or out of range');
-const NEGATIVE_TIME = failure('ERR timeout is negative');
 
 /** `CLIENT PAUSE milliseconds [WRITE | ALL]`: holds back the clients of this node (sessions/client-pause.ts). */
 function pause(call: Call): void {
@@ -134,12 +119,9 @@ function pause(call: Call): void {
   if (args.length > 4) return call.reply(wrongUse('client', args[1] as Buffer));
   const mode = args[3]?.toString('latin1', 0, 8).toLowerCase() ?? 'all';
   if (mode !== 'write' && mode !== 'all') return call.reply(BAD_MODE);
-  const forMs = readInt64(args[2] as Buffer);
-  if (forMs === undefined) return call.reply(BAD_TIME);
-  if (forMs < 0n) return call.reply(NEGATIVE_TIME);
-  session.clients.pause.begin(mode, Number(forMs), services.runtime);
-  const fields = { client: session.described, mode, ms: Number(forMs) };
-  services.runtime.log('warn', 'clients-paused', fields);
+  const ms = timeoutOf(args[2]);
+  session.clients.pause.begin(mode, ms, services.runtime);
+  services.runtime.log('warn', 'clients-paused', { client: session.described, mode, ms });
   call.reply(OK);
 }
 

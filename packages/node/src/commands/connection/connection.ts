@@ -3,11 +3,12 @@ import { Buffer } from 'node:buffer';
 import { DATABASES } from '@kvd/replication';
 import { failure, mapOf, OK, type RespValue, simple } from '../../resp/value.ts';
 import { hostOf } from '../../runtime/address.ts';
-import { readInt64 } from '../../resp/decimal.ts';
 import type { Call, CommandSpec } from '../command-spec.ts';
-import { NOT_AN_INTEGER, SYNTAX_ERROR, wrongArity } from '../common/reply-errors.ts';
+import { SYNTAX_ERROR, wrongArity } from '../common/reply-errors.ts';
 import { REDIS_VERSION } from '../server/version.ts';
 import { family } from '../spec-builders.ts';
+import { Refused } from '../../shard/transaction-limits.ts';
+import { int64Of } from '../common/refusals.ts';
 
 const PONG = simple('PONG');
 const WRONG_PASSWORD = failure('WRONGPASS invalid username-password pair or user is disabled.');
@@ -18,6 +19,7 @@ const HELLO_WITHOUT_AUTH = failure(
   'NOAUTH HELLO must be called with the client already authenticated, otherwise the HELLO AUTH <user> <pass> option can be used to authenticate the client and select the RESP protocol version at the same time',
 );
 const DB_OUT_OF_INT = failure('ERR value is out of range, value must between -2147483648 and 2147483647');
+const BAD_PROTOCOL = 'ERR Protocol version is not an integer or out of range';
 const DEFAULT_USER = Buffer.from('default');
 /** Names are limited because CLIENT LIST returns those of thousands of clients at once. */
 const NAME_BYTES_MAX = 1024;
@@ -43,8 +45,7 @@ function reset(call: Call): void {
 }
 
 function select(call: Call): void {
-  const index = readInt64(call.args[1] as Buffer);
-  if (index === undefined) return call.reply(NOT_AN_INTEGER);
+  const index = int64Of(call.args[1]);
   if (index !== BigInt.asIntN(32, index)) return call.reply(DB_OUT_OF_INT);
   if (index < 0n || index >= BigInt(DATABASES)) return call.reply(failure('ERR DB index is out of range'));
   call.session.database = Number(index);
@@ -76,10 +77,7 @@ function isRight(call: Call, user: Buffer, password: Buffer): boolean {
 /** `HELLO [protocol [AUTH user password] [SETNAME name]]`: nothing is changed unless all of it is right. */
 function hello(call: Call): void {
   const { args, session } = call;
-  const protocol = args.length > 1 ? readInt64(args[1] as Buffer) : BigInt(session.protocol);
-  if (protocol === undefined) {
-    return call.reply(failure('ERR Protocol version is not an integer or out of range'));
-  }
+  const protocol = args.length > 1 ? int64Of(args[1], BAD_PROTOCOL) : BigInt(session.protocol);
   if (protocol !== 2n && protocol !== 3n) return call.reply(failure('NOPROTO unsupported protocol version'));
   let name: string | undefined;
   let { authenticated } = session;
@@ -90,9 +88,7 @@ function hello(call: Call): void {
       authenticated = true;
       i += 2;
     } else if (option === 'SETNAME' && i + 1 < args.length) {
-      const problem = nameProblem('Client names', args[++i] as Buffer);
-      if (problem !== undefined) return call.reply(problem);
-      name = String(args[i]);
+      name = checkedName('Client names', args[++i] as Buffer);
     } else {
       return call.reply(failure(`ERR Syntax error in HELLO option '${(args[i] as Buffer).toString('utf8', 0, 128)}'`));
     }
@@ -116,11 +112,11 @@ function describeServer({ session }: Call): RespValue {
   ]);
 }
 
-/** The error for a name that does not fit into a line of CLIENT LIST. `what`: the kind of name. */
-export function nameProblem(what: string, name: Buffer): RespValue | undefined {
-  if (name.length > NAME_BYTES_MAX) return failure(`ERR kvd: ${what} cannot be longer than ${NAME_BYTES_MAX} bytes`);
-  if (name.every((byte) => byte >= 0x21 && byte <= 0x7e)) return undefined;
-  return failure(`ERR ${what} cannot contain spaces, newlines or special characters.`);
+/** Returns the name. Throws Refused if it does not fit into a line of CLIENT LIST. `what` is the kind of name. */
+export function checkedName(what: string, name: Buffer): string {
+  if (name.length > NAME_BYTES_MAX) throw new Refused(`ERR kvd: ${what} cannot be longer than ${NAME_BYTES_MAX} bytes`);
+  if (name.every((byte) => byte >= 0x21 && byte <= 0x7e)) return String(name);
+  throw new Refused(`ERR ${what} cannot contain spaces, newlines or special characters.`);
 }
 
 const basic = family({ group: 'connection', flags: ['loading', 'stale', 'fast'] });

@@ -1,8 +1,8 @@
 /** KVD.SESSION: the consistency of a connection, for all its commands that do not set their own. */
 import { applyPreset, type Consistency, isPresetName, type PresetName, PRESETS } from '@kvd/replication';
 import { CausalSession } from '../../sessions/causal-session.ts';
-import { failure, mapOf, OK } from '../../resp/value.ts';
-import type { ConsistencyOverrides } from '../../keyspaces/consistency.ts';
+import { failure, mapOf, OK, type RespValue } from '../../resp/value.ts';
+import { type ConsistencyOverrides, scopeOf } from '../../keyspaces/consistency.ts';
 import type { NodeServices } from '../../requests/services.ts';
 import type { Call, CommandSpec } from '../command-spec.ts';
 import { isPrefix, readOptions } from '../common/consistency-options.ts';
@@ -29,9 +29,7 @@ function show(call: Call): void {
   if (typeof made === 'string') return call.reply(failure(`ERR ${made}`));
   call.reply(
     mapOf([
-      ...(['n', 'r', 'w', 'pr', 'pw', 'dw', 'mode', 'durability'] as const).map((name) => [name, made[name]] as const),
-      ['timeout', made.timeoutMs],
-      ...datacentersIn(services, made),
+      ...consistencyFields(services, made),
       ['causal', session.causal === undefined ? 'off' : 'on'],
       ['ordered', session.isOrdered ? 'on' : 'off'],
       ['set', Object.keys(session.overrides).map((name) => (name === 'timeoutMs' ? 'timeout' : name))],
@@ -67,36 +65,36 @@ function adopt(call: Call, overrides: ConsistencyOverrides): void {
   call.reply(OK);
 }
 
-/** The data centres that must answer a request. Nothing is shown in a cluster without data centres. */
-export function datacentersIn(
+/** The fields that show a consistency. `datacenters` is left out in a cluster without data centres. */
+export function consistencyFields(
   services: NodeServices,
-  { datacenters, mode }: Consistency,
-): readonly (readonly [string, string])[] {
-  if (services.ring().datacenters.size === 0) return [];
-  return [['datacenters', datacenters ?? (mode === 'strict' ? 'all' : 'local')]];
+  made: Consistency,
+): readonly (readonly [string, RespValue])[] {
+  return [
+    ...(['n', 'r', 'w', 'pr', 'pw', 'dw', 'mode', 'durability'] as const).map((name) => [name, made[name]] as const),
+    ['timeout', made.timeoutMs],
+    ...(services.ring().datacenters.size === 0 ? [] : [['datacenters', scopeOf(made)] as const]),
+  ];
 }
 
-/** The preset of that name, in small letters. */
-export function presetOf(word: string): PresetName | undefined {
-  return isPresetName(word) ? word : undefined;
+/** The settings by which the preset changes `base`: R, W, PR, PW, DW, and perhaps durability and data centres. */
+export function presetOverrides(services: NodeServices, base: Consistency, preset: PresetName): ConsistencyOverrides {
+  const { r, w, pr, pw, dw, durability, datacenters } = applyPreset(base, preset);
+  return {
+    ...{ r, w, pr, pw, dw },
+    ...(durability !== base.durability && { durability }),
+    ...(services.ring().datacenters.size > 0 && datacenters !== undefined && { datacenters }),
+  };
 }
 
 /** R, W, PR, PW, DW and durability as the preset has them for the session's N; N, mode and timeout stay. */
-function preset(call: Call, word: string): void {
-  const name = presetOf(word);
-  if (name === undefined) return call.reply(NO_SUCH_PRESET);
+function preset(call: Call, name: string): void {
+  if (!isPresetName(name)) return call.reply(NO_SUCH_PRESET);
   const { services, session } = call;
   const { r, w, pr, pw, dw, durability, datacenters, ...kept } = session.overrides;
   const base = services.consistency(kept);
   if (typeof base === 'string') return call.reply(failure(`ERR ${base}`));
-  const made: Consistency = applyPreset(base, name);
-  const counts = { r: made.r, w: made.w, pr: made.pr, pw: made.pw, dw: made.dw };
-  adopt(call, {
-    ...kept,
-    ...counts,
-    ...(made.durability !== base.durability && { durability: made.durability }),
-    ...(services.ring().datacenters.size > 0 && made.datacenters !== undefined && { datacenters: made.datacenters }),
-  });
+  adopt(call, { ...kept, ...presetOverrides(services, base, name) });
 }
 
 /** OFF forgets what was seen. ON starts with nothing seen, or changes nothing if it is already on. */

@@ -5,11 +5,12 @@ import { slotOf } from '@kvd/ring';
 import { failure, OK, type RespValue } from '../../resp/value.ts';
 import { noteRead, type QueuedCommands, type WatchedKey } from '../../sessions/queued.ts';
 import { runThere } from '../execution/at-coordinator.ts';
-import { type Call, type CommandSpec, commonSlot, derivedCall, isReadOnly, keysOf } from '../command-spec.ts';
+import { type Call, type CommandSpec, commonSlot, derivedCall, isReadOnly, keysOf, ONE_KEY } from '../command-spec.ts';
 import { resolve, run } from '../command-table.ts';
 import { keyProblem, sendRead, withEach } from '../common/records.ts';
 import { CROSS_SLOT, notAvailable, readFailed } from '../common/reply-errors.ts';
 import { scatter } from '../common/scatter.ts';
+import { family } from '../spec-builders.ts';
 
 const NOTHING = Buffer.alloc(0);
 const CHANGED: RespValue = { kind: 'null-array' };
@@ -140,15 +141,8 @@ function exec(call: Call, queued: readonly Queued[], asked: readonly WatchedKey[
  * commands are answered with the reason; the other transactions stay in effect.
  */
 function execPerSlot(call: Call, queued: readonly Queued[], there: readonly Queued[]): void {
-  const slots = new Map<number, Queued[]>();
-  for (const each of there) {
-    const slot = slotOf(each.keys[0] as Buffer);
-    if (spansSlots(each)) return call.reply(CROSS_SLOT);
-    const others = slots.get(slot);
-    if (others === undefined) slots.set(slot, [each]);
-    else others.push(each);
-  }
-  const transactions = [...slots.values()];
+  if (there.some(spansSlots)) return call.reply(CROSS_SLOT);
+  const transactions = [...Map.groupBy(there, ({ keys }) => slotOf(keys[0] as Buffer)).values()];
   const replies = new Map<Queued, RespValue>();
   scatter<true>(
     call.services.budget,
@@ -212,31 +206,22 @@ function callHere(call: Call, queued: readonly Queued[], replies: Map<Queued, Re
   goOn();
 }
 
-const SPEC = { group: 'transactions', flags: ['noscript', 'loading', 'stale', 'fast', 'allow_busy'] } as const;
+const transactional = family({ group: 'transactions', flags: ['noscript', 'loading', 'stale', 'fast', 'allow_busy'] });
 
-const EXEC: CommandSpec = {
-  name: 'exec',
-  arity: 1,
-  ...SPEC,
+const EXEC = transactional('exec', 1, ({ reply }) => reply(failure('ERR EXEC without MULTI')), {
   flags: ['noscript', 'loading', 'stale'],
-  handler: ({ reply }) => reply(failure('ERR EXEC without MULTI')),
-};
+});
 
-const WATCH: CommandSpec = {
-  name: 'watch',
-  arity: -2,
-  ...SPEC,
-  firstKey: 1,
+const WATCH = transactional('watch', -2, ({ reply }) => reply(failure('ERR WATCH inside MULTI is not allowed')), {
+  ...ONE_KEY,
   lastKey: -1,
-  keyStep: 1,
   keyFlags: ['RO'],
-  handler: ({ reply }) => reply(failure('ERR WATCH inside MULTI is not allowed')),
-};
+});
 
 export const TRANSACTION_COMMANDS: readonly CommandSpec[] = [
-  { name: 'multi', arity: 1, ...SPEC, handler: multi },
+  transactional('multi', 1, multi),
   EXEC,
-  { name: 'discard', arity: 1, ...SPEC, handler: discard },
+  transactional('discard', 1, discard),
   WATCH,
-  { name: 'unwatch', arity: 1, ...SPEC, handler: unwatch },
+  transactional('unwatch', 1, unwatch),
 ];

@@ -5,11 +5,10 @@
  */
 import { Buffer } from 'node:buffer';
 import { type Consistency, type KeyType, typeOfValue, winner } from '@kvd/replication';
-import type { RespValue } from '../../resp/value.ts';
-import type { ScannedKey, ScanOutcome, ScanPlace } from '../../requests/scan-reader.ts';
+import type { ScannedKey, ScanPlace } from '../../requests/scan-reader.ts';
 import type { Call } from '../command-spec.ts';
 import { type Glob, MATCH_STEPS_MAX } from '../common/glob.ts';
-import { readRecord } from '../common/records.ts';
+import { readRecord, withDefaultConsistency } from '../common/records.ts';
 import { readFailed } from '../common/reply-errors.ts';
 import { scatter } from '../common/scatter.ts';
 
@@ -32,21 +31,20 @@ export interface PageWanted {
   readonly match?: Glob | undefined;
 }
 
-/** Reads one page, or gives the error for the client. */
-export function readPage(
+/** Reads one page. If that fails, the client gets the error and `done` is not called. */
+function readPage(
   call: Call,
   consistency: Consistency,
   { match, ...wanted }: PageWanted,
-  done: (page: KeyPage | undefined, failed?: RespValue) => void,
+  done: (page: KeyPage) => void,
 ): void {
   call.services.scan({ ...wanted, consistency }, (outcome) => {
-    if (outcome.status !== 'ok') return done(undefined, readFailed(outcome));
-    settleDiffering(call, consistency, outcome, (keys, failed) => {
-      if (keys === undefined) return done(undefined, failed);
+    if (outcome.status !== 'ok') return call.reply(readFailed(outcome));
+    settleDiffering(call, consistency, outcome.keys, (keys) =>
       filterInTurns(call, keys, match, (matching) =>
         done({ keys, matching, visited: outcome.keys, next: outcome.next }),
-      );
-    });
+      ),
+    );
   });
 }
 
@@ -74,8 +72,8 @@ function filterInTurns(
 function settleDiffering(
   call: Call,
   consistency: Consistency,
-  { keys }: Extract<ScanOutcome, { readonly status: 'ok' }>,
-  done: (live: readonly ScannedKey[] | undefined, failed?: RespValue) => void,
+  keys: readonly ScannedKey[],
+  done: (live: readonly ScannedKey[]) => void,
 ): void {
   const differing = keys.filter(({ state }) => state === 'differs');
   scatter<KeyType>(
@@ -87,7 +85,7 @@ function settleDiffering(
         settled(value && typeOfValue(value), failed);
       }),
     (found, failed) => {
-      if (failed !== undefined) return done(undefined, failed);
+      if (failed !== undefined) return call.reply(failed);
       const shown = new Map(differing.map((key, i) => [key, found[i]]));
       const live = keys.flatMap((key) => {
         const type = key.state === 'live' ? key.type : shown.get(key);
@@ -98,20 +96,22 @@ function settleDiffering(
   );
 }
 
-/** Page after page until `more` answers false or there are no more; `done` is told where it stopped. */
+/**
+ * Reads page after page, until `more` returns false or no page is left. `done` gets the position of the next page. If a
+ * page cannot be read, the client gets the error instead.
+ */
 export function walkPages(
   call: Call,
-  consistency: Consistency,
   wanted: PageWanted,
   more: (page: KeyPage) => boolean,
-  done: (next: ScanPlace | undefined, failed?: RespValue) => void,
+  done: (next: ScanPlace | undefined) => void,
 ): void {
-  readPage(call, consistency, wanted, (page, failed) => {
-    if (page === undefined) return done(undefined, failed);
-    const goesOn = more(page);
-    if (page.next === undefined || !goesOn) return done(page.next);
-    const place = page.next;
-    // Read the next page in a later turn: others are served in between, and the stack stays short.
-    call.services.runtime.timers.defer(() => walkPages(call, consistency, { ...wanted, place }, more, done));
-  });
+  const walk = (consistency: Consistency, place: ScanPlace): void =>
+    readPage(call, consistency, { ...wanted, place }, (page) => {
+      const { next } = page;
+      if (!more(page) || next === undefined) return done(next);
+      // Read the next page in a later turn: others are served in between, and the stack stays short.
+      call.services.runtime.timers.defer(() => walk(consistency, next));
+    });
+  withDefaultConsistency(call, (consistency) => walk(consistency, wanted.place));
 }

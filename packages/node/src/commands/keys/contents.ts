@@ -1,9 +1,10 @@
 /** What a key holds, read as a whole and written as a whole: all of it is in memory. */
 import { Buffer } from 'node:buffer';
-import { deadlineMsOf, type KeyType } from '@kvd/replication';
+import { deadlineMsOf, type KeyType, type PutOperation } from '@kvd/replication';
 import type { Element } from '../../shard/collection.ts';
 import { TooMuch } from '../../shard/transaction-limits.ts';
 import type { Transaction } from '../../shard/transaction.ts';
+import { blindPut } from '../strings/string-writes.ts';
 
 const NOTHING = Buffer.alloc(0);
 /**
@@ -70,14 +71,8 @@ export function contentOfElements(elements: Iterable<Element>): Content['element
 
 /** Replaces whatever the key held. */
 export function write(transaction: Transaction, key: Buffer, content: Content, deadlineMs: number | undefined): void {
-  const lasting = (value: Buffer, atMs: number | undefined) =>
-    ({
-      type: 'put',
-      value,
-      supersedes: 'held',
-      answer: 'presence',
-      ...(atMs !== undefined && { deadline: atMs }),
-    }) as const;
+  const lasting = (value: Buffer, atMs: number | undefined): PutOperation =>
+    atMs === undefined ? blindPut(value) : { ...blindPut(value), deadline: atMs };
   const [first] = content.elements;
   if (content.type === 'string') {
     transaction.change(key, lasting(first?.value ?? NOTHING, deadlineMs));

@@ -1,15 +1,17 @@
 /** SCAN KEYS DBSIZE RANDOMKEY: commands on all keys of the cluster, wherever they are. */
-import { type Consistency, databaseOfAddress, generationOfAddress } from '@kvd/replication';
+import { databaseOfAddress, generationOfAddress, type KeyType } from '@kvd/replication';
+import { SLOT_COUNT } from '@kvd/ring';
 import { failure, type RespValue } from '../../resp/value.ts';
-import { readInt64 } from '../../resp/decimal.ts';
 import type { ScanPlace } from '../../requests/scan-reader.ts';
-import { FIRST_PLACE, type KeyPage, type PageWanted, walkPages } from './all-keys.ts';
+import { FIRST_PLACE, type KeyPage, walkPages } from './all-keys.ts';
 import type { Call, CommandSpec } from '../command-spec.ts';
-import { Glob, isPatternTooLong, PATTERN_TOO_LONG } from '../common/glob.ts';
-import { withDefaultConsistency } from '../common/records.ts';
-import { NOT_AN_INTEGER, readFailed, SYNTAX_ERROR } from '../common/reply-errors.ts';
+import { checkedPattern, Glob } from '../common/glob.ts';
+import { readFailed } from '../common/reply-errors.ts';
 import { cursorOf, markOf, readCursor, type ScanCursor } from '../../sessions/scan-cursor.ts';
 import { family } from '../spec-builders.ts';
+import { Refused } from '../../shard/transaction-limits.ts';
+import { int64Of, SYNTAX } from '../common/refusals.ts';
+import { optionName } from '../common/expiry-options.ts';
 
 const INVALID_CURSOR = failure('ERR invalid cursor');
 const COUNT_DEFAULT = 10;
@@ -20,30 +22,26 @@ const PAGE_MAX = 250;
  * records are deleted.
  */
 const PAGES_MAX = 64;
-const SLOTS = 16_384;
 const KEYS_PER_DRAW = 32;
 
-interface ScanOptions {
+export interface ScanOptions {
   readonly match: Glob | undefined;
   readonly count: number;
+  /** TYPE of SCAN. */
   readonly type: string | undefined;
+  /** False with NOVALUES of HSCAN. */
+  readonly hasValues: boolean;
 }
 
 function scan(call: Call): void {
   const word = call.args[1] as Buffer;
   const cursor = readCursor(word);
   if (cursor === undefined) return call.reply(INVALID_CURSOR);
-  const options = readScanOptions(call.args);
-  if ('refusal' in options) return call.reply(options.refusal);
-  withDefaultConsistency(call, (consistency) =>
-    placeOf(call, consistency, word, cursor, (place, failed) => {
-      if (place === undefined) return call.reply(failed as RespValue);
-      scanFrom(call, consistency, place, options);
-    }),
-  );
+  const options = readScanOptions(call.args, 'keys');
+  placeOf(call, word, cursor, (place) => scanFrom(call, place, options));
 }
 
-function scanFrom(call: Call, consistency: Consistency, place: ScanPlace, options: ScanOptions): void {
+function scanFrom(call: Call, place: ScanPlace, options: ScanOptions): void {
   const found: Buffer[] = [];
   let left = options.count;
   let pages = 0;
@@ -53,8 +51,7 @@ function scanFrom(call: Call, consistency: Consistency, place: ScanPlace, option
     return left > 0 && ++pages < PAGES_MAX;
   };
   const wanted = { place, limit: Math.min(options.count, PAGE_MAX), match: options.match };
-  walkPages(call, consistency, wanted, more, (next, failed) => {
-    if (failed !== undefined) return call.reply(failed);
+  walkPages(call, wanted, more, (next) => {
     const cursor = cursorOf(next);
     if (next !== undefined) call.session.clients.scans.remember(cursor, next);
     call.reply([cursor, found]);
@@ -62,13 +59,7 @@ function scanFrom(call: Call, consistency: Consistency, place: ScanPlace, option
 }
 
 /** The position of the cursor's mark, or the start of its slot if the mark is not found. */
-function placeOf(
-  call: Call,
-  consistency: Consistency,
-  word: Buffer,
-  { slot, mark }: ScanCursor,
-  done: (place: ScanPlace | undefined, failed?: RespValue) => void,
-): void {
+function placeOf(call: Call, word: Buffer, { slot, mark }: ScanCursor, done: (place: ScanPlace) => void): void {
   const start = { slot, after: FIRST_PLACE.after };
   if (mark === 0) return done(start);
   const known = call.session.clients.scans.find(word.toString('latin1'));
@@ -79,9 +70,7 @@ function placeOf(
     if (last !== undefined) place = { slot, after: last.address };
     return last === undefined;
   };
-  walkPages(call, consistency, { place: start, toSlot: slot, limit: PAGE_MAX }, more, (_, failed) =>
-    failed === undefined ? done(place) : done(undefined, failed),
-  );
+  walkPages(call, { place: start, toSlot: slot, limit: PAGE_MAX }, more, () => done(place));
 }
 
 /** The cursor may belong to another database, or date from before a FLUSH. Then the slot is scanned from its start. */
@@ -90,32 +79,32 @@ function isHere({ services }: Call, address: Uint8Array): boolean {
   return isOfDatabase && generationOfAddress(address) === services.generation();
 }
 
-/** As in Redis, the first invalid option is reported. */
-function readScanOptions(args: readonly Buffer[]): ScanOptions | { readonly refusal: RespValue } {
-  let match: Buffer | undefined;
+/** Reads the options of a scan over keys, or over a collection. As in Redis, the first invalid option is reported. */
+export function readScanOptions(args: readonly Buffer[], over: 'keys' | KeyType): ScanOptions {
+  let pattern: Buffer | undefined;
   let type: string | undefined;
   let count = COUNT_DEFAULT;
-  for (let i = 2; i < args.length; i += 2) {
-    const name = (args[i] as Buffer).toString('latin1', 0, 8).toUpperCase();
-    const value = args[i + 1];
-    if (value === undefined) return { refusal: SYNTAX_ERROR };
-    if (name === 'MATCH' && isPatternTooLong(value)) return { refusal: failure(PATTERN_TOO_LONG) };
-    if (name === 'MATCH') match = value;
-    else if (name === 'TYPE') type = value.toString('latin1').toLowerCase();
-    else if (name !== 'COUNT') return { refusal: SYNTAX_ERROR };
-    else {
-      const number = readInt64(value);
-      if (number === undefined) return { refusal: NOT_AN_INTEGER };
-      if (number < 1n) return { refusal: SYNTAX_ERROR };
-      count = Number(number);
+  let hasValues = true;
+  for (let i = over === 'keys' ? 2 : 3; i < args.length; i++) {
+    const option = optionName(args[i] as Buffer);
+    if (option === 'NOVALUES' && over !== 'keys') {
+      if (over !== 'hash') throw new Refused('ERR NOVALUES option can only be used in HSCAN');
+      hasValues = false;
+      continue;
     }
+    const value = args[++i];
+    if (value === undefined) throw new Refused(SYNTAX);
+    if (option === 'MATCH') pattern = checkedPattern(value);
+    else if (option === 'TYPE' && over === 'keys') type = value.toString('latin1').toLowerCase();
+    else if (option === 'COUNT') count = Number(int64Of(value));
+    else throw new Refused(SYNTAX);
+    if (count < 1) throw new Refused(SYNTAX);
   }
-  return { match: match && new Glob(match), type, count };
+  return { match: pattern && new Glob(pattern), count, type, hasValues };
 }
 
 function keys(call: Call): void {
-  const word = call.args[1] as Buffer;
-  if (isPatternTooLong(word)) return call.reply(failure(PATTERN_TOO_LONG));
+  const match = new Glob(checkedPattern(call.args[1] as Buffer));
   const most = call.session.clients.settings.keysMax;
   const found: Buffer[] = [];
   let seen = 0;
@@ -124,8 +113,8 @@ function keys(call: Call): void {
     for (const { key } of page.matching) found.push(key);
     return seen <= most;
   };
-  const wanted = { place: FIRST_PLACE, limit: PAGE_MAX, match: new Glob(word) };
-  everyKey(call, wanted, more, () => call.reply(seen > most ? tooMany(most) : found));
+  const wanted = { place: FIRST_PLACE, limit: PAGE_MAX, match };
+  walkPages(call, wanted, more, () => call.reply(seen > most ? tooMany(most) : found));
 }
 
 function tooMany(most: number): RespValue {
@@ -139,32 +128,18 @@ function dbsize(call: Call): void {
 /** Starts at a random slot and wraps around, so keys that follow empty slots are more likely than others. */
 function randomKey(call: Call): void {
   const { random } = call.services.runtime;
-  const slot = random.uint32() % SLOTS;
-  const draw = (page: KeyPage): Buffer | undefined => page.keys[random.uint32() % page.keys.length]?.key;
+  const slot = random.uint32() % SLOT_COUNT;
   const from = (place: ScanPlace, otherwise: () => void): void => {
     let drawn: Buffer | undefined;
     const more = (page: KeyPage): boolean => {
-      drawn = draw(page);
+      drawn = page.keys[random.uint32() % page.keys.length]?.key;
       return drawn === undefined;
     };
-    everyKey(call, { place, limit: KEYS_PER_DRAW }, more, () =>
+    walkPages(call, { place, limit: KEYS_PER_DRAW }, more, () =>
       drawn === undefined ? otherwise() : call.reply(drawn),
     );
   };
   from({ slot, after: FIRST_PLACE.after }, () => from(FIRST_PLACE, () => call.reply(null)));
-}
-
-function everyKey(
-  call: Call,
-  wanted: PageWanted,
-  more: (page: KeyPage) => boolean,
-  done: (next: ScanPlace | undefined) => void,
-): void {
-  withDefaultConsistency(call, (consistency) =>
-    walkPages(call, consistency, wanted, more, (next, failed) =>
-      failed === undefined ? done(next) : call.reply(failed),
-    ),
-  );
 }
 
 const reads = family({ flags: ['readonly'], group: 'generic', alone: true });

@@ -1,8 +1,7 @@
 /** RENAME RENAMENX COPY DUMP RESTORE SORT SORT_RO: keys as a whole, of whichever type, at the coordinator of their slot. */
 import { Buffer } from 'node:buffer';
 import { KEY_TYPES, type KeyType, murmur3 } from '@kvd/replication';
-import { readInt64 } from '../../resp/decimal.ts';
-import { errorOf, OK, type RespValue } from '../../resp/value.ts';
+import { OK, type RespValue } from '../../resp/value.ts';
 import { Refused } from '../../shard/transaction-limits.ts';
 import type { Run, Transaction } from '../../shard/transaction.ts';
 import type { CommandSpec } from '../command-spec.ts';
@@ -12,8 +11,8 @@ import { isFloat } from '../collections/hashes.ts';
 import { positionBetween } from '../collections/list-positions.ts';
 import { integerOf } from '../collections/lists.ts';
 import { keysWithStore } from '../execution/over-keys.ts';
-import { NOT_AN_INTEGER, SYNTAX, WRONG_TYPE } from '../common/refusals.ts';
-import { valueTooLarge } from '../common/reply-errors.ts';
+import { int64Of, SYNTAX, WRONG_TYPE } from '../common/refusals.ts';
+import { refuse, valueTooLarge } from '../common/reply-errors.ts';
 import { coordinatedFamily } from '../spec-builders.ts';
 
 const NOTHING = Buffer.alloc(0);
@@ -102,7 +101,7 @@ function readPayload(bytes: Buffer, valueBytesMax: number): Content {
   const word = (): number => payload.readUInt32BE((at += 4) - 4);
   const sized = (): Buffer => {
     const length = word();
-    if (length > valueBytesMax) throw new Refused(errorOf(valueTooLarge(length, valueBytesMax)) as string);
+    if (length > valueBytesMax) refuse(valueTooLarge(length, valueBytesMax));
     return payload.subarray(at, (at += length));
   };
   const elements = Array.from({ length: word() }, () => {
@@ -125,8 +124,7 @@ const restore: Run = (transaction, args) => {
     else throw new Refused(SYNTAX);
   }
   if (!replaces && transaction.typeOf(key) !== undefined) throw new Refused('BUSYKEY Target key name already exists.');
-  const given = readInt64(ttl);
-  if (given === undefined) throw new Refused(NOT_AN_INTEGER);
+  const given = int64Of(ttl);
   if (given < 0n) throw new Refused('ERR Invalid TTL value, must be >= 0');
   const atMs = expiryTime(ttl, isAbsolute ? TIME_UNITS.PXAT : TIME_UNITS.PX, transaction.livesFromMs(), 'restore');
   const content = readPayload(payload, transaction.valueBytesMax);
@@ -208,20 +206,15 @@ const sort: Run = (transaction, args) => {
       : shown.flatMap((each) => wanted.gets.map((get) => lookUp(transaction, get, each)));
   if (wanted.store === undefined) return found.map((value): RespValue => value ?? null);
   transaction.mayChange(found.length);
-  const values: readonly Buffer[] = found.map((value) => value ?? NOTHING);
-  const content = { type: 'list', elements: [] } as const;
-  if (values.length === 0) transaction.delete(wanted.store);
-  else {
-    write(transaction, wanted.store, content, undefined);
-    const list = transaction.collection(wanted.store, 'list');
-    let last: Buffer | undefined;
-    for (const value of values) {
-      const next: Buffer = positionBetween(last, undefined, transaction.mark());
-      last = next;
-      list.put(next, value);
-    }
+  transaction.delete(wanted.store);
+  if (found.length === 0) return 0;
+  const list = transaction.collection(wanted.store, 'list');
+  let position: Buffer | undefined;
+  for (const value of found) {
+    position = positionBetween(position, undefined, transaction.mark());
+    list.put(position, value ?? NOTHING);
   }
-  return values.length;
+  return found.length;
 };
 
 function elementsOf(transaction: Transaction, key: Buffer, type: KeyType): readonly Buffer[] {

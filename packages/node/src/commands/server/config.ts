@@ -14,7 +14,7 @@ import { ENCODING_THRESHOLDS, type EncodingThreshold, readSize } from '../../set
 import { LIVE_SETTINGS } from '../../settings/live-settings.ts';
 import type { NodeServices } from '../../requests/services.ts';
 import type { Call, CommandSpec } from '../command-spec.ts';
-import { globMatches, isPatternTooLong, PATTERN_TOO_LONG } from '../common/glob.ts';
+import { checkedPattern, globMatches } from '../common/glob.ts';
 import { expiredKeys } from './info.ts';
 import { notAvailable, SYNTAX_ERROR } from '../common/reply-errors.ts';
 import { container, family } from '../spec-builders.ts';
@@ -83,8 +83,7 @@ function kebab(name: string): string {
 function get(call: Call): void {
   const all = settings(call.services, call.session.clients);
   if (call.args.length - 2 > all.size) return call.reply(TOO_MANY_NAMES);
-  if (call.args.some(isPatternTooLong)) return call.reply(failure(PATTERN_TOO_LONG));
-  const words = call.args.slice(2).map((word) => word.toString('latin1'));
+  const words = call.args.slice(2).map((word) => checkedPattern(word).toString('latin1'));
   const found = new Map<string, readonly [string, string]>();
   for (const word of words) {
     const asked = word.toLowerCase();
@@ -129,12 +128,9 @@ export function takeSettings(
   clients: ClientRegistry,
   settings: Readonly<Record<string, string>>,
 ): void {
+  const place = { services, clients, client: 'another process of this node' };
   for (const [name, value] of Object.entries(settings)) {
-    const change = changeOf(
-      { services, clients, client: 'another process of this node' },
-      name,
-      Buffer.from(value, 'utf8'),
-    );
+    const change = changeOf(place, name, Buffer.from(value, 'utf8'));
     if (typeof change === 'function') change();
   }
 }
@@ -152,7 +148,7 @@ function changeOf(place: Place, word: string, value: Buffer): Change {
   const name = word.toLowerCase();
   if (name === 'requirepass') return passwordChange(place, value);
   const threshold = ENCODING_THRESHOLDS.get(name);
-  if (threshold !== undefined) return thresholdChange(place, { name, threshold, value });
+  if (threshold !== undefined) return thresholdChange(place, name, threshold, value);
   const { settings: live } = place.clients;
   const setting = LIVE_SETTINGS.get(name);
   if (setting === undefined) return fixedChange(place, word, value);
@@ -165,10 +161,7 @@ function changeOf(place: Place, word: string, value: Buffer): Change {
   };
 }
 
-function thresholdChange(
-  { clients }: Place,
-  { name, threshold, value }: { readonly name: string; readonly threshold: EncodingThreshold; readonly value: Buffer },
-): Change {
+function thresholdChange({ clients }: Place, name: string, threshold: EncodingThreshold, value: Buffer): Change {
   const { isSize, least, most } = threshold;
   const number = isSize ? readSize(value.toString('latin1', 0, NAME_CHARACTERS_SHOWN)) : readInt64(value);
   if (number === undefined) return { refusal: badValue(name, isSize ? NOT_A_SIZE : NOT_AN_INTEGER) };

@@ -1,4 +1,5 @@
 /** INFO: the sections of Redis that tools read, and one of kvd's own. Numbers that a node does not have are left out. */
+import { SLOT_COUNT } from '@kvd/ring';
 import { readHealth } from '../../background/fill-watch.ts';
 import { verbatim } from '../../resp/value.ts';
 import type { NodeServices, NodeStats } from '../../requests/services.ts';
@@ -34,7 +35,6 @@ const SECTIONS: ReadonlyMap<string, Section> = new Map([
   ['kvd', { title: 'kvd', fields: kvd }],
 ]);
 const ALL = new Set(['all', 'everything', 'default']);
-const SLOTS = 16_384;
 const PERCENTILES = [50, 99, 99.9];
 
 function info(call: Call): void {
@@ -193,7 +193,7 @@ function commandStats({ session }: Call): Fields {
 /** Estimated from the keys that this node holds. Exact if it owns every slot, as each node of three does. */
 export function keysOfCluster(services: NodeServices): { readonly keys: number; readonly expiring: number } {
   const { keys, expiring, slots } = services.keysHeld();
-  const ofAll = (count: number): number => (slots === 0 ? 0 : Math.round((count * SLOTS) / slots));
+  const ofAll = (count: number): number => (slots === 0 ? 0 : Math.round((count * SLOT_COUNT) / slots));
   return { keys: ofAll(keys), expiring: ofAll(expiring) };
 }
 

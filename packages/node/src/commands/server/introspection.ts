@@ -1,13 +1,14 @@
 /** COMMAND: the table, told in the shapes of Redis 7. */
-import { Buffer } from 'node:buffer';
-import { failure, mapOf, type RespValue, setOf, simple } from '../../resp/value.ts';
-import { arityFits, type Call, type CommandSpec, keysOf } from '../command-spec.ts';
+import type { Buffer } from 'node:buffer';
+import { mapOf, type RespValue, setOf, simple } from '../../resp/value.ts';
+import { arityFits, type Call, type CommandSpec, keysOf, takesKeys } from '../command-spec.ts';
 import { commandTable, type FoundSpec, nameOf } from '../command-table.ts';
 import { type ArgumentDoc, commandDocs } from '../docs.ts';
-import { globMatches, isPatternTooLong, PATTERN_TOO_LONG } from '../common/glob.ts';
+import { checkedPattern, globMatches } from '../common/glob.ts';
 import { keySpecReply, keySpecsOf, specIndexOf } from './key-specs.ts';
 import { SYNTAX_ERROR } from '../common/reply-errors.ts';
 import { container, family } from '../spec-builders.ts';
+import { Refused } from '../../shard/transaction-limits.ts';
 
 const GROUP_CATEGORIES: Readonly<Record<CommandSpec['group'], string | undefined>> = {
   connection: 'connection',
@@ -111,32 +112,28 @@ function allRows(): readonly FoundSpec[] {
   return commandTable().specs.map((spec) => ({ spec, name: spec.name, refusal: undefined }));
 }
 
-const TOO_MANY_NAMES = failure('ERR kvd: more names than there are commands; without a name all are told');
+const TOO_MANY_NAMES = 'ERR kvd: more names than there are commands; without a name all are told';
+
+/** The commands that the arguments name, or all. Undefined stands for an unknown name. */
+function rowsAsked({ args }: Call): readonly (FoundSpec | undefined)[] {
+  if (args.length - 2 > commandTable().nameCount) throw new Refused(TOO_MANY_NAMES);
+  return args.length < 3 ? allRows() : args.slice(2).map(findNamed);
+}
 
 function info(call: Call): void {
-  const { args } = call;
-  if (args.length < 3) return call.reply(allRows().map(infoOf));
-  if (args.length - 2 > commandTable().nameCount) return call.reply(TOO_MANY_NAMES);
-  call.reply(
-    args.slice(2).map((word) => {
-      const found = findNamed(word);
-      return found === undefined ? null : infoOf(found);
-    }),
-  );
+  call.reply(rowsAsked(call).map((row) => (row === undefined ? null : infoOf(row))));
 }
 
 function docs(call: Call): void {
-  const { args } = call;
-  if (args.length - 2 > commandTable().nameCount) return call.reply(TOO_MANY_NAMES);
-  const specs = args.length < 3 ? allRows() : args.slice(2).map(findNamed);
-  call.reply(mapOf(specs.filter((spec) => spec !== undefined).map(docsOf)));
+  const known = rowsAsked(call).filter((row) => row !== undefined);
+  call.reply(mapOf(known.map(docsOf)));
 }
 
 /** `COMMAND LIST [FILTERBY MODULE name | ACLCAT category | PATTERN pattern]`. */
 function list(call: Call): void {
   const { args } = call;
   if (args.length === 2) return call.reply(namesBy('pattern', '*'));
-  if (isPatternTooLong(args.at(-1) as Buffer)) return call.reply(failure(PATTERN_TOO_LONG));
+  checkedPattern(args.at(-1) as Buffer);
   const words = args.slice(2).map((word) => word.toString('latin1').toLowerCase());
   const [filterBy, kind, value] = words;
   if (words.length !== 3 || filterBy !== 'filterby' || kind === undefined || value === undefined) {
@@ -148,53 +145,34 @@ function list(call: Call): void {
 
 function namesBy(kind: 'module' | 'aclcat' | 'pattern', value: string): readonly string[] {
   if (kind === 'module') return [];
-  const shown = allRows().flatMap(({ spec }) => [
-    spec.name,
-    ...(spec.subcommands ?? []).map((sub) => `${spec.name}|${sub.name}`),
-  ]);
-  if (kind === 'pattern') return shown.filter((name) => globMatches(value, name));
-  return shown.filter((name) => {
-    const found = findNamed(Buffer.from(name));
-    return found !== undefined && categoriesOf(found.spec).includes(value);
-  });
+  const all = allRows().flatMap((row) => [row, ...(row.spec.subcommands ?? []).map((sub) => named(row.spec, sub))]);
+  const isShown = ({ name, spec }: FoundSpec): boolean =>
+    kind === 'pattern' ? globMatches(value, name) : categoriesOf(spec).includes(value);
+  return all.filter(isShown).map(({ name }) => name);
 }
 
-interface WithKeys {
-  readonly spec: CommandSpec;
-  readonly words: readonly Buffer[];
-  readonly keys: readonly Buffer[];
-}
-
-/** The words behind COMMAND GETKEYS as a command: its spec and its keys, or what is wrong with it. */
-function keysBehind(call: Call): WithKeys | RespValue {
-  const words = call.args.slice(2);
-  const found = commandTable().find(nameOf(words[0] as Buffer));
-  const hasSubcommand = found?.spec.subcommands !== undefined && words[1] !== undefined;
-  const spec = (hasSubcommand ? commandTable().findSubcommand(found.name, nameOf(words[1] as Buffer)) : found)?.spec;
-  if (spec === undefined) return failure('ERR Invalid command specified');
-  if (spec.firstKey === undefined && spec.findKeys === undefined) {
-    return failure('ERR The command has no key arguments');
-  }
-  if (!arityFits(spec, words.length)) return failure('ERR Invalid number of arguments specified for command');
-  return { spec, words, keys: keysOf(spec, words) };
+/** The spec of the command after COMMAND GETKEYS. Throws Refused unless it is a valid command with keys. */
+function specWithKeys(command: readonly Buffer[]): CommandSpec {
+  const found = commandTable().find(nameOf(command[0] as Buffer));
+  const hasSubcommand = found?.spec.subcommands !== undefined && command[1] !== undefined;
+  const spec = (hasSubcommand ? commandTable().findSubcommand(found.name, nameOf(command[1] as Buffer)) : found)?.spec;
+  if (spec === undefined) throw new Refused('ERR Invalid command specified');
+  if (!takesKeys(spec)) throw new Refused('ERR The command has no key arguments');
+  if (!arityFits(spec, command.length)) throw new Refused('ERR Invalid number of arguments specified for command');
+  return spec;
 }
 
 function getKeys(call: Call): void {
-  const found = keysBehind(call);
-  call.reply(isFound(found) ? found.keys : found);
+  const command = call.args.slice(2);
+  call.reply(keysOf(specWithKeys(command), command));
 }
 
 function getKeysAndFlags(call: Call): void {
-  const found = keysBehind(call);
-  if (!isFound(found)) return call.reply(found);
-  const { spec, words } = found;
-  const [specs, own] = [keySpecsOf(spec), spec.keyFlagsOf?.(words)];
+  const command = call.args.slice(2);
+  const spec = specWithKeys(command);
+  const [specs, own] = [keySpecsOf(spec), spec.keyFlagsOf?.(command)];
   const flagsOf = (i: number): readonly string[] => own ?? specs[specIndexOf(spec, i)]?.flags ?? spec.keyFlags ?? [];
-  call.reply(found.keys.map((key, i) => [key, setOf(flagsOf(i).map(simple))]));
-}
-
-function isFound(found: WithKeys | RespValue): found is WithKeys {
-  return typeof found === 'object' && found !== null && 'spec' in found;
+  call.reply(keysOf(spec, command).map((key, i) => [key, setOf(flagsOf(i).map(simple))]));
 }
 
 const anyone = family({ flags: ['loading', 'stale'], categories: ['connection'], group: 'server' });

@@ -25,17 +25,8 @@ export function latencyGraph({ event, events, nowS, worstMs }: GraphOptions): st
   for (let at = 0; at < events.length; at += COLUMNS) {
     const shown = events.slice(at, at + COLUMNS);
     const labels = shown.map(({ atS }) => ago(nowS - atS));
-    parts.push(
-      [
-        ...columns(
-          shown.map(({ tookMs }) => tookMs),
-          low,
-          high,
-        ),
-        ' '.repeat(shown.length),
-        ...upright(labels),
-      ].join('\n'),
-    );
+    const bars = columns(times.slice(at, at + COLUMNS), low, high);
+    parts.push([...bars, ' '.repeat(shown.length), ...upright(labels)].join('\n'));
   }
   return `${title}${parts.join('\n\n')}\n`;
 }

@@ -1,6 +1,5 @@
 /** MEMORY: what a key takes, and what this node holds. Numbers that a node does not have are left out. */
 import { mapOf, OK, type RespValue, verbatim } from '../../resp/value.ts';
-import { readInt64 } from '../../resp/decimal.ts';
 import type { NodeServices } from '../../requests/services.ts';
 import { allocatedBytes, type MemoryParts, memoryParts } from '../../stats/memory-parts.ts';
 import { inSlices } from '../../shard/long-read.ts';
@@ -8,7 +7,7 @@ import { Refused } from '../../shard/transaction-limits.ts';
 import type { Run, Transaction } from '../../shard/transaction.ts';
 import type { Call, CommandSpec } from '../command-spec.ts';
 import { ofKey, READS_KEY } from '../keys/object.ts';
-import { NOT_AN_INTEGER, SYNTAX } from '../common/refusals.ts';
+import { int64Of, SYNTAX } from '../common/refusals.ts';
 import { container, coordinatedFamily, family } from '../spec-builders.ts';
 
 /** Approximate bytes of a record beyond its key and value: header, context of one writer, and the engine's entry. */
@@ -24,8 +23,7 @@ const usage: Run = (transaction, args) => {
     const isSamples = (args[i] as Buffer).toString('latin1', 0, 8).toUpperCase() === 'SAMPLES';
     const value = args[i + 1];
     if (!isSamples || value === undefined) throw new Refused(SYNTAX);
-    const count = readInt64(value);
-    if (count === undefined) throw new Refused(NOT_AN_INTEGER);
+    const count = int64Of(value);
     if (count < 0n) throw new Refused(SYNTAX);
     samples = count === 0n ? Number.POSITIVE_INFINITY : Number(count);
   }

@@ -4,14 +4,14 @@
  */
 import { Buffer } from 'node:buffer';
 import { readInt64 } from '../../resp/decimal.ts';
-import { errorOf, type RespValue } from '../../resp/value.ts';
+import type { RespValue } from '../../resp/value.ts';
 import { Refused } from '../../shard/transaction-limits.ts';
 import type { Run, Transaction } from '../../shard/transaction.ts';
 import { type CommandSpec, noElements } from '../command-spec.ts';
 import { optionName } from '../common/expiry-options.ts';
 import { integerOf, placesOf } from '../collections/lists.ts';
-import { NOT_AN_INTEGER, SYNTAX, WRONG_TYPE } from '../common/refusals.ts';
-import { resultTooLarge } from '../common/reply-errors.ts';
+import { int64Of, SYNTAX, WRONG_TYPE } from '../common/refusals.ts';
+import { refuse, resultTooLarge } from '../common/reply-errors.ts';
 import { coordinatedFamily } from '../spec-builders.ts';
 
 const BAD_OFFSET = 'ERR bit offset is not an integer or out of range';
@@ -47,7 +47,7 @@ function bitAt(bytes: Buffer, at: number): number {
 /** A copy that may be changed, with zeros added up to `bits`. */
 function longEnough({ valueBytesMax }: Transaction, bytes: Buffer, bits: number): Buffer {
   const length = Math.ceil(bits / 8);
-  if (length > valueBytesMax) throw new Refused(errorOf(resultTooLarge(valueBytesMax)) as string);
+  if (length > valueBytesMax) refuse(resultTooLarge(valueBytesMax));
   return Buffer.concat([bytes], Math.max(length, bytes.length));
 }
 
@@ -139,10 +139,8 @@ function byteWith(bit: 0 | 1, bytes: Buffer, from: number, until: number): numbe
 }
 
 const bitpos: Run = (transaction, args) => {
-  const word = String(args[2]);
-  if (readInt64(args[2] as Buffer) === undefined) throw new Refused(NOT_AN_INTEGER);
-  if (word !== '0' && word !== '1') throw new Refused('ERR The bit argument must be 1 or 0.');
-  const bit = word === '1' ? 1 : 0;
+  const bit = integerOf(args[2]);
+  if (bit !== 0 && bit !== 1) throw new Refused('ERR The bit argument must be 1 or 0.');
   const bytes = stringAt(transaction, args[1]);
   if (transaction.typeOf(args[1] as Buffer) === undefined) return bit === 1 ? -1 : 0;
   if (args.length > 6) throw new Refused(SYNTAX);
@@ -263,8 +261,7 @@ function bitfield(isReadOnly: boolean): Run {
         continue;
       }
       if (isReadOnly) throw new Refused('ERR BITFIELD_RO only supports the GET subcommand');
-      const given = readInt64(args[i + 3] as Buffer);
-      if (given === undefined) throw new Refused(NOT_AN_INTEGER);
+      const given = int64Of(args[i + 3]);
       const how = overflow;
       endBits = Math.max(endBits, at + type.bits);
       steps.push(() => {
@@ -287,7 +284,7 @@ function bitfield(isReadOnly: boolean): Run {
 }
 
 function numberOf(value: bigint): RespValue {
-  return BigInt(Number(value)) === value && Number.isSafeInteger(Number(value)) ? Number(value) : value;
+  return Number.isSafeInteger(Number(value)) ? Number(value) : value;
 }
 
 const STRING = { group: 'string', elementsOf: noElements } as const;

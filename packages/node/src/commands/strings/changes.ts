@@ -4,10 +4,11 @@
 import { Buffer } from 'node:buffer';
 import type { OperationResult } from '@kvd/replication';
 import { failure, type RespValue } from '../../resp/value.ts';
-import { INT64_MIN, readInt64 } from '../../resp/decimal.ts';
+import { INT64_MIN } from '../../resp/decimal.ts';
 import { type CommandSpec, type KeyOperation, ONE_KEY } from '../command-spec.ts';
-import { NOT_A_FLOAT, NOT_AN_INTEGER, OFFSET_OUT_OF_RANGE, refuse, TOO_LONG } from '../common/reply-errors.ts';
+import { NOT_A_FLOAT, OFFSET_OUT_OF_RANGE, refuse, TOO_LONG } from '../common/reply-errors.ts';
 import { asOperation } from '../execution/as-operation.ts';
+import { int64Of } from '../common/refusals.ts';
 
 const WOULD_OVERFLOW = failure('ERR decrement would overflow');
 /** The longest string of Redis (proto-max-bulk-len). */
@@ -17,12 +18,8 @@ function adding(deltaOf: (args: readonly Buffer[]) => bigint): KeyOperation {
   return { parse: (args) => ({ type: 'add', delta: deltaOf(args) }), reply: integerOf };
 }
 
-function amountOf(args: readonly Buffer[]): bigint {
-  return readInt64(args[2] as Buffer) ?? refuse(NOT_AN_INTEGER);
-}
-
 function negativeAmountOf(args: readonly Buffer[]): bigint {
-  const amount = amountOf(args);
+  const amount = int64Of(args[2]);
   return amount === INT64_MIN ? refuse(WOULD_OVERFLOW) : -amount;
 }
 
@@ -44,7 +41,7 @@ const append: KeyOperation = { parse: (args) => ({ type: 'append', value: args[2
 
 const setrange: KeyOperation = {
   parse: (args) => {
-    const [offset, value] = [Number(amountOf(args)), args[3] as Buffer];
+    const [offset, value] = [Number(int64Of(args[2])), args[3] as Buffer];
     if (offset < 0) refuse(OFFSET_OUT_OF_RANGE);
     // With an empty value nothing is written, even if the offset lies behind the end of the string.
     if (value.length === 0) return { type: 'set-range', offset: 0, value };
@@ -66,7 +63,7 @@ const COUNTER = { ...WRITES, keyFlags: ['RW', 'access', 'update'], repeatable: t
 export const CHANGE_COMMANDS: readonly CommandSpec[] = [
   asOperation({ name: 'incr', arity: 2, ...COUNTER, operation: adding(() => 1n) }),
   asOperation({ name: 'decr', arity: 2, ...COUNTER, operation: adding(() => -1n) }),
-  asOperation({ name: 'incrby', arity: 3, ...COUNTER, operation: adding(amountOf) }),
+  asOperation({ name: 'incrby', arity: 3, ...COUNTER, operation: adding((args) => int64Of(args[2])) }),
   asOperation({ name: 'decrby', arity: 3, ...COUNTER, operation: adding(negativeAmountOf) }),
   asOperation({ name: 'incrbyfloat', arity: 3, ...COUNTER, operation: incrbyfloat }),
   asOperation({ name: 'append', arity: 3, ...WRITES, keyFlags: ['RW', 'insert'], operation: append }),

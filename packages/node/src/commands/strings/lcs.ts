@@ -1,12 +1,11 @@
 /** LCS key key [LEN | IDX [MINMATCHLEN n] [WITHMATCHLEN]]: the longest text whose bytes are in both strings, in their order. */
 import { Buffer } from 'node:buffer';
-import { readInt64 } from '../../resp/decimal.ts';
 import { mapOf, type RespValue } from '../../resp/value.ts';
 import { Refused } from '../../shard/transaction-limits.ts';
 import type { Run, Transaction } from '../../shard/transaction.ts';
 import { type CommandSpec, noElements } from '../command-spec.ts';
 import { optionName } from '../common/expiry-options.ts';
-import { NOT_AN_INTEGER, SYNTAX } from '../common/refusals.ts';
+import { int64Of, SYNTAX } from '../common/refusals.ts';
 import { coordinatedFamily } from '../spec-builders.ts';
 
 /** The limit on the product of both lengths: about 20 ms of work, during which nobody else is served. */
@@ -70,11 +69,8 @@ const lcs: Run = (transaction, args) => {
     if (option === 'IDX') tellsPlaces = true;
     else if (option === 'LEN') tellsLength = true;
     else if (option === 'WITHMATCHLEN') withLengths = true;
-    else if (option === 'MINMATCHLEN' && args[i + 1] !== undefined) {
-      const given = readInt64(args[++i] as Buffer);
-      if (given === undefined) throw new Refused(NOT_AN_INTEGER);
-      shortest = given;
-    } else throw new Refused(SYNTAX);
+    else if (option === 'MINMATCHLEN' && args[i + 1] !== undefined) shortest = int64Of(args[++i]);
+    else throw new Refused(SYNTAX);
   }
   if (tellsPlaces && tellsLength)
     throw new Refused('ERR If you want both the length and indexes, please just use IDX.');

@@ -1,6 +1,6 @@
 /** GET MGET MSET STRLEN GETRANGE SUBSTR. */
 import { Buffer } from 'node:buffer';
-import { NOT_AN_INTEGER, refuse, replyTooLarge, wrongArity } from '../common/reply-errors.ts';
+import { refuse, replyTooLarge, wrongArity } from '../common/reply-errors.ts';
 import { operate, sizeProblem } from '../common/records.ts';
 import { type Call, type CommandSpec, noElements, ONE_KEY } from '../command-spec.ts';
 import { runBySlot } from '../execution/by-slot.ts';
@@ -8,9 +8,9 @@ import { atEntry, readAtEntry } from '../execution/at-entry.ts';
 import { writeAtomically, type WriteOne } from '../execution/atomic-writes.ts';
 import { blindPut } from './string-writes.ts';
 import type { Read, Run } from '../../shard/transaction.ts';
-import { readInt64 } from '../../resp/decimal.ts';
 import { OK, type RespValue } from '../../resp/value.ts';
 import { REPLY_BYTES_MAX } from '../../resp/limits.ts';
+import { int64Of } from '../common/refusals.ts';
 
 const NOTHING = Buffer.alloc(0);
 
@@ -19,8 +19,8 @@ const strlen: Read = (reader, args) => reader.stringOf(args[1] as Buffer)?.lengt
 
 /** A range of the value, both ends included. A negative position counts from the end. */
 const getrange: Read = (reader, args) => {
-  const from = readInt64(args[2] as Buffer) ?? refuse(NOT_AN_INTEGER);
-  const to = readInt64(args[3] as Buffer) ?? refuse(NOT_AN_INTEGER);
+  const from = int64Of(args[2]);
+  const to = int64Of(args[3]);
   return rangeOf(reader.stringOf(args[1] as Buffer) ?? NOTHING, from, to);
 };
 

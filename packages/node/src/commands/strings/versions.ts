@@ -20,12 +20,14 @@ import {
 } from '@kvd/replication';
 import type { NodeServices } from '../../requests/services.ts';
 import { REPLY_BYTES_MAX } from '../../resp/limits.ts';
-import { failure, mapOf, type RespValue } from '../../resp/value.ts';
+import { mapOf, type RespValue } from '../../resp/value.ts';
 import { openContext, sealContext } from '../../sessions/context-token.ts';
 import { type Call, type CommandSpec, ONE_KEY } from '../command-spec.ts';
 import { lifetime, optionName, TIME_UNITS } from '../common/expiry-options.ts';
 import { keyProblem, operate, readRecord, sizeProblem, withConsistency } from '../common/records.ts';
-import { replyOfError, replyTooLarge, SYNTAX_ERROR, WRONG_TYPE } from '../common/reply-errors.ts';
+import { replyTooLarge, WRONG_TYPE } from '../common/reply-errors.ts';
+import { Refused } from '../../shard/transaction-limits.ts';
+import { SYNTAX } from '../common/refusals.ts';
 
 const NOTHING_SEEN = VersionVector.EMPTY.encode();
 
@@ -88,9 +90,7 @@ function kvdPut(call: Call): void {
   const [, key, value] = call.args as readonly [Buffer, Buffer, Buffer];
   const problem = sizeProblem(call, key, value);
   if (problem !== undefined) return call.reply(problem);
-  const options = readOptions(call, key, 3, true);
-  if ('refusal' in options) return call.reply(options.refusal);
-  const { context, deadlineMs } = options;
+  const { context, deadlineMs } = readOptions(call, key, 3, true);
   const supersedes: Supersedes = context ?? 'nothing';
   const deadline = deadlineMs === undefined ? undefined : { deadline: deadlineMs };
   write(call, key, { type: 'put', value, supersedes, ...deadline });
@@ -101,36 +101,25 @@ function kvdDel(call: Call): void {
   const key = call.args[1] as Buffer;
   const problem = keyProblem(key);
   if (problem !== undefined) return call.reply(problem);
-  const options = readOptions(call, key, 2, false);
-  if ('refusal' in options) return call.reply(options.refusal);
-  write(call, key, { type: 'delete', supersedes: options.context ?? 'held' });
+  write(call, key, { type: 'delete', supersedes: readOptions(call, key, 2, false).context ?? 'held' });
 }
 
-/** Each option once, in any order. */
-function readOptions(
-  call: Call,
-  key: Buffer,
-  from: number,
-  mayExpire: boolean,
-): WriteOptions | { readonly refusal: RespValue } {
+/** Each option may be given once, in any order. Throws Refused. */
+function readOptions(call: Call, key: Buffer, from: number, mayExpire: boolean): WriteOptions {
   const { args, services } = call;
   let context: Uint8Array | undefined;
   let deadlineMs: number | undefined;
   for (let i = from; i < args.length; i += 2) {
     const option = optionName(args[i] as Buffer);
     const word = args[i + 1];
-    if (word === undefined) return { refusal: SYNTAX_ERROR };
+    if (word === undefined) throw new Refused(SYNTAX);
     if (option === 'CONTEXT' && context === undefined) {
       const opened = openContext(services, key, word);
-      if (typeof opened === 'string') return { refusal: failure(`ERR ${opened}`) };
+      if (typeof opened === 'string') throw new Refused(`ERR ${opened}`);
       context = opened;
     } else if (mayExpire && (option === 'EX' || option === 'PX') && deadlineMs === undefined) {
-      try {
-        deadlineMs = lifetime(word, TIME_UNITS[option], services.livesFromMs(), 'kvd.put');
-      } catch (error) {
-        return { refusal: replyOfError(error) };
-      }
-    } else return { refusal: SYNTAX_ERROR };
+      deadlineMs = lifetime(word, TIME_UNITS[option], services.livesFromMs(), 'kvd.put');
+    } else throw new Refused(SYNTAX);
   }
   return { context, deadlineMs };
 }
