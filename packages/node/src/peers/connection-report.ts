@@ -1,14 +1,39 @@
-/** What the log and the counters say of connections that begin and end. */
+/** The counters of the transport, and what they and the log say of connections that begin and end. */
 import { hostOf } from '../runtime/address.ts';
 import { LimitedWarnings } from '../runtime/limited-warnings.ts';
 import type { Runtime } from '../runtime/runtime.ts';
 import type { AcceptedPeer } from './handshake.ts';
 import { REFUSAL } from './hello.ts';
 import type { CloseReason, PeerConnection } from './peer-connection.ts';
-import type { TransportCounters } from './transport-counters.ts';
 
 /** The most refusals that are remembered as already logged. */
 const REPORTED_MAX = 256;
+
+/** What the transport has done since it was created. The counters count messages unless stated otherwise. */
+export class TransportCounters {
+  sent = 0;
+  received = 0;
+  /** Requests to a peer that could not be reached. */
+  droppedUnreachable = 0;
+  /** Replies whose connection had gone, or whose request was not known. */
+  droppedReplies = 0;
+  /** Messages dropped because the peer's queue was full or the message was too large. */
+  droppedOverflow = 0;
+  /** Requests on a connection for replies, or the other way. */
+  droppedMisdirected = 0;
+  /** Requests for records that were answered later, because the peer's queue was long. */
+  heldQuestions = 0;
+  /** Messages that waited past their deadline, or longer than `queueMs`. */
+  expired = 0;
+  /** Connections whose handshake succeeded. */
+  opened = 0;
+  /** Connections that were refused, by either end. */
+  refused = 0;
+  /** Connections closed because of bytes that were no frame. */
+  badFrames = 0;
+  /** Connections closed because of a frame that was no message. */
+  badMessages = 0;
+}
 
 export class ConnectionReport {
   readonly #runtime: Pick<Runtime, 'clock' | 'log' | 'probe'>;

@@ -75,8 +75,7 @@ export function encodeHello(hello: Hello): Buffer {
   bytes.writeUInt32BE(hello.required, 40);
   bytes.set(hello.nonce, 44);
   bytes[60] = hello.auth;
-  let at = writeName(bytes, FIXED_BYTES, from);
-  at = writeName(bytes, at, to);
+  writeName(bytes, writeName(bytes, FIXED_BYTES, from), to);
   // No proof and no extensions: two lengths of 0, which `alloc` has written.
   return bytes;
 }

@@ -12,7 +12,6 @@ const LABEL = {
   dial: Buffer.from('kvd peer dial 1\n'),
   ask: Buffer.from('kvd peer ask 1\n'),
 } as const;
-export const PROOF_BYTES = 32;
 
 /** Who proves: the node that dialled, the one that accepted, or one that only asks whether it belongs here (membership-check.ts). */
 export type Prover = keyof typeof LABEL;

@@ -24,7 +24,7 @@ import {
   type TimerHandle,
 } from '../runtime/runtime.ts';
 import type { TurnBudget } from '../runtime/turn-budget.ts';
-import { ConnectionReport } from './connection-report.ts';
+import { ConnectionReport, TransportCounters } from './connection-report.ts';
 import { MESSAGE_BYTES_MAX } from './frame.ts';
 import { type AcceptedPeer, Handshake, type Identity, refuse } from './handshake.ts';
 import { type Hello, NONCE_BYTES, type Refusal } from './hello.ts';
@@ -36,7 +36,6 @@ import { LinkPace } from './link-pace.ts';
 import { PeerLink } from './peer-link.ts';
 import { PeerSecret } from './peer-proof.ts';
 import { codecOf, type MessageCodec } from './protocol-version.ts';
-import { createCounters, type TransportCounters } from './transport-counters.ts';
 
 export interface PeerAddress {
   readonly id: NodeId;
@@ -97,7 +96,7 @@ export class Transport implements ConnectionOwner {
   readonly #setup: TransportSetup;
   readonly #options: Required<TransportOptions>;
   #identity: Identity;
-  readonly #counters = createCounters();
+  readonly #counters = new TransportCounters();
   readonly #report: ConnectionReport;
   readonly #secret: PeerSecret | undefined;
   readonly #links = new Map<NodeId, PeerLink>();

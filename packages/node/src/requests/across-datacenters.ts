@@ -28,18 +28,14 @@ import {
   type WriteOperation,
   type WriteOutcome,
 } from '@kvd/replication';
-import type { Ring } from '@kvd/ring';
 import { scopeOf } from '../keyspaces/consistency.ts';
+import type { MachineDependencies } from './streams.ts';
 
 /** If a node of another data centre is silent for this share of the request's time, a second node is asked too. */
 const PATIENCE = 0.25;
 
-export interface AcrossDatacentersDependencies
-  extends Pick<RemoteWritesDependencies, 'nextStream' | 'header' | 'keepHint'> {
-  readonly self: string;
-  readonly ring: () => Ring;
-  readonly reachable: (node: string) => boolean;
-  readonly now: () => Millis;
+export interface AcrossDatacentersDependencies extends Omit<MachineDependencies, 'out'> {
+  readonly keepHint: RemoteWritesDependencies['keepHint'];
   readonly out: RemoteWritesDependencies['out'] & {
     send(to: string, message: ConsultMessage): boolean;
   };
@@ -52,10 +48,12 @@ export interface AcrossDatacentersDependencies
 /** What a data centre answered. */
 type Consulted = (datacenter: string, reply: Pick<ConsultReplyMessage, 'status' | 'reason' | 'record'>) => void;
 
+/** The request for which other data centres are asked what they hold. */
+type Consultation = Pick<WriteAcross, 'header' | 'consistency' | 'address'>;
+
 interface Question {
   readonly datacenter: string;
-  readonly message: Omit<ConsultMessage, 'stream' | 'header'>;
-  readonly header: RequestHeader;
+  readonly request: Consultation;
   readonly asked: Map<string, number>;
   readonly untilMs: Millis;
   againMs: Millis;
@@ -110,7 +108,7 @@ export class AcrossDatacenters {
     this.#startedMs = dependencies.now();
     this.writes = new RemoteWrites({
       ...dependencies,
-      gatewayOf: (datacenter, slot) => this.#gateways(datacenter, slot)[0],
+      gatewayOf: (datacenter, slot) => this.gatewayOf(datacenter, slot),
     });
   }
 
@@ -143,12 +141,8 @@ export class AcrossDatacenters {
   }
 
   isReachable(datacenter: string): boolean {
-    const { ring, reachable } = this.#deps;
-    return (
-      ring()
-        .datacenters.get(datacenter)
-        ?.members.some(({ id }) => reachable(id)) === true
-    );
+    const there = this.#deps.ring().datacenters.get(datacenter);
+    return there?.members.some(({ id }) => this.#deps.reachable(id)) === true;
   }
 
   status(): readonly RemoteDatacenter[] {
@@ -209,7 +203,7 @@ export class AcrossDatacenters {
     if (!buildsOnHeld(operation) || operation.type === 'commands' || tally.verdict() === 'met') return begin(NONE);
     const seen: Uint8Array[] = [];
     let isOver = false;
-    this.#consultAll({ kind: 'consult', address, mode: consistency.mode }, header, (datacenter, reply) => {
+    this.#consultAll(write, (datacenter, reply) => {
       if (isOver) return;
       if (reply.status === 'ok') tally.answer(datacenter);
       else tally.lose(datacenter);
@@ -272,7 +266,7 @@ export class AcrossDatacenters {
   /** `readHere` asks the owners of this data centre. */
   read(request: ReadAcross, readHere: (consistency: Consistency, done: ReadAcross['done']) => void): void {
     const { here } = this;
-    const { consistency, address, header, includes, done } = request;
+    const { consistency, address, includes, done } = request;
     const tally = this.#tallyFor('read', consistency, address);
     const answers: Answer[] = [];
     let answered = 0;
@@ -299,7 +293,7 @@ export class AcrossDatacenters {
       if (isShort) return done(BEHIND);
       const outcome: ReadOutcome = { status: 'ok', record: merged, answered, degraded: false };
       if (consistency.mode === 'sloppy' || merged === undefined) done(outcome);
-      else this.#give({ address, merged, answers, consistency }, (isHeld) => done(isHeld ? outcome : notTaken(tally)));
+      else this.#give(request, merged, answers, (isHeld) => done(isHeld ? outcome : notTaken(tally)));
     };
     const quorum = Math.floor(consistency.n / 2) + 1;
     readHere({ ...consistency, r: Math.max(consistency.r, quorum) }, (outcome) => {
@@ -307,27 +301,15 @@ export class AcrossDatacenters {
       answered += outcome.answered;
       take(here, outcome.record);
     });
-    this.#consultAll(
-      { kind: 'consult', address, mode: consistency.mode },
-      header,
-      (datacenter, { status, reason, record }) => {
-        if (status === 'ok') answered++;
-        take(datacenter, record, status === 'ok' ? undefined : refused(datacenter, reason));
-      },
-    );
+    this.#consultAll(request, (datacenter, { status, reason, record }) => {
+      if (status === 'ok') answered++;
+      take(datacenter, record, status === 'ok' ? undefined : refused(datacenter, reason));
+    });
   }
 
   /** What a strict read answers with must be held by a quorum, so that the next one finds it, too. */
-  #give(
-    read: {
-      readonly address: Uint8Array;
-      readonly merged: Uint8Array;
-      readonly answers: readonly Answer[];
-      readonly consistency: Consistency;
-    },
-    done: (isHeld: boolean) => void,
-  ): void {
-    const { address, merged, answers, consistency } = read;
+  #give(read: ReadAcross, merged: Uint8Array, answers: readonly Answer[], done: (isHeld: boolean) => void): void {
+    const { address, consistency } = read;
     const tally = this.#tallyFor('write', consistency, address);
     const behind = answers.filter(({ record }) => !holdsState(record, merged)).map(({ node }) => node);
     for (const { node } of answers) if (!behind.includes(node)) tally.answer(node);
@@ -352,11 +334,11 @@ export class AcrossDatacenters {
     }
   }
 
-  #consultAll(message: Question['message'], header: RequestHeader, done: Consulted): void {
+  #consultAll(request: Consultation, done: Consulted): void {
     const now = this.#deps.now();
     for (const datacenter of this.others) {
-      const untilMs = now + header.remainingMs;
-      const question = { datacenter, message, header, asked: new Map(), untilMs, againMs: now, done };
+      const untilMs = now + request.header.remainingMs;
+      const question = { datacenter, request, asked: new Map(), untilMs, againMs: now, done };
       this.#questions.add(question);
       this.#ask(question, now);
     }
@@ -364,8 +346,9 @@ export class AcrossDatacenters {
 
   /** Asks the next node of that data centre that has not been asked yet. */
   #ask(question: Question, now: Millis): void {
-    const { datacenter, message, header, asked, untilMs } = question;
-    const to = this.#gateways(datacenter, slotOfAddress(message.address)).find((node) => !asked.has(node));
+    const { asked, untilMs } = question;
+    const { header, address, consistency } = question.request;
+    const to = this.#nextToAsk(question);
     question.againMs = to === undefined ? untilMs : Math.min(untilMs, now + header.remainingMs * PATIENCE);
     this.#deps.out.wakeAt(question.againMs);
     if (to === undefined) {
@@ -376,8 +359,12 @@ export class AcrossDatacenters {
     asked.set(to, stream);
     this.#byStream.set(stream, question);
     const remainingMs = Math.max(1, Math.floor(untilMs - now));
-    if (!this.#deps.out.send(to, { ...message, stream, header: { ...header, remainingMs } }))
-      this.#lose(question, to, now);
+    const message = { kind: 'consult', stream, address, mode: consistency.mode } as const;
+    if (!this.#deps.out.send(to, { ...message, header: { ...header, remainingMs } })) this.#lose(question, to, now);
+  }
+
+  #nextToAsk({ datacenter, request, asked }: Question): string | undefined {
+    return this.#gateways(datacenter, slotOfAddress(request.address)).find((node) => !asked.has(node));
   }
 
   receive(from: string, reply: ConsultReplyMessage): void {
@@ -391,10 +378,7 @@ export class AcrossDatacenters {
     const stream = question.asked.get(node);
     if (stream === undefined || !this.#byStream.delete(stream)) return;
     const isOpen = [...question.asked.values()].some((each) => this.#byStream.has(each));
-    const isAnyLeft = this.#gateways(question.datacenter, slotOfAddress(question.message.address)).some(
-      (each) => !question.asked.has(each),
-    );
-    if (isAnyLeft) this.#ask(question, now);
+    if (this.#nextToAsk(question) !== undefined) this.#ask(question, now);
     else if (!isOpen) this.#answered(question, UNREACHABLE);
   }
 

@@ -11,7 +11,6 @@ import {
 import { isFillingBy, takesWrites } from '../background/fill-watch.ts';
 import { ownSlots, slotsToCompare } from '../placement/shared-slots.ts';
 import { isSameAddress, whereabouts } from '../placement/member-addresses.ts';
-import type { BypassedOwners } from './bypassed-owners.ts';
 import type { NodeParts } from './node-parts.ts';
 
 const MEBIBYTE = 1024 * 1024;
@@ -20,7 +19,6 @@ const MEBIBYTE = 1024 * 1024;
 export type BackgroundNeeds = HandoffDependencies &
   Pick<AntiEntropyDependencies, 'reach'> & {
     readonly now: () => number;
-    readonly bypassed: BypassedOwners;
     /** Called when what a member, or this node, says of its health has changed. */
     readonly changed: () => void;
     /** Called when the member has announced a new address. */
@@ -31,6 +29,12 @@ export interface BackgroundMachines {
   readonly membership: Membership;
   readonly handoff: HintedHandoff;
   readonly antiEntropy: AntiEntropy;
+  /**
+   * Notes a write that this node coordinates instead of a reachable first owner, because the entry node could not reach
+   * that owner or found it slow. The first owner is notified before any client is answered, as if a hint for it were kept
+   * here until `untilMs`. Otherwise it would build on its own copy, which may lack the write (decision 0010).
+   */
+  readonly bypasses: (firstOwner: string, untilMs: number) => void;
   /** Call this whenever the machines are called. */
   readonly settle: (now: number) => void;
 }
@@ -38,7 +42,15 @@ export interface BackgroundMachines {
 export function backgroundMachines(parts: NodeParts, needs: BackgroundNeeds): BackgroundMachines {
   const { self, config, placement, copies, currentSlots, stable } = parts;
   const shared = slotsToCompare(placement, copies);
-  const keeping = () => [...new Set([...needs.store.hintTargets(), ...needs.bypassed.targets(needs.now())])];
+  const bypassedUntilMs = new Map<string, number>();
+  const bypasses = (firstOwner: string, untilMs: number): void => {
+    bypassedUntilMs.set(firstOwner, Math.max(untilMs, bypassedUntilMs.get(firstOwner) ?? 0));
+    membership.keepsFor(firstOwner);
+  };
+  const keeping = (): string[] => {
+    for (const [node, untilMs] of bypassedUntilMs) if (untilMs <= needs.now()) bypassedUntilMs.delete(node);
+    return [...new Set([...needs.store.hintTargets(), ...bypassedUntilMs.keys()])];
+  };
   const keepingForNodes = () => keeping().filter((target) => datacenterOf(target) === undefined);
   // A single node hears from no peer, so no peer can vouch for its directory.
   const unheard = new Set(placement.ring.members.map(({ id }) => id).filter((id) => id !== self));
@@ -103,7 +115,7 @@ export function backgroundMachines(parts: NodeParts, needs: BackgroundNeeds): Ba
     },
   });
   const handoff = new HintedHandoff(needs);
-  return { membership, handoff, antiEntropy, settle: (now) => stable.advance(now, keeping, shared()) };
+  return { membership, handoff, antiEntropy, bypasses, settle: (now) => stable.advance(now, keeping, shared()) };
 }
 
 /** Building and merging a page of records takes about 10 ms. Enough lanes are used to fill one round trip. */

@@ -5,7 +5,8 @@
  * Invariants: each owner is counted once; `done` is called once, as soon as enough hold it, all have answered, or time is over.
  * An owner that refuses or is disconnected is asked again every half second: it may come back in time.
  */
-import type { Durability, Millis, ReplicateReplyMessage, RequestHeader, Sender, Wakeups } from '@kvd/replication';
+import type { Durability, Millis, ReplicateReplyMessage } from '@kvd/replication';
+import type { MachineDependencies } from './streams.ts';
 
 const AGAIN_MS = 500;
 
@@ -19,13 +20,6 @@ export interface CountRequest {
   readonly timeoutMs: number;
 }
 
-export interface CopyCounterDependencies {
-  readonly out: Sender & Wakeups;
-  readonly reachable: (node: string) => boolean;
-  readonly nextStream: () => number;
-  readonly header: (remainingMs: number) => RequestHeader;
-}
-
 interface Count {
   readonly request: CountRequest;
   readonly holders: Set<string>;
@@ -35,10 +29,10 @@ interface Count {
 }
 
 export class CopyCounter {
-  readonly #deps: CopyCounterDependencies;
+  readonly #deps: Omit<MachineDependencies, 'ring'>;
   readonly #counts = new Map<number, Count>();
 
-  constructor(dependencies: CopyCounterDependencies) {
+  constructor(dependencies: Omit<MachineDependencies, 'ring'>) {
     this.#deps = dependencies;
   }
 

@@ -31,7 +31,6 @@ import { KeyspaceSpread } from '../keyspaces/spread.ts';
 import type { PlacementChanged } from '../placement/placement.ts';
 import { AcrossDatacenters } from './across-datacenters.ts';
 import { backgroundMachines } from './background-machines.ts';
-import { BypassedOwners } from './bypassed-owners.ts';
 import { CopyCounter } from './copy-counter.ts';
 import { DatacenterGateway } from './datacenter-gateway.ts';
 import { EventQueue } from './event-queue.ts';
@@ -138,7 +137,6 @@ export class Driver implements RequestContext {
       if (!this.#stopped) this.noticePause(this.now(), dueMs);
       this.tick();
     });
-    const bypassed = new BypassedOwners();
     const reachable = (node: string): boolean => this.reachable(node);
     const wakeAt = (at: number): void => this.wakeAt(at);
     const shared = {
@@ -155,7 +153,6 @@ export class Driver implements RequestContext {
     };
     const machines = backgroundMachines(parts, {
       ...shared,
-      bypassed,
       changed: () => this.status.changed(),
       moved: (member) => {
         transport.redial(member);
@@ -221,10 +218,7 @@ export class Driver implements RequestContext {
     this.#local = new LocalWrites(this, {
       whole: this.whole,
       watch: this.#watch,
-      bypasses: (firstOwner, untilMs) => {
-        bypassed.note(firstOwner, untilMs);
-        this.membership.keepsFor(firstOwner);
-      },
+      bypasses: machines.bypasses,
       isOverloaded: () => this.inFlight > IN_FLIGHT_MAX,
     });
     this.router = new WriteRouter(this, this.#local);

@@ -1,10 +1,49 @@
-/** One traced request as KVD.EXPLAIN tells it. Shapes are documented in docs/reference/commands.md, "KVD.EXPLAIN". */
+/** Traces the requests of a command behind KVD.EXPLAIN, and reports them (docs/reference/commands.md "KVD.EXPLAIN"). */
 import { Buffer } from 'node:buffer';
-import { type TraceStep, VersionVector } from '@kvd/replication';
+import { type Consistency, type ReadOutcome, type TraceStep, VersionVector, type WriteOutcome } from '@kvd/replication';
 import { preferenceList, slotOf } from '@kvd/ring';
 import { mapOf, type RespValue } from '../resp/value.ts';
-import type { NodeServices } from './services.ts';
-import type { ExplainedRequest } from './traced-services.ts';
+import type { KeyRequests, NodeServices } from './services.ts';
+import { Trace } from './request-traces.ts';
+
+export interface ExplainedRequest {
+  readonly kind: 'read' | 'write';
+  readonly key: Uint8Array;
+  readonly consistency: Consistency;
+  readonly trace: Trace;
+  outcome: ReadOutcome | WriteOutcome | undefined;
+  /** Microseconds from the request to its outcome. */
+  tookUs: number;
+}
+
+/** What is asked of the services is put into `requests`, in order. */
+export function tracedRequests(services: NodeServices, requests: ExplainedRequest[]): KeyRequests {
+  const begin = (kind: 'read' | 'write', key: Uint8Array, consistency: Consistency): ExplainedRequest => {
+    const trace = new Trace(() => services.runtime.clock.monotonicMs());
+    const request: ExplainedRequest = { kind, key, consistency, trace, outcome: undefined, tookUs: 0 };
+    requests.push(request);
+    return request;
+  };
+  const ended = <Outcome extends ReadOutcome | WriteOutcome>(request: ExplainedRequest, outcome: Outcome): Outcome => {
+    request.outcome = outcome;
+    request.tookUs = request.trace.elapsedUs;
+    request.trace.note('ended', services.config.id, { note: outcome.status });
+    return outcome;
+  };
+  return {
+    read(key, consistency, done, options) {
+      const request = begin('read', key, consistency);
+      const { trace } = request;
+      services.read(key, consistency, (outcome) => done(ended(request, outcome)), { ...options, trace });
+    },
+    write(key, operation, consistency, done, options) {
+      const isRead = operation.type === 'commands' && operation.isReadOnly;
+      const request = begin(isRead ? 'read' : 'write', key, consistency);
+      const { trace } = request;
+      services.write(key, operation, consistency, (outcome) => done(ended(request, outcome)), { ...options, trace });
+    },
+  };
+}
 
 /** A step, and the node that reported it. */
 interface ToldStep extends TraceStep {

@@ -6,17 +6,8 @@
  *                          a refusal, a lost connection or silence ─► the next owner, for the runs that it was asked for
  */
 import { Buffer } from 'node:buffer';
-import {
-  type FailureReason,
-  isOutdated,
-  type Millis,
-  type RequestHeader,
-  type ScanReplyMessage,
-  type Sender,
-  type SlotsOfRun,
-  type Wakeups,
-} from '@kvd/replication';
-import type { Ring } from '@kvd/ring';
+import { type FailureReason, isOutdated, type Millis, type ScanReplyMessage, type SlotsOfRun } from '@kvd/replication';
+import type { MachineDependencies } from './streams.ts';
 
 /** If an owner is silent for this long, the next one is asked. */
 const PATIENCE_MS = 500;
@@ -32,14 +23,6 @@ export interface KeyCountRequest {
   readonly timeoutMs: number;
 }
 
-export interface KeyCounterDependencies {
-  readonly ring: () => Ring;
-  readonly out: Sender & Wakeups;
-  readonly reachable: (node: string) => boolean;
-  readonly nextStream: () => number;
-  readonly header: (remainingMs: number) => RequestHeader;
-}
-
 interface Count {
   readonly request: KeyCountRequest;
   readonly untilMs: Millis;
@@ -49,7 +32,6 @@ interface Count {
   keys: number;
   /** Questions without an answer. */
   waiting: number;
-  isOver: boolean;
 }
 
 interface Question {
@@ -60,16 +42,17 @@ interface Question {
 }
 
 export class KeyCounter {
-  readonly #deps: KeyCounterDependencies;
+  readonly #deps: MachineDependencies;
+  /** Only those of unfinished counts. A loop over the map skips the questions of a count that ends meanwhile. */
   readonly #questions = new Map<number, Question>();
 
-  constructor(dependencies: KeyCounterDependencies) {
+  constructor(dependencies: MachineDependencies) {
     this.#deps = dependencies;
   }
 
   start(request: KeyCountRequest, now: Millis, done: (outcome: KeyCountOutcome) => void): void {
     const untilMs = now + request.timeoutMs;
-    const count = { request, untilMs, excluded: new Set<string>(), done, keys: 0, waiting: 0, isOver: false };
+    const count = { request, untilMs, excluded: new Set<string>(), done, keys: 0, waiting: 0 };
     this.#ask(count, this.#deps.ring().runs(), now);
   }
 
@@ -83,11 +66,11 @@ export class KeyCounter {
     this.#questions.delete(stream);
     count.keys += keys;
     count.waiting--;
-    if (count.waiting === 0 && !count.isOver) this.#finish(count, { status: 'ok', keys: count.keys });
+    if (count.waiting === 0) this.#finish(count, { status: 'ok', keys: count.keys });
   }
 
   unreachable(node: string, now: Millis): void {
-    for (const stream of [...this.#questions.keys()]) this.undelivered(stream, node, now);
+    for (const stream of this.#questions.keys()) this.undelivered(stream, node, now);
   }
 
   /** The question was dropped on its way out, or its answer cannot come any more. */
@@ -97,29 +80,27 @@ export class KeyCounter {
   }
 
   tick(now: Millis): void {
-    for (const [stream, question] of [...this.#questions]) {
+    for (const [stream, question] of this.#questions) {
       if (now >= question.untilMs) this.#lost(stream, question, now);
     }
   }
 
   stop(): void {
-    for (const { count } of [...this.#questions.values()]) this.#end(count, 'stopping', 'the node is stopping');
+    for (const { count } of this.#questions.values()) this.#end(count, 'stopping', 'the node is stopping');
   }
 
-  #ask(count: Count, runs: readonly { from: number; to: number; row: readonly string[] }[], now: Millis): void {
+  #ask(count: Count, runs: readonly SlotsOfRun[], now: Millis): void {
     if (now >= count.untilMs)
       return this.#end(count, 'quorum', `no count of all keys in ${count.request.timeoutMs} ms`);
-    const { out, nextStream, header } = this.#deps;
+    const { ring, reachable, out, nextStream, header } = this.#deps;
     const byNode = new Map<string, SlotsOfRun[]>();
-    for (const { from, to, row } of runs) {
-      const node = row.find((each) => !count.excluded.has(each) && this.#deps.reachable(each));
+    for (const { from, to } of runs) {
+      const owners = ring().row(from);
+      const node = owners.find((each) => !count.excluded.has(each) && reachable(each));
       if (node === undefined) {
         const why = 'each is away, is being filled, or counts its keys anew; try again';
-        return this.#end(
-          count,
-          'unreachable',
-          `no owner of slots ${from} to ${to} can tell its number of keys: ${why}`,
-        );
+        const detail = `no owner of slots ${from} to ${to} can tell its number of keys: ${why}`;
+        return this.#end(count, 'unreachable', detail);
       }
       const asked = byNode.get(node);
       if (asked === undefined) byNode.set(node, [{ from, to }]);
@@ -141,23 +122,16 @@ export class KeyCounter {
 
   #lost(stream: number, { count, node, runs }: Question, now: Millis): void {
     this.#questions.delete(stream);
-    if (count.isOver) return;
     count.waiting--;
     count.excluded.add(node);
-    const ring = this.#deps.ring();
-    this.#ask(
-      count,
-      runs.map(({ from, to }) => ({ from, to, row: ring.row(from) })),
-      now,
-    );
+    this.#ask(count, runs, now);
   }
 
   #end(count: Count, reason: FailureReason, detail: string): void {
-    if (!count.isOver) this.#finish(count, { status: 'failed', reason, detail });
+    this.#finish(count, { status: 'failed', reason, detail });
   }
 
   #finish(count: Count, outcome: KeyCountOutcome): void {
-    count.isOver = true;
     for (const [stream, question] of this.#questions) if (question.count === count) this.#questions.delete(stream);
     count.done(outcome);
   }

@@ -13,8 +13,6 @@ import type { BackgroundMachines } from './background-machines.ts';
 import { HintKeeper } from '../background/hint-keeper.ts';
 import type { NodeParts } from './node-parts.ts';
 import { isAddress } from '../shard/known-address.ts';
-import type { Copies } from '../placement/copies.ts';
-import type { CurrentSlots } from '../placement/current-slots.ts';
 
 /**
  * A timer that is this late means that the process was paused. A timer is always due within BEAT_MS, so every pause as
@@ -32,23 +30,16 @@ export interface PeerWatchDependencies extends BackgroundMachines {
 }
 
 export class PeerWatch {
-  readonly #self: string;
-  readonly #currentSlots: CurrentSlots;
-  readonly #copies: Copies;
+  readonly #parts: NodeParts;
   readonly #deps: PeerWatchDependencies;
   readonly #hints: HintKeeper;
   #nextBeatMs = 0;
   /** The time of the last check for a pause. The process was running then. */
   #lookedMs = -Infinity;
 
-  constructor(
-    parts: Pick<NodeParts, 'self' | 'currentSlots' | 'copies' | 'replica' | 'budget'>,
-    dependencies: PeerWatchDependencies,
-  ) {
+  constructor(parts: NodeParts, dependencies: PeerWatchDependencies) {
     const { now, run, wakeAt } = dependencies;
-    this.#self = parts.self;
-    this.#currentSlots = parts.currentSlots;
-    this.#copies = parts.copies;
+    this.#parts = parts;
     this.#deps = dependencies;
     const kept = (target: string): void => run(() => this.kept(target, now()));
     this.#hints = new HintKeeper({ replica: parts.replica, budget: parts.budget, wakeAt, now, kept });
@@ -71,16 +62,16 @@ export class PeerWatch {
 
   connected(node: string, now: number): void {
     const { membership, handoff, antiEntropy } = this.#deps;
-    this.#currentSlots.linked(node, 'to');
+    this.#parts.currentSlots.linked(node, 'to');
     membership.reachable(node);
     handoff.reachable(node, now);
     antiEntropy.memberReturned(node, now);
   }
 
   disconnected(node: string, now: number): void {
-    this.#currentSlots.lost(node, 'to', now);
+    this.#parts.currentSlots.lost(node, 'to', now);
     this.#deps.handoff.unreachable(node, now);
-    this.#copies.lostTouch(node);
+    this.#parts.copies.lostTouch(node);
   }
 
   /**
@@ -89,8 +80,8 @@ export class PeerWatch {
    */
   calledBy(node: string, isThere: boolean, now: number): void {
     const { membership, reachable } = this.#deps;
-    if (!isThere) return this.#currentSlots.lost(node, 'from', now);
-    this.#currentSlots.linked(node, 'from');
+    if (!isThere) return this.#parts.currentSlots.lost(node, 'from', now);
+    this.#parts.currentSlots.linked(node, 'from');
     if (reachable(node)) membership.reachable(node);
   }
 
@@ -99,7 +90,7 @@ export class PeerWatch {
     if (hintFor !== undefined && refused.length < items.length) this.kept(hintFor, now);
     for (const { item } of refused) {
       const { address } = items[item] as ReplicaItem;
-      if (isAddress(address)) this.#currentSlots.missed(slotOfAddress(address), now);
+      if (isAddress(address)) this.#parts.currentSlots.missed(slotOfAddress(address), now);
     }
   }
 
@@ -109,7 +100,7 @@ export class PeerWatch {
    */
   kept(target: string, now: number): void {
     const { reachable, membership, handoff } = this.#deps;
-    if (target === this.#self || !reachable(target)) return;
+    if (target === this.#parts.self || !reachable(target)) return;
     if (datacenterOf(target) === undefined) membership.keepsFor(target);
     handoff.added(target, now);
   }
@@ -122,12 +113,12 @@ export class PeerWatch {
     const sinceMs = Math.max(dueMs, this.#lookedMs);
     this.#lookedMs = now;
     if (now - sinceMs < STANDSTILL_MS) return false;
-    this.#currentSlots.stoodStill();
+    this.#parts.currentSlots.stoodStill();
     return true;
   }
 
   /** Called after a pause: asks the peers which hints they keep. */
   resumed(): void {
-    for (const peer of this.#currentSlots.toAsk()) this.#deps.membership.reachable(peer);
+    for (const peer of this.#parts.currentSlots.toAsk()) this.#deps.membership.reachable(peer);
   }
 }

@@ -10,21 +10,21 @@
  * they hold comes once it has been handed off.
  */
 import { Buffer } from 'node:buffer';
-import type {
-  Consistency,
-  FailureReason,
-  KeyType,
-  Millis,
-  RequestHeader,
-  ScannedRecord,
-  ScanReplyMessage,
-  Sender,
-  Wakeups,
+import {
+  type Consistency,
+  decodeAddress,
+  type FailureReason,
+  isOutdated,
+  KEY_TYPES,
+  type KeyType,
+  type Millis,
+  type ScannedRecord,
+  type ScanReplyMessage,
+  SLOT_MAX,
+  slotOfAddress,
 } from '@kvd/replication';
-import { decodeAddress, isOutdated, KEY_TYPES, slotOfAddress } from '@kvd/replication';
-import type { Ring } from '@kvd/ring';
+import type { MachineDependencies } from './streams.ts';
 
-const SLOT_MAX = 16_383;
 /** If an owner is silent for this long, another one is asked. */
 const PATIENCE_MS = 500;
 const NOTHING = Buffer.alloc(0);
@@ -62,15 +62,6 @@ export interface DatabaseScan extends ScanRequest {
   readonly generation: number;
 }
 
-export interface ScanReaderDependencies {
-  readonly self: string;
-  readonly ring: () => Ring;
-  readonly out: Sender & Wakeups;
-  readonly reachable: (node: string) => boolean;
-  readonly nextStream: () => number;
-  readonly header: (remainingMs: number) => RequestHeader;
-}
-
 interface Page {
   readonly request: DatabaseScan;
   readonly toSlot: number;
@@ -92,10 +83,10 @@ interface Page {
 type StartOfPage = Pick<Page, 'request' | 'untilMs' | 'excluded' | 'isOutdated' | 'damagedAt' | 'done'>;
 
 export class ScanReader {
-  readonly #deps: ScanReaderDependencies;
+  readonly #deps: MachineDependencies;
   readonly #pages = new Map<number, Page>();
 
-  constructor(dependencies: ScanReaderDependencies) {
+  constructor(dependencies: MachineDependencies) {
     this.#deps = dependencies;
   }
 
@@ -226,22 +217,12 @@ export class ScanReader {
 /** What all pages cover, by address. */
 function merge({ pages, toSlot, needed, request }: Page): ScanOutcome {
   const all = [...pages.values()];
-  let covered: Uint8Array = NOTHING;
-  for (const page of all) {
-    if (page.covered.length > 0 && (covered.length === 0 || Buffer.compare(page.covered, covered) < 0)) {
-      covered = page.covered;
-    }
-  }
-  const byAddress = new Map<string, ScannedRecord[]>();
-  for (const { records } of all) {
-    for (const record of records) {
-      if (covered.length > 0 && Buffer.compare(record.address, covered) > 0) break;
-      const name = Buffer.from(record.address).toString('latin1');
-      const same = byAddress.get(name);
-      if (same === undefined) byAddress.set(name, [record]);
-      else same.push(record);
-    }
-  }
+  const ends = all.map(({ covered }) => covered).filter(({ length }) => length > 0);
+  const [covered = NOTHING] = ends.sort(Buffer.compare);
+  const isCovered = ({ address }: ScannedRecord): boolean =>
+    covered.length === 0 || Buffer.compare(address, covered) <= 0;
+  const records = all.flatMap((page) => page.records).filter(isCovered);
+  const byAddress = Map.groupBy(records, ({ address }) => Buffer.from(address).toString('latin1'));
   const names = [...byAddress.keys()].sort();
   const keys = names.map((name) => keyOf(byAddress.get(name) as ScannedRecord[], needed));
   return { status: 'ok', keys, next: nextPlace(covered, toSlot, request.toSlot ?? SLOT_MAX) };

@@ -2,8 +2,17 @@
  * Numbers for requests in flight. The low two bits say which machine asked, so that a reply finds it without a table. They
  * wrap within 32 bits: a number is used again only after a thousand million others.
  */
-import type { Message, ReadCoordinator, WriteCoordinator } from '@kvd/replication';
+import type {
+  Message,
+  Millis,
+  ReadCoordinator,
+  RequestHeader,
+  Sender,
+  Wakeups,
+  WriteCoordinator,
+} from '@kvd/replication';
 import type { PreReads } from '@kvd/replication/internal';
+import type { Ring } from '@kvd/ring';
 import type { Write } from './request.ts';
 import type { KeyCounter } from './key-count.ts';
 import { type Refusal, refusalOfAll } from './refusals.ts';
@@ -35,6 +44,19 @@ export class Streams {
 
 export function streamKind(stream: number): StreamKind {
   return (stream & 3) as StreamKind;
+}
+
+/** What the driver gives to a machine that sends requests to other nodes. */
+export interface MachineDependencies {
+  readonly self: string;
+  readonly ring: () => Ring;
+  readonly out: Sender & Wakeups;
+  readonly reachable: (node: string) => boolean;
+  readonly nextStream: () => number;
+  readonly header: (remainingMs: number) => RequestHeader;
+  readonly now: () => Millis;
+  /** Runs an engine callback as a separate event. */
+  readonly run: (event: () => void) => void;
 }
 
 /** The machines that may have sent a request. */

@@ -18,13 +18,12 @@ import {
   type ExchangeKeysReplyMessage,
   type ExchangeLeavesMessage,
   type ExchangeLeavesReplyMessage,
-  type Message,
   type Millis,
   type ReplicaStore,
   slotOfAddress,
 } from '@kvd/replication';
-import type { Ring } from '@kvd/ring';
 import { SizedCache } from '../runtime/sized-cache.ts';
+import type { MachineDependencies } from './streams.ts';
 
 /** Less than 5 ms of work on either side. */
 const KEYS_PER_PAGE = 500;
@@ -49,19 +48,12 @@ const KNOWN_BYTES = 256;
 const BEHIND = Buffer.from([0xff]);
 const NOTHING = Buffer.alloc(0);
 
-export interface WholeCollectionsDependencies {
-  readonly self: string;
+export interface WholeCollectionsDependencies extends MachineDependencies {
   readonly store: ReplicaStore;
-  readonly ring: () => Ring;
   /** The owners of the slot. */
   readonly owners: (slot: number) => readonly string[];
-  readonly reachable: (node: string) => boolean;
   /** The node's copy of the slot lacks data: it lost its disk, or is new. */
   readonly isFilling: (node: string, slot: number) => boolean;
-  readonly nextStream: () => number;
-  readonly now: () => Millis;
-  readonly run: (work: () => void) => void;
-  readonly out: { send(to: string, message: Message): void; wakeAt(at: Millis): void };
   readonly probe: (name: string) => void;
 }
 
@@ -181,7 +173,7 @@ export class WholeCollections {
     const name = nameOf(address);
     const { owners, self, reachable, now, out, probe } = this.#deps;
     const begunMs = now();
-    const own = this.#with({ address: Buffer.from(address), compared: { nodes: 0, whole: 0 } }, self);
+    const wasDamaged = this.#isDamaged(address);
     const job: Job = {
       address: Buffer.from(address),
       name,
@@ -189,11 +181,11 @@ export class WholeCollections {
       heardMs: begunMs,
       waiting,
       by: new Set(),
-      wasDamaged: this.#isDamaged(address),
+      wasDamaged,
       isOutdated: false,
       merging: 0,
       open: new Map(),
-      compared: own,
+      compared: { nodes: 1, whole: Number(!wasDamaged) },
     };
     this.#jobs.set(name, job);
     out.wakeAt(begunMs + SILENT_MS);
@@ -285,7 +277,8 @@ export class WholeCollections {
   #isCompared(job: Job, node: string): void {
     job.open.delete(node);
     job.by.add(node);
-    job.compared = this.#with(job, node);
+    const isWhole = !this.#deps.isFilling(node, slotOfAddress(job.address));
+    job.compared = { nodes: job.compared.nodes + 1, whole: job.compared.whole + Number(isWhole) };
     this.#passSilent(job);
     this.#settle(job);
   }
@@ -318,11 +311,6 @@ export class WholeCollections {
 
   #hasLostData({ address, wasDamaged }: Job): boolean {
     return !wasDamaged && this.#isDamaged(address);
-  }
-
-  #with({ address, compared }: Pick<Job, 'address' | 'compared'>, node: string): Compared {
-    const isWhole = !this.#deps.isFilling(node, slotOfAddress(address));
-    return { nodes: compared.nodes + 1, whole: compared.whole + Number(isWhole) };
   }
 
   #lose(job: Job, node: string): void {

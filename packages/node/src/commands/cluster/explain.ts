@@ -1,7 +1,6 @@
 /** KVD.EXPLAIN: runs a command, and tells what was done for it. */
-import { explained } from '../../requests/explained.ts';
+import { explained, type ExplainedRequest, tracedRequests } from '../../requests/explained.ts';
 import { collectPieces, errorOf, failure, isInPieces, mapOf, type RespValue } from '../../resp/value.ts';
-import { type ExplainedRequest, tracedRequests } from '../../requests/traced-services.ts';
 import { type Call, type CommandSpec, keysOf } from '../command-spec.ts';
 import { nameOf, resolve, type Resolved, run } from '../command-table.ts';
 import { commandBehindOptions, keysOfInner, notAllowedBehind } from './kvd.ts';
