@@ -4,7 +4,7 @@ import { NodeError } from '../errors.ts';
 import { getHttp, type HttpAnswer, type HttpListener, listenHttp } from '../runtime/node-http.ts';
 import type { TimeHistogram } from '../stats/histograms.ts';
 import { type CoreAnswer, metricsOfAll, otherCores, readinessOfAll } from './all-cores.ts';
-import { type AdminSources, answer, type Phase } from './http.ts';
+import { answer, type NodeState } from './http.ts';
 import { type MetricSources, Metrics } from './metrics.ts';
 
 /** Other machines reach the port through a proxy or an agent on this machine, which also controls access. */
@@ -17,24 +17,16 @@ const OF_ALL_CORES = new Map([
 ]);
 
 /** What the port asks of the node. */
-export interface Administered {
+export interface Administered extends NodeState {
   readonly config: { readonly id: string };
   /** May be used while the node is ready. */
   readonly services: { ring(): Ring };
-  readonly phase: Phase;
-  readonly failure: Error | undefined;
-  readonly filling: string | undefined;
   metricSources(): MetricSources | undefined;
 }
 
 /** Rejects with NODE_PORT_IN_USE or NODE_LISTEN. */
 export async function startAdmin(node: Administered, port: number, turns: TimeHistogram): Promise<HttpListener> {
-  const sources: AdminSources = {
-    phase: () => node.phase,
-    failure: () => node.failure,
-    filling: () => node.filling,
-    metrics: new Metrics(() => node.metricSources(), turns),
-  };
+  const metrics = new Metrics(() => node.metricSources(), turns);
   const answerForAll = async (method: string, path: string): Promise<HttpAnswer> => {
     const { id } = node.config;
     const join = method === 'GET' || method === 'HEAD' ? OF_ALL_CORES.get(path) : undefined;
@@ -42,7 +34,7 @@ export async function startAdmin(node: Administered, port: number, turns: TimeHi
     const asked = others.map(
       async (other): Promise<CoreAnswer> => [other.id, await getHttp(HOST, port + other.portOffset, path, CORE_MS)],
     );
-    const own = await answer(sources, method, path);
+    const own = await answer(node, metrics, method, path);
     return join === undefined || others.length === 0 ? own : join(own, [[id, own], ...(await Promise.all(asked))]);
   };
   try {

@@ -4,48 +4,45 @@
  * so that it can report "not ready" all that time.
  */
 import type { HttpAnswer } from '../runtime/node-http.ts';
+import type { Metrics } from './metrics.ts';
 
 /** Where a node is in its life. */
 export type Phase = 'starting' | 'ready' | 'stopping' | 'stopped';
 
-export interface AdminSources {
-  phase(): Phase;
+/** The state of the node, as it is at each request. */
+export interface NodeState {
+  readonly phase: Phase;
   /** Why the engine takes no more writes; `undefined` while it does. */
-  failure(): Error | undefined;
+  readonly failure: Error | undefined;
   /** Why a started node is not ready: its copies are being filled. `undefined` if they are not. */
-  filling(): string | undefined;
-  readonly metrics: { readonly contentType: string; text(): Promise<string> };
+  readonly filling: string | undefined;
 }
 
 const METHODS: readonly string[] = ['GET', 'HEAD'];
 
-export async function answer(sources: AdminSources, method: string, path: string): Promise<HttpAnswer> {
+export async function answer(node: NodeState, metrics: Metrics, method: string, path: string): Promise<HttpAnswer> {
   if (!METHODS.includes(method)) return text(405, `${method} is not answered here: GET and HEAD are`);
   switch (path) {
     case '/metrics':
-      return { status: 200, contentType: sources.metrics.contentType, body: await sources.metrics.text() };
+      return { status: 200, contentType: metrics.contentType, body: await metrics.text() };
     case '/healthz':
-      return health(sources);
+      // Only a failed engine makes the node unhealthy. A start may take long and must not be cut short.
+      return failed(node) ?? text(200, 'ok');
     case '/readyz':
-      return readiness(sources);
+      return failed(node) ?? readiness(node);
     default:
       return text(404, 'there are /metrics, /healthz and /readyz');
   }
 }
 
-/** Only a failed engine makes the node unhealthy. A start may take long and must not be cut short. */
-function health(sources: AdminSources): HttpAnswer {
-  const failure = sources.failure();
-  return failure === undefined ? text(200, 'ok') : text(503, `failed: ${failure.message}`);
+function failed({ failure }: NodeState): HttpAnswer | undefined {
+  return failure && text(503, `failed: ${failure.message}`);
 }
 
-function readiness(sources: AdminSources): HttpAnswer {
-  const failure = sources.failure();
-  if (failure !== undefined) return text(503, `failed: ${failure.message}`);
-  const phase = sources.phase();
-  const filling = phase === 'ready' ? sources.filling() : undefined;
-  if (filling !== undefined) return text(503, filling);
-  return text(phase === 'ready' ? 200 : 503, phase);
+function readiness(node: NodeState): HttpAnswer {
+  if (node.phase !== 'ready') return text(503, node.phase);
+  const { filling } = node;
+  return filling === undefined ? text(200, 'ready') : text(503, filling);
 }
 
 function text(status: number, body: string): HttpAnswer {

@@ -1,14 +1,10 @@
 import { expect, test } from 'vitest';
-import { type AdminSources, answer, type Phase } from '../../src/admin/http.ts';
+import { answer, type NodeState, type Phase } from '../../src/admin/http.ts';
 
-const sources = (phase: Phase, failure?: Error, filling?: string): AdminSources => ({
-  phase: () => phase,
-  failure: () => failure,
-  filling: () => filling,
-  metrics: { contentType: 'text/x', text: async () => 'kvd_up 1\n' },
-});
+const metrics = { contentType: 'text/x', text: async () => 'kvd_up 1\n' };
+const state = (phase: Phase, failure?: Error, filling?: string): NodeState => ({ phase, failure, filling });
 const status = async (phase: Phase, path: string, failure?: Error) =>
-  (await answer(sources(phase, failure), 'GET', path)).status;
+  (await answer(state(phase, failure), metrics, 'GET', path)).status;
 
 test('a node is ready while it serves, and healthy unless its engine has failed', async () => {
   const phases: readonly Phase[] = ['starting', 'ready', 'stopping', 'stopped'];
@@ -16,23 +12,23 @@ test('a node is ready while it serves, and healthy unless its engine has failed'
   expect(await Promise.all(phases.map((phase) => status(phase, '/healthz')))).toEqual([200, 200, 200, 200]);
   const failed = new Error('disk');
   expect([await status('ready', '/readyz', failed), await status('ready', '/healthz', failed)]).toEqual([503, 503]);
-  expect((await answer(sources('stopping'), 'GET', '/readyz')).body).toBe('stopping\n');
+  expect((await answer(state('stopping'), metrics, 'GET', '/readyz')).body).toBe('stopping\n');
 });
 
 test('a node whose copies are being filled is not ready, so that no rollout goes on to the next one', async () => {
   const filling = 'being filled, 34 %; do not stop another node';
-  expect(await answer(sources('ready', undefined, filling), 'GET', '/readyz')).toMatchObject({
+  expect(await answer(state('ready', undefined, filling), metrics, 'GET', '/readyz')).toMatchObject({
     status: 503,
     body: `${filling}\n`,
   });
 });
 
 test('metrics are told in the form of their library; all else is not there', async () => {
-  expect(await answer(sources('ready'), 'GET', '/metrics')).toEqual({
+  expect(await answer(state('ready'), metrics, 'GET', '/metrics')).toEqual({
     status: 200,
     contentType: 'text/x',
     body: 'kvd_up 1\n',
   });
   expect(await status('ready', '/')).toBe(404);
-  expect((await answer(sources('ready'), 'POST', '/metrics')).status).toBe(405);
+  expect((await answer(state('ready'), metrics, 'POST', '/metrics')).status).toBe(405);
 });
