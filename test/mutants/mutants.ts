@@ -378,7 +378,7 @@ export const MUTANTS: readonly Mutant[] = [
     bug: 'FILL: a node with a new disk says that it is well before it holds what it should: its operator replaces the next disk',
     edits: [
       {
-        file: 'packages/node/src/lifecycle/health.ts',
+        file: 'packages/node/src/lifecycle/node-context.ts',
         find: 'healthOf(engine?.stats(), ofData)',
         replace: 'healthOf(engine?.stats(), undefined)',
       },
@@ -393,7 +393,7 @@ export const MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: 'packages/node/src/background/damage-repair.ts',
-        find: '    if (this.#isMending || this.#isStopped || this.#again !== undefined) return;\n',
+        find: '    if (!this.#isMending && !this.#nextRepair.isDue) this.#nextRepair.after(delayMs);\n',
         replace: '    if (delayMs >= 0) return;\n',
       },
     ],

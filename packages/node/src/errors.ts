@@ -37,9 +37,7 @@ export class NodeError extends Error {
 }
 
 /** NODE_BAD_STATE. */
-export function badState(what: string): NodeError {
-  return new NodeError(
-    'NODE_BAD_STATE',
-    `the node's own state is damaged: ${what}; restore the directory from a backup`,
-  );
+export function badState(what: string, cause?: unknown): NodeError {
+  const text = `the node's own state is damaged: ${what}; restore the directory from a backup`;
+  return new NodeError('NODE_BAD_STATE', text, { cause });
 }

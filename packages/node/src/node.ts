@@ -3,6 +3,7 @@
  *
  *   engine ─► local state (identity, ring, incarnation) ─► replica ─► transport ─► driver ─► RESP server
  */
+import { promisify } from 'node:util';
 import { DEFAULTS, type Engine } from '@kvd/lsm';
 import { type HybridTime, SLOT_MAX } from '@kvd/replication';
 import type { Ring } from '@kvd/ring';
@@ -29,12 +30,18 @@ import { TurnBudget } from './runtime/turn-budget.ts';
 import { RespServer } from './clients/server.ts';
 import type { NodeServices } from './requests/services.ts';
 import { nodeStats } from './node-stats.ts';
-import { type NodeContext, pause, type Running, throwIfStopped } from './lifecycle/node-context.ts';
+import {
+  type NodeContext,
+  pause,
+  reportHealth,
+  type Running,
+  throwIfStopped,
+  waitWhile,
+} from './lifecycle/node-context.ts';
 import { FirstStarts, refuseTwin } from './lifecycle/first-start.ts';
 import { DISK_RETRY_MS, isDiskFull, openDirectory, shareFiles } from './lifecycle/open-directory.ts';
-import { awaitCallers, hearOthers, learnRing, POLL_MS } from './lifecycle/startup-waits.ts';
+import { awaitCallers, hearOthers, learnRing } from './lifecycle/startup-waits.ts';
 import { buildParts, forgetCopies, type Host } from './lifecycle/wiring.ts';
-import { reportHealth } from './lifecycle/health.ts';
 
 const CLOCK_POLL_MS = 10;
 const ADVERTISED =
@@ -54,16 +61,16 @@ interface Loaded {
 }
 
 export class KvdNode {
+  readonly #failed = Promise.withResolvers<Error>();
+  readonly #left = Promise.withResolvers<void>();
   readonly config: Required<NodeConfig>;
   /** Resolves when the engine can take no more writes: the process should end after a short drain, non-zero. */
-  readonly failed: Promise<Error>;
+  readonly failed: Promise<Error> = this.#failed.promise;
   /** Resolves when this node is no member any more: the process should end. */
-  readonly left: Promise<void>;
+  readonly left: Promise<void> = this.#left.promise;
   readonly #runtime: Runtime;
   readonly #budget: TurnBudget;
   readonly #applicants: Applicants;
-  #fail: (error: Error) => void = () => {};
-  #leaveCluster: () => void = () => {};
   /** The incarnation that others know of this node, while it is later than its own. */
   #outgrownBy: number | undefined;
   /** True if, at the start, the ring in the data directory no longer had this node. */
@@ -106,12 +113,6 @@ export class KvdNode {
       isOutgrown: () => this.#outgrownBy !== undefined,
     };
     this.#firstStarts = new FirstStarts(this.#context);
-    this.left = new Promise((resolve) => {
-      this.#leaveCluster = resolve;
-    });
-    this.failed = new Promise((resolve) => {
-      this.#fail = resolve;
-    });
   }
 
   /** Ready from the moment that clients are served until it is told to stop. */
@@ -180,11 +181,8 @@ export class KvdNode {
 
   /** Takes no more writes of other members' clients, and answers those that it has. */
   async dismissOthers(): Promise<void> {
-    const { clock } = this.#runtime;
-    const untilMs = clock.monotonicMs() + DISMISS_MS;
     this.#running.driver?.leaveWritesToOthers();
-    while ((this.#running.driver?.coordinating ?? 0) > 0 && clock.monotonicMs() < untilMs)
-      await pause(this.#context, POLL_MS);
+    await waitWhile(this.#context, DISMISS_MS, () => (this.#running.driver?.coordinating ?? 0) > 0);
   }
 
   /** Takes no more requests, ends those in flight, closes the data. */
@@ -237,7 +235,7 @@ export class KvdNode {
       beganEmpty: this.#beganEmpty,
       services: () => this.services,
       // The delay lets its last messages to the others go out.
-      onLeft: (ring) => this.#left(ring, LEAVE_MS),
+      onLeft: (ring) => this.#leftCluster(ring, LEAVE_MS),
       onOutgrown: (known, hasLostData) => this.#outgrown(engine, known, hasLostData, state),
       onOutdated: (stable) => {
         this.#outdatedBy = Math.max(this.#outdatedBy, stable);
@@ -259,7 +257,7 @@ export class KvdNode {
       leave: () => this.#leave(),
     });
     this.hadLeft = parts.placement.isOut;
-    if (this.hadLeft) return this.#left(parts.placement.ring);
+    if (this.hadLeft) return this.#leftCluster(parts.placement.ring);
     const there = whoIsThere(parts.placement.ring, this.config);
     if (there !== undefined)
       this.#runtime.log('warn', 'address-of-another-member', { member: there, todo: ADVERTISED });
@@ -285,7 +283,7 @@ export class KvdNode {
     // Tell the other members at once, also when a problem has ended.
     engine.events.subscribe(() => void reportHealth(this.#running));
     this.#running.fillWatch?.wake();
-    await promised((done) => parts.transport.start(done));
+    await promisify((done: (error?: Error) => void) => parts.transport.start(done))();
     driver.tick();
     // A copy cannot count as whole before its records are counted.
     parts.counting.wake();
@@ -366,7 +364,7 @@ export class KvdNode {
    * Leaves because the ring no longer has this node. If another node has its name, it leaves at once so as not to
    * disturb that node.
    */
-  #left(ring: Ring, afterMs = 0): void {
+  #leftCluster(ring: Ring, afterMs = 0): void {
     const { id, dataDirectory } = this.config;
     const other = ring.member(id);
     this.isReplaced = other !== undefined;
@@ -376,7 +374,7 @@ export class KvdNode {
         : `it was given up, and ${other.host}:${other.port} is '${id}' now; to join again, start with another --id, another --data and --join HOST:PORT`;
     this.#runtime.log('warn', 'left-the-cluster', { id, todo });
     this.#isLeaving = true;
-    this.#runtime.timers.set(other === undefined ? afterMs : 0, this.#leaveCluster);
+    this.#runtime.timers.set(other === undefined ? afterMs : 0, this.#left.resolve);
   }
 
   /** The node must restart with a later incarnation than `known`. `hasLostData`: its directory is new or an old copy. */
@@ -409,12 +407,6 @@ export class KvdNode {
       ...(cause instanceof Error ? { cause: cause.message } : undefined),
     });
     this.#running.driver?.membership.setHealth('FAILED');
-    this.#fail(error);
+    this.#failed.resolve(error);
   }
-}
-
-function promised(start: (done: (error?: Error) => void) => void): Promise<void> {
-  return new Promise((resolve, reject) => {
-    start((error) => (error === undefined ? resolve() : reject(error)));
-  });
 }

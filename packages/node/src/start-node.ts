@@ -10,6 +10,8 @@ import type { HandedConnections } from './runtime/node-network.ts';
 import { createRealRuntime } from './runtime/real-runtime.ts';
 import { PauseWatch } from './stats/pause-watch.ts';
 import type { TimeHistogram } from './stats/histograms.ts';
+import type { HttpListener } from './runtime/node-http.ts';
+import type { Log } from './runtime/runtime.ts';
 
 /**
  * Small buffers are slices of a pool buffer, which lives as long as any slice. With Node's default size of 64 KiB, a
@@ -30,10 +32,6 @@ export interface RunningNode {
   readonly isReplaced: boolean;
   /** Reports "not ready" from now on, ends the requests in flight, and closes the data. */
   stop(): Promise<void>;
-}
-
-interface Admin {
-  close(): Promise<void>;
 }
 
 export interface StartOptions {
@@ -79,7 +77,7 @@ export async function startNode(
   };
   if (resolved.unsafeNoAuth) warnOfUnsafe(resolved, runtime.log);
   const node = new KvdNode(resolved, runtime);
-  let admin: Admin | undefined;
+  let admin: HttpListener | undefined;
   const close = async (): Promise<void> => {
     turns.stop();
     await admin?.close();
@@ -121,13 +119,13 @@ export async function startNode(
 }
 
 /** Loads the admin modules on demand; a simulated node never needs them. */
-async function startAdminOf(node: KvdNode, port: number, turns: TimeHistogram): Promise<Admin | undefined> {
+async function startAdminOf(node: KvdNode, port: number, turns: TimeHistogram): Promise<HttpListener | undefined> {
   if (port === 0) return undefined;
   const { startAdmin } = await import('./admin/admin-server.ts');
   return startAdmin(node, port, turns);
 }
 
-function warnOfUnsafe(config: Required<NodeConfig>, log: ReturnType<typeof createRealRuntime>['log']): void {
+function warnOfUnsafe(config: Required<NodeConfig>, log: Log): void {
   const { host, requirepass, peerSecret } = config;
   if (isLoopback(host) || (requirepass !== '' && peerSecret !== '')) return;
   log('warn', 'unsafe-no-auth', {

@@ -19,6 +19,7 @@ import type { DotIssuer } from '../shard/dot-issuer.ts';
 import { ALL_SLOTS, type CountWalk } from '../shard/count-walk.ts';
 import type { Runtime, TimerHandle } from '../runtime/runtime.ts';
 import { damagedHealth, MENDED, type SlotRun } from './fill-watch.ts';
+import { NextStep } from '../runtime/next-step.ts';
 
 /** Soon after the start, since a disk is changed or repaired while the node is down. */
 const FIRST_SCRUB_MS = 2000;
@@ -64,15 +65,18 @@ export class DamageRepair {
   /** The number of damaged places found before the copies were last filled. */
   #placesHealed = 0;
   #isMending = false;
-  #isStopped = false;
-  #scrub: TimerHandle | undefined;
-  #look: TimerHandle | undefined;
-  #again: TimerHandle | undefined;
+  readonly #nextScrub: NextStep;
+  readonly #nextDirectoryCheck: NextStep;
+  readonly #nextRepair: NextStep;
   /** Health reports MENDED until this timer fires. */
   #untold: TimerHandle | undefined;
 
   constructor(dependencies: DamageRepairDependencies) {
+    const { timers } = dependencies.runtime;
     this.#deps = dependencies;
+    this.#nextScrub = new NextStep(timers, () => this.#scrub());
+    this.#nextDirectoryCheck = new NextStep(timers, () => this.#lookAtDirectory());
+    this.#nextRepair = new NextStep(timers, () => void this.#mend());
   }
 
   /** Takes up what was found before the last stop, and begins to look for more. */
@@ -86,21 +90,19 @@ export class DamageRepair {
       this.#mendLater();
     });
     if (engine.stats().damagedTables.length > 0) this.#mendLater();
-    this.#scrubAfter(FIRST_SCRUB_MS);
+    this.#nextScrub.after(FIRST_SCRUB_MS);
     this.#lookAtDirectory();
   }
 
   /** Checks that the directory still exists. If not, open files would accept writes that vanish with the process. */
   #lookAtDirectory(): void {
     this.#deps.engine.checkDirectory();
-    this.#look = this.#deps.runtime.timers.set(DIRECTORY_LOOK_MS, () => this.#lookAtDirectory());
+    this.#nextDirectoryCheck.after(DIRECTORY_LOOK_MS);
   }
 
   stop(): void {
-    this.#isStopped = true;
-    const { timers } = this.#deps.runtime;
-    for (const timer of [this.#scrub, this.#look, this.#again, this.#untold])
-      if (timer !== undefined) timers.clear(timer);
+    for (const step of [this.#nextScrub, this.#nextDirectoryCheck, this.#nextRepair]) step.stop();
+    if (this.#untold !== undefined) this.#deps.runtime.timers.clear(this.#untold);
   }
 
   /** Places in the data that could not be read, since the start, and those of them that the other nodes have filled. */
@@ -131,11 +133,7 @@ export class DamageRepair {
 
   /** Mending begins in a turn of its own, not inside the read that found the damage. */
   #mendLater(delayMs = 0): void {
-    if (this.#isMending || this.#isStopped || this.#again !== undefined) return;
-    this.#again = this.#deps.runtime.timers.set(delayMs, () => {
-      this.#again = undefined;
-      void this.#mend();
-    });
+    if (!this.#isMending && !this.#nextRepair.isDue) this.#nextRepair.after(delayMs);
   }
 
   /** If other nodes have the data, removes the damaged ranges. Otherwise only finds out which they are. */
@@ -156,11 +154,11 @@ export class DamageRepair {
       }
       isDone = true;
     } catch (error) {
-      if (!this.#isStopped) runtime.log('error', 'mend-failed', { error: (error as Error).message });
+      if (!this.#nextRepair.isStopped) runtime.log('error', 'mend-failed', { error: (error as Error).message });
     }
     this.#isMending = false;
     counting.isHeld = false;
-    if (this.#isStopped) return;
+    if (this.#nextRepair.isStopped) return;
     if (!isDone || this.#isMoreFound) this.#mendLater(isDone ? 0 : TRY_AGAIN_MS);
     if (isAnyLost) changed();
   }
@@ -232,17 +230,14 @@ export class DamageRepair {
     });
   }
 
-  #scrubAfter(delayMs: number): void {
-    const { engine, runtime, hasOtherCopies } = this.#deps;
-    if (this.#isStopped) return;
-    this.#scrub = runtime.timers.set(delayMs, () => {
-      const again = (): void => {
-        this.#scrubAfter(SCRUB_EVERY_MS);
-        // A table that stays damaged may have more damage than it had.
-        if (!hasOtherCopies()) this.#mendLater();
-      };
-      engine.verify({ bytesPerSecond: SCRUB_BYTES_PER_SECOND }).then(again, again);
-    });
+  #scrub(): void {
+    const { engine, hasOtherCopies } = this.#deps;
+    const again = (): void => {
+      this.#nextScrub.after(SCRUB_EVERY_MS);
+      // A table that stays corrupt may have more corruption than it had.
+      if (!hasOtherCopies()) this.#mendLater();
+    };
+    engine.verify({ bytesPerSecond: SCRUB_BYTES_PER_SECOND }).then(again, again);
   }
 }
 

@@ -7,7 +7,8 @@
  *   COMPARING         copies here may lack the last writes before an unclean end: over within seconds
  */
 import type { Copies } from '../placement/copies.ts';
-import type { Runtime, TimerHandle } from '../runtime/runtime.ts';
+import type { Runtime } from '../runtime/runtime.ts';
+import { NextStep } from '../runtime/next-step.ts';
 
 const LOOK_EVERY_MS = 500;
 /** No time is estimated before both limits are reached, because copies become whole in bursts. */
@@ -25,7 +26,7 @@ export interface FillWatchDependencies {
 
 export class FillWatch {
   readonly #deps: FillWatchDependencies;
-  #timer: TimerHandle | undefined;
+  readonly #next: NextStep;
   #beganMs: number | undefined;
   #shareAtBegin = 0;
   #missingAtBegin = 0;
@@ -34,20 +35,19 @@ export class FillWatch {
   #receivedAtBegin = 0;
   /** The start of the filling has been logged. */
   #isTold = false;
-  #isStopped = false;
 
   constructor(dependencies: FillWatchDependencies) {
     this.#deps = dependencies;
+    this.#next = new NextStep(dependencies.runtime.timers, () => this.#look());
   }
 
   /** Copies may have ceased to be whole. */
   wake(): void {
-    if (this.#timer === undefined) this.#look();
+    if (!this.#next.isDue && !this.#next.isStopped) this.#look();
   }
 
   stop(): void {
-    this.#isStopped = true;
-    if (this.#timer !== undefined) this.#deps.runtime.timers.clear(this.#timer);
+    this.#next.stop();
   }
 
   /** `undefined`: all copies are whole. `damaged`: the slots where damage was found that is not healed yet. */
@@ -70,8 +70,6 @@ export class FillWatch {
 
   #look(): void {
     const { copies, runtime, received, changed } = this.#deps;
-    this.#timer = undefined;
-    if (this.#isStopped) return;
     copies.settle();
     const { missing, left, share } = copies.progress;
     const now = runtime.clock.monotonicMs();
@@ -86,7 +84,7 @@ export class FillWatch {
     if (this.#beganMs !== undefined) this.#tell(missing, now - this.#beganMs);
     if (missing === 0) this.#beganMs = undefined;
     changed();
-    if (left > 0) this.#timer = runtime.timers.set(LOOK_EVERY_MS, () => this.#look());
+    if (left > 0) this.#next.after(LOOK_EVERY_MS);
   }
 
   /** Logs nothing until another node has sent missing data. In a new cluster none does, and no warning is needed. */

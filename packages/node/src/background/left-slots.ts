@@ -9,16 +9,7 @@
  * A member is out of the ring only once nothing of this is left.
  */
 import { type Engine, WriteBatch } from '@kvd/lsm';
-import {
-  datacenterOf,
-  FAMILY,
-  familyPrefix,
-  type Hint,
-  LOCAL_SLOT,
-  prefixEnd,
-  slotOfAddress,
-  slotPrefix,
-} from '@kvd/replication';
+import { datacenterOf, FAMILY, type Hint, LOCAL_SLOT, prefixEnd, slotOfAddress, slotPrefix } from '@kvd/replication';
 import type { Copies } from '../placement/copies.ts';
 import type { Placement } from '../placement/placement.ts';
 import { NextStep } from '../runtime/next-step.ts';
@@ -105,11 +96,7 @@ export class LeftSlots {
     try {
       using cursor = engine.cursor({ lt: slotPrefix(LOCAL_SLOT) });
       for (const slot of slots) {
-        for (const keyspace of databases.list) {
-          const prefix = familyPrefix(
-            { slot, keyspace, generation: generations.generationOf(keyspace) },
-            FAMILY.records,
-          );
+        for (const prefix of databases.prefixes(slot, FAMILY.records, generations)) {
           batch.deleteRange(prefix, prefixEnd(prefix) as Buffer);
         }
         keeper.recount(batch, slot, undefined);

@@ -18,6 +18,7 @@ import {
   type RingReplyMessage,
   type RingVoteMessage,
   type RingVoteReplyMessage,
+  SLOT_MAX,
   type SlotsOfRun,
 } from '@kvd/replication';
 import { type MemberNews, type MoveProgress, nextStep, noteNews, Ring } from '@kvd/ring';
@@ -50,7 +51,6 @@ const STEP_WAIT_MS = 3000;
 const TELL_AGAIN_MS = 500;
 /** After this time a write for another data centre has come there, or there is a hint for it (datacenters/remote-writes.ts). */
 const ON_THEIR_WAY_MS = 6000;
-const SLOTS = 16_384;
 /** How long an operator's change is retried when another ring was decided first. */
 const CHANGE_MS = 4000;
 /** How long an operator's reply waits for the other members to use the new ring. */
@@ -293,15 +293,21 @@ export class RingChanges {
   }
 
   #tell(to: string, withRing: boolean, now: Millis): void {
-    const { parts, out, nextStream, reachable } = this.#deps;
+    const { parts, reachable } = this.#deps;
     const { ring } = parts.placement;
     const last = this.#told.get(to);
     const isKnown = last?.epoch === ring.epoch && (last.withRing || !withRing);
     if (!reachable(to) || (isKnown && now - last.atMs < TELL_AGAIN_MS)) return;
     this.#told.set(to, { epoch: ring.epoch, atMs: now, withRing });
     this.counters.told++;
-    const told = withRing ? ring.encode() : undefined;
-    out.send(to, { kind: 'ring', stream: nextStream(), epoch: ring.epoch, ring: told, waitsFor: this.#waitsFor });
+    this.#sendRing(to, withRing ? ring.encode() : undefined);
+  }
+
+  /** Sends this node's epoch, and perhaps its ring. The member replies with its progress. */
+  #sendRing(to: string, ring: Uint8Array | undefined): void {
+    const { parts, out, nextStream } = this.#deps;
+    const { epoch } = parts.placement.ring;
+    out.send(to, { kind: 'ring', stream: nextStream(), epoch, ring, waitsFor: this.#waitsFor });
   }
 
   #asked(from: string, { stream, epoch, ring, waitsFor }: RingMessage): void {
@@ -337,8 +343,8 @@ export class RingChanges {
     const { placement, copies, currentSlots, votes, leftSlots, self } = this.#deps.parts;
     const { ring } = placement;
     const standing = ring.standings.get(placement.datacenter ?? '');
-    const isNewHere = standing === 'filling' && copies.areWhole(0, SLOTS - 1);
-    const filled: SlotsOfRun[] = isNewHere ? [{ from: 0, to: SLOTS - 1 }] : [];
+    const isNewHere = standing === 'filling' && copies.areWhole(0, SLOT_MAX);
+    const filled: SlotsOfRun[] = isNewHere ? [{ from: 0, to: SLOT_MAX }] : [];
     for (const { from, to, row, move } of ring.runs()) {
       if (move?.phase !== 'filling' || !move.row.includes(self)) continue;
       const isReady = (slot: number): boolean =>
@@ -413,17 +419,8 @@ export class RingChanges {
     const { ring } = this.#deps.parts.placement;
     const isMoving = ring.change?.state === 'moving';
     this.#lookAtMs = now + (isMoving ? LOOK_EVERY_MS : IDLE_LOOK_EVERY_MS);
-    const { out, nextStream, reachable, parts } = this.#deps;
-    for (const { id } of ring.members) {
-      if (id === parts.self || !reachable(id)) continue;
-      out.send(id, {
-        kind: 'ring',
-        stream: nextStream(),
-        epoch: ring.epoch,
-        ring: undefined,
-        waitsFor: this.#waitsFor,
-      });
-    }
+    const { reachable, parts } = this.#deps;
+    for (const { id } of ring.members) if (id !== parts.self && reachable(id)) this.#sendRing(id, undefined);
   }
 
   /** Proposes a change that an operator has asked for. */
@@ -442,7 +439,7 @@ export class RingChanges {
     } catch (error) {
       return end(error as Error);
     }
-    this.#propose(next, now, (problem) => {
+    this.#propose(next.encode(), now, (problem) => {
       if (problem === undefined) end(undefined);
       else if (runtime.clock.monotonicMs() >= wanted.untilMs) end(new Error(problem));
     });
@@ -453,16 +450,15 @@ export class RingChanges {
     this.#isNews = false;
     const { ring } = this.#deps.parts.placement;
     const news = this.#news(ring, now);
-    if (news.size > 0) return this.#propose(noteNews(ring, news), now);
+    if (news.size > 0) return this.#propose(noteNews(ring, news).encode(), now);
     // Some members accepted this ring, and its proposer was lost before all had heard of it.
     const { unfinished } = this.#decision;
-    if (unfinished !== undefined && now - this.#changedAtMs >= UNFINISHED_MS)
-      return this.#proposeBytes(unfinished, now);
+    if (unfinished !== undefined && now - this.#changedAtMs >= UNFINISHED_MS) return this.#propose(unfinished, now);
     const absent = this.#absentNewcomers(ring, now);
     const { next, waitsFor } = nextStep(ring, this.#progress(ring), absent.length > 0 ? 0 : SLOTS_AT_ONCE);
     this.#waitsFor = [...new Set([...waitsFor, ...absent])].sort();
     if (next === undefined || (waitsFor.length > 0 && now < this.#changedAtMs + STEP_WAIT_MS)) return;
-    this.#propose(next, now);
+    this.#propose(next.encode(), now);
   }
 
   /** A slot that moves takes writes only with a quorum of its next owners, too. So none begins to move before each newcomer can be written to. */
@@ -546,11 +542,7 @@ export class RingChanges {
   }
 
   /** Calls `done` with a problem if another ring or none was decided; otherwise once this node uses the new ring. */
-  #propose(next: Ring, now: Millis, done?: (problem: string | undefined) => void): void {
-    this.#proposeBytes(next.encode(), now, done);
-  }
-
-  #proposeBytes(next: Uint8Array, now: Millis, done: (problem: string | undefined) => void = () => {}): void {
+  #propose(next: Uint8Array, now: Millis, done: (problem: string | undefined) => void = () => {}): void {
     const { placement, runtime } = this.#deps.parts;
     const epoch = placement.ring.epoch + 1;
     this.#isProposing = true;

@@ -18,7 +18,7 @@ import {
   KeyspaceTable,
   localKey,
 } from '@kvd/replication';
-import { NodeError } from '../errors.ts';
+import { badState } from '../errors.ts';
 
 const TABLE_KEY = localKey(FAMILY.nodeState, Buffer.from('keyspaces', 'latin1'));
 
@@ -167,7 +167,6 @@ function load(engine: Engine): KeyspaceTable {
   try {
     return KeyspaceTable.decode(bytes);
   } catch (cause) {
-    const what = `the node's own state is damaged: the keyspace table cannot be read`;
-    throw new NodeError('NODE_BAD_STATE', `${what}; restore the directory from a backup`, { cause });
+    throw badState('the keyspace table cannot be read', cause);
   }
 }

@@ -11,6 +11,7 @@ import { NodeError } from '../errors.ts';
 import { JOIN_VERSIONS, type Speaker, speakerOf, versionMismatch } from '../peers/protocol-version.ts';
 import type { Applicant } from '../placement/applicants.ts';
 import type { Runtime } from '../runtime/runtime.ts';
+import { encodeReply } from '../resp/encoder.ts';
 
 const ASK_EVERY_MS = 1000;
 const PATIENCE_MS = 2000;
@@ -133,57 +134,49 @@ function parseAnswer(text: string, { host, port }: ClientAddress): Answer {
   return { speaker, members, obstacle, accepted };
 }
 
-/** One question on a connection of its own. */
-function ask(
-  { applicant, hasMoved, password, runtime }: JoinOptions,
-  address: ClientAddress,
-  isMember = false,
-): Promise<Answer> {
-  const commands = [
+/** Sends one application. Rejects with NODE_BAD_CONFIG if the member refuses it for good. */
+async function ask(options: JoinOptions, address: ClientAddress, isMember = false): Promise<Answer> {
+  const { applicant, hasMoved, password, runtime } = options;
+  const reply = await exchange(runtime, address, [
     ...(password === '' ? [] : [['AUTH', password]]),
     ['KVD.CLUSTER', 'APPLY', JSON.stringify({ ...applicant, hasMoved, isMember, ...JOIN_VERSIONS })],
-  ];
+  ]);
+  if (reply.startsWith('-')) {
+    const text = reply.slice(1).replace(/^ERR (kvd: )?/, '');
+    // A member that is busy or still starting is asked again.
+    if (!REFUSAL.test(reply)) throw new Error(text);
+    throw new NodeError('NODE_BAD_CONFIG', `${address.host}:${address.port} does not take this node: ${text}`);
+  }
+  try {
+    return parseAnswer(reply, address);
+  } catch {
+    throw new Error('no reply of a member');
+  }
+}
+
+/** Sends the commands on a connection of their own. Resolves to the last reply, or to the first error reply. */
+function exchange(runtime: JoinOptions['runtime'], address: ClientAddress, commands: string[][]): Promise<string> {
   return new Promise((resolve, reject) => {
     let received = Buffer.alloc(0);
-    const end = (act: () => void): void => {
-      runtime.timers.clear(patience);
+    const end = (outcome: string | Error): void => {
+      runtime.timers.clear(timeout);
       socket.destroy();
-      act();
+      if (typeof outcome === 'string') resolve(outcome);
+      else reject(outcome);
     };
-    const patience = runtime.timers.set(PATIENCE_MS, () => end(() => reject(new Error('no answer'))));
+    const timeout = runtime.timers.set(PATIENCE_MS, () => end(new Error('no answer')));
     const socket = runtime.network.connect(address, {
       data: (chunk) => {
         received = Buffer.concat([received, chunk]);
         const reply = lastReply(received, commands.length);
-        if (reply === undefined && received.length <= ANSWER_BYTES_MAX) return;
-        if (reply === undefined) return end(() => reject(new Error('no reply of a member')));
-        if (reply.startsWith('-')) {
-          const text = reply.slice(1).replace(/^ERR (kvd: )?/, '');
-          // A member that is busy or still starting is asked again.
-          if (!REFUSAL.test(reply)) return end(() => reject(new Error(text)));
-          return end(() =>
-            reject(
-              new NodeError('NODE_BAD_CONFIG', `${address.host}:${address.port} does not take this node: ${text}`),
-            ),
-          );
-        }
-        end(() => {
-          try {
-            resolve(parseAnswer(reply, address));
-          } catch {
-            reject(new Error('no reply of a member'));
-          }
-        });
+        if (reply !== undefined) end(reply);
+        else if (received.length > ANSWER_BYTES_MAX) end(new Error('no reply of a member'));
       },
-      closed: (error) => end(() => reject(error ?? new Error('the connection was closed'))),
+      closed: (error) => end(error ?? new Error('the connection was closed')),
     });
-    for (const words of commands) socket.write(encodeCommand(words));
+    // A command is encoded like a reply that is an array of bulk strings.
+    for (const args of commands) socket.write(encodeReply(args, 2));
   });
-}
-
-function encodeCommand(words: readonly string[]): Buffer {
-  const parts = words.map((word) => `$${Buffer.byteLength(word)}\r\n${word}\r\n`);
-  return Buffer.from(`*${words.length}\r\n${parts.join('')}`);
 }
 
 /** The last of `count` replies, or the first error (with its '-'); undefined if the replies are incomplete. */

@@ -1,6 +1,6 @@
-/** The state that the steps of starting and stopping a node share. */
-import type { Engine } from '@kvd/lsm';
-import type { FillWatch } from '../background/fill-watch.ts';
+/** The state that the steps of starting and stopping a node share, and the health that follows from it. */
+import type { Engine, EngineStats } from '@kvd/lsm';
+import { type FillWatch, NOT_FILLED } from '../background/fill-watch.ts';
 import type { DamageRepair } from '../background/damage-repair.ts';
 import type { NodeConfig } from '../settings/config.ts';
 import type { Driver } from '../requests/driver.ts';
@@ -11,6 +11,8 @@ import type { Runtime } from '../runtime/runtime.ts';
 import type { RespServer } from '../clients/server.ts';
 import type { NodeServices } from '../requests/services.ts';
 import type { Transport } from '../peers/transport.ts';
+
+const POLL_MS = 5;
 
 /** The parts that exist so far. A restart within the process replaces them one by one, so read them at each use. */
 export interface Running {
@@ -42,7 +44,36 @@ export function pause({ runtime }: NodeContext, ms: number): Promise<void> {
   return new Promise((resolve) => void runtime.timers.set(ms, resolve));
 }
 
+/** Polls while `isWaiting` holds, for at most `timeoutMs`. Resolves to false after a timeout. */
+export async function waitWhile(node: NodeContext, timeoutMs: number, isWaiting: () => boolean): Promise<boolean> {
+  const { clock } = node.runtime;
+  const untilMs = clock.monotonicMs() + timeoutMs;
+  while (isWaiting()) {
+    if (clock.monotonicMs() >= untilMs) return false;
+    await pause(node, POLL_MS);
+  }
+  return true;
+}
+
 /** Throws NODE_STOPPED. */
 export function throwIfStopped(node: NodeContext): void {
   if (!node.isStarting()) throw new NodeError('NODE_STOPPED', 'the node was stopped while it started');
+}
+
+/** Returns the current health, and passes it to the membership protocol. */
+export function reportHealth({ driver, engine, clusterState, fillWatch, damageRepair, failure }: Running): string {
+  if (driver === undefined) return 'OK';
+  const ofCopies = clusterState?.isWaiting ? NOT_FILLED : fillWatch?.health(damageRepair?.healing);
+  const ofData = ofCopies ?? damageRepair?.health();
+  const health = failure === undefined ? healthOf(engine?.stats(), ofData) : 'FAILED';
+  driver.membership.setHealth(health);
+  return health;
+}
+
+/** Reports the most serious problem first: while copies are being filled, it is dangerous to stop another node. */
+function healthOf(engine: EngineStats | undefined, ofData: string | undefined): string {
+  if (ofData?.startsWith('FILLING')) return ofData;
+  // On a full disk the engine's background work fails too.
+  if (engine?.state === 'full' || engine?.space.isLow) return 'READ_ONLY';
+  return engine?.degraded === undefined ? (ofData ?? 'OK') : 'DEGRADED';
 }

@@ -8,8 +8,7 @@ import { openNodeEngine } from '../shard/node-engine.ts';
 import type { FirstStart } from '../shard/local-state.ts';
 import { MERGE_OPERATOR } from '../shard/slot-sums.ts';
 import { type FileShares, shareOpenFiles } from '../runtime/open-files.ts';
-import { type NodeContext, pause, throwIfStopped } from './node-context.ts';
-import { reportHealth } from './health.ts';
+import { type NodeContext, pause, reportHealth, throwIfStopped } from './node-context.ts';
 
 export const DISK_RETRY_MS = 500;
 /** Data that is unreadable for this long counts as damaged. A shorter failure may be a cable or a controller reset. */
@@ -58,8 +57,7 @@ export async function openDirectory<Loaded>(node: NodeContext, opening: Opening<
     await pause(node, DISK_RETRY_MS);
     return node.isStarting() && clock.monotonicMs() < readableBy;
   };
-  const salvage = { random, mergeOperatorName: MERGE_OPERATOR };
-  const { engine, report } = await takeOver(refused, directory, salvage, open, mayPass, () => throwIfStopped(node));
+  const { engine, report } = await takeOver(refused, directory, random, open, mayPass, () => throwIfStopped(node));
   log('warn', 'data-taken-over', {
     from: `${directory.path}/${refused}`,
     entries: report.entries,

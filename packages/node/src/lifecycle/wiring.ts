@@ -41,9 +41,8 @@ import { SlotSums } from '../shard/slot-sums.ts';
 import type { TurnBudget } from '../runtime/turn-budget.ts';
 import type { NodeServices } from '../requests/services.ts';
 import { Transport } from '../peers/transport.ts';
-import type { NodeContext, Running } from './node-context.ts';
+import { type NodeContext, reportHealth, type Running } from './node-context.ts';
 import { hasOtherCopies } from './open-directory.ts';
-import { reportHealth } from './health.ts';
 
 /** The hint ids of an incarnation start at this number times the incarnation. */
 const HINT_IDS_PER_INCARNATION = 2 ** 32;
@@ -338,11 +337,7 @@ function makeTransport(
 
 /** The directory may hold data that the others have since deleted and forgotten, so their copies take precedence. */
 export function forgetCopies(running: Running, copies: Copies): void {
-  copies.lost(allSlots());
+  copies.lost(ALL_SLOTS);
   running.fillWatch?.wake();
   running.driver?.fill();
-}
-
-function* allSlots(): Generator<number> {
-  for (let slot = 0; slot <= SLOT_MAX; slot++) yield slot;
 }

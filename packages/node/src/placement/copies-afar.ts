@@ -2,10 +2,10 @@
  * Tracks what other data centres have given to the copies here. This matters when all of this data centre's copies of a
  * slot are lost: then only a copy elsewhere knows what was written.
  */
+import { SLOT_COUNT } from '@kvd/ring';
 import { areCounterparts } from './shared-slots.ts';
 import type { Placement } from './placement.ts';
 
-const SLOTS = 16_384;
 /** One bit for each other data centre. Any beyond this number are not waited for. */
 const BITS = 31;
 
@@ -21,7 +21,7 @@ export class CopiesAfar {
   readonly #deps: CopiesAfarDependencies;
   #names: readonly string[];
   /** Per slot the data centres that have given all that they hold. */
-  readonly #merged = new Uint32Array(SLOTS);
+  readonly #merged = new Uint32Array(SLOT_COUNT);
   /** A bit for each data centre that may hold data. */
   #awaited = 0;
 

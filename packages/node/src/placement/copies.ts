@@ -18,11 +18,9 @@
 import { Buffer } from 'node:buffer';
 import { type Engine, WriteBatch } from '@kvd/lsm';
 import { FAMILY, type Filling, localKey } from '@kvd/replication';
-import type { Ring } from '@kvd/ring';
+import { type Ring, SLOT_COUNT } from '@kvd/ring';
 import { CopiesAfar, type CopiesAfarDependencies } from './copies-afar.ts';
 import type { Placement, RingChanged } from './placement.ts';
-
-const SLOTS = 16_384;
 
 const WHOLE = 0;
 const DOUBTFUL = 1;
@@ -50,7 +48,7 @@ export function noteLoss(engine: Engine, loss: Loss, batch: WriteBatch): void {
  * is dropped once they have it.
  */
 export function noteTakenOver(batch: WriteBatch): WriteBatch {
-  return batch.put(KEY, encodeStates(new Uint8Array(SLOTS).fill(LEFT)));
+  return batch.put(KEY, encodeStates(new Uint8Array(SLOT_COUNT).fill(LEFT)));
 }
 
 function statesAfter(engine: Engine, loss: Loss): Uint8Array {
@@ -91,11 +89,11 @@ export class Copies implements Filling {
   /** The ring change that is being written. */
   #change: RingChanged | undefined;
   /** Per slot a bit for each holder that was merged since the copy was not whole; there are at most 32. */
-  readonly #merged = new Uint32Array(SLOTS);
+  readonly #merged = new Uint32Array(SLOT_COUNT);
   /** Slots for which one of those that were merged was whole itself. */
-  readonly #fromWhole = new Uint8Array(SLOTS);
+  readonly #fromWhole = new Uint8Array(SLOT_COUNT);
   /** The same for owners in any data centre. */
-  readonly #confirmed = new Uint8Array(SLOTS);
+  readonly #confirmed = new Uint8Array(SLOT_COUNT);
   readonly #afar: CopiesAfar;
   /** The number of owned slots whose copy is not whole. */
   #left = 0;
@@ -152,10 +150,7 @@ export class Copies implements Filling {
     for (const { from, to } of runs) {
       if (before.holders(from).join() === after.holders(from).join()) continue;
       // Other holders are to be merged, or the same in another order.
-      this.#merged.fill(0, from, to + 1);
-      this.#fromWhole.fill(0, from, to + 1);
-      this.#confirmed.fill(0, from, to + 1);
-      this.#afar.forget(from, to);
+      this.#forgetMerges(from, to);
       const isHeld = this.#holds(from);
       for (let slot = from; slot <= to; slot++) {
         this.#handedOver.delete(slot);
@@ -216,7 +211,7 @@ export class Copies implements Filling {
     if (this.#leaving === 0 || this.#deps.placement.isOut) return;
     for (let from = this.#states.indexOf(LEFT); from >= 0; from = this.#states.indexOf(LEFT, from + 1)) {
       let to = from;
-      while (to < SLOTS && this.#states[to] === LEFT && !this.#handedOver.has(to)) to++;
+      while (to < SLOT_COUNT && this.#states[to] === LEFT && !this.#handedOver.has(to)) to++;
       if (to > from) yield [from, to - 1];
       from = to;
     }
@@ -305,7 +300,7 @@ export class Copies implements Filling {
   waitsFor(peer: string): boolean {
     if (this.#missing + this.#coming + this.#leaving === 0) return false;
     this.#afar.look();
-    for (let slot = 0; slot < SLOTS; slot++) {
+    for (let slot = 0; slot < SLOT_COUNT; slot++) {
       if (this.lacks(peer, slot)) return true;
       const isToHandOver = this.#states[slot] === LEFT && !this.#handedOver.has(slot);
       if (isToHandOver && this.#deps.placement.near.isOwner(slot, peer)) return true;
@@ -336,7 +331,7 @@ export class Copies implements Filling {
   settle(): void {
     if (!this.#afar.isAny || this.#missing + this.#coming === 0) return;
     this.#afar.look();
-    for (let slot = 0; slot < SLOTS; slot++) if (this.#states[slot] === MISSING) this.#judge(slot);
+    for (let slot = 0; slot < SLOT_COUNT; slot++) if (this.#states[slot] === MISSING) this.#judge(slot);
     this.#saveWhole();
   }
 
@@ -369,10 +364,7 @@ export class Copies implements Filling {
   #lose(slot: number): boolean {
     const before = this.#states[slot];
     const wasUntouched = this.#merged[slot] === 0;
-    this.#merged[slot] = 0;
-    this.#fromWhole[slot] = 0;
-    this.#confirmed[slot] = 0;
-    this.#afar.forget(slot);
+    this.#forgetMerges(slot, slot);
     if (before === MISSING && wasUntouched) return false;
     if (this.#missing === 0) this.#begun = 0;
     this.#states[slot] = MISSING;
@@ -385,6 +377,11 @@ export class Copies implements Filling {
       this.#untouched++;
     } else if (before === WHOLE) this.#coming++;
     return before !== MISSING;
+  }
+
+  #forgetMerges(fromSlot: number, toSlot: number): void {
+    for (const bySlot of [this.#merged, this.#fromWhole, this.#confirmed]) bySlot.fill(0, fromSlot, toSlot + 1);
+    this.#afar.forget(fromSlot, toSlot);
   }
 
   #merge(peer: string, slot: number, isWhole: boolean): void {
@@ -409,10 +406,7 @@ export class Copies implements Filling {
     const isOwner = this.#deps.placement.near.isOwner(slot, this.#self);
     if (isOwner && isMissing && this.#merged[slot] === 0) this.#untouched--;
     this.#states[slot] = WHOLE;
-    this.#merged[slot] = 0;
-    this.#fromWhole[slot] = 0;
-    this.#confirmed[slot] = 0;
-    this.#afar.forget(slot);
+    this.#forgetMerges(slot, slot);
     if (isOwner) this.#left--;
     else this.#coming--;
     if (isOwner && isMissing) this.#missing--;
@@ -479,7 +473,7 @@ export class Copies implements Filling {
 }
 
 function loadStates(engine: Engine): Uint8Array {
-  const states = new Uint8Array(SLOTS);
+  const states = new Uint8Array(SLOT_COUNT);
   const stored = engine.getSync(KEY);
   if (stored === undefined) return states;
   const isKnown = stored[0] === FORMAT && (stored.length - 1) % RUN_BYTES === 0;
@@ -494,7 +488,7 @@ function loadStates(engine: Engine): Uint8Array {
 /** Runs of slots that are not whole: first and last slot, state. */
 function encodeStates(states: Uint8Array): Buffer {
   const runs: number[][] = [];
-  for (let slot = 0; slot < SLOTS; slot++) {
+  for (let slot = 0; slot < SLOT_COUNT; slot++) {
     const state = states[slot] as number;
     if (state === WHOLE) continue;
     const last = runs.at(-1);

@@ -12,10 +12,9 @@
  * No condition is assumed to still hold: a lost link, even for a moment, resets all three. While all is well, the check
  * only reads a few numbers.
  */
-import { preferenceList, type Ring } from '@kvd/ring';
+import { preferenceList, type Ring, SLOT_COUNT } from '@kvd/ring';
 import type { RingChanged } from './placement.ts';
 
-const SLOTS = 16_384;
 const NOBODY: ReadonlySet<string> = new Set();
 
 /** `to`: this node has dialled; `from`: the peer has. Each node sends its requests on the link that it dialled. */
@@ -50,7 +49,7 @@ export class CurrentSlots {
   #agreedMs: Float64Array;
   #width: number;
   /** By slot, when this node heard that the slot moves. */
-  readonly #movedMs = new Float64Array(SLOTS).fill(-Infinity);
+  readonly #movedMs = new Float64Array(SLOT_COUNT).fill(-Infinity);
   /** By slot, when a write was last sent here and not taken. */
   readonly #missedMs = new Map<number, number>();
   /** Peers that are not linked, have not reported, or keep any hints. */
@@ -62,7 +61,7 @@ export class CurrentSlots {
     this.#ring = ring;
     this.#self = self;
     this.#width = widthOf(ring);
-    this.#agreedMs = new Float64Array(SLOTS * this.#width).fill(-Infinity);
+    this.#agreedMs = new Float64Array(SLOT_COUNT * this.#width).fill(-Infinity);
     for (const { id } of ring.members) if (id !== self) this.#peers.set(id, newPeer(id));
     this.#findTroubled();
   }
@@ -75,8 +74,8 @@ export class CurrentSlots {
     const [agreedMs, width] = [this.#agreedMs, this.#width];
     this.#ring = after;
     this.#width = widthOf(after);
-    if (this.#width !== width) this.#agreedMs = new Float64Array(SLOTS * this.#width).fill(-Infinity);
-    const changed = this.#width === width ? runs : [{ from: 0, to: SLOTS - 1 }];
+    if (this.#width !== width) this.#agreedMs = new Float64Array(SLOT_COUNT * this.#width).fill(-Infinity);
+    const changed = this.#width === width ? runs : [{ from: 0, to: SLOT_COUNT - 1 }];
     for (const { from, to } of changed) {
       for (let slot = from; slot <= to; ) {
         const last = Math.min(to, before.run(slot).to, after.run(slot).to);

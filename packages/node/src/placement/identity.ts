@@ -17,15 +17,11 @@ export interface Identity {
 }
 
 export function saveIdentity(identity: Identity, batch: WriteBatch): void {
-  batch.put(IDENTITY_KEY, encodeIdentity(identity));
-}
-
-function encodeIdentity(identity: Identity): Buffer {
   const head = Buffer.alloc(1 + CLUSTER_ID_BYTES + 4);
   head[0] = FORMAT;
   identity.clusterId.copy(head, 1);
   head.writeUInt32BE(identity.generation, 1 + CLUSTER_ID_BYTES);
-  return Buffer.concat([head, Buffer.from(identity.nodeId, 'latin1')]);
+  batch.put(IDENTITY_KEY, Buffer.concat([head, Buffer.from(identity.nodeId, 'latin1')]));
 }
 
 export function decodeIdentity(bytes: Buffer): Identity {

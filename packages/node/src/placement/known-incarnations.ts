@@ -26,16 +26,12 @@ export class KnownIncarnations {
 
   constructor(engine: Engine) {
     this.#engine = engine;
-    const cursor = engine.cursor({ gte: PREFIX, lt: prefixEnd(PREFIX) });
-    try {
-      while (cursor.next()) {
-        const { key, value } = cursor;
-        if (value.length < VALUE_BYTES_MIN) continue;
-        const life = value.length < VALUE_BYTES ? 0 : value.readUInt32BE(VALUE_BYTES_MIN);
-        this.#known.set(key.toString('latin1', PREFIX.length), { incarnation: Number(value.readBigUInt64BE(0)), life });
-      }
-    } finally {
-      cursor.close();
+    using cursor = engine.cursor({ gte: PREFIX, lt: prefixEnd(PREFIX) });
+    while (cursor.next()) {
+      const { key, value } = cursor;
+      if (value.length < VALUE_BYTES_MIN) continue;
+      const life = value.length < VALUE_BYTES ? 0 : value.readUInt32BE(VALUE_BYTES_MIN);
+      this.#known.set(key.toString('latin1', PREFIX.length), { incarnation: Number(value.readBigUInt64BE(0)), life });
     }
   }
 

@@ -10,12 +10,11 @@
 import { Buffer } from 'node:buffer';
 import { type Engine, WriteBatch } from '@kvd/lsm';
 import { datacenterOf, FAMILY, localKey } from '@kvd/replication';
-import { type ChangedRun, changedRuns, preferenceList, type Ring } from '@kvd/ring';
+import { type ChangedRun, changedRuns, preferenceList, type Ring, SLOT_COUNT } from '@kvd/ring';
 
 export const RING_KEY = localKey(FAMILY.nodeState, Buffer.from('ring'));
 /** Exists once a ring has given this node's name to another node. The next start could not tell from the ring alone. */
 const REPLACED_KEY = localKey(FAMILY.nodeState, Buffer.from('replaced'));
-const SLOTS = 16_384;
 
 export interface RingChanged {
   readonly before: Ring;
@@ -62,7 +61,7 @@ export class Placement {
   #ring: Ring;
   #near: Ring;
   /** By slot: the epoch from which on its owners have been what they are now. */
-  readonly #since = new Float64Array(SLOTS);
+  readonly #since = new Float64Array(SLOT_COUNT);
   #copiesMin: number;
   /** The highest of these epochs. */
   #latest: number;

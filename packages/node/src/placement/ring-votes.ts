@@ -9,8 +9,8 @@ import { Buffer } from 'node:buffer';
 import { type Engine, WriteBatch } from '@kvd/lsm';
 import { FAMILY, localKey } from '@kvd/replication';
 import type { Ring } from '@kvd/ring';
-import { NodeError } from '../errors.ts';
 import type { Random } from '../runtime/runtime.ts';
+import { badState } from '../errors.ts';
 
 const VOTES_KEY = localKey(FAMILY.nodeState, Buffer.from('votes'));
 export const DIRECTORY_KEY = localKey(FAMILY.nodeState, Buffer.from('directory'));
@@ -43,11 +43,7 @@ export function loadDirectory(engine: Engine, random: Random, named?: number): D
   if (stored === undefined && named !== undefined) return { number: named, standing: 'later' };
   const bytes = stored ?? Buffer.alloc(DIRECTORY_BYTES);
   const standing = bytes.length === DIRECTORY_BYTES ? STANDINGS[bytes[8] as number] : undefined;
-  if (standing === undefined)
-    throw new NodeError(
-      'NODE_BAD_STATE',
-      "the node's own state is damaged: the number of the directory cannot be read; restore the directory from a backup",
-    );
+  if (standing === undefined) throw badState('the number of the directory cannot be read');
   return { number: Number(bytes.readBigUInt64BE(0)) || newDirectoryNumber(random), standing };
 }
 

@@ -9,21 +9,13 @@ import { addressText, isLoopback } from '../runtime/address.ts';
 import { NodeError } from '../errors.ts';
 import type { MemberRefusal } from '../peers/membership-check.ts';
 import { REFUSAL } from '../peers/hello.ts';
+import type { NodeConfig } from '../settings/config.ts';
 
 /** The node's configured values that a ring also contains. */
-export interface GivenPlace {
-  readonly id: string;
-  readonly host: string;
-  readonly port: number;
-  readonly peerPort: number;
-  /** '': not given. */
-  readonly datacenter: string;
-  /** '': not given. */
-  readonly zone: string;
-  /** '': the node is found where the ring says. */
-  readonly advertise: string;
-  readonly dataDirectory: string;
-}
+export type GivenPlace = Pick<
+  Required<NodeConfig>,
+  'id' | 'host' | 'port' | 'peerPort' | 'datacenter' | 'zone' | 'advertise' | 'dataDirectory'
+>;
 
 /** Throws NodeError NODE_BAD_CONFIG when the ring, made of `--initial-members` just now, has this node elsewhere. */
 export function refuseOtherPlaceThanGiven(ring: Ring, given: GivenPlace): void {
@@ -107,8 +99,8 @@ const NO_DATACENTER = 'no --datacenter';
 
 function placeDifference(member: Member | undefined, given: GivenPlace): Difference | undefined {
   if (member === undefined) return undefined;
-  const differs = (flag: string, inRing: string | number, now: string | number): Difference => ({
-    inRing: `${flag} ${inRing}`,
+  const differs = (flag: string, inRing: string | number | undefined, now: string | number): Difference => ({
+    inRing: inRing === undefined ? `no ${flag}` : `${flag} ${inRing}`,
     now: `${flag} ${now}`,
     isAddress: flag !== '--zone' && flag !== '--datacenter',
   });
@@ -121,14 +113,10 @@ function placeDifference(member: Member | undefined, given: GivenPlace): Differe
     if (isElsewhere && given.host !== 'localhost') return differs('--host', member.host, given.host);
   }
   if (given.datacenter !== '' && given.datacenter !== member.datacenter) {
-    return member.datacenter === undefined
-      ? { inRing: NO_DATACENTER, now: `--datacenter ${given.datacenter}`, isAddress: false }
-      : differs('--datacenter', member.datacenter, given.datacenter);
+    return differs('--datacenter', member.datacenter, given.datacenter);
   }
   if (given.zone === '' || given.zone === member.zone) return undefined;
-  return member.zone === undefined
-    ? { inRing: NO_ZONE, now: `--zone ${given.zone}`, isAddress: false }
-    : differs('--zone', member.zone, given.zone);
+  return differs('--zone', member.zone, given.zone);
 }
 
 function moved({ host, port, peerPort }: GivenPlace): string {

@@ -161,9 +161,6 @@ export const DEFAULT_CONSISTENCY: Consistency = Object.freeze({
   timeoutMs: 5000,
 });
 
-const CLUSTER_STATES: readonly unknown[] = ['new', 'existing'];
-const TRANSACTIONS: readonly unknown[] = ['one-slot', 'per-slot'];
-
 export const VALUE_BYTES_MAX = 64 * 1024 * 1024;
 export const KEY_BYTES_MAX = 64 * 1024;
 
@@ -171,8 +168,6 @@ export const KEY_BYTES_MAX = 64 * 1024;
 const REPLICAS_MAX = 16;
 /** The timeout must be shorter than the time for which repeated requests are remembered (driver.ts). */
 export const TIMEOUT_MS_MAX = 30_000;
-const LOG_LEVELS: readonly string[] = ['debug', 'info', 'warn', 'error'];
-const LOG_FORMATS: readonly string[] = ['text', 'json'];
 const ADMIN_PORT_OFFSET = 20_000;
 /** The same limit as in Redis. */
 export const PASSWORD_CHARACTERS_MAX = 512;
@@ -280,9 +275,7 @@ function check(config: Required<NodeConfig>): void {
   if (config.join !== '' && config.advertise === '' && ['0.0.0.0', '::'].includes(config.host)) {
     bad('host', config.host, 'with --join the address at which others reach this node, unless --advertise says it');
   }
-  if (!CLUSTER_STATES.includes(config.clusterState)) {
-    bad('cluster-state', String(config.clusterState), `one of ${CLUSTER_STATES.join(', ')}`);
-  }
+  checkOneOf('cluster-state', config.clusterState, ['new', 'existing']);
   if (config.advertise !== '') advertisedAddress(config);
   if (!(config.weight > 0 && config.weight <= 1000)) bad('weight', String(config.weight), 'above 0 and at most 1000');
   if (config.datacenter !== '' && !isDatacenterName(config.datacenter)) {
@@ -292,12 +285,10 @@ function check(config: Required<NodeConfig>): void {
   checkRange('port', config.port, 1, 65_535);
   checkRange('peer-port', config.peerPort, 1, 65_535);
   if (config.peerPort === config.port) bad('peer-port', String(config.peerPort), 'another port than --port');
-  if (!LOG_LEVELS.includes(config.logLevel)) bad('log-level', config.logLevel, `one of ${LOG_LEVELS.join(', ')}`);
-  if (!LOG_FORMATS.includes(config.logFormat)) bad('log-format', config.logFormat, `one of ${LOG_FORMATS.join(', ')}`);
+  checkOneOf('log-level', config.logLevel, ['debug', 'info', 'warn', 'error']);
+  checkOneOf('log-format', config.logFormat, ['text', 'json']);
   if (config.flush !== 'yes' && config.flush !== 'no') bad('flush', String(config.flush), 'yes or no');
-  if (!TRANSACTIONS.includes(config.transactions)) {
-    bad('transactions', String(config.transactions), `one of ${TRANSACTIONS.join(', ')}`);
-  }
+  checkOneOf('transactions', config.transactions, ['one-slot', 'per-slot']);
   if (config.host === '') bad('host', '', 'a host name or an address');
   checkRange('max-value-bytes', config.maxValueBytes, 1, VALUE_BYTES_MAX);
   checkRange('max-memory-bytes', config.maxMemoryBytes, MAX_MEMORY_BYTES_LEAST, 2 ** 40);
@@ -359,6 +350,10 @@ function checkDefaults(consistency: Consistency): void {
   if (problem !== undefined) throw new NodeError('NODE_BAD_CONFIG', `consistency: ${problem}`);
   if (consistency.timeoutMs <= TIMEOUT_MS_MAX) return;
   throw new NodeError('NODE_BAD_CONFIG', `consistency: TIMEOUT must be at most ${TIMEOUT_MS_MAX} ms`);
+}
+
+function checkOneOf(name: string, value: string, allowed: readonly string[]): void {
+  if (!allowed.includes(value)) bad(name, String(value), `one of ${allowed.join(', ')}`);
 }
 
 function checkRange(name: string, value: number, least: number, most: number): void {

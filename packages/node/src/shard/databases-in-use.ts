@@ -8,7 +8,8 @@
  */
 import { Buffer } from 'node:buffer';
 import type { Engine, WriteBatch } from '@kvd/lsm';
-import { FAMILY, localKey, prefixEnd } from '@kvd/replication';
+import { FAMILY, type Family, familyPrefix, localKey, prefixEnd } from '@kvd/replication';
+import type { Generations } from './known-address.ts';
 
 const NAME = 'database/';
 const MARKS = localKey(FAMILY.nodeState, Buffer.from(NAME));
@@ -33,6 +34,13 @@ export class DatabasesInUse {
   /** Ascending. */
   get list(): readonly number[] {
     return this.#list;
+  }
+
+  /** The key prefixes of one family of a slot, in the current generation of each database, in ascending order. */
+  prefixes(slot: number, family: Family, generations: Generations): Buffer[] {
+    return this.#list.map((keyspace) =>
+      familyPrefix({ slot, keyspace, generation: generations.generationOf(keyspace) }, family),
+    );
   }
 
   /** Notes that this batch stores something in the database. */

@@ -65,10 +65,7 @@ export class DotIssuer {
   /** Starts above every time that was given out before the restart. */
   readonly hybrid: HybridClock;
   readonly memberNumber: number;
-  readonly #engine: Engine;
-  readonly #clock: Clock;
-  readonly #probe: DotIssuerDependencies['probe'];
-  readonly #isElsewhere: (memberNumber: number) => boolean;
+  readonly #deps: DotIssuerDependencies;
   readonly #entropy: { uint32(): number };
   readonly #tenures: TenureTable;
   readonly #loaded = new Set<number>();
@@ -81,24 +78,20 @@ export class DotIssuer {
   #waiting: ((error?: Error) => void)[] = [];
 
   constructor(dependencies: DotIssuerDependencies) {
-    const { engine, clock, secrets, memberNumber, era, leaseCounters } = dependencies;
-    this.#engine = engine;
-    this.#clock = clock;
+    const { engine, secrets, memberNumber, era, leaseCounters, stable } = dependencies;
+    this.#deps = dependencies;
     this.memberNumber = memberNumber;
-    this.#probe = dependencies.probe;
-    this.#isElsewhere = dependencies.isElsewhere ?? (() => false);
     this.#entropy = wordsFrom(secrets);
     this.#tenures = new TenureTable({ memberNumber, era });
     const stored = engine.getSync(LEASE_KEY);
     const options = leaseCounters === undefined ? {} : { blockCounters: leaseCounters };
     this.#lease = new CounterLease(stored === undefined ? undefined : decodeLease(stored), options);
-    const { stable } = dependencies;
     this.hybrid = new HybridClock(this.#lease.hybridFloor, stable === undefined ? {} : { stable });
   }
 
   /** Calls back at once when a dot may be issued, or after the lease is extended; with an error when it cannot be. */
   whenReady(callback: (error?: Error) => void): void {
-    const wallMs = this.#clock.wallMs();
+    const wallMs = this.#deps.clock.wallMs();
     const now = this.hybrid.now(wallMs);
     const wallTime = hybridTimeOf(wallMs);
     const isDue = this.#lease.isDue(wallTime);
@@ -112,7 +105,7 @@ export class DotIssuer {
   /** Takes a new lease, because the stored one may be lost. */
   renewLease(done: (error?: Error) => void): void {
     this.#waiting.push(done);
-    const wallMs = this.#clock.wallMs();
+    const wallMs = this.#deps.clock.wallMs();
     this.#extend(this.hybrid.now(wallMs), hybridTimeOf(wallMs));
   }
 
@@ -136,7 +129,7 @@ export class DotIssuer {
    */
   issue(slot: number, batch: WriteBatch, after = 0): Stamp {
     this.#load(slot);
-    const now = this.hybrid.now(this.#clock.wallMs());
+    const now = this.hybrid.now(this.#deps.clock.wallMs());
     const counter = this.#lease.next(now);
     if (counter === undefined) throw new LeaseUsedUp('a dot was asked for without a lease');
     if (this.#minted?.has(slot) === false) this.retire(slot, 'new-directory', batch);
@@ -211,7 +204,7 @@ export class DotIssuer {
 
   /** Whether the member is another node of this data centre. */
   isNeighbour(memberNumber: number): boolean {
-    return memberNumber !== this.memberNumber && !this.#isElsewhere(memberNumber);
+    return memberNumber !== this.memberNumber && this.#deps.isElsewhere?.(memberNumber) !== true;
   }
 
   /** Whether any actor of the context is, or was, this node. */
@@ -235,7 +228,7 @@ export class DotIssuer {
   }
 
   #mint(slot: number, batch: WriteBatch): Actor {
-    this.#probe?.(`tenure-${this.#tenures.dueBecause(slot)}`);
+    this.#deps.probe?.(`tenure-${this.#tenures.dueBecause(slot)}`);
     const actor = this.#tenures.mint(slot, this.#entropy);
     this.#minted?.add(slot);
     this.#save(slot, batch);
@@ -255,7 +248,7 @@ export class DotIssuer {
   #load(slot: number): void {
     if (this.#loaded.has(slot)) return;
     this.#loaded.add(slot);
-    const stored = this.#engine.getSync(tenureKey(slot));
+    const stored = this.#deps.engine.getSync(tenureKey(slot));
     if (stored !== undefined) this.#tenures.loadEncoded(slot, stored);
   }
 
@@ -263,7 +256,7 @@ export class DotIssuer {
     if (this.#extending) return;
     this.#extending = true;
     const extension = this.#lease.extension(now, wallTime);
-    this.#engine.commit(new WriteBatch().useReserve().put(LEASE_KEY, encodeLease(extension)), 'sync', (error) => {
+    this.#deps.engine.commit(new WriteBatch().useReserve().put(LEASE_KEY, encodeLease(extension)), 'sync', (error) => {
       this.#extending = false;
       if (error === undefined) this.#lease.extended(extension);
       const waiting = this.#waiting;

@@ -10,8 +10,8 @@
  */
 import { Buffer } from 'node:buffer';
 import type { Engine, WriteBatch } from '@kvd/lsm';
-import { databaseOfAddress, FAMILY, generationOfAddress, localKey } from '@kvd/replication';
-import type { Generations } from './known-address.ts';
+import { databaseOfAddress, generationOfAddress } from '@kvd/replication';
+import { generationPrefix, type Generations } from './known-address.ts';
 
 /** Slot, database, generation: what an address begins with. */
 const PLACE_BYTES = 8;
@@ -65,7 +65,7 @@ export class ExpiryIndex {
   /** What is due in the database at that time, the oldest first. */
   due(database: number, nowMs: number, limit: number): DueRecord[] {
     const found: DueRecord[] = [];
-    const prefix = this.#prefixOf(database, this.#deps.generations.generationOf(database));
+    const prefix = generationPrefix(this.#name, database, this.#deps.generations.generationOf(database));
     const end = timeKey(prefix, nowMs + 1);
     const floor = this.#floors.get(database) ?? prefix;
     // This node's time has gone back since the floor was set.
@@ -86,19 +86,12 @@ export class ExpiryIndex {
 
   /** Deletes the entries of older generations, in the batch. */
   drop(database: number, olderThan: number, batch: WriteBatch): void {
-    batch.deleteRange(this.#prefixOf(database, 0), this.#prefixOf(database, olderThan));
-  }
-
-  #prefixOf(database: number, generation: number): Buffer {
-    const place = Buffer.allocUnsafe(6);
-    place.writeUInt16BE(database, 0);
-    place.writeUInt32BE(generation, 2);
-    return localKey(FAMILY.nodeState, Buffer.concat([this.#name, place]));
+    batch.deleteRange(generationPrefix(this.#name, database, 0), generationPrefix(this.#name, database, olderThan));
   }
 
   #keyOf(address: Uint8Array, atMs: number): Buffer {
-    const time = timeKey(this.#prefixOf(databaseOfAddress(address), generationOfAddress(address)), atMs);
-    return Buffer.concat([time, address.subarray(0, 2), address.subarray(PLACE_BYTES)]);
+    const prefix = generationPrefix(this.#name, databaseOfAddress(address), generationOfAddress(address));
+    return Buffer.concat([timeKey(prefix, atMs), address.subarray(0, 2), address.subarray(PLACE_BYTES)]);
   }
 }
 

@@ -14,7 +14,6 @@ import { type Cursor, type Engine, WriteBatch } from '@kvd/lsm';
 import {
   databaseOfAddress,
   FAMILY,
-  familyPrefix,
   type Hint,
   hintKey,
   hintKeyEnd,
@@ -86,7 +85,6 @@ export class HintStore {
     this.#scan(MARKERS, (key) => {
       const end = key.length - 2;
       this.#note(key.toString('latin1', MARKERS.length, end), key.readUInt16BE(end));
-      return true;
     });
   }
 
@@ -104,9 +102,7 @@ export class HintStore {
    * marker. `cursor` ranges over all slots.
    */
   markAgain(slot: number, batch: WriteBatch, cursor: Cursor): void {
-    for (const keyspace of this.#deps.databases.list) {
-      const place = { slot, keyspace, generation: this.#deps.generations.generationOf(keyspace) };
-      const prefix = familyPrefix(place, FAMILY.hints);
+    for (const prefix of this.#prefixes(slot)) {
       cursor.seek(prefix);
       while (cursor.next() && cursor.key.subarray(0, prefix.length).equals(prefix)) {
         const { target } = parseHintKey(cursor.key);
@@ -129,11 +125,9 @@ export class HintStore {
   /** Deletes the slot's hints by reference, in the batch that drops the records they refer to. */
   dropReferences(slot: number, batch: WriteBatch): void {
     if (!this.#anyIn(slot)) return;
-    for (const keyspace of this.#deps.databases.list) {
-      const place = { slot, keyspace, generation: this.#deps.generations.generationOf(keyspace) };
-      this.#scan(familyPrefix(place, FAMILY.hints), (key, value) => {
+    for (const prefix of this.#prefixes(slot)) {
+      this.#scan(prefix, (key, value) => {
         if (value.length === ID_BYTES) batch.delete(key);
-        return true;
       });
     }
   }
@@ -168,7 +162,6 @@ export class HintStore {
     this.#scan(hintPrefix(address), (_key, value) => {
       const record = value.length > ID_BYTES ? this.#recent(idOf(value), recordOfHint(value)) : undefined;
       if (record !== undefined) found.push(record);
-      return true;
     });
     return found;
   }
@@ -229,7 +222,7 @@ export class HintStore {
    * this turn.
    */
   #search(slot: number, left: number, { target, aside, each }: Asked): number {
-    const { databases, generations } = this.#deps;
+    const { generations } = this.#deps;
     const search = this.#slots.get(target)?.get(slot) ?? { found: new Map(), upTo: EMPTY };
     this.#slots.get(target)?.set(slot, search);
     const { found } = search;
@@ -241,9 +234,7 @@ export class HintStore {
       else if (!each(hintOf(key, value))) return 0;
     }
     const ending = hintKeyEnd(target);
-    for (const keyspace of databases.list) {
-      const place = { slot, keyspace, generation: generations.generationOf(keyspace) };
-      const prefix = familyPrefix(place, FAMILY.hints);
+    for (const prefix of this.#prefixes(slot)) {
       const end = prefixEnd(prefix) as Buffer;
       if (Buffer.compare(search.upTo, end) >= 0) continue;
       const from = Buffer.compare(search.upTo, prefix) > 0 ? search.upTo : prefix;
@@ -263,15 +254,13 @@ export class HintStore {
     return left;
   }
 
-  /** Returns false if `each` stopped the scan. */
-  #scan(prefix: Buffer, each: (key: Buffer, value: Buffer) => boolean): boolean {
-    const cursor = this.#engine.cursor({ gte: prefix, lt: prefixEnd(prefix) });
-    try {
-      while (cursor.next()) if (!each(cursor.key, cursor.value)) return false;
-    } finally {
-      cursor.close();
-    }
-    return true;
+  #scan(prefix: Buffer, each: (key: Buffer, value: Buffer) => void): void {
+    using cursor = this.#engine.cursor({ gte: prefix, lt: prefixEnd(prefix) });
+    while (cursor.next()) each(cursor.key, cursor.value);
+  }
+
+  #prefixes(slot: number): readonly Buffer[] {
+    return this.#deps.databases.prefixes(slot, FAMILY.hints, this.#deps.generations);
   }
 
   /** A hint that was stored since this start came from a node that is up to date. */

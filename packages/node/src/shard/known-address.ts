@@ -6,7 +6,8 @@
  * sender has not heard of, and must not come back. A record of a newer generation would be stored beside the generation
  * that this node still considers current. Both are refused, and the two nodes compare their generations.
  */
-import { DATABASES, databaseOfAddress, generationOfAddress, isRecordAddress } from '@kvd/replication';
+import { Buffer } from 'node:buffer';
+import { databaseOfAddress, DATABASES, FAMILY, generationOfAddress, isRecordAddress, localKey } from '@kvd/replication';
 
 /** In which generation each database is, as this node knows it. */
 export interface Generations {
@@ -29,4 +30,12 @@ export function isAddress(address: Uint8Array): boolean {
 /** Whether the address is in its database's current generation. The address must be valid. */
 export function isCurrent(address: Uint8Array, generations: Generations): boolean {
   return generationOfAddress(address) === generations.generationOf(databaseOfAddress(address));
+}
+
+/** The prefix of the node-local entries with that name for one generation of a database. */
+export function generationPrefix(name: Buffer, database: number, generation: number): Buffer {
+  const place = Buffer.allocUnsafe(6);
+  place.writeUInt16BE(database, 0);
+  place.writeUInt32BE(generation, 2);
+  return localKey(FAMILY.nodeState, Buffer.concat([name, place]));
 }

@@ -1,6 +1,6 @@
 /** The local copy as anti-entropy and handoff see it: ReplicaStore over the replica and the engine. */
 import { Buffer } from 'node:buffer';
-import { type Engine, type RangeOptions, WriteBatch } from '@kvd/lsm';
+import { type Cursor, type Engine, type RangeOptions, WriteBatch } from '@kvd/lsm';
 import {
   addressOfStorageKey,
   decodeRecord,
@@ -8,7 +8,6 @@ import {
   decodeTrustedRecord,
   encodeRecord,
   FAMILY,
-  familyPrefix,
   newestTimeOf,
   type Hash128,
   type Hint,
@@ -111,7 +110,7 @@ export class LocalReplicaStore implements ReplicaStore {
    * deleted or replaced, and that has been forgotten. Newer values of the same record stay.
    */
   #dropLeftOvers(items: readonly ReplicaItem[], spans: readonly SlotSpan[], done: (error?: Error) => void): void {
-    const { databases, generations, engine, keeper, stable } = this.#deps;
+    const { engine, keeper, stable } = this.#deps;
     const batch = new WriteBatch();
     const slots = new Set<number>();
     const failed = (error: Error): void => {
@@ -121,21 +120,15 @@ export class LocalReplicaStore implements ReplicaStore {
     try {
       const sent = new Map(items.map(({ address, record }) => [latin1(address), record]));
       for (const { slot, ...range } of spans) {
-        for (const keyspace of databases.list) {
-          const place = { slot, keyspace, generation: generations.generationOf(keyspace) };
-          const bounds = boundsIn(familyPrefix(place, FAMILY.records), range);
-          if (bounds === undefined) continue;
-          using cursor = engine.cursor(bounds);
-          while (cursor.next()) {
-            const address = addressOfStorageKey(cursor.key, FAMILY.records);
-            const held = decodeTrustedRecord(cursor.valueView);
-            const item = sent.get(latin1(address));
-            const left = withoutOldValues(held, stable(), item && decodeRecordContext(item));
-            if (left === held) continue;
-            slots.add(slot);
-            if (left === undefined) keeper.dropRecord(batch, address, cursor.valueView);
-            else keeper.put(batch, address, cursor.valueView, encodeRecord(left));
-          }
+        for (const cursor of this.#recordsOf(slot, range)) {
+          const address = addressOfStorageKey(cursor.key, FAMILY.records);
+          const held = decodeTrustedRecord(cursor.valueView);
+          const item = sent.get(latin1(address));
+          const left = withoutOldValues(held, stable(), item && decodeRecordContext(item));
+          if (left === held) continue;
+          slots.add(slot);
+          if (left === undefined) keeper.dropRecord(batch, address, cursor.valueView);
+          else keeper.put(batch, address, cursor.valueView, encodeRecord(left));
         }
       }
     } catch (error) {
@@ -182,33 +175,28 @@ export class LocalReplicaStore implements ReplicaStore {
     }
   }
 
-  #list(slot: number, range: ListRange): SlotListing {
-    const { databases, generations } = this.#deps;
-    const keys: { address: Buffer; hash: Hash128 }[] = [];
-    for (const keyspace of databases.list) {
-      const place = { slot, keyspace, generation: generations.generationOf(keyspace) };
-      const old = this.#deps.placement.holds(slot) ? 0 : this.#deps.old();
-      if (!this.#listPlace(familyPrefix(place, FAMILY.records), range, old, keys)) return { keys, complete: false };
+  /** Yields the cursor at each record of the slot in the range, in the current generation of every database. */
+  *#recordsOf(slot: number, range: Partial<ListRange>): Generator<Cursor> {
+    const { databases, generations, engine } = this.#deps;
+    for (const prefix of databases.prefixes(slot, FAMILY.records, generations)) {
+      const bounds = boundsIn(prefix, range);
+      if (bounds === undefined) continue;
+      using cursor = engine.cursor(bounds);
+      while (cursor.next()) yield cursor;
     }
-    return { keys, complete: true };
   }
 
-  /** Returns false if not all keys fit. Records written before `old` are left out. */
-  #listPlace(prefix: Buffer, range: ListRange, old: HybridTime, keys: { address: Buffer; hash: Hash128 }[]): boolean {
-    const bounds = boundsIn(prefix, range);
-    if (bounds === undefined) return true;
-    const cursor = this.#deps.engine.cursor(bounds);
-    try {
-      while (cursor.next()) {
-        if (keys.length === range.limit) return false;
-        if (old > 0 && isFromBefore(old, cursor.valueView)) continue;
-        const address = addressOfStorageKey(cursor.key, FAMILY.records);
-        keys.push({ address, hash: recordHash(this.#deps.seed, address, cursor.valueView) });
-      }
-      return true;
-    } finally {
-      cursor.close();
+  /** In a slot of other nodes, records written before `old` are left out. */
+  #list(slot: number, range: ListRange): SlotListing {
+    const old = this.#deps.placement.holds(slot) ? 0 : this.#deps.old();
+    const keys: { address: Buffer; hash: Hash128 }[] = [];
+    for (const cursor of this.#recordsOf(slot, range)) {
+      if (keys.length === range.limit) return { keys, complete: false };
+      if (old > 0 && newestTimeOf(decodeTrustedRecord(cursor.valueView)) < old) continue;
+      const address = addressOfStorageKey(cursor.key, FAMILY.records);
+      keys.push({ address, hash: recordHash(this.#deps.seed, address, cursor.valueView) });
     }
+    return { keys, complete: true };
   }
 
   /** Reads the current generation of every database, in the same order as `list`. */
@@ -216,26 +204,15 @@ export class LocalReplicaStore implements ReplicaStore {
     return this.#read(() => this.#records(slot, range));
   }
 
-  #records(slot: number, { after, bytes, count }: RecordRange): RecordPage {
-    const { databases, generations, engine } = this.#deps;
+  #records(slot: number, { after = NOTHING, bytes, count }: RecordRange): RecordPage {
     const items: ReplicaItem[] = [];
     let left = bytes;
-    for (const keyspace of databases.list) {
-      const place = { slot, keyspace, generation: generations.generationOf(keyspace) };
-      const bounds = boundsIn(familyPrefix(place, FAMILY.records), after === undefined ? {} : { after });
-      if (bounds === undefined) continue;
-      const cursor = engine.cursor(bounds);
-      try {
-        while (cursor.next()) {
-          if (items.length > 0 && (left <= 0 || items.length >= count)) return { items, complete: false };
-          if (this.#isForgotten(cursor.valueView)) continue;
-          const item = { address: addressOfStorageKey(cursor.key, FAMILY.records), record: cursor.value };
-          items.push(item);
-          left -= item.address.length + item.record.length;
-        }
-      } finally {
-        cursor.close();
-      }
+    for (const cursor of this.#recordsOf(slot, { after })) {
+      if (items.length > 0 && (left <= 0 || items.length >= count)) return { items, complete: false };
+      if (this.#isForgotten(cursor.valueView)) continue;
+      const item = { address: addressOfStorageKey(cursor.key, FAMILY.records), record: cursor.value };
+      items.push(item);
+      left -= item.address.length + item.record.length;
     }
     return { items, complete: true };
   }
@@ -282,10 +259,6 @@ export class LocalReplicaStore implements ReplicaStore {
       return NOTHING;
     }
   }
-}
-
-function isFromBefore(time: HybridTime, record: Uint8Array): boolean {
-  return newestTimeOf(decodeTrustedRecord(record)) < time;
 }
 
 /** The part of the range that lies under the prefix (one family of one place); `undefined` if there is none. */

@@ -108,37 +108,33 @@ function scanSlots(
 ): Uint8Array | undefined {
   const limit = Math.max(1, Math.min(range.limit, PAGE_RECORDS_MAX));
   const { records } = page;
-  const cursor = engine.cursor({ lt: slotPrefix(end) });
+  using cursor = engine.cursor({ lt: slotPrefix(end) });
   let start = recordsOf(slotOfAddress(from), range);
-  try {
-    cursor.seek(from);
-    while (cursor.next()) {
-      const { key } = cursor;
-      const slot = slotOfAddress(key);
-      if (slot !== slotOfAddress(start)) start = recordsOf(slot, range);
-      if (!isWithin(key, start)) {
-        if (++page.passed > EMPTY_SLOTS_MAX) return slotPrefix(slot);
-        cursor.seek(Buffer.compare(key, start) < 0 ? start : recordsOf(slot + 1, range));
-        continue;
-      }
-      const address = addressOfStorageKey(key, FAMILY.records);
-      if (isPart(address)) {
-        // Skip the parts: a collection may have a million of them.
-        cursor.seek(prefixEnd(storageKey(keyAddressOf(address), FAMILY.records)) as Buffer);
-        continue;
-      }
-      if (range.after.length > 0 && isAtOrBefore(key, range.after)) continue;
-      if (records.length === limit || page.bytes > PAGE_BYTES_MAX) return lastOf(records);
-      const value = cursor.valueView;
-      const record = scanned(seed, address, value, nowMs);
-      const isGone = record.type !== RECORD_TYPE_STRING && isEmptied?.(address, record.type) === true;
-      records.push(isGone ? { ...record, live: false } : record);
-      page.bytes += key.length + value.length;
+  cursor.seek(from);
+  while (cursor.next()) {
+    const { key } = cursor;
+    const slot = slotOfAddress(key);
+    if (slot !== slotOfAddress(start)) start = recordsOf(slot, range);
+    if (!isWithin(key, start)) {
+      if (++page.passed > EMPTY_SLOTS_MAX) return slotPrefix(slot);
+      cursor.seek(Buffer.compare(key, start) < 0 ? start : recordsOf(slot + 1, range));
+      continue;
     }
-    return undefined;
-  } finally {
-    cursor.close();
+    const address = addressOfStorageKey(key, FAMILY.records);
+    if (isPart(address)) {
+      // Skip the parts: a collection may have a million of them.
+      cursor.seek(prefixEnd(storageKey(keyAddressOf(address), FAMILY.records)) as Buffer);
+      continue;
+    }
+    if (range.after.length > 0 && isAtOrBefore(key, range.after)) continue;
+    if (records.length === limit || page.bytes > PAGE_BYTES_MAX) return lastOf(records);
+    const value = cursor.valueView;
+    const record = scanned(seed, address, value, nowMs);
+    const isGone = record.type !== RECORD_TYPE_STRING && isEmptied?.(address, record.type) === true;
+    records.push(isGone ? { ...record, live: false } : record);
+    page.bytes += key.length + value.length;
   }
+  return undefined;
 }
 
 function scanned(seed: number, address: Buffer, bytes: Uint8Array, nowMs: number): ScannedRecord {

@@ -79,7 +79,7 @@ export function refuse({ fileSystem, path }: DataDirectory, wallMs: number): str
 export async function takeOver(
   name: string,
   { fileSystem, path }: DataDirectory,
-  { random, mergeOperatorName }: { readonly random: Random; readonly mergeOperatorName: string },
+  random: Random,
   open: () => Promise<Engine>,
   mayPass: () => Promise<boolean> = async () => false,
   refuseStopped: () => void = () => {},
@@ -96,7 +96,8 @@ export async function takeOver(
     removeFiles(fileSystem, place);
     const made = await open();
     const take = taking(made, refuseStopped);
-    const report = await salvageInto(made, aside, take, { fileSystem, random, mergeOperatorName }).catch((error) => {
+    const options = { fileSystem, random, mergeOperatorName: MERGE_OPERATOR };
+    const report = await salvageInto(made, aside, take, options).catch((error) => {
       // An exception from `refuseStopped` comes back as a read error, so throw it again.
       refuseStopped();
       throw error;
@@ -134,9 +135,8 @@ export async function salvageNode(path: string, wallMs: number): Promise<Salvage
     if (!isExpected) throw error;
   });
   const name = unfinishedRefusal(directory) ?? refuse(directory, wallMs);
-  const mergeOperatorName = MERGE_OPERATOR;
-  const open = (): Promise<Engine> => openNodeEngine(directory, { mergeOperatorName });
-  const { engine, report } = await takeOver(name, directory, { random: new NodeRandom(), mergeOperatorName }, open);
+  const open = (): Promise<Engine> => openNodeEngine(directory, { mergeOperatorName: MERGE_OPERATOR });
+  const { engine, report } = await takeOver(name, directory, new NodeRandom(), open);
   await engine.close();
   return { report, aside: `${path}/${name}` };
 }

@@ -16,10 +16,8 @@ import { Buffer } from 'node:buffer';
 import { type Engine, WriteBatch } from '@kvd/lsm';
 import { addLanes } from '@kvd/lsm/internal';
 import {
-  FAMILY,
   type Hash128,
   LOCAL_SLOT,
-  localKey,
   prefixEnd,
   SLOT_MAX,
   slotHashKey,
@@ -29,7 +27,7 @@ import {
 } from '@kvd/replication';
 import type { Timers } from '../runtime/runtime.ts';
 import type { DatabasesInUse } from './databases-in-use.ts';
-import type { Generations } from './known-address.ts';
+import { generationPrefix, type Generations } from './known-address.ts';
 
 /** The engine's merge operator that adds the lanes. Every node directory is opened with it. */
 export const MERGE_OPERATOR = 'uint32-add';
@@ -110,7 +108,7 @@ export class SlotSums {
       const first = (name < FIRST_PAGE ? name : (name - FIRST_PAGE) * SLOTS_PER_PAGE) * LANES;
       for (let at = 0, lane = first; at < stored.length; at += 4, lane++)
         lanes[lane] = (lanes[lane] as number) + stored.readUInt32LE(at);
-      if (read % ENTRIES_PER_TURN === 0) await nextTurn(timers);
+      if (read % ENTRIES_PER_TURN === 0) await new Promise<void>((resolve) => timers.defer(resolve));
     }
   }
 
@@ -209,7 +207,7 @@ export class SlotSums {
 
   /** Deletes the sums of older generations, in the batch. */
   drop(database: number, olderThan: number, batch: WriteBatch): void {
-    batch.deleteRange(slotSumsPrefix(database, 0), slotSumsPrefix(database, olderThan));
+    batch.deleteRange(generationPrefix(NAME, database, 0), generationPrefix(NAME, database, olderThan));
   }
 
   /**
@@ -221,10 +219,10 @@ export class SlotSums {
     for (let slot = this.#nextSlotInUse(0); slot <= SLOT_MAX; slot = this.#nextSlotInUse(slot + 1)) {
       this.#adoptLeaf(slot, group, batch);
       if (batch.count < LEAVES_PER_BATCH) continue;
-      await committed(this.#deps.engine, batch);
+      await this.#deps.engine.write(batch, { durability: 'os' });
       batch.clear().useReserve();
     }
-    await committed(this.#deps.engine, batch);
+    await this.#deps.engine.write(batch, { durability: 'os' });
   }
 
   #adoptLeaf(slot: number, group: number, batch: WriteBatch): void {
@@ -235,7 +233,7 @@ export class SlotSums {
       if (leaf === undefined) continue;
       const sums = Buffer.alloc(SUMS_BYTES);
       sums.set(leaf);
-      batch.put(this.#key(keyspace, slot), sums).delete(old);
+      batch.put(keyOf(this.#part(keyspace).prefix, slot), sums).delete(old);
     }
   }
 
@@ -265,13 +263,9 @@ export class SlotSums {
   #part(database: number): Part {
     const known = this.#parts[database];
     if (known !== undefined) return known;
-    const prefix = slotSumsPrefix(database, this.#deps.generations.generationOf(database));
+    const prefix = generationPrefix(NAME, database, this.#deps.generations.generationOf(database));
     const lanes = new Uint32Array((SLOT_MAX + 1) * LANES);
     return (this.#parts[database] = { prefix, pageKey: keyOf(prefix, 0), lanes });
-  }
-
-  #key(database: number, slot: number): Buffer {
-    return keyOf(this.#part(database).prefix, slot);
   }
 }
 
@@ -289,22 +283,4 @@ function keyOf(prefix: Buffer, slot: number): Buffer {
   key.set(prefix);
   key.writeUInt16BE(slot, prefix.length);
   return key;
-}
-
-/** The key prefix of the sums of one generation of a database. */
-function slotSumsPrefix(database: number, generation: number): Buffer {
-  const place = Buffer.allocUnsafe(6);
-  place.writeUInt16BE(database, 0);
-  place.writeUInt32BE(generation, 2);
-  return localKey(FAMILY.nodeState, Buffer.concat([NAME, place]));
-}
-
-function nextTurn(timers: Pick<Timers, 'defer'>): Promise<void> {
-  return new Promise((resolve) => timers.defer(resolve));
-}
-
-function committed(engine: Engine, batch: WriteBatch): Promise<void> {
-  return new Promise((resolve, reject) => {
-    engine.commit(batch, 'os', (error) => (error === undefined ? resolve() : reject(error)));
-  });
 }

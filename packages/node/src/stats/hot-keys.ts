@@ -1,13 +1,13 @@
-import { Buffer } from 'node:buffer';
-
 /**
  * Which keys and slots the clients of this node ask for most. One request in eight is looked at, and of keys only the most frequent are kept: the
  * Space-Saving sketch (Metwally, Agrawal, El Abbadi 2005). What was asked long ago fades: it counts half after each half minute.
  */
+import { Buffer } from 'node:buffer';
+import { SLOT_COUNT } from '@kvd/ring';
+
 const ONE_IN = 8;
 const KEYS_MAX = 256;
 const HALF_MS = 30_000;
-const SLOTS = 16_384;
 
 export interface HotKey {
   readonly key: Uint8Array;
@@ -29,7 +29,7 @@ interface Counted {
 export class HotKeys {
   readonly #nowMs: () => number;
   readonly #keys = new Map<string, Counted>();
-  readonly #slots = new Float64Array(SLOTS);
+  readonly #slots = new Float64Array(SLOT_COUNT);
   /**
    * The keys that had the lowest count at the last search, and that count. If many keys are rare, this list is long.
    */
@@ -98,6 +98,6 @@ export class HotKeys {
     this.#halvedMs = nowMs;
     this.#seconds *= share;
     for (const known of this.#keys.values()) known.count *= share;
-    for (let slot = 0; slot < SLOTS; slot++) this.#slots[slot] = (this.#slots[slot] as number) * share;
+    for (let slot = 0; slot < SLOT_COUNT; slot++) this.#slots[slot] = (this.#slots[slot] as number) * share;
   }
 }

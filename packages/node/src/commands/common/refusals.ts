@@ -1,6 +1,7 @@
 /** The Redis errors for invalid arguments, which commands throw as `Refused`. */
-import { Refused } from '../../shard/transaction-limits.ts';
 import { readInt64 } from '../../resp/decimal.ts';
+import { Refused } from '../../shard/transaction-limits.ts';
+
 export { WRONG_TYPE } from '../../shard/transaction-limits.ts';
 
 export const SYNTAX = 'ERR syntax error';

@@ -5,7 +5,7 @@ import { failure, mapOf, OK, type RespValue, simple } from '../../resp/value.ts'
 import { hostOf } from '../../runtime/address.ts';
 import type { Call, CommandSpec } from '../command-spec.ts';
 import { SYNTAX_ERROR, wrongArity } from '../common/reply-errors.ts';
-import { REDIS_VERSION } from '../server/version.ts';
+import { REDIS_VERSION } from '../server/info.ts';
 import { family } from '../spec-builders.ts';
 import { Refused } from '../../shard/transaction-limits.ts';
 import { int64Of } from '../common/refusals.ts';

@@ -6,7 +6,11 @@ import type { NodeServices, NodeStats } from '../../requests/services.ts';
 import { allocatedBytes, memoryParts } from '../../stats/memory-parts.ts';
 import { clusterIdOf } from '../cluster/cluster-view.ts';
 import type { Call, CommandSpec } from '../command-spec.ts';
-import { KVD_VERSION, REDIS_VERSION } from './version.ts';
+
+/** The Redis whose commands and replies kvd follows: clients switch features on by it. */
+export const REDIS_VERSION = '7.4.0';
+/** The version of this package. */
+const KVD_VERSION = '0.2.0';
 
 type Fields = readonly (readonly [string, string | number])[];
 
