@@ -65,9 +65,11 @@ export interface RecordAddress extends Place {
 export function encodeAddress(address: RecordAddress): Buffer {
   if (!(address.slot <= SLOT_MAX)) throw new RangeError(`slot ${address.slot}`);
   if (!(address.keyspace < NO_KEYSPACE)) throw new RangeError(`keyspace ${address.keyspace}`);
-  const target = Buffer.allocUnsafe(PLACE_BYTES + escapedLength(address.key) + address.subkey.length);
+  const { key, subkey } = address;
+  const target = Buffer.allocUnsafe(PLACE_BYTES + escapedLength(key) + subkey.length);
   writePlace(target, address);
-  target.set(address.subkey, writeEscaped(target, PLACE_BYTES, address.key));
+  const end = writeEscaped(target, PLACE_BYTES, key);
+  if (subkey.length > 0) target.set(subkey, end);
   return target;
 }
 
@@ -259,14 +261,14 @@ function readPlace(source: Buffer): Place {
 
 function escapedLength(text: Uint8Array): number {
   let length = text.length + 2;
-  for (let at = text.indexOf(ESCAPE); at >= 0; at = text.indexOf(ESCAPE, at + 1)) length++;
+  for (let at = nextEscape(text, 0); at >= 0; at = nextEscape(text, at + 1)) length++;
   return length;
 }
 
 /** Returns the offset behind the terminator. */
 function writeEscaped(target: Buffer, at: number, text: Uint8Array): number {
   let from = 0;
-  for (let zero = text.indexOf(ESCAPE); zero >= 0; zero = text.indexOf(ESCAPE, from)) {
+  for (let zero = nextEscape(text, 0); zero >= 0; zero = nextEscape(text, from)) {
     target.set(text.subarray(from, zero + 1), at);
     at += zero + 1 - from;
     target[at++] = ESCAPED_ZERO;
@@ -298,10 +300,11 @@ function findEndOfEscaped(source: Buffer, from: number): number | undefined {
 /** Most keys end within this many bytes, and to look at these costs less than a call of `indexOf`. */
 const SHORT_KEY_BYTES = 48;
 
-function nextEscape(source: Buffer, from: number): number {
-  const end = Math.min(source.length, from + SHORT_KEY_BYTES);
+function nextEscape(source: Uint8Array, from: number): number {
+  const { length } = source;
+  const end = Math.min(length, from + SHORT_KEY_BYTES);
   for (let at = from; at < end; at++) if (source[at] === ESCAPE) return at;
-  return source.indexOf(ESCAPE, end);
+  return end === length ? -1 : source.indexOf(ESCAPE, end);
 }
 
 function readEscaped(source: Buffer, from: number): { readonly text: Buffer; readonly end: number } {

@@ -80,24 +80,31 @@ export const text: Field<string> = {
   read: (reader) => reader.text(),
 };
 
-/** The id that was read last. Most messages on a connection name the same node, and it need not be checked again. */
-let lastNodeId: NodeId = '.';
+/** The ids that were checked last. Nearly all messages name one of a few nodes, and need no new check or string. */
+const knownIds: NodeId[] = [];
+const KNOWN_IDS_MAX = 8;
+
+function rememberId(id: NodeId): NodeId {
+  if (knownIds.unshift(id) > KNOWN_IDS_MAX) knownIds.pop();
+  return id;
+}
 
 export const nodeId: Field<NodeId> = {
   bytesMin: 2,
   write(writer, id) {
-    if (!NODE_ID.test(id)) throw new TypeError(`'${id}' is no node id`);
+    if (!knownIds.includes(id)) {
+      if (!NODE_ID.test(id)) throw new TypeError(`'${id}' is no node id`);
+      rememberId(id);
+    }
     writer.uint8(id.length);
     writer.latin1(id);
   },
   read(reader) {
     const length = reader.uint8();
     if (length === 0 || length > NODE_ID_BYTES_MAX) reader.fail(`a node id of ${length} bytes`);
-    if (length === lastNodeId.length && reader.skips(lastNodeId)) return lastNodeId;
+    for (const known of knownIds) if (length === known.length && reader.skips(known)) return known;
     const id = reader.latin1(length);
-    if (!NODE_ID.test(id)) reader.fail('a character that no node id has');
-    lastNodeId = id;
-    return id;
+    return NODE_ID.test(id) ? rememberId(id) : reader.fail('a character that no node id has');
   },
 };
 

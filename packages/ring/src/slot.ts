@@ -31,8 +31,10 @@ export function crc16(bytes: Uint8Array, start = 0, end = bytes.length): number 
  */
 export function slotOf(key: Uint8Array): number {
   if (typeof key === 'string') throw new TypeError('a key must be a Buffer or a Uint8Array, not a string');
-  const opening = key.indexOf(OPENING_BRACE);
-  if (opening >= 0) {
+  // A loop costs less than a call of `indexOf`, and each byte is hashed anyway.
+  let opening = 0;
+  while (opening < key.length && key[opening] !== OPENING_BRACE) opening++;
+  if (opening < key.length) {
     const closing = key.indexOf(CLOSING_BRACE, opening + 1);
     if (closing > opening + 1) return crc16(key, opening + 1, closing) % SLOT_COUNT;
   }

@@ -130,7 +130,7 @@ export function measure(entry: RunningCommand, nowMs: number): void {
     if (entry.resolved.spec === undefined) commandStats.reject(name);
     else commandStats.add(name, elapsedMs, errorOf(entry.value as RespValue) !== undefined);
   }
-  if (slowLog.isSlow(elapsedMs)) noteSlow(entry, elapsedMs, session, services);
+  if (slowLog.admits(elapsedMs, nowMs)) noteSlow(entry, elapsedMs, session, services);
   if (!entry.hasKeys) times.other.observe(elapsedMs);
   else if (entry.writes) times.write.observe(elapsedMs);
   else times.read.observe(elapsedMs);

@@ -135,7 +135,7 @@ export class Placement {
 
   /** Whether the slot's owners have changed since the ring of that epoch. */
   isOutdated(slot: number, epoch: number): boolean {
-    return epoch < (this.#since[slot] as number);
+    return epoch < this.#latest && epoch < (this.#since[slot] as number);
   }
 
   isAnyOutdated(fromSlot: number, toSlot: number, epoch: number): boolean {

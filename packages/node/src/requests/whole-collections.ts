@@ -10,7 +10,7 @@
  *
  * After that the copy is known to be up to date until a record of the key comes from elsewhere, because this node runs
  * all commands on it. If other nodes ran some too, the pre-read before each command would show it (replication
- * context-read.ts).
+ * pre-reads.ts).
  */
 import { Buffer } from 'node:buffer';
 import {

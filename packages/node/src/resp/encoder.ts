@@ -66,7 +66,7 @@ export class RespWriter {
     const is3 = protocol === 3;
     switch (value.kind) {
       case 'simple':
-        return this.#line('+', value.text);
+        return value.text === 'OK' ? this.#ascii('+OK\r\n') : this.#line('+', value.text);
       case 'error':
         return this.#line('-', value.text);
       case 'null-array':
@@ -141,14 +141,14 @@ export class RespWriter {
   #header(type: string, count: number | bigint): void {
     this.#reserve(HEADER_BYTES_MAX);
     this.#chunk[this.#end++] = type.charCodeAt(0);
-    if (typeof count === 'number' && count >= 0 && count < 10) this.#chunk[this.#end++] = 0x30 + count;
-    else this.#end += this.#chunk.write(String(count), this.#end, 'latin1');
+    this.#ascii(String(count));
     this.#lineEnd();
   }
 
+  /** These texts are short, so a loop costs less than a call of `write`. */
   #ascii(text: string): void {
     this.#reserve(text.length);
-    this.#end += this.#chunk.write(text, this.#end, 'latin1');
+    for (let i = 0; i < text.length; i++) this.#chunk[this.#end++] = text.charCodeAt(i);
   }
 
   #lineEnd(): void {

@@ -41,8 +41,12 @@ const OPEN_TABLES = 6;
 const OPEN_TABLE_BYTES_LEAST = 32 * 1024;
 /** The engine takes no larger number. */
 const OPEN_TABLES_MAX = 1_000_000;
-/** V8 keeps three of these; larger ones cost memory and save little work. */
-const SEMI_SPACE_MEBIBYTES = 8;
+/**
+ * The space for new objects, of which V8 keeps three. Requests in flight must fit, or they are moved to the old heap and
+ * cause full collections.
+ */
+const SEMI_SPACE = 4;
+const SEMI_SPACE_MEBIBYTES_MAX = 32;
 
 export interface MemoryShares {
   /** Heap of the main thread, without its youngest objects. */
@@ -87,14 +91,17 @@ export function memoryShares(maxMemoryBytes: number): MemoryShares {
 /**
  * Node.js flags for the node's process; V8 reads them only at startup. Without them, V8 marks the whole heap several
  * times a second under load to keep it smaller than necessary, and collects young objects with threads that mostly wait
- * for each other.
+ * for each other. It would also take requests that wait for a disk for long-lived, and allocate all later ones in the
+ * old heap.
  */
 export function heapFlags(maxMemoryBytes: number): readonly string[] {
   const heapMebibytes = Math.floor(memoryShares(maxMemoryBytes).heapBytes / MEBIBYTE);
+  const semiSpaceMebibytes = Math.floor((maxMemoryBytes / 128 / MEBIBYTE) * SEMI_SPACE);
   return [
     `--max-old-space-size=${heapMebibytes}`,
     `--initial-old-space-size=${Math.floor((heapMebibytes * 3) / 4)}`,
-    `--max-semi-space-size=${SEMI_SPACE_MEBIBYTES}`,
+    `--max-semi-space-size=${Math.min(SEMI_SPACE_MEBIBYTES_MAX, semiSpaceMebibytes)}`,
     '--no-parallel-scavenge',
+    '--no-allocation-site-pretenuring',
   ];
 }

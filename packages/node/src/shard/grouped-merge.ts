@@ -3,9 +3,8 @@
  * are never in the same batch: the second is merged with what is stored. A refused item leaves nothing behind, and the
  * other items are stored without it.
  */
-import { Buffer } from 'node:buffer';
 import type { Durability, Engine, WriteBatch } from '@kvd/lsm';
-import { isBundle, itemsOf, murmur3, type RefusedItem, type ReplicaItem, slotOfAddress } from '@kvd/replication';
+import { isBundle, itemsOf, type RefusedItem, type ReplicaItem, slotOfAddress } from '@kvd/replication';
 import type { TurnBudget } from '../runtime/turn-budget.ts';
 
 /** The turn's budget is checked after this many items. */
@@ -34,8 +33,6 @@ export class GroupedMerge {
   readonly #done: (refused: readonly RefusedItem[]) => void;
   readonly #refused: RefusedItem[] = [];
   #next = 0;
-  /** If true, no record occurs twice. True for the pages that fill a copy, and for a single item. */
-  readonly #areAscending: boolean;
   /** Batches that are not answered yet, and the loop itself. */
   #open = 1;
 
@@ -49,12 +46,6 @@ export class GroupedMerge {
     this.#items = items;
     this.#durability = durability;
     this.#done = done;
-    this.#areAscending =
-      items.length === 1 ||
-      items.every(
-        ({ address, record }, i) =>
-          !isBundle(record) && (i === 0 || Buffer.compare((items[i - 1] as ReplicaItem).address, address) < 0),
-      );
   }
 
   /**
@@ -76,16 +67,12 @@ export class GroupedMerge {
     // Wait for room: a refused write would be missing here, and the client might be told that it failed, only because
     // this node is behind with its flushes.
     const batch = this.#deps.batch.clear().waitForRoom();
-    const names = new Set<number>();
+    const names: number[] = [];
     let refusal = '';
     const end = Math.min(first + ITEMS_PER_BATCH, this.#items.length);
     while (this.#next < end && batch.byteLength < BATCH_BYTES) {
       const item = this.#items[this.#next] as ReplicaItem;
-      if (!this.#areAscending) {
-        const own = namesOf(item);
-        if (own.some((name) => names.has(name))) break;
-        for (const name of own) names.add(name);
-      }
+      if (!addNames(names, item)) break;
       batch.savepoint();
       refusal = this.#put(batch, item);
       if (refusal !== '') break;
@@ -124,13 +111,25 @@ export class GroupedMerge {
 }
 
 /**
- * Hashes of the addresses of all records in the item. Two addresses with the same hash only end a batch early. A
- * malformed bundle is detected later, when it is put.
+ * Adds a hash of the address of each record in the item. Returns false if one of them is there already: two addresses
+ * with the same hash only end a batch early. A malformed bundle is detected later, when it is put.
  */
-function namesOf(item: ReplicaItem): readonly number[] {
+function addNames(names: number[], item: ReplicaItem): boolean {
+  const earlier = names.length;
   try {
-    return itemsOf(item).map(({ address }) => murmur3(address, address.length, 0)[0] | 0);
+    for (const { address } of isBundle(item.record) ? itemsOf(item) : [item]) {
+      const name = nameOf(address);
+      if (earlier > 0 && names.lastIndexOf(name, earlier - 1) >= 0) return false;
+      names.push(name);
+    }
   } catch {
-    return [];
+    // Nothing of it will be stored.
   }
+  return true;
+}
+
+function nameOf(address: Uint8Array): number {
+  let hash = 0;
+  for (let i = 0; i < address.length; i++) hash = (Math.imul(hash, 31) + (address[i] as number)) & 0x3fff_ffff;
+  return hash;
 }

@@ -1,13 +1,13 @@
+import { Buffer } from 'node:buffer';
+
 /**
  * Which keys and slots the clients of this node ask for most. One request in eight is looked at, and of keys only the most frequent are kept: the
  * Space-Saving sketch (Metwally, Agrawal, El Abbadi 2005). What was asked long ago fades: it counts half after each half minute.
  */
-import { Buffer } from 'node:buffer';
-import { SLOT_COUNT } from '@kvd/ring';
-
 const ONE_IN = 8;
 const KEYS_MAX = 256;
 const HALF_MS = 30_000;
+const SLOTS = 16_384;
 
 export interface HotKey {
   readonly key: Uint8Array;
@@ -20,16 +20,11 @@ export interface HotSlot {
   readonly perSecond: number;
 }
 
-interface Counted {
-  readonly key: Uint8Array;
-  readonly database: number;
-  count: number;
-}
-
 export class HotKeys {
   readonly #nowMs: () => number;
-  readonly #keys = new Map<string, Counted>();
-  readonly #slots = new Float64Array(SLOT_COUNT);
+  /** Counts by name: the database as one character, then one for each byte of the key. */
+  readonly #keys = new Map<string, number>();
+  readonly #slots = new Float64Array(SLOTS);
   /**
    * The keys that had the lowest count at the last search, and that count. If many keys are rare, this list is long.
    */
@@ -50,22 +45,24 @@ export class HotKeys {
     if (++this.#requests % ONE_IN !== 0) return;
     this.#fade();
     this.#slots[slot] = (this.#slots[slot] as number) + ONE_IN;
-    const name = `${database} ${Buffer.from(key.buffer, key.byteOffset, key.byteLength).toString('latin1')}`;
-    const known = this.#keys.get(name);
-    if (known !== undefined) known.count += ONE_IN;
-    else this.#keys.set(name, { key: Uint8Array.from(key), database, count: this.#makeRoom() + ONE_IN });
+    const name = String.fromCharCode(database) + Buffer.prototype.latin1Slice.call(key);
+    this.#keys.set(name, (this.#keys.get(name) ?? this.#makeRoom()) + ONE_IN);
   }
 
   /** The most frequent first. */
   top(count: number): { readonly keys: readonly HotKey[]; readonly slots: readonly HotSlot[] } {
     this.#fade();
     const seconds = Math.max(1, this.#seconds);
-    const keys = [...this.#keys.values()].sort((a, b) => b.count - a.count).slice(0, count);
+    const keys = [...this.#keys].sort((a, b) => b[1] - a[1]).slice(0, count);
     const slots = Array.from(this.#slots, (asked, slot) => ({ slot, perSecond: asked / seconds }))
       .filter(({ perSecond }) => perSecond > 0)
       .sort((a, b) => b.perSecond - a.perSecond);
     return {
-      keys: keys.map(({ key, database, count: asked }) => ({ key, database, perSecond: asked / seconds })),
+      keys: keys.map(([name, asked]) => ({
+        key: Buffer.from(name.slice(1), 'latin1'),
+        database: name.charCodeAt(0),
+        perSecond: asked / seconds,
+      })),
       slots: slots.slice(0, count),
     };
   }
@@ -76,7 +73,7 @@ export class HotKeys {
     for (;;) {
       const name = this.#rarest.pop();
       if (name === undefined) this.#findRarest();
-      else if (this.#keys.get(name)?.count === this.#least) {
+      else if (this.#keys.get(name) === this.#least) {
         this.#keys.delete(name);
         return this.#least;
       }
@@ -85,8 +82,8 @@ export class HotKeys {
 
   #findRarest(): void {
     this.#least = Number.POSITIVE_INFINITY;
-    for (const { count } of this.#keys.values()) this.#least = Math.min(this.#least, count);
-    for (const [name, { count }] of this.#keys) if (count === this.#least) this.#rarest.push(name);
+    for (const count of this.#keys.values()) this.#least = Math.min(this.#least, count);
+    for (const [name, count] of this.#keys) if (count === this.#least) this.#rarest.push(name);
   }
 
   #fade(): void {
@@ -97,7 +94,7 @@ export class HotKeys {
     const share = 0.5 ** Math.floor((nowMs - this.#halvedMs) / HALF_MS);
     this.#halvedMs = nowMs;
     this.#seconds *= share;
-    for (const known of this.#keys.values()) known.count *= share;
-    for (let slot = 0; slot < SLOT_COUNT; slot++) this.#slots[slot] = (this.#slots[slot] as number) * share;
+    for (const [name, count] of this.#keys) this.#keys.set(name, count * share);
+    for (let slot = 0; slot < SLOTS; slot++) this.#slots[slot] = (this.#slots[slot] as number) * share;
   }
 }

@@ -6,6 +6,8 @@ import type { LiveSettings } from '../settings/live-settings.ts';
 const WORDS_MAX = 32;
 const WORD_BYTES_MAX = 128;
 const EVENTS_MAX = 160;
+/** Under overload every command is slow. Beyond this many in a second, only one that is slower than all of them is logged. */
+const PER_SECOND_MAX = 256;
 
 export interface SlowCommand {
   readonly id: number;
@@ -38,18 +40,23 @@ export class SlowLog {
   #events: LatencyEvent[] = [];
   #nextId = 0;
   #worstMs = 0;
+  #second = { untilMs: 0, commands: 0, slowestMs: 0 };
 
   constructor(settings: LiveSettings) {
     this.#settings = settings;
   }
 
-  /** Whether `note` would note it: cheap, since it is asked of every command. */
-  isSlow(tookMs: number): boolean {
-    const { slowLogSlowerThanUs, latencyThresholdMs } = this.#settings;
-    return (
-      (slowLogSlowerThanUs >= 0 && tookMs * 1000 >= slowLogSlowerThanUs) ||
-      (latencyThresholdMs > 0 && tookMs >= latencyThresholdMs)
-    );
+  /** Whether to call `note` for a command that has ended at `nowMs`. It is cheap, since it is asked of every command. */
+  admits(tookMs: number, nowMs: number): boolean {
+    const { slowLogSlowerThanUs, slowLogLengthMax, latencyThresholdMs } = this.#settings;
+    const isSlow = slowLogSlowerThanUs >= 0 && tookMs * 1000 >= slowLogSlowerThanUs;
+    if (!isSlow && !(latencyThresholdMs > 0 && tookMs >= latencyThresholdMs)) return false;
+    if (nowMs >= this.#second.untilMs) this.#second = { untilMs: nowMs + 1000, commands: 0, slowestMs: 0 };
+    const second = this.#second;
+    const isSlowest = tookMs > second.slowestMs;
+    if (isSlowest) second.slowestMs = tookMs;
+    // A threshold of 0 asks for every command.
+    return ++second.commands <= Math.max(PER_SECOND_MAX, slowLogLengthMax) || isSlowest || slowLogSlowerThanUs === 0;
   }
 
   note({ args, tookMs, wallMs, address, clientName }: Finished): void {

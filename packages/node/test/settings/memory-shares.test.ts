@@ -28,8 +28,9 @@ describe('the shares of a node’s memory', () => {
     expect(heapFlags(MAX_MEMORY_BYTES)).toEqual([
       '--max-old-space-size=160',
       '--initial-old-space-size=120',
-      '--max-semi-space-size=8',
+      '--max-semi-space-size=16',
       '--no-parallel-scavenge',
+      '--no-allocation-site-pretenuring',
     ]);
   });
 });

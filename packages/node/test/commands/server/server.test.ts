@@ -184,7 +184,7 @@ describe('the slow log', () => {
   test('keeps the newest of what was slow', () => {
     const { settings, slowLog } = session.clients;
     settings.slowLogLengthMax = 2;
-    expect([slowLog.isSlow(9), slowLog.isSlow(10)]).toEqual([false, true]);
+    expect([slowLog.admits(9, 0), slowLog.admits(10, 0)]).toEqual([false, true]);
     for (const word of ['a', 'b', 'c']) slowLog.note(finished(12.5, 'GET', word));
     expect(wire('SLOWLOG LEN')).toBe(':2');
     expect(wire('SLOWLOG GET 1')).toBe('*1 *6 :2 :1700000000 :12500 *2 $3 GET $1 c $11 127.0.0.1:1 $2 me');
