@@ -231,9 +231,9 @@ export interface FetchMessage {
   readonly header: RequestHeader;
   readonly addresses: readonly Uint8Array[];
   /** Answer once what is shown is held to this degree; absent: at once. */
-  readonly durability?: Durability;
+  readonly durability?: Durability | undefined;
   /** The addresses belong to several requests, so the receiver may refuse with MIXED. */
-  readonly isBatch?: true;
+  readonly isBatch?: true | undefined;
 }
 
 /**

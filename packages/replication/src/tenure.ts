@@ -22,6 +22,7 @@
  * "Node-local area".
  */
 import { Buffer } from 'node:buffer';
+import { SLOT_MAX } from './address.ts';
 import { ACTOR_BYTES, type Actor, formatActor, makeActor, memberNumberOf } from './dot.ts';
 import { ByteReader, ByteWriter } from './encoding.ts';
 import type { Random } from './random.ts';
@@ -80,7 +81,8 @@ export class TenureTable {
   readonly #memberNumber: number;
   #era: number;
   #eraReason: TenureReason;
-  readonly #slots = new Map<number, SlotTenures>();
+  /** By slot. */
+  readonly #slots = new Array<SlotTenures | undefined>(SLOT_MAX + 1).fill(undefined);
 
   constructor(options: TenureTableOptions) {
     this.#memberNumber = options.memberNumber;
@@ -94,12 +96,12 @@ export class TenureTable {
 
   /** The actor to issue dots as; undefined: mint one first. */
   current(slot: number): Actor | undefined {
-    return this.#slots.get(slot)?.current;
+    return this.#slots[slot]?.current;
   }
 
   /** Why a tenure must be minted before the next dot in the slot; undefined: it has one. */
   dueBecause(slot: number): TenureReason | undefined {
-    const tenures = this.#slots.get(slot);
+    const tenures = this.#slots[slot];
     if (tenures === undefined) return 'first-use';
     return tenures.current === undefined ? tenures.due : undefined;
   }
@@ -120,7 +122,7 @@ export class TenureTable {
 
   /** Ends the slot's tenure, if it has one. Store `encode(slot)` in the batch of what makes it necessary. */
   retire(slot: number, reason: TenureReason): void {
-    const tenures = this.#slots.get(slot);
+    const tenures = this.#slots[slot];
     if (tenures?.current === undefined) return;
     tenures.former = withLatest(tenures.former, tenures.current);
     tenures.current = undefined;
@@ -166,10 +168,10 @@ export class TenureTable {
   }
 
   #at(slot: number): SlotTenures {
-    let tenures = this.#slots.get(slot);
+    let tenures = this.#slots[slot];
     if (tenures === undefined) {
       tenures = { current: undefined, former: NONE, due: 'first-use' };
-      this.#slots.set(slot, tenures);
+      this.#slots[slot] = tenures;
     }
     return tenures;
   }
@@ -189,7 +191,7 @@ export class TenureTable {
 
   /** @deprecated Use `loadEncoded`. Restores the slot's tenure of the present era, and its former tenures. */
   load(slot: number, actor: Actor | undefined, former: Iterable<Actor> = []): void {
-    this.#slots.set(slot, { current: actor, former: [...former].reduce(withLatest, NONE), due: 'drop' });
+    this.#slots[slot] = { current: actor, former: [...former].reduce(withLatest, NONE), due: 'drop' };
   }
 
   /** Takes up what `encode` gave. A tenure of an earlier era becomes a former one. Throws REPLICATION_BAD_STATE. */
@@ -204,7 +206,7 @@ export class TenureTable {
     const actor = hasCurrent === 1 ? (reader.latin1(ACTOR_BYTES) as Actor) : undefined;
     const former = reader.view(reader.count(ACTOR_BYTES) * ACTOR_BYTES);
     reader.end();
-    this.#slots.set(slot, { current: actor, former: ownCopy(former, former.length), due: 'drop' });
+    this.#slots[slot] = { current: actor, former: ownCopy(former, former.length), due: 'drop' };
     if (era < this.#era) this.retire(slot, this.#eraReason);
   }
 }

@@ -7,6 +7,7 @@
  * counts all bytes that wait here, except the rest of a write that the socket took without back-pressure.
  */
 import { WRITE_BYTES } from '../resp/limits.ts';
+import { Fifo } from './fifo.ts';
 import type { ByteGauge } from '../sessions/byte-gauge.ts';
 import type { Socket } from '../runtime/runtime.ts';
 
@@ -14,7 +15,9 @@ export class ConnectionOutput {
   readonly #socket: Socket;
   readonly #gauge: ByteGauge;
   #answeredBytes = 0;
-  #unsent: Uint8Array[] = [];
+  readonly #unsent = new Fifo<Uint8Array>();
+  /** Bytes of the first unsent piece that the socket has got. */
+  #sentOfFirst = 0;
   #unsentBytes = 0;
   /** Bytes in the socket when it last signalled back-pressure; 0 once it has drained. */
   #blockedBytes = 0;
@@ -56,10 +59,14 @@ export class ConnectionOutput {
     this.#recount();
   }
 
-  /** The caller must not change `pieces` afterwards. */
-  send(pieces: Uint8Array[]): void {
-    this.#unsent = pieces;
-    for (const { length } of pieces) this.#unsentBytes += length;
+  /** Queues a piece for the next `send`. The caller must not change it afterwards. */
+  add(piece: Uint8Array): void {
+    if (piece.length > 0) this.#unsent.push(piece);
+    this.#unsentBytes += piece.length;
+  }
+
+  send(lastPiece: Uint8Array): void {
+    this.add(lastPiece);
     this.writeOn();
   }
 
@@ -73,11 +80,12 @@ export class ConnectionOutput {
    * Writes as much as the socket takes. Short output is one write; long output continues when the client has read some.
    */
   writeOn(): void {
-    for (let piece = this.#unsent[0]; piece !== undefined; piece = this.#unsent[0]) {
-      const isLast = piece.length <= WRITE_BYTES;
-      const bytes = isLast ? piece : piece.subarray(0, WRITE_BYTES);
+    for (let piece = this.#unsent.first; piece !== undefined; piece = this.#unsent.first) {
+      const from = this.#sentOfFirst;
+      const isLast = piece.length - from <= WRITE_BYTES;
+      const bytes = isLast && from === 0 ? piece : piece.subarray(from, from + WRITE_BYTES);
+      this.#sentOfFirst = isLast ? 0 : from + WRITE_BYTES;
       if (isLast) this.#unsent.shift();
-      else this.#unsent[0] = piece.subarray(WRITE_BYTES);
       this.#unsentBytes -= bytes.length;
       if (this.#socket.write(bytes)) continue;
       this.#blockedBytes = this.#socket.bufferedBytes;
@@ -89,7 +97,7 @@ export class ConnectionOutput {
   /** The client has gone. */
   close(): void {
     this.#answeredBytes = 0;
-    this.#unsent = [];
+    this.#unsent.clear();
     this.#unsentBytes = 0;
     this.#blockedBytes = 0;
     this.#recount();

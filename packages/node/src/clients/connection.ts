@@ -56,6 +56,7 @@ import type { ByteGauge } from '../sessions/byte-gauge.ts';
 import { loadOf } from '../sessions/command-gauge.ts';
 import { isLarge, type Place } from '../sessions/large-requests.ts';
 import { resolveFor } from './queued-commands.ts';
+import { Fifo } from './fifo.ts';
 import { ReplyInPieces } from './reply-in-pieces.ts';
 import { guardAgainstResend } from './resends.ts';
 import { RequestStall } from './request-stall.ts';
@@ -119,12 +120,11 @@ export class Connection {
   readonly #socket: Socket;
   readonly #decoder = new RespDecoder();
   /** Answered commands whose statistics are not recorded yet. They share one reading of the clock. */
-  readonly #unmeasured: RunningCommand[] = [];
+  readonly #unmeasured = new Fifo<RunningCommand>();
   readonly #output: ConnectionOutput;
   readonly #stall = new RequestStall();
-  /** Commands that are unanswered or whose reply is unsent, oldest first. Entries before `#head` are done. */
-  #entries: RunningCommand[] = [];
-  #head = 0;
+  /** Commands that are unanswered or whose reply is unsent, oldest first. */
+  readonly #entries = new Fifo<RunningCommand>();
   #expectedBytes = FIRST_EXPECTED_BYTES;
   #pumping = false;
   /** A command that was read and is held back by CLIENT PAUSE. */
@@ -191,7 +191,7 @@ export class Connection {
 
   /** Commands that are not answered or whose answer is not on its way. */
   get inFlight(): number {
-    return this.#entries.length - this.#head;
+    return this.#entries.length;
   }
 
   /** Sends a push, if the client has asked for notices. It replaces one that still waits. */
@@ -220,7 +220,7 @@ export class Connection {
 
   /** Answers the running commands with an error instead of waiting for them. Call `refuseCommands` first. */
   abandonCommands(): void {
-    for (const entry of this.#entries.slice(this.#head)) {
+    for (const entry of this.#entries.toArray()) {
       if (entry.hasBegun && entry.value === undefined) entry.reply(entry.mayWrite ? STOPPED_UNANSWERED : STOPPING);
     }
   }
@@ -260,8 +260,7 @@ export class Connection {
   #measure(): void {
     if (this.#unmeasured.length === 0) return;
     const nowMs = this.#owner.services.runtime.clock.monotonicMs();
-    for (const entry of this.#unmeasured) measure(entry, nowMs);
-    this.#unmeasured.length = 0;
+    while (this.#unmeasured.length > 0) measure(this.#unmeasured.shift() as RunningCommand, nowMs);
   }
 
   #expectPieces(entry: RunningCommand, { bytes, rest }: ValueInPieces, isRefused: boolean): void {
@@ -327,15 +326,14 @@ export class Connection {
 
   #gone(): void {
     this.#closed = true;
-    for (const { pieces, hasBegun, load } of this.#entries.slice(this.#head)) {
+    for (const { pieces, hasBegun, load } of this.#entries.toArray()) {
       pieces?.drop();
       // A started command keeps running and counts until it is answered. Otherwise clients that give up and reconnect
       // could exceed the bound each time.
       if (!hasBegun) this.#countLoad(this.#load - load);
     }
     this.session.clients.large.forget(this.session);
-    this.#entries = [];
-    this.#head = 0;
+    this.#entries.clear();
     this.#ahead = [];
     this.#output.close();
     this.#forgetInput();
@@ -576,43 +574,44 @@ export class Connection {
   /** True when something was sent. */
   #send(): boolean {
     this.#measure();
-    if (this.#output.isBlocked) return false;
+    const hasWords = this.#notice !== undefined || this.#lastWords !== undefined;
+    if (this.#output.isBlocked || (this.#entries.first?.value === undefined && !hasWords)) return false;
     const { writer } = this.#owner;
-    const pieces: Uint8Array[] = [];
+    const { isHeldUp } = this.#output;
     let bytes = 0;
     if (this.#notice !== undefined) this.#writeNotice(this.#notice);
-    while (this.#head < this.#entries.length && bytes + writer.lengthBytes < OUTPUT_PAUSE_BYTES) {
-      const entry = this.#entries[this.#head] as RunningCommand;
+    while (this.#entries.length > 0 && bytes + writer.lengthBytes < OUTPUT_PAUSE_BYTES) {
+      const entry = this.#entries.first as RunningCommand;
       if (entry.mayHoldError) entry.value = this.#guarded(entry.value as RespValue, entry);
       entry.mayHoldError = false;
       const { value } = entry;
       if (value === undefined) break;
       if (entry.pieces !== undefined) {
-        const piece = this.#output.isHeldUp ? undefined : entry.pieces.take();
+        const piece = isHeldUp ? undefined : entry.pieces.take();
         if (piece === undefined) break;
         bytes += writer.lengthBytes + piece.length;
-        pieces.push(...(writer.lengthBytes === 0 ? [] : [writer.take()]), piece);
+        this.#output.add(writer.take());
+        this.#output.add(piece);
         if (!entry.pieces.isDone) continue;
       } else if (value instanceof Uint8Array && value.length >= LONG_REPLY_BYTES && !entry.silent) {
         writer.beginBulk(value.length);
         bytes += writer.lengthBytes + value.length;
-        pieces.push(writer.take(), value);
+        this.#output.add(writer.take());
+        this.#output.add(value);
         writer.endBulk();
       } else if (!this.#write(entry, value)) break;
-      this.#head++;
+      this.#entries.shift();
       this.#output.addAnswered(-entry.weight);
       this.#requestBytes -= entry.requestBytes;
     }
-    this.#forget();
     if (this.#lastWords !== undefined && this.inFlight === 0) {
       writer.write(this.#guarded(this.#lastWords), this.session.protocol);
       this.#lastWords = undefined;
     }
-    if (writer.lengthBytes + pieces.length === 0) return false;
     bytes += writer.lengthBytes;
-    pieces.push(writer.take());
+    if (bytes === 0) return false;
     this.session.clients.bytesSent += bytes;
-    this.#output.send(pieces);
+    this.#output.send(writer.take());
     return true;
   }
 
@@ -628,7 +627,7 @@ export class Connection {
 
   /** Does nothing while a long reply may be half sent. */
   #writeNotice(notice: RespValue): void {
-    const next = this.#entries[this.#head];
+    const next = this.#entries.first;
     if (next?.pieces !== undefined || next?.rest !== undefined) return;
     if (this.session.protocol === 3) this.#owner.writer.write(notice, 3);
     this.#notice = undefined;
@@ -648,14 +647,6 @@ export class Connection {
     if (entry.rest.writeOn(writer, isEnough)) return true;
     this.#awaitTurn();
     return false;
-  }
-
-  /** Removes finished entries, in batches. */
-  #forget(): void {
-    if (this.#head === this.#entries.length) this.#entries = [];
-    else if (this.#head >= IN_FLIGHT_MAX) this.#entries = this.#entries.slice(this.#head);
-    else return;
-    this.#head = 0;
   }
 
   /** Runs when no more work can be done now: pauses or resumes reading, and closes after the last reply. */

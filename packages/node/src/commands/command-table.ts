@@ -26,6 +26,20 @@ const BUCKETS = 1024;
 /** Setting this bit makes an ASCII letter lower case. */
 const LOWER_CASE = 0x20;
 
+/**
+ * Each request reads a dozen fields of its spec. V8 needs no lookup for that if all specs have one shape, so each gets
+ * every field that any of them has, in the same order.
+ */
+function ofOneShape(specs: readonly CommandSpec[]): readonly CommandSpec[] {
+  const all = specs.flatMap((spec) => [spec, ...(spec.subcommands ?? [])]);
+  const fields = [...new Set(all.flatMap(Object.keys))] as (keyof CommandSpec)[];
+  const shaped = (spec: CommandSpec): CommandSpec => {
+    const whole = { ...spec, subcommands: spec.subcommands?.map(shaped) };
+    return Object.fromEntries(fields.map((field) => [field, whole[field]])) as unknown as CommandSpec;
+  };
+  return specs.map(shaped);
+}
+
 export class CommandTable {
   /** Sorted by name. */
   readonly specs: CommandSpec[] = [];
@@ -34,7 +48,7 @@ export class CommandTable {
   readonly #buckets = Array.from({ length: BUCKETS }, (): FoundSpec[] => []);
 
   add(specs: readonly CommandSpec[]): void {
-    for (const spec of specs) {
+    for (const spec of ofOneShape(specs)) {
       if (this.#byName.has(spec.name)) throw new Error(`two commands are called ${spec.name}`);
       const found = { spec, name: spec.name, refusal: undefined };
       this.specs.push(spec);

@@ -31,8 +31,12 @@ export class ReplicaRequests {
 
   /** A strict reader sees only what has reached the disk. */
   fetch(from: string, { stream, header, addresses, durability, isBatch }: FetchMessage): void {
-    const found = this.#context.parts.replica.fetch(addresses, header.ringEpoch, isBatch);
-    const reply = { kind: 'fetch-reply', stream, ...found } as const;
+    const { status, reason, role, doubt, records } = this.#context.parts.replica.fetch(
+      addresses,
+      header.ringEpoch,
+      isBatch,
+    );
+    const reply = { kind: 'fetch-reply', stream, status, reason, role, doubt, records } as const;
     if (durability === undefined || reply.status === 'refused') return this.#context.reply(from, reply);
     this.#context.parts.replica.settled(durability, (error) =>
       this.#context.run(() =>

@@ -29,7 +29,7 @@ import {
   TenureTable,
   type VersionVector,
 } from '@kvd/replication';
-import type { ChangedRun } from '@kvd/ring';
+import { type ChangedRun, SLOT_COUNT } from '@kvd/ring';
 import type { Clock, Secrets } from '../runtime/runtime.ts';
 
 const LEASE_KEY = localKey(FAMILY.nodeState, Buffer.from('lease'));
@@ -68,7 +68,8 @@ export class DotIssuer {
   readonly #deps: DotIssuerDependencies;
   readonly #entropy: { uint32(): number };
   readonly #tenures: TenureTable;
-  readonly #loaded = new Set<number>();
+  /** By slot: whether its tenure has been read from the engine. */
+  readonly #loaded = new Uint8Array(SLOT_COUNT);
   readonly #lease: CounterLease;
   /** Slots whose tenure may have changed in a batch that was not taken. */
   readonly #unsaved = new Set<number>();
@@ -140,7 +141,7 @@ export class DotIssuer {
 
   /** The batch in which the slot's tenure may have changed was not taken: the state goes into the slot's next one. */
   unsaved(slot: number): void {
-    if (this.#loaded.has(slot)) this.#unsaved.add(slot);
+    if (this.#loaded[slot] === 1) this.#unsaved.add(slot);
   }
 
   /**
@@ -241,13 +242,13 @@ export class DotIssuer {
   }
 
   #saveAgain(slot: number, batch: WriteBatch): void {
-    if (this.#unsaved.has(slot)) this.#save(slot, batch);
+    if (this.#unsaved.size > 0 && this.#unsaved.has(slot)) this.#save(slot, batch);
   }
 
   /** An unreadable tenure fails the current operation. The next operation mints a new tenure, which is always safe. */
   #load(slot: number): void {
-    if (this.#loaded.has(slot)) return;
-    this.#loaded.add(slot);
+    if (this.#loaded[slot] === 1) return;
+    this.#loaded[slot] = 1;
     const stored = this.#deps.engine.getSync(tenureKey(slot));
     if (stored !== undefined) this.#tenures.loadEncoded(slot, stored);
   }

@@ -61,7 +61,7 @@ export class ReplicaReads {
     } catch (error) {
       ran = { refused: reasonOfError(error), detail: detailOfError(error) };
     }
-    dots.unsaved(slotOfAddress(read.address));
+    if (this.#scratch.count > 0) dots.unsaved(slotOfAddress(read.address));
     if ('state' in ran) {
       done(read, { status: 'ok', context: ran.context, acknowledged: 0, hinted: 0, result: ran.result });
       return ran.result.value?.length ?? 0;

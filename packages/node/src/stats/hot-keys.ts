@@ -1,13 +1,13 @@
-import { Buffer } from 'node:buffer';
-
 /**
  * Which keys and slots the clients of this node ask for most. One request in eight is looked at, and of keys only the most frequent are kept: the
  * Space-Saving sketch (Metwally, Agrawal, El Abbadi 2005). What was asked long ago fades: it counts half after each half minute.
  */
+import { Buffer } from 'node:buffer';
+import { SLOT_COUNT } from '@kvd/ring';
+
 const ONE_IN = 8;
 const KEYS_MAX = 256;
 const HALF_MS = 30_000;
-const SLOTS = 16_384;
 
 export interface HotKey {
   readonly key: Uint8Array;
@@ -24,7 +24,7 @@ export class HotKeys {
   readonly #nowMs: () => number;
   /** Counts by name: the database as one character, then one for each byte of the key. */
   readonly #keys = new Map<string, number>();
-  readonly #slots = new Float64Array(SLOTS);
+  readonly #slots = new Float64Array(SLOT_COUNT);
   /**
    * The keys that had the lowest count at the last search, and that count. If many keys are rare, this list is long.
    */
@@ -95,6 +95,6 @@ export class HotKeys {
     this.#halvedMs = nowMs;
     this.#seconds *= share;
     for (const [name, count] of this.#keys) this.#keys.set(name, count * share);
-    for (let slot = 0; slot < SLOTS; slot++) this.#slots[slot] = (this.#slots[slot] as number) * share;
+    for (let slot = 0; slot < SLOT_COUNT; slot++) this.#slots[slot] = (this.#slots[slot] as number) * share;
   }
 }

@@ -34,7 +34,7 @@ describe('the output of a connection', () => {
     out.addAnswered(WRITE_BYTES + 100);
     expect(gauge.bytes).toBe(WRITE_BYTES + 100);
     out.addAnswered(-(WRITE_BYTES + 100));
-    out.send([Buffer.alloc(WRITE_BYTES + 100)]);
+    out.send(Buffer.alloc(WRITE_BYTES + 100));
     expect([gauge.bytes, out.bytes, socket.writes]).toEqual([WRITE_BYTES + 100, WRITE_BYTES + 100, [WRITE_BYTES]]);
     socket.bufferedBytes = 0;
     socket.takes = true;
@@ -46,7 +46,7 @@ describe('the output of a connection', () => {
     const { gauge, socket, out } = output();
     socket.takes = false;
     out.addAnswered(5000);
-    out.send([Buffer.alloc(2 * WRITE_BYTES)]);
+    out.send(Buffer.alloc(2 * WRITE_BYTES));
     out.close();
     expect(gauge.bytes).toBe(0);
     expect(gauge.isTooLarge(1)).toBe(false);
@@ -55,7 +55,7 @@ describe('the output of a connection', () => {
   it('is stalled when it is much and the client has taken nothing for the whole time', () => {
     const { socket, out } = output();
     socket.takes = false;
-    out.send([Buffer.alloc(2 * WRITE_BYTES)]);
+    out.send(Buffer.alloc(2 * WRITE_BYTES));
     const looks = (times: number[]): boolean[] => times.map((at) => out.isStalled(at, WRITE_BYTES, 100));
     expect(looks([0, 50, 99])).toEqual([false, false, false]);
     out.drained();

@@ -52,8 +52,6 @@ const LATE = 3;
 /** The weight of the latest answer in the mean answer time. */
 const RECENT = 1 / 64;
 
-const BATCH = { isBatch: true } as const;
-
 const NO_OWNER = 'no owner of the key can be reached, and those who stand in for them have not been given it';
 
 /** No read begins while answers hold more than this share of their budget: each read may still get more answers. */
@@ -200,7 +198,7 @@ export class ReadBatches<Read extends BatchedRead> {
     }
     if (from !== this.#self) this.#answerMs += (now - asked.askedMs - this.#answerMs) * RECENT;
     asked.state = 'answered';
-    asked.records = [...message.records];
+    asked.records = message.records.slice();
     if (message.role === 'fallback') asked.role = 'fallback';
     entry.tally.answer(from, message.role, message.doubt);
     if (entry.finished) this.#compare(entry);
@@ -340,8 +338,8 @@ export class ReadBatches<Read extends BatchedRead> {
         stream,
         header: headerOf(entry, now),
         addresses: entry.addresses,
-        ...(reads.length > 1 ? BATCH : undefined),
-        ...(entry.sloppy ? undefined : { durability: entry.request.consistency.durability }),
+        durability: entry.sloppy ? undefined : entry.request.consistency.durability,
+        isBatch: reads.length > 1 ? true : undefined,
       };
       this.#out.send(asked.node, fetch);
     }

@@ -36,19 +36,31 @@ export function atEntry(spec: CommandSpec & { readonly read: Read }): CommandSpe
     ...spec,
     local: true,
     run: spec.read,
-    handler: (call) => readAtEntry(call, spec.read, [call.args[1] as Buffer]),
+    handler: (call) => readKey(call, spec.read),
   };
+}
+
+function readKey(call: Call, read: Read): void {
+  const key = call.args[1] as Buffer;
+  const consistency = consistencyOf(call, key);
+  if ('refusal' in consistency) return call.reply(consistency.refusal);
+  readBytes(call, consistency, key, (record, failed) =>
+    failed === undefined ? replyFromRecords(call, read, [key], [record]) : call.reply(failed),
+  );
 }
 
 /** `keys` must share a slot and a keyspace. */
 export function readAtEntry(call: Call, read: Read, keys: readonly Buffer[]): void {
-  readRecords(call, keys, (records, failed) => {
-    if (records === undefined) return call.reply(failed as RespValue);
-    const view = new RecordView(call, keys, records);
-    const reply = replyFrom(view, read, call.args);
-    if (view.isUnsure && !call.local) confirmCollections(call, read, keys, reply);
-    else call.reply(reply);
-  });
+  readRecords(call, keys, (records, failed) =>
+    records === undefined ? call.reply(failed as RespValue) : replyFromRecords(call, read, keys, records),
+  );
+}
+
+function replyFromRecords(call: Call, read: Read, keys: readonly Buffer[], records: EncodedRecords): void {
+  const view = new RecordView(call, keys, records);
+  const reply = replyFrom(view, read, call.args);
+  if (view.isUnsure && !call.local) confirmCollections(call, read, keys, reply);
+  else call.reply(reply);
 }
 
 /**

@@ -185,6 +185,9 @@ describe('the slow log', () => {
     const { settings, slowLog } = session.clients;
     settings.slowLogLengthMax = 2;
     expect([slowLog.admits(9, 0), slowLog.admits(10, 0)]).toEqual([false, true]);
+    // Under overload, only the slowest of a second get in.
+    expect(Array.from({ length: 1000 }, () => slowLog.admits(20, 500)).filter(Boolean)).toHaveLength(255);
+    expect([slowLog.admits(21, 999), slowLog.admits(20, 999), slowLog.admits(10, 1000)]).toEqual([true, false, true]);
     for (const word of ['a', 'b', 'c']) slowLog.note(finished(12.5, 'GET', word));
     expect(wire('SLOWLOG LEN')).toBe(':2');
     expect(wire('SLOWLOG GET 1')).toBe('*1 *6 :2 :1700000000 :12500 *2 $3 GET $1 c $11 127.0.0.1:1 $2 me');
