@@ -25,6 +25,7 @@ Then compares the CPU time of kvd's commands. A system that is not on the PATH i
   --clients N    connections, each with one request in flight (default 64)
   --keys N       distinct keys (default 100000)
   --seconds N    about how long each measurement lasts (default 2)
+  --warm-up N    seconds of the same load before a system's first measurement (default 5 × --seconds)
   --rounds N     measurements of each kind; the median counts (default 3)
   --port N       the first of 30 ports (default: free ones)
   --json FILE    also write the results as JSON; with -, print them instead of the tables
@@ -60,19 +61,22 @@ function parseSettings() {
   const { values } = parseArgs({
     options: {
       ...{ only: text, clients: text, keys: text, seconds: text, rounds: text, port: text, json: text, plot: text },
+      'warm-up': text,
       help: { type: 'boolean' },
     },
   });
-  const number = (name: 'clients' | 'keys' | 'seconds' | 'rounds' | 'port', otherwise: number): number => {
+  const number = (name: Exclude<keyof typeof values, 'help'>, otherwise: number): number => {
+    const isTime = name === 'seconds' || name === 'warm-up';
     const value = Number(values[name] ?? otherwise);
-    if (values[name] === undefined || (value > 0 && (name === 'seconds' || Number.isInteger(value)))) return value;
-    throw new Error(`--${name} takes a positive ${name === 'seconds' ? 'number' : 'integer'}, not '${values[name]}'`);
+    if (values[name] === undefined || (value > 0 && (isTime || Number.isInteger(value)))) return value;
+    throw new Error(`--${name} takes a positive ${isTime ? 'number' : 'integer'}, not '${values[name]}'`);
   };
   if (![undefined, 'throughput', 'cpu'].includes(values.only)) throw new Error('--only takes throughput or cpu');
   if (values.only === 'cpu' && values.plot !== undefined)
     throw new Error('--plot draws the throughput: drop --only cpu');
   const load = { clients: number('clients', 64), keys: number('keys', 100_000) };
-  return { ...values, ...load, seconds: number('seconds', 2), rounds: number('rounds', 3), port: number('port', 0) };
+  const times = { seconds: number('seconds', 2), warmUpSeconds: number('warm-up', 5 * number('seconds', 2)) };
+  return { ...values, ...load, ...times, rounds: number('rounds', 3), port: number('port', 0) };
 }
 
 type Settings = ReturnType<typeof parseSettings>;
@@ -120,11 +124,18 @@ function withSystems<Result>(
   });
 }
 
-/** Makes a short run, which also warms the server up, and returns a load that lasts `settings.seconds`. */
+/**
+ * Warms the server up, and returns a load that lasts `settings.seconds`. V8 needs some ten thousand requests to compile
+ * the code that runs once per batch.
+ */
 async function calibrated(settings: Settings, measure: (load: Load) => Promise<Figures>): Promise<Load> {
-  const probe = { ...settings, requests: settings.clients * PROBE_REQUESTS };
-  const { perSecond } = await measure(probe);
-  return { ...probe, requests: Math.max(probe.requests, Math.round(perSecond * settings.seconds)) };
+  const least = settings.clients * PROBE_REQUESTS;
+  const lasting = ({ perSecond }: Figures, seconds: number): Load => ({
+    ...settings,
+    requests: Math.max(least, Math.round(perSecond * seconds)),
+  });
+  const probe = await measure({ ...settings, requests: least });
+  return lasting(await measure(lasting(probe, settings.warmUpSeconds)), settings.seconds);
 }
 
 function medianRatio(left: readonly number[], right: readonly number[]): number {
