@@ -99,14 +99,14 @@ function preset(call: Call, name: string): void {
 
 /** OFF forgets what was seen. ON starts with nothing seen, or changes nothing if it is already on. */
 function causal(call: Call, word: string): void {
-  if (word !== 'ON' && word !== 'OFF') return call.reply(SYNTAX_ERROR);
+  if (word !== 'ON' && word !== 'OFF') return call.reply(failure('ERR syntax error: CAUSAL takes ON or OFF'));
   const { session } = call;
   session.causal = word === 'ON' ? (session.causal ?? new CausalSession()) : undefined;
   call.reply(OK);
 }
 
 function ordered(call: Call, word: string): void {
-  if (word !== 'ON' && word !== 'OFF') return call.reply(SYNTAX_ERROR);
+  if (word !== 'ON' && word !== 'OFF') return call.reply(failure('ERR syntax error: ORDERED takes ON or OFF'));
   call.session.isOrdered = word === 'ON';
   call.reply(OK);
 }
