@@ -135,8 +135,8 @@ export const COLLECTION_MUTANTS: readonly TestMutant[] = [
     bug: 'RPUSH: the element that a lost coordinator had pushed is there beside that of the one which took its place',
     edits: [
       {
-        file: 'packages/node/src/shard/transaction.ts',
-        find: 'rerun: this.#isRepeated && !namesLater ? this.#rerun(keyAddress, stamp) : undefined',
+        file: 'packages/node/src/shard/working-set.ts',
+        find: 'rerun: this.#isRepeated && !namesLater ? this.#rerun(key, stamp) : undefined',
         replace: 'rerun: undefined',
       },
     ],

@@ -97,7 +97,7 @@ export interface RecordWrite {
   /** @deprecated Use `seen.additions`. */
   readonly additions?: AbsorbedByActor;
   /** The value's deadline; not with a tombstone. */
-  readonly deadlineMs?: number;
+  readonly deadlineMs?: number | undefined;
   /** Everything written before this time is on all owners. */
   readonly stable?: HybridTime | undefined;
   /**

@@ -1,53 +1,29 @@
-/** A hash, set, sorted set or list as a transaction sees it: the stored elements, and the changes made so far. */
+/** A hash, set, sorted set or list as a command sees it: the stored elements, with the transaction's changes on top. */
 import { Buffer } from 'node:buffer';
-import type { Cursor } from '@kvd/lsm';
 import {
   type Bound,
-  decodeTrustedRecord,
   type DottedRecord,
-  FAMILY,
   KEY_TYPES,
   type KeyType,
   type LiveValue,
   type OperationResult,
-  partAddress,
-  partShown,
-  plainValue,
-  prefixEnd,
-  shownUntilMs,
   type SingleOperation,
-  storageKey,
-  VersionVector,
-  winner,
-  withoutFirstRuns,
 } from '@kvd/replication';
-import { MemberRanks, placeIn } from './member-ranks.ts';
 import { BY_SCORE } from './order-cache.ts';
-import {
-  dotOf,
-  memberAt,
-  namesWithin,
-  type OrderKind,
-  orderOfScore,
-  type ScoredMember,
-  scoreKey,
-  scoreOf,
-} from './part-ledger.ts';
-import type { PartOrder } from './part-order.ts';
-import { DELETE_HELD, type Touched } from './touched-record.ts';
+import { memberAt, type OrderKind, orderOfScore, type ScoredMember, scoreOf } from './part-ledger.ts';
+import { after, type PartOrder } from './part-order.ts';
+import { isShown } from './part-types.ts';
+import { cachedScores, storedByName, storedByScore } from './stored-elements.ts';
+import { type Sorted, sortKeyOf, TouchedOrder } from './touched-order.ts';
+import { DELETE_HELD, subkeyOf, type Touched, type TouchedKey } from './touched-record.ts';
 import { GATHERED_MAX, LARGE, REMOVED, StillCounting } from './transaction-limits.ts';
 import type { Transaction } from './transaction.ts';
+import { withoutLostRuns } from './working-set.ts';
 
-const NOTHING = Buffer.alloc(0);
 /** In a collection with fewer elements than this, a position is found by a plain scan. */
 const PASSED_MAX = 256;
 /** One turn counts fewer than twice this many names. */
 const COUNTED_AT_ONCE = 512;
-/** Records of removed elements that a walk passes before it looks for a shorter way. */
-const REMOVED_AT_ONCE = 512;
-const NO_DEADLINES: LiveValue['deadlines'] = [];
-const GONE: DottedRecord = { type: 0, context: VersionVector.EMPTY, values: [] };
-const ZERO = Buffer.alloc(1);
 
 /** A field, a member or an element. */
 export interface Element {
@@ -63,21 +39,22 @@ export interface ElementRange {
   readonly reverse?: boolean;
 }
 
-/** The elements of one key. */
 export class Collection {
   readonly transaction: Transaction;
+  readonly key: TouchedKey;
   readonly keyAddress: Buffer;
   readonly type: KeyType;
-  readonly #code: number;
+  /** The type's place in KEY_TYPES. */
+  readonly code: number;
   readonly #wasThere: boolean;
-  readonly #key: Touched;
+  #isWritten = false;
 
-  constructor(transaction: Transaction, key: Touched, type: KeyType, wasThere: boolean) {
+  constructor(transaction: Transaction, key: TouchedKey, type: KeyType, wasThere: boolean) {
     this.transaction = transaction;
-    this.#key = key;
+    this.key = key;
     this.keyAddress = key.address;
     this.type = type;
-    this.#code = KEY_TYPES.indexOf(type);
+    this.code = KEY_TYPES.indexOf(type);
     this.#wasThere = wasThere;
   }
 
@@ -90,29 +67,24 @@ export class Collection {
   get certainSize(): number | undefined {
     const { ledger } = this.transaction;
     if (this.#isAbsent) return 0;
-    if (this.#key.elements.length > 0) return undefined;
+    if (this.key.elements.size > 0) return undefined;
     const known = ledger.of(this.keyAddress);
     const isCertain =
       !this.transaction.isUncounted &&
       !known.mayExpire &&
       known.reruns.size === 0 &&
-      known.removed.equals(this.transaction.removedOf(this.keyAddress));
-    return isCertain ? ledger.liveOf(this.keyAddress, this.#code) : undefined;
+      known.removed.equals(this.key.removed);
+    return isCertain ? ledger.liveOf(this.keyAddress, this.code) : undefined;
   }
 
   /** Whether the collection does not exist. Elements may be stored all the same: hidden ones, or ahead of their header. */
   get #isAbsent(): boolean {
-    return !this.#wasThere && (this.#key.size ?? 0) === 0;
-  }
-
-  /** The elements of this type that the transaction has looked at. */
-  get #touched(): readonly Touched[] {
-    return this.#key.elements.filter(({ address }) => address[this.keyAddress.length] === this.#code);
+    return !this.#wasThere && (this.key.size ?? 0) === 0;
   }
 
   /** How many elements there are. */
   get size(): number {
-    return (this.#key.size ??= this.#wasThere ? this.#count() : 0);
+    return (this.key.size ??= this.#wasThere ? this.#count() : 0);
   }
 
   /**
@@ -121,17 +93,17 @@ export class Collection {
    */
   get exactSize(): number {
     const { size } = this;
-    if (!this.#key.countsHidden || !this.transaction.ledger.of(this.keyAddress).mayHaveFirstRuns) return size;
+    if (!this.key.countsHidden || !this.transaction.ledger.of(this.keyAddress).mayHaveFirstRuns) return size;
     let exact = 0;
     for (const _ of this.elements()) exact++;
-    this.#key.countsHidden = false;
-    return (this.#key.size = exact);
+    this.key.countsHidden = false;
+    return (this.key.size = exact);
   }
 
   /** Counts the stored elements, adjusted for this transaction's changes. */
   #count(): number {
     const { ledger } = this.transaction;
-    const removed = this.transaction.removedOf(this.keyAddress);
+    const { removed } = this.key;
     const known = ledger.of(this.keyAddress);
     const isSame = removed.equals(known.removed);
     // The ledger counts expired elements, and those added by a lost coordinator, until they are swept. A small collection
@@ -140,36 +112,38 @@ export class Collection {
     const isSure = !this.transaction.isUncounted;
     const isKnown = isSure && known.live !== undefined && isExact && (isSame || known.stored === 0);
     let size = 0;
-    this.#key.countsHidden = isKnown;
-    if (isKnown) size = ledger.liveOf(this.keyAddress, this.#code) as number;
-    else if (!isSure || !removed.includes(known.seen)) for (const _ of this.#held({})) size++;
-    for (const touched of this.#touched) size += this.#newIn(touched);
+    this.key.countsHidden = isKnown;
+    if (isKnown) size = ledger.liveOf(this.keyAddress, this.code) as number;
+    else if (!isSure || !removed.includes(known.seen)) for (const _ of storedByName(this, {})) size++;
+    for (const element of this.key.elements.values()) if (this.#isOwn(element)) size += this.#newIn(element);
     return size;
+  }
+
+  /** The key may have had another type before. */
+  #isOwn({ address }: Touched): boolean {
+    return address[this.keyAddress.length] === this.code;
   }
 
   /** How the element changes the stored count: -1, 0 or 1. */
   #newIn({ address, record, before }: Touched): number {
-    const removed = this.transaction.removedOf(this.keyAddress);
-    const { nowMs } = this.transaction;
-    const wasCounted = this.#key.countsHidden
-      ? before !== undefined && shownUntilMs(partShown(before, removed) ?? GONE) > 0
-      : isLive(this.transaction.notRunAgain(address, before), removed, nowMs);
-    return Number(isLive(record, removed, nowMs)) - Number(wasCounted);
+    const { key } = this;
+    const wasCounted = key.countsHidden
+      ? before !== undefined && isShown(before, key.removed)
+      : key.valueIn(withoutLostRuns(key, address, before)) !== undefined;
+    return Number(key.valueIn(record) !== undefined) - Number(wasCounted);
   }
 
   get(name: Uint8Array): LiveValue | undefined {
-    if (this.#isAbsent) return undefined;
-    return this.#at(partAddress(this.keyAddress, this.#code, name));
+    return this.#isAbsent ? undefined : this.key.valueIn(this.#touch(name).record);
   }
 
-  #at(address: Buffer): LiveValue | undefined {
-    const { elements: touched } = this.#key;
-    const { length } = touched;
-    const record = this.transaction.element(address);
-    const first = touched[length];
+  #touch(name: Uint8Array): Touched {
+    const { key } = this;
+    const known = key.elements.size;
+    const element = this.transaction.records.element(key, this.code, name);
     // Others may have the element, and this node may not.
-    if (this.#key.size !== undefined && first !== undefined) this.#key.size += this.#newIn(first);
-    return record && winner(record, this.transaction.nowMs);
+    if (key.size !== undefined && element.index === known) key.size += this.#newIn(element);
+    return element;
   }
 
   has(name: Uint8Array): boolean {
@@ -178,12 +152,12 @@ export class Collection {
 
   /** Runs the operation on one element. Throws Refused. */
   change(name: Uint8Array, operation: SingleOperation, bound?: Bound): OperationResult {
-    const { size } = this;
-    const address = partAddress(this.keyAddress, this.#code, name);
-    const wasThere = this.#at(address) !== undefined;
-    const result = this.transaction.apply(address, operation, bound);
-    this.#key.size = (this.#key.size ?? size) + Number(this.#at(address) !== undefined) - Number(wasThere);
-    if (result.applied) this.transaction.wrote(this);
+    const { key, size } = this;
+    const element = this.#touch(name);
+    const others = (key.size ?? size) - Number(key.valueIn(element.record) !== undefined);
+    const result = this.transaction.records.applyToElement(key, element, operation, bound);
+    key.size = others + Number(key.valueIn(element.record) !== undefined);
+    if (result.applied) this.touch();
     return result;
   }
 
@@ -210,84 +184,90 @@ export class Collection {
   removeAll(names: readonly Uint8Array[]): void {
     const isOne = names.length > LARGE && names.length >= this.size && this.transaction.mayEmpty;
     if (isOne) {
-      this.transaction.apply(this.keyAddress, DELETE_HELD);
+      this.transaction.records.applyToKey(this.key, DELETE_HELD);
       return;
     }
     this.transaction.mayChange(names.length * REMOVED);
     for (const name of names) this.remove(name);
   }
 
-  /** Marks the collection as changed, although no element is. */
+  /** Marks the collection as changed, even if no element is. */
   touch(): void {
-    this.transaction.wrote(this);
+    if (!this.#isWritten) this.transaction.wrote(this);
+    this.#isWritten = true;
   }
 
   /** Writes the key's header, after the command has changed all its elements. */
   settle(): void {
-    this.transaction.writeHeader(this.keyAddress, this.type, this.size > 0);
+    const { key, transaction } = this;
+    // The header goes with the last element, unless other nodes may hold more.
+    if (this.size > 0 || (key.value !== undefined && !transaction.mayEmpty))
+      transaction.records.writeHeader(key, this.type);
+    else if (key.value !== undefined) transaction.records.applyToKey(key, DELETE_HELD);
   }
 
   /** Yields the elements in name order. Changes made during the iteration may or may not be seen. */
-  *elements(range: ElementRange = {}): Generator<Element> {
+  elements(range: ElementRange = {}): Generator<Element> {
+    return this.#scan('names', range) as Generator<Element>;
+  }
+
+  /** The members of a sorted set by score, and by name where scores are equal. The bounds are places in that order: see orderOfScore. */
+  scored(range: ElementRange = {}): Generator<ScoredMember> {
+    return this.#scan('scores', range) as Generator<ScoredMember>;
+  }
+
+  /** A name at or beyond one end of a list, if one is known without a scan. */
+  knownEnd(isRight: boolean): Buffer | undefined {
+    if (this.#isAbsent || this.key.elements.size > 0) return undefined;
+    const { from, until } = this.transaction.ledger.of(this.keyAddress);
+    return isRight ? until : from;
+  }
+
+  #stored(kind: OrderKind, range: ElementRange): Generator<Sorted> {
+    return kind === 'names' ? storedByName(this, range) : storedByScore(this, range);
+  }
+
+  *#scan(kind: OrderKind, range: ElementRange): Generator<Sorted> {
     if (this.#isAbsent) return;
-    const isOpen = (range.reverse ? range.until : range.from) === undefined;
-    if (!isOpen || this.#key.elements.length === 0) return yield* this.#elements(range);
-    // Do not skip again and again over what this transaction has popped from an end.
-    const { first, last, isEmpty } = this.#key.ends;
-    if (isEmpty) return;
-    const until = last && Buffer.concat([last, ZERO]);
-    let isFirst = true;
-    for (const element of this.#elements(range.reverse ? { ...range, until } : { ...range, from: first })) {
-      if (isFirst) this.#key.ends[range.reverse ? 'last' : 'first'] = Buffer.from(element.name);
-      isFirst = false;
-      yield element;
+    const { elements } = this.key;
+    const touchedCount = elements.size;
+    if (touchedCount === 0) return yield* this.#stored(kind, range);
+    const order = this.#touchedOrder(kind);
+    const { untouched } = order;
+    const { reverse = false } = range;
+    // The next one is at the end.
+    const own = reverse ? order.within(range) : order.within(range).reverse();
+    const isNext = (stored: Buffer): boolean =>
+      own.length > 0 && Buffer.compare(sortKeyOf(own.at(-1) as Sorted), stored) !== (reverse ? -1 : 1);
+    let isAtEnd = (reverse ? range.until : range.from) === undefined;
+    const rest = reverse ? { ...range, until: untouched.until } : { ...range, from: untouched.from };
+    for (const each of this.#stored(kind, isAtEnd ? rest : range)) {
+      const sortKey = sortKeyOf(each);
+      if (isAtEnd && reverse) untouched.until = after(sortKey);
+      else if (isAtEnd) untouched.from = sortKey;
+      while (isNext(sortKey)) yield own.pop() as Sorted;
+      const touched = elements.get(subkeyOf(this.code, 'member' in each ? each.member : each.name));
+      // An element that is first looked at during the scan is not in `own`.
+      if (touched !== undefined && touched.index < touchedCount) continue;
+      isAtEnd = false;
+      yield each;
     }
+    yield* own.reverse();
   }
 
-  *#elements(range: ElementRange): Generator<Element> {
-    const touched = this.#touchedIn(range);
-    if (touched.length === 0) return yield* this.#held(range);
-    if (range.reverse) touched.reverse();
-    const order = range.reverse ? -1 : 1;
-    let next = 0;
-    let isTouched = false;
-    const before = (name: Buffer | undefined): Element | undefined => {
-      for (; next < touched.length; next++) {
-        const { address } = touched[next] as Touched;
-        const own = address.subarray(this.keyAddress.length + 1);
-        const place = name === undefined ? -1 : order * Buffer.compare(own, name);
-        if (place > 0) return undefined;
-        isTouched ||= place === 0;
-        const record = this.transaction.element(address);
-        const value = record && winner(record, this.transaction.nowMs);
-        if (value === undefined) continue;
-        next++;
-        return { name: own, value };
-      }
-      return undefined;
+  #touchedOrder(kind: OrderKind): TouchedOrder {
+    const { key } = this;
+    const itemOf = (element: Touched, record: DottedRecord | undefined): Sorted | undefined => {
+      const value = this.#isOwn(element) ? key.valueIn(record) : undefined;
+      const name = element.address.subarray(key.address.length + 1);
+      return value && (kind === 'names' ? { name, value } : memberAt(orderOfScore(scoreOf(value.bytes), name)));
     };
-    for (const element of this.#held(range)) {
-      isTouched = false;
-      for (let own = before(element.name); own !== undefined; own = before(element.name)) yield own;
-      if (!isTouched) yield element;
-    }
-    for (let own = before(undefined); own !== undefined; own = before(undefined)) yield own;
-  }
-
-  /** Elements that the transaction has looked at, in their order. */
-  #touchedIn({ from, until }: ElementRange): Touched[] {
-    const { elements } = this.#key;
-    const more = elements.slice(this.#key.sorted.length);
-    if (more.length > 16) this.#key.sorted = [...this.#key.sorted, ...more].sort(byAddress);
-    else for (const each of more) this.#key.sorted.splice(placeIn(this.#key.sorted, each.address, addressOf), 0, each);
-    const { sorted } = this.#key;
-    const bound = (name: Uint8Array): number =>
-      placeIn(sorted, partAddress(this.keyAddress, this.#code, name), addressOf);
-    const end =
-      until === undefined
-        ? placeIn(sorted, partAddress(this.keyAddress, this.#code + 1, NOTHING), addressOf)
-        : bound(until);
-    return sorted.slice(bound(from ?? NOTHING), end);
+    const id = kind === 'scores' ? BY_SCORE : this.code;
+    const known = key.orders?.get(id);
+    const order = known?.removed.equals(key.removed) ? known : new TouchedOrder(key, itemOf);
+    (key.orders ??= new Map()).set(id, order);
+    order.update();
+    return order;
   }
 
   /** The element at that place in the order of names, from 0 on. */
@@ -312,21 +292,20 @@ export class Collection {
 
   /** How many elements stand before the name, or before the place of a member by score. */
   placeOf(kind: OrderKind, name: Buffer): number {
-    const { transaction, keyAddress } = this;
+    const { transaction } = this;
     const isAsStored =
-      kind === 'scores' &&
-      !transaction.hasSeveralCommands &&
-      !this.#isAbsent &&
-      transaction.rerunsOf(keyAddress).size === 0;
-    const cached = isAsStored ? this.#cachedScores({ until: name }, transaction.removedOf(keyAddress)) : undefined;
-    if (cached !== undefined && this.#key.elements.every(({ record, before }) => record === before))
-      return cached.length;
+      kind === 'scores' && !transaction.hasSeveralCommands && !this.#isAbsent && this.key.reruns.size === 0;
+    const cached = isAsStored ? cachedScores(this, { until: name }) : undefined;
+    if (cached !== undefined && !this.#isChanged) return cached.length;
     const before = this.#order(kind)?.before(name) ?? { from: undefined, count: 0 };
     let place = before.count;
-    const range = { from: before.from, until: name };
-    for (const _ of kind === 'names' ? this.elements(range) : this.scored(range)) place++;
+    for (const _ of this.#scan(kind, { from: before.from, until: name })) place++;
     transaction.passes(place - before.count);
     return place;
+  }
+
+  get #isChanged(): boolean {
+    return this.key.log.some((element) => element.record !== element.before && this.#isOwn(element));
   }
 
   #startOf(kind: OrderKind, place: number): { readonly from?: Buffer | undefined; readonly pass: number } {
@@ -338,8 +317,7 @@ export class Collection {
    * none, or the transaction has deleted the stored elements.
    */
   near(place: number): { readonly name: Buffer; readonly place: number } | undefined {
-    const { transaction, keyAddress } = this;
-    if (!transaction.removedOf(keyAddress).equals(transaction.ledger.of(keyAddress).removed)) return undefined;
+    if (!this.key.removed.equals(this.transaction.ledger.of(this.keyAddress).removed)) return undefined;
     const found = this.#heldOrder('names', false, place)?.find(place);
     return found && { name: found.from, place: place - found.pass };
   }
@@ -352,23 +330,12 @@ export class Collection {
   /** The position index of a large collection, including this transaction's changes. */
   #order(kind: OrderKind): PartOrder | undefined {
     if (this.size < PASSED_MAX) return undefined;
-    const order = this.#key.orders?.get(kind) ?? this.#orderNow(kind);
-    if (order === undefined) return undefined;
+    if (!this.#isChanged) return this.#heldOrder(kind, false);
+    const touched = this.#touchedOrder(kind);
+    const held = touched.positions ?? this.#heldOrder(kind, true);
+    const order = touched.positions ?? (held && touched.track(held));
     // The transaction may have added many in one place.
-    for (let next = order.uncounted; next !== undefined; next = order.uncounted)
-      order.count(firstNames(kind === 'names' ? this.elements(next) : this.scored(next)));
-    return order;
-  }
-
-  /** If the transaction has changed elements, this returns a copy, which later changes update. */
-  #orderNow(kind: OrderKind): PartOrder | undefined {
-    const changed = this.#touched.filter(({ record, before }) => record !== before);
-    const held = this.#heldOrder(kind, changed.length > 0);
-    if (held === undefined || changed.length === 0) return held;
-    const order = held.copy();
-    for (const element of changed) this.transaction.move(order, kind, element, element.before);
-    this.#key.orders ??= new Map();
-    this.#key.orders.set(kind, order);
+    while (order?.uncounted !== undefined) order.count(firstNames(this.#scan(kind, order.uncounted)));
     return order;
   }
 
@@ -379,8 +346,8 @@ export class Collection {
   #heldOrder(kind: OrderKind, isChanged: boolean, place = Infinity): PartOrder | undefined {
     const { transaction, keyAddress } = this;
     const { ledger } = transaction;
-    if (isChanged && !transaction.removedOf(keyAddress).equals(ledger.of(keyAddress).removed)) return undefined;
-    const order = ledger.orders.positionsOf(keyAddress, kind === 'scores' ? BY_SCORE : this.#code);
+    if (isChanged && !this.key.removed.equals(ledger.of(keyAddress).removed)) return undefined;
+    const order = ledger.orders.positionsOf(keyAddress, kind === 'scores' ? BY_SCORE : this.code);
     let counted = 0;
     for (let next = order.uncounted; next !== undefined && !order.isCountedTo(place); next = order.uncounted) {
       if (counted >= COUNTED_AT_ONCE && transaction.mayRunAgain) {
@@ -389,7 +356,7 @@ export class Collection {
       }
       // Scanning half of the elements is faster than counting all of them in one go.
       if (counted >= COUNTED_AT_ONCE && isChanged) return undefined;
-      const names = firstNames(kind === 'names' ? this.#held(next) : this.#heldScores(next));
+      const names = firstNames(this.#stored(kind, next));
       order.count(names);
       counted += names.length;
       if (transaction.isPipelined) transaction.passes(names.length);
@@ -397,181 +364,16 @@ export class Collection {
     if (counted > 0) order.isAwaited = false;
     return order;
   }
-
-  /** Yields the stored elements, without this transaction's changes. */
-  *#held({ from, until, reverse = false }: ElementRange): Generator<Element> {
-    const { engine, ledger, nowMs } = this.transaction;
-    const removed = this.transaction.removedOf(this.keyAddress);
-    const known = ledger.of(this.keyAddress);
-    const isSure = !this.transaction.isUncounted;
-    // All that is still there was deleted, and is yet to be taken away.
-    if (!removed.isEmpty && isSure && removed.includes(known.seen)) return;
-    const prefix = storageKey(this.keyAddress, FAMILY.records, Buffer.from([this.#code]));
-    // Elements popped from a list stay as tombstones for a while. Start past them.
-    const end = this.type !== 'list' || (reverse ? until : from) !== undefined ? undefined : reverse ? 'last' : 'first';
-    const start = end === 'first' ? known.first : from;
-    const stop = end === 'last' && known.last !== undefined ? Buffer.concat([known.last, ZERO]) : until;
-    const gte = start === undefined ? prefix : Buffer.concat([prefix, start]);
-    const lt = stop === undefined ? prefixEnd(prefix) : Buffer.concat([prefix, stop]);
-    const reruns = this.transaction.rerunsOf(this.keyAddress);
-    const typeAt = prefix.length - 1;
-    // Where nearly all records are tombstones, the others are sought one by one.
-    const isNamed = known.names !== undefined && isSure && removed.includes(known.removed);
-    const names = isNamed ? namesWithin(known, gte.subarray(typeAt), lt?.subarray(typeAt)) : undefined;
-    if (!reverse) names?.reverse();
-    using cursor = engine.cursor({ gte, lt, reverse });
-    const next = (): boolean =>
-      names === undefined ? cursor.next() : seekLast(cursor, prefix.subarray(0, typeAt), names);
-    const isPlain = removed.isEmpty && reruns.size === 0;
-    let passed = 0;
-    const budget = this.transaction.hasSeveralCommands ? this.transaction.budget : undefined;
-    for (let isFirst = end !== undefined; next(); ) {
-      budget?.work(cursor.valueView.length);
-      const bytes = isPlain && !isFirst ? plainValue(cursor.valueView, 'part') : undefined;
-      if (bytes !== undefined) {
-        yield {
-          name: cursor.key.subarray(prefix.length),
-          value: { bytes: Buffer.from(bytes), deadlines: NO_DEADLINES },
-        };
-        continue;
-      }
-      const element = decodeTrustedRecord(cursor.value);
-      const own = reruns.size === 0 ? element : withoutFirstRuns(element, reruns, cursor.key.subarray(typeAt));
-      const shown = own && partShown(own, removed);
-      const value = shown && winner(shown, nowMs);
-      if (value === undefined) {
-        if (++passed % REMOVED_AT_ONCE === 0)
-          this.#shorten(isFirst ? end : undefined, cursor.key.subarray(prefix.length));
-        continue;
-      }
-      const name = cursor.key.subarray(prefix.length);
-      if (isFirst) ledger.endsAt(this.keyAddress, end as 'first', name);
-      isFirst = false;
-      yield { name, value };
-    }
-  }
-
-  /**
-   * Called when a scan has skipped many removed elements; `name` is the last. `end` is set if the scan began at that end
-   * and found no live element. A command that can be run again restarts and does not skip them twice; any other continues.
-   */
-  #shorten(end: 'first' | 'last' | undefined, name: Buffer): void {
-    const { ledger, mayRunAgain, isUncounted } = this.transaction;
-    if (isUncounted || (end !== undefined && !mayRunAgain)) return;
-    if (end !== undefined) ledger.endsAt(this.keyAddress, end, name);
-    else if (!ledger.findNames(this.keyAddress)) return;
-    if (mayRunAgain) throw new StillCounting();
-  }
-
-  /** The members of a sorted set by score, and by name where scores are equal. The bounds are places in that order: see orderOfScore. */
-  *scored(range: ElementRange = {}): Generator<ScoredMember> {
-    if (this.#isAbsent) return;
-    const order = range.reverse ? -1 : 1;
-    if (this.#key.elements.length === 0) return yield* this.#heldScores(range);
-    const ranks = this.#ranks();
-    const own = ranks.within(range);
-    let next = range.reverse ? own.length - 1 : 0;
-    for (const each of this.#heldScores(range)) {
-      for (; own[next] !== undefined; next += order) {
-        const before = own[next] as Buffer;
-        if (order * Buffer.compare(before, each.order) >= 0) break;
-        yield memberAt(before);
-      }
-      if (!ranks.has(each.member)) yield each;
-    }
-    for (; own[next] !== undefined; next += order) yield memberAt(own[next] as Buffer);
-  }
-
-  /** The live members among those that this transaction has looked at. */
-  #ranks(): MemberRanks<Touched> {
-    const ranks = (this.#key.ranks ??= new MemberRanks(this.#key.elements));
-    ranks.update(({ address }) => {
-      // The key may have been a set before.
-      if (address[this.keyAddress.length] !== this.#code) return undefined;
-      const member = address.subarray(this.keyAddress.length + 1);
-      const record = this.transaction.element(address);
-      const value = record && winner(record, this.transaction.nowMs);
-      return { member, order: value && orderOfScore(scoreOf(value.bytes), member) };
-    });
-    return ranks;
-  }
-
-  *#heldScores({ from = NOTHING, until, reverse = false }: ElementRange): Generator<ScoredMember> {
-    const removed = this.transaction.removedOf(this.keyAddress);
-    const known = removed.isEmpty ? undefined : this.transaction.ledger.of(this.keyAddress);
-    // Until the removed members are swept, the score index may have a member at a stale position. A small set is sorted
-    // here instead.
-    if (known !== undefined && known.live === undefined && known.stored <= LARGE) {
-      const orders = [...this.#held({})].map(({ name, value }) => orderOfScore(scoreOf(value.bytes), name));
-      orders.sort(Buffer.compare);
-      if (reverse) orders.reverse();
-      const isWithin = (order: Buffer): boolean =>
-        Buffer.compare(order, from) >= 0 && (until === undefined || Buffer.compare(order, until) < 0);
-      return yield* orders.filter(isWithin).map(memberAt);
-    }
-    const reruns = this.transaction.rerunsOf(this.keyAddress);
-    const range = { from, until, reverse };
-    const cached = this.#cachedScores(range, removed);
-    const orders = cached && bytesOfEach(reverse ? cached.reverse() : cached);
-    for (const order of orders ?? this.#indexedScores(range, removed)) {
-      const found = memberAt(order);
-      if (reruns.size === 0 || this.has(found.member)) yield found;
-    }
-  }
-
-  /** The sort keys in the range, ascending, if the set's score order is worth keeping in memory. */
-  #cachedScores({ from = NOTHING, until }: ElementRange, removed: VersionVector): string[] | undefined {
-    const { ledger, isUncounted } = this.transaction;
-    const known = ledger.of(this.keyAddress);
-    if (!known.isVolatile || isUncounted || known.live === undefined || !known.removed.equals(removed))
-      return undefined;
-    const texts = ledger.orders.scoresWithin(this.keyAddress, { from, until }, () => this.#indexedScores({}, removed));
-    if (texts === undefined) ledger.resetVolatility(this.keyAddress);
-    return texts;
-  }
-
-  *#indexedScores({ from = NOTHING, until, reverse = false }: ElementRange, removed: VersionVector): Generator<Buffer> {
-    const prefix = storageKey(this.keyAddress, FAMILY.scores);
-    const lt = until === undefined ? prefixEnd(prefix) : scoreKey(this.keyAddress, until);
-    using cursor = this.transaction.engine.cursor({ gte: scoreKey(this.keyAddress, from), lt, reverse });
-    while (cursor.next())
-      if (removed.isEmpty || !removed.covers(dotOf(cursor.valueView))) yield cursor.key.subarray(prefix.length);
-  }
-}
-
-function* bytesOfEach(texts: readonly string[]): Generator<Buffer> {
-  for (const text of texts) yield Buffer.from(text, 'latin1');
-}
-
-/** Pops names and seeks to each one's record under the prefix, until one exists. Returns false if none is left. */
-function seekLast(cursor: Cursor, prefix: Buffer, names: string[]): boolean {
-  for (let name = names.pop(); name !== undefined; name = names.pop()) {
-    const key = Buffer.concat([prefix, Buffer.from(name, 'latin1')]);
-    cursor.seek(key);
-    if (cursor.next() && cursor.key.equals(key)) return true;
-  }
-  return false;
 }
 
 /** The sort keys of the first COUNTED_AT_ONCE elements. */
-function firstNames(elements: Iterable<Element | ScoredMember>): Buffer[] {
+function firstNames(elements: Iterable<Sorted>): Buffer[] {
   const names: Buffer[] = [];
   for (const each of elements) {
-    names.push(Buffer.from('order' in each ? each.order : each.name));
+    names.push(Buffer.from(sortKeyOf(each)));
     if (names.length === COUNTED_AT_ONCE) break;
   }
   return names;
-}
-
-const addressOf = ({ address }: Touched): Buffer => address;
-
-function byAddress(left: Touched, right: Touched): number {
-  return Buffer.compare(left.address, right.address);
-}
-
-function isLive(record: DottedRecord | undefined, removed: VersionVector, nowMs: number): boolean {
-  const shown = record && partShown(record, removed);
-  return shown !== undefined && winner(shown, nowMs) !== undefined;
 }
 
 /** Skips `pass` items, then yields up to `count`. */

@@ -116,7 +116,7 @@ export class OrderCache {
 }
 
 /** Binary search: the index at which `wanted` is, or would be inserted. */
-function indexIn(sorted: readonly string[], wanted: string): number {
+export function indexIn(sorted: readonly string[], wanted: string): number {
   let [low, high] = [0, sorted.length];
   while (low < high) {
     const middle = (low + high) >>> 1;

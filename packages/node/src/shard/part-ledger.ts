@@ -36,8 +36,8 @@ import {
 } from '@kvd/replication';
 import { SizedCache } from '../runtime/sized-cache.ts';
 import type { ExpiryIndex } from './expiry-index.ts';
-import { placeIn } from './member-ranks.ts';
-import { BY_SCORE, OrderCache } from './order-cache.ts';
+import { BY_SCORE, indexIn, OrderCache } from './order-cache.ts';
+import { after as nameAfter } from './part-order.ts';
 import { PartSearch } from './part-search.ts';
 import { ALL_TYPES, countOfType, storedTypes } from './part-types.ts';
 
@@ -102,10 +102,9 @@ export interface KnownParts {
   reruns: Reruns;
   /** Parts written by first runs may still be stored and counted. Not stored. */
   mayHaveFirstRuns?: boolean;
-  /** No live part has a name before this one. Not stored. */
-  first?: Buffer | undefined;
-  /** No live part has a name after this one. Not stored. */
-  last?: Buffer | undefined;
+  /** The live elements of a list have names in [from, until). Not stored. */
+  from?: Buffer | undefined;
+  until?: Buffer | undefined;
   /** Not stored. */
   names?: PartNames | undefined;
   /**
@@ -246,8 +245,9 @@ export class PartLedger {
   }
 
   /** Notes the first or last live part, found by skipping removed parts. The next reader starts there. */
-  endsAt(keyAddress: Uint8Array, end: 'first' | 'last', name: Buffer): void {
-    this.#of(keyAddress)[end] = name;
+  endsAt(keyAddress: Uint8Array, isRight: boolean, name: Buffer): void {
+    if (isRight) this.#of(keyAddress).until = nameAfter(name);
+    else this.#of(keyAddress).from = name;
   }
 
   /**
@@ -353,8 +353,8 @@ export class PartLedger {
     const removed = removedIn(after);
     if (removed.equals(known.removed)) return;
     known.removed = removed;
-    known.first = undefined;
-    known.last = undefined;
+    known.from = undefined;
+    known.until = undefined;
     known.names = undefined;
     known.ofType = undefined;
     this.orders.forget(keyAddress);
@@ -404,9 +404,7 @@ export class PartLedger {
     if (isLive !== wasLive) this.orders.changed(keyAddress, code, name, isLive ? 1 : -1);
     if (this.#searches.size > 0 && code === LISTED)
       this.#tellSearches(keyAddress, address.subarray(keyAddress.length), shown, known.reruns);
-    // The part may have existed before but been hidden, so the ends were found without it.
-    if (isLive && known.first !== undefined && Buffer.compare(name, known.first) < 0) known.first = Buffer.from(name);
-    if (isLive && known.last !== undefined && Buffer.compare(name, known.last) > 0) known.last = Buffer.from(name);
+    if (code === LISTED) moveEnds(known, name, isLive);
     known.stored += Number(after.record !== undefined) - Number(before.record !== undefined);
     for (const value of after.record?.values ?? []) {
       if (!value.tombstone) known.seen = known.seen.with(value.dot);
@@ -516,9 +514,19 @@ export class PartLedger {
   }
 }
 
+/** Keeps the list's bounds around its live elements, and moves them past an element that was popped. */
+function moveEnds(known: KnownParts, name: Uint8Array, isLive: boolean): void {
+  const { from, until } = known;
+  // The element may have existed before but been hidden, so the ends were found without it.
+  if (isLive && from !== undefined && Buffer.compare(name, from) < 0) known.from = Buffer.from(name);
+  if (isLive && until !== undefined && Buffer.compare(name, until) >= 0) known.until = nameAfter(name);
+  if (!isLive && from?.equals(name)) known.from = nameAfter(name);
+  if (!isLive && until !== undefined && nameAfter(name).equals(until)) known.until = Buffer.from(name);
+}
+
 /** Whether the summary holds something that is not stored, and that took a scan to find. */
-function isCostly({ stored, live = 0, first, last, names, ofType }: KnownParts): boolean {
-  const hasEnds = (first ?? last) !== undefined && stored - live > SKIPPED_MAX;
+function isCostly({ stored, live = 0, from, until, names, ofType }: KnownParts): boolean {
+  const hasEnds = (from ?? until) !== undefined && stored - live > SKIPPED_MAX;
   return hasEnds || names !== undefined || ofType !== undefined;
 }
 
@@ -575,7 +583,7 @@ export function namesWithin(
   until: Buffer | undefined,
 ): string[] | undefined {
   if (names === undefined || names.lookedUpTo !== undefined) return undefined;
-  return names.sorted.slice(placeIn(names.sorted, from, bytesOf), until && placeIn(names.sorted, until, bytesOf));
+  return names.sorted.slice(indexIn(names.sorted, nameOf(from)), until && indexIn(names.sorted, nameOf(until)));
 }
 
 /** Whether a reader could ever see any of this record, whatever its clock says and whoever ran its write again. */
@@ -587,8 +595,8 @@ function mayBeShown(record: DottedRecord | undefined, removed: VersionVector): b
 /** Adds or removes a name. If there are too many names, drops them all. */
 function setName(known: KnownParts, name: Uint8Array, isThere: boolean): void {
   const { sorted } = known.names as PartNames;
-  const at = placeIn(sorted, name, bytesOf);
   const text = nameOf(name);
+  const at = indexIn(sorted, text);
   const isKnown = sorted[at] === text;
   if (isThere && !isKnown) sorted.splice(at, 0, text);
   if (!isThere && isKnown) sorted.splice(at, 1);
@@ -693,8 +701,4 @@ function nameOf(bytes: Uint8Array): string {
   for (let at = bytes.length - 1; isSame && at >= 0; at--) isSame = bytes[at] === lastName.charCodeAt(at);
   if (!isSame) lastName = Buffer.prototype.latin1Slice.call(bytes);
   return lastName;
-}
-
-function bytesOf(name: string): Buffer {
-  return Buffer.from(name, 'latin1');
 }

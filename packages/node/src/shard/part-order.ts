@@ -72,7 +72,7 @@ export class PartOrder {
       blocks.push({ from: names[i] as Buffer, count: Math.min(BLOCK, names.length - i) });
     }
     const last = names.at(-1);
-    if (last !== undefined) blocks.push({ from: Buffer.concat([last, Buffer.alloc(1)]), count: UNCOUNTED });
+    if (last !== undefined) blocks.push({ from: after(last), count: UNCOUNTED });
     if (last !== undefined && this.#isBehindAll(last)) this.#end = last;
     this.#blocks.splice(this.#firstUncounted(), 1, ...blocks);
     this.#isCounted = last === undefined && this.#firstUncounted() < 0;
@@ -111,13 +111,8 @@ export class PartOrder {
 
   /** The last block that begins at the name or before it; -1: none does. */
   #blockOf(name: Buffer): number {
-    let [low, high] = [0, this.#blocks.length];
-    while (low < high) {
-      const middle = (low + high) >>> 1;
-      if (Buffer.compare((this.#blocks[middle] as Block).from, name) <= 0) low = middle + 1;
-      else high = middle;
-    }
-    return low - 1;
+    const at = placeIn(this.#blocks, name, ({ from }) => from);
+    return this.#blocks[at]?.from.equals(name) ? at : at - 1;
   }
 
   /** The name to start at, and the number of parts to skip from there, to reach the given position. */
@@ -140,4 +135,24 @@ export class PartOrder {
     for (let i = 0; i < at; i++) count += (this.#blocks[i] as Block).count;
     return { from: (this.#blocks[at] as Block).from, count };
   }
+}
+
+/** Binary search: the index at which `wanted` is, or would be inserted. */
+export function placeIn<Item>(
+  sorted: readonly Item[],
+  wanted: Uint8Array,
+  bytesOf: (item: Item) => Uint8Array = (item) => item as Uint8Array,
+): number {
+  let [low, high] = [0, sorted.length];
+  while (low < high) {
+    const middle = (low + high) >>> 1;
+    if (Buffer.compare(bytesOf(sorted[middle] as Item), wanted) < 0) low = middle + 1;
+    else high = middle;
+  }
+  return low;
+}
+
+/** The smallest name that sorts after this one. */
+export function after(name: Uint8Array): Buffer {
+  return Buffer.concat([name], name.length + 1);
 }

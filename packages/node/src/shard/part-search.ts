@@ -4,7 +4,7 @@
  * the search can change them.
  */
 import { Buffer } from 'node:buffer';
-import { placeIn } from './member-ranks.ts';
+import { placeIn } from './part-order.ts';
 
 export class PartSearch {
   readonly wanted: Buffer;

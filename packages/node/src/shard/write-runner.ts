@@ -38,7 +38,8 @@ import type { KnownRecords } from './record-keeper.ts';
 import { hasMark } from './part-ledger.ts';
 import { UNLIMITED, WORK_BYTES_MAX } from './request-budget.ts';
 import { DELETE_HELD } from './touched-record.ts';
-import { type Changed, Transaction } from './transaction.ts';
+import { Transaction } from './transaction.ts';
+import type { Changed } from './working-set.ts';
 import { Refused, StillCounting } from './transaction-limits.ts';
 import { isOfPipeline, type ReplicaDependencies, type UnfinishedCommands } from './replica-contract.ts';
 import type { RecordStore } from './record-store.ts';
@@ -159,8 +160,9 @@ export class WriteRunner {
     if (isHolder && base !== undefined && record !== undefined && this.#endsCounters(request.address, base, record)) {
       // It is already decided whether the write may be run again.
       const { sending: _, ...once } = request;
-      const items = this.#transactionOf(once, batch).replace(request.address, record);
-      return { state: this.#putChanges(batch, request, items), context, result };
+      const { records } = this.#transactionOf(once, batch);
+      records.replace(records.key(request.address), record);
+      return { state: this.#putChanges(batch, request, records.changes()), context, result };
     }
     const state = record === undefined ? newlySeen(request, held, found) : encodeRecord(record);
     if (state !== undefined && isHolder) this.#storeAsOwner(batch, request, held, state, { before: mine, state: now });
@@ -212,13 +214,29 @@ export class WriteRunner {
     };
     const { clock } = this.#deps;
     const [stable, nowMs] = [this.#deps.stable(), clock.wallMs()];
-    const known = { engine, parts, rules, stamp, own: this.#store.own, stable, clock, nowMs };
     const isUncounted = this.#deps.isUncounted(slot);
     const memoryBytes = Math.max(changesMax * MEMORY_BYTES_PER_CHANGE, VALUES_IN_MEMORY * valueBytesMax);
     const workBytes = isJoined ? PIPELINED_WORK_BYTES_MAX : WORK_BYTES_MAX;
     const limits = operation.type === 'commands' ? { memoryBytes, workBytes } : UNLIMITED;
-    const most = { valueBytesMax, changesMax, passedMax, limits };
-    const transaction = new Transaction({ ...known, ...most, isUncounted }, request);
+    const { own } = this.#store;
+    const transaction = new Transaction(
+      {
+        engine,
+        parts,
+        rules,
+        stamp,
+        own,
+        stable,
+        clock,
+        nowMs,
+        valueBytesMax,
+        changesMax,
+        passedMax,
+        limits,
+        isUncounted,
+      },
+      request,
+    );
     return transaction;
   }
 
@@ -233,14 +251,14 @@ export class WriteRunner {
     let results: readonly SequenceResult[] | UnfinishedCommands | undefined;
     let items: readonly Changed[] = [];
     try {
-      const behind = request.isWhole || mayWrite ? transaction.behind() : [];
+      const behind = request.isWhole || mayWrite ? transaction.records.behind() : [];
       for (const address of behind) this.#store.events.onBehind(address);
       if (request.isWhole && behind.length > 0) {
         return { refused: 'outdated', detail: 'others have written to the collection meanwhile; try again' };
       }
       for (const { address } of operation.watched) transaction.watch(address);
       if (transaction.areUnchanged(operation.watched)) results = commands(transaction, operation);
-      if (mayWrite && !(results !== undefined && 'goOn' in results)) items = transaction.changes();
+      if (mayWrite && !(results !== undefined && 'goOn' in results)) items = transaction.records.changes();
     } catch (error) {
       if (error instanceof StillCounting) return { isToRunAgain: true };
       if (error instanceof Refused) return { refused: error.isUnclear ? 'unclear' : 'rejected', detail: error.message };
@@ -261,9 +279,9 @@ export class WriteRunner {
   ): Buffer | undefined {
     const { keeper } = this.#deps;
     const putAll = (): void => {
-      for (const { address, held, record } of items) {
+      for (const { address, held, record, known } of items) {
         for (const target of request.hintFor) this.#store.putHint(batch, target, address, record);
-        keeper.put(batch, address, held, record);
+        keeper.put(batch, address, held, record, known);
         if (held !== undefined && record.length < held.length) batch.countAsDeletes();
       }
     };

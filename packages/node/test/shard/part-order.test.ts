@@ -1,8 +1,7 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { placeIn } from '../../src/shard/member-ranks.ts';
 import { PartLedger, type PartLedgerDependencies } from '../../src/shard/part-ledger.ts';
-import { PartOrder } from '../../src/shard/part-order.ts';
+import { PartOrder, placeIn } from '../../src/shard/part-order.ts';
 import { addressOf } from './local-node.ts';
 
 const NUMBERS = 2000;
@@ -58,10 +57,10 @@ test('what was found out about a collection in use is kept, however many others 
   const engine = { getSync: () => undefined };
   const ledger = new PartLedger({ engine } as unknown as PartLedgerDependencies);
   const [list, first] = [addressOf('list'), Buffer.from('a')];
-  ledger.endsAt(list, 'first', first);
+  ledger.endsAt(list, false, first);
   for (let i = 0; i < 20_000; i++) {
     ledger.of(addressOf(`other${i}`));
     if (i % 1000 === 0) ledger.of(list);
   }
-  expect(ledger.of(list).first).toBe(first);
+  expect(ledger.of(list).from).toBe(first);
 });

@@ -56,7 +56,7 @@ export function* locate(collection: Collection, cursor: number): Generator<undef
   const near = cursor > 0 && Number.isSafeInteger(cursor) ? collection.near(placeIn(cursor)) : undefined;
   if (near === undefined) return FIRST;
   const { transaction, keyAddress, type } = collection;
-  const removed = transaction.removedOf(keyAddress);
+  const { removed } = collection.key;
   const prefix = storageKey(keyAddress, FAMILY.records, Buffer.from([KEY_TYPES.indexOf(type)]));
   const middle = Buffer.concat([prefix, near.name]);
   using forwards = transaction.engine.cursor({ gte: middle, lt: prefixEnd(prefix) });

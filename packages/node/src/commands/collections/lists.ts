@@ -14,7 +14,8 @@ import { contentOfElements, deadlineOf, write } from '../keys/contents.ts';
 import type { CommandSpec } from '../command-spec.ts';
 import { optionName } from '../common/expiry-options.ts';
 import type { Steps } from '../execution/in-steps.ts';
-import { after, type Removal } from '../execution/large-removals.ts';
+import type { Removal } from '../execution/large-removals.ts';
+import { after } from '../../shard/part-order.ts';
 import { positionBetween } from './list-positions.ts';
 import { checkNumber, numberedKeys } from '../execution/over-keys.ts';
 import { NOT_AN_INTEGER, NOT_POSITIVE, SYNTAX } from '../common/refusals.ts';
@@ -108,7 +109,7 @@ function elementsAfter(list: Collection, name: Buffer): ElementRange {
 }
 
 function push(transaction: Transaction, list: Collection, side: Side, values: readonly Buffer[]): void {
-  let end = endOf(list, side)?.name;
+  let end = list.knownEnd(side === 'right') ?? endOf(list, side)?.name;
   for (const value of values) {
     const mark = transaction.mark();
     end = side === 'left' ? positionBetween(undefined, end, mark) : positionBetween(end, undefined, mark);

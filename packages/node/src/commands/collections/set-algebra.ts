@@ -7,7 +7,7 @@ import { readInt64 } from '../../resp/decimal.ts';
 import type { Collection, Element } from '../../shard/collection.ts';
 import { Refused } from '../../shard/transaction-limits.ts';
 import { optionName } from '../common/expiry-options.ts';
-import { after } from '../execution/large-removals.ts';
+import { after } from '../../shard/part-order.ts';
 import { SYNTAX } from '../common/refusals.ts';
 
 /** Looking up one member takes as long as walking past this many. */

@@ -9,6 +9,7 @@
 import { Buffer } from 'node:buffer';
 import { errorOf, failure, OK, type RespValue } from '../../resp/value.ts';
 import type { Collection, ElementRange } from '../../shard/collection.ts';
+import { after } from '../../shard/part-order.ts';
 import type { Transaction } from '../../shard/transaction.ts';
 import { bulkStrings, bytesOfReply } from '../common/encoded-replies.ts';
 import type { RunStep, StepwiseCall } from './in-steps.ts';
@@ -21,7 +22,6 @@ const REMOVED_PER_STEP = 1000;
 const BYTES_PER_STEP = 2 * 1024 * 1024;
 const ELEMENT_BYTES = 512;
 const NOTHING = Buffer.alloc(0);
-const ZERO = Buffer.alloc(1);
 
 export interface RemovalPlan {
   /** Ranges of list positions, or of a sorted set's score order. Their far ends must be closed. */
@@ -36,11 +36,6 @@ export interface Removal {
   /** The position of the argument that an element must equal. Absent: all elements in the ranges are removed. */
   readonly valueAt?: number;
   readonly reply: 'count' | 'ok';
-}
-
-/** The first sort key after this one. */
-export function after(key: Uint8Array): Buffer {
-  return Buffer.concat([key, ZERO]);
 }
 
 /** The entry node's side. */
