@@ -13,6 +13,8 @@ import type { ReplicaItem } from './messages.ts';
 /** The format byte of a bundle. A single record begins with a different one. */
 const FORMAT = 0xb0;
 const ITEM_BYTES_MIN = 2;
+/** Enough for two lengths. */
+const LENGTHS_BYTES = 8;
 
 export function isBundle(record: Uint8Array): boolean {
   return record[0] === FORMAT;
@@ -26,9 +28,10 @@ export interface WatchedState {
 }
 
 export function encodeBundle(items: readonly ReplicaItem[], watched: readonly WatchedState[] = []): Buffer {
-  const writer = new ByteWriter(
-    items.reduce((sum, { address, record }) => sum + address.length + record.length + 8, 8),
-  );
+  let sizeHint = LENGTHS_BYTES;
+  for (const { address, record } of items) sizeHint += address.length + record.length + LENGTHS_BYTES;
+  for (const { address, context } of watched) sizeHint += address.length + context.length + LENGTHS_BYTES;
+  const writer = new ByteWriter(sizeHint);
   writer.uint8(FORMAT);
   writer.varint(items.length);
   for (const { address, record } of items) {

@@ -227,10 +227,29 @@ function resultOf(applied: boolean, before: LiveValue | undefined, answer: 'pres
   return { applied, value: answer === undefined || before === undefined ? before?.bytes : NO_BYTES };
 }
 
-function supersededBy(supersedes: Supersedes): Pick<RecordWrite, 'supersedes' | 'seen'> {
-  if (typeof supersedes === 'string') return { supersedes };
-  const { vector, ...seen } = decodeSeen(supersedes);
-  return { supersedes: vector, seen };
+/** Writes a value, or a tombstone, in place of what the operation supersedes. */
+function write(
+  base: DottedRecord | undefined,
+  supersedes: Supersedes,
+  value: RecordWrite['value'],
+  deadlineMs: number | undefined,
+  context: OperationContext,
+): DottedRecord {
+  const { dot, hybridTime, stable } = stampOf(base, context);
+  const seen = typeof supersedes === 'string' ? undefined : decodeSeen(supersedes);
+  const isPart = context.isPart === true;
+  return applyWrite(base, {
+    dot,
+    hybridTime,
+    stable,
+    value,
+    deadlineMs,
+    supersedes: seen?.vector ?? (supersedes as 'held' | 'nothing'),
+    seen,
+    collection: isPart ? 'part' : undefined,
+    bound: isPart ? context.bound : undefined,
+    siblingsBytesMax: siblingsBytesMax(context.valueBytesMax),
+  });
 }
 
 function put(base: DottedRecord | undefined, operation: PutOperation, context: OperationContext): Applied {
@@ -241,20 +260,8 @@ function put(base: DottedRecord | undefined, operation: PutOperation, context: O
   if (!applied) return { record: undefined, result };
   const deadlineMs = deadline === 'keep' ? before && deadlineMsOf(before) : deadline;
   const isPast = deadlineMs !== undefined && deadlineMs <= context.nowMs;
-  const stamp = stampOf(base, context);
-  const written = {
-    ...stamp,
-    ...supersededBy(operation.supersedes),
-    ...roleOf(context),
-    siblingsBytesMax: siblingsBytesMax(context.valueBytesMax),
-  };
-  if (isPast) return { record: applyWrite(base, { ...written, value: 'tombstone' }), result };
-  const lasting = deadlineMs === undefined ? written : { ...written, deadlineMs };
-  return { record: applyWrite(base, { ...lasting, value: operation.value }), result };
-}
-
-function roleOf({ isPart, bound }: OperationContext): Pick<RecordWrite, 'collection' | 'bound'> {
-  return isPart === true ? { collection: 'part', bound } : {};
+  const value = isPast ? 'tombstone' : operation.value;
+  return { record: write(base, operation.supersedes, value, deadlineMs, context), result };
 }
 
 /** Writes nothing if no value is visible, unless a context names values that may be held elsewhere. */
@@ -263,9 +270,7 @@ function remove(base: DottedRecord | undefined, operation: DeleteOperation, cont
   const isVoid = operation.supersedes === 'held' && (base === undefined || siblings(base, context.nowMs).length === 0);
   const result = resultOf(!isVoid, before, operation.answer);
   if (isVoid) return { record: undefined, result };
-  const superseded = supersededBy(operation.supersedes);
-  const stamp = stampOf(base, context);
-  return { record: applyWrite(base, { ...stamp, value: 'tombstone', ...superseded }), result };
+  return { record: write(base, operation.supersedes, 'tombstone', undefined, context), result };
 }
 
 function expire(base: DottedRecord | undefined, operation: ExpireOperation, context: OperationContext): Applied {
@@ -310,9 +315,7 @@ function replace(
   const before = winnerOf(base, context);
   const value = make(before?.bytes ?? NO_BYTES);
   if (value.length > context.valueBytesMax) return TOO_LONG;
-  const deadlineMs = before && deadlineMsOf(before);
-  const write = { ...stampOf(base, context), ...roleOf(context), value, supersedes: 'held' } as const;
-  const record = applyWrite(base, deadlineMs === undefined ? write : { ...write, deadlineMs });
+  const record = write(base, 'held', value, before && deadlineMsOf(before), context);
   return { record, result: { applied: true, value: textBytes(value.length) } };
 }
 

@@ -1,8 +1,8 @@
 /**
  * Reads the usual record in place: one live value, without deadlines, extensions or counter additions, under a context
- * without gaps. Replicas compare, hash and count such records from their bytes, and decode only the others.
+ * without gaps. Only a collection's header may have a vector of removed elements. Replicas compare, hash and count such records from their bytes, and decode only the others.
  *
- *   format | type | actors | per actor: actor, counter | 1 | dot | flags | hybrid time | checksum | length | value
+ *   format | type | actors | per actor: actor, counter | removed, alike | 1 | dot | flags | hybrid time | checksum | length | value
  *
  * An instance is a reusable view. Its fields are valid after `read` has returned true, until the next `read`.
  */
@@ -10,7 +10,7 @@ import { crc32 } from './checksum.ts';
 import { ACTOR_BYTES } from './dot.ts';
 import type { HybridTime } from './hybrid-clock.ts';
 import { RECORD_TYPE_STRING } from './record.ts';
-import { FLAG_MARK, FLAG_PART, FORMAT } from './record-codec.ts';
+import { FLAG_MARK, FLAG_PART, FORMAT, TYPE_WITH_REMOVED } from './record-codec.ts';
 
 /** A record with more actors is decoded. */
 const ACTORS_MAX = 16;
@@ -27,8 +27,11 @@ export class PlainRecord {
   /** Whether the value is the header of a collection. */
   isHeader = false;
   hybridTime: HybridTime = 0;
-  readonly #actorAt = new Int32Array(ACTORS_MAX);
-  readonly #counters = new Float64Array(ACTORS_MAX);
+  /** The entries of the context, and from ACTORS_MAX on those of the removed vector. */
+  readonly #actorAt = new Int32Array(2 * ACTORS_MAX);
+  readonly #counters = new Float64Array(2 * ACTORS_MAX);
+  #removedAt = 0;
+  #removedBytes = 0;
   #dotIndex = 0;
   #dotCounter = 0;
   #checksumAt = 0;
@@ -36,19 +39,14 @@ export class PlainRecord {
 
   /** True if the record is plain, and `decodeTrustedRecord` would accept it. Allocates nothing. */
   read(bytes: Uint8Array): boolean {
-    const actors = bytes[2] ?? 0;
-    if (bytes[0] !== FORMAT || bytes[1] !== RECORD_TYPE_STRING || actors > ACTORS_MAX) return false;
+    const hasRemoved = bytes[1] === TYPE_WITH_REMOVED;
+    if (bytes[0] !== FORMAT || (bytes[1] !== RECORD_TYPE_STRING && !hasRemoved)) return false;
     this.bytes = bytes;
-    this.actors = actors;
-    this.#at = 3;
-    for (let i = 0; i < actors; i++) {
-      this.#actorAt[i] = this.#at;
-      this.#at += ACTOR_BYTES;
-      const counter = this.#varint();
-      // A counter of 0 announces gaps.
-      if (counter < 1 || (i > 0 && this.#compareActors(i - 1, this, i) >= 0)) return false;
-      this.#counters[i] = counter;
-    }
+    this.#at = 2;
+    const actors = (this.actors = this.#vector(0));
+    this.#removedAt = this.#at;
+    if (actors === 0 || (hasRemoved && this.#vector(ACTORS_MAX) === 0)) return false;
+    this.#removedBytes = this.#at - this.#removedAt;
     if (this.#varint() !== 1) return false;
     const index = this.#varint();
     const distance = this.#varint();
@@ -57,7 +55,7 @@ export class PlainRecord {
     this.#dotCounter = (this.#counters[index] as number) - distance;
     const at = this.#at;
     const flags = bytes[at];
-    if (flags !== 0 && flags !== FLAG_PART && flags !== FLAG_MARK) return false;
+    if (flags !== FLAG_MARK && (hasRemoved || (flags !== 0 && flags !== FLAG_PART))) return false;
     this.#at = at + FIXED_BYTES;
     const length = this.#varint();
     if (length < 0 || this.#at + length !== bytes.length) return false;
@@ -66,6 +64,21 @@ export class PlainRecord {
     this.hybridTime = uint32At(bytes, at + 1) * 2 ** 32 + uint32At(bytes, at + 5);
     this.#checksumAt = at + 9;
     return this.hybridTime <= Number.MAX_SAFE_INTEGER;
+  }
+
+  /** Reads a version vector into the entries from `first` on. Returns its size, or 0 if it is not plain. */
+  #vector(first: number): number {
+    const size = this.bytes[this.#at++] ?? 0;
+    if (size > ACTORS_MAX) return 0;
+    for (let i = first; i < first + size; i++) {
+      this.#actorAt[i] = this.#at;
+      this.#at += ACTOR_BYTES;
+      const counter = this.#varint();
+      // A counter of 0 announces gaps.
+      if (counter < 1 || (i > first && this.#compareActors(i - 1, this, i) >= 0)) return 0;
+      this.#counters[i] = counter;
+    }
+    return size;
   }
 
   /** The member that has coordinated the write of the value. */
@@ -84,8 +97,17 @@ export class PlainRecord {
     return crc32(this.bytes.subarray(this.headerBytes)) === uint32At(this.bytes, this.#checksumAt);
   }
 
+  /** Whether both say that the same elements were removed, or neither says so of any. */
+  removesLike(other: PlainRecord): boolean {
+    if (this.#removedBytes !== other.#removedBytes) return false;
+    for (let i = 0; i < this.#removedBytes; i++)
+      if (this.bytes[this.#removedAt + i] !== other.bytes[other.#removedAt + i]) return false;
+    return true;
+  }
+
   /**
-   * Whether this is a new write that has seen all of `held`. The merge of the two is then this record, byte for byte.
+   * Whether this is a new write that has seen all of `held`, and removes the same elements. The merge of the two is then
+   * this record, byte for byte.
    */
   supersedes(held: PlainRecord): boolean {
     let i = 0;
@@ -96,7 +118,7 @@ export class PlainRecord {
       if (order !== 0 || (this.#counters[i] as number) < seen) return false;
       if (i === this.#dotIndex && this.#dotCounter <= seen) return false;
     }
-    return true;
+    return this.removesLike(held);
   }
 
   #memberAt(index: number): number {

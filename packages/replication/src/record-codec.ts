@@ -27,7 +27,7 @@ export const FLAG_PART = 16;
 export const FLAG_MARK = 32;
 const FLAGS_KNOWN = 63;
 /** The type of a record whose context is followed by what was removed with a collection. */
-const TYPE_WITH_REMOVED = 1;
+export const TYPE_WITH_REMOVED = 1;
 const BODY_HELD = 0;
 const BODY_STRIPPED = 1;
 

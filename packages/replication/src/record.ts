@@ -93,7 +93,7 @@ export interface RecordWrite {
   /** All that is held; nothing (a sibling on purpose); or exactly what this context covers. */
   readonly supersedes: 'held' | 'nothing' | VersionVector;
   /** With a context: what its reader has seen of a counter. */
-  readonly seen?: SeenAdditions;
+  readonly seen?: SeenAdditions | undefined;
   /** @deprecated Use `seen.additions`. */
   readonly additions?: AbsorbedByActor;
   /** The value's deadline; not with a tombstone. */
@@ -126,7 +126,7 @@ export function applyWrite(base: DottedRecord | undefined, write: RecordWrite): 
     const before = base?.context ?? VersionVector.EMPTY;
     const held = base?.values ?? NO_VALUES;
     const values = [absorbing(written, held, NO_VALUES, write)];
-    return { ...withRemoved(base, held, before, write), context: before.with(write.dot), values };
+    return recordOf(before.with(write.dot), values, removedAfter(base, held, before, write));
   }
   const superseded = write.supersedes === 'nothing' ? VersionVector.EMPTY : write.supersedes;
   if (superseded.covers(write.dot)) {
@@ -146,20 +146,28 @@ export function applyWrite(base: DottedRecord | undefined, write: RecordWrite): 
   assertBytes(kept, dropped, written, write.siblingsBytesMax);
   const values = [...kept, absorbing(written, dropped, kept, write)];
   const context = (base?.context ?? VersionVector.EMPTY).join(superseded).with(write.dot);
-  return { ...withRemoved(base, dropped, superseded, write), context, values: values.sort(byDot) };
+  return recordOf(context, values.sort(byDot), removedAfter(base, dropped, superseded, write));
+}
+
+function recordOf(
+  context: VersionVector,
+  values: readonly DottedValue[],
+  removed: VersionVector | undefined,
+): DottedRecord {
+  const type = RECORD_TYPE_STRING;
+  return removed === undefined ? { type, context, values } : { type, context, removed, values };
 }
 
 /** A write that replaces the mark of a collection removes all parts that the writer has seen. */
-function withRemoved(
+function removedAfter(
   base: DottedRecord | undefined,
   dropped: readonly DottedValue[],
   seen: VersionVector,
   { collection, isNew = false }: RecordWrite,
-): Pick<DottedRecord, 'type' | 'removed'> {
+): VersionVector | undefined {
   const before = base?.removed;
   const isOver = (collection !== 'mark' || isNew) && dropped.some((value) => value.collection === 'mark');
-  const removed = isOver ? (before?.join(seen) ?? seen) : before;
-  return removed === undefined ? { type: RECORD_TYPE_STRING } : { type: RECORD_TYPE_STRING, removed };
+  return isOver ? (before?.join(seen) ?? seen) : before;
 }
 
 /**
@@ -268,8 +276,7 @@ export function mergeRecords(left: DottedRecord, right: DottedRecord): DottedRec
   const values = withoutFirstMarks(withDeadlines(merged, left, right));
   const removed = right.removed === undefined ? left.removed : (left.removed?.join(right.removed) ?? right.removed);
   if (context === left.context && values === left.values && removed === left.removed) return left;
-  const joined = { type: left.type, context, values: withRegister(values, left.values, right.values) };
-  return removed === undefined ? joined : { ...joined, removed };
+  return recordOf(context, withRegister(values, left.values, right.values), removed);
 }
 
 /**
@@ -620,6 +627,7 @@ export function withoutRemoved(part: DottedRecord, removed: VersionVector): Dott
 
 /** The part as readers may take it; undefined: it was removed with its collection. */
 export function partShown(part: DottedRecord, removed: VersionVector): DottedRecord | undefined {
+  if (removed.isEmpty) return part;
   const values = part.values.filter(({ dot }) => !removed.covers(dot));
   if (values.length === part.values.length) return part;
   return values.length === 0 ? undefined : { ...part, values };

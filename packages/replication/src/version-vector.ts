@@ -280,11 +280,16 @@ export class VersionVector {
 }
 
 const actorCodes = new Array<number>(ACTOR_BYTES).fill(0);
+let lastActor = '\0'.repeat(ACTOR_BYTES) as Actor;
 
-/** Builds the string in JavaScript, which costs less than a call of `toString` for ten bytes. */
+/**
+ * Builds the string in JavaScript, which costs less than a call of `toString` for ten bytes. The records of one write
+ * mostly name one actor, and share its string.
+ */
 function readActor(reader: ByteReader): Actor {
+  if (reader.skips(lastActor)) return lastActor;
   for (let i = 0; i < ACTOR_BYTES; i++) actorCodes[i] = reader.uint8();
-  return String.fromCharCode.apply(undefined, actorCodes) as Actor;
+  return (lastActor = String.fromCharCode.apply(undefined, actorCodes) as Actor);
 }
 
 function rangeText(first: number, last: number): string {

@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { addPlainHash, recordHash } from '../src/anti-entropy/record-hash.ts';
-import { makeActor, memberNumberOf } from '../src/dot.ts';
+import { type Dot, makeActor, memberNumberOf } from '../src/dot.ts';
 import { PlainRecord } from '../src/plain-record.ts';
 import { applyWrite, type DottedRecord, type DottedValue, mergeRecords } from '../src/record.ts';
 import { decodeRecord, decodeTrustedRecord, encodeRecord } from '../src/record-codec.ts';
@@ -14,6 +14,9 @@ const counter = fc.oneof(
 );
 const dot = fc.record({ actor, counter });
 
+const vectorOf = (dots: readonly Dot[]): VersionVector =>
+  VersionVector.of(dots.map((each) => [each.actor, each.counter]));
+
 /** A plain record. Its context may have seen more of the value's actor than the value. */
 const plain = fc
   .record({
@@ -22,12 +25,14 @@ const plain = fc
     hybridTime: fc.maxSafeNat(),
     value: fc.uint8Array({ maxLength: 200 }),
     collection: fc.constantFrom(undefined, 'mark' as const, 'part' as const),
+    removed: fc.array(dot, { maxLength: 2 }),
   })
-  .map(({ seen, ...write }): DottedRecord => {
+  .map(({ seen, removed, ...write }): DottedRecord => {
     const record = applyWrite(undefined, { ...write, supersedes: 'held' });
     return {
       ...record,
-      context: record.context.join(VersionVector.of(seen.map((each) => [each.actor, each.counter]))),
+      ...(write.collection === 'mark' && removed.length > 0 && { removed: vectorOf(removed) }),
+      context: record.context.join(vectorOf(seen)),
     };
   });
 
@@ -46,9 +51,10 @@ function decoded(decode: typeof decodeRecord, bytes: Uint8Array): DottedRecord |
 }
 
 function isPlain({ context, values, removed }: DottedRecord): boolean {
-  const { tombstone, delta, deadlines, extensions } = values[0] as DottedValue;
+  const { tombstone, delta, deadlines, extensions, collection } = values[0] as DottedValue;
   const isBare = !tombstone && !delta && deadlines.length === 0 && extensions === undefined;
-  return isBare && values.length === 1 && removed === undefined && !context.hasGaps;
+  const mayRemove = removed === undefined || (collection === 'mark' && !removed.hasGaps);
+  return isBare && values.length === 1 && mayRemove && !context.hasGaps;
 }
 
 test('reading in place gives the hash, time and members that decoding gives', () => {
@@ -96,7 +102,8 @@ test('a record supersedes another if it is a new write that has seen all of it, 
     fc.property(plain, plain, (incoming, held) => {
       const isNew = !held.context.covers((incoming.values[0] as DottedValue).dot);
       const supersedes = viewOf(incoming).supersedes(viewOf(held));
-      expect(supersedes).toBe(isNew && incoming.context.includes(held.context));
+      const isAlike = String(incoming.removed) === String(held.removed);
+      expect(supersedes).toBe(isNew && isAlike && incoming.context.includes(held.context));
       if (supersedes) expect(encodeRecord(mergeRecords(held, incoming))).toEqual(encodeRecord(incoming));
     }),
     { numRuns: 3000 },

@@ -18,7 +18,6 @@ import { type Sorted, sortKeyOf, TouchedOrder } from './touched-order.ts';
 import { DELETE_HELD, subkeyOf, type Touched, type TouchedKey } from './touched-record.ts';
 import { GATHERED_MAX, LARGE, REMOVED, StillCounting } from './transaction-limits.ts';
 import type { Transaction } from './transaction.ts';
-import { withoutLostRuns } from './working-set.ts';
 
 /** In a collection with fewer elements than this, a position is found by a plain scan. */
 const PASSED_MAX = 256;
@@ -58,28 +57,24 @@ export class Collection {
     this.#wasThere = wasThere;
   }
 
-  /** Whether a reply about the collection may be sent in slices. */
-  get mayBeLong(): boolean {
-    return this.transaction.isLoneRead;
-  }
-
   /** How many elements there are, where no two ways to count them could differ; undefined: they are to be counted. */
   get certainSize(): number | undefined {
     const { ledger } = this.transaction;
     if (this.#isAbsent) return 0;
-    if (this.key.elements.size > 0) return undefined;
-    const known = ledger.of(this.keyAddress);
-    const isCertain =
-      !this.transaction.isUncounted &&
-      !known.mayExpire &&
-      known.reruns.size === 0 &&
-      known.removed.equals(this.key.removed);
+    const { mayExpire, reruns } = ledger.of(this.keyAddress);
+    const isCertain = this.isAsStored && !this.transaction.isUncounted && !mayExpire && reruns.size === 0;
     return isCertain ? ledger.liveOf(this.keyAddress, this.code) : undefined;
   }
 
   /** Whether the collection does not exist. Elements may be stored all the same: hidden ones, or ahead of their header. */
   get #isAbsent(): boolean {
     return !this.#wasThere && (this.key.size ?? 0) === 0;
+  }
+
+  /** Whether it exists, and the transaction has neither deleted it nor looked at an element. Its summary then applies. */
+  get isAsStored(): boolean {
+    const { key, transaction } = this;
+    return !this.#isAbsent && key.elements.size === 0 && transaction.ledger.of(key.address).removed.equals(key.removed);
   }
 
   /** How many elements there are. */
@@ -129,7 +124,7 @@ export class Collection {
     const { key } = this;
     const wasCounted = key.countsHidden
       ? before !== undefined && isShown(before, key.removed)
-      : key.valueIn(withoutLostRuns(key, address, before)) !== undefined;
+      : key.valueIn(key.withoutLostRuns(address, before)) !== undefined;
     return Number(key.valueIn(record) !== undefined) - Number(wasCounted);
   }
 
@@ -216,13 +211,6 @@ export class Collection {
     return this.#scan('scores', range) as Generator<ScoredMember>;
   }
 
-  /** A name at or beyond one end of a list, if one is known without a scan. */
-  knownEnd(isRight: boolean): Buffer | undefined {
-    if (this.#isAbsent || this.key.elements.size > 0) return undefined;
-    const { from, until } = this.transaction.ledger.of(this.keyAddress);
-    return isRight ? until : from;
-  }
-
   #stored(kind: OrderKind, range: ElementRange): Generator<Sorted> {
     return kind === 'names' ? storedByName(this, range) : storedByScore(this, range);
   }
@@ -278,24 +266,25 @@ export class Collection {
 
   /** Up to `count` elements from position `place` on, in name order. */
   slice(place: number, count: number): Iterable<Element> {
-    const { from, pass } = this.#startOf('names', place);
-    this.transaction.passes(Math.min(pass, this.size));
-    return sliceOf(this.elements({ from }), pass, count);
+    return this.#slice('names', place, count) as Iterable<Element>;
   }
 
   /** Like `slice`, for the members of a sorted set in score order. */
   scoredSlice(place: number, count: number): Iterable<ScoredMember> {
-    const { from, pass } = this.#startOf('scores', place);
+    return this.#slice('scores', place, count) as Iterable<ScoredMember>;
+  }
+
+  #slice(kind: OrderKind, place: number, count: number): Iterable<Sorted> {
+    const { from, pass = place } = (place < PASSED_MAX ? undefined : this.#order(kind)?.find(place)) ?? {};
     this.transaction.passes(Math.min(pass, this.size));
-    return sliceOf(this.scored({ from }), pass, count);
+    return sliceOf(this.#scan(kind, { from }), pass, count);
   }
 
   /** How many elements stand before the name, or before the place of a member by score. */
   placeOf(kind: OrderKind, name: Buffer): number {
     const { transaction } = this;
-    const isAsStored =
-      kind === 'scores' && !transaction.hasSeveralCommands && !this.#isAbsent && this.key.reruns.size === 0;
-    const cached = isAsStored ? cachedScores(this, { until: name }) : undefined;
+    const isCacheable = kind === 'scores' && !transaction.hasSeveralCommands && !this.#isAbsent;
+    const cached = isCacheable && this.key.reruns.size === 0 ? cachedScores(this, { until: name }) : undefined;
     if (cached !== undefined && !this.#isChanged) return cached.length;
     const before = this.#order(kind)?.before(name) ?? { from: undefined, count: 0 };
     let place = before.count;
@@ -306,10 +295,6 @@ export class Collection {
 
   get #isChanged(): boolean {
     return this.key.log.some((element) => element.record !== element.before && this.#isOwn(element));
-  }
-
-  #startOf(kind: OrderKind, place: number): { readonly from?: Buffer | undefined; readonly pass: number } {
-    return (place < PASSED_MAX ? undefined : this.#order(kind)?.find(place)) ?? { pass: place };
   }
 
   /**

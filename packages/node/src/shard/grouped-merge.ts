@@ -4,7 +4,7 @@
  * other items are stored without it.
  */
 import type { Durability, Engine, WriteBatch } from '@kvd/lsm';
-import { isBundle, itemsOf, type RefusedItem, type ReplicaItem, slotOfAddress } from '@kvd/replication';
+import { isBundle, type RefusedItem, type ReplicaItem, slotOfAddress } from '@kvd/replication';
 import type { TurnBudget } from '../runtime/turn-budget.ts';
 
 /** The turn's budget is checked after this many items. */
@@ -32,6 +32,7 @@ export class GroupedMerge {
   readonly #durability: Durability;
   readonly #done: (refused: readonly RefusedItem[]) => void;
   readonly #refused: RefusedItem[] = [];
+  readonly #hasBundles: boolean;
   #next = 0;
   /** Batches that are not answered yet, and the loop itself. */
   #open = 1;
@@ -46,6 +47,7 @@ export class GroupedMerge {
     this.#items = items;
     this.#durability = durability;
     this.#done = done;
+    this.#hasBundles = items.some(({ record }) => isBundle(record));
   }
 
   /**
@@ -72,7 +74,10 @@ export class GroupedMerge {
     const end = Math.min(first + ITEMS_PER_BATCH, this.#items.length);
     while (this.#next < end && batch.byteLength < BATCH_BYTES) {
       const item = this.#items[this.#next] as ReplicaItem;
-      if (!addNames(names, item)) break;
+      // A bundle's records all lie in its slot. Two addresses with the same hash only end a batch early.
+      const name = this.#hasBundles ? slotOfAddress(item.address) : nameOf(item.address);
+      if (names.includes(name)) break;
+      names.push(name);
       batch.savepoint();
       refusal = this.#put(batch, item);
       if (refusal !== '') break;
@@ -108,24 +113,6 @@ export class GroupedMerge {
   #close(): void {
     if (--this.#open === 0) this.#done(this.#refused);
   }
-}
-
-/**
- * Adds a hash of the address of each record in the item. Returns false if one of them is there already: two addresses
- * with the same hash only end a batch early. A malformed bundle is detected later, when it is put.
- */
-function addNames(names: number[], item: ReplicaItem): boolean {
-  const earlier = names.length;
-  try {
-    for (const { address } of isBundle(item.record) ? itemsOf(item) : [item]) {
-      const name = nameOf(address);
-      if (earlier > 0 && names.lastIndexOf(name, earlier - 1) >= 0) return false;
-      names.push(name);
-    }
-  } catch {
-    // Nothing of it will be stored.
-  }
-  return true;
 }
 
 function nameOf(address: Uint8Array): number {

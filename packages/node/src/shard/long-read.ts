@@ -154,9 +154,9 @@ export function begun<Item>(items: Iterable<Item>): Iterator<Item> {
 export function inSlices<Item>(collection: Collection, options: LongReadOptions<Item>): RespValue | LongRead<Item> {
   const isLong = collection.size >= LONG || (options.count ?? 0) >= LONG;
   const { shape, items, tell } = options;
-  const { transaction, mayBeLong } = collection;
-  const few = mayBeLong && !isLong ? allIfSmall(present(items())) : undefined;
-  if (mayBeLong && few === undefined) return new LongRead(options);
+  const { transaction } = collection;
+  const few = transaction.isLoneRead && !isLong ? allIfSmall(present(items())) : undefined;
+  if (transaction.isLoneRead && few === undefined) return new LongRead(options);
   const told = (few ?? transaction.gather(present(items()))).map(tell);
   const pairs = told.map(([first = null, second = null]) => [first, second] as const);
   if (shape === 'map') return mapOf(pairs);
@@ -173,7 +173,7 @@ export function inTurns(
   collection: Collection,
   work: Generator<undefined, RespValue>,
 ): RespValue | LongRead<RespValue> {
-  for (let steps = 0; steps < STEPS_AT_ONCE || !collection.mayBeLong; steps++) {
+  for (let steps = 0; steps < STEPS_AT_ONCE || !collection.transaction.isLoneRead; steps++) {
     const { done, value } = work.next();
     if (done) return value;
   }

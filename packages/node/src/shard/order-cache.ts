@@ -9,7 +9,7 @@
 import { Buffer } from 'node:buffer';
 import { KEY_TYPES } from '@kvd/replication';
 import { SizedCache } from '../runtime/sized-cache.ts';
-import { PartOrder } from './part-order.ts';
+import { countWhile, PartOrder } from './part-order.ts';
 
 /** Identifies an order of one key: the type code of the parts that it orders by name, or BY_SCORE. */
 export type OrderId = number;
@@ -115,17 +115,12 @@ export class OrderCache {
   }
 }
 
-/** Binary search: the index at which `wanted` is, or would be inserted. */
+/** The index at which `wanted` is, or would be inserted. */
 export function indexIn(sorted: readonly string[], wanted: string): number {
-  let [low, high] = [0, sorted.length];
-  while (low < high) {
-    const middle = (low + high) >>> 1;
-    if ((sorted[middle] as string) < wanted) low = middle + 1;
-    else high = middle;
-  }
-  return low;
+  return countWhile(sorted, (each) => each < wanted);
 }
 
-function textOf(bytes: Uint8Array): string {
+/** One character per byte. */
+export function textOf(bytes: Uint8Array): string {
   return Buffer.prototype.latin1Slice.call(bytes);
 }

@@ -36,7 +36,7 @@ import {
 } from '@kvd/replication';
 import { SizedCache } from '../runtime/sized-cache.ts';
 import type { ExpiryIndex } from './expiry-index.ts';
-import { BY_SCORE, indexIn, OrderCache } from './order-cache.ts';
+import { BY_SCORE, indexIn, OrderCache, textOf } from './order-cache.ts';
 import { after as nameAfter } from './part-order.ts';
 import { PartSearch } from './part-search.ts';
 import { ALL_TYPES, countOfType, storedTypes } from './part-types.ts';
@@ -106,6 +106,8 @@ export interface KnownParts {
   from?: Buffer | undefined;
   until?: Buffer | undefined;
   /** Not stored. */
+  upcoming?: Upcoming | undefined;
+  /** Not stored. */
   names?: PartNames | undefined;
   /**
    * The value of `stored` when there were too many names to keep. That can happen with few live parts, because expired
@@ -128,11 +130,22 @@ interface PartNames {
   lookedUpTo: Buffer | undefined;
 }
 
-/** The state of one part that matters for counting. */
+/** The elements that the next pops from one end of a list will take, so that each pop needs no scan. */
+export interface Upcoming {
+  readonly isRight: boolean;
+  /** One character per byte; the outermost is the last. No other live element lies at `innermost` or beyond it. */
+  readonly names: string[];
+  readonly innermost: string;
+  /** How many there were at first. */
+  readonly count: number;
+}
+
+/** The state of a record that matters for counting. */
 export interface PartState {
+  /** Undefined if there is no record, or it is not counted yet. */
   readonly record: DottedRecord | undefined;
-  /** It has a value that has not expired. */
-  readonly isLive: boolean;
+  /** 1 if it has a value that has not expired, else 0. */
+  readonly keys: number;
 }
 
 export interface PartLedgerDependencies {
@@ -156,8 +169,8 @@ export class PartLedger {
   #oldest: MapIterator<[string, KnownParts]> | undefined;
   /** Summaries that were evicted from `#known`, and hold something that took a scan to find. */
   readonly #costly = new SizedCache<KnownParts>({ bytesMax: COSTLY_BYTES_MAX });
-  /** Searches that continue in later turns, by the key of their list. */
-  readonly #searches = new Map<string, readonly PartSearch[]>();
+  /** Searches that continue in later turns, each with the key of its list. There are few. */
+  readonly #searches = new Map<PartSearch, string>();
   /** Summaries to write once for a batch that changes many parts. If undefined, each change is written separately. */
   #gathered: Map<string, { readonly keyAddress: Uint8Array; readonly known: KnownParts }> | undefined;
 
@@ -227,11 +240,10 @@ export class PartLedger {
 
   #load(keyAddress: Uint8Array): KnownParts {
     const row = this.#deps.engine.getSync(storageKey(keyAddress, FAMILY.parts));
-    const empty = this.#withoutParts(keyAddress);
-    if (row === undefined) return empty;
-    const { reruns } = empty;
-    const mayHaveFirstRuns = reruns.size > 0 && this.#deps.gone.has(keyAddress, AT_ONCE);
-    return { ...decodeParts(row), reruns, mayHaveFirstRuns };
+    const known = this.#withoutParts(keyAddress);
+    if (row === undefined) return known;
+    known.mayHaveFirstRuns = known.reruns.size > 0 && this.#deps.gone.has(keyAddress, AT_ONCE);
+    return Object.assign(known, decodeParts(row));
   }
 
   #withoutParts(keyAddress: Uint8Array): KnownParts {
@@ -248,6 +260,10 @@ export class PartLedger {
   endsAt(keyAddress: Uint8Array, isRight: boolean, name: Buffer): void {
     if (isRight) this.#of(keyAddress).until = nameAfter(name);
     else this.#of(keyAddress).from = name;
+  }
+
+  expectPops(keyAddress: Uint8Array, upcoming: Upcoming): void {
+    this.#of(keyAddress).upcoming = upcoming;
   }
 
   /**
@@ -303,46 +319,38 @@ export class PartLedger {
    * registers again in its next turn.
    */
   endWait(keyAddress: Uint8Array): void {
-    this.#searches.delete(nameOf(keyAddress));
+    this.#endSearches(keyAddress);
     this.orders.endWait(keyAddress);
   }
 
   /** Continues the last search for the same value, or starts a new one. */
   searchOf(keyAddress: Uint8Array, wanted: Buffer, isReverse: boolean, nowMs: number): PartSearch {
     const name = nameOf(keyAddress);
-    const known = this.#searches.get(name) ?? [];
-    let search = known.find((each) => each.isReverse === isReverse && each.wanted.equals(wanted));
-    if (search === undefined) {
-      for (const [key, all] of this.#searches)
-        this.#keepSearches(key, all, (each) => each.usedAtMs > nowMs - SEARCH_MS);
-      search = new PartSearch(wanted, isReverse);
-      this.#searches.set(name, [...(this.#searches.get(name) ?? []), search]);
-    }
+    const isSame = (each: PartSearch): boolean =>
+      this.#searches.get(each) === name && each.isReverse === isReverse && each.wanted.equals(wanted);
+    const search = [...this.#searches.keys()].find(isSame) ?? new PartSearch(wanted, isReverse);
     search.usedAtMs = nowMs;
+    this.#searches.set(search, name);
+    for (const each of this.#searches.keys()) if (each.usedAtMs <= nowMs - SEARCH_MS) this.endSearch(each);
     return search;
   }
 
   /** Drops a search whose command has finished. */
-  endSearch(keyAddress: Uint8Array, search: PartSearch): void {
-    const name = nameOf(keyAddress);
-    this.#keepSearches(name, this.#searches.get(name) ?? [], (each) => each !== search);
+  endSearch(search: PartSearch): void {
+    this.#searches.delete(search);
   }
 
-  #keepSearches(key: string, all: readonly PartSearch[], isKept: (search: PartSearch) => boolean): void {
-    const kept = all.filter(isKept);
-    if (kept.length === 0) this.#searches.delete(key);
-    else if (kept.length < all.length) this.#searches.set(key, kept);
+  #endSearches(keyAddress: Uint8Array): void {
+    for (const [search, key] of this.#searches) if (key === nameOf(keyAddress)) this.endSearch(search);
   }
 
   /** Reports the part's new state to the searches of its list. */
   #tellSearches(keyAddress: Uint8Array, name: Uint8Array, shown: DottedRecord | undefined, reruns: Reruns): void {
-    const key = nameOf(keyAddress);
-    const searches = this.#searches.get(key);
-    if (searches === undefined) return;
     const own = shown && withoutFirstRuns(shown, reruns, name);
-    const value = own && winner(own);
-    for (const search of searches) search.changed(name.subarray(1), value?.bytes);
-    this.#keepSearches(key, searches, ({ count }) => count <= FOUND_MAX);
+    for (const [search, key] of this.#searches) {
+      if (key === nameOf(keyAddress)) search.changed(name.subarray(1), own && winner(own)?.bytes);
+      if (search.count > FOUND_MAX) this.endSearch(search);
+    }
   }
 
   /** Called when the record changes of a key that is, was or becomes a collection. */
@@ -355,10 +363,11 @@ export class PartLedger {
     known.removed = removed;
     known.from = undefined;
     known.until = undefined;
+    known.upcoming = undefined;
     known.names = undefined;
     known.ofType = undefined;
     this.orders.forget(keyAddress);
-    this.#searches.delete(nameOf(keyAddress));
+    this.#endSearches(keyAddress);
     if (known.stored > 0) {
       known.live = removed.includes(known.seen) ? 0 : undefined;
       known.types = ALL_TYPES;
@@ -374,7 +383,7 @@ export class PartLedger {
     known.reruns = reruns;
     if (!isNew || known.stored === 0) return;
     known.mayHaveFirstRuns = true;
-    this.#searches.delete(nameOf(keyAddress));
+    this.#endSearches(keyAddress);
     this.#deps.gone.put(batch, { address: keyAddress, atMs: AT_ONCE, endsKey: false });
   }
 
@@ -387,10 +396,11 @@ export class PartLedger {
     this.#costly.delete(nameOf(keyAddress));
   }
 
-  partChanged(batch: WriteBatch, address: Uint8Array, before: PartState, after: PartState): void {
+  partChanged(batch: WriteBatch, address: Uint8Array, before: PartState | undefined, after: PartState): void {
+    const held = before?.record;
     const keyAddress = keyAddressOf(address);
     const known = this.#of(keyAddress);
-    const old = shownOf(before, known.removed);
+    const old = before && shownOf(before, known.removed);
     const shown = shownOf(after, known.removed);
     const [wasLive, isLive] = [old !== undefined, shown !== undefined];
     const code = address[keyAddress.length] as number;
@@ -405,7 +415,7 @@ export class PartLedger {
     if (this.#searches.size > 0 && code === LISTED)
       this.#tellSearches(keyAddress, address.subarray(keyAddress.length), shown, known.reruns);
     if (code === LISTED) moveEnds(known, name, isLive);
-    known.stored += Number(after.record !== undefined) - Number(before.record !== undefined);
+    known.stored += Number(after.record !== undefined) - Number(held !== undefined);
     for (const value of after.record?.values ?? []) {
       if (!value.tombstone) known.seen = known.seen.with(value.dot);
       if (value.deadlines.length > 0) known.mayExpire = true;
@@ -413,10 +423,10 @@ export class PartLedger {
     }
     if (known.names !== undefined) {
       // Both records are undefined if the part is not counted yet; it may still exist.
-      if (before.record === undefined && after.record === undefined) known.names = undefined;
+      if (held === undefined && after.record === undefined) known.names = undefined;
       else setName(known, address.subarray(keyAddress.length), mayBeShown(after.record, known.removed));
     }
-    if (code === SCORED) this.#rank(batch, address, known, { held: before.record, old, shown });
+    if (code === SCORED) this.#rank(batch, keyAddress, name, known, { held, old, shown });
     this.#save(batch, keyAddress, known);
   }
 
@@ -426,12 +436,11 @@ export class PartLedger {
    */
   #rank(
     batch: WriteBatch,
-    address: Uint8Array,
+    keyAddress: Uint8Array,
+    member: Uint8Array,
     known: KnownParts,
     { held, old, shown }: Record<'held' | 'old' | 'shown', DottedRecord | undefined>,
   ): void {
-    const keyAddress = keyAddressOf(address);
-    const member = address.subarray(keyAddress.length + 1);
     const before = old && scoredValue(old);
     const present = shown && scoredValue(shown);
     const first = held === old ? before : held && scoredValue(held);
@@ -477,15 +486,15 @@ export class PartLedger {
       for (const { keyAddress, known } of gathered?.values() ?? []) this.#save(batch, keyAddress, known);
   }
 
-  /** Called when all removed parts have been deleted and the others counted. */
-  swept(batch: WriteBatch, keyAddress: Uint8Array, live: number | undefined): void {
+  /** Called when all removed parts have been deleted. `count` counts the others, if their number is unknown. */
+  swept(batch: WriteBatch, keyAddress: Uint8Array, count: () => number): void {
     this.#deps.gone.remove(batch, keyAddress, AT_ONCE);
     const known = this.#of(keyAddress);
     known.mayHaveFirstRuns = false;
     // Members may have had another place while a part of their score was yet to be taken away.
     this.orders.forget(keyAddress);
-    if (live === undefined || known.live !== undefined) return;
-    known.live = live;
+    if (known.live !== undefined) return;
+    known.live = count();
     this.#save(batch, keyAddress, known);
   }
 
@@ -498,8 +507,8 @@ export class PartLedger {
     this.#oldest = undefined;
     this.orders.forgetWhere(isStale);
     this.#costly.deleteWhere(isStale);
-    for (const byKey of [this.#known, this.#searches])
-      for (const name of byKey.keys()) if (isStale(name)) byKey.delete(name);
+    for (const name of this.#known.keys()) if (isStale(name)) this.#known.delete(name);
+    for (const [search, name] of this.#searches) if (isStale(name)) this.endSearch(search);
   }
 
   /** Deletes the entries of older generations, in the batch. */
@@ -516,7 +525,11 @@ export class PartLedger {
 
 /** Keeps the list's bounds around its live elements, and moves them past an element that was popped. */
 function moveEnds(known: KnownParts, name: Uint8Array, isLive: boolean): void {
-  const { from, until } = known;
+  const { from, until, upcoming } = known;
+  const text = upcoming && textOf(name);
+  if (!isLive && upcoming?.names.at(-1) === text) upcoming?.names.pop();
+  if (isLive && text && (upcoming.isRight ? text >= upcoming.innermost : text <= upcoming.innermost))
+    known.upcoming = undefined;
   // The element may have existed before but been hidden, so the ends were found without it.
   if (isLive && from !== undefined && Buffer.compare(name, from) < 0) known.from = Buffer.from(name);
   if (isLive && until !== undefined && Buffer.compare(name, until) >= 0) known.until = nameAfter(name);
@@ -570,9 +583,9 @@ export function elementValue(
 }
 
 /** What readers see of the part, at least until expiry processes it. */
-function shownOf({ record, isLive }: PartState, removed: VersionVector): DottedRecord | undefined {
+function shownOf({ record, keys }: PartState, removed: VersionVector): DottedRecord | undefined {
   const shown = record && partShown(record, removed);
-  if (shown === record) return isLive ? record : undefined;
+  if (shown === record) return keys > 0 ? record : undefined;
   return shown !== undefined && shownUntilMs(shown) > 0 ? shown : undefined;
 }
 
@@ -616,26 +629,18 @@ export function scoreOf(bytes: Uint8Array): number {
   return text === '-inf' ? -Infinity : Number(text);
 }
 
-/** Encodes a score so that bytes sort like numbers: flips the sign bit, and all other bits of a negative score. */
-export function scoreBytes(score: number): Buffer {
-  const bytes = Buffer.allocUnsafe(SCORE_BYTES);
+/**
+ * A member's sort key: its score, then its name. The score's bytes sort like numbers: the sign bit is flipped, and so are
+ * all other bits of a negative score.
+ */
+export function orderOfScore(score: number, member: Uint8Array): Buffer {
+  const bytes = Buffer.allocUnsafe(SCORE_BYTES + member.length);
   // Treat -0 as 0.
   bytes.writeDoubleBE(score === 0 ? 0 : score);
   if ((bytes[0] as number) >= 0x80) for (let i = 0; i < SCORE_BYTES; i++) bytes[i] = ~(bytes[i] as number);
   else bytes[0] = (bytes[0] as number) | 0x80;
+  bytes.set(member, SCORE_BYTES);
   return bytes;
-}
-
-function scoreFrom(key: Buffer, at: number): number {
-  const bytes = Buffer.from(key.subarray(at, at + SCORE_BYTES));
-  if ((bytes[0] as number) >= 0x80) bytes[0] = (bytes[0] as number) & 0x7f;
-  else for (let i = 0; i < SCORE_BYTES; i++) bytes[i] = ~(bytes[i] as number);
-  return bytes.readDoubleBE();
-}
-
-/** A member's sort key: its score, then its name. */
-export function orderOfScore(score: number, member: Uint8Array): Buffer {
-  return Buffer.concat([scoreBytes(score), member]);
 }
 
 /** The key of the engine for a place in that order. */
@@ -651,7 +656,10 @@ export interface ScoredMember {
 }
 
 export function memberAt(order: Buffer): ScoredMember {
-  return { member: order.subarray(SCORE_BYTES), score: scoreFrom(order, 0), order };
+  const bytes = Buffer.from(order.subarray(0, SCORE_BYTES));
+  if ((bytes[0] as number) >= 0x80) bytes[0] = (bytes[0] as number) & 0x7f;
+  else for (let i = 0; i < SCORE_BYTES; i++) bytes[i] = ~(bytes[i] as number);
+  return { member: order.subarray(SCORE_BYTES), score: bytes.readDoubleBE(), order };
 }
 
 function encodeDot({ actor, counter }: Dot): Buffer {

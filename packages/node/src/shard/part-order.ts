@@ -111,8 +111,7 @@ export class PartOrder {
 
   /** The last block that begins at the name or before it; -1: none does. */
   #blockOf(name: Buffer): number {
-    const at = placeIn(this.#blocks, name, ({ from }) => from);
-    return this.#blocks[at]?.from.equals(name) ? at : at - 1;
+    return countWhile(this.#blocks, ({ from }) => Buffer.compare(from, name) <= 0) - 1;
   }
 
   /** The name to start at, and the number of parts to skip from there, to reach the given position. */
@@ -137,16 +136,21 @@ export class PartOrder {
   }
 }
 
-/** Binary search: the index at which `wanted` is, or would be inserted. */
+/** The index at which `wanted` is, or would be inserted. */
 export function placeIn<Item>(
   sorted: readonly Item[],
   wanted: Uint8Array,
   bytesOf: (item: Item) => Uint8Array = (item) => item as Uint8Array,
 ): number {
+  return countWhile(sorted, (item) => Buffer.compare(bytesOf(item), wanted) < 0);
+}
+
+/** Binary search: the number of items at the start for which `isBefore` holds. */
+export function countWhile<Item>(sorted: readonly Item[], isBefore: (item: Item) => boolean): number {
   let [low, high] = [0, sorted.length];
   while (low < high) {
     const middle = (low + high) >>> 1;
-    if (Buffer.compare(bytesOf(sorted[middle] as Item), wanted) < 0) low = middle + 1;
+    if (isBefore(sorted[middle] as Item)) low = middle + 1;
     else high = middle;
   }
   return low;

@@ -56,18 +56,14 @@ import { EXPIRING_LANE, KEYS_LANE, type KeyCount, newSums, type SlotSums } from 
 const DUE_MAX = 1000;
 
 /** What one record contributes to the sums and indexes. */
-interface Share {
+interface Share extends PartState {
   readonly hash: Hash128;
-  /** 0 or 1. */
-  readonly keys: number;
   readonly expiring: number;
   /** The time of the record's entry in the expiry index; undefined if it has none. */
   readonly dueMs: number | undefined;
   readonly endsKey: boolean;
   /** The time since which the record has nothing left to read or to expire. */
   readonly overSince: HybridTime | undefined;
-  /** Undefined if there is no record, or it is not counted yet. */
-  readonly record: DottedRecord | undefined;
 }
 
 /** Records that are already decoded. They must match their bytes exactly. */
@@ -138,18 +134,12 @@ export class RecordKeeper {
     const { sums, parts, seed } = this.#deps;
     const present = this.#new;
     const ofPart = isPart(address);
-    // A header that replaces a header changes nothing in the collection's summary.
-    if (ofPart || present.isHeader !== (old?.isHeader ?? false)) {
+    // A header that replaces a header changes nothing in the collection's summary, unless it removes more.
+    if (ofPart || (present.isHeader ? !old?.isHeader || !present.removesLike(old) : old?.isHeader)) {
       const before = old && (known.before ?? decodeTrustedRecord(old.bytes));
       const after = known.state ?? decodeTrustedRecord(present.bytes);
-      if (!ofPart) parts.keyChanged(batch, address, before, after);
-      else
-        parts.partChanged(
-          batch,
-          address,
-          { record: before, isLive: old !== undefined },
-          { record: after, isLive: true },
-        );
+      if (ofPart) parts.partChanged(batch, address, before && { record: before, keys: 1 }, { record: after, keys: 1 });
+      else parts.keyChanged(batch, address, before, after);
     }
     const change = this.#change;
     for (let lane = 0; lane < change.length; lane++) change[lane] = 0;
@@ -213,7 +203,7 @@ export class RecordKeeper {
         if (ofPart) {
           const key = keyAddressOf(address);
           if (!counted?.equals(key)) parts.countAnew(batch, (counted = key));
-          parts.partChanged(batch, address, stateOf(undefined), stateOf(share));
+          parts.partChanged(batch, address, undefined, share);
         }
         leaf = addHashes(leaf, share.hash);
         keys += ofPart ? 0 : share.keys;
@@ -298,13 +288,13 @@ export class RecordKeeper {
   ): { readonly bytes: number; readonly parts: number } {
     const { engine, parts, seed } = this.#deps;
     const name = Buffer.prototype.latin1Slice.call(address);
-    const { removed, live, reruns } = parts.of(address);
+    const { removed, reruns } = parts.of(address);
     const prefix = storageKey(address, FAMILY.records);
     const removal = `${Buffer.from(removed.encode()).toString('latin1')} ${[...reruns.keys()].join()}`;
     const before = this.#sweptTo.get(name);
     // Parts removed since the last step may lie before its end. Then sweep all again, after this pass is done.
     const isAgain = before !== undefined && (before.isAgain || before.removal !== removal);
-    let [looks, bytes, shown] = [0, 0, 0];
+    let [looks, bytes] = [0, 0];
     using cursor = engine.cursor({ gt: before?.key ?? prefix, lt: prefixEnd(prefix) });
     while (cursor.next()) {
       const part = addressOfStorageKey(cursor.key, FAMILY.records);
@@ -314,18 +304,14 @@ export class RecordKeeper {
       if (left === undefined) {
         this.dropRecord(batch, part, cursor.valueView);
         bytes += cursor.key.length + cursor.valueView.length;
-      } else {
-        if (left !== old.record) this.put(batch, part, cursor.value, encodeRecord(left));
-        if (isShown(left, removed)) shown++;
-      }
+      } else if (left !== old.record) this.put(batch, part, cursor.value, encodeRecord(left));
       if (++looks < partsMax) continue;
       this.#sweptTo.set(name, { key: Buffer.from(cursor.key), removal, isAgain });
       return { bytes, parts: looks };
     }
-    // The count is valid only if one step saw all parts: parts may come and go between two steps.
-    const isWhole = !this.#sweptTo.delete(name);
-    if (isAgain) return { bytes, parts: looks };
-    parts.swept(batch, address, isWhole || live !== undefined ? shown : this.#countShown(address, removed, reruns));
+    this.#sweptTo.delete(name);
+    // A count needs a pass of its own: parts may come and go between two steps.
+    if (!isAgain) parts.swept(batch, address, () => this.#countShown(address, removed, reruns));
     return { bytes, parts: looks };
   }
 
@@ -419,7 +405,7 @@ export class RecordKeeper {
     const { sums, expiry, over, parts } = this.#deps;
     // A part counts only in its collection, not as a key.
     const ofPart = isPart(address);
-    if (ofPart) parts.partChanged(batch, address, stateOf(before), stateOf(after));
+    if (ofPart) parts.partChanged(batch, address, before, after);
     const change = this.#change;
     for (let lane = 0; lane < 4; lane++) change[lane] = (after.hash[lane] as number) - (before?.hash[lane] ?? 0);
     change[KEYS_LANE] = ofPart ? 0 : after.keys - (before?.keys ?? 0);
@@ -444,11 +430,6 @@ function shareOf({ hash, record }: HashedRecord): Share {
   const expiring = untilMs < FOREVER_MS ? keys : 0;
   const overSince = dueMs === undefined ? endOf(record) : undefined;
   return { hash, keys, expiring, dueMs, endsKey: keys > 0 && dueMs === untilMs, overSince, record };
-}
-
-/** The state of a part, as its collection counts it. */
-function stateOf(share: Share | undefined): PartState {
-  return { record: share?.record, isLive: share !== undefined && share.keys > 0 };
 }
 
 /** The share of a record that expiry has processed. */

@@ -10,6 +10,7 @@ import {
   decodeRecord,
   decodeRecordBeside,
   decodeRecordContext,
+  decodeTrustedRecord,
   type DottedRecord,
   encodeRecord,
   isBundle,
@@ -180,7 +181,7 @@ export class ReplicaMerge {
   #mergeInto(batch: WriteBatch, address: Uint8Array, incoming: Uint8Array): void {
     this.#store.counters.merges++;
     const held = this.#store.own.held(address, true);
-    if (this.#supersedes(address, incoming, held)) return this.#replace(batch, address, held);
+    if (this.#supersedes(incoming, held) && this.#replace(batch, address, held)) return;
     if (held?.equals(incoming)) {
       this.#store.counters.mergesWithoutChange++;
       return;
@@ -214,7 +215,7 @@ export class ReplicaMerge {
    * Whether the incoming record is plain and valid, and is itself the result of the merge. That is the usual case. Such
    * a record cannot conflict with the held one, and neither of them has ended or expired.
    */
-  #supersedes(address: Uint8Array, bytes: Uint8Array, held: Uint8Array | undefined): boolean {
+  #supersedes(bytes: Uint8Array, held: Uint8Array | undefined): boolean {
     const incoming = this.#incoming;
     if (!incoming.read(bytes)) return false;
     if (held !== undefined) {
@@ -222,18 +223,16 @@ export class ReplicaMerge {
       // An old record may have to lose its former actors.
       if (incoming.actors > 1 && incoming.hybridTime < this.#deps.stable()) return false;
     }
-    if (isPart(address)) {
-      const { removed, reruns } = this.#deps.parts.of(keyAddressOf(address));
-      if (!removed.isEmpty || reruns.size > 0) return false;
-    }
     return incoming.isIntact();
   }
 
-  /** Stores `#incoming` as it came. */
-  #replace(batch: WriteBatch, address: Uint8Array, held: Uint8Array | undefined): void {
+  /** Stores `#incoming` as it came. Returns false instead if it is an element that its collection's header hides. */
+  #replace(batch: WriteBatch, address: Uint8Array, held: Uint8Array | undefined): boolean {
     const { dots, keeper, probe } = this.#deps;
     const incoming = this.#incoming;
     const { bytes } = incoming;
+    const state = isPart(address) ? decodeTrustedRecord(bytes) : undefined;
+    if (state !== undefined && this.#store.notRemoved(address, state) !== state) return false;
     const slot = slotOfAddress(address);
     this.#store.noteOthersAt(slot, dots.isNeighbour(incoming.writer) ? incoming.hybridTime : 0);
     // Only this node's own actors can show that it has lost a write.
@@ -242,8 +241,9 @@ export class ReplicaMerge {
     if (dots.observe(slot, theirs, isNamed ? held && decodeRecordContext(held) : undefined, batch))
       probe('tenure-lost');
     this.#reportForeign(address);
-    keeper.put(batch, address, held, bytes);
+    keeper.put(batch, address, held, bytes, state && { before: undefined, state });
     if (held !== undefined && bytes.length < held.length) batch.countAsDeletes();
+    return true;
   }
 
   #reportForeign(address: Uint8Array): void {

@@ -6,6 +6,7 @@
  *
  * Work is counted in bytes copied. Other work is converted by its measured time, at about one byte per nanosecond.
  */
+import { TooMuch } from './transaction-limits.ts';
 
 const MEBIBYTE = 1024 * 1024;
 /** About a second. */
@@ -21,15 +22,12 @@ export interface BudgetLimits {
 export const UNLIMITED: BudgetLimits = { memoryBytes: Infinity, workBytes: Infinity };
 
 export class RequestBudget {
-  readonly #refusal: (text: string) => Error;
   #limits: BudgetLimits;
   #keptBytes = 0;
   #commandBytes = 0;
   #workBytes = 0;
 
-  /** `refusal` makes the error that is thrown above a limit. */
-  constructor(limits: BudgetLimits, refusal: (text: string) => Error) {
-    this.#refusal = refusal;
+  constructor(limits: BudgetLimits) {
     this.#limits = limits;
   }
 
@@ -54,7 +52,7 @@ export class RequestBudget {
   work(bytes: number): void {
     this.#workBytes += bytes;
     if (this.#workBytes <= this.#limits.workBytes) return;
-    throw this.#refusal(
+    throw new TooMuch(
       'ERR kvd: this command, or transaction, would keep other clients waiting for too long; send it in smaller parts; nothing was done',
     );
   }
@@ -68,7 +66,7 @@ export class RequestBudget {
     const { memoryBytes } = this.#limits;
     if (this.#keptBytes + this.#commandBytes <= memoryBytes) return;
     const most = `${Math.floor(memoryBytes / MEBIBYTE)} MB`;
-    throw this.#refusal(
+    throw new TooMuch(
       `ERR kvd: a command, or a transaction, can take at most ${most} here for what it reads, writes and answers; send it in smaller parts; nothing was done`,
     );
   }

@@ -9,6 +9,7 @@ import {
   typeOfValue,
   VersionVector,
   winner,
+  withoutFirstRuns,
 } from '@kvd/replication';
 import type { OrderId } from './order-cache.ts';
 import { elementValue, removedAt } from './part-ledger.ts';
@@ -97,6 +98,13 @@ export class TouchedKey {
   /** What readers see of an element with this record. */
   valueIn(element: DottedRecord | undefined): LiveValue | undefined {
     return elementValue(element, this.removed, this.#nowMs);
+  }
+
+  /** The element's record without the first run of any write that another coordinator has run again. */
+  withoutLostRuns(address: Buffer, element: DottedRecord | undefined): DottedRecord | undefined {
+    const { reruns } = this;
+    if (element === undefined || reruns.size === 0) return element;
+    return withoutFirstRuns(element, reruns, address.subarray(this.address.length));
   }
 
   #derive(): void {

@@ -13,8 +13,6 @@ export class Refused extends Error {
 /** The request is more than the node can do in one go. None of it takes effect, not even its earlier commands. */
 export class TooMuch extends Refused {}
 
-export const tooMuch = (text: string): TooMuch => new TooMuch(text);
-
 /** The command must count many elements before it can answer. Some are counted now; it is run again from the start. */
 export class StillCounting extends Error {}
 

@@ -44,7 +44,6 @@ import {
   TOO_MANY_TO_GATHER,
   TOO_MANY_TO_PASS,
   TooMuch,
-  tooMuch,
   UNSURE_OF_TYPE,
   WRONG_TYPE,
 } from './transaction-limits.ts';
@@ -104,6 +103,11 @@ export class Transaction implements KeyReader, ElementReader {
   /** Throws TooMuch above its limits. */
   readonly budget: RequestBudget;
   readonly records: WorkingSet;
+  readonly engine: Engine;
+  readonly ledger: PartLedger;
+  readonly valueBytesMax: number;
+  readonly changesMax: number;
+  readonly isUncounted: boolean;
   readonly watched: WatchedState[] = [];
   readonly #deps: TransactionDependencies;
   readonly #request: CoordinateRequest;
@@ -119,17 +123,18 @@ export class Transaction implements KeyReader, ElementReader {
     this.#deps = dependencies;
     this.#request = request;
     this.nowMs = dependencies.nowMs;
-    this.budget = new RequestBudget(dependencies.limits, tooMuch);
+    this.engine = dependencies.engine;
+    this.ledger = dependencies.parts;
+    this.valueBytesMax = dependencies.valueBytesMax;
+    this.changesMax = dependencies.changesMax;
+    this.isUncounted = dependencies.isUncounted;
+    this.budget = new RequestBudget(dependencies.limits);
     this.records = new WorkingSet(dependencies, request, this.budget);
   }
 
   /** The time from which a TTL counts. */
   livesFromMs(): number {
     return this.#deps.clock.livesFromMs(this.nowMs);
-  }
-
-  get engine(): Engine {
-    return this.#deps.engine;
   }
 
   /** Whether the request is a single read-only command, whose reply may be built later. */
@@ -153,18 +158,6 @@ export class Transaction implements KeyReader, ElementReader {
     return this.records.commands === 0 && !this.records.hasChanges && this.#request.operation.type === 'commands';
   }
 
-  get valueBytesMax(): number {
-    return this.#deps.valueBytesMax;
-  }
-
-  get isUncounted(): boolean {
-    return this.#deps.isUncounted;
-  }
-
-  get ledger(): PartLedger {
-    return this.#deps.parts;
-  }
-
   /** Lets a command check the limit before it starts, if it knows how many records it will write. Throws TooMuch. */
   mayChange(records: number): void {
     const { changesMax } = this;
@@ -173,10 +166,6 @@ export class Transaction implements KeyReader, ElementReader {
     throw new TooMuch(
       `ERR kvd: a command, or a transaction, can write at most ${changesMax} records here, ${what}; nothing was done`,
     );
-  }
-
-  get changesMax(): number {
-    return this.#deps.changesMax;
   }
 
   /** Collects the elements in memory. Throws TooMuch if one command collects too many. */
@@ -237,7 +226,7 @@ export class Transaction implements KeyReader, ElementReader {
   /** The reply depends on the whole key. Replicas report any write to it that this transaction has not seen. */
   watch(address: Uint8Array): void {
     const key = this.records.key(address);
-    if (!key.isWatched) this.watched.push({ address, context: encodedContext(key) });
+    if (!key.isWatched) this.watched.push({ address, context: this.contextOf(address) });
     key.isWatched = true;
   }
 
@@ -292,7 +281,7 @@ export class Transaction implements KeyReader, ElementReader {
 
   /** What a client has seen of the key under the address, encoded. */
   contextOf(address: Uint8Array): Buffer {
-    return encodedContext(this.records.key(address));
+    return (this.records.key(address).own.record?.context ?? VersionVector.EMPTY).encode();
   }
 
   /** A collection without elements has no type. Its record may still exist after its last element has expired. */
@@ -357,8 +346,4 @@ export class Transaction implements KeyReader, ElementReader {
     const [keyspace, generation] = [databaseOfAddress(address), generationOfAddress(address)];
     return this.records.key(encodeAddress({ slot, keyspace, generation, key, subkey: NOTHING }));
   }
-}
-
-function encodedContext({ own }: TouchedKey): Buffer {
-  return (own.record?.context ?? VersionVector.EMPTY).encode();
 }

@@ -39,10 +39,10 @@ import {
   stripExpired,
   UNCLEAR,
   type VersionVector,
-  withoutFirstRuns,
   withoutFormerActors,
   withoutRemoved,
 } from '@kvd/replication';
+import { textOf } from './order-cache.ts';
 import { hasMark, isOfCounter, removedIn } from './part-ledger.ts';
 import type { KnownRecords } from './record-keeper.ts';
 import type { RequestBudget } from './request-budget.ts';
@@ -85,7 +85,7 @@ export class WorkingSet {
     this.#isRepeated = sending?.repeated === true && !(operation.type === 'commands' && operation.isReadOnly);
     if (seen.length === 0) return;
     const items = seen.flatMap((record) => itemsOf({ address, record }));
-    this.#seen = Map.groupBy(items, (item) => nameOf(item.address));
+    this.#seen = Map.groupBy(items, (item) => textOf(item.address));
   }
 
   /** Addresses of keys of which others were seen to know more than this node: they may have elements that are not held here. */
@@ -98,7 +98,7 @@ export class WorkingSet {
   }
 
   key(address: Uint8Array): TouchedKey {
-    const name = nameOf(address);
+    const name = textOf(address);
     const known = this.#keys.get(name);
     if (known !== undefined) return known;
     const key = new TouchedKey(this.#read(Buffer.isBuffer(address) ? address : Buffer.from(address)), this.#deps.nowMs);
@@ -127,8 +127,8 @@ export class WorkingSet {
     const decoded = held && own.decode(address, held);
     const mine = decoded && rules.reduce(address, decoded);
     const before = mine && (this.#present(mine) ?? (parts.needsKey(address, mine) ? mine : undefined));
-    let record = key === undefined ? before : withoutLostRuns(key, address, before);
-    for (const item of this.#seen?.get(nameOf(address)) ?? []) {
+    let record = key === undefined ? before : key.withoutLostRuns(address, before);
+    for (const item of this.#seen?.get(textOf(address)) ?? []) {
       const present = this.#present(decodeRecord(item.record));
       const other = key === undefined ? present : notRemoved(key, address, present);
       if (other !== undefined) record = rules.merge(address, record, other);
@@ -313,27 +313,13 @@ export class WorkingSet {
   }
 }
 
-/** The element's record without the first run of any write that another coordinator has run again. */
-export function withoutLostRuns(
-  key: TouchedKey,
-  address: Buffer,
-  record: DottedRecord | undefined,
-): DottedRecord | undefined {
-  const { reruns } = key;
-  return record && reruns.size > 0 ? withoutFirstRuns(record, reruns, address.subarray(key.address.length)) : record;
-}
-
 /** What was not removed of an element with its collection. */
 function notRemoved(key: TouchedKey, address: Buffer, record: DottedRecord | undefined): DottedRecord | undefined {
-  const left = withoutLostRuns(key, address, record);
+  const left = key.withoutLostRuns(address, record);
   return left && withoutRemoved(left, key.removed);
 }
 
 /** The record without what was removed. Its context is kept if it has seen more than what was removed. */
 function baseOfElement(record: DottedRecord, removed: VersionVector): DottedRecord | undefined {
   return partShown(record, removed) ?? (removed.includes(record.context) ? undefined : record);
-}
-
-function nameOf(bytes: Uint8Array): string {
-  return Buffer.prototype.latin1Slice.call(bytes);
 }

@@ -345,7 +345,7 @@ export class MemoryServices implements NodeServices {
     const transaction = {
       nowMs: this.nowMs(),
       valueBytesMax: this.config.maxValueBytes,
-      budget: new RequestBudget(UNLIMITED, Error),
+      budget: new RequestBudget(UNLIMITED),
       run: (command: () => unknown) => command(),
       valueOf: shown,
       typeOf: (key: Uint8Array) => (shown(key) === undefined ? undefined : 'string'),

@@ -24,18 +24,17 @@ function fieldsOfPairs(args: readonly Buffer[]): readonly Buffer[] {
   return args.filter((_, i) => i >= 2 && i % 2 === 0);
 }
 
-function setAll(transaction: Transaction, args: readonly Buffer[], name: string): number {
-  if (args.length % 2 === 1) throw new Refused(`ERR wrong number of arguments for '${name}' command`);
+const hset: Run = (transaction, args) => {
+  if (args.length % 2 === 1)
+    throw new Refused(`ERR wrong number of arguments for '${String(args[0]).toLowerCase()}' command`);
   const hash = hashOf(transaction, args);
   let added = 0;
   for (let i = 2; i < args.length; i += 2) added += Number(hash.put(args[i] as Buffer, args[i + 1] as Buffer));
   return added;
-}
-
-const hset: Run = (transaction, args) => setAll(transaction, args, 'hset');
+};
 
 const hmset: Run = (transaction, args) => {
-  setAll(transaction, args, 'hmset');
+  hset(transaction, args);
   return OK;
 };
 
@@ -144,26 +143,12 @@ const READS_ALL = { ...HASH, flags: ['readonly'], keyFlags: ['RO', 'access'] } a
 const WRITES = { ...HASH, flags: ['write', 'denyoom', 'fast'] } as const;
 const one = (args: readonly Buffer[]): readonly Buffer[] => args.slice(2, 3);
 const LOOKS_UP = { ...READS, elementsOf: allAfterKey } as const;
+const SETS = { ...WRITES, arity: -4, keyFlags: ['RW', 'update'], elementsOf: fieldsOfPairs } as const;
+const ADDS = { ...WRITES, arity: 4, keyFlags: ['RW', 'access', 'update'], elementsOf: one } as const;
 
 export const HASH_COMMANDS: readonly CommandSpec[] = [
-  {
-    name: 'hset',
-    arity: -4,
-    ...WRITES,
-    keyFlags: ['RW', 'update'],
-    elementsOf: fieldsOfPairs,
-    steps: inPairs('sum'),
-    run: hset,
-  } as const,
-  {
-    name: 'hmset',
-    arity: -4,
-    ...WRITES,
-    keyFlags: ['RW', 'update'],
-    elementsOf: fieldsOfPairs,
-    steps: inPairs('last'),
-    run: hmset,
-  } as const,
+  { name: 'hset', ...SETS, steps: inPairs('sum'), run: hset } as const,
+  { name: 'hmset', ...SETS, steps: inPairs('last'), run: hmset } as const,
   { name: 'hsetnx', arity: 4, ...WRITES, keyFlags: ['RW', 'insert'], elementsOf: one, run: hsetnx } as const,
   { name: 'hlen', arity: 2, ...READS, keyFlags: ['RO'], run: hlen } as const,
   {
@@ -178,22 +163,8 @@ export const HASH_COMMANDS: readonly CommandSpec[] = [
   { name: 'hgetall', arity: 2, ...READS_ALL, run: hgetall } as const,
   { name: 'hkeys', arity: 2, ...READS_ALL, run: hkeys } as const,
   { name: 'hvals', arity: 2, ...READS_ALL, run: hvals } as const,
-  {
-    name: 'hincrby',
-    arity: 4,
-    ...WRITES,
-    keyFlags: ['RW', 'access', 'update'],
-    elementsOf: one,
-    run: hincrby,
-  } as const,
-  {
-    name: 'hincrbyfloat',
-    arity: 4,
-    ...WRITES,
-    keyFlags: ['RW', 'access', 'update'],
-    elementsOf: one,
-    run: hincrbyfloat,
-  } as const,
+  { name: 'hincrby', ...ADDS, run: hincrby } as const,
+  { name: 'hincrbyfloat', ...ADDS, run: hincrbyfloat } as const,
   { name: 'hrandfield', arity: -2, ...READS_ALL, run: hrandfield } as const,
   { name: 'hscan', arity: -3, ...READS_ALL, run: hscan } as const,
 ]

@@ -24,6 +24,9 @@ import { PartSearch } from '../../shard/part-search.ts';
 const NO_ARRAY: RespValue = { kind: 'null-array' };
 /** Elements of a long list that one turn looks at for a write: about a millisecond of work. */
 const SEARCHED_AT_ONCE = 1024;
+/** The most elements that a pop reads ahead. It stops at a large one. */
+const AHEAD_MAX = 32;
+const AHEAD_VALUE_BYTES_MAX = 4096;
 
 type Side = 'left' | 'right';
 
@@ -44,13 +47,13 @@ function directedOf(word: Buffer | undefined): number {
   return integerOf(word);
 }
 
-function firstOf(elements: Iterable<Element>): Element | undefined {
-  for (const element of elements) return element;
-  return undefined;
+function endOf(list: Collection, side: Side): Element | undefined {
+  const [end] = fromEnd(list, side, 1);
+  return end;
 }
 
-function endOf(list: Collection, side: Side): Element | undefined {
-  return firstOf(list.elements({ reverse: side === 'right' }));
+function fromEnd(list: Collection, side: Side, count: number): Iterable<Element> {
+  return sliceOf(list.elements({ reverse: side === 'right' }), 0, count);
 }
 
 /** All elements. Stops at the last one, so it does not scan the many deleted elements that may follow. */
@@ -88,7 +91,7 @@ function withFound<Result>(
     transaction.mayChange(search.count);
   }
   const result = change(search.first(most));
-  if (isLong) ledger.endSearch(keyAddress, search);
+  if (isLong) ledger.endSearch(search);
   return result;
 }
 
@@ -109,7 +112,9 @@ function elementsAfter(list: Collection, name: Buffer): ElementRange {
 }
 
 function push(transaction: Transaction, list: Collection, side: Side, values: readonly Buffer[]): void {
-  let end = list.knownEnd(side === 'right') ?? endOf(list, side)?.name;
+  // A bound of the list serves as well as its outermost element, and needs no scan.
+  const known = list.isAsStored ? transaction.ledger.of(list.keyAddress) : undefined;
+  let end = (side === 'left' ? known?.from : known?.until) ?? endOf(list, side)?.name;
   for (const value of values) {
     const mark = transaction.mark();
     end = side === 'left' ? positionBetween(undefined, end, mark) : positionBetween(end, undefined, mark);
@@ -127,10 +132,32 @@ function pushes(side: Side, isForExisting: boolean): Run {
   };
 }
 
+/**
+ * The element at one end, for a pop. A scan costs several times as much as a lookup, so while pops follow each other
+ * it reads more and more names ahead.
+ */
+function nextToPop(list: Collection, side: Side): readonly Element[] {
+  const { ledger } = list.transaction;
+  const { upcoming } = ledger.of(list.keyAddress);
+  const isRight = side === 'right';
+  const ahead = upcoming?.isRight === isRight ? upcoming : undefined;
+  const name = Buffer.from(ahead?.names.at(-1) ?? '', 'latin1');
+  const value = name.length > 0 ? list.get(name) : undefined;
+  if (value !== undefined) return [{ name, value }];
+  const found: Element[] = [];
+  for (const element of fromEnd(list, side, Math.min(2 * (ahead?.count ?? 0), AHEAD_MAX, list.size) || 1))
+    if (found.push(element) && element.value.bytes.length > AHEAD_VALUE_BYTES_MAX) break;
+  const names = found.map((each) => each.name.toString('latin1')).reverse();
+  if (names[0]) ledger.expectPops(list.keyAddress, { isRight, names, innermost: names[0], count: names.length });
+  return found.slice(0, 1);
+}
+
 function take(list: Collection, side: Side, count: number): readonly Buffer[] {
   if (count === 0) return [];
   list.mayRemove(count);
-  const taken = list.transaction.gather(sliceOf(list.elements({ reverse: side === 'right' }), 0, count));
+  const taken = list.transaction.gather(
+    count === 1 && list.isAsStored ? nextToPop(list, side) : fromEnd(list, side, count),
+  );
   list.removeAll(taken.map(({ name }) => name));
   return taken.map(({ value }) => value.bytes as Buffer);
 }
@@ -146,7 +173,7 @@ function pops(side: Side): Run {
   };
 }
 
-function positive(word: Buffer): number {
+export function positive(word: Buffer): number {
   const count = readInt64(word);
   if (count === undefined || count < 0n) throw new Refused(NOT_POSITIVE);
   return Number(count);
@@ -208,8 +235,8 @@ const linsert: Run = (transaction, args) => {
   return withFound(list, { value: pivot, most: 1 }, ([found]) => {
     if (found === undefined) return -1;
     const isBefore = side === 'BEFORE';
-    const next = firstOf(list.elements(isBefore ? elementsBefore(list, found) : elementsAfter(list, found)))?.name;
-    const [left, right] = isBefore ? [next, found] : [found, next];
+    const [next] = list.elements(isBefore ? elementsBefore(list, found) : elementsAfter(list, found));
+    const [left, right] = isBefore ? [next?.name, found] : [found, next?.name];
     transaction.watch(list.keyAddress);
     list.put(positionBetween(left, right, transaction.mark()), value);
     return list.size;
@@ -248,10 +275,10 @@ const ltrim: Run = (transaction, args) => {
   const behind = list.exactSize - first - count;
   if ((first + behind) * REMOVED > transaction.changesMax) {
     transaction.mayChange(count);
-    keepOnly(transaction, args[1] as Buffer, list.slice(first, count));
-  } else
-    for (const { name } of [...firstElements(list, first, false), ...firstElements(list, behind, true)])
-      list.remove(name);
+    // Too many go to be removed one by one, so the list is rewritten. Other nodes see its elements as new ones.
+    const elements = contentOfElements(list.slice(first, count));
+    write(transaction, args[1] as Buffer, { type: 'list', elements }, deadlineOf(transaction, args[1] as Buffer));
+  } else for (const { name } of [...fromEnd(list, 'left', first), ...fromEnd(list, 'right', behind)]) list.remove(name);
   return OK;
 };
 
@@ -275,18 +302,6 @@ const LTRIM_IN_STEPS: Removal = {
     };
   },
 };
-
-/**
- * Rewrites the list with the remaining elements, when too many go to be removed one by one. Other nodes see them as new
- * elements.
- */
-function keepOnly(transaction: Transaction, key: Buffer, elements: Iterable<Element>): void {
-  write(transaction, key, { type: 'list', elements: contentOfElements(elements) }, deadlineOf(transaction, key));
-}
-
-function firstElements(list: Collection, count: number, reverse: boolean): readonly Element[] {
-  return [...sliceOf(list.elements({ reverse }), 0, count)];
-}
 
 /** LPOS key element [RANK rank] [COUNT count] [MAXLEN length]. */
 const lpos: Run = (transaction, args) => {

@@ -100,7 +100,7 @@ export function tellDrawn(
   count: number,
   how: Pick<LongReadOptions<Element>, 'shape' | 'tell'>,
 ): RespValue | ReturnType<Run> {
-  const most = collection.mayBeLong ? TOLD_MAX : DRAWN_MAX;
+  const most = transaction.isLoneRead ? TOLD_MAX : DRAWN_MAX;
   if (-count > most) throw new Refused(`ERR kvd: ${-count} at once are too many; ask for ${most} at most`);
   const { size } = collection;
   const sure = collection.certainSize;

@@ -10,13 +10,14 @@ import { atCoordinator } from '../execution/at-coordinator.ts';
 import { lookUpAtEntry } from '../execution/at-entry.ts';
 import { allAfterKey, type CommandSpec } from '../command-spec.ts';
 import { oneByOne } from './hashes.ts';
+import { positive } from './lists.ts';
 import { drawnFrom, tellDrawn } from './random-members.ts';
 import { checkNumber, inOneSlotOr, numberedKeys, overKeys } from '../execution/over-keys.ts';
 import { scanElements } from './element-scan.ts';
 import { firstsOf } from '../common/records.ts';
 import { bySize, countUpTo, difference, intersection, limitAt } from './set-algebra.ts';
 import { type Filter, filterAcrossSlots } from './sets-across-slots.ts';
-import { NOT_AN_INTEGER, NOT_POSITIVE, SYNTAX } from '../common/refusals.ts';
+import { NOT_AN_INTEGER, SYNTAX } from '../common/refusals.ts';
 import { replyOfError } from '../common/reply-errors.ts';
 
 const NOTHING = Buffer.alloc(0);
@@ -46,10 +47,6 @@ const smismember: Lookup = (reader, args) => {
 
 const scard: Run = (transaction, args) => setAt(transaction, args[1]).size;
 
-function membersAt(transaction: Transaction, key: Buffer | undefined): readonly Buffer[] {
-  return transaction.gather(setAt(transaction, key).elements()).map(({ name }) => name);
-}
-
 const smembers: Run = (transaction, args) => {
   const set = setAt(transaction, args[1]);
   return inSlices(set, {
@@ -63,9 +60,7 @@ const smembers: Run = (transaction, args) => {
 const spop: Run = (transaction, args) => {
   if (args.length > 3) throw new Refused(SYNTAX);
   const [, key, word] = args;
-  const count = word === undefined ? 1 : Number(readInt64(word) ?? Number.NaN);
-  if (Number.isNaN(count)) throw new Refused(NOT_POSITIVE);
-  if (count < 0) throw new Refused(NOT_POSITIVE);
+  const count = word === undefined ? 1 : positive(word);
   const set = setAt(transaction, key);
   set.mayRemove(count);
   const popped = transaction.gather(drawnFrom(transaction, set, count)).map(({ name }) => name);
@@ -104,7 +99,8 @@ function union(sets: readonly (readonly Buffer[])[]): readonly Buffer[] {
 /** The resulting members of sets in one slot. */
 type Combine = (transaction: Transaction, keys: readonly Buffer[]) => Iterable<Buffer>;
 
-const unionOf: Combine = (transaction, keys) => union(keys.map((key) => membersAt(transaction, key)));
+const unionOf: Combine = (transaction, keys) =>
+  union(keys.map((key) => transaction.gather(setAt(transaction, key).elements()).map(({ name }) => name)));
 
 function* intersectionOf(transaction: Transaction, keys: readonly Buffer[]): Generator<Buffer> {
   for (const [member] of intersection(keys.map((key) => setAt(transaction, key)).sort(bySize)))
@@ -167,6 +163,7 @@ const SMEMBERS = Buffer.from('SMEMBERS');
 const SET = { firstKey: 1, lastKey: 1, keyStep: 1, group: 'set' } as const;
 const READS = { ...SET, flags: ['readonly', 'fast'], keyFlags: ['RO'] } as const;
 const READS_ALL = { ...SET, flags: ['readonly'], keyFlags: ['RO', 'access'] } as const;
+const TAKES = { ...SET, flags: ['write', 'fast'], keyFlags: ['RW', 'access', 'delete'] } as const;
 const ALL_KEYS = { firstKey: 1, lastKey: -1, keyStep: 1, group: 'set' } as const;
 const COMBINES = { arity: -2, ...ALL_KEYS, flags: ['readonly'], keyFlags: ['RO', 'access'] } as const;
 const STORES = { arity: -3, ...ALL_KEYS, flags: ['write', 'denyoom'], keyFlags: ['OW', 'update'] } as const;
@@ -184,36 +181,12 @@ export const SET_TYPE_COMMANDS: readonly CommandSpec[] = [
       steps: oneByOne,
       run: sadd,
     } as const,
-    {
-      name: 'srem',
-      arity: -3,
-      ...SET,
-      flags: ['write', 'fast'],
-      keyFlags: ['RW', 'delete'],
-      steps: oneByOne,
-      run: srem,
-    } as const,
+    { name: 'srem', arity: -3, ...TAKES, keyFlags: ['RW', 'delete'], steps: oneByOne, run: srem } as const,
     { name: 'scard', arity: 2, ...READS, run: scard } as const,
     { name: 'smembers', arity: 2, ...READS_ALL, run: smembers } as const,
-    {
-      name: 'spop',
-      arity: -2,
-      ...SET,
-      flags: ['write', 'fast'],
-      keyFlags: ['RW', 'access', 'delete'],
-      pop: {},
-      run: spop,
-    } as const,
+    { name: 'spop', arity: -2, ...TAKES, pop: {}, run: spop } as const,
     { name: 'srandmember', arity: -2, ...READS_ALL, run: srandmember } as const,
-    {
-      name: 'smove',
-      arity: 4,
-      ...SET,
-      lastKey: 2,
-      flags: ['write', 'fast'],
-      keyFlags: ['RW', 'access', 'delete'],
-      run: smove,
-    } as const,
+    { name: 'smove', arity: 4, ...TAKES, lastKey: 2, run: smove } as const,
     { name: 'sscan', arity: -3, ...READS_ALL, run: sscan } as const,
     { name: 'sunionstore', ...STORES, run: stored(unionOf) } as const,
     { name: 'sinterstore', ...STORES, run: stored(intersectionOf) } as const,

@@ -4,7 +4,6 @@
  */
 import { Buffer } from 'node:buffer';
 import { prefixEnd } from '@kvd/replication';
-import { readInt64 } from '../../resp/decimal.ts';
 import type { RespValue } from '../../resp/value.ts';
 import { orderOfScore, type ScoredMember, scoreOf } from '../../shard/part-ledger.ts';
 import { inSlices } from '../../shard/long-read.ts';
@@ -20,10 +19,10 @@ import { countToDraw, oneByOne } from './hashes.ts';
 import type { Steps } from '../execution/in-steps.ts';
 import type { Removal } from '../execution/large-removals.ts';
 import { after } from '../../shard/part-order.ts';
-import { countBehind, integerOf, placesIn } from './lists.ts';
+import { countBehind, integerOf, placesIn, positive } from './lists.ts';
 import { checkNumber, numberedKeys } from '../execution/over-keys.ts';
 import { scanElements } from './element-scan.ts';
-import { NOT_POSITIVE, SYNTAX } from '../common/refusals.ts';
+import { SYNTAX } from '../common/refusals.ts';
 import { double, membersAndScores, readScore, setScore, sortedSetAt, store, textOfScore } from './scores.ts';
 import { SORTED_SET_ALGEBRA_COMMANDS } from './sorted-set-algebra.ts';
 
@@ -68,12 +67,7 @@ function readAddOptions(args: readonly Buffer[]): AddOptions {
     if (!['NX', 'XX', 'GT', 'LT', 'CH', 'INCR'].includes(option)) break;
     given.add(option);
   }
-  const [nx, xx, gt, lt] = ['NX', 'XX', 'GT', 'LT'].map((name) => given.has(name)) as [
-    boolean,
-    boolean,
-    boolean,
-    boolean,
-  ];
+  const [nx, xx, gt, lt] = [given.has('NX'), given.has('XX'), given.has('GT'), given.has('LT')];
   const words = args.length - at;
   if (words === 0 || words % 2 === 1) throw new Refused(SYNTAX);
   if (nx && xx) throw new Refused('ERR XX and NX options at the same time are not compatible');
@@ -117,7 +111,7 @@ const zadd: Run = (transaction, args) => {
   const pairs: [number, Buffer][] = [];
   for (let i = options.at; i < args.length; i += 2) pairs.push([readScore(args[i] as Buffer), args[i + 1] as Buffer]);
   const { added, changed, score } = addMembers(sortedSetAt(transaction, args[1]), pairs, options);
-  if (options.incr) return score === undefined ? null : double(score);
+  if (options.incr) return replyOfScore(score);
   return options.ch ? added + changed : added;
 };
 
@@ -131,15 +125,16 @@ const zrem: Run = (transaction, args) => {
   return args.slice(2).filter((member) => set.remove(member)).length;
 };
 
-function told(score: number | undefined): RespValue {
+function replyOfScore(score: number | undefined): RespValue {
   return score === undefined ? null : double(score);
 }
 
-const zscore: Lookup = (reader, args) => told(scoreAt(reader.collection(args[1] as Buffer, 'zset'), args[2] as Buffer));
+const zscore: Lookup = (reader, args) =>
+  replyOfScore(scoreAt(reader.collection(args[1] as Buffer, 'zset'), args[2] as Buffer));
 
 const zmscore: Lookup = (reader, args) => {
   const set = reader.collection(args[1] as Buffer, 'zset');
-  return args.slice(2).map((member) => told(scoreAt(set, member)));
+  return args.slice(2).map((member) => replyOfScore(scoreAt(set, member)));
 };
 
 const zcard: Run = (transaction, args) => sortedSetAt(transaction, args[1]).size;
@@ -179,15 +174,16 @@ const PASSED_MAX = 1024;
 const OPEN = 0x28;
 const CLOSED = 0x5b;
 
+function nameBound(word: Buffer): Buffer | '-' | '+' {
+  const text = word.toString('latin1');
+  if (text === '-' || text === '+') return text;
+  if (word[0] !== OPEN && word[0] !== CLOSED) throw new Refused('ERR min or max not valid string range item');
+  return word;
+}
+
 /** All members of the set are taken to have one score, as in Redis. */
 function byName(set: Collection, min: Buffer, max: Buffer): ElementRange | 'none' {
-  const bound = (word: Buffer): Buffer | '-' | '+' => {
-    const text = word.toString('latin1');
-    if (text === '-' || text === '+') return text;
-    if (word[0] !== OPEN && word[0] !== CLOSED) throw new Refused('ERR min or max not valid string range item');
-    return word;
-  };
-  const [low, high] = [bound(min), bound(max)];
+  const [low, high] = [nameBound(min), nameBound(max)];
   if (low === '+' || high === '-') return 'none';
   const [first] = set.scored();
   if (first === undefined) return 'none';
@@ -204,6 +200,7 @@ interface RangeWanted {
   readonly min: Buffer;
   readonly max: Buffer;
   readonly reverse: boolean;
+  readonly withScores?: boolean;
   readonly limit?: { readonly offset: number; readonly count: number } | undefined;
 }
 
@@ -216,29 +213,24 @@ function membersIn(set: Collection, wanted: RangeWanted): Iterable<ScoredMember>
     if (first < PASSED_MAX) return sliceOf(set.scored({ reverse }), first, count);
     return [...set.scoredSlice(set.exactSize - first - count, count)].reverse();
   }
-  const range = by === 'score' ? byScore(min, max) : byName(set, min, max);
+  const range = between(set, by, min, max);
   const { offset, count } = limit ?? { offset: 0, count: -1 };
-  if (range === 'none' || isEmpty(range) || offset < 0) return [];
+  if (range === 'none' || offset < 0) return [];
   return sliceOf(set.scored({ ...range, reverse }), offset, count < 0 ? Infinity : count);
 }
 
-function isEmpty({ from, until }: ElementRange): boolean {
-  return from !== undefined && until !== undefined && Buffer.compare(from, until) >= 0;
+/** The range of the score order between two scores or names; 'none' if it is empty. */
+function between(set: Collection, by: 'score' | 'name', min: Buffer, max: Buffer): ElementRange | 'none' {
+  const range = by === 'score' ? byScore(min, max) : byName(set, min, max);
+  return range !== 'none' && range.from && range.until && Buffer.compare(range.from, range.until) >= 0 ? 'none' : range;
 }
 
-interface RangeOptions {
-  readonly by: RangeWanted['by'];
-  readonly reverse: boolean;
-  readonly withScores: boolean;
-  readonly limit: RangeWanted['limit'];
-}
-
-/** Reads the options after the bounds. `fixed`: options that the command's name implies. */
-function readRangeOptions(args: readonly Buffer[], at: number, fixed?: Partial<RangeOptions>): RangeOptions {
+/** Reads the two bounds at `at`, and the options after them. `fixed`: options that the command's name implies. */
+function readRange(args: readonly Buffer[], at: number, fixed?: Partial<RangeWanted>): RangeWanted {
   let by: RangeWanted['by'] = fixed?.by ?? 'rank';
   let [reverse, withScores] = [fixed?.reverse ?? false, false];
   let limit: RangeWanted['limit'];
-  for (let i = at; i < args.length; i++) {
+  for (let i = at + 2; i < args.length; i++) {
     const option = optionName(args[i] as Buffer);
     if (option === 'WITHSCORES') withScores = true;
     else if (option === 'LIMIT' && i + 2 < args.length) {
@@ -251,26 +243,21 @@ function readRangeOptions(args: readonly Buffer[], at: number, fixed?: Partial<R
   }
   if (limit !== undefined && limit.count !== -1 && by === 'rank') throw new Refused(LIMIT_OF_RANKS);
   if (withScores && by === 'name') throw new Refused(SCORES_OF_NAMES);
-  return { by, reverse, withScores, limit };
+  const [first, second] = [args[at] as Buffer, args[at + 1] as Buffer];
+  const [min, max] = reverse && by !== 'rank' ? [second, first] : [first, second];
+  return { by, min, max, reverse, withScores, limit };
 }
 
 const LIMIT_OF_RANKS = 'ERR syntax error, LIMIT is only supported in combination with either BYSCORE or BYLEX';
 const SCORES_OF_NAMES = 'ERR syntax error, WITHSCORES not supported in combination with BYLEX';
 
-function wantedBy(options: RangeOptions, first: Buffer, second: Buffer): RangeWanted {
-  const isTurned = options.reverse && options.by !== 'rank';
-  return { ...options, min: isTurned ? second : first, max: isTurned ? first : second };
-}
-
-function range(fixed?: Partial<RangeOptions>): Run {
+function range(fixed?: Partial<RangeWanted>): Run {
   return (transaction, args) => {
-    const [, key, first, second] = args as readonly [Buffer, Buffer, Buffer, Buffer];
-    const options = readRangeOptions(args, 4, fixed);
-    const wanted = wantedBy(options, first, second);
+    const wanted = readRange(args, 2, fixed);
     checkBounds(wanted);
-    const set = sortedSetAt(transaction, key);
+    const set = sortedSetAt(transaction, args[1]);
     const items = (): Iterable<ScoredMember> => membersIn(set, wanted);
-    return options.withScores
+    return wanted.withScores
       ? inSlices(set, { shape: 'pairs', items, tell: ({ member, score }) => [member, double(score)] })
       : inSlices(set, { shape: 'array', items, tell: ({ member }) => [member] });
   };
@@ -280,18 +267,14 @@ function range(fixed?: Partial<RangeOptions>): Run {
 function checkBounds({ by, min, max }: RangeWanted): void {
   if (by === 'rank') [min, max].forEach(integerOf);
   else if (by === 'score') byScore(min, max);
-  else if (
-    [min, max].some((word) => ![OPEN, CLOSED].includes(word[0] as number) && !/^[-+]$/.test(word.toString('latin1')))
-  )
-    throw new Refused('ERR min or max not valid string range item');
+  else [min, max].forEach(nameBound);
 }
 
 /** ZRANGESTORE target source min max [BYSCORE | BYLEX] [REV] [LIMIT offset count]. */
 const zrangestore: Run = (transaction, args) => {
-  const [, target, source, first, second] = args as readonly [Buffer, Buffer, Buffer, Buffer, Buffer];
-  const options = readRangeOptions(args, 5);
-  if (options.withScores) throw new Refused(SYNTAX);
-  const wanted = wantedBy(options, first, second);
+  const [, target, source] = args as readonly [Buffer, Buffer, Buffer];
+  const wanted = readRange(args, 3);
+  if (wanted.withScores) throw new Refused(SYNTAX);
   checkBounds(wanted);
   return store(transaction, target, transaction.gather(membersIn(sortedSetAt(transaction, source), wanted)));
 };
@@ -301,8 +284,8 @@ function count(by: 'score' | 'name'): Run {
     const [, key, min, max] = args as readonly [Buffer, Buffer, Buffer, Buffer];
     checkBounds({ by, min, max, reverse: false });
     const set = sortedSetAt(transaction, key);
-    const wanted = by === 'score' ? byScore(min, max) : byName(set, min, max);
-    if (wanted === 'none' || isEmpty(wanted)) return 0;
+    const wanted = between(set, by, min, max);
+    if (wanted === 'none') return 0;
     const until = wanted.until === undefined ? set.exactSize : set.placeOf('scores', wanted.until as Buffer);
     return until - (wanted.from === undefined ? 0 : set.placeOf('scores', wanted.from as Buffer));
   };
@@ -311,10 +294,7 @@ function count(by: 'score' | 'name'): Run {
 /** The members that ZREMRANGEBY… names, as a range of the score order; 'none' if there are none. */
 function rangeToRemove(set: Collection, by: RangeWanted['by'], args: readonly Buffer[]): ElementRange | 'none' {
   const [, , min, max] = args as readonly [Buffer, Buffer, Buffer, Buffer];
-  if (by !== 'rank') {
-    const range = by === 'score' ? byScore(min, max) : byName(set, min, max);
-    return range === 'none' || isEmpty(range) ? 'none' : range;
-  }
+  if (by !== 'rank') return between(set, by, min, max);
   const { first, count } = placesIn(set, integerOf(min), integerOf(max));
   const [lowest] = set.scoredSlice(first, Math.min(1, count));
   if (lowest === undefined) return 'none';
@@ -363,9 +343,8 @@ function pop(set: Collection, reverse: boolean, most: number): readonly ScoredMe
 function pops(reverse: boolean): Run {
   return (transaction, args) => {
     if (args.length > 3) throw new Refused(SYNTAX);
-    const most = args[2] === undefined ? undefined : readInt64(args[2]);
-    if (args[2] !== undefined && (most === undefined || most < 0n)) throw new Refused(NOT_POSITIVE);
-    const popped = pop(sortedSetAt(transaction, args[1]), reverse, most === undefined ? 1 : Number(most));
+    const most = args[2] && positive(args[2]);
+    const popped = pop(sortedSetAt(transaction, args[1]), reverse, most ?? 1);
     if (most !== undefined) return membersAndScores(popped, true);
     return popped.flatMap(({ member, score }) => [member, double(score)]);
   };

@@ -14,7 +14,6 @@ import {
   readBytes,
   sendRead,
   spansDatacenters,
-  watchOf,
   withEach,
 } from '../common/records.ts';
 import { type Call, type CommandSpec, derivedCall, type Handler, TYPE_OF_GROUP } from '../command-spec.ts';
@@ -77,8 +76,9 @@ export function lookUpAtEntry(
     const key = call.args[1] as Buffer;
     const names = spec.elementsOf(call.args);
     const consistency = consistencyOf(call, key);
-    if (names.length !== 1 || 'refusal' in consistency || !mayLookUp(call, key, consistency))
-      return toCoordinator(call);
+    const isPlain = !('refusal' in consistency) && isPlainSession(call, consistency);
+    const isValid = (keyProblem(key) ?? argumentProblem(call, call.args)) === undefined;
+    if (names.length !== 1 || !isPlain || !isValid) return toCoordinator(call);
     const subkey = Buffer.concat([code, names[0] as Buffer]);
     const done = (outcome: ReadOutcome): void => {
       // The coordinator may reach owners that this node cannot, but a read that has timed out leaves it no time.
@@ -92,12 +92,10 @@ export function lookUpAtEntry(
   return { ...spec, handler };
 }
 
-/** STRICT, CAUSAL, WATCH and other data centres need the coordinator's copy. It also refuses what is too large. */
-function mayLookUp(call: Call, key: Buffer, consistency: Consistency): boolean {
-  const isPlain =
-    consistency.mode === 'sloppy' && call.session.causal === undefined && watchOf(call, key) === undefined;
-  const problem = keyProblem(key) ?? argumentProblem(call, call.args);
-  return isPlain && problem === undefined && !spansDatacenters(call.services, consistency);
+/** False with STRICT, CAUSAL, WATCH or other data centres, which need more for each key than a shared request gives. */
+export function isPlainSession({ services, session }: Call, consistency: Consistency): boolean {
+  const isPlain = consistency.mode === 'sloppy' && session.causal === undefined && session.watched.size === 0;
+  return isPlain && !spansDatacenters(services, consistency);
 }
 
 export function replyFrom<View>(

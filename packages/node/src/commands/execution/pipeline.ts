@@ -11,7 +11,7 @@
  */
 import type { Buffer } from 'node:buffer';
 import { type Consistency, sequenceResults, type SingleOperation } from '@kvd/replication';
-import { consistencyOf, keyProblem, sendWrite, settleWrite, spansDatacenters } from '../common/records.ts';
+import { consistencyOf, keyProblem, sendWrite, settleWrite } from '../common/records.ts';
 import { errorOf, failure, type RespValue } from '../../resp/value.ts';
 import { type Resolved, run } from '../command-table.ts';
 import { type Call, type CommandSpec, derivedCall, isReadOnly, type KeyOperation } from '../command-spec.ts';
@@ -22,7 +22,7 @@ import { CLIENT_GONE, readFailed, writeFailed, type WriteFailure } from '../comm
 import { isLarge } from '../../sessions/large-requests.ts';
 import type { Read } from '../../shard/transaction.ts';
 import { findLive } from './atomic-writes.ts';
-import { readRecords, replyFrom } from './at-entry.ts';
+import { isPlainSession, readRecords, replyFrom } from './at-entry.ts';
 import { argumentProblem, isRejected, lacksOwner, runThere } from './at-coordinator.ts';
 import { bytesOfReply, isNull } from '../common/encoded-replies.ts';
 
@@ -63,7 +63,7 @@ export function runPipeline(first: PipelinedCall): void {
     return run(first.resolved, first);
   const consistency = consistencyOf(first, first.keys[0]);
   if ('refusal' in consistency) return run(first.resolved, first);
-  if (!mayGroupBySlot(first, consistency)) first.grouping = 'key';
+  if (!isPlainSession(first, consistency)) first.grouping = 'key';
   const transaction = gatherTransaction(first, consistency);
   const least = Math.max(2, Math.min(transaction.length, WORTH_A_REQUEST));
   const operations = gatherOperations(first);
@@ -72,12 +72,6 @@ export function runPipeline(first: PipelinedCall): void {
   if (reads.length >= least) return sendReads(begin(first, reads.length));
   if (transaction.length > 1) return sendTransaction(begin(first, transaction.length), consistency);
   run(first.resolved, first);
-}
-
-/** A transaction does not give each of its keys what STRICT, CAUSAL, WATCH and other data centres need. */
-function mayGroupBySlot({ services, session }: Call, consistency: Consistency): boolean {
-  const isPlain = consistency.mode === 'sloppy' && session.causal === undefined && session.watched.size === 0;
-  return isPlain && !spansDatacenters(services, consistency);
 }
 
 function mayShare(call: PipelinedCall, first: PipelinedCall): boolean {

@@ -105,3 +105,35 @@ test('the reply of a transaction is not collected for a client that has gone', (
   leaving.pipeline('MULTI', 'SRANDMEMBER {t}few -1000000', 'EXEC');
   expect(requests).toBe(2);
 });
+
+test('a queue is pushed to and popped from with few scans', async () => {
+  const queue = await LocalEntry.start();
+  const { engine } = queue.node;
+  const open = engine.cursor.bind(engine);
+  let scans = 0;
+  queue.say(`LPUSH q ${series(100)}`);
+  engine.cursor = (...args) => {
+    scans++;
+    return open(...args);
+  };
+  for (let i = 0; i < 200; i++) expect([queue.say(`LPUSH q ${100 + i}`), queue.say('RPOP q')]).toEqual([101, `${i}`]);
+  expect(scans).toBeLessThan(20);
+});
+
+test.each([
+  ['RPOP', 'RPUSH', 'AFTER'],
+  ['LPOP', 'LPUSH', 'BEFORE'],
+])('%s sees what has changed among the elements that it has read ahead', async (pop, push, side) => {
+  const list = await LocalEntry.start();
+  const pops = (count: number): string => Array.from({ length: count }, () => list.say(`${pop} l`)).join(' ');
+  list.say(`${push} l ${series(40)}`);
+  expect(pops(4)).toBe('39 38 37 36');
+  list.say(`${push} l pushed`);
+  expect(pops(4)).toBe('pushed 35 34 33');
+  list.say(`LINSERT l ${side} 31 inserted`);
+  expect(pops(4)).toBe('32 inserted 31 30');
+  list.say('LREM l 1 28');
+  expect(pops(4)).toBe('29 27 26 25');
+  list.pipeline('DEL l', `${push} l new`);
+  expect([pops(1), list.say('EXISTS l')]).toEqual(['new', 0]);
+});

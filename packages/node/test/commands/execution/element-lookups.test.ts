@@ -102,9 +102,9 @@ test('the coordinator reads several elements, and decides about keys of another 
   expect(ask('SISMEMBER brief f')).toEqual([0, 'coordinator']);
 });
 
-test('the coordinator answers reads of a watched key', () => {
+test('the coordinator answers after WATCH', () => {
   entry.say('WATCH s');
-  expect([ask('HGET h f')[1], ask('SISMEMBER s m')[1]]).toEqual(['entry', 'coordinator']);
+  expect(ask('SISMEMBER s m')).toEqual([1, 'coordinator']);
 });
 
 test('the coordinator answers strict reads', () => {
