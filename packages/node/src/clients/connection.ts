@@ -364,6 +364,7 @@ export class Connection {
     this.#takenMs = nowMs;
     while (this.#takeOne() || this.queues.startHeld() || this.#send());
     this.#pumping = false;
+    this.#owner.services.runtime.doing?.('');
     if (!this.#closed) this.#settle();
   }
 
@@ -560,7 +561,8 @@ export class Connection {
       const { doing } = this.#owner.services.runtime;
       doing?.(entry.resolved.name);
       runPipeline(entry);
-      doing?.('');
+      // A pump ends the last of its commands itself, which saves a reading of the clock for each.
+      if (!this.#pumping) doing?.('');
     }
   }
 

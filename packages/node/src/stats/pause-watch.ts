@@ -44,6 +44,7 @@ export class PauseWatch {
 
   /** What begins now; '' when what ran has ended. */
   doing(what: string): void {
+    if (what === this.#what) return void (what !== '' && this.#add(what, 0));
     const nowMs = this.#clock.monotonicMs();
     if (this.#what !== '') this.#add(this.#what, nowMs - this.#sinceMs);
     this.#what = what;

@@ -264,6 +264,8 @@ function laneOf({ lanes }: Receiver, { purpose, hintFor, durability }: Replicate
 
 /** The member's share of a group's reply. Its items begin at index `first`. */
 function replyFor({ stream, count }: Member, first: number, reply: ReplicateReplyMessage): ReplicateReplyMessage {
+  if (reply.refused.length === 0)
+    return { kind: 'replicate-reply', stream, status: 'stored', reason: '', refused: reply.refused };
   const refused = reply.refused
     .filter(({ item }) => item >= first && item < first + count)
     .map(({ item, reason }): RefusedItem => ({ item: item - first, reason }));
