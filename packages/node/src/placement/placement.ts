@@ -50,6 +50,15 @@ export function isReplaced(engine: Engine): boolean {
   return engine.getSync(REPLACED_KEY) !== undefined;
 }
 
+const [NO_ROLE, HOLDER, OWNER] = [0, 1, 2];
+
+function rolesIn(ring: Ring, self: string): Uint8Array {
+  const roles = new Uint8Array(SLOT_COUNT);
+  for (const { from, to, row } of ring.runs())
+    if (ring.holders(from).includes(self)) roles.fill(row.includes(self) ? OWNER : HOLDER, from, to + 1);
+  return roles;
+}
+
 export class Placement {
   readonly self: string;
   readonly #engine: Engine;
@@ -62,6 +71,8 @@ export class Placement {
   #near: Ring;
   /** By slot: the epoch from which on its owners have been what they are now. */
   readonly #since = new Float64Array(SLOT_COUNT);
+  /** By slot: what this node is to it. Every request asks. */
+  #roles: Uint8Array;
   #copiesMin: number;
   /** The highest of these epochs. */
   #latest: number;
@@ -83,6 +94,7 @@ export class Placement {
     this.#since.fill(ring.epoch);
     this.#latest = ring.epoch;
     this.#copiesMin = shortestRow(this.#near);
+    this.#roles = rolesIn(this.#near, this.self);
   }
 
   get ring(): Ring {
@@ -116,7 +128,11 @@ export class Placement {
 
   /** This node owns the slot, or will, or did a step ago: it keeps what is written there. */
   holds(slot: number): boolean {
-    return this.#near.holders(slot).includes(this.self);
+    return this.#roles[slot] !== NO_ROLE;
+  }
+
+  owns(slot: number): boolean {
+    return this.#roles[slot] === OWNER;
   }
 
   /** Whether the target, a node or another data centre, stores writes to the slot. */
@@ -223,6 +239,7 @@ export class Placement {
     this.#ring = change.after;
     this.#near = change.near.after;
     this.#copiesMin = shortestRow(this.#near);
+    this.#roles = rolesIn(this.#near, this.self);
     const { runs } = change.near;
     if (runs.length > 0) this.#latest = change.after.epoch;
     for (const { from, to } of runs) this.#since.fill(change.after.epoch, from, to + 1);

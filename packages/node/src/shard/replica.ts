@@ -133,7 +133,7 @@ export class Replica {
     if (problem !== '') return problem;
     const slot = slotOfAddress(address);
     if (placement.isOutdated(slot, ringEpoch)) return 'epoch';
-    if (placement.near.isOwner(slot, placement.self)) {
+    if (placement.owns(slot)) {
       if (copies.areWhole(slot)) return 'owner';
       return copies.answer(slot) ? 'unverified-owner' : 'filling';
     }
