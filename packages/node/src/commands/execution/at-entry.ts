@@ -79,6 +79,8 @@ export function lookUpAtEntry(
     const isPlain = !('refusal' in consistency) && isPlainSession(call, consistency);
     const isValid = (keyProblem(key) ?? argumentProblem(call, call.args)) === undefined;
     if (names.length !== 1 || !isPlain || !isValid) return toCoordinator(call);
+    // R replicas could miss a write that the coordinator has.
+    if (consistency.r + consistency.w <= consistency.n) return toCoordinator(call);
     const subkey = Buffer.concat([code, names[0] as Buffer]);
     const done = (outcome: ReadOutcome): void => {
       // The coordinator may reach owners that this node cannot, but a read that has timed out leaves it no time.

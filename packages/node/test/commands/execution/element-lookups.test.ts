@@ -107,10 +107,10 @@ test('the coordinator answers after WATCH', () => {
   expect(ask('SISMEMBER s m')).toEqual([1, 'coordinator']);
 });
 
-test('the coordinator answers strict reads', () => {
+test.each([{ mode: 'strict' }, { n: 3, r: 1, w: 2 }] as const)('the coordinator answers with %j', (consistency) => {
   entry = new LocalEntry(entry.node);
   entry.intercept = () => void sentToCoordinator++;
-  entry.consistency = { mode: 'strict' };
+  entry.consistency = consistency;
   expect(ask('HGET h f')).toEqual(['value', 'coordinator']);
 });
 
