@@ -1,6 +1,7 @@
 /**
  * Reads the usual record in place: one live value, without deadlines, extensions or counter additions, under a context
- * without gaps. Only a collection's header may have a vector of removed elements. Replicas compare, hash and count such records from their bytes, and decode only the others.
+ * without gaps. Only a collection's header may have a vector of removed elements. Replicas compare, hash and count
+ * such records from their bytes, and decode only the others.
  *
  *   format | type | actors | per actor: actor, counter | removed, alike | 1 | dot | flags | hybrid time | checksum | length | value
  *
