@@ -86,7 +86,7 @@ export const RECOVERY_MUTANTS: readonly Mutant[] = [
       },
     ],
     foundBy: ['I35'],
-    seed: 49,
+    seed: 3,
     flags: ['--nodes', '3', '--workloads', 'swaps', ...PAUSES],
   },
   {
@@ -100,7 +100,7 @@ export const RECOVERY_MUTANTS: readonly Mutant[] = [
       },
     ],
     foundBy: ['I35'],
-    seed: 8,
+    seed: 1,
     flags: ['--nodes', '3', '--workloads', 'numbers', ...PAUSES],
   },
 ];
