@@ -30,6 +30,7 @@ import {
 } from '@kvd/replication';
 import { scopeOf } from '../keyspaces/consistency.ts';
 import type { MachineDependencies } from './streams.ts';
+import { failed, type Refusal } from './refusals.ts';
 
 /** If a node of another data centre is silent for this share of the request's time, a second node is asked too. */
 const PATIENCE = 0.25;
@@ -419,26 +420,23 @@ export class AcrossDatacenters {
 const NONE: readonly never[] = Object.freeze([]);
 const UNREACHABLE = { status: 'refused', reason: 'unreachable', record: undefined } as const;
 const TOO_LATE = { status: 'refused', reason: 'timeout', record: undefined } as const;
-const OUTDATED: WriteOutcome = {
-  status: 'failed',
-  reason: 'outdated',
-  detail: 'the database was emptied meanwhile, or a data centre has not heard of it yet; try again',
-};
+const OUTDATED = failed(
+  'outdated',
+  'the database was emptied meanwhile, or a data centre has not heard of it yet; try again',
+);
 
-const BEHIND: ReadOutcome = {
-  status: 'failed',
-  reason: 'quorum',
-  detail: 'the data centres that answer are behind what this connection has seen',
-};
+const BEHIND = failed('quorum', 'the data centres that answer are behind what this connection has seen');
 
-function unreachable(tally: DatacenterTally): { status: 'failed'; reason: 'unreachable'; detail: string } {
-  const detail = `the request needs other data centres, and of ${tally.missing.join(', ')} too few owners answer`;
-  return { status: 'failed', reason: 'unreachable', detail };
+function unreachable({ missing }: DatacenterTally): Refusal {
+  return failed(
+    'unreachable',
+    `the request needs other data centres, and of ${missing.join(', ')} too few owners answer`,
+  );
 }
 
 function refused(datacenter: string, reason: string): ReadOutcome {
-  if (reason === 'generation') return OUTDATED as ReadOutcome;
-  return { status: 'failed', reason: 'quorum', detail: `the data centre ${datacenter} does not answer (${reason})` };
+  if (reason === 'generation') return OUTDATED;
+  return failed('quorum', `the data centre ${datacenter} does not answer (${reason})`);
 }
 
 function notHeld(tally: DatacenterTally): WriteOutcome {
@@ -446,7 +444,6 @@ function notHeld(tally: DatacenterTally): WriteOutcome {
   return { status: 'indeterminate', reason: 'quorum', detail };
 }
 
-function notTaken(tally: DatacenterTally): ReadOutcome {
-  const detail = `too few owners in ${tally.missing.join(', ')} took over in time what was read`;
-  return { status: 'failed', reason: 'quorum', detail };
+function notTaken({ missing }: DatacenterTally): Refusal {
+  return failed('quorum', `too few owners in ${missing.join(', ')} took over in time what was read`);
 }

@@ -21,6 +21,7 @@ import {
   type AddFloatOperation,
 } from '@kvd/replication';
 import { Write, NO_REPLY } from './request.ts';
+import { failed, type Refusal } from './refusals.ts';
 
 /** A silent coordinator is given up for the next one after this share of the request's time. */
 const PATIENCE = 0.25;
@@ -170,14 +171,14 @@ export class Failovers {
   }
 
   /** Certainly nothing happened at that node. */
-  #failed(failover: Failover, from: string, outcome: WriteOutcome & { readonly status: 'failed' }, now: number): void {
+  #failed(failover: Failover, from: string, outcome: Refusal, now: number): void {
     const isLast = failover.at === from && failover.answer === undefined;
     if (SHORTAGES.has(outcome.reason)) failover.shortage ??= outcome;
     if (outcome.reason === 'late' && isLast && !mayHaveRun(failover)) this.#sendAnew(failover, from, now);
     else if (isLast && isBusy(outcome) && this.#isToWaitFor(failover, now)) {
       failover.tried = without(failover.tried, from);
       this.#giveUp(failover, now + BUSY_MS);
-    } else if (isLast && goesElsewhere(outcome.reason)) this.#next(failover, now, outcome.detail);
+    } else if (isLast && GOES_ELSEWHERE.has(outcome.reason)) this.#next(failover, now, outcome.detail);
     else if (failover.open.length > 0 || failover.answer !== undefined) this.#settle(failover, now);
     else if (failover.doubtful) this.#end(failover, outcome.detail);
     else this.#finish(failover, outcome);
@@ -251,8 +252,7 @@ export class Failovers {
   /** Nobody else can be asked. Those who have the request may still answer. */
   #noneLeft(failover: Failover, now: number, detail: string): void {
     if (failover.tried.length === 0) {
-      const names = failover.write.candidates.join(', ');
-      this.#finish(failover, { status: 'failed', reason: 'unreachable', detail: `none of ${names} can be reached` });
+      this.#finish(failover, failed('unreachable', `none of ${failover.write.candidates.join(', ')} can be reached`));
     } else if (failover.open.length > 0 && now < failover.deadline) {
       this.#giveUp(failover, failover.deadline);
     } else if (failover.doubtful || failover.open.length > 0) {
@@ -263,7 +263,7 @@ export class Failovers {
       failover.shortage = undefined;
       this.#giveUp(failover, now + BUSY_MS);
     } else {
-      this.#finish(failover, failover.shortage ?? { status: 'failed', reason: 'refused', detail });
+      this.#finish(failover, failover.shortage ?? failed('refused', detail));
     }
   }
 
@@ -356,7 +356,3 @@ const GOES_ELSEWHERE: ReadonlySet<string> = new Set([
   'filling',
 ]);
 const SHORTAGES: ReadonlySet<string> = new Set(['unreachable', 'overload', 'busy', 'filling']);
-
-function goesElsewhere(reason: string): boolean {
-  return GOES_ELSEWHERE.has(reason);
-}

@@ -5,7 +5,7 @@
 import { Buffer } from 'node:buffer';
 import type { Message } from '@kvd/replication';
 import { refusedFetch, refusedScan } from '../shard/replica-contract.ts';
-import { refusalOfAll } from './refusals.ts';
+import { failed, refusalOfAll } from './refusals.ts';
 
 const NOTHING = Buffer.alloc(0);
 
@@ -18,7 +18,7 @@ export function refusalOfOutdated(request: Message): Message | undefined {
   }
   if (request.kind !== 'forward-batch' || request.writes.every(({ operation }) => operation.type !== 'merge'))
     return undefined;
-  return refusalOfAll(request, { status: 'failed', reason: 'refused', detail: 'the data directory is an old copy' });
+  return refusalOfAll(request, failed('refused', 'the data directory is an old copy'));
 }
 
 /** Turns a reply about the peer's records into a refusal. Returns any other message unchanged. */

@@ -4,6 +4,10 @@ import { AWAITING_CLUSTER } from '../placement/cluster-state.ts';
 
 export type Refusal = Extract<WriteOutcome, { readonly status: 'failed' }>;
 
+export function failed(reason: Refusal['reason'], detail: string): Refusal {
+  return { status: 'failed', reason, detail };
+}
+
 /**
  * A coordinator refuses older forwarded writes. More than the entry node's patience, and less than the 3 s after which a
  * silent connection is closed, with room for clocks that differ by up to a second.
@@ -11,77 +15,49 @@ export type Refusal = Extract<WriteOutcome, { readonly status: 'failed' }>;
 export const FORWARD_AGE_MAX_MS = 2000;
 
 /** The write fails before the replica is asked, so another node may run it. */
-export const ENGINE_FAILED: Refusal = {
-  status: 'failed',
-  reason: 'engine',
-  detail: 'the storage engine of the coordinator takes no more writes',
-};
+export const ENGINE_FAILED = failed('engine', 'the storage engine of the coordinator takes no more writes');
 /** Requests that this node has in flight, as entry and as coordinator. One more is refused. */
 export const IN_FLIGHT_MAX = 50_000;
-export const OVERLOADED: Refusal = {
-  status: 'failed',
-  reason: 'overload',
-  detail: `${IN_FLIGHT_MAX} requests are in flight here`,
-};
-export const STALE: Refusal = {
-  status: 'failed',
-  reason: 'refused',
-  detail: `the request is older than ${FORWARD_AGE_MAX_MS} ms by the coordinator's clock, or one of the two does not know the time`,
-};
-export const NO_OWNER: Refusal = {
-  status: 'failed',
-  reason: 'refused',
-  detail: 'the node that was asked does not own the slot; collections are read and changed by owners',
-};
-export const NO_ROOM: Refusal = {
-  status: 'failed',
-  reason: 'overload',
-  detail: 'there is no room on the disk of the node that coordinates the request',
-};
-export const NOT_ACROSS: Refusal = {
-  status: 'failed',
-  reason: 'rejected',
-  detail:
-    'ERR kvd: collection reads, pops and EXEC after WATCH are answered by one data centre; use the preset local-quorum',
-};
-export const NOT_WHOLE: Refusal = {
-  status: 'failed',
-  reason: 'filling',
-  detail:
-    'the coordinator is still comparing its copy of the collection with those of other owners, or they do not answer; try again in a few seconds',
-};
-export const NOT_UNDERSTOOD: Refusal = {
-  status: 'failed',
-  reason: 'refused',
-  detail: 'the coordinator does not know the keyspace, or cannot meet the consistency',
-};
+export const OVERLOADED = failed('overload', `${IN_FLIGHT_MAX} requests are in flight here`);
+export const STALE = failed(
+  'refused',
+  `the request is older than ${FORWARD_AGE_MAX_MS} ms by the coordinator's clock, or one of the two does not know the time`,
+);
+export const NO_OWNER = failed(
+  'refused',
+  'the node that was asked does not own the slot; collections are read and changed by owners',
+);
+export const NO_ROOM = failed('overload', 'there is no room on the disk of the node that coordinates the request');
+export const NOT_ACROSS = failed(
+  'rejected',
+  'ERR kvd: collection reads, pops and EXEC after WATCH are answered by one data centre; use the preset local-quorum',
+);
+export const NOT_WHOLE = failed(
+  'filling',
+  'the coordinator is still comparing its copy of the collection with those of other owners, or they do not answer; try again in a few seconds',
+);
+export const NOT_UNDERSTOOD = failed(
+  'refused',
+  'the coordinator does not know the keyspace, or cannot meet the consistency',
+);
 /** The client's request is made again, once the two nodes have told each other what they know. */
-export const OTHER_GENERATION: Refusal = {
-  status: 'failed',
-  reason: 'outdated',
-  detail: 'the database was emptied meanwhile, or a member has not heard of it yet; try again',
-};
-export const OTHER_RING: Refusal = {
-  status: 'failed',
-  reason: 'outdated',
-  detail: 'the slot has other owners now; try again',
-};
-export const UNSURE_AND_ALONE: Refusal = {
-  status: 'failed',
-  reason: 'outdated',
-  detail:
-    'this node has a new or damaged directory and has not heard from another member yet, so it cannot know ' +
+export const OTHER_GENERATION = failed(
+  'outdated',
+  'the database was emptied meanwhile, or a member has not heard of it yet; try again',
+);
+export const OTHER_RING = failed('outdated', 'the slot has other owners now; try again');
+export const UNSURE_AND_ALONE = failed(
+  'outdated',
+  'this node has a new or damaged directory and has not heard from another member yet, so it cannot know ' +
     'whether the database was flushed; nothing was done; try again when another member is up',
-};
-export const NEW_AND_ALONE: Refusal = {
-  status: 'failed',
-  reason: 'outdated',
-  detail:
-    'this node has a new or damaged directory and has not heard from another member yet, so it cannot know ' +
+);
+export const NEW_AND_ALONE = failed(
+  'outdated',
+  'this node has a new or damaged directory and has not heard from another member yet, so it cannot know ' +
     'which keys there are; try again when another member is up',
-};
-export const NO_CLUSTER: Refusal = { status: 'failed', reason: 'unreachable', detail: AWAITING_CLUSTER };
-export const STOPPING: Refusal = { status: 'failed', reason: 'stopping', detail: 'the node is stopping' };
+);
+export const NO_CLUSTER = failed('unreachable', AWAITING_CLUSTER);
+export const STOPPING = failed('stopping', 'the node is stopping');
 
 /** The reply that refuses every write of the batch. */
 export function refusalOfAll({ stream, writes }: ForwardBatchMessage, outcome: Refusal): ForwardBatchReplyMessage {

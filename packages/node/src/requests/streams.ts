@@ -15,7 +15,7 @@ import type { PreReads } from '@kvd/replication/internal';
 import type { Ring } from '@kvd/ring';
 import type { Write } from './request.ts';
 import type { KeyCounter } from './key-count.ts';
-import { type Refusal, refusalOfAll } from './refusals.ts';
+import { failed, refusalOfAll } from './refusals.ts';
 import type { ScanReader } from './scan-reader.ts';
 import type { WriteRouter } from './write-router.ts';
 
@@ -77,15 +77,12 @@ export interface Askers {
  */
 export function tellUndelivered(askers: Askers, to: string, message: Message, now: number): void {
   const { kind, stream } = message;
-  if (kind === 'forward-batch') askers.router.receive(to, refusalOfAll(message, notSent(to)));
+  // Certainly nothing happened there: another coordinator may be asked.
+  if (kind === 'forward-batch')
+    askers.router.receive(to, refusalOfAll(message, failed('overload', `too much waits to be sent to ${to}`)));
   else if (kind === 'scan') (message.counted === undefined ? askers.scans : askers.keys).undelivered(stream, to, now);
   else if (kind !== 'replicate' && kind !== 'fetch') return;
   else if (askers.preReads.has(stream)) askers.preReads.undelivered(stream, to, now);
   else if (streamKind(stream) === STREAM_WRITE) askers.writes.undelivered(stream, to, now);
   else if (streamKind(stream) === STREAM_READ) askers.reads.undelivered(stream, to, now);
-}
-
-/** Certainly nothing happened there: another coordinator may be asked. */
-function notSent(to: string): Refusal {
-  return { status: 'failed', reason: 'overload', detail: `too much waits to be sent to ${to}` };
 }

@@ -17,7 +17,7 @@ import { valueBytesOf } from '@kvd/replication/internal';
 import { Failovers, type Failover, patienceWith } from './failovers.ts';
 import type { LocalWrites } from './local-writes.ts';
 import { type Batch, OpenBatches } from './open-batches.ts';
-import { UNSURE_AND_ALONE, STOPPING, type Refusal } from './refusals.ts';
+import { failed, UNSURE_AND_ALONE, STOPPING, type Refusal } from './refusals.ts';
 import type { RequestContext } from './request-context.ts';
 import type { Write, WriteOrigin } from './request.ts';
 import { STREAM_FORWARD } from './streams.ts';
@@ -222,11 +222,7 @@ export class WriteRouter implements WriteOrigin {
       const now = context.now();
       if (this.#isStopped) this.#finish(write, STOPPING);
       else if (now >= write.deadline)
-        this.#finish(write, {
-          status: 'failed',
-          reason: 'unreachable',
-          detail: `${write.candidates[0]} was waited for`,
-        });
+        this.#finish(write, failed('unreachable', `${write.candidates[0]} was waited for`));
       else if (now >= untilMs || !this.#awaitsFirstOwner(write)) this.#failovers.start(write, now);
       else context.parts.runtime.timers.set(RECONNECT_POLL_MS, () => context.run(poll));
     };
