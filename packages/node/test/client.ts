@@ -1,5 +1,5 @@
 /** A client of one node of a DriverCluster: words in, replies out as plain data. */
-import { execute } from '../src/commands/dispatch.ts';
+import { execute } from './execute.ts';
 import type { RespValue } from '../src/resp/value.ts';
 import { Session } from '../src/sessions/session.ts';
 import type { DriverCluster } from './driver-cluster.ts';

@@ -3,8 +3,8 @@
  * pipelined commands arrive faster than they run.
  */
 import { Buffer } from 'node:buffer';
-import { nameOf } from '../commands/command-table.ts';
-import { type Resolved, resolve } from '../commands/dispatch.ts';
+import { nameOf } from '../commands/common/arguments.ts';
+import { resolve, type Resolved } from '../commands/dispatch.ts';
 import { TOO_MANY_REQUESTS } from '../commands/common/reply-errors.ts';
 import { execSpec, watchSpec, whyNotInside } from '../commands/connection/transactions.ts';
 import type { Command } from '../resp/decoder.ts';

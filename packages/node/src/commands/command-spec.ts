@@ -104,9 +104,9 @@ export interface CommandSpec {
    * The position of the first key (0: no key), the position of the last key (-1: the last argument), and the step between
    * keys.
    */
-  readonly firstKey?: number;
-  readonly lastKey?: number;
-  readonly keyStep?: number;
+  readonly firstKey?: number | undefined;
+  readonly lastKey?: number | undefined;
+  readonly keyStep?: number | undefined;
   readonly keyFlags?: readonly KeyFlag[];
   /** Where the keys are, when their places depend on the arguments before them. */
   readonly findKeys?: (args: readonly Buffer[]) => readonly Buffer[];

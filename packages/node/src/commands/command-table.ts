@@ -12,6 +12,7 @@ import {
 import { refusedByDesign } from './refused.ts';
 import { failure, type RespValue } from '../resp/value.ts';
 import { Refused } from '../shard/transaction-limits.ts';
+import { NAME_BYTES_MAX, nameOf } from './common/arguments.ts';
 
 /** A command that can be run, with its full name (`client|info`). */
 export interface FoundSpec {
@@ -20,8 +21,6 @@ export interface FoundSpec {
   readonly refusal: undefined;
 }
 
-/** No command name is this long. */
-const NAME_BYTES_MAX = 32;
 const BUCKETS = 1024;
 /** Setting this bit makes an ASCII letter lower case. */
 const LOWER_CASE = 0x20;
@@ -108,11 +107,6 @@ const TABLE = new CommandTable();
 
 export function commandTable(): CommandTable {
   return TABLE;
-}
-
-/** Converts an argument to a name for lookup: ASCII lower case, byte by byte. */
-export function nameOf(argument: Buffer): string {
-  return argument.length > NAME_BYTES_MAX ? '' : argument.toString('latin1').toLowerCase();
 }
 
 /** The error to reply with instead of running the command. */

@@ -35,10 +35,7 @@ import { SERVER_COMMANDS } from './server/server.ts';
 import { SLOW_LOG_COMMANDS } from './server/slow-log.ts';
 import { WAIT_COMMANDS } from './connection/wait.ts';
 import { WHOLE_KEY_COMMANDS } from './keys/whole-keys.ts';
-import type { NodeServices } from '../requests/services.ts';
-import type { RespValue } from '../resp/value.ts';
 import type { PauseMode } from '../sessions/client-pause.ts';
-import type { Session } from '../sessions/session.ts';
 import type { CommandSpec } from './command-spec.ts';
 import { commandTable, resolve, type Resolved, run } from './command-table.ts';
 import { MEMORY_COMMAND } from './server/memory.ts';
@@ -83,28 +80,6 @@ commandTable().add([
   ...SESSION_COMMANDS,
   ...EXPLAIN_COMMANDS,
 ]);
-
-/**
- * Runs one command. `reply` is called exactly once, now or later; until then `args` must not change. For callers
- * without a connection: consecutive commands run concurrently, so a caller that needs an order must wait for each
- * reply.
- */
-export function execute(
-  services: NodeServices,
-  session: Session,
-  args: readonly Buffer[],
-  reply: (value: RespValue) => void,
-): void {
-  run(resolve(args), {
-    services: session.servicesOf(services),
-    session,
-    protocol: session.protocol,
-    args,
-    overrides: undefined,
-    local: false,
-    reply,
-  });
-}
 
 /**
  * Which commands CLIENT PAUSE holds back, as in Redis, with one difference: CLIENT UNPAUSE never waits, or nobody could

@@ -53,8 +53,3 @@ export function commandDocs(name: string): CommandDocs {
   if (found === undefined) throw new Error(`${name} is not in docs.json`);
   return found;
 }
-
-/** All names that are documented. */
-export function documentedNames(): readonly string[] {
-  return [...DOCS.keys()];
-}

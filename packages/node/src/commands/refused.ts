@@ -4,6 +4,7 @@
  */
 import type { RespValue } from '../resp/value.ts';
 import { notAvailable } from './common/reply-errors.ts';
+import { nameOf } from './common/arguments.ts';
 
 const EXPLICIT_RING =
   'KVD.CLUSTER, or kvctl cluster, has members join and leave; kvctl members and kvctl locate show them';
@@ -64,14 +65,10 @@ const SUBCOMMANDS: ReadonlyMap<string, string> = new Map([
 
 /** The refusal for this command; `undefined` if it is not refused by design. */
 export function refusedByDesign(args: readonly Buffer[]): RespValue | undefined {
-  const name = textOf(args[0]);
+  const name = nameOf(args[0]);
   const why = MODULE_PREFIXES.some((prefix) => name.startsWith(prefix)) ? NO_MODULES : COMMANDS.get(name);
   if (why !== undefined) return notAvailable(name.toUpperCase(), why);
-  const fullName = `${name} ${textOf(args[1])}`;
+  const fullName = `${name} ${nameOf(args[1])}`;
   const reason = SUBCOMMANDS.get(fullName);
   return reason === undefined ? undefined : notAvailable(fullName.toUpperCase(), reason);
-}
-
-function textOf(word: Buffer | undefined): string {
-  return word === undefined || word.length > 32 ? '' : word.toString('latin1').toLowerCase();
 }

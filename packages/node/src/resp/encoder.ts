@@ -71,8 +71,6 @@ export class RespWriter {
         return this.#line('-', value.text);
       case 'null-array':
         return this.#ascii(is3 ? '_\r\n' : '*-1\r\n');
-      case 'boolean':
-        return this.#ascii(is3 ? (value.value ? '#t\r\n' : '#f\r\n') : value.value ? ':1\r\n' : ':0\r\n');
       case 'double':
         return this.#double(value.text ?? formatDouble(value.value), is3);
       case 'verbatim':

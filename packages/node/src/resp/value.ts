@@ -18,7 +18,6 @@ export type RespValue =
   | { readonly kind: 'simple'; readonly text: string }
   | { readonly kind: 'error'; readonly text: string }
   | { readonly kind: 'null-array' }
-  | { readonly kind: 'boolean'; readonly value: boolean }
   /** `text`: how it is written, where that is not the shortest way. */
   | { readonly kind: 'double'; readonly value: number; readonly text?: string }
   | { readonly kind: 'verbatim'; readonly format: 'txt' | 'mkd'; readonly text: string }
@@ -105,6 +104,9 @@ export function verbatim(text: string): RespValue {
 }
 
 export const OK = simple('OK');
+export const NO_ARRAY: RespValue = { kind: 'null-array' };
+/** The empty string. */
+export const NOTHING = Buffer.alloc(0);
 
 export function isFailure(value: RespValue): value is { readonly kind: 'error'; readonly text: string } {
   return typeof value === 'object' && value !== null && 'kind' in value && value.kind === 'error';

@@ -3,7 +3,6 @@ import { ScanMemory } from './scan-cursor.ts';
 import { type LiveSettings, liveSettings } from '../settings/live-settings.ts';
 import { ClientPause } from './client-pause.ts';
 import { CommandStats } from '../stats/command-stats.ts';
-import { ErrorCounts } from '../stats/error-counts.ts';
 import { ByteGauge } from './byte-gauge.ts';
 import { CommandGauge } from './command-gauge.ts';
 import { LargeRequests } from './large-requests.ts';
@@ -14,6 +13,9 @@ import { LimitedWarnings } from '../runtime/limited-warnings.ts';
 import type { Session } from './session.ts';
 import { TimeHistogram } from '../stats/histograms.ts';
 import { TrafficRates } from '../stats/traffic-rates.ts';
+
+/** Only this many different first words of errors are counted, since some come from what clients send. */
+const ERROR_WORDS_MAX = 128;
 
 export class ClientRegistry {
   /** The sessions by id, in the order in which they connected. */
@@ -51,7 +53,8 @@ export class ClientRegistry {
   readonly encodingThresholds = new Map<string, bigint>();
   readonly slowLog: SlowLog;
   readonly commandStats = new CommandStats();
-  readonly errorCounts = new ErrorCounts();
+  /** Error replies by their first word, for INFO errorstats. */
+  readonly errorCounts = new Map<string, number>();
   readonly pause = new ClientPause();
   /** The positions of clients' scans. */
   readonly scans = new ScanMemory();
@@ -94,7 +97,9 @@ export class ClientRegistry {
   /** An error reply; `text` begins with its prefix. */
   countError(text: string): void {
     this.errorReplies++;
-    this.errorCounts.add(text);
+    const word = text.split(' ', 1)[0] as string;
+    const count = this.errorCounts.get(word) ?? 0;
+    if (count > 0 || this.errorCounts.size < ERROR_WORDS_MAX) this.errorCounts.set(word, count + 1);
   }
 
   /** CONFIG RESETSTAT. */

@@ -1,13 +1,15 @@
 import { describe, expect, test } from 'vitest';
 import { arityFits, type CommandSpec, takesKeys } from '../../src/commands/command-spec.ts';
 import { CommandTable } from '../../src/commands/command-table.ts';
-import { commandTable, execute } from '../../src/commands/dispatch.ts';
-import { commandDocs, documentedNames } from '../../src/commands/docs.ts';
+import { commandTable } from '../../src/commands/dispatch.ts';
+import { execute } from '../execute.ts';
+import { commandDocs } from '../../src/commands/docs.ts';
 import { globMatches } from '../../src/commands/common/glob.ts';
 import { keySpecsOf } from '../../src/commands/server/key-specs.ts';
 import { encodeReply } from '../../src/resp/encoder.ts';
 import { Session } from '../../src/sessions/session.ts';
 import { MemoryServices } from '../fakes/memory-services.ts';
+import documented from '../../src/commands/docs.json' with { type: 'json' };
 
 const services = new MemoryServices();
 
@@ -43,7 +45,7 @@ describe('specs', () => {
       name,
       ...subcommands.filter((sub) => sub.name !== 'help').map((sub) => `${name}|${sub.name}`),
     ]);
-    expect(documentedNames().toSorted()).toEqual(names.toSorted());
+    expect(Object.keys(documented).toSorted()).toEqual(names.toSorted());
     expect(() => commandDocs('nosuch')).toThrow('docs.json');
   });
 

@@ -1,6 +1,6 @@
 import type { Member } from '@kvd/ring';
 import { beforeEach, describe, expect, test } from 'vitest';
-import { execute } from '../../src/commands/dispatch.ts';
+import { execute } from '../execute.ts';
 import { encodeReply } from '../../src/resp/encoder.ts';
 import type { RespValue } from '../../src/resp/value.ts';
 import { Session } from '../../src/sessions/session.ts';

@@ -4,7 +4,7 @@
  */
 import { readFileSync } from 'node:fs';
 import { describe, expect, test } from 'vitest';
-import { execute } from '../../src/commands/dispatch.ts';
+import { execute } from '../execute.ts';
 import { encodeReply, type RespProtocol } from '../../src/resp/encoder.ts';
 import type { RespValue } from '../../src/resp/value.ts';
 import { Session } from '../../src/sessions/session.ts';

@@ -1,6 +1,6 @@
 /** Goal: a change that is asked for within the answer to one that was refused, as the next command of a pipeline is, is not overwritten. */
 import { expect, it } from 'vitest';
-import { execute } from '../../src/commands/dispatch.ts';
+import { execute } from '../execute.ts';
 import { ClusterClient } from '../cluster-client.ts';
 import { DriverCluster } from '../driver-cluster.ts';
 import { LocalNode } from '../shard/local-node.ts';

@@ -4,7 +4,7 @@
  */
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { execute } from '../../src/commands/dispatch.ts';
+import { execute } from '../execute.ts';
 import type { RespValue } from '../../src/resp/value.ts';
 import { Session } from '../../src/sessions/session.ts';
 import { DriverCluster } from '../driver-cluster.ts';

@@ -18,8 +18,6 @@ const GOLDEN: readonly (readonly [string, RespValue, string, string])[] = [
   ['a map', mapOf([['a', 1]]), '*2\r\n$1\r\na\r\n:1\r\n', '%1\r\n$1\r\na\r\n:1\r\n'],
   ['a set', setOf(['a']), '*1\r\n$1\r\na\r\n', '~1\r\n$1\r\na\r\n'],
   ['a push', { kind: 'push', items: ['a'] }, '*1\r\n$1\r\na\r\n', '>1\r\n$1\r\na\r\n'],
-  ['true', { kind: 'boolean', value: true }, ':1\r\n', '#t\r\n'],
-  ['false', { kind: 'boolean', value: false }, ':0\r\n', '#f\r\n'],
   ['a double', { kind: 'double', value: 1.5 }, '$3\r\n1.5\r\n', ',1.5\r\n'],
   ['infinity', { kind: 'double', value: -Infinity }, '$4\r\n-inf\r\n', ',-inf\r\n'],
   ['text for people', verbatim('hi'), '$2\r\nhi\r\n', '=6\r\ntxt:hi\r\n'],

@@ -1,16 +1,17 @@
 /** KVD.EXPLAIN: runs a command, and tells what was done for it. */
 import { explained, type ExplainedRequest, tracedRequests } from '../../requests/explained.ts';
 import { collectPieces, errorOf, failure, isInPieces, mapOf, type RespValue } from '../../resp/value.ts';
-import { type Call, type CommandSpec, keysOf } from '../command-spec.ts';
-import { nameOf, resolve, type Resolved, run } from '../command-table.ts';
-import { commandBehindOptions, keysOfInner, notAllowedBehind } from './kvd.ts';
+import { type Call, type CommandSpec, derivedCall, keysOf } from '../command-spec.ts';
+import { resolve, type Resolved, run } from '../command-table.ts';
+import { nameOf } from '../common/arguments.ts';
+import { commandBehindOptions, keysOfInner, notAllowedBehind, prefix } from './kvd.ts';
 
 /** Each key adds one or two requests to the report, each with its steps. */
 const KEYS_MAX = 16;
 const REST_LOST = failure('NOREPLICAS kvd: the rest of the reply was lost; try again');
 
 function explain(call: Call): void {
-  const { services, session } = call;
+  const { services } = call;
   const args = call.args.slice(1);
   const resolved = resolve(args);
   const problem = whyNot(resolved, args);
@@ -22,16 +23,9 @@ function explain(call: Call): void {
     // Also report what follows the answer in the same turn: repairs.
     services.runtime.timers.defer(() => call.reply(explanation(call, reply, tookUs, requests)));
   };
-  run(resolved, {
-    services,
-    via: tracedRequests(services, requests),
-    session,
-    protocol: call.protocol,
-    args,
-    overrides: undefined,
-    local: false,
-    reply: (reply) => (isInPieces(reply) ? collectPieces(reply, (whole) => tell(whole ?? REST_LOST)) : tell(reply)),
-  });
+  const reply = (value: RespValue): void =>
+    isInPieces(value) ? collectPieces(value, (whole) => tell(whole ?? REST_LOST)) : tell(value);
+  run(resolved, derivedCall(call, { via: tracedRequests(services, requests), args, reply }));
 }
 
 function whyNot(resolved: Resolved, args: readonly Buffer[]): RespValue | undefined {
@@ -48,7 +42,7 @@ function whyNot(resolved: Resolved, args: readonly Buffer[]): RespValue | undefi
 
 /** The command after KVD.WITH and its options. Any other command is returned unchanged. */
 function commandOf(args: readonly Buffer[]): readonly Buffer[] {
-  const inner = args[0] !== undefined && nameOf(args[0]) === 'kvd.with' ? commandBehindOptions(args) : [];
+  const inner = nameOf(args[0]) === 'kvd.with' ? commandBehindOptions(args) : [];
   return inner.length > 0 ? inner : args;
 }
 
@@ -64,14 +58,8 @@ function explanation(call: Call, reply: RespValue, tookUs: number, requests: rea
 }
 
 export const EXPLAIN_COMMANDS: readonly CommandSpec[] = [
-  {
-    name: 'kvd.explain',
-    arity: -2,
-    flags: ['movablekeys'],
+  prefix('kvd.explain', -2, explain, {
     findKeys: (args) => keysOfInner(commandOf(args.slice(1))),
     behind: (args) => args.slice(1),
-    group: 'kvd',
-    outermost: true,
-    handler: explain,
-  },
+  }),
 ];

@@ -16,7 +16,7 @@ import type { NodeServices } from '../../requests/services.ts';
 import { failure, mapOf, type RespValue } from '../../resp/value.ts';
 import type { Call, CommandSpec } from '../command-spec.ts';
 import { isPrefix, readOptions } from '../common/consistency-options.ts';
-import { optionName } from '../common/expiry-options.ts';
+import { optionName } from '../common/arguments.ts';
 import { givenTwice, internalError, refuse, SYNTAX_ERROR } from '../common/reply-errors.ts';
 import { consistencyFields, NO_SUCH_PRESET, presetOverrides } from '../connection/session.ts';
 import { container, family } from '../spec-builders.ts';
@@ -145,7 +145,7 @@ function refusalOf(error: Error): RespValue {
 }
 
 function readTarget(args: readonly Buffer[]): Target {
-  const word = args[2] === undefined ? '' : optionName(args[2]);
+  const word = optionName(args[2]);
   if (word === 'DEFAULT') return { prefix: NO_PREFIX, at: 3 };
   const prefix = args[3];
   return word === 'PREFIX' && prefix !== undefined && prefix.length > 0 ? { prefix, at: 4 } : refuse(NO_TARGET);
@@ -163,7 +163,7 @@ function readSettings(args: readonly Buffer[], from: number): Given {
     if (options.copiesIn !== undefined) settings = { ...settings, copiesIn: options.copiesIn };
     at = options.commandAt;
     if (at === args.length) break;
-    const word = optionName(args[at] as Buffer);
+    const word = optionName(args[at]);
     const value = args[at + 1]?.toString('latin1').toLowerCase();
     if (value === undefined || (word !== 'RULE' && word !== 'PRESET')) refuse(SYNTAX_ERROR);
     if (word === 'RULE' ? settings.rule !== undefined : preset !== undefined) refuse(givenTwice(word));

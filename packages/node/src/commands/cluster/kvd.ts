@@ -139,7 +139,8 @@ function lines(): readonly RespValue[] {
   return [title, ...own.flatMap(({ name }) => helpEntry(name, commandDocs(name)))].map(simple);
 }
 
-const prefix = family({ flags: ['movablekeys'], group: 'kvd', outermost: true });
+/** The family of the commands that run another command. */
+export const prefix = family({ flags: ['movablekeys'], group: 'kvd', outermost: true });
 const report = family({ flags: ['loading', 'stale'], group: 'kvd' });
 
 export const KVD_COMMANDS: readonly CommandSpec[] = [

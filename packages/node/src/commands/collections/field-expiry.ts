@@ -1,12 +1,14 @@
 /** HEXPIRE HTTL HPERSIST and their like (Redis 7.4): when single fields of a hash expire. */
-import { Buffer } from 'node:buffer';
+import type { Buffer } from 'node:buffer';
 import { deadlineMsOf, FOREVER_MS } from '@kvd/replication';
 import { readInt64 } from '../../resp/decimal.ts';
 import { Refused } from '../../shard/transaction-limits.ts';
 import type { Run } from '../../shard/transaction.ts';
 import type { CommandSpec } from '../command-spec.ts';
-import { expiryTime, optionName, TIME_UNITS, type TimeUnit } from '../common/expiry-options.ts';
-import { coordinatedFamily } from '../spec-builders.ts';
+import { expiryTime, TIME_UNITS, type TimeUnit } from '../common/expiry-options.ts';
+import { countOf, optionName } from '../common/arguments.ts';
+import { collectionSpecs } from './collection-specs.ts';
+import { NOTHING } from '../../resp/value.ts';
 
 /** As in Redis, where the deadline of a field has 46 bits. */
 const DEADLINE_MS_END = 2 ** 46;
@@ -21,13 +23,11 @@ function fieldsAt(
   at: number,
   none = 'ERR Number of fields must be a positive integer',
 ): readonly Buffer[] {
-  if (optionName(args[at] ?? Buffer.alloc(0)) !== 'FIELDS')
+  if (optionName(args[at]) !== 'FIELDS')
     throw new Refused('ERR Mandatory argument FIELDS is missing or not at the right position');
-  const count = readInt64(args[at + 1] ?? Buffer.alloc(0));
-  if (count === undefined || count < 1n) throw new Refused(none);
+  const count = countOf(args[at + 1] ?? NOTHING, 1n, none);
   const fields = args.slice(at + 2);
-  if (BigInt(fields.length) !== count)
-    throw new Refused('ERR The `numfields` parameter must match the number of arguments');
+  if (fields.length !== count) throw new Refused('ERR The `numfields` parameter must match the number of arguments');
   return fields;
 }
 
@@ -37,7 +37,7 @@ function expire(unit: TimeUnit): Run {
     if ((readInt64(args[2] as Buffer) ?? 0n) < 0n) throw new Refused('ERR invalid expire time, must be >= 0');
     const atMs = expiryTime(args[2] as Buffer, unit, transaction.livesFromMs(), name);
     if (atMs >= DEADLINE_MS_END) throw new Refused(`ERR invalid expire time in '${name}' command`);
-    const word = optionName(args[3] as Buffer);
+    const word = optionName(args[3]);
     const condition = CONDITIONS.find((each) => each === word);
     const fields = fieldsAt(
       args,
@@ -84,8 +84,7 @@ function show({ fromNow, inSeconds }: TimeUnit): Run {
   };
 }
 
-const writes = coordinatedFamily({ group: 'hash', flags: ['write', 'denyoom', 'fast'], keyFlags: ['RW', 'update'] });
-const reads = coordinatedFamily({ group: 'hash', flags: ['readonly', 'fast'], keyFlags: ['RO', 'access'] });
+const { adds: writes, fastReads: reads } = collectionSpecs('hash');
 
 export const FIELD_EXPIRY_COMMANDS: readonly CommandSpec[] = [
   writes('hexpire', -6, expire(TIME_UNITS.EX)),

@@ -1,12 +1,12 @@
 /** GEOADD GEOPOS GEODIST GEOHASH GEOSEARCH GEORADIUS and their like: sorted sets whose scores are places on the globe (geohash.ts). */
-import { Buffer } from 'node:buffer';
-import type { RespValue } from '../../resp/value.ts';
+import type { Buffer } from 'node:buffer';
+import { NO_ARRAY, NOTHING, type RespValue } from '../../resp/value.ts';
 import { orderOfScore, type ScoredMember, scoreOf } from '../../shard/part-ledger.ts';
 import { type Collection, sliceOf } from '../../shard/collection.ts';
 import { Refused } from '../../shard/transaction-limits.ts';
 import type { Run, Transaction } from '../../shard/transaction.ts';
 import type { CommandSpec } from '../command-spec.ts';
-import { optionName } from '../common/expiry-options.ts';
+import { integerOf, isFloat, NOT_A_FLOAT, optionName, SYNTAX } from '../common/arguments.ts';
 import {
   distanceM,
   geohashText,
@@ -17,19 +17,16 @@ import {
   rangesAround,
   scoreOfPlace,
 } from './geohash.ts';
-import { isFloat } from './hashes.ts';
 import { keysWithStore } from '../execution/over-keys.ts';
 import { sortedSetAt, store } from './scores.ts';
 import { addMembers } from './sorted-sets.ts';
-import { int64Of, NOT_A_FLOAT, SYNTAX } from '../common/refusals.ts';
 import { coordinatedFamily } from '../spec-builders.ts';
 
-const NOTHING = Buffer.alloc(0);
 const METRES = { M: 1, KM: 1000, FT: 0.3048, MI: 1609.34 } as const;
 const BAD_UNIT = 'ERR unsupported unit provided. please use M, KM, FT, MI';
 
 function unitOf(word: Buffer | undefined): number {
-  const name = optionName(word ?? NOTHING);
+  const name = optionName(word);
   if (!Object.hasOwn(METRES, name)) throw new Refused(BAD_UNIT);
   return METRES[name as keyof typeof METRES];
 }
@@ -53,7 +50,7 @@ function placeFrom(longitudeWord: Buffer | undefined, latitudeWord: Buffer | und
 const geoadd: Run = (transaction, args) => {
   const given = new Set<string>();
   let at = 2;
-  for (; ['NX', 'XX', 'CH'].includes(optionName(args[at] ?? NOTHING)); at++) given.add(optionName(args[at] as Buffer));
+  for (; ['NX', 'XX', 'CH'].includes(optionName(args[at])); at++) given.add(optionName(args[at]));
   if (args.length === at || (args.length - at) % 3 !== 0 || (given.has('NX') && given.has('XX')))
     throw new Refused(SYNTAX);
   const pairs: [number, Buffer][] = [];
@@ -78,21 +75,16 @@ function coordinates({ longitude, latitude }: Place): RespValue {
   return [degrees(longitude), degrees(latitude)];
 }
 
-const geopos: Run = (transaction, args) => {
-  const set = sortedSetAt(transaction, args[1]);
-  return args.slice(2).map((member) => {
-    const place = placeAt(set, member);
-    return place === undefined ? { kind: 'null-array' } : coordinates(place);
-  });
-};
-
-const geohash: Run = (transaction, args) => {
-  const set = sortedSetAt(transaction, args[1]);
-  return args.slice(2).map((member) => {
-    const place = placeAt(set, member);
-    return place === undefined ? null : geohashText(place);
-  });
-};
+/** GEOPOS and GEOHASH: shows the place of each member, and `absent` for one that does not exist. */
+function shown(show: (place: Place) => RespValue, absent: RespValue): Run {
+  return (transaction, args) => {
+    const set = sortedSetAt(transaction, args[1]);
+    return args.slice(2).map((member) => {
+      const place = placeAt(set, member);
+      return place === undefined ? absent : show(place);
+    });
+  };
+}
 
 const geodist: Run = (transaction, args) => {
   if (args.length > 5) throw new Refused(SYNTAX);
@@ -158,14 +150,13 @@ function readSearch(
   let target: Buffer | undefined;
   const withs = new Set<string>();
   for (let i = from; i < args.length; i++) {
-    const option = optionName(args[i] as Buffer);
+    const option = optionName(args[i]);
     if (['WITHCOORD', 'WITHDIST', 'WITHHASH'].includes(option)) withs.add(option);
     else if (option === 'ASC' || option === 'DESC') order = option;
     else if (option === 'ANY') isAny = true;
     else if (option === 'COUNT' && args[i + 1] !== undefined) {
-      const given = int64Of(args[++i]);
-      if (given < 1n) throw new Refused('ERR COUNT must be > 0');
-      count = Number(given);
+      count = integerOf(args[++i]);
+      if (count < 1) throw new Refused('ERR COUNT must be > 0');
     } else if (option === 'FROMMEMBER' && args[i + 1] !== undefined && middle === undefined) {
       middle = middleAt(set, args[++i]);
     } else if (option === 'FROMLONLAT' && args[i + 2] !== undefined && middle === undefined) {
@@ -290,8 +281,8 @@ function mayStore(from: number): Partial<CommandSpec> {
 
 export const PLACE_COMMANDS: readonly CommandSpec[] = [
   writes('geoadd', -5, geoadd),
-  reads('geopos', -2, geopos),
-  reads('geohash', -2, geohash),
+  reads('geopos', -2, shown(coordinates, NO_ARRAY)),
+  reads('geohash', -2, shown(geohashText, null)),
   reads('geodist', -4, geodist),
   reads('geosearch', -7, geosearch),
   writes('geosearchstore', -8, geosearchstore, { lastKey: 2, keyFlags: ['OW', 'update'] }),

@@ -4,24 +4,22 @@
  */
 import { Buffer } from 'node:buffer';
 import { INT64_MAX, INT64_MIN, readInt64 } from '../../resp/decimal.ts';
-import { OK, type RespValue } from '../../resp/value.ts';
+import { NO_ARRAY, OK, type RespValue } from '../../resp/value.ts';
 import { inSlices } from '../../shard/long-read.ts';
 import { type Collection, type Element, type ElementRange, sliceOf } from '../../shard/collection.ts';
 import { Refused, REMOVED, StillCounting } from '../../shard/transaction-limits.ts';
 import type { Run, Transaction } from '../../shard/transaction.ts';
-import { atCoordinator } from '../execution/at-coordinator.ts';
 import { contentOfElements, deadlineOf, write } from '../keys/contents.ts';
 import type { CommandSpec } from '../command-spec.ts';
-import { optionName } from '../common/expiry-options.ts';
+import { countOf, integerOf, optionName, SYNTAX } from '../common/arguments.ts';
 import type { Steps } from '../execution/in-steps.ts';
 import type { Removal } from '../execution/large-removals.ts';
 import { after } from '../../shard/part-order.ts';
 import { positionBetween } from './list-positions.ts';
-import { checkNumber, numberedKeys } from '../execution/over-keys.ts';
-import { NOT_AN_INTEGER, NOT_POSITIVE, SYNTAX } from '../common/refusals.ts';
 import { PartSearch } from '../../shard/part-search.ts';
+import { collectionSpecs } from './collection-specs.ts';
+import { refuse, wrongArity } from '../common/reply-errors.ts';
 
-const NO_ARRAY: RespValue = { kind: 'null-array' };
 /** Elements of a long list that one turn looks at for a write: about a millisecond of work. */
 const SEARCHED_AT_ONCE = 1024;
 /** The most elements that a pop reads ahead. It stops at a large one. */
@@ -32,12 +30,6 @@ type Side = 'left' | 'right';
 
 function listAt(transaction: Transaction, key: Buffer | undefined): Collection {
   return transaction.collection(key as Buffer, 'list');
-}
-
-export function integerOf(word: Buffer | undefined): number {
-  const value = readInt64(word as Buffer);
-  if (value === undefined) throw new Refused(NOT_AN_INTEGER);
-  return Number(value);
 }
 
 /** An integer whose sign gives a direction, so it must have a negation. */
@@ -165,21 +157,13 @@ function take(list: Collection, side: Side, count: number): readonly Buffer[] {
 function pops(side: Side): Run {
   return (transaction, args) => {
     const [name, key, word] = args;
-    if (args.length > 3) throw new Refused(`ERR wrong number of arguments for '${String(name).toLowerCase()}' command`);
-    const count = word === undefined ? undefined : positive(word);
+    if (args.length > 3) refuse(wrongArity(String(name).toLowerCase()));
+    const count = word === undefined ? undefined : countOf(word);
     const list = listAt(transaction, key);
     if (count === undefined) return take(list, side, 1)[0] ?? null;
     return list.size === 0 ? NO_ARRAY : take(list, side, count);
   };
 }
-
-export function positive(word: Buffer): number {
-  const count = readInt64(word);
-  if (count === undefined || count < 0n) throw new Refused(NOT_POSITIVE);
-  return Number(count);
-}
-
-const llen: Run = (transaction, args) => listAt(transaction, args[1]).size;
 
 /** The range from the first to the last index, both included; it may be empty. Negative indexes count from the end. */
 export function placesOf(size: number, from: number, to: number): { readonly first: number; readonly count: number } {
@@ -308,7 +292,7 @@ const lpos: Run = (transaction, args) => {
   let [rank, maxLength] = [1, 0];
   let count: number | undefined;
   for (let i = 3; i < args.length; i += 2) {
-    const option = optionName(args[i] as Buffer);
+    const option = optionName(args[i]);
     if (args[i + 1] === undefined || !['RANK', 'COUNT', 'MAXLEN'].includes(option)) throw new Refused(SYNTAX);
     const value = option === 'RANK' ? directedOf(args[i + 1]) : Number(readInt64(args[i + 1] as Buffer) ?? -1);
     if (option === 'RANK') {
@@ -344,7 +328,7 @@ const ZERO_RANK =
   "ERR RANK can't be zero: use 1 to start from the first match, 2 from the second ... or use negative to start from the end of the list";
 
 function sideOf(word: Buffer | undefined): Side {
-  const name = optionName(word as Buffer);
+  const name = optionName(word);
   if (name === 'LEFT') return 'left';
   if (name === 'RIGHT') return 'right';
   throw new Refused(SYNTAX);
@@ -360,78 +344,30 @@ function move(transaction: Transaction, args: readonly Buffer[], from: Side, to:
   return value;
 }
 
-const lmove: Run = (transaction, args) => {
-  const [from, to] = [sideOf(args[3]), sideOf(args[4])];
-  return move(transaction, args, from, to);
-};
+const lmove: Run = (transaction, args) => move(transaction, args, sideOf(args[3]), sideOf(args[4]));
 const rpoplpush: Run = (transaction, args) => move(transaction, args, 'right', 'left');
 
-/** LMPOP numkeys key … LEFT | RIGHT [COUNT count]. */
-const lmpop: Run = (transaction, args) => {
-  checkNumber(args, 1);
-  const keys = numberedKeys(args, 1);
-  const at = 2 + keys.length;
-  const side = sideOf(args[at] ?? Buffer.alloc(0));
-  const count = countBehind(args, at + 1);
-  for (const key of keys) {
-    const list = listAt(transaction, key);
-    if (list.size > 0) return [key, take(list, side, count)];
-  }
-  return NO_ARRAY;
-};
-
-/** `COUNT n`, or nothing. */
-export function countBehind(args: readonly Buffer[], at: number): number {
-  if (args.length === at) return 1;
-  if (args.length < at + 2 || optionName(args[at] as Buffer) !== 'COUNT') throw new Refused(SYNTAX);
-  const count = readInt64(args[at + 1] as Buffer);
-  if (count === undefined || count < 1n) throw new Refused('ERR count should be greater than 0');
-  if (args.length > at + 2) throw new Refused(SYNTAX);
-  return Number(count);
-}
-
-const LIST = { firstKey: 1, lastKey: 1, keyStep: 1, group: 'list' } as const;
-const READS = { ...LIST, flags: ['readonly'], keyFlags: ['RO', 'access'] } as const;
-const PUSHES = { ...LIST, flags: ['write', 'denyoom', 'fast'], keyFlags: ['RW', 'insert'] } as const;
-const POPS = { ...LIST, flags: ['write', 'fast'], keyFlags: ['RW', 'access', 'delete'] } as const;
-const REMOVES = { ...LIST, flags: ['write'], keyFlags: ['RW', 'delete'] } as const;
-const MOVES = { ...LIST, lastKey: 2, flags: ['write', 'denyoom'], keyFlags: ['RW', 'access', 'delete'] } as const;
-
+const { adds, popFirst, reads, removes, size, stores, takes } = collectionSpecs('list');
 /** The reply is the length of the list after the last step. */
-const eachElement = (): Steps => ({ from: 2, width: 1, tells: 'last' });
+const PUSHES = { keyFlags: ['RW', 'insert'], steps: (): Steps => ({ from: 2, width: 1, tells: 'last' }) } as const;
+const MOVES = { lastKey: 2, flags: ['write', 'denyoom'] } as const;
 
 export const LIST_COMMANDS: readonly CommandSpec[] = [
-  { name: 'lpush', arity: -3, ...PUSHES, steps: eachElement, run: pushes('left', false) } as const,
-  { name: 'rpush', arity: -3, ...PUSHES, steps: eachElement, run: pushes('right', false) } as const,
-  { name: 'lpushx', arity: -3, ...PUSHES, steps: eachElement, run: pushes('left', true) } as const,
-  { name: 'rpushx', arity: -3, ...PUSHES, steps: eachElement, run: pushes('right', true) } as const,
-  { name: 'lpop', arity: -2, ...POPS, pop: {}, run: pops('left') } as const,
-  { name: 'rpop', arity: -2, ...POPS, pop: {}, run: pops('right') } as const,
-  { name: 'llen', arity: 2, ...READS, flags: ['readonly', 'fast'], keyFlags: ['RO'], run: llen } as const,
-  { name: 'lrange', arity: 4, ...READS, run: lrange } as const,
-  { name: 'lindex', arity: 3, ...READS, run: lindex } as const,
-  {
-    name: 'lset',
-    arity: 4,
-    ...LIST,
-    flags: ['write', 'denyoom'],
-    keyFlags: ['RW', 'update'],
-    run: lset,
-  } as const,
-  { name: 'linsert', arity: 5, ...PUSHES, flags: ['write', 'denyoom'], run: linsert } as const,
-  { name: 'lrem', arity: 4, ...REMOVES, removal: LREM_IN_STEPS, run: lrem } as const,
-  { name: 'ltrim', arity: 4, ...REMOVES, removal: LTRIM_IN_STEPS, run: ltrim } as const,
-  { name: 'lpos', arity: -3, ...READS, run: lpos } as const,
-  { name: 'lmove', arity: 5, ...MOVES, run: lmove } as const,
-  { name: 'rpoplpush', arity: 3, ...MOVES, run: rpoplpush } as const,
-  {
-    name: 'lmpop',
-    arity: -4,
-    group: 'list',
-    flags: ['write', 'movablekeys'],
-    keyFlags: ['RW', 'access', 'delete'],
-    findKeys: (args: readonly Buffer[]) => numberedKeys(args, 1),
-    pop: { namesKey: true },
-    run: lmpop,
-  } as const,
-].map(atCoordinator);
+  adds('lpush', -3, pushes('left', false), PUSHES),
+  adds('rpush', -3, pushes('right', false), PUSHES),
+  adds('lpushx', -3, pushes('left', true), PUSHES),
+  adds('rpushx', -3, pushes('right', true), PUSHES),
+  takes('lpop', -2, pops('left'), { pop: {} }),
+  takes('rpop', -2, pops('right'), { pop: {} }),
+  size('llen'),
+  reads('lrange', 4, lrange),
+  reads('lindex', 3, lindex),
+  reads('lpos', -3, lpos),
+  stores('lset', 4, lset, { keyFlags: ['RW', 'update'] }),
+  stores('linsert', 5, linsert, { keyFlags: ['RW', 'insert'] }),
+  removes('lrem', 4, lrem, { removal: LREM_IN_STEPS }),
+  removes('ltrim', 4, ltrim, { removal: LTRIM_IN_STEPS }),
+  takes('lmove', 5, lmove, MOVES),
+  takes('rpoplpush', 3, rpoplpush, MOVES),
+  popFirst('lmpop', { LEFT: (list, n) => take(list, 'left', n), RIGHT: (list, n) => take(list, 'right', n) }),
+];

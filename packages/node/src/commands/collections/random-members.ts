@@ -1,9 +1,11 @@
 /** HRANDFIELD, SRANDMEMBER, SPOP and ZRANDMEMBER: random elements of a collection. */
+import type { KeyType } from '@kvd/replication';
 import type { RespValue } from '../../resp/value.ts';
 import { allIfSmall, begun, inSlices, type LongReadOptions } from '../../shard/long-read.ts';
 import type { Collection, Element } from '../../shard/collection.ts';
 import { Refused } from '../../shard/transaction-limits.ts';
 import type { Run, Transaction } from '../../shard/transaction.ts';
+import { int64Of, optionName, SYNTAX } from '../common/arguments.ts';
 
 /** The most elements drawn in a transaction, where all replies stay in memory until it ends. */
 const DRAWN_MAX = 65_536;
@@ -93,8 +95,32 @@ function* sampled(transaction: Transaction, collection: Collection, count: numbe
   }
 }
 
+/** HRANDFIELD, SRANDMEMBER and ZRANDMEMBER: `key [count [option]]`. With the option, each name is followed by its value. */
+export function randomElements(type: KeyType, values?: { option: string; of: (element: Element) => RespValue }): Run {
+  return (transaction, args) => {
+    const shown = args.length === 4 && optionName(args[3]) === values?.option ? values : undefined;
+    if (args.length > 3 && shown === undefined) throw new Refused(SYNTAX);
+    const word = args[2];
+    // Only ZRANDMEMBER reports an invalid count before a key of the wrong type.
+    if (type === 'zset' && word !== undefined) countToDraw(word, shown !== undefined);
+    const collection = transaction.collection(args[1] as Buffer, type);
+    if (word === undefined) return [...drawnFrom(transaction, collection, 1)][0]?.name ?? null;
+    const count = countToDraw(word, shown !== undefined);
+    return shown === undefined
+      ? tellDrawn(transaction, collection, count, { shape: 'array', tell: ({ name }) => [name] })
+      : tellDrawn(transaction, collection, count, { shape: 'pairs', tell: (each) => [each.name, shown.of(each)] });
+  };
+}
+
+function countToDraw(word: Buffer, withValues: boolean): number {
+  const count = int64Of(word);
+  const most = withValues ? 2n ** 62n : 2n ** 63n - 1n;
+  if (count < -most || count > most) throw new Refused('ERR value is out of range');
+  return Number(count);
+}
+
 /** Replies with the drawn elements, in pieces if the reply may be long. Throws Refused. */
-export function tellDrawn(
+function tellDrawn(
   transaction: Transaction,
   collection: Collection,
   count: number,

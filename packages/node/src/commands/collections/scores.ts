@@ -6,8 +6,7 @@ import type { ScoredMember } from '../../shard/part-ledger.ts';
 import type { Collection } from '../../shard/collection.ts';
 import { Refused } from '../../shard/transaction-limits.ts';
 import type { Transaction } from '../../shard/transaction.ts';
-import { isFloat, pairsOf } from './hashes.ts';
-import { NOT_A_FLOAT } from '../common/refusals.ts';
+import { isFloat, NOT_A_FLOAT } from '../common/arguments.ts';
 
 /** The largest number has 309 digits before the point. */
 const SCORE_LENGTH_MAX = 5120;
@@ -40,7 +39,7 @@ export function setScore(set: Collection, member: Uint8Array, score: number, bou
 
 export function membersAndScores(members: readonly ScoredMember[], withScores: boolean): RespValue {
   return withScores
-    ? pairsOf(members.map(({ member, score }) => [member, double(score)]))
+    ? { kind: 'pairs', pairs: members.map(({ member, score }) => [member, double(score)]) }
     : members.map(({ member }) => member);
 }
 

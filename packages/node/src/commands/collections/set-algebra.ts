@@ -3,12 +3,8 @@
  * members is looked for in the others. So the cost follows the size of that set, however large the others are.
  */
 import { Buffer } from 'node:buffer';
-import { readInt64 } from '../../resp/decimal.ts';
 import type { Collection, Element } from '../../shard/collection.ts';
-import { Refused } from '../../shard/transaction-limits.ts';
-import { optionName } from '../common/expiry-options.ts';
 import { after } from '../../shard/part-order.ts';
-import { SYNTAX } from '../common/refusals.ts';
 
 /** Looking up one member takes as long as walking past this many. */
 const PASSED_FOR_ONE = 8;
@@ -43,16 +39,6 @@ export function* difference([first, ...rest]: readonly Collection[]): Generator<
   using finders = new Finders(first, others);
   for (const member of finders.members())
     if (others.every((_, i) => finders.find(i, member.name) === undefined)) yield member;
-}
-
-/** Reads the `[LIMIT limit]` of SINTERCARD and ZINTERCARD; Infinity if there is none. Throws Refused. */
-export function limitAt(args: readonly Buffer[], at: number): number {
-  if (args.length === at) return Infinity;
-  if (args.length < at + 2 || optionName(args[at] as Buffer) !== 'LIMIT') throw new Refused(SYNTAX);
-  const limit = readInt64(args[at + 1] as Buffer);
-  if (limit === undefined || limit < 0n) throw new Refused("ERR LIMIT can't be negative");
-  if (args.length > at + 2) throw new Refused(SYNTAX);
-  return Number(limit) || Infinity;
 }
 
 export function countUpTo(items: Iterable<unknown>, limit: number): number {

@@ -7,8 +7,8 @@ import { Buffer } from 'node:buffer';
 import { REPLY_BYTES_MAX } from '../../resp/limits.ts';
 import { errorOf, failure, type RespValue, setOf, TOO_LARGE_TO_COLLECT } from '../../resp/value.ts';
 import { GATHERED_MAX, TOO_MANY_TO_GATHER } from '../../shard/transaction-limits.ts';
-import { runThere } from '../execution/at-coordinator.ts';
-import { type Call, derivedCall } from '../command-spec.ts';
+import { runOneThere } from '../execution/at-coordinator.ts';
+import type { Call } from '../command-spec.ts';
 import { bulkStrings, bytesOfReply, integers, numberAt } from '../common/encoded-replies.ts';
 import { firstsOf } from '../common/records.ts';
 import { scatter, type Settled } from '../common/scatter.ts';
@@ -80,9 +80,7 @@ function scan(call: Call, key: Buffer, others: readonly Buffer[], { isIntersecti
 function read(call: Call, words: readonly (Buffer | string)[], settled: Settled<Buffer>): void {
   const args = words.map((word) => (typeof word === 'string' ? Buffer.from(word) : word));
   const what = { commands: [args], keys: [args[1] as Buffer], isReadOnly: true, protocol: 2 } as const;
-  runThere(derivedCall(call, { reply: (failed) => settled(undefined, failed) }), what, (replies) => {
-    const reply = replies?.[0] as RespValue;
-    if (errorOf(reply) === undefined) settled(bytesOfReply(reply));
-    else settled(undefined, reply);
-  });
+  runOneThere(call, what, (reply) =>
+    errorOf(reply) === undefined ? settled(bytesOfReply(reply)) : settled(undefined, reply),
+  );
 }

@@ -4,13 +4,12 @@ import { orderOfScore, type ScoredMember, scoreOf } from '../../shard/part-ledge
 import type { Collection, Element } from '../../shard/collection.ts';
 import { Refused } from '../../shard/transaction-limits.ts';
 import type { Run, Transaction } from '../../shard/transaction.ts';
-import { atCoordinator } from '../execution/at-coordinator.ts';
 import type { CommandSpec } from '../command-spec.ts';
-import { optionName } from '../common/expiry-options.ts';
-import { numberedKeys } from '../execution/over-keys.ts';
-import { int64Of, SYNTAX } from '../common/refusals.ts';
-import { bySize, countUpTo, difference, intersection, limitAt } from './set-algebra.ts';
+import { int64Of, lastCount, optionName, SYNTAX } from '../common/arguments.ts';
+import { COUNTED_KEYS, numberedKeys } from '../execution/over-keys.ts';
+import { bySize, countUpTo, difference, intersection } from './set-algebra.ts';
 import { membersAndScores, readScore, store } from './scores.ts';
+import { collectionSpecs } from './collection-specs.ts';
 
 interface Source {
   readonly set: Collection;
@@ -87,14 +86,14 @@ function combine(
   let aggregate: keyof typeof AGGREGATES = 'SUM';
   let withScores = false;
   for (let i = at + 1 + sets.length; i < args.length; i++) {
-    const option = optionName(args[i] as Buffer);
+    const option = optionName(args[i]);
     if (option === 'WEIGHTS' && how !== differenceOf && i + sets.length < args.length) {
       weights = args
         .slice(i + 1, i + 1 + sets.length)
         .map((word) => readScore(word, 'ERR weight value is not a float'));
       i += sets.length;
     } else if (option === 'AGGREGATE' && how !== differenceOf && i + 1 < args.length) {
-      const given = optionName(args[++i] as Buffer);
+      const given = optionName(args[++i]);
       if (!Object.hasOwn(AGGREGATES, given)) throw new Refused(SYNTAX);
       aggregate = given as keyof typeof AGGREGATES;
     } else if (option === 'WITHSCORES' && at === 1) withScores = true;
@@ -125,33 +124,22 @@ function stored(how: Combine): Run {
 /** ZINTERCARD numkeys key … [LIMIT limit]. */
 const zintercard: Run = (transaction, args) => {
   const sets = setsAt(transaction, args, 1);
-  return countUpTo(intersection(sets.sort(bySize)), limitAt(args, 2 + sets.length));
+  return countUpTo(intersection(sets.sort(bySize)), lastCount(args, 2 + sets.length, 'LIMIT') || Infinity);
 };
 
-const READS = {
-  arity: -3,
-  group: 'sorted-set',
-  flags: ['readonly', 'movablekeys'],
-  keyFlags: ['RO', 'access'],
-  findKeys: (args: readonly Buffer[]) => numberedKeys(args, 1),
-} as const;
-const STORES = {
-  arity: -4,
-  group: 'sorted-set',
+const { reads, stores } = collectionSpecs('sorted-set');
+const READS = { ...COUNTED_KEYS, flags: ['readonly', 'movablekeys'] } as const;
+const STORES: Partial<CommandSpec> = {
   flags: ['write', 'denyoom', 'movablekeys'],
-  firstKey: 1,
-  lastKey: 1,
-  keyStep: 1,
-  keyFlags: ['OW', 'update'],
-  findKeys: (args: readonly Buffer[]) => [args[1] as Buffer, ...numberedKeys(args, 2)],
-} as const;
+  findKeys: (args) => [args[1] as Buffer, ...numberedKeys(args, 2)],
+};
 
 export const SORTED_SET_ALGEBRA_COMMANDS: readonly CommandSpec[] = [
-  { ...READS, name: 'zunion', run: combined(unionOf) } as const,
-  { ...READS, name: 'zinter', run: combined(intersectionOf) } as const,
-  { ...READS, name: 'zdiff', run: combined(differenceOf) } as const,
-  { ...READS, name: 'zintercard', run: zintercard } as const,
-  { ...STORES, name: 'zunionstore', run: stored(unionOf) } as const,
-  { ...STORES, name: 'zinterstore', run: stored(intersectionOf) } as const,
-  { ...STORES, name: 'zdiffstore', run: stored(differenceOf) } as const,
-].map(atCoordinator);
+  reads('zunion', -3, combined(unionOf), READS),
+  reads('zinter', -3, combined(intersectionOf), READS),
+  reads('zdiff', -3, combined(differenceOf), READS),
+  reads('zintercard', -3, zintercard, READS),
+  stores('zunionstore', -4, stored(unionOf), STORES),
+  stores('zinterstore', -4, stored(intersectionOf), STORES),
+  stores('zdiffstore', -4, stored(differenceOf), STORES),
+];

@@ -4,30 +4,24 @@
  */
 import { Buffer } from 'node:buffer';
 import { prefixEnd } from '@kvd/replication';
-import type { RespValue } from '../../resp/value.ts';
+import { NO_ARRAY, NOTHING, type RespValue } from '../../resp/value.ts';
 import { orderOfScore, type ScoredMember, scoreOf } from '../../shard/part-ledger.ts';
 import { inSlices } from '../../shard/long-read.ts';
 import { type Collection, type ElementRange, sliceOf } from '../../shard/collection.ts';
 import { Refused, REMOVED } from '../../shard/transaction-limits.ts';
 import type { Lookup, Run } from '../../shard/transaction.ts';
-import { atCoordinator } from '../execution/at-coordinator.ts';
-import { lookUpAtEntry } from '../execution/at-entry.ts';
-import { allAfterKey, type CommandSpec } from '../command-spec.ts';
-import { drawnFrom, tellDrawn } from './random-members.ts';
-import { optionName } from '../common/expiry-options.ts';
-import { countToDraw, oneByOne } from './hashes.ts';
+import type { CommandSpec } from '../command-spec.ts';
+import { randomElements } from './random-members.ts';
+import { countOf, integerOf, optionName, SYNTAX } from '../common/arguments.ts';
 import type { Steps } from '../execution/in-steps.ts';
 import type { Removal } from '../execution/large-removals.ts';
 import { after } from '../../shard/part-order.ts';
-import { countBehind, integerOf, placesIn, positive } from './lists.ts';
-import { checkNumber, numberedKeys } from '../execution/over-keys.ts';
+import { placesIn } from './lists.ts';
 import { scanElements } from './element-scan.ts';
-import { SYNTAX } from '../common/refusals.ts';
 import { double, membersAndScores, readScore, setScore, sortedSetAt, store, textOfScore } from './scores.ts';
 import { SORTED_SET_ALGEBRA_COMMANDS } from './sorted-set-algebra.ts';
-
-const NOTHING = Buffer.alloc(0);
-const NO_ARRAY: RespValue = { kind: 'null-array' };
+import { collectionSpecs } from './collection-specs.ts';
+import { refuse, wrongArity } from '../common/reply-errors.ts';
 
 function scoreAt(set: Pick<Collection, 'get'>, member: Uint8Array): number | undefined {
   const value = set.get(member);
@@ -63,7 +57,7 @@ function readAddOptions(args: readonly Buffer[]): AddOptions {
   const given = new Set<string>();
   let at = 2;
   for (; at < args.length; at++) {
-    const option = optionName(args[at] as Buffer);
+    const option = optionName(args[at]);
     if (!['NX', 'XX', 'GT', 'LT', 'CH', 'INCR'].includes(option)) break;
     given.add(option);
   }
@@ -120,11 +114,6 @@ const zincrby: Run = (transaction, args) => {
   return double(addScore(sortedSetAt(transaction, args[1]), args[3] as Buffer, by));
 };
 
-const zrem: Run = (transaction, args) => {
-  const set = sortedSetAt(transaction, args[1]);
-  return args.slice(2).filter((member) => set.remove(member)).length;
-};
-
 function replyOfScore(score: number | undefined): RespValue {
   return score === undefined ? null : double(score);
 }
@@ -137,13 +126,11 @@ const zmscore: Lookup = (reader, args) => {
   return args.slice(2).map((member) => replyOfScore(scoreAt(set, member)));
 };
 
-const zcard: Run = (transaction, args) => sortedSetAt(transaction, args[1]).size;
-
 /** ZRANK key member [WITHSCORE]. */
 function rank(isReverse: boolean): Run {
   return (transaction, args) => {
     const [name, key, member, option] = args as readonly [Buffer, Buffer, Buffer, Buffer?];
-    if (args.length > 4) throw new Refused(`ERR wrong number of arguments for '${String(name).toLowerCase()}' command`);
+    if (args.length > 4) refuse(wrongArity(String(name).toLowerCase()));
     if (option !== undefined && optionName(option) !== 'WITHSCORE') throw new Refused(SYNTAX);
     const set = sortedSetAt(transaction, key);
     const score = scoreAt(set, member);
@@ -231,7 +218,7 @@ function readRange(args: readonly Buffer[], at: number, fixed?: Partial<RangeWan
   let [reverse, withScores] = [fixed?.reverse ?? false, false];
   let limit: RangeWanted['limit'];
   for (let i = at + 2; i < args.length; i++) {
-    const option = optionName(args[i] as Buffer);
+    const option = optionName(args[i]);
     if (option === 'WITHSCORES') withScores = true;
     else if (option === 'LIMIT' && i + 2 < args.length) {
       limit = { offset: integerOf(args[i + 1]), count: integerOf(args[i + 2]) };
@@ -308,7 +295,7 @@ function coversAll(set: Collection, { from, until }: ElementRange): boolean {
   return below === undefined && above === undefined;
 }
 
-function removeRange(by: RangeWanted['by']): Required<Pick<CommandSpec, 'run' | 'removal'>> {
+function removeRange(name: string, by: RangeWanted['by']): CommandSpec {
   const run: Run = (transaction, args) => {
     const [, key, min, max] = args as readonly [Buffer, Buffer, Buffer, Buffer];
     checkBounds({ by, min, max, reverse: false });
@@ -330,7 +317,7 @@ function removeRange(by: RangeWanted['by']): Required<Pick<CommandSpec, 'run' | 
     const [last] = range === 'none' ? [] : set.scored({ ...range, reverse: true });
     return { ranges: range === 'none' || last === undefined ? [] : [{ from: range.from, until: after(last.order) }] };
   };
-  return { run, removal: { type: 'zset', plan, reply: 'count' } };
+  return removes(name, 4, run, { removal: { type: 'zset', plan, reply: 'count' } });
 }
 
 function pop(set: Collection, reverse: boolean, most: number): readonly ScoredMember[] {
@@ -343,56 +330,25 @@ function pop(set: Collection, reverse: boolean, most: number): readonly ScoredMe
 function pops(reverse: boolean): Run {
   return (transaction, args) => {
     if (args.length > 3) throw new Refused(SYNTAX);
-    const most = args[2] && positive(args[2]);
+    const most = args[2] && countOf(args[2]);
     const popped = pop(sortedSetAt(transaction, args[1]), reverse, most ?? 1);
     if (most !== undefined) return membersAndScores(popped, true);
     return popped.flatMap(({ member, score }) => [member, double(score)]);
   };
 }
 
-/** ZMPOP numkeys key … MIN | MAX [COUNT count]. */
-const zmpop: Run = (transaction, args) => {
-  checkNumber(args, 1);
-  const keys = numberedKeys(args, 1);
-  const at = 2 + keys.length;
-  const end = optionName(args[at] ?? NOTHING);
-  if (end !== 'MIN' && end !== 'MAX') throw new Refused(SYNTAX);
-  const most = countBehind(args, at + 1);
-  for (const key of keys) {
-    const set = sortedSetAt(transaction, key);
-    if (set.size > 0) return [key, pop(set, end === 'MAX', most).map(({ member, score }) => [member, double(score)])];
-  }
-  return NO_ARRAY;
-};
+/** The pop of ZMPOP, whose pairs are arrays in both protocols. */
+function popPairs(reverse: boolean): (set: Collection, most: number) => RespValue {
+  return (set, most) => pop(set, reverse, most).map(({ member, score }) => [member, double(score)]);
+}
 
-const zrandmember: Run = (transaction, args) => {
-  const withScores = args.length === 4;
-  if (args.length > 4 || (withScores && optionName(args[3] as Buffer) !== 'WITHSCORES')) throw new Refused(SYNTAX);
-  const wanted = args[2] === undefined ? undefined : countToDraw(args[2], withScores);
-  const set = sortedSetAt(transaction, args[1]);
-  if (wanted === undefined) return [...drawnFrom(transaction, set, 1)][0]?.name ?? null;
-  return withScores
-    ? tellDrawn(transaction, set, wanted, {
-        shape: 'pairs',
-        tell: ({ name, value }) => [name, double(scoreOf(value.bytes))],
-      })
-    : tellDrawn(transaction, set, wanted, { shape: 'array', tell: ({ name }) => [name] });
-};
+const zrandmember = randomElements('zset', { option: 'WITHSCORES', of: ({ value }) => double(scoreOf(value.bytes)) });
 
 const zscan: Run = (transaction, args) =>
   scanElements(sortedSetAt(transaction, args[1]), args, ({ value }) => textOfScore(scoreOf(value.bytes)));
 
-const SORTED = { firstKey: 1, lastKey: 1, keyStep: 1, group: 'sorted-set' } as const;
-const READS = { ...SORTED, flags: ['readonly', 'fast'], keyFlags: ['RO', 'access'] } as const;
-const READS_ALL = { ...SORTED, flags: ['readonly'], keyFlags: ['RO', 'access'] } as const;
-const ADDS = { ...SORTED, flags: ['write', 'denyoom', 'fast'], keyFlags: ['RW', 'update'] } as const;
-const REMOVES = { ...SORTED, flags: ['write'], keyFlags: ['RW', 'delete'] } as const;
-const POPS = {
-  ...SORTED,
-  flags: ['write', 'fast'],
-  keyFlags: ['RW', 'access', 'delete'],
-  pop: { hasFlatScores: true },
-} as const;
+const { adds, fastReads, looksUp, popFirst, reads, removeNamed, removes, size, stores, takes } =
+  collectionSpecs('sorted-set');
 const third = (args: readonly Buffer[]): readonly Buffer[] => args.slice(3, 4);
 const membersOfAdd = (args: readonly Buffer[]): readonly Buffer[] => {
   try {
@@ -414,57 +370,30 @@ const stepsOfAdd = (args: readonly Buffer[]): Steps | undefined => {
 };
 
 export const SORTED_SET_COMMANDS: readonly CommandSpec[] = [
-  { name: 'zadd', arity: -4, ...ADDS, elementsOf: membersOfAdd, steps: stepsOfAdd, run: zadd } as const,
-  {
-    name: 'zincrby',
-    arity: 4,
-    ...ADDS,
-    keyFlags: ['RW', 'access', 'update'],
-    elementsOf: third,
-    run: zincrby,
-  } as const,
-  { name: 'zrem', arity: -3, ...REMOVES, flags: ['write', 'fast'], steps: oneByOne, run: zrem } as const,
-  { name: 'zcard', arity: 2, ...READS, keyFlags: ['RO'], run: zcard } as const,
-  { name: 'zrank', arity: -3, ...READS, run: rank(false) } as const,
-  { name: 'zrevrank', arity: -3, ...READS, run: rank(true) } as const,
-  { name: 'zcount', arity: 4, ...READS, run: count('score') } as const,
-  { name: 'zlexcount', arity: 4, ...READS, run: count('name') } as const,
-  { name: 'zrange', arity: -4, ...READS_ALL, run: range() } as const,
-  { name: 'zrevrange', arity: -4, ...READS_ALL, run: range({ by: 'rank', reverse: true }) } as const,
-  { name: 'zrangebyscore', arity: -4, ...READS_ALL, run: range({ by: 'score' }) } as const,
-  { name: 'zrevrangebyscore', arity: -4, ...READS_ALL, run: range({ by: 'score', reverse: true }) } as const,
-  { name: 'zrangebylex', arity: -4, ...READS_ALL, run: range({ by: 'name' }) } as const,
-  { name: 'zrevrangebylex', arity: -4, ...READS_ALL, run: range({ by: 'name', reverse: true }) } as const,
-  {
-    name: 'zrangestore',
-    arity: -5,
-    ...SORTED,
-    lastKey: 2,
-    flags: ['write', 'denyoom'],
-    keyFlags: ['OW', 'update'],
-    run: zrangestore,
-  } as const,
-  { name: 'zremrangebyrank', arity: 4, ...REMOVES, ...removeRange('rank') } as const,
-  { name: 'zremrangebyscore', arity: 4, ...REMOVES, ...removeRange('score') } as const,
-  { name: 'zremrangebylex', arity: 4, ...REMOVES, ...removeRange('name') } as const,
-  { name: 'zpopmin', arity: -2, ...POPS, run: pops(false) } as const,
-  { name: 'zpopmax', arity: -2, ...POPS, run: pops(true) } as const,
-  {
-    name: 'zmpop',
-    arity: -4,
-    group: 'sorted-set',
-    flags: ['write', 'movablekeys'],
-    keyFlags: ['RW', 'access', 'delete'],
-    findKeys: (args: readonly Buffer[]) => numberedKeys(args, 1),
-    pop: { namesKey: true },
-    run: zmpop,
-  } as const,
-  { name: 'zrandmember', arity: -2, ...READS_ALL, run: zrandmember } as const,
-  { name: 'zscan', arity: -3, ...READS_ALL, run: zscan } as const,
-]
-  .map(atCoordinator)
-  .concat(
-    lookUpAtEntry({ name: 'zscore', arity: 3, ...READS, elementsOf: allAfterKey, run: zscore }),
-    lookUpAtEntry({ name: 'zmscore', arity: -3, ...READS, elementsOf: allAfterKey, run: zmscore }),
-    SORTED_SET_ALGEBRA_COMMANDS,
-  );
+  adds('zadd', -4, zadd, { elementsOf: membersOfAdd, steps: stepsOfAdd }),
+  adds('zincrby', 4, zincrby, { keyFlags: ['RW', 'access', 'update'], elementsOf: third }),
+  removeNamed('zrem'),
+  size('zcard'),
+  looksUp('zscore', 3, zscore),
+  looksUp('zmscore', -3, zmscore),
+  fastReads('zrank', -3, rank(false)),
+  fastReads('zrevrank', -3, rank(true)),
+  fastReads('zcount', 4, count('score')),
+  fastReads('zlexcount', 4, count('name')),
+  reads('zrange', -4, range()),
+  reads('zrevrange', -4, range({ by: 'rank', reverse: true })),
+  reads('zrangebyscore', -4, range({ by: 'score' })),
+  reads('zrevrangebyscore', -4, range({ by: 'score', reverse: true })),
+  reads('zrangebylex', -4, range({ by: 'name' })),
+  reads('zrevrangebylex', -4, range({ by: 'name', reverse: true })),
+  reads('zrandmember', -2, zrandmember),
+  reads('zscan', -3, zscan),
+  stores('zrangestore', -5, zrangestore, { lastKey: 2 }),
+  removeRange('zremrangebyrank', 'rank'),
+  removeRange('zremrangebyscore', 'score'),
+  removeRange('zremrangebylex', 'name'),
+  takes('zpopmin', -2, pops(false), { pop: { hasFlatScores: true } }),
+  takes('zpopmax', -2, pops(true), { pop: { hasFlatScores: true } }),
+  popFirst('zmpop', { MIN: popPairs(false), MAX: popPairs(true) }),
+  ...SORTED_SET_ALGEBRA_COMMANDS,
+];

@@ -5,7 +5,7 @@
 import { FOREVER_MS } from '@kvd/replication';
 import { INT64_MAX } from '../../resp/decimal.ts';
 import { invalidExpireTime, refuse } from './reply-errors.ts';
-import { int64Of } from './refusals.ts';
+import { int64Of, optionName } from './arguments.ts';
 
 const DEADLINE_MS_MAX = BigInt(FOREVER_MS) - 1n;
 const SECONDS_MAX = INT64_MAX / 1000n;
@@ -59,7 +59,7 @@ export function readValueOptions(args: readonly Buffer[], command: 'SET' | 'GETE
   let unit: TimeUnit | undefined;
   let time: Buffer | undefined;
   for (let i = isSet ? 3 : 2; i < args.length; i++) {
-    const option = optionName(args[i] as Buffer);
+    const option = optionName(args[i]);
     if (isSet && isOf(CONDITIONS, option) && (condition ?? CONDITIONS[option]) === CONDITIONS[option]) {
       condition = CONDITIONS[option];
     } else if (isSet && option === 'GET') get = true;
@@ -75,12 +75,4 @@ export function readValueOptions(args: readonly Buffer[], command: 'SET' | 'GETE
 
 function isOf<T extends object>(names: T, name: string): name is keyof T & string {
   return Object.hasOwn(names, name);
-}
-
-/** No option is this long, so a longer word is not an option. */
-const OPTION_BYTES_MAX = 16;
-
-/** An option in capitals. */
-export function optionName(word: Buffer): string {
-  return word.length > OPTION_BYTES_MAX ? '' : word.toString('latin1').toUpperCase();
 }

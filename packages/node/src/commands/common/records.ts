@@ -25,6 +25,7 @@ import {
 } from './reply-errors.ts';
 import type { Settled } from './scatter.ts';
 import type { NodeServices, RequestOptions } from '../../requests/services.ts';
+import { scopeOf } from '../../keyspaces/consistency.ts';
 
 /** The command's consistency for a key, or for the default keyspace if no key is given; or the error for the client. */
 export function consistencyOf(call: Call, key?: Buffer): Consistency | { readonly refusal: RespValue } {
@@ -36,8 +37,8 @@ export function consistencyOf(call: Call, key?: Buffer): Consistency | { readonl
   return typeof made === 'string' ? { refusal: failure(`ERR ${made}`) } : made;
 }
 
-/** Calls `go` with the consistency for the key. If that is invalid, the client gets an error instead. */
-export function withConsistency(call: Call, key: Buffer, go: (consistency: Consistency) => void): void {
+/** Calls `go` with the consistency of `consistencyOf`. If that is invalid, the client gets an error instead. */
+export function withConsistency(call: Call, key: Buffer | undefined, go: (consistency: Consistency) => void): void {
   const consistency = consistencyOf(call, key);
   if ('refusal' in consistency) call.reply(consistency.refusal);
   else go(consistency);
@@ -55,13 +56,6 @@ export function withEach<Result>(
   else go(consistency);
 }
 
-/** For commands on all keys: uses the consistency of the default keyspace. */
-export function withDefaultConsistency(call: Call, go: (consistency: Consistency) => void): void {
-  const consistency = consistencyOf(call);
-  if ('refusal' in consistency) call.reply(consistency.refusal);
-  else go(consistency);
-}
-
 /**
  * The consistency for commands that only read at the coordinator. Unless the mode is strict, no other node has to store
  * anything before the client is answered.
@@ -72,8 +66,8 @@ export function ofReads(consistency: Consistency): Consistency {
 }
 
 /** Whether requests with this consistency wait for other data centres. Those compare and merge only one record. */
-export function spansDatacenters(services: NodeServices, { datacenters, mode }: Consistency): boolean {
-  return services.ring().datacenters.size > 1 && (datacenters ?? (mode === 'strict' ? 'all' : 'local')) !== 'local';
+export function spansDatacenters(services: NodeServices, consistency: Consistency): boolean {
+  return services.ring().datacenters.size > 1 && scopeOf(consistency) !== 'local';
 }
 
 /** Starts a read, with the guarantees of the session. */

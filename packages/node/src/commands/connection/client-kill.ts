@@ -7,8 +7,7 @@ import type { Session } from '../../sessions/session.ts';
 import type { Call } from '../command-spec.ts';
 import { SYNTAX_ERROR } from '../common/reply-errors.ts';
 import { Refused } from '../../shard/transaction-limits.ts';
-import { int64Of, SYNTAX } from '../common/refusals.ts';
-import { optionName } from '../common/expiry-options.ts';
+import { int64Of, optionName, SYNTAX } from '../common/arguments.ts';
 
 type Filter = (other: Session) => boolean;
 
@@ -28,7 +27,7 @@ export function kill(call: Call): void {
   const filters: Filter[] = [];
   let spareMe = true;
   for (let i = 2; i < args.length; i += 2) {
-    const name = optionName(args[i] as Buffer);
+    const name = optionName(args[i]);
     const value = String(args[i + 1]);
     if (name === 'SKIPME' && /^(yes|no)$/i.test(value)) spareMe = /^yes$/i.test(value);
     else filters.push(filterOf(call, name, value));

@@ -8,9 +8,8 @@ import type { Call, CommandSpec, Handler } from '../command-spec.ts';
 import { NOT_AN_INTEGER, notAvailable, SYNTAX_ERROR, wrongUse } from '../common/reply-errors.ts';
 import { container, family } from '../spec-builders.ts';
 import { Refused } from '../../shard/transaction-limits.ts';
-import { SYNTAX } from '../common/refusals.ts';
+import { optionName, SYNTAX } from '../common/arguments.ts';
 import { checkedName } from './connection.ts';
-import { optionName } from '../common/expiry-options.ts';
 import { timeoutOf } from './wait.ts';
 
 function setName(call: Call): void {
@@ -36,7 +35,7 @@ function list(call: Call): void {
 
 function listed({ args, session: { clients } }: Call): Iterable<Session> {
   if (args.length === 2) return clients.sessions();
-  const option = optionName(args[2] as Buffer);
+  const option = optionName(args[2]);
   if (option === 'TYPE' && args.length === 4) {
     return isNormalType((args[3] as Buffer).toString('latin1', 0, 128)) ? clients.sessions() : [];
   }

@@ -8,7 +8,7 @@ import { SYNTAX_ERROR, wrongArity } from '../common/reply-errors.ts';
 import { REDIS_VERSION } from '../server/info.ts';
 import { family } from '../spec-builders.ts';
 import { Refused } from '../../shard/transaction-limits.ts';
-import { int64Of } from '../common/refusals.ts';
+import { int64Of } from '../common/arguments.ts';
 
 const PONG = simple('PONG');
 const WRONG_PASSWORD = failure('WRONGPASS invalid username-password pair or user is disabled.');

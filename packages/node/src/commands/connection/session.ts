@@ -6,8 +6,9 @@ import { type ConsistencyOverrides, scopeOf } from '../../keyspaces/consistency.
 import type { NodeServices } from '../../requests/services.ts';
 import type { Call, CommandSpec } from '../command-spec.ts';
 import { isPrefix, readOptions } from '../common/consistency-options.ts';
-import { optionName } from '../common/expiry-options.ts';
+import { optionName } from '../common/arguments.ts';
 import { notAvailable, SYNTAX_ERROR } from '../common/reply-errors.ts';
+import { family } from '../spec-builders.ts';
 
 export const NO_SUCH_PRESET = failure(`ERR kvd: there is no such preset; there are ${Object.keys(PRESETS).join(', ')}`);
 export const ONE_COUNT = failure('ERR kvd: N by data centre is set for a keyspace: KVD.KEYSPACE SET');
@@ -15,11 +16,10 @@ export const ONE_COUNT = failure('ERR kvd: N by data centre is set for a keyspac
 function session(call: Call): void {
   const { args } = call;
   if (args.length === 1) return show(call);
-  const word = optionName(args[1] as Buffer);
+  const word = optionName(args[1]);
   if (word === 'RESET' && args.length === 2) return reset(call);
   if (word === 'PRESET' && args.length === 3) return preset(call, (args[2] as Buffer).toString('latin1').toLowerCase());
-  if (word === 'CAUSAL' && args.length === 3) return causal(call, optionName(args[2] as Buffer));
-  if (word === 'ORDERED' && args.length === 3) return ordered(call, optionName(args[2] as Buffer));
+  if ((word === 'CAUSAL' || word === 'ORDERED') && args.length === 3) return toggle(call, word, optionName(args[2]));
   options(call);
 }
 
@@ -97,29 +97,17 @@ function preset(call: Call, name: string): void {
   adopt(call, { ...kept, ...presetOverrides(services, base, name) });
 }
 
-/** OFF forgets what was seen. ON starts with nothing seen, or changes nothing if it is already on. */
-function causal(call: Call, word: string): void {
-  if (word !== 'ON' && word !== 'OFF') return call.reply(failure('ERR syntax error: CAUSAL takes ON or OFF'));
-  const { session } = call;
-  session.causal = word === 'ON' ? (session.causal ?? new CausalSession()) : undefined;
-  call.reply(OK);
+/** CAUSAL OFF forgets what was seen. CAUSAL ON starts with nothing seen, or changes nothing if it is already on. */
+function toggle({ session, reply }: Call, name: 'CAUSAL' | 'ORDERED', word: string): void {
+  if (word !== 'ON' && word !== 'OFF') return reply(failure(`ERR syntax error: ${name} takes ON or OFF`));
+  if (name === 'ORDERED') session.isOrdered = word === 'ON';
+  else session.causal = word === 'ON' ? (session.causal ?? new CausalSession()) : undefined;
+  reply(OK);
 }
 
-function ordered(call: Call, word: string): void {
-  if (word !== 'ON' && word !== 'OFF') return call.reply(failure('ERR syntax error: ORDERED takes ON or OFF'));
-  call.session.isOrdered = word === 'ON';
-  call.reply(OK);
-}
+const setting = family({ flags: ['noscript', 'loading', 'stale', 'fast'], group: 'kvd', outermost: true });
 
 export const SESSION_COMMANDS: readonly CommandSpec[] = [
-  {
-    name: 'kvd.session',
-    arity: -1,
-    flags: ['noscript', 'loading', 'stale', 'fast'],
-    group: 'kvd',
-    outermost: true,
-    // Earlier commands that still wait must run with the settings under which they were sent.
-    alone: 'behind-keys',
-    handler: session,
-  },
+  // Earlier commands that still wait must run with the settings under which they were sent.
+  setting('kvd.session', -1, session, { alone: 'behind-keys' }),
 ];

@@ -1,8 +1,8 @@
 /** MULTI EXEC DISCARD WATCH UNWATCH: commands on keys of one slot, run at its coordinator as one, and written as one. */
-import { Buffer } from 'node:buffer';
+import type { Buffer } from 'node:buffer';
 import { decodeRecord, encodeAddress, shownUntilMs, VersionVector } from '@kvd/replication';
 import { slotOf } from '@kvd/ring';
-import { failure, OK, type RespValue } from '../../resp/value.ts';
+import { failure, NO_ARRAY, NOTHING, OK, type RespValue } from '../../resp/value.ts';
 import { noteRead, type QueuedCommands, type WatchedKey } from '../../sessions/queued.ts';
 import { runThere } from '../execution/at-coordinator.ts';
 import { type Call, type CommandSpec, commonSlot, derivedCall, isReadOnly, keysOf, ONE_KEY } from '../command-spec.ts';
@@ -12,8 +12,7 @@ import { CROSS_SLOT, notAvailable, readFailed } from '../common/reply-errors.ts'
 import { scatter } from '../common/scatter.ts';
 import { family } from '../spec-builders.ts';
 
-const NOTHING = Buffer.alloc(0);
-const CHANGED: RespValue = { kind: 'null-array' };
+const CHANGED = NO_ARRAY;
 const BROKEN = failure('EXECABORT Transaction discarded because of previous errors.');
 
 function multi({ session, reply }: Call): void {

@@ -6,7 +6,7 @@ import type { RespValue } from '../../resp/value.ts';
 import type { Copies } from '../../requests/services.ts';
 import type { Call, CommandSpec } from '../command-spec.ts';
 import { family } from '../spec-builders.ts';
-import { int64Of, NOT_POSITIVE } from '../common/refusals.ts';
+import { int64Of, NOT_POSITIVE } from '../common/arguments.ts';
 import { Refused } from '../../shard/transaction-limits.ts';
 import { isReachable } from '../cluster/cluster-view.ts';
 

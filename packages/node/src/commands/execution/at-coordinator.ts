@@ -78,11 +78,7 @@ function stepwise<How>(
   runAll: (call: Call, how: How, run: RunStep) => void,
 ): void {
   const steps = withSteps(call);
-  runAll(steps, how, (args, reply) =>
-    runThere(derivedCall(steps, { reply }), { commands: [args], keys, isReadOnly: false }, (replies) =>
-      reply(replies?.[0] as RespValue),
-    ),
-  );
+  runAll(steps, how, (args, reply) => runOneThere(steps, { commands: [args], keys, isReadOnly: false }, reply));
 }
 
 /** The error for an invalid number of keys. The command reports it before it looks at any key. */
@@ -119,6 +115,20 @@ export function lacksOwner({ status, reason }: WriteFailure): boolean {
 /** Whether the request certainly did nothing because it cannot run as a whole. Smaller ones may succeed. */
 export function isRejected({ status, reason }: WriteFailure): boolean {
   return status === 'failed' && (reason === 'rejected' || reason === 'limit');
+}
+
+/** A `recover` that calls `separately` if the request was rejected or, with `mayFallBack`, found no owner. */
+export function orElse(separately: () => void, mayFallBack: boolean): (failure: WriteFailure) => boolean {
+  return (failure) => {
+    const mayRecover = isRejected(failure) || (mayFallBack && lacksOwner(failure));
+    if (mayRecover) separately();
+    return mayRecover;
+  };
+}
+
+/** `runThere` for one command. `done` gets its reply, or the error of the whole request in place of the client. */
+export function runOneThere(call: Call, request: CommandsThere, done: (reply: RespValue) => void): void {
+  runThere(derivedCall(call, { reply: done }), request, (replies) => done(replies?.[0] as RespValue));
 }
 
 /**

@@ -16,27 +16,22 @@ import {
   spansDatacenters,
   withEach,
 } from '../common/records.ts';
-import { type Call, type CommandSpec, derivedCall, type Handler, TYPE_OF_GROUP } from '../command-spec.ts';
+import { type Call, type CommandSpec, type Handler, TYPE_OF_GROUP } from '../command-spec.ts';
 import { READ_RECORDS, recordsIn } from './internal-commands.ts';
 import { scatter, type Settled } from '../common/scatter.ts';
 import { bytesOfReply, numberAt } from '../common/encoded-replies.ts';
-import { readFailed, replyOfError, replyTooLarge, type WriteFailure } from '../common/reply-errors.ts';
+import { readFailed, replyOfError, replyTooLarge } from '../common/reply-errors.ts';
 import { elementView, type EncodedRecords, RecordView } from './record-view.ts';
 import type { Lookup, Read } from '../../shard/transaction.ts';
 import { errorOf, type RespValue } from '../../resp/value.ts';
-import { argumentProblem, atCoordinator, isRejected, lacksOwner, runThere } from './at-coordinator.ts';
+import { argumentProblem, atCoordinator, orElse, runOneThere } from './at-coordinator.ts';
 import { REPLY_BYTES_MAX } from '../../resp/limits.ts';
 
 const EXISTS = Buffer.from('EXISTS');
 
 /** Completes the spec of a read of one key. */
 export function atEntry(spec: CommandSpec & { readonly read: Read }): CommandSpec {
-  return {
-    ...spec,
-    local: true,
-    run: spec.read,
-    handler: (call) => readKey(call, spec.read),
-  };
+  return { ...spec, local: true, run: spec.read, handler: (call) => readKey(call, spec.read) };
 }
 
 function readKey(call: Call, read: Read): void {
@@ -114,9 +109,7 @@ export function replyFrom<View>(
 
 /** Asks the coordinator whether the collections still have elements. Without an answer, `reply` stands. */
 function confirmCollections(call: Call, read: Read, keys: readonly Buffer[], reply: RespValue): void {
-  const request = { commands: [[EXISTS, ...keys]], keys, isReadOnly: true };
-  runThere(derivedCall(call, { reply: () => call.reply(reply) }), request, (replies) => {
-    const answer = replies?.[0] as RespValue;
+  runOneThere(call, { commands: [[EXISTS, ...keys]], keys, isReadOnly: true }, (answer) => {
     if (errorOf(answer) !== undefined) return call.reply(reply);
     const { value: count } = numberAt(bytesOfReply(answer));
     // Of the reads of several keys, only EXISTS and TOUCH look at collections.
@@ -145,15 +138,10 @@ export function readRecords(
     );
   }
   if (call.local || spansDatacenters(services, consistency)) return otherwise(call, keys, settled);
-  const recover = (failure: WriteFailure): boolean => {
-    const mayRecover = isRejected(failure) || (lacksOwner(failure) && consistency.mode === 'sloppy');
-    if (mayRecover) otherwise(call, keys, settled);
-    return mayRecover;
-  };
+  const recover = orElse(() => otherwise(call, keys, settled), consistency.mode === 'sloppy');
   const madeIn = { generation: services.generation() };
   const request = { commands: [[READ_RECORDS, ...keys]], keys, isReadOnly: true, options: { madeIn }, recover };
-  runThere(derivedCall(call, { reply: (failed) => settled(undefined, failed) }), request, (replies) => {
-    const reply = replies?.[0] as RespValue;
+  runOneThere(call, request, (reply) => {
     if (errorOf(reply) !== undefined) return settled(undefined, reply);
     const records = recordsIn(reply);
     const isStale = keys.some(

@@ -7,8 +7,7 @@ import { scatter, type Settled } from '../common/scatter.ts';
 import { bytesOfReply, numberAt } from '../common/encoded-replies.ts';
 import { areOneKey, consistencyOf, firstsOf, readRecord, spansDatacenters } from '../common/records.ts';
 import { errorOf, type RespValue } from '../../resp/value.ts';
-import { isRejected, lacksOwner, runThere } from './at-coordinator.ts';
-import type { WriteFailure } from '../common/reply-errors.ts';
+import { orElse, runThere } from './at-coordinator.ts';
 
 /** Writes one key, whose arguments are `args[at]` and those after it. The result says whether it changed the key. */
 export type WriteOne = (call: Call, consistency: Consistency, at: number, settled: Settled<boolean>) => void;
@@ -20,11 +19,7 @@ export function writeAtomically(call: Call, keys: readonly Buffer[], writeOne: W
   if ('refusal' in consistency) return call.reply(consistency.refusal);
   const separately = (): void => writeSeparately(call, consistency, keys, writeOne);
   if (areOneKey(keys) || spansDatacenters(services, consistency)) return separately();
-  const recover = (failure: WriteFailure): boolean => {
-    const mayRecover = isRejected(failure) || (lacksOwner(failure) && consistency.mode === 'sloppy');
-    if (mayRecover) separately();
-    return mayRecover;
-  };
+  const recover = orElse(separately, consistency.mode === 'sloppy');
   const { causal } = session;
   const madeIn = { generation: services.generation() };
   findLive(call, consistency, deletesKeys ? keys : [], (before, failed) => {

@@ -12,7 +12,7 @@ import {
 import type { LookedAt } from '../../requests/node-parts.ts';
 import type { NodeServices } from '../../requests/services.ts';
 import { type RespProtocol, RespWriter } from '../../resp/encoder.ts';
-import { failure, type RespValue } from '../../resp/value.ts';
+import { failure, NOTHING, type RespValue } from '../../resp/value.ts';
 import { LongRead } from '../../shard/long-read.ts';
 import type { OpenRead, OpenReads } from '../../shard/open-reads.ts';
 import { PIPELINED, type UnfinishedCommands } from '../../shard/replica-contract.ts';
@@ -24,8 +24,6 @@ import { resolve } from '../dispatch.ts';
 import { removeSome } from './large-removals.ts';
 import { internalSpec, NEXT_PIECE, unwrapped } from './internal-commands.ts';
 import { spells } from '../command-table.ts';
-
-const NOTHING = Buffer.alloc(0);
 
 export function commandsAtCoordinator(
   services: () => NodeServices,

@@ -4,7 +4,7 @@ import { spells } from '../command-table.ts';
 import { bulkStrings, bytesOfReply } from '../common/encoded-replies.ts';
 import { type CommandSpec, noElements } from '../command-spec.ts';
 import { REMOVAL_STEP } from './large-removals.ts';
-import type { RespValue } from '../../resp/value.ts';
+import { NOTHING, type RespValue } from '../../resp/value.ts';
 
 /** Gives the next piece of a long reply, or drops the rest. */
 export const NEXT_PIECE = 'next-piece';
@@ -13,7 +13,6 @@ export const READ_RECORDS: Buffer = Buffer.from('read-records');
 /** `seen-live key context …` names values that other replicas hold, so that a later DEL removes them too. */
 export const SEEN_LIVE: Buffer = Buffer.from('seen-live');
 
-const NOTHING = Buffer.alloc(0);
 const INTERNAL = { arity: -2, flags: [], group: 'kvd', firstKey: 1, lastKey: -1, elementsOf: noElements } as const;
 
 const SPECS: readonly CommandSpec[] = [

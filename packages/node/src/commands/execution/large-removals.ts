@@ -7,7 +7,7 @@
  * two concurrent LTRIMs never cut off more than one would.
  */
 import { Buffer } from 'node:buffer';
-import { errorOf, failure, OK, type RespValue } from '../../resp/value.ts';
+import { errorOf, failure, NOTHING, OK, type RespValue } from '../../resp/value.ts';
 import type { Collection, ElementRange } from '../../shard/collection.ts';
 import { after } from '../../shard/part-order.ts';
 import type { Transaction } from '../../shard/transaction.ts';
@@ -21,7 +21,6 @@ const REMOVED_PER_STEP = 1000;
 /** A step ends after reading this much. Each element counts ELEMENT_BYTES more. */
 const BYTES_PER_STEP = 2 * 1024 * 1024;
 const ELEMENT_BYTES = 512;
-const NOTHING = Buffer.alloc(0);
 
 export interface RemovalPlan {
   /** Ranges of list positions, or of a sorted set's score order. Their far ends must be closed. */

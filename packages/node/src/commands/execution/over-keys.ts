@@ -2,7 +2,7 @@
  * Commands that read several collections and combine them. Keys of one slot are read in one transaction at its
  * coordinator. Keys of different slots are each read at their own.
  */
-import type { Buffer } from 'node:buffer';
+import { Buffer } from 'node:buffer';
 import { REPLY_BYTES_MAX } from '../../resp/limits.ts';
 import {
   collectPieces,
@@ -16,15 +16,13 @@ import { LongRead } from '../../shard/long-read.ts';
 import { GATHERED_MAX, Refused, TOO_MANY_TO_GATHER } from '../../shard/transaction-limits.ts';
 import type { Run } from '../../shard/transaction.ts';
 import { REST_LOST } from './reply-pieces.ts';
-import { isRejected, runThere } from './at-coordinator.ts';
-import { type Call, type CommandSpec, commonSlot, derivedCall, type Handler } from '../command-spec.ts';
+import { orElse, runOneThere, runThere } from './at-coordinator.ts';
+import { type Call, type CommandSpec, commonSlot, type Handler } from '../command-spec.ts';
 import { resolve } from '../command-table.ts';
 import { bulkStrings, bytesOfReply, numberAt } from '../common/encoded-replies.ts';
-import { optionName } from '../common/expiry-options.ts';
+import { countOf, optionName, SYNTAX } from '../common/arguments.ts';
 import { readInt64 } from '../../resp/decimal.ts';
-import { scatter } from '../common/scatter.ts';
-import { SYNTAX } from '../common/refusals.ts';
-import type { WriteFailure } from '../common/reply-errors.ts';
+import { scatter, type Settled } from '../common/scatter.ts';
 
 /** The keys that follow their count, which is at `at`. The command itself reports an invalid count. */
 export function numberedKeys(args: readonly Buffer[], at: number): readonly Buffer[] {
@@ -44,7 +42,7 @@ export function keysWithStore(
 ): readonly Buffer[] {
   let store: Buffer | undefined;
   for (let i = from; i < args.length; i++) {
-    const option = optionName(args[i] as Buffer);
+    const option = optionName(args[i]);
     const count = words[option] ?? 0;
     if (count > 0 && option.startsWith('STORE')) store = args[i + 1] ?? store;
     i += count;
@@ -52,42 +50,49 @@ export function keysWithStore(
   return store === undefined ? [args[1] as Buffer] : [args[1] as Buffer, store];
 }
 
-/** Throws Refused where the number of keys makes no sense. */
-export function checkNumber(args: readonly Buffer[], at: number, tooMany = SYNTAX): void {
-  const count = readInt64(args[at] as Buffer);
-  if (count === undefined || count < 1n) throw new Refused('ERR numkeys should be greater than 0');
-  if (count > args.length - at - 1) throw new Refused(tooMany);
+/** The keys that follow their count, which is the first argument. Throws Refused if the count is invalid. */
+export function checkedKeys(args: readonly Buffer[], tooMany = SYNTAX): readonly Buffer[] {
+  const count = countOf(args[1], 1n, 'ERR numkeys should be greater than 0');
+  if (count > args.length - 2) throw new Refused(tooMany);
+  return args.slice(2, 2 + count);
 }
 
-/** `read`: the command that reads one key, and answers with bulk strings. `tell` combines the answers. */
+/** The keys of a command that takes nothing else. */
+export const allKeys = (args: readonly Buffer[]): readonly Buffer[] => args.slice(1);
+
+/** The traits of a command whose first argument is the number of its keys. */
+export const COUNTED_KEYS = {
+  firstKey: undefined,
+  lastKey: undefined,
+  keyStep: undefined,
+  findKeys: (args: readonly Buffer[]) => numberedKeys(args, 1),
+};
+
+/** For a command whose arguments are all keys. `read` names the command that reads one key as bulk strings. */
 export function overKeys(
-  read: (key: Buffer) => readonly Buffer[],
-  keys: (args: readonly Buffer[]) => readonly Buffer[],
-  tell: (found: readonly (readonly Buffer[])[], args: readonly Buffer[]) => RespValue,
-): Pick<CommandSpec, 'handler' | 'run'> {
+  read: string,
+  tell: (found: readonly (readonly Buffer[])[]) => RespValue,
+): Required<Pick<CommandSpec, 'handler' | 'run'>> {
+  const name = Buffer.from(read);
   const run: Run = (transaction, args) => {
-    const found = keys(args).map((key) => {
-      const words = read(key);
+    const found = allKeys(args).map((key) => {
+      const words = [name, key];
       const { run: command } = resolve(words).spec as Required<Pick<CommandSpec, 'run'>>;
       const reply = command(transaction, words);
       return (reply instanceof LongRead ? transaction.gather(reply.all()) : itemsOf(reply)) as readonly Buffer[];
     });
-    return tell(found, args);
+    return tell(found);
   };
-  return {
-    run,
-    handler: inOneSlotOr(keys, (call) => {
-      const { args } = call;
-      const all = keys(args);
-      const room = { items: GATHERED_MAX, bytes: REPLY_BYTES_MAX };
-      scatter<readonly Buffer[]>(
-        call.services.budget,
-        all.length,
-        (i, settled) => readThere(call, read(all[i] as Buffer), room, settled),
-        (found, failed) => call.reply(failed ?? tell(found as readonly (readonly Buffer[])[], args)),
-      );
-    }),
+  const separately: Handler = (call) => {
+    const room = { items: GATHERED_MAX, bytes: REPLY_BYTES_MAX };
+    scatter<readonly Buffer[]>(
+      call.services.budget,
+      call.args.length - 1,
+      (i, settled) => readThere(call, [name, call.args[i + 1] as Buffer], room, settled),
+      (found, failed) => call.reply(failed ?? tell(found as readonly (readonly Buffer[])[])),
+    );
   };
+  return { run, handler: inOneSlotOr(allKeys, separately) };
 }
 
 /**
@@ -98,10 +103,7 @@ export function inOneSlotOr(keysIn: (args: readonly Buffer[]) => readonly Buffer
   return (call) => {
     const keys = keysIn(call.args);
     if (keys.length < 2 || commonSlot(keys) === undefined) return separately(call);
-    const recover = (failure: WriteFailure): boolean => {
-      if (isRejected(failure)) separately(call);
-      return isRejected(failure);
-    };
+    const recover = orElse(() => separately(call), false);
     const request = { commands: [call.args], keys, isReadOnly: true, isPipelined: true, recover };
     runThere(call, request, (replies) => call.reply(replies?.[0] as RespValue));
   };
@@ -116,19 +118,11 @@ function readThere(
   call: Call,
   args: readonly Buffer[],
   room: { items: number; bytes: number },
-  done: (found: readonly Buffer[] | undefined, failed?: RespValue) => void,
+  done: Settled<readonly Buffer[]>,
 ): void {
   const reply = (failed: RespValue): void => done(undefined, failed);
-  const asked = derivedCall(call, { args, reply });
-  const what = {
-    commands: [args],
-    keys: [args[1] as Buffer],
-    isReadOnly: true,
-    protocol: 2,
-    takesPieces: true,
-  } as const;
-  runThere(asked, what, (replies) => {
-    const value = replies?.[0] as RespValue;
+  const request = { commands: [args], keys: [args[1] as Buffer], isReadOnly: true, takesPieces: true };
+  runOneThere(call, { ...request, protocol: 2 }, (value) => {
     if (errorOf(value) !== undefined) return reply(value);
     const source = bytesOfReply(value);
     room.items -= numberAt(source).value;

@@ -8,7 +8,7 @@ import { type Consistency, type KeyType, typeOfValue, winner } from '@kvd/replic
 import type { ScannedKey, ScanPlace } from '../../requests/scan-reader.ts';
 import type { Call } from '../command-spec.ts';
 import { type Glob, MATCH_STEPS_MAX } from '../common/glob.ts';
-import { readRecord, withDefaultConsistency } from '../common/records.ts';
+import { readRecord, withConsistency } from '../common/records.ts';
 import { readFailed } from '../common/reply-errors.ts';
 import { scatter } from '../common/scatter.ts';
 
@@ -113,5 +113,5 @@ export function walkPages(
       // Read the next page in a later turn: others are served in between, and the stack stays short.
       call.services.runtime.timers.defer(() => walk(consistency, next));
     });
-  withDefaultConsistency(call, (consistency) => walk(consistency, wanted.place));
+  withConsistency(call, undefined, (consistency) => walk(consistency, wanted.place));
 }

@@ -5,8 +5,8 @@ import type { Element } from '../../shard/collection.ts';
 import { TooMuch } from '../../shard/transaction-limits.ts';
 import type { Transaction } from '../../shard/transaction.ts';
 import { blindPut } from '../strings/string-writes.ts';
+import { NOTHING } from '../../resp/value.ts';
 
-const NOTHING = Buffer.alloc(0);
 /**
  * The limit on the average size of a record, for the largest number of records written as one. During the write each is
  * in memory about eight times.

@@ -1,12 +1,12 @@
 /** EXPIRE PEXPIRE EXPIREAT PEXPIREAT PERSIST TTL PTTL EXPIRETIME PEXPIRETIME: when a key expires. */
 import { deadlineMsOf, type ExpireOperation, FOREVER_MS, type OperationResult } from '@kvd/replication';
 import { failure } from '../../resp/value.ts';
-import { type CommandSpec, type KeyOperation, noElements, ONE_KEY } from '../command-spec.ts';
-import { expiryTime, optionName, TIME_UNITS, type TimeUnit } from '../common/expiry-options.ts';
+import { type CommandSpec, type KeyOperation, noElements } from '../command-spec.ts';
+import { expiryTime, TIME_UNITS, type TimeUnit } from '../common/expiry-options.ts';
+import { optionName } from '../common/arguments.ts';
 import { refuse, unsupportedOption } from '../common/reply-errors.ts';
 import type { Read } from '../../shard/transaction.ts';
-import { asOperation } from '../execution/as-operation.ts';
-import { atEntry } from '../execution/at-entry.ts';
+import { entryFamily, operationFamily } from '../spec-builders.ts';
 
 const NX_EXCLUDES = failure('ERR NX and XX, GT or LT options at the same time are not compatible');
 const GT_EXCLUDES_LT = failure('ERR GT and LT options at the same time are not compatible');
@@ -40,7 +40,7 @@ function expire(name: string, unit: TimeUnit): CommandSpec {
     const atMs = expiryTime(args[2] as Buffer, unit, clock.livesFromMs(), name);
     return { type: 'expire', atMs, ...(condition && { condition }), answer: 'presence' };
   };
-  return asOperation({ name, arity: -3, ...WRITES, operation: { parse, reply: wasApplied } });
+  return writes(name, -3, { parse, reply: wasApplied });
 }
 
 /** XX: a value that never expires is left as it is, and the reply is 0. */
@@ -58,18 +58,19 @@ function show(name: string, { fromNow, inSeconds }: TimeUnit): CommandSpec {
     const ms = fromNow ? Math.max(0, atMs - reader.nowMs) : atMs;
     return inSeconds ? Math.floor((ms + 500) / 1000) : ms;
   };
-  return atEntry({ name, arity: 2, ...GENERIC, flags: ['readonly', 'fast'], keyFlags: ['RO', 'access'], read });
+  return reads(name, 2, read);
 }
 
-const GENERIC = { ...ONE_KEY, group: 'generic', elementsOf: noElements } as const;
-const WRITES = { ...GENERIC, flags: ['write', 'fast'], keyFlags: ['RW', 'update'] } as const;
+const GENERIC = { group: 'generic', elementsOf: noElements } as const;
+const reads = entryFamily({ ...GENERIC, flags: ['readonly', 'fast'], keyFlags: ['RO', 'access'] });
+const writes = operationFamily({ ...GENERIC, flags: ['write', 'fast'], keyFlags: ['RW', 'update'] });
 
 export const EXPIRY_COMMANDS: readonly CommandSpec[] = [
   expire('expire', TIME_UNITS.EX),
   expire('pexpire', TIME_UNITS.PX),
   expire('expireat', TIME_UNITS.EXAT),
   expire('pexpireat', TIME_UNITS.PXAT),
-  asOperation({ name: 'persist', arity: 2, ...WRITES, operation: persist }),
+  writes('persist', 2, persist),
   show('ttl', TIME_UNITS.EX),
   show('pttl', TIME_UNITS.PX),
   show('expiretime', TIME_UNITS.EXAT),

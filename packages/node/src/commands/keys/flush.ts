@@ -7,14 +7,14 @@ import type { Call, CommandSpec } from '../command-spec.ts';
 import { keysOfCluster } from '../server/info.ts';
 import { notAvailable, SYNTAX_ERROR } from '../common/reply-errors.ts';
 import { family } from '../spec-builders.ts';
+import { optionName } from '../common/arguments.ts';
 
 const FORBIDDEN = 'the setting flush of this node is no; kvd start --flush yes allows it';
 
 /** ASYNC and SYNC mean the same: the keys disappear at once, and their space is freed in the background. */
 function flushDatabases(call: Call, name: string, databases: readonly number[]): void {
   const { args, services, session } = call;
-  const word = args[1]?.toString('latin1', 0, 8).toUpperCase();
-  const isKnown = word === undefined || word === 'ASYNC' || word === 'SYNC';
+  const isKnown = args.length === 1 || ['ASYNC', 'SYNC'].includes(optionName(args[1]));
   if (args.length > 2 || !isKnown) return call.reply(SYNTAX_ERROR);
   if (services.config.flush === 'no') return call.reply(notAvailable(name, FORBIDDEN));
   const keys = keysIn(services, databases);

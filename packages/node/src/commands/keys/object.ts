@@ -1,13 +1,13 @@
 /** OBJECT: reports how Redis would store a value. kvd keeps no access times or frequencies. */
-import { Buffer } from 'node:buffer';
-import { failure, type RespValue } from '../../resp/value.ts';
+import type { Buffer } from 'node:buffer';
+import { failure, NOTHING, type RespValue } from '../../resp/value.ts';
 import type { Collection } from '../../shard/collection.ts';
 import type { Run, Transaction } from '../../shard/transaction.ts';
 import type { CommandSpec } from '../command-spec.ts';
 import { container, coordinatedFamily } from '../spec-builders.ts';
 import { notAvailable } from '../common/reply-errors.ts';
+import { readInt64 } from '../../resp/decimal.ts';
 
-const NOTHING = Buffer.alloc(0);
 /** Redis embeds a string of up to this many bytes in its object header. */
 const EMBEDDED_BYTES_MAX = 44;
 const NO_POLICY = {
@@ -41,7 +41,7 @@ function encodingOf(transaction: Transaction, key: Buffer): RespValue {
 
 function isOfIntegers(set: Collection): boolean {
   if (set.size > INTEGERS_MAX) return false;
-  for (const { name } of set.elements()) if (!isInteger(name)) return false;
+  for (const { name } of set.elements()) if (readInt64(name) === undefined) return false;
   return true;
 }
 
@@ -53,13 +53,8 @@ function isCompact(collection: Collection, elementsMax: number): boolean {
   return true;
 }
 
-function isInteger(value: Uint8Array): boolean {
-  const text = Buffer.from(value).toString('latin1', 0, 21);
-  return /^(0|-?[1-9]\d*)$/.test(text) && BigInt.asIntN(64, BigInt(text)) === BigInt(text);
-}
-
 function encodingOfString(value: Uint8Array): string {
-  if (isInteger(value)) return 'int';
+  if (readInt64(value) !== undefined) return 'int';
   return value.length <= EMBEDDED_BYTES_MAX ? 'embstr' : 'raw';
 }
 

@@ -10,8 +10,7 @@ import { readFailed } from '../common/reply-errors.ts';
 import { cursorOf, markOf, readCursor, type ScanCursor } from '../../sessions/scan-cursor.ts';
 import { family } from '../spec-builders.ts';
 import { Refused } from '../../shard/transaction-limits.ts';
-import { int64Of, SYNTAX } from '../common/refusals.ts';
-import { optionName } from '../common/expiry-options.ts';
+import { int64Of, optionName, SYNTAX } from '../common/arguments.ts';
 
 const INVALID_CURSOR = failure('ERR invalid cursor');
 const COUNT_DEFAULT = 10;
@@ -86,7 +85,7 @@ export function readScanOptions(args: readonly Buffer[], over: 'keys' | KeyType)
   let count = COUNT_DEFAULT;
   let hasValues = true;
   for (let i = over === 'keys' ? 2 : 3; i < args.length; i++) {
-    const option = optionName(args[i] as Buffer);
+    const option = optionName(args[i]);
     if (option === 'NOVALUES' && over !== 'keys') {
       if (over !== 'hash') throw new Refused('ERR NOVALUES option can only be used in HSCAN');
       hasValues = false;

@@ -1,21 +1,18 @@
 /** RENAME RENAMENX COPY DUMP RESTORE SORT SORT_RO: keys as a whole, of whichever type, at the coordinator of their slot. */
 import { Buffer } from 'node:buffer';
 import { KEY_TYPES, type KeyType, murmur3 } from '@kvd/replication';
-import { OK, type RespValue } from '../../resp/value.ts';
-import { Refused } from '../../shard/transaction-limits.ts';
+import { NOTHING, OK, type RespValue } from '../../resp/value.ts';
+import { Refused, WRONG_TYPE } from '../../shard/transaction-limits.ts';
 import type { Run, Transaction } from '../../shard/transaction.ts';
 import type { CommandSpec } from '../command-spec.ts';
 import { type Content, contentOf, deadlineOf, mayCopy, write } from './contents.ts';
-import { expiryTime, optionName, TIME_UNITS } from '../common/expiry-options.ts';
-import { isFloat } from '../collections/hashes.ts';
+import { expiryTime, TIME_UNITS } from '../common/expiry-options.ts';
+import { int64Of, integerOf, isFloat, optionName, SYNTAX } from '../common/arguments.ts';
 import { positionBetween } from '../collections/list-positions.ts';
-import { integerOf } from '../collections/lists.ts';
 import { keysWithStore } from '../execution/over-keys.ts';
-import { int64Of, SYNTAX, WRONG_TYPE } from '../common/refusals.ts';
 import { refuse, valueTooLarge } from '../common/reply-errors.ts';
 import { coordinatedFamily } from '../spec-builders.ts';
 
-const NOTHING = Buffer.alloc(0);
 /** For the budget of SORT: the work of one lookup, the memory of one result, and how often a weight is compared. */
 const LOOK_UP_BYTES = 1024;
 const FOUND_BYTES = 128;
@@ -42,7 +39,7 @@ const copy: Run = (transaction, args) => {
   const [, from, to] = args as readonly [Buffer, Buffer, Buffer];
   let replaces = false;
   for (let i = 3; i < args.length; i++) {
-    const option = optionName(args[i] as Buffer);
+    const option = optionName(args[i]);
     if (option === 'REPLACE') replaces = true;
     else if (option === 'DB' && args[i + 1] !== undefined) {
       integerOf(args[i + 1]);
@@ -117,7 +114,7 @@ const restore: Run = (transaction, args) => {
   const [, key, ttl, payload] = args as readonly [Buffer, Buffer, Buffer, Buffer];
   let [replaces, isAbsolute] = [false, false];
   for (let i = 4; i < args.length; i++) {
-    const option = optionName(args[i] as Buffer);
+    const option = optionName(args[i]);
     if (option === 'REPLACE') replaces = true;
     else if (option === 'ABSTTL') isAbsolute = true;
     else if ((option === 'IDLETIME' || option === 'FREQ') && args[i + 1] !== undefined) i++;
@@ -152,7 +149,7 @@ function readSort(args: readonly Buffer[]): SortWanted {
   const gets: Buffer[] = [];
   let [isDescending, isAlphabetic] = [false, false];
   for (let i = 2; i < args.length; i++) {
-    const option = optionName(args[i] as Buffer);
+    const option = optionName(args[i]);
     if (option === 'ASC') isDescending = false;
     else if (option === 'DESC') isDescending = true;
     else if (option === 'ALPHA') isAlphabetic = true;

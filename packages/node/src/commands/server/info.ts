@@ -6,6 +6,7 @@ import type { NodeServices, NodeStats } from '../../requests/services.ts';
 import { allocatedBytes, memoryParts } from '../../stats/memory-parts.ts';
 import { clusterIdOf } from '../cluster/cluster-view.ts';
 import type { Call, CommandSpec } from '../command-spec.ts';
+import { family } from '../spec-builders.ts';
 
 /** The Redis whose commands and replies kvd follows: clients switch features on by it. */
 export const REDIS_VERSION = '7.4.0';
@@ -173,7 +174,8 @@ function cpu({ services }: Call): Fields {
 }
 
 function errorStats({ session }: Call): Fields {
-  return session.clients.errorCounts.entries().map(([word, count]) => [`errorstat_${word}`, `count=${count}`]);
+  const counts = [...session.clients.errorCounts].sort(([a], [b]) => (a < b ? -1 : 1));
+  return counts.map(([word, count]) => [`errorstat_${word}`, `count=${count}`]);
 }
 
 function latencyStats({ session }: Call): Fields {
@@ -232,13 +234,6 @@ function kvd({ services }: Call, stats: NodeStats): Fields {
   ];
 }
 
-export const INFO_COMMANDS: readonly CommandSpec[] = [
-  {
-    name: 'info',
-    arity: -1,
-    flags: ['loading', 'stale'],
-    categories: ['dangerous'],
-    group: 'server',
-    handler: info,
-  },
-];
+const report = family({ flags: ['loading', 'stale'], categories: ['dangerous'], group: 'server' });
+
+export const INFO_COMMANDS: readonly CommandSpec[] = [report('info', -1, info)];

@@ -2,7 +2,8 @@
 import type { Buffer } from 'node:buffer';
 import { mapOf, type RespValue, setOf, simple } from '../../resp/value.ts';
 import { arityFits, type Call, type CommandSpec, keysOf, takesKeys } from '../command-spec.ts';
-import { commandTable, type FoundSpec, nameOf } from '../command-table.ts';
+import { commandTable, type FoundSpec } from '../command-table.ts';
+import { nameOf } from '../common/arguments.ts';
 import { type ArgumentDoc, commandDocs } from '../docs.ts';
 import { checkedPattern, globMatches } from '../common/glob.ts';
 import { keySpecReply, keySpecsOf, specIndexOf } from './key-specs.ts';
@@ -10,19 +11,10 @@ import { SYNTAX_ERROR } from '../common/reply-errors.ts';
 import { container, family } from '../spec-builders.ts';
 import { Refused } from '../../shard/transaction-limits.ts';
 
-const GROUP_CATEGORIES: Readonly<Record<CommandSpec['group'], string | undefined>> = {
-  connection: 'connection',
-  string: 'string',
+/** The category of a group has the name of the group, except for these. Some groups have no category. */
+const GROUP_CATEGORIES: Readonly<Partial<Record<CommandSpec['group'], string>>> = {
   generic: 'keyspace',
-  server: undefined,
-  cluster: undefined,
-  kvd: undefined,
-  hash: 'hash',
-  set: 'set',
   'sorted-set': 'sortedset',
-  list: 'list',
-  geo: 'geo',
-  hyperloglog: 'hyperloglog',
   transactions: 'transaction',
 };
 
@@ -35,8 +27,8 @@ const CATEGORIES =
 /** Without the at-sign, in the order of Redis. */
 export function categoriesOf(spec: CommandSpec): readonly string[] {
   const { flags, group } = spec;
-  const names = new Set<string | undefined>(spec.categories);
-  if (spec.subcommands === undefined) names.add(GROUP_CATEGORIES[group]);
+  const names = new Set(spec.categories);
+  if (spec.subcommands === undefined) names.add(GROUP_CATEGORIES[group] ?? group);
   if (flags.includes('readonly')) names.add('read');
   if (flags.includes('write')) names.add('write');
   if (flags.includes('admin')) names.add('admin').add('dangerous');

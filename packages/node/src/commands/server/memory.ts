@@ -7,7 +7,7 @@ import { Refused } from '../../shard/transaction-limits.ts';
 import type { Run, Transaction } from '../../shard/transaction.ts';
 import type { Call, CommandSpec } from '../command-spec.ts';
 import { ofKey, READS_KEY } from '../keys/object.ts';
-import { int64Of, SYNTAX } from '../common/refusals.ts';
+import { integerOf, optionName, SYNTAX } from '../common/arguments.ts';
 import { container, coordinatedFamily, family } from '../spec-builders.ts';
 
 /** Approximate bytes of a record beyond its key and value: header, context of one writer, and the engine's entry. */
@@ -20,12 +20,9 @@ const SAMPLES = 5;
 const usage: Run = (transaction, args) => {
   let samples = SAMPLES;
   for (let i = 3; i < args.length; i += 2) {
-    const isSamples = (args[i] as Buffer).toString('latin1', 0, 8).toUpperCase() === 'SAMPLES';
-    const value = args[i + 1];
-    if (!isSamples || value === undefined) throw new Refused(SYNTAX);
-    const count = int64Of(value);
-    if (count < 0n) throw new Refused(SYNTAX);
-    samples = count === 0n ? Number.POSITIVE_INFINITY : Number(count);
+    if (optionName(args[i]) !== 'SAMPLES' || args[i + 1] === undefined) throw new Refused(SYNTAX);
+    samples = integerOf(args[i + 1]) || Infinity;
+    if (samples < 0) throw new Refused(SYNTAX);
   }
   return ofKey(() => bytesOf(transaction, args[2] as Buffer, samples))(transaction, args);
 };

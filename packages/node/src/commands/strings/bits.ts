@@ -4,18 +4,17 @@
  */
 import { Buffer } from 'node:buffer';
 import { readInt64 } from '../../resp/decimal.ts';
-import type { RespValue } from '../../resp/value.ts';
-import { Refused } from '../../shard/transaction-limits.ts';
+import { NOTHING, type RespValue } from '../../resp/value.ts';
+import { Refused, WRONG_TYPE } from '../../shard/transaction-limits.ts';
 import type { Run, Transaction } from '../../shard/transaction.ts';
 import { type CommandSpec, noElements } from '../command-spec.ts';
-import { optionName } from '../common/expiry-options.ts';
-import { integerOf, placesOf } from '../collections/lists.ts';
-import { int64Of, SYNTAX, WRONG_TYPE } from '../common/refusals.ts';
+import { countOf, int64Of, integerOf, optionName, SYNTAX } from '../common/arguments.ts';
+import { placesOf } from '../collections/lists.ts';
 import { refuse, resultTooLarge } from '../common/reply-errors.ts';
 import { coordinatedFamily } from '../spec-builders.ts';
+import { blindPut, keepingPut } from './string-writes.ts';
 
 const BAD_OFFSET = 'ERR bit offset is not an integer or out of range';
-const NOTHING = Buffer.alloc(0);
 /** 512 MB, as in Redis. The limit on the size of a value is lower. */
 const BITS_MAX = 2 ** 32;
 
@@ -29,15 +28,10 @@ function stringAt(transaction: Transaction, key: Buffer | undefined): Buffer {
   return Buffer.from(buffer, byteOffset, length);
 }
 
-function store(transaction: Transaction, key: Buffer, value: Buffer, deadline?: 'keep'): void {
-  const kept = deadline === undefined ? undefined : { deadline };
-  transaction.change(key, { type: 'put', value, supersedes: 'held', answer: 'presence', ...kept });
-}
-
 function offsetOf(word: Buffer | undefined): number {
-  const offset = readInt64(word as Buffer);
-  if (offset === undefined || offset < 0n || offset >= BITS_MAX) throw new Refused(BAD_OFFSET);
-  return Number(offset);
+  const offset = countOf(word, 0n, BAD_OFFSET);
+  if (offset >= BITS_MAX) throw new Refused(BAD_OFFSET);
+  return offset;
 }
 
 function bitAt(bytes: Buffer, at: number): number {
@@ -64,7 +58,7 @@ const setbit: Run = (transaction, args) => {
   const bytes = longEnough(transaction, stringAt(transaction, args[1]), at + 1);
   const old = bitAt(bytes, at);
   setBitAt(bytes, at, Number(bit));
-  store(transaction, args[1] as Buffer, bytes, 'keep');
+  transaction.change(args[1] as Buffer, keepingPut(bytes));
   return old;
 };
 
@@ -173,7 +167,7 @@ const OPERATIONS: Readonly<Record<string, (result: Int32Array, other: Int32Array
 
 /** BITOP AND | OR | XOR | NOT target key … */
 const bitop: Run = (transaction, args) => {
-  const name = optionName(args[1] as Buffer);
+  const name = optionName(args[1]);
   const how = OPERATIONS[name];
   if (how === undefined && name !== 'NOT') throw new Refused(SYNTAX);
   if (name === 'NOT' && args.length !== 4) throw new Refused('ERR BITOP NOT must be called with a single source key.');
@@ -189,7 +183,7 @@ const bitop: Run = (transaction, args) => {
   const result = wordsOf(first, length);
   if (how === undefined) for (let i = 0; i < result.length; i++) result[i] = ~(result[i] as number);
   else for (const other of others) how(result, wordsOf(other, length));
-  store(transaction, target, Buffer.from(result.buffer, 0, length));
+  transaction.change(target, blindPut(Buffer.from(result.buffer, 0, length)));
   return length;
 };
 
@@ -244,9 +238,9 @@ function bitfield(isReadOnly: boolean): Run {
     /** The end of the last field that is written. A value that does not fit makes the string grow, too. */
     let endBits = 0;
     for (let i = 2; i < args.length; ) {
-      const name = optionName(args[i] as Buffer);
+      const name = optionName(args[i]);
       if (name === 'OVERFLOW' && args[i + 1] !== undefined) {
-        overflow = optionName(args[i + 1] as Buffer);
+        overflow = optionName(args[i + 1]);
         if (!['WRAP', 'SAT', 'FAIL'].includes(overflow)) throw new Refused('ERR Invalid OVERFLOW type specified');
         i += 2;
         continue;
@@ -278,7 +272,7 @@ function bitfield(isReadOnly: boolean): Run {
     bytes = stringAt(transaction, args[1]);
     if (endBits > 0) bytes = longEnough(transaction, bytes, endBits);
     const replies = steps.map((step) => step());
-    if (endBits > 0) store(transaction, args[1] as Buffer, bytes, 'keep');
+    if (endBits > 0) transaction.change(args[1] as Buffer, keepingPut(bytes));
     return replies;
   };
 }

@@ -5,10 +5,10 @@ import { Buffer } from 'node:buffer';
 import type { OperationResult } from '@kvd/replication';
 import { failure, type RespValue } from '../../resp/value.ts';
 import { INT64_MIN } from '../../resp/decimal.ts';
-import { type CommandSpec, type KeyOperation, ONE_KEY } from '../command-spec.ts';
+import type { CommandSpec, KeyOperation } from '../command-spec.ts';
 import { NOT_A_FLOAT, OFFSET_OUT_OF_RANGE, refuse, TOO_LONG } from '../common/reply-errors.ts';
-import { asOperation } from '../execution/as-operation.ts';
-import { int64Of } from '../common/refusals.ts';
+import { FLOAT_LENGTH_MAX, int64Of, isFloat } from '../common/arguments.ts';
+import { operationFamily } from '../spec-builders.ts';
 
 const WOULD_OVERFLOW = failure('ERR decrement would overflow');
 /** The longest string of Redis (proto-max-bulk-len). */
@@ -23,16 +23,10 @@ function negativeAmountOf(args: readonly Buffer[]): bigint {
   return amount === INT64_MIN ? refuse(WOULD_OVERFLOW) : -amount;
 }
 
-/** Floats as Redis reads them, except hexadecimal ones: digits with a point and an exponent, or an infinity. */
-const FLOAT = /^[+-]?(?:(?:\d+\.?\d*|\.\d+)(?:e[+-]?\d+)?|inf(?:inity)?)$/i;
-/** Longer numbers are refused with the same error as text that is not a number. */
-const FLOAT_BYTES_MAX = 256;
-
 const incrbyfloat: KeyOperation = {
   parse: (args) => {
-    const amount = args[2] as Buffer;
-    const delta = amount.length > FLOAT_BYTES_MAX ? '' : amount.toString('latin1');
-    return FLOAT.test(delta) ? { type: 'add-float', delta } : refuse(NOT_A_FLOAT);
+    const delta = (args[2] as Buffer).toString('latin1', 0, FLOAT_LENGTH_MAX + 1);
+    return isFloat(delta) ? { type: 'add-float', delta } : refuse(NOT_A_FLOAT);
   },
   reply: ({ value }) => value ?? null,
 };
@@ -57,22 +51,17 @@ function integerOf({ value }: OperationResult): RespValue {
   return Number.isSafeInteger(number) ? number : BigInt(text);
 }
 
-const WRITES = { ...ONE_KEY, group: 'string', flags: ['write', 'denyoom', 'fast'] } as const;
-const COUNTER = { ...WRITES, keyFlags: ['RW', 'access', 'update'], repeatable: true } as const;
+const writes = operationFamily({ group: 'string', flags: ['write', 'denyoom', 'fast'] });
+const COUNTER = { keyFlags: ['RW', 'access', 'update'], repeatable: true } as const;
+const [incr, decr] = [adding(() => 1n), adding(() => -1n)];
+const incrby = adding((args) => int64Of(args[2]));
 
 export const CHANGE_COMMANDS: readonly CommandSpec[] = [
-  asOperation({ name: 'incr', arity: 2, ...COUNTER, operation: adding(() => 1n) }),
-  asOperation({ name: 'decr', arity: 2, ...COUNTER, operation: adding(() => -1n) }),
-  asOperation({ name: 'incrby', arity: 3, ...COUNTER, operation: adding((args) => int64Of(args[2])) }),
-  asOperation({ name: 'decrby', arity: 3, ...COUNTER, operation: adding(negativeAmountOf) }),
-  asOperation({ name: 'incrbyfloat', arity: 3, ...COUNTER, operation: incrbyfloat }),
-  asOperation({ name: 'append', arity: 3, ...WRITES, keyFlags: ['RW', 'insert'], operation: append }),
-  asOperation({
-    name: 'setrange',
-    arity: 4,
-    ...WRITES,
-    flags: ['write', 'denyoom'],
-    keyFlags: ['RW', 'update'],
-    operation: setrange,
-  }),
+  writes('incr', 2, incr, COUNTER),
+  writes('decr', 2, decr, COUNTER),
+  writes('incrby', 3, incrby, COUNTER),
+  writes('decrby', 3, adding(negativeAmountOf), COUNTER),
+  writes('incrbyfloat', 3, incrbyfloat, COUNTER),
+  writes('append', 3, append, { keyFlags: ['RW', 'insert'] }),
+  writes('setrange', 4, setrange, { flags: ['write', 'denyoom'], keyFlags: ['RW', 'update'] }),
 ];

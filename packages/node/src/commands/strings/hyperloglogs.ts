@@ -6,13 +6,13 @@
 import { Buffer } from 'node:buffer';
 import { siblings } from '@kvd/replication';
 import { OK, type RespValue } from '../../resp/value.ts';
-import { Refused } from '../../shard/transaction-limits.ts';
+import { Refused, WRONG_TYPE } from '../../shard/transaction-limits.ts';
 import type { Run, Transaction } from '../../shard/transaction.ts';
 import { atCoordinator } from '../execution/at-coordinator.ts';
 import { type CommandSpec, noElements, ONE_KEY } from '../command-spec.ts';
 import { overKeys } from '../execution/over-keys.ts';
-import { WRONG_TYPE } from '../common/refusals.ts';
 import { coordinatedFamily } from '../spec-builders.ts';
+import { keepingPut } from './string-writes.ts';
 
 const MAGIC = Buffer.from('HYLL');
 /** The header: magic, encoding of the registers, and the count that Redis caches. */
@@ -175,17 +175,12 @@ function estimateOf(registers: Registers): number {
   return Math.round((ALPHA * REGISTERS * REGISTERS) / z);
 }
 
-function store(transaction: Transaction, key: Buffer, registers: Registers): void {
-  const value = packed(registers);
-  transaction.change(key, { type: 'put', value, supersedes: 'held', deadline: 'keep', answer: 'presence' });
-}
-
 const pfadd: Run = (transaction, args) => {
   const before = registersAt(transaction, args[1]);
   const registers = before ?? new Uint8Array(REGISTERS);
   let isChanged = before === undefined;
   for (const element of args.slice(2)) if (add(registers, element)) isChanged = true;
-  if (isChanged) store(transaction, args[1] as Buffer, registers);
+  if (isChanged) transaction.change(args[1] as Buffer, keepingPut(packed(registers)));
   return Number(isChanged);
 };
 
@@ -193,7 +188,7 @@ const pfadd: Run = (transaction, args) => {
 const pfmerge: Run = (transaction, args) => {
   const all = new Uint8Array(REGISTERS);
   for (const key of args.slice(1)) merge(all, registersAt(transaction, key) ?? all);
-  store(transaction, args[1] as Buffer, all);
+  transaction.change(args[1] as Buffer, keepingPut(packed(all)));
   return OK;
 };
 
@@ -209,13 +204,6 @@ function tellCount(found: readonly (readonly Buffer[])[]): RespValue {
   return estimateOf(all);
 }
 
-const GET_REGISTERS = Buffer.from('KVD.REGISTERS');
-const pfcount = overKeys(
-  (key) => [GET_REGISTERS, key],
-  (args) => args.slice(1),
-  tellCount,
-);
-
 const SKETCH = { ...ONE_KEY, group: 'hyperloglog', elementsOf: noElements } as const;
 const READS = { ...SKETCH, flags: ['readonly'], keyFlags: ['RO', 'access'] } as const;
 const writes = coordinatedFamily({ ...SKETCH, flags: ['write', 'denyoom'] });
@@ -224,5 +212,5 @@ export const HYPERLOGLOG_COMMANDS: readonly CommandSpec[] = [
   writes('pfadd', -2, pfadd, { flags: ['write', 'denyoom', 'fast'], keyFlags: ['RW', 'insert'] }),
   writes('pfmerge', -2, pfmerge, { lastKey: -1, keyFlags: ['RW', 'access', 'insert'] }),
   atCoordinator({ name: 'kvd.registers', arity: 2, ...READS, run: registersOf }),
-  { name: 'pfcount', arity: -2, ...READS, lastKey: -1, ...pfcount },
+  { name: 'pfcount', arity: -2, ...READS, lastKey: -1, ...overKeys('KVD.REGISTERS', tellCount) },
 ];

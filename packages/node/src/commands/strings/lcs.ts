@@ -1,18 +1,16 @@
 /** LCS key key [LEN | IDX [MINMATCHLEN n] [WITHMATCHLEN]]: the longest text whose bytes are in both strings, in their order. */
 import { Buffer } from 'node:buffer';
-import { mapOf, type RespValue } from '../../resp/value.ts';
+import { mapOf, NOTHING, type RespValue } from '../../resp/value.ts';
 import { Refused } from '../../shard/transaction-limits.ts';
 import type { Run, Transaction } from '../../shard/transaction.ts';
 import { type CommandSpec, noElements } from '../command-spec.ts';
-import { optionName } from '../common/expiry-options.ts';
-import { int64Of, SYNTAX } from '../common/refusals.ts';
+import { int64Of, optionName, SYNTAX } from '../common/arguments.ts';
 import { coordinatedFamily } from '../spec-builders.ts';
 
 /** The limit on the product of both lengths: about 20 ms of work, during which nobody else is served. */
 const CELLS_MAX = 2 ** 22;
 /** For the budget: the work of one cell. */
 const CELL_WORK_BYTES = 16;
-const NOTHING = Buffer.alloc(0);
 
 function stringAt(transaction: Transaction, key: Buffer | undefined): Buffer {
   const value = transaction.valueOf(key as Buffer);
@@ -65,7 +63,7 @@ const lcs: Run = (transaction, args) => {
   const [a, b] = [stringAt(transaction, args[1]), stringAt(transaction, args[2])];
   let [tellsPlaces, tellsLength, withLengths, shortest] = [false, false, false, 0n];
   for (let i = 3; i < args.length; i++) {
-    const option = optionName(args[i] as Buffer);
+    const option = optionName(args[i]);
     if (option === 'IDX') tellsPlaces = true;
     else if (option === 'LEN') tellsLength = true;
     else if (option === 'WITHMATCHLEN') withLengths = true;

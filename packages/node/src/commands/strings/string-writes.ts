@@ -1,17 +1,21 @@
 /** SET SETEX PSETEX SETNX GETSET GETDEL GETEX MSETNX. */
 import { FOREVER_MS, type OperationResult, type PutOperation } from '@kvd/replication';
-import { refuse, SYNTAX_ERROR } from '../common/reply-errors.ts';
-import { lifetime, optionName, readValueOptions, TIME_UNITS, type TimeUnit } from '../common/expiry-options.ts';
-import { type CommandSpec, type KeyFlag, type KeyOperation, noElements, ONE_KEY } from '../command-spec.ts';
+import { refuse, SYNTAX_ERROR, wrongArity } from '../common/reply-errors.ts';
+import { lifetime, readValueOptions, TIME_UNITS, type TimeUnit } from '../common/expiry-options.ts';
+import { optionName } from '../common/arguments.ts';
+import { type CommandSpec, type KeyFlag, type KeyOperation, noElements } from '../command-spec.ts';
 import type { Read, Run } from '../../shard/transaction.ts';
-import { atCoordinator } from '../execution/at-coordinator.ts';
 import { OK, type RespValue } from '../../resp/value.ts';
-import { Refused } from '../../shard/transaction-limits.ts';
-import { asOperation } from '../execution/as-operation.ts';
+import { coordinatedFamily, operationFamily } from '../spec-builders.ts';
 
 /** A put that does not return the old value, so that value need not be sent between nodes. */
 export function blindPut(value: Buffer): PutOperation {
   return { type: 'put', value, supersedes: 'held', answer: 'presence' };
+}
+
+/** Like `blindPut`, for a changed value that keeps its deadline. */
+export function keepingPut(value: Buffer): PutOperation {
+  return { type: 'put', value, supersedes: 'held', answer: 'presence', deadline: 'keep' };
 }
 
 const oldValue = ({ value }: OperationResult): RespValue => value ?? null;
@@ -74,7 +78,7 @@ const getexWithoutChange: Read = (reader, args) => {
 
 /** All keys or none: they must be in one slot. */
 const msetnx: Run = (transaction, args) => {
-  if (args.length % 2 === 0) throw new Refused("ERR wrong number of arguments for 'msetnx' command");
+  if (args.length % 2 === 0) refuse(wrongArity('msetnx'));
   const keys = args.filter((_, i) => i % 2 === 1);
   if (keys.some((key) => transaction.typeOf(key) !== undefined)) return 0;
   for (const [i, key] of keys.entries()) transaction.change(key, blindPut(args[2 * i + 2] as Buffer));
@@ -85,34 +89,21 @@ function keyFlagsOfSet(args: readonly Buffer[]): readonly KeyFlag[] {
   return args.slice(3).some((option) => optionName(option) === 'GET') ? ['RW', 'access', 'update'] : ['OW', 'update'];
 }
 
-const WRITES = { ...ONE_KEY, group: 'string', flags: ['write', 'denyoom'], keyFlags: ['OW', 'update'] } as const;
-const FAST = { ...WRITES, flags: ['write', 'denyoom', 'fast'], keyFlags: ['RW', 'access', 'update'] } as const;
-const SHRINKS = { ...FAST, flags: ['write', 'fast'] } as const;
+const WRITES = { group: 'string', flags: ['write', 'denyoom'], keyFlags: ['OW', 'update'] } as const;
+const writes = operationFamily(WRITES);
+const fast = operationFamily({ ...WRITES, flags: ['write', 'denyoom', 'fast'], keyFlags: ['RW', 'access', 'update'] });
+const writesPairs = coordinatedFamily({ ...WRITES, lastKey: -1, keyStep: 2, elementsOf: noElements });
 
 export const SET_COMMANDS: readonly CommandSpec[] = [
-  asOperation({
-    name: 'set',
-    arity: -3,
-    ...WRITES,
-    keyFlags: ['RW', 'access', 'update', 'variable_flags'],
-    keyFlagsOf: keyFlagsOfSet,
-    operation: set,
-  }),
-  asOperation({ name: 'setex', arity: 4, ...WRITES, operation: setWithTime('setex', TIME_UNITS.EX) }),
-  asOperation({ name: 'psetex', arity: 4, ...WRITES, operation: setWithTime('psetex', TIME_UNITS.PX) }),
-  asOperation({ name: 'setnx', arity: 3, ...FAST, keyFlags: ['OW', 'insert'], operation: setnx }),
-  asOperation({ name: 'getset', arity: 3, ...FAST, operation: getset }),
-  asOperation({ name: 'getdel', arity: 2, ...SHRINKS, keyFlags: ['RW', 'access', 'delete'], operation: getdel }),
-  asOperation({ name: 'getex', arity: -2, ...SHRINKS, operation: getex, read: getexWithoutChange }),
-  atCoordinator({
-    name: 'msetnx',
-    arity: -3,
-    ...WRITES,
-    lastKey: -1,
-    keyStep: 2,
+  writes('set', -3, set, { keyFlags: ['RW', 'access', 'update', 'variable_flags'], keyFlagsOf: keyFlagsOfSet }),
+  writes('setex', 4, setWithTime('setex', TIME_UNITS.EX)),
+  writes('psetex', 4, setWithTime('psetex', TIME_UNITS.PX)),
+  fast('setnx', 3, setnx, { keyFlags: ['OW', 'insert'] }),
+  fast('getset', 3, getset),
+  fast('getdel', 2, getdel, { flags: ['write', 'fast'], keyFlags: ['RW', 'access', 'delete'] }),
+  fast('getex', -2, getex, { flags: ['write', 'fast'], read: getexWithoutChange }),
+  writesPairs('msetnx', -3, msetnx, {
     keyFlags: ['OW', 'insert'],
     findKeys: (args) => (args.length % 2 === 0 ? [] : args.filter((_, i) => i % 2 === 1)),
-    elementsOf: noElements,
-    run: msetnx,
   }),
 ];

@@ -1,18 +1,17 @@
 /** GET MGET MSET STRLEN GETRANGE SUBSTR. */
-import { Buffer } from 'node:buffer';
+import type { Buffer } from 'node:buffer';
 import { refuse, replyTooLarge, wrongArity } from '../common/reply-errors.ts';
 import { operate, sizeProblem } from '../common/records.ts';
 import { type Call, type CommandSpec, noElements, ONE_KEY } from '../command-spec.ts';
 import { runBySlot } from '../execution/by-slot.ts';
-import { atEntry, readAtEntry } from '../execution/at-entry.ts';
+import { readAtEntry } from '../execution/at-entry.ts';
 import { writeAtomically, type WriteOne } from '../execution/atomic-writes.ts';
 import { blindPut } from './string-writes.ts';
 import type { Read, Run } from '../../shard/transaction.ts';
-import { OK, type RespValue } from '../../resp/value.ts';
+import { NOTHING, OK, type RespValue } from '../../resp/value.ts';
 import { REPLY_BYTES_MAX } from '../../resp/limits.ts';
-import { int64Of } from '../common/refusals.ts';
-
-const NOTHING = Buffer.alloc(0);
+import { int64Of } from '../common/arguments.ts';
+import { entryFamily, family } from '../spec-builders.ts';
 
 const get: Read = (reader, args) => reader.stringOf(args[1] as Buffer) ?? null;
 const strlen: Read = (reader, args) => reader.stringOf(args[1] as Buffer)?.length ?? 0;
@@ -73,23 +72,14 @@ function msetBySlot(call: Call): void {
 
 const STRING = { ...ONE_KEY, group: 'string', elementsOf: noElements } as const;
 const READS = { ...STRING, flags: ['readonly', 'fast'], keyFlags: ['RO', 'access'] } as const;
-const RANGE = { ...READS, arity: 4, flags: ['readonly'], read: getrange } as const;
+const reads = entryFamily(READS);
+const bySlot = family({ ...READS, lastKey: -1 });
 
 export const STRING_COMMANDS: readonly CommandSpec[] = [
-  atEntry({ name: 'get', arity: 2, ...READS, read: get }),
-  atEntry({ name: 'getrange', ...RANGE }),
-  atEntry({ name: 'substr', ...RANGE }),
-  atEntry({ name: 'strlen', arity: 2, ...READS, keyFlags: ['RO'], read: strlen }),
-  { name: 'mget', arity: -2, ...READS, lastKey: -1, local: true, read: mget, run: mget, handler: mgetBySlot },
-  {
-    name: 'mset',
-    arity: -3,
-    ...STRING,
-    lastKey: -1,
-    keyStep: 2,
-    flags: ['write', 'denyoom'],
-    keyFlags: ['OW', 'update'],
-    run: mset,
-    handler: msetBySlot,
-  },
+  reads('get', 2, get),
+  reads('getrange', 4, getrange, { flags: ['readonly'] }),
+  reads('substr', 4, getrange, { flags: ['readonly'] }),
+  reads('strlen', 2, strlen, { keyFlags: ['RO'] }),
+  bySlot('mget', -2, mgetBySlot, { local: true, read: mget, run: mget }),
+  bySlot('mset', -3, msetBySlot, { keyStep: 2, flags: ['write', 'denyoom'], keyFlags: ['OW', 'update'], run: mset }),
 ];

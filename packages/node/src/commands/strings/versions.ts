@@ -23,11 +23,11 @@ import { REPLY_BYTES_MAX } from '../../resp/limits.ts';
 import { mapOf, type RespValue } from '../../resp/value.ts';
 import { openContext, sealContext } from '../../sessions/context-token.ts';
 import { type Call, type CommandSpec, ONE_KEY } from '../command-spec.ts';
-import { lifetime, optionName, TIME_UNITS } from '../common/expiry-options.ts';
+import { lifetime, TIME_UNITS } from '../common/expiry-options.ts';
+import { optionName, SYNTAX } from '../common/arguments.ts';
 import { keyProblem, operate, readRecord, sizeProblem, withConsistency } from '../common/records.ts';
 import { replyTooLarge, WRONG_TYPE } from '../common/reply-errors.ts';
 import { Refused } from '../../shard/transaction-limits.ts';
-import { SYNTAX } from '../common/refusals.ts';
 
 const NOTHING_SEEN = VersionVector.EMPTY.encode();
 
@@ -110,7 +110,7 @@ function readOptions(call: Call, key: Buffer, from: number, mayExpire: boolean):
   let context: Uint8Array | undefined;
   let deadlineMs: number | undefined;
   for (let i = from; i < args.length; i += 2) {
-    const option = optionName(args[i] as Buffer);
+    const option = optionName(args[i]);
     const word = args[i + 1];
     if (word === undefined) throw new Refused(SYNTAX);
     if (option === 'CONTEXT' && context === undefined) {

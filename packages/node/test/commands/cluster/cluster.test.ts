@@ -1,6 +1,6 @@
 import { parseInitialMembers, Ring } from '@kvd/ring';
 import { beforeEach, expect, test } from 'vitest';
-import { execute } from '../../../src/commands/dispatch.ts';
+import { execute } from '../../execute.ts';
 import { clusterIdOf, clusterView } from '../../../src/commands/cluster/cluster-view.ts';
 import type { RespValue } from '../../../src/resp/value.ts';
 import { Session } from '../../../src/sessions/session.ts';

@@ -1,7 +1,7 @@
 import { LsmError } from '@kvd/lsm';
 import { KeyspaceTable } from '@kvd/replication';
 import { beforeEach, describe, expect, test } from 'vitest';
-import { execute } from '../../../src/commands/dispatch.ts';
+import { execute } from '../../execute.ts';
 import { encodeReply } from '../../../src/resp/encoder.ts';
 import type { RespValue } from '../../../src/resp/value.ts';
 import { Session } from '../../../src/sessions/session.ts';

@@ -1,5 +1,5 @@
 import { beforeEach, describe, expect, test } from 'vitest';
-import { execute } from '../../../src/commands/dispatch.ts';
+import { execute } from '../../execute.ts';
 import type { RespValue } from '../../../src/resp/value.ts';
 import { Session } from '../../../src/sessions/session.ts';
 import { plain } from '../../client.ts';

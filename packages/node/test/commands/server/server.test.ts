@@ -1,6 +1,7 @@
 import { beforeEach, describe, expect, test } from 'vitest';
 import { ClientRegistry } from '../../../src/sessions/client-registry.ts';
-import { execute, isHeldBack } from '../../../src/commands/dispatch.ts';
+import { isHeldBack } from '../../../src/commands/dispatch.ts';
+import { execute } from '../../execute.ts';
 import { cursorOf, markOf, readCursor } from '../../../src/sessions/scan-cursor.ts';
 import { encodeReply } from '../../../src/resp/encoder.ts';
 import { Session } from '../../../src/sessions/session.ts';

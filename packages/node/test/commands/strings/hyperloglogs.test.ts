@@ -1,6 +1,6 @@
 import { Buffer } from 'node:buffer';
 import { expect, test } from 'vitest';
-import { execute } from '../../../src/commands/dispatch.ts';
+import { execute } from '../../execute.ts';
 import { encodeReply } from '../../../src/resp/encoder.ts';
 import { Session } from '../../../src/sessions/session.ts';
 import { MemoryServices } from '../../fakes/memory-services.ts';

@@ -1,0 +1,26 @@
+import { resolve, run } from '../src/commands/dispatch.ts';
+import type { NodeServices } from '../src/requests/services.ts';
+import type { RespValue } from '../src/resp/value.ts';
+import type { Session } from '../src/sessions/session.ts';
+
+/**
+ * Runs one command. `reply` is called exactly once, now or later; until then `args` must not change. For callers
+ * without a connection: consecutive commands run concurrently, so a caller that needs an order must wait for each
+ * reply.
+ */
+export function execute(
+  services: NodeServices,
+  session: Session,
+  args: readonly Buffer[],
+  reply: (value: RespValue) => void,
+): void {
+  run(resolve(args), {
+    services: session.servicesOf(services),
+    session,
+    protocol: session.protocol,
+    args,
+    overrides: undefined,
+    local: false,
+    reply,
+  });
+}
