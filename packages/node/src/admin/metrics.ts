@@ -80,6 +80,7 @@ function pauseFamily(turns: TimeHistogram): MetricFamily {
 export function metricFamilies({ stats, clients, peers, clockAheadMs }: MetricSources): readonly MetricFamily[] {
   const told = stats();
   const hints = Object.entries({ ...Object.fromEntries(peers().map(({ id }) => [id, 0])), ...told.hintsPending });
+  const reached = peers().map(({ id, reachable }) => [id, Number(reachable)] as const);
   return [
     gauge('kvd_up', 'Whether the engine takes writes.', takesWrites(told.health) ? 1 : 0),
     gauge('kvd_uptime_seconds', 'Since the node began to start.', told.uptimeMs / 1000),
@@ -88,12 +89,7 @@ export function metricFamilies({ stats, clients, peers, clockAheadMs }: MetricSo
     gauge('kvd_slots_missing', 'Of them those that lack data and are being filled.', told.copies.missing),
     gauge('kvd_clock_ahead_seconds', "This node's wall clock, against the agreed time.", clockAheadMs() / 1000),
     family('kvd_hints_pending_slots', 'gauge', 'Slots with hints kept for another node.', labelled('target', hints)),
-    family(
-      'kvd_peer_reachable',
-      'gauge',
-      'Whether requests to the member can be sent now.',
-      peers().map(({ id, reachable }) => ({ labels: { peer: id }, value: reachable ? 1 : 0 })),
-    ),
+    family('kvd_peer_reachable', 'gauge', 'Whether requests to the member can be sent now.', labelled('peer', reached)),
     ...Object.entries(told.counters).flatMap(([name, value]) => nodeFamilies(name, value)),
     ...Object.entries(told.engine).map(([name, value]) => engineFamily(name, value)),
     ...clientFamilies(clients),

@@ -38,8 +38,7 @@ function readWord(line: Uint8Array, at: number, end: number, word: Buffer): Read
   while (at < end && !isSeparator(line[at])) {
     const byte = line[at] as number;
     if (byte === DOUBLE || byte === SINGLE) {
-      const quoted =
-        byte === DOUBLE ? readDouble(line, at + 1, end, word, length) : readSingle(line, at + 1, end, word, length);
+      const quoted = readQuoted(line, at, end, word, length);
       if (quoted === undefined || (quoted.at < end && !isSpace(line[quoted.at]))) return undefined;
       return quoted;
     }
@@ -49,11 +48,13 @@ function readWord(line: Uint8Array, at: number, end: number, word: Buffer): Read
   return { at, length };
 }
 
-function readDouble(line: Uint8Array, at: number, end: number, word: Buffer, length: number): Read | undefined {
+/** `at` is the position of the opening quote. */
+function readQuoted(line: Uint8Array, at: number, end: number, word: Buffer, length: number): Read | undefined {
+  const quote = line[at++];
   while (at < end) {
     const byte = line[at] as number;
-    if (byte === DOUBLE) return { at: at + 1, length };
-    if (byte !== BACKSLASH || at + 1 >= end) {
+    if (byte === quote) return { at: at + 1, length };
+    if (byte !== BACKSLASH || at + 1 >= end || (quote === SINGLE && line[at + 1] !== SINGLE)) {
       word[length++] = byte;
       at++;
       continue;
@@ -62,17 +63,6 @@ function readDouble(line: Uint8Array, at: number, end: number, word: Buffer, len
     const escaped = line[at + 1] as number;
     word[length++] = hex ?? ESCAPES[escaped] ?? escaped;
     at += hex === undefined ? 2 : 4;
-  }
-  return undefined;
-}
-
-function readSingle(line: Uint8Array, at: number, end: number, word: Buffer, length: number): Read | undefined {
-  while (at < end) {
-    const byte = line[at] as number;
-    if (byte === SINGLE) return { at: at + 1, length };
-    if (byte === BACKSLASH && line[at + 1] === SINGLE && at + 1 < end) at++;
-    word[length++] = line[at] as number;
-    at++;
   }
   return undefined;
 }
