@@ -45,10 +45,10 @@ interface Queued {
 export class KeyspaceRegistry {
   readonly #deps: KeyspaceRegistryDependencies;
   readonly #generationListeners: ((database: number, generation: number) => void)[] = [];
-  readonly #tableListeners: ((table: KeyspaceTable) => void)[] = [];
   #table: KeyspaceTable;
   #queue: Queued[] = [];
   #isCommitting = false;
+  #isUnsaved = false;
 
   /** Loads what is stored. Throws NodeError NODE_BAD_STATE. */
   constructor(dependencies: KeyspaceRegistryDependencies) {
@@ -80,13 +80,6 @@ export class KeyspaceRegistry {
   onGeneration(listener: (database: number, generation: number) => void): void {
     this.#generationListeners.push(listener);
   }
-
-  /** Called with each new table, at the same moment as the listeners of `onGeneration`. */
-  onTable(listener: (table: KeyspaceTable) => void): void {
-    this.#tableListeners.push(listener);
-  }
-
-  #isUnsaved = false;
 
   /** Changes this node's copy; it is for the caller to tell the other members. */
   change(change: TableChange, done: ChangeDone): void {
@@ -147,7 +140,6 @@ export class KeyspaceRegistry {
   #adopt(table: KeyspaceTable): void {
     const before = this.#table;
     this.#table = table;
-    for (const listener of this.#tableListeners) listener(table);
     for (let database = 0; database < DATABASES; database++) {
       const generation = table.generationOf(database);
       if (generation === before.generationOf(database)) continue;

@@ -12,8 +12,6 @@ import type { Runtime } from '../runtime/runtime.ts';
 
 const KEY_BYTES = 32;
 
-export interface AccessOptions extends Pick<Required<NodeConfig>, 'requirepass' | 'unsafeNoAuth'> {}
-
 export class Access {
   readonly #runtime: Pick<Runtime, 'mac' | 'secrets'>;
   readonly #unsafeNoAuth: boolean;
@@ -21,7 +19,10 @@ export class Access {
   #password = '';
   #expected: Buffer | undefined;
 
-  constructor(options: AccessOptions, runtime: Pick<Runtime, 'mac' | 'secrets'>) {
+  constructor(
+    options: Pick<Required<NodeConfig>, 'requirepass' | 'unsafeNoAuth'>,
+    runtime: Pick<Runtime, 'mac' | 'secrets'>,
+  ) {
     this.#runtime = runtime;
     this.#unsafeNoAuth = options.unsafeNoAuth;
     this.setPassword(options.requirepass);

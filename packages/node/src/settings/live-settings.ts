@@ -9,8 +9,6 @@ export interface LiveSettings {
   latencyThresholdMs: number;
 }
 
-export type LiveSettingName = keyof LiveSettings;
-
 export function liveSettings(): LiveSettings {
   return { keysMax: 100_000, slowLogSlowerThanUs: 10_000, slowLogLengthMax: 128, latencyThresholdMs: 0 };
 }
@@ -18,7 +16,7 @@ export function liveSettings(): LiveSettings {
 /** Maps each CONFIG name to its setting and bounds. */
 export const LIVE_SETTINGS: ReadonlyMap<
   string,
-  { readonly field: LiveSettingName; readonly least: number; readonly most: number }
+  { readonly field: keyof LiveSettings; readonly least: number; readonly most: number }
 > = new Map([
   ['kvd-keys-max', { field: 'keysMax', least: 1, most: 10_000_000 }],
   ['slowlog-log-slower-than', { field: 'slowLogSlowerThanUs', least: -1, most: Number.MAX_SAFE_INTEGER }],

@@ -28,15 +28,18 @@ describe('the keyspace table of a node', () => {
   it('takes in, in one commit, all that comes while another is under way, each over the one before', async () => {
     const node = await LocalNode.start();
     const told: string[] = [];
-    const tables: KeyspaceTable[] = [];
-    node.keyspaces.onTable((table) => tables.push(table));
-    for (const prefix of ['a', 'b', 'b']) node.keyspaces.change(set(prefix), () => told.push(prefix));
+    const tables = new Set<KeyspaceTable>();
+    const note = (what: string, table: KeyspaceTable): void => {
+      told.push(what);
+      tables.add(table);
+    };
+    for (const prefix of ['a', 'b', 'b']) node.keyspaces.change(set(prefix), (_, table) => note(prefix, table));
     node.keyspaces.merge(KeyspaceTable.EMPTY.withGeneration(3, 2), (_, table) =>
-      told.push(`generation ${table.generationOf(3)}`),
+      note(`generation ${table.generationOf(3)}`, table),
     );
     node.settle();
     expect(told).toEqual(['a', 'b', 'b', 'generation 2']);
-    expect(tables).toHaveLength(2);
+    expect(tables.size).toBe(2);
     expect(node.keyspaces.table.entries.map(({ version }) => version)).toEqual([1, 2]);
   });
 
@@ -55,7 +58,7 @@ describe('the keyspace table of a node', () => {
   it('answers at once when there is nothing to change, and tells nobody', async () => {
     const node = await LocalNode.start();
     const told: string[] = [];
-    node.keyspaces.onTable(() => told.push('table'));
+    node.keyspaces.onGeneration(() => told.push('generation'));
     node.keyspaces.merge(KeyspaceTable.EMPTY, () => told.push('done'));
     expect(told).toEqual(['done']);
   });
