@@ -70,13 +70,9 @@ export class CommandTable {
     return this.#byName.size;
   }
 
-  /** `name` is in lower case, without a subcommand. */
+  /** Finds a spec by its full name in lower case: `get`, `client|id`. */
   find(name: string): FoundSpec | undefined {
-    return name.includes('|') ? undefined : this.#byName.get(name);
-  }
-
-  findSubcommand(command: string, name: string): FoundSpec | undefined {
-    return this.#byName.get(`${command}|${name}`);
+    return this.#byName.get(name);
   }
 
   /** Finds the command that a client names, in any case. */
@@ -130,7 +126,7 @@ export function resolve(args: readonly Buffer[]): Resolved {
 
 function resolveSubcommand(command: FoundSpec, args: readonly Buffer[]): Resolved {
   const word = args[1] as Buffer;
-  const found = TABLE.findSubcommand(command.name, nameOf(word));
+  const found = TABLE.find(`${command.name}|${nameOf(word)}`);
   if (found === undefined) {
     return refusal(command.name, refusedByDesign(args) ?? unknownSubcommand(command.name, word));
   }

@@ -127,30 +127,24 @@ function join(call: Call): void {
     if (ring.member(id) !== undefined) throw new Error(`'${id}' is a member already`);
     const newcomer = applicant(call.services, id);
     const others = members.filter((member) => member.id !== id);
-    refuseNoDatacenter(newcomer, ring);
-    refuseOtherZoning(newcomer, others);
+    const obstacle = whyNotToJoin(newcomer, ring, others);
+    if (obstacle !== undefined) throw new Error(obstacle);
     return [...others, numbered(newcomer, members, ring)];
   });
 }
 
-function refuseNoDatacenter({ id, datacenter }: Applicant, { datacenters }: Ring): void {
-  if (datacenters.size > 0 === (datacenter !== undefined)) return;
-  throw new Error(
-    datacenter === undefined
-      ? `'${id}' names no data centre, and the members are in ${[...datacenters.keys()].join(', ')}: start it with --datacenter`
-      : `'${id}' is in ${datacenter}, and the members name no data centre: name theirs with kvctl cluster datacenter NAME`,
-  );
-}
-
-/** A member without a zone would count as a zone of its own, and get far more copies than its share. */
-function refuseOtherZoning({ id, zone }: Applicant, members: readonly Member[]): void {
+/** Why the node cannot join these members. It may still replace one. */
+function whyNotToJoin({ id, datacenter, zone }: Applicant, ring: Ring, members: readonly Member[]): string | undefined {
+  if (datacenter === undefined && ring.datacenters.size > 0)
+    return `'${id}' names no data centre, and the members are in ${[...ring.datacenters.keys()].join(', ')}: start it with --datacenter`;
+  if (datacenter !== undefined && ring.datacenters.size === 0)
+    return `'${id}' is in ${datacenter}, and the members name no data centre: name theirs with kvctl cluster datacenter NAME`;
+  // A member without a zone would count as a zone of its own, and get far more copies than its share.
   const areInZones = members.some((member) => member.zone !== undefined);
-  if (areInZones === (zone !== undefined)) return;
-  throw new Error(
-    areInZones
-      ? `'${id}' names no zone, and the members do: start it with --zone`
-      : `'${id}' names a zone, and the members do not: start it without --zone, or name theirs with kvctl cluster zone`,
-  );
+  if (areInZones === (zone !== undefined)) return undefined;
+  return areInZones
+    ? `'${id}' names no zone, and the members do: start it with --zone`
+    : `'${id}' names a zone, and the members do not: start it without --zone, or name theirs with kvctl cluster zone`;
 }
 
 /** All named members leave in one change: the members of a data centre that is given up cannot leave one by one. */
@@ -250,19 +244,8 @@ function apply(call: Call): void {
   const table = services.keyspaces();
   const keyspaces = table.equals(KeyspaceTable.EMPTY) ? undefined : table.encode().toString('base64');
   const accepted = member && { clusterId, generation, ring: ring.encode().toString('base64'), keyspaces };
-  const obstacle = member === undefined ? whyNotToJoin(asked, ring) : undefined;
+  const obstacle = member === undefined ? whyNotToJoin(asked, ring, wanted(ring)) : undefined;
   call.reply(JSON.stringify({ members: addresses, ...accepted, obstacle, ...JOIN_VERSIONS }));
-}
-
-/** Why the node cannot join. It may still replace a member. */
-function whyNotToJoin(newcomer: Applicant, ring: Ring): string | undefined {
-  try {
-    refuseNoDatacenter(newcomer, ring);
-    refuseOtherZoning(newcomer, wanted(ring));
-    return undefined;
-  } catch (error) {
-    return (error as Error).message;
-  }
 }
 
 function stateOf(services: NodeServices): object {

@@ -6,7 +6,7 @@ import { type Collection, sliceOf } from '../../shard/collection.ts';
 import { Refused } from '../../shard/transaction-limits.ts';
 import type { Run, Transaction } from '../../shard/transaction.ts';
 import type { CommandSpec } from '../command-spec.ts';
-import { integerOf, isFloat, NOT_A_FLOAT, optionName, SYNTAX } from '../common/arguments.ts';
+import { FLOAT_LENGTH_MAX, integerOf, NOT_A_FLOAT, optionName, SYNTAX } from '../common/arguments.ts';
 import {
   distanceM,
   geohashText,
@@ -18,7 +18,7 @@ import {
   scoreOfPlace,
 } from './geohash.ts';
 import { keysWithStore } from '../execution/over-keys.ts';
-import { sortedSetAt, store } from './scores.ts';
+import { readScore, sortedSetAt, store } from './scores.ts';
 import { addMembers } from './sorted-sets.ts';
 import { coordinatedFamily } from '../spec-builders.ts';
 
@@ -33,10 +33,8 @@ function unitOf(word: Buffer | undefined): number {
 
 /** Accepts an infinity: with an infinite length, the whole globe is searched. */
 function floatOf(word: Buffer | undefined, problem: string): number {
-  const text = String(word);
-  if (word === undefined || !isFloat(text)) throw new Refused(problem);
-  if (!/inf/i.test(text)) return Number(text);
-  return text.startsWith('-') ? -Infinity : Infinity;
+  if (word === undefined || word.length > FLOAT_LENGTH_MAX) throw new Refused(problem);
+  return readScore(word, problem, true);
 }
 
 function placeFrom(longitudeWord: Buffer | undefined, latitudeWord: Buffer | undefined): Place {

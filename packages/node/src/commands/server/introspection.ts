@@ -93,13 +93,6 @@ function argumentOf(doc: ArgumentDoc, nextSpec: () => number): RespValue {
   return mapOf(entries);
 }
 
-/** A spec by the name that COMMAND gives it: `get`, `client|id`. */
-function findNamed(word: Buffer): FoundSpec | undefined {
-  const [name = '', sub, ...more] = nameOf(word).split('|');
-  if (more.length > 0) return undefined;
-  return sub === undefined ? commandTable().find(name) : commandTable().findSubcommand(name, sub);
-}
-
 function allRows(): readonly FoundSpec[] {
   return commandTable().specs.map((spec) => ({ spec, name: spec.name, refusal: undefined }));
 }
@@ -109,7 +102,7 @@ const TOO_MANY_NAMES = 'ERR kvd: more names than there are commands; without a n
 /** The commands that the arguments name, or all. Undefined stands for an unknown name. */
 function rowsAsked({ args }: Call): readonly (FoundSpec | undefined)[] {
   if (args.length - 2 > commandTable().nameCount) throw new Refused(TOO_MANY_NAMES);
-  return args.length < 3 ? allRows() : args.slice(2).map(findNamed);
+  return args.length < 3 ? allRows() : args.slice(2).map((word) => commandTable().find(nameOf(word)));
 }
 
 function info(call: Call): void {
@@ -145,9 +138,9 @@ function namesBy(kind: 'module' | 'aclcat' | 'pattern', value: string): readonly
 
 /** The spec of the command after COMMAND GETKEYS. Throws Refused unless it is a valid command with keys. */
 function specWithKeys(command: readonly Buffer[]): CommandSpec {
-  const found = commandTable().find(nameOf(command[0] as Buffer));
+  const found = commandTable().lookUp(command[0] as Buffer);
   const hasSubcommand = found?.spec.subcommands !== undefined && command[1] !== undefined;
-  const spec = (hasSubcommand ? commandTable().findSubcommand(found.name, nameOf(command[1] as Buffer)) : found)?.spec;
+  const spec = (hasSubcommand ? commandTable().find(`${found.name}|${nameOf(command[1])}`) : found)?.spec;
   if (spec === undefined) throw new Refused('ERR Invalid command specified');
   if (!takesKeys(spec)) throw new Refused('ERR The command has no key arguments');
   if (!arityFits(spec, command.length)) throw new Refused('ERR Invalid number of arguments specified for command');
