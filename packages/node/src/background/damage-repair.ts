@@ -13,12 +13,12 @@
  */
 import { Buffer } from 'node:buffer';
 import { type Engine, type LostRange, WriteBatch } from '@kvd/lsm';
-import { FAMILY, SLOT_MAX } from '@kvd/replication';
+import { FAMILY, SLOT_MAX, type SlotsOfRun } from '@kvd/replication';
 import type { Copies } from '../placement/copies.ts';
 import type { DotIssuer } from '../shard/dot-issuer.ts';
 import { ALL_SLOTS, type CountWalk } from '../shard/count-walk.ts';
 import type { Runtime, TimerHandle } from '../runtime/runtime.ts';
-import { damagedHealth, MENDED, type SlotRun } from './fill-watch.ts';
+import { damagedHealth, MENDED } from './fill-watch.ts';
 import { NextStep } from '../runtime/next-step.ts';
 
 /** Soon after the start, since a disk is changed or repaired while the node is down. */
@@ -60,7 +60,7 @@ export class DamageRepair {
   /** What cannot be read and no other node has. */
   #lost: readonly LostRange[] = [];
   /** What was lost here since all copies were whole. */
-  #healing: readonly SlotRun[] = [];
+  #healing: readonly SlotsOfRun[] = [];
   #placesFound = 0;
   /** The number of damaged places found before the copies were last filled. */
   #placesHealed = 0;
@@ -122,7 +122,7 @@ export class DamageRepair {
   }
 
   /** Where data were damaged that the other nodes have not filled yet. */
-  get healing(): readonly SlotRun[] {
+  get healing(): readonly SlotsOfRun[] {
     if (this.#isAllHealed) this.#healing = [];
     return this.#healing;
   }
@@ -247,7 +247,7 @@ function slotOfKey(key: Uint8Array): number {
   return Math.min((key[0] as number) * 256 + (key[1] as number), SLOT_MAX + 1);
 }
 
-function slotsOf({ gte, lte }: LostRange): SlotRun {
+function slotsOf({ gte, lte }: LostRange): SlotsOfRun {
   return { from: slotOfKey(gte), to: slotOfKey(lte) };
 }
 

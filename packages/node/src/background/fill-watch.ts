@@ -6,6 +6,7 @@
  *   FILLING 34% 40s damaged 12-14   since data in these slots were damaged
  *   COMPARING         copies here may lack the last writes before an unclean end: over within seconds
  */
+import type { SlotsOfRun } from '@kvd/replication';
 import type { Copies } from '../placement/copies.ts';
 import type { Runtime } from '../runtime/runtime.ts';
 import { NextStep } from '../runtime/next-step.ts';
@@ -51,7 +52,7 @@ export class FillWatch {
   }
 
   /** `undefined`: all copies are whole. `damaged`: the slots where damage was found that is not healed yet. */
-  health(damaged: readonly SlotRun[] = []): string | undefined {
+  health(damaged: readonly SlotsOfRun[] = []): string | undefined {
     const { left, missing, share } = this.#deps.copies.progress;
     if (left === 0) return undefined;
     if (missing === 0) return 'COMPARING';
@@ -124,17 +125,12 @@ export function takesWrites(health = ''): boolean {
 /** The most runs that a health lists. If a disk has more damage, the log has the rest. */
 const DAMAGED_RUNS_MAX = 8;
 
-export interface SlotRun {
-  readonly from: number;
-  readonly to: number;
-}
-
 /** The health of a node with data that cannot be read and that no other node has: `DAMAGED 12-14,9205`, in slots. */
-export function damagedHealth(runs: readonly SlotRun[]): string {
+export function damagedHealth(runs: readonly SlotsOfRun[]): string {
   return `DAMAGED ${textOfRuns(runs)}`;
 }
 
-function textOfRuns(runs: readonly SlotRun[]): string {
+function textOfRuns(runs: readonly SlotsOfRun[]): string {
   const named = runs.slice(0, DAMAGED_RUNS_MAX).map(({ from, to }) => (from === to ? `${from}` : `${from}-${to}`));
   return `${named.join(',')}${runs.length > DAMAGED_RUNS_MAX ? ',…' : ''}`;
 }

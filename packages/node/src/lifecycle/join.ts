@@ -10,7 +10,7 @@ import { Ring } from '@kvd/ring';
 import { NodeError } from '../errors.ts';
 import { JOIN_VERSIONS, type Speaker, speakerOf, versionMismatch } from '../peers/protocol-version.ts';
 import type { Applicant } from '../placement/applicants.ts';
-import type { Runtime } from '../runtime/runtime.ts';
+import type { Address, Runtime } from '../runtime/runtime.ts';
 import { encodeReply } from '../resp/encoder.ts';
 
 const ASK_EVERY_MS = 1000;
@@ -18,11 +18,6 @@ const PATIENCE_MS = 2000;
 /** Errors that a retry would get again: a wrong password, or another member with that name. */
 const REFUSAL = /^-(NOAUTH|WRONGPASS|NOPERM|ERR kvd: )/;
 const ANSWER_BYTES_MAX = 16 * 1024 * 1024;
-
-export interface ClientAddress {
-  readonly host: string;
-  readonly port: number;
-}
 
 export interface Accepted {
   readonly clusterId: Buffer;
@@ -40,7 +35,7 @@ export interface JoinOptions {
   /** The node may already be a member, with a new disk and another address. */
   readonly hasMoved: boolean;
   /** The address of any member. */
-  readonly at: ClientAddress;
+  readonly at: Address;
   /** '' if no password is set. */
   readonly password: string;
   readonly runtime: Pick<Runtime, 'network' | 'timers' | 'log' | 'waitsToJoin'>;
@@ -48,7 +43,7 @@ export interface JoinOptions {
 }
 
 /** `host:port`, an IPv6 address in brackets. Throws NODE_BAD_CONFIG. */
-export function parseClientAddress(text: string): ClientAddress {
+export function parseClientAddress(text: string): Address {
   const [, bracketed, plain, digits] = /^(?:\[([^\]\s]+)\]|([^:\s[\]@]+)):(\d{1,5})$/.exec(text) ?? [];
   const port = Number(digits);
   if (digits === undefined || port < 1 || port > 65_535) {
@@ -70,7 +65,7 @@ export async function ringWithMember(options: JoinOptions): Promise<Accepted> {
 /** Resolves once the cluster's ring has this node. Rejects with NODE_BAD_CONFIG when a member refuses it for good, with NODE_STOPPED when the node is stopped. */
 export async function waitToJoin(options: JoinOptions): Promise<Accepted> {
   const { applicant, at, runtime, isStopped } = options;
-  let members: readonly ClientAddress[] = [at];
+  let members: readonly Address[] = [at];
   let told = '';
   const tell = (event: string, fields: Readonly<Record<string, unknown>>): void => {
     if (told !== event) runtime.log('warn', event, fields);
@@ -83,7 +78,7 @@ export async function waitToJoin(options: JoinOptions): Promise<Accepted> {
     // The first answer names the other members, and they are asked in the same round. So once this node reports that it
     // waits, an operator can use any member.
     for (let i = 0; i < members.length && !isStopped(); i++) {
-      const member = members[i] as ClientAddress;
+      const member = members[i] as Address;
       const answer = await ask(options, member).catch((error: Error) => error);
       if (answer instanceof NodeError) throw answer;
       if (answer instanceof Error) {
@@ -114,7 +109,7 @@ export async function waitToJoin(options: JoinOptions): Promise<Accepted> {
 
 interface Answer {
   readonly speaker: Speaker;
-  readonly members: readonly ClientAddress[];
+  readonly members: readonly Address[];
   /** Why an operator could not admit the node. */
   readonly obstacle: string | undefined;
   /** Set once the node is a member. */
@@ -122,7 +117,7 @@ interface Answer {
 }
 
 /** Throws if the text is not a member's answer. */
-function parseAnswer(text: string, { host, port }: ClientAddress): Answer {
+function parseAnswer(text: string, { host, port }: Address): Answer {
   const json: unknown = JSON.parse(text);
   const speaker = speakerOf(`${host}:${port}`, json);
   const { clusterId, generation, members, obstacle, ring, keyspaces } = json as Answer &
@@ -135,7 +130,7 @@ function parseAnswer(text: string, { host, port }: ClientAddress): Answer {
 }
 
 /** Sends one application. Rejects with NODE_BAD_CONFIG if the member refuses it for good. */
-async function ask(options: JoinOptions, address: ClientAddress, isMember = false): Promise<Answer> {
+async function ask(options: JoinOptions, address: Address, isMember = false): Promise<Answer> {
   const { applicant, hasMoved, password, runtime } = options;
   const reply = await exchange(runtime, address, [
     ...(password === '' ? [] : [['AUTH', password]]),
@@ -155,7 +150,7 @@ async function ask(options: JoinOptions, address: ClientAddress, isMember = fals
 }
 
 /** Sends the commands on a connection of their own. Resolves to the last reply, or to the first error reply. */
-function exchange(runtime: JoinOptions['runtime'], address: ClientAddress, commands: string[][]): Promise<string> {
+function exchange(runtime: JoinOptions['runtime'], address: Address, commands: string[][]): Promise<string> {
   return new Promise((resolve, reject) => {
     let received = Buffer.alloc(0);
     const end = (outcome: string | Error): void => {

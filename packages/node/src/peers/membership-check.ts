@@ -6,7 +6,6 @@
  * everything else was right. So the check leaves no state at either end.
  */
 import { Buffer } from 'node:buffer';
-import type { NodeId } from '@kvd/replication';
 import type { Runtime } from '../runtime/runtime.ts';
 import { TurnBudget } from '../runtime/turn-budget.ts';
 import { Handshake, type Identity, NOBODY } from './handshake.ts';
@@ -14,17 +13,12 @@ import { NONCE_BYTES, REFUSAL } from './hello.ts';
 import { resolveTransportOptions } from './options.ts';
 import { type CloseReason, type ConnectionOwner, PeerConnection } from './peer-connection.ts';
 import { PeerSecret } from './peer-proof.ts';
+import type { PeerAddress } from './transport.ts';
 
 /** How long to wait for members that say nothing: a machine that is off does not refuse a connection. */
 const PATIENCE_MS = 2000;
 
-export interface Addressee {
-  readonly id: NodeId;
-  readonly host: string;
-  readonly peerPort: number;
-}
-
-export interface MembershipCheck<Member extends Addressee> {
+export interface MembershipCheck<Member extends PeerAddress> {
   readonly self: Identity;
   readonly others: readonly Member[];
   readonly peerSecret: string;
@@ -33,14 +27,14 @@ export interface MembershipCheck<Member extends Addressee> {
   readonly patienceMs?: number;
 }
 
-export interface MemberRefusal<Member extends Addressee> {
+export interface MemberRefusal<Member extends PeerAddress> {
   readonly by: Member;
   readonly code: number;
   readonly reason: string;
 }
 
 /** If no member accepts this node, returns one that refused it. Undefined if a member accepts it or nobody answers. */
-export function refusedByAll<Member extends Addressee>({
+export function refusedByAll<Member extends PeerAddress>({
   self,
   others,
   peerSecret,

@@ -10,6 +10,7 @@
 import { Buffer } from 'node:buffer';
 import { type Engine, WriteBatch } from '@kvd/lsm';
 import { datacenterOf, FAMILY, localKey } from '@kvd/replication';
+import type { Holders } from '@kvd/replication/internal';
 import { type ChangedRun, changedRuns, preferenceList, type Ring, SLOT_COUNT } from '@kvd/ring';
 
 export const RING_KEY = localKey(FAMILY.nodeState, Buffer.from('ring'));
@@ -251,18 +252,8 @@ function shortestRow(ring: Ring): number {
   return Math.min(...ring.runs().map(({ row }) => row.length));
 }
 
-/** The nodes that must hold a write, according to one ring. */
-export interface WriteHolders {
-  /** The owners; while the slot moves, those of both rows. */
-  readonly row: readonly string[];
-  /** Rows in each of which the quorum must be met. Absent: `row` is the only one, and as long as was asked. */
-  readonly rows?: readonly (readonly string[])[];
-  /** The nodes that may stand in for the owners, nearest first. */
-  readonly fallbacks: readonly string[];
-}
-
 /** The holders for `n` copies. If the cluster has only just grown to that size, some rows are still shorter. */
-export function writeHolders(ring: Ring, slot: number, n: number): WriteHolders {
+export function writeHolders(ring: Ring, slot: number, n: number): Holders {
   const { owners, fallbacks } = preferenceList(ring, slot, n);
   const { move } = ring.run(slot);
   if (move === undefined)

@@ -25,24 +25,18 @@ export type BackgroundNeeds = HandoffDependencies &
     readonly moved: (member: string) => void;
   };
 
-export interface BackgroundMachines {
-  readonly membership: Membership;
-  readonly handoff: HintedHandoff;
-  readonly antiEntropy: AntiEntropy;
+export type BackgroundMachines = ReturnType<typeof backgroundMachines>;
+
+/** Call `settle` whenever the machines are called. */
+export function backgroundMachines(parts: NodeParts, needs: BackgroundNeeds) {
+  const { self, config, placement, copies, currentSlots, stable } = parts;
+  const shared = slotsToCompare(placement, copies);
+  const bypassedUntilMs = new Map<string, number>();
   /**
    * Notes a write that this node coordinates instead of a reachable first owner, because the entry node could not reach
    * that owner or found it slow. The first owner is notified before any client is answered, as if a hint for it were kept
    * here until `untilMs`. Otherwise it would build on its own copy, which may lack the write (decision 0010).
    */
-  readonly bypasses: (firstOwner: string, untilMs: number) => void;
-  /** Call this whenever the machines are called. */
-  readonly settle: (now: number) => void;
-}
-
-export function backgroundMachines(parts: NodeParts, needs: BackgroundNeeds): BackgroundMachines {
-  const { self, config, placement, copies, currentSlots, stable } = parts;
-  const shared = slotsToCompare(placement, copies);
-  const bypassedUntilMs = new Map<string, number>();
   const bypasses = (firstOwner: string, untilMs: number): void => {
     bypassedUntilMs.set(firstOwner, Math.max(untilMs, bypassedUntilMs.get(firstOwner) ?? 0));
     membership.keepsFor(firstOwner);
@@ -115,7 +109,13 @@ export function backgroundMachines(parts: NodeParts, needs: BackgroundNeeds): Ba
     },
   });
   const handoff = new HintedHandoff(needs);
-  return { membership, handoff, antiEntropy, bypasses, settle: (now) => stable.advance(now, keeping, shared()) };
+  return {
+    membership,
+    handoff,
+    antiEntropy,
+    bypasses,
+    settle: (now: number) => stable.advance(now, keeping, shared()),
+  };
 }
 
 /** Building and merging a page of records takes about 10 ms. Enough lanes are used to fill one round trip. */

@@ -6,7 +6,7 @@
  */
 import { slotOfAddress, type WriteOutcome } from '@kvd/replication';
 import { PreReads, type WriteBatchRequest } from '@kvd/replication/internal';
-import type { RequestContext } from './request-context.ts';
+import type { RequestContext } from './driver.ts';
 import type { Write } from './request.ts';
 import { STREAM_WRITE } from './streams.ts';
 

@@ -13,7 +13,7 @@ import { inheritedBy } from '../keyspaces/consistency.ts';
 import { isAddress, isCurrent } from '../shard/known-address.ts';
 import type { ReadRouter } from './read-router.ts';
 import { NOT_UNDERSTOOD, OTHER_GENERATION } from './refusals.ts';
-import type { RequestContext } from './request-context.ts';
+import type { RequestContext } from './driver.ts';
 import { Read, Write } from './request.ts';
 import type { WriteRouter } from './write-router.ts';
 

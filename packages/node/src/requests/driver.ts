@@ -53,7 +53,6 @@ import {
   refusalOfAll,
 } from './refusals.ts';
 import { ReplicaRequests } from './replica-requests.ts';
-import type { RequestContext } from './request-context.ts';
 import { RequestIds } from './request-ids.ts';
 import { RequestTraces } from './request-traces.ts';
 import type { Read, Write } from './request.ts';
@@ -84,7 +83,12 @@ interface AheadOfRing {
   readonly run: () => void;
 }
 
-export class Driver implements RequestContext {
+/** What the driver offers to the stages of the request path. */
+export type RequestContext = Pick<Driver, SharedPart | Service>;
+type SharedPart = 'parts' | 'status' | 'routes' | 'ids' | 'traces' | 'keyspaces' | 'across' | 'changes';
+type Service = 'now' | 'run' | 'wakeAt' | 'send' | 'reply' | 'nextStream' | 'flushSoon' | 'refusal' | 'noticePause';
+
+export class Driver {
   readonly parts: NodeParts;
   readonly status: MemberStatus;
   readonly routes: Routes;
@@ -232,10 +236,12 @@ export class Driver implements RequestContext {
     this.ringAdmin = new RingAdmin(this, this.membership);
   }
 
+  /** Monotonic ms. */
   now(): number {
     return this.parts.runtime.clock.monotonicMs();
   }
 
+  /** Runs the event now, or after the one that is running, so that no machine is entered twice. */
   run(event: () => void): void {
     this.#events.run(event);
   }
@@ -269,6 +275,7 @@ export class Driver implements RequestContext {
     return this.reads.unanswered + this.router.inFlight + this.#local.inFlight;
   }
 
+  /** Why this node takes no client request now. */
   refusal(): Refusal | undefined {
     if (this.#stopped || !this.#takesRequests) return STOPPING;
     if (this.parts.clusterState.isWaiting) return NO_CLUSTER;
@@ -426,6 +433,7 @@ export class Driver implements RequestContext {
     this.#doing('');
   }
 
+  /** Checks whether the process has just been paused. Returns when it last resumed after a pause. */
   noticePause(now: number, dueMs: number = this.#alarm.dueMs): number {
     if (!this.#watch.wasPaused(now, dueMs)) return this.#resumedMs;
     this.#resumedMs = now;
@@ -479,6 +487,7 @@ export class Driver implements RequestContext {
     else if (!this.#sendOn(to, message)) this.#events.run(() => tellUndelivered(this, to, message, this.now()));
   }
 
+  /** Sends the reply. If it shows that the two nodes disagree on a generation or the ring, they update each other. */
   reply(to: string, reply: Message & { readonly reason: string }): void {
     this.send(to, reply);
     if (to === this.parts.self) return;
@@ -492,6 +501,7 @@ export class Driver implements RequestContext {
     return isGrouped ? this.groups.add(to, message, this.now()) : this.parts.transport.send(to, message);
   }
 
+  /** Asks for `flush` of all stages at the end of this turn of the event loop. */
   flushSoon(): void {
     if (this.#isFlushAsked) return;
     this.#isFlushAsked = true;

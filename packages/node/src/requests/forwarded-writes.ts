@@ -14,7 +14,7 @@ import { CLOCKS_APART_MS } from '../peers/agreed-clock.ts';
 import { isAddress } from '../shard/known-address.ts';
 import type { LocalWrites } from './local-writes.ts';
 import { NOT_UNDERSTOOD, STOPPING, FORWARD_AGE_MAX_MS, refusalOfAll } from './refusals.ts';
-import type { RequestContext } from './request-context.ts';
+import type { RequestContext } from './driver.ts';
 import { RecentRequests } from './request-ids.ts';
 import { Trace } from './request-traces.ts';
 import { Write, type WriteOrigin, NO_REPLY } from './request.ts';

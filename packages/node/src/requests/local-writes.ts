@@ -31,7 +31,7 @@ import {
   OTHER_RING,
   type Refusal,
 } from './refusals.ts';
-import type { RequestContext } from './request-context.ts';
+import type { RequestContext } from './driver.ts';
 import type { Write, WriteOrigin } from './request.ts';
 import { STREAM_WRITE } from './streams.ts';
 import { UnreadAnswers } from './unread-answers.ts';

@@ -13,6 +13,7 @@ import type { BackgroundMachines } from './background-machines.ts';
 import { HintKeeper } from '../background/hint-keeper.ts';
 import type { NodeParts } from './node-parts.ts';
 import { isAddress } from '../shard/known-address.ts';
+import type { Driver } from './driver.ts';
 
 /**
  * A timer that is this late means that the process was paused. A timer is always due within BEAT_MS, so every pause as
@@ -21,13 +22,7 @@ import { isAddress } from '../shard/known-address.ts';
 const STANDSTILL_MS = 500;
 const BEAT_MS = 250;
 
-export interface PeerWatchDependencies extends BackgroundMachines {
-  readonly reachable: (node: string) => boolean;
-  readonly wakeAt: (at: number) => void;
-  readonly now: () => number;
-  /** Runs what the engine calls back once the machines are at rest. */
-  readonly run: (work: () => void) => void;
-}
+export type PeerWatchDependencies = BackgroundMachines & Pick<Driver, 'reachable' | 'wakeAt' | 'now' | 'run'>;
 
 export class PeerWatch {
   readonly #parts: NodeParts;

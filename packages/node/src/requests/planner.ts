@@ -2,10 +2,11 @@
  * Decides where the requests of a slot go, and what must be read before a write. Pure: routes.ts supplies the facts and
  * keeps the answers until a fact changes.
  */
-import { buildsOnHeld, type Consistency, type Sending, type WriteOperation } from '@kvd/replication';
+import { buildsOnHeld, type Consistency } from '@kvd/replication';
 import type { Holders, PreRead } from '@kvd/replication/internal';
 import { type PreferenceList, preferenceList, type Ring } from '@kvd/ring';
 import { writeHolders } from '../placement/placement.ts';
+import type { Write } from './request.ts';
 
 /**
  * How far the local copy of a slot can be trusted.
@@ -133,11 +134,7 @@ function fallbacksOf({ owners, fallbacks }: PreferenceList, { ring, reachable }:
  */
 export type WritePlan = 'write' | 'read-first' | 'read-quorum-first';
 
-export interface WriteFacts {
-  readonly operation: WriteOperation;
-  readonly consistency: Consistency;
-  readonly sending: Sending | undefined;
-}
+export type WriteFacts = Pick<Write, 'operation' | 'consistency' | 'sending'>;
 
 /** `isBehind`: other owners are known to hold more of the collection than this node. */
 export function planWrite(replicas: WriteReplicas, write: WriteFacts, isBehind: boolean): WritePlan {

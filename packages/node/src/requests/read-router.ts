@@ -9,7 +9,7 @@ import { memoryShares } from '../settings/memory-shares.ts';
 import { type Batch, BATCH_BYTES_MAX, OpenBatches } from './open-batches.ts';
 import type { ReadReplicas } from './planner.ts';
 import { NEW_AND_ALONE } from './refusals.ts';
-import type { RequestContext } from './request-context.ts';
+import type { RequestContext } from './driver.ts';
 import { Read } from './request.ts';
 import { STREAM_READ } from './streams.ts';
 

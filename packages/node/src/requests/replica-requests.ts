@@ -8,7 +8,7 @@ import {
 } from '@kvd/replication';
 import { refusedFetch, refusedScan } from '../shard/replica-contract.ts';
 import type { PeerWatch } from './peer-watch.ts';
-import type { RequestContext } from './request-context.ts';
+import type { RequestContext } from './driver.ts';
 
 export class ReplicaRequests {
   readonly #context: RequestContext;

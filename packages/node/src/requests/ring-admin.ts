@@ -4,7 +4,7 @@ import type { Ring } from '@kvd/ring';
 import { AWAITING_CLUSTER } from '../placement/cluster-state.ts';
 import type { ForcedPlan } from '../placement/forced-ring.ts';
 import { STOPPING } from './refusals.ts';
-import type { RequestContext } from './request-context.ts';
+import type { RequestContext } from './driver.ts';
 import { STREAM_BACKGROUND } from './streams.ts';
 
 /** How long the members have to say whether they may vote. */

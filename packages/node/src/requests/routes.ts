@@ -10,8 +10,8 @@ import type { NodeParts } from './node-parts.ts';
 import { type Freshness, type Route, type ReadReplicas, type WriteReplicas, planRoute } from './planner.ts';
 
 export class Routes {
-  readonly #parts: Pick<NodeParts, 'self' | 'placement' | 'copies' | 'currentSlots'>;
-  readonly #status: Pick<MemberStatus, 'version' | 'reachable' | 'saysItIsFilling'>;
+  readonly #parts: NodeParts;
+  readonly #status: MemberStatus;
   /** By the number of copies, then by slot. */
   readonly #tables: (Route | undefined)[][] = [];
   /** By the facts that differ between slots. */
@@ -22,10 +22,7 @@ export class Routes {
   #statusVersion = 0;
   #slotsVersion = 0;
 
-  constructor(
-    parts: Pick<NodeParts, 'self' | 'placement' | 'copies' | 'currentSlots'>,
-    status: Pick<MemberStatus, 'version' | 'reachable' | 'saysItIsFilling'>,
-  ) {
+  constructor(parts: NodeParts, status: MemberStatus) {
     this.#parts = parts;
     this.#status = status;
   }

@@ -2,22 +2,10 @@
  * Numbers for requests in flight. The low two bits say which machine asked, so that a reply finds it without a table. They
  * wrap within 32 bits: a number is used again only after a thousand million others.
  */
-import type {
-  Message,
-  Millis,
-  ReadCoordinator,
-  RequestHeader,
-  Sender,
-  Wakeups,
-  WriteCoordinator,
-} from '@kvd/replication';
-import type { PreReads } from '@kvd/replication/internal';
+import type { Message, Millis, RequestHeader, Sender, Wakeups } from '@kvd/replication';
 import type { Ring } from '@kvd/ring';
-import type { Write } from './request.ts';
-import type { KeyCounter } from './key-count.ts';
 import { failed, refusalOfAll } from './refusals.ts';
-import type { ScanReader } from './scan-reader.ts';
-import type { WriteRouter } from './write-router.ts';
+import type { Driver } from './driver.ts';
 
 export const STREAM_WRITE = 0;
 export const STREAM_READ = 1;
@@ -60,14 +48,7 @@ export interface MachineDependencies {
 }
 
 /** The machines that may have sent a request. */
-export interface Askers {
-  readonly writes: Pick<WriteCoordinator, 'undelivered'>;
-  readonly reads: Pick<ReadCoordinator, 'undelivered'>;
-  readonly preReads: Pick<PreReads<Write>, 'has' | 'undelivered'>;
-  readonly router: Pick<WriteRouter, 'receive'>;
-  readonly scans: Pick<ScanReader, 'undelivered'>;
-  readonly keys: Pick<KeyCounter, 'undelivered'>;
-}
+export type Askers = Pick<Driver, 'writes' | 'reads' | 'preReads' | 'router' | 'scans' | 'keys'>;
 
 /**
  * Tells the sender at once that the transport refused one request because the peer's queue is full. The sender then

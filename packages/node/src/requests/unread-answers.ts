@@ -5,6 +5,7 @@
  */
 import { slotOfAddress, type WriteOperation } from '@kvd/replication';
 import { SLOT_COUNT } from '@kvd/ring';
+import type { Write } from './request.ts';
 
 /** The most ids that a counter remembers. */
 export const IDS_MAX = 1024;
@@ -16,10 +17,7 @@ interface Unread {
   readonly untilMs: number;
 }
 
-interface CountedWrite {
-  readonly address: Uint8Array;
-  readonly operation: WriteOperation;
-}
+type CountedWrite = Pick<Write, 'address' | 'operation'>;
 
 export class UnreadAnswers {
   /** By slot, the ids in all writes that this node has begun to coordinate. */

@@ -18,7 +18,7 @@ import { Failovers, type Failover, patienceWith } from './failovers.ts';
 import type { LocalWrites } from './local-writes.ts';
 import { type Batch, OpenBatches } from './open-batches.ts';
 import { failed, UNSURE_AND_ALONE, STOPPING, type Refusal } from './refusals.ts';
-import type { RequestContext } from './request-context.ts';
+import type { RequestContext } from './driver.ts';
 import type { Write, WriteOrigin } from './request.ts';
 import { STREAM_FORWARD } from './streams.ts';
 

@@ -14,7 +14,6 @@ import {
   type Actor,
   CounterLease,
   decodeLease,
-  type Dot,
   type DottedRecord,
   encodeLease,
   FAMILY,
@@ -25,12 +24,13 @@ import {
   localKey,
   memberNumberOf,
   slotStateKey,
+  type Stamp,
   type TenureReason,
   TenureTable,
   type VersionVector,
 } from '@kvd/replication';
 import { type ChangedRun, SLOT_COUNT } from '@kvd/ring';
-import type { Clock, Secrets } from '../runtime/runtime.ts';
+import type { Clock, Random, Secrets } from '../runtime/runtime.ts';
 
 const LEASE_KEY = localKey(FAMILY.nodeState, Buffer.from('lease'));
 
@@ -53,11 +53,6 @@ export interface DotIssuerDependencies {
   readonly probe?: ((name: string) => void) | undefined;
 }
 
-export interface Stamp {
-  readonly dot: Dot;
-  readonly hybridTime: number;
-}
-
 /** A write needs more dots than are leased. It can be run again from the start after `leaseMore`. */
 export class LeaseUsedUp extends Error {}
 
@@ -66,7 +61,7 @@ export class DotIssuer {
   readonly hybrid: HybridClock;
   readonly memberNumber: number;
   readonly #deps: DotIssuerDependencies;
-  readonly #entropy: { uint32(): number };
+  readonly #entropy: Random;
   readonly #tenures: TenureTable;
   /** By slot: whether its tenure has been read from the engine. */
   readonly #loaded = new Uint8Array(SLOT_COUNT);
@@ -274,7 +269,7 @@ function tenureKey(slot: number): Buffer {
   return slotStateKey(slot, 'tenure');
 }
 
-function wordsFrom(secrets: Secrets): { uint32(): number } {
+function wordsFrom(secrets: Secrets): Random {
   const word = Buffer.alloc(4);
   return {
     uint32() {

@@ -6,7 +6,6 @@
  * than it by one step, and the clock stays where it is.
  */
 import {
-  type ConflictRule,
   type DottedRecord,
   encodeRecord,
   latestTimeOf,
@@ -20,18 +19,14 @@ import {
   encodeSeen,
   meetSeen,
 } from '@kvd/replication';
-
-/** What becomes of concurrent values, by the key. */
-export interface ConflictRules {
-  ruleOf(address: Uint8Array): ConflictRule;
-}
+import type { KeyspaceRegistry } from '../keyspaces/registry.ts';
 
 export class RecordRules {
   /** `discarded`: values that a later concurrent one has made this node drop. */
   readonly counters = { discarded: 0 };
-  readonly #rules: ConflictRules;
+  readonly #rules: KeyspaceRegistry;
 
-  constructor(rules: ConflictRules) {
+  constructor(rules: KeyspaceRegistry) {
     this.#rules = rules;
   }
 
