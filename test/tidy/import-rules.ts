@@ -29,7 +29,7 @@ export const SEAMS: readonly string[] = [
   'packages/node/src/runtime/node-random.ts',
   'packages/node/src/runtime/node-timers.ts',
   'packages/node/src/runtime/node-event-loop.ts',
-  'packages/node/src/runtime/node-usage.ts',
+  'packages/node/src/runtime/real-runtime.ts',
 ];
 
 /** Parts of Node that compute, or load code as an import does, and touch nothing else. */

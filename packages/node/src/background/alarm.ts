@@ -4,26 +4,25 @@
  *
  * Invariants: the timer is set for the earliest time asked for; after `stop` none is, whatever is still asked.
  */
-import type { Clock, TimerHandle, Timers } from '../runtime/runtime.ts';
+import type { Clock, Timers } from '../runtime/runtime.ts';
+import { NextStep } from '../runtime/next-step.ts';
 
 export class Alarm {
   readonly #clock: Clock;
-  readonly #timers: Timers;
   readonly #ring: (dueMs: number) => void;
   /** Descending, each once. Few: a machine asks only when its earliest deadline moves forward. */
   readonly #times: number[] = [];
-  #handle: TimerHandle | undefined;
-  #stopped = false;
+  readonly #timer: NextStep;
 
   /** `ring` gets the time at which it was due. If that is long past, this process was paused. */
   constructor(clock: Clock, timers: Timers, ring: (dueMs: number) => void) {
     this.#clock = clock;
-    this.#timers = timers;
+    this.#timer = new NextStep(timers, () => this.#fired());
     this.#ring = ring;
   }
 
   at(time: number): void {
-    if (this.#stopped || !(time < Number.POSITIVE_INFINITY)) return;
+    if (this.#timer.isStopped || !(time < Number.POSITIVE_INFINITY)) return;
     let place = this.#times.length;
     while (place > 0 && (this.#times[place - 1] as number) < time) place--;
     if (this.#times[place - 1] === time) return;
@@ -38,26 +37,18 @@ export class Alarm {
 
   /** Stops the alarm permanently. */
   stop(): void {
-    this.#stopped = true;
     this.#times.length = 0;
-    this.#disarm();
+    this.#timer.stop();
   }
 
   #arm(): void {
-    this.#disarm();
+    this.#timer.cancel();
     const next = this.#times.at(-1);
-    if (next === undefined) return;
-    this.#handle = this.#timers.set(Math.max(0, next - this.#clock.monotonicMs()), () => this.#fired());
-  }
-
-  #disarm(): void {
-    if (this.#handle !== undefined) this.#timers.clear(this.#handle);
-    this.#handle = undefined;
+    if (next !== undefined) this.#timer.after(Math.max(0, next - this.#clock.monotonicMs()));
   }
 
   /** Re-arms before ringing, so that nothing is lost if `ring` throws. A timer that fires early does not ring. */
   #fired(): void {
-    this.#handle = undefined;
     const now = this.#clock.monotonicMs();
     const { dueMs } = this;
     while (this.dueMs <= now) this.#times.pop();

@@ -22,10 +22,11 @@ import {
   winner,
 } from '@kvd/replication';
 import type { Placement } from '../placement/placement.ts';
-import type { TimerHandle, Timers } from '../runtime/runtime.ts';
+import type { Timers } from '../runtime/runtime.ts';
 import type { DatabasesInUse } from '../shard/databases-in-use.ts';
 import type { DueRecord, ExpiryIndex } from '../shard/expiry-index.ts';
 import { AT_ONCE, type PartLedger } from '../shard/part-ledger.ts';
+import { NextStep } from '../runtime/next-step.ts';
 
 const LOOK_EVERY_MS = 2000;
 const PAUSE_MS = 2;
@@ -56,13 +57,13 @@ export interface EmptiedCollectionsDependencies {
 
 export class EmptiedCollections {
   readonly #deps: EmptiedCollectionsDependencies;
-  #timer: TimerHandle | undefined;
+  readonly #next: NextStep;
   /** True while the next step is a long time away. */
   #isIdle = false;
-  #isStopped = false;
 
   constructor(dependencies: EmptiedCollectionsDependencies) {
     this.#deps = dependencies;
+    this.#next = new NextStep(dependencies.timers, () => this.#step());
   }
 
   start(): void {
@@ -71,19 +72,17 @@ export class EmptiedCollections {
   }
 
   stop(): void {
-    this.#isStopped = true;
-    if (this.#timer !== undefined) this.#deps.timers.clear(this.#timer);
+    this.#next.stop();
   }
 
   #after(delayMs: number): void {
-    if (this.#isStopped) return;
-    if (this.#timer !== undefined) this.#deps.timers.clear(this.#timer);
     this.#isIdle = delayMs === LOOK_EVERY_MS;
-    this.#timer = this.#deps.timers.set(delayMs, () => this.#step());
+    this.#next.cancel();
+    this.#next.after(delayMs);
   }
 
   #step(): void {
-    [this.#timer, this.#isIdle] = [undefined, false];
+    this.#isIdle = false;
     const { engine, emptied, databases } = this.#deps;
     const untilMs = Math.max(AT_ONCE, Math.min(this.#deps.nowMs(), this.#settledMs()));
     let due: readonly DueRecord[];
@@ -96,7 +95,7 @@ export class EmptiedCollections {
     const batch = new WriteBatch();
     const toDelete = due.filter((entry) => this.#take(batch, entry));
     engine.commit(batch, 'os', (error) => {
-      if (error !== undefined || this.#isStopped) return this.#after(LOOK_EVERY_MS);
+      if (error !== undefined || this.#next.isStopped) return this.#after(LOOK_EVERY_MS);
       let open = toDelete.length;
       if (open === 0) this.#after(PAUSE_MS);
       for (const { address } of toDelete) this.#delete(address, () => --open === 0 && this.#after(PAUSE_MS));

@@ -19,34 +19,22 @@ export function isAnsweredAtLength({ kind }: Message): boolean {
 /** The most requests held per connection. Beyond that, the oldest are discarded. */
 const HELD_MAX = 16_384;
 
-export class DeferredRequests<Connection extends object> {
-  readonly #held = new Map<Connection, DeferredRequest[]>();
+export class DeferredRequests {
+  readonly #held: DeferredRequest[] = [];
 
-  has(connection: Connection): boolean {
-    return this.#held.size > 0 && this.#held.has(connection);
+  get isEmpty(): boolean {
+    return this.#held.length === 0;
   }
 
-  add(connection: Connection, question: DeferredRequest): void {
-    const line = this.#held.get(connection);
-    if (line === undefined) this.#held.set(connection, [question]);
-    else {
-      if (line.length >= HELD_MAX) line.shift();
-      line.push(question);
-    }
+  add(question: DeferredRequest): void {
+    if (this.#held.length >= HELD_MAX) this.#held.shift();
+    this.#held.push(question);
   }
 
   /** The next one that somebody still waits for. */
-  take(connection: Connection, now: number): DeferredRequest | undefined {
-    if (this.#held.size === 0) return undefined;
-    const line = this.#held.get(connection);
-    if (line === undefined) return undefined;
-    let question = line.shift();
-    while (question !== undefined && question.deadline < now) question = line.shift();
-    if (line.length === 0) this.#held.delete(connection);
+  take(now: number): DeferredRequest | undefined {
+    let question = this.#held.shift();
+    while (question !== undefined && question.deadline < now) question = this.#held.shift();
     return question;
-  }
-
-  forget(connection: Connection): void {
-    this.#held.delete(connection);
   }
 }

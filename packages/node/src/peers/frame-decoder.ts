@@ -3,9 +3,9 @@
  * and for one frame at most. The first wrong byte throws NODE_BAD_FRAME; after that the decoder is of no more use.
  */
 import { Buffer } from 'node:buffer';
-import { NodeError } from '../errors.ts';
-import { checksum } from './checksum.ts';
 import {
+  badFrame,
+  checksum,
   FLAG_COMPRESSED,
   FLAG_MORE,
   FLAG_PART,
@@ -92,15 +92,15 @@ export class FrameDecoder {
 
   /** Length of the frame whose header is at `at`, checked as far as a header can be. */
   #frameBytes(bytes: Buffer, at: number): number {
-    if (bytes.readUInt16BE(at + FRAME.magic) !== FRAME_MAGIC) bad('does not begin with the magic of a frame');
+    if (bytes.readUInt16BE(at + FRAME.magic) !== FRAME_MAGIC) badFrame('does not begin with the magic of a frame');
     const flags = bytes[at + FRAME.flags] as number;
-    if (flags & FLAG_COMPRESSED && !this.takesCompressed) bad('is compressed, which was not negotiated');
-    if (flags & ~KNOWN_FLAGS) bad(`has unknown flags ${flags}`);
-    if (bytes[at + FRAME.type] === 0) bad('has type 0');
-    if (bytes.readUInt32BE(at + FRAME.credit) !== 0) bad('carries credit, which was not negotiated');
+    if (flags & FLAG_COMPRESSED && !this.takesCompressed) badFrame('is compressed, which was not negotiated');
+    if (flags & ~KNOWN_FLAGS) badFrame(`has unknown flags ${flags}`);
+    if (bytes[at + FRAME.type] === 0) badFrame('has type 0');
+    if (bytes.readUInt32BE(at + FRAME.credit) !== 0) badFrame('carries credit, which was not negotiated');
     const payloadBytes = bytes.readUInt32BE(at + FRAME.length);
     if (payloadBytes > this.payloadBytesMax) {
-      bad(`claims ${payloadBytes} bytes of payload, more than ${this.payloadBytesMax}`);
+      badFrame(`claims ${payloadBytes} bytes of payload, more than ${this.payloadBytesMax}`);
     }
     return FRAME_HEADER_BYTES + payloadBytes;
   }
@@ -109,14 +109,10 @@ export class FrameDecoder {
     const end = at + frameBytes;
     const expected = bytes.readUInt32BE(at + FRAME.crc);
     const found = checksum(bytes, at + FRAME.magic, end);
-    if (found !== expected) bad(`has checksum ${found.toString(16)}, its header says ${expected.toString(16)}`);
+    if (found !== expected) badFrame(`has checksum ${found.toString(16)}, its header says ${expected.toString(16)}`);
     this.frames++;
     const stream = bytes.readUInt32BE(at + FRAME.stream);
     const payload = bytes.subarray(at + FRAME_HEADER_BYTES, end);
     this.#sink.frame(bytes[at + FRAME.type] as number, bytes[at + FRAME.flags] as number, stream, payload);
   }
-}
-
-function bad(what: string): never {
-  throw new NodeError('NODE_BAD_FRAME', `a frame ${what}`);
 }

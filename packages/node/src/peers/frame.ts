@@ -11,7 +11,8 @@
  * index and the length of the whole message, so that a lost, repeated or foreign part can be told at once.
  */
 import { Buffer } from 'node:buffer';
-import { checksum } from './checksum.ts';
+import { crc32 } from 'node:zlib';
+import { NodeError } from '../errors.ts';
 
 /** 'kv'. */
 export const FRAME_MAGIC = 0x6b76;
@@ -55,11 +56,6 @@ export function controlFrame(type: number, payload: Uint8Array): Buffer {
   frame.set(payload, FRAME_HEADER_BYTES);
   sealFrame(frame, 0, { type, flags: 0, stream: CONTROL_STREAM, payloadBytes: payload.length });
   return frame;
-}
-
-/** Bytes that a message takes as one frame. */
-export function wholeFrameBytes(payload: Uint8Array): number {
-  return FRAME_HEADER_BYTES + payload.length;
 }
 
 /** Writes a message of at most CHUNK_BYTES as one frame; returns the offset behind it. */
@@ -117,4 +113,16 @@ function sealFrame(
   target.writeUInt32BE(0, at + FRAME.credit);
   target.writeUInt32BE(checksum(target, at + FRAME.magic, end), at + FRAME.crc);
   return end;
+}
+
+/**
+ * CRC-32 (polynomial 0xEDB88320) of `bytes` from `start` to `end`. Frames are seldom under 100 bytes, and from that size
+ * on zlib is at least as fast as JavaScript, so there is no JavaScript version.
+ */
+export function checksum(bytes: Buffer, start: number, end: number): number {
+  return crc32(bytes.subarray(start, end));
+}
+
+export function badFrame(what: string): never {
+  throw new NodeError('NODE_BAD_FRAME', `a frame ${what}`);
 }

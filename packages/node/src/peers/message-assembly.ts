@@ -4,9 +4,9 @@
  * repeated, out of order or of another message throws NODE_BAD_FRAME, and never ends up in a wrong message.
  */
 import { Buffer } from 'node:buffer';
-import { NodeError } from '../errors.ts';
 import { uncompressed } from './compression.ts';
 import {
+  badFrame,
   CHUNK_BYTES,
   CONTROL_STREAM,
   CONTROL_TYPE_FIRST,
@@ -69,43 +69,43 @@ export class MessageAssembly implements FrameSink {
 
   frame(type: number, flags: number, stream: number, payload: Buffer): void {
     if (type >= CONTROL_TYPE_FIRST) {
-      if (flags !== 0 || stream !== CONTROL_STREAM) bad(`of type ${type} has flags ${flags} and stream ${stream}`);
+      if (flags !== 0 || stream !== CONTROL_STREAM) badFrame(`of type ${type} has flags ${flags} and stream ${stream}`);
       this.#sink.control(type, payload);
     } else {
-      if (stream === CONTROL_STREAM) bad(`of type ${type} is on stream 0`);
+      if (stream === CONTROL_STREAM) badFrame(`of type ${type} is on stream 0`);
       if (flags & FLAG_PART) this.#part(type, flags, stream, payload);
       else this.#whole(type, flags, stream, payload);
     }
   }
 
   #whole(type: number, flags: number, stream: number, payload: Buffer): void {
-    if (flags & FLAG_MORE) bad('says "more" and is no part');
-    if (payload.length > CHUNK_BYTES) bad(`carries ${payload.length} bytes of a message at once`);
-    if (this.#open.has(stream)) bad(`begins a message on stream ${stream}, which is in the middle of one`);
+    if (flags & FLAG_MORE) badFrame('says "more" and is no part');
+    if (payload.length > CHUNK_BYTES) badFrame(`carries ${payload.length} bytes of a message at once`);
+    if (this.#open.has(stream)) badFrame(`begins a message on stream ${stream}, which is in the middle of one`);
     // A view would be overwritten by what arrives next.
     this.#sink.message(type, flags & FLAG_COMPRESSED ? uncompressed(payload) : Buffer.from(payload));
   }
 
   #part(type: number, flags: number, stream: number, payload: Buffer): void {
-    if (payload.length < PART_HEADER_BYTES) bad('is a part without index and length');
+    if (payload.length < PART_HEADER_BYTES) badFrame('is a part without index and length');
     const index = payload.readUInt32BE(0);
     const totalBytes = payload.readUInt32BE(4);
     checkPart(index, totalBytes, flags, payload.length - PART_HEADER_BYTES);
     const message = index === 0 ? this.#begin(type, stream, totalBytes) : this.#open.get(stream);
-    if (!message) bad(`is part ${index} on stream ${stream}, where no message was begun`);
+    if (!message) badFrame(`is part ${index} on stream ${stream}, where no message was begun`);
     if (message.type !== type || message.totalBytes !== totalBytes || message.parts !== index) {
-      bad(`is part ${index} on stream ${stream}, where part ${message.parts} of another length or type was due`);
+      badFrame(`is part ${index} on stream ${stream}, where part ${message.parts} of another length or type was due`);
     }
     add(message, payload.subarray(PART_HEADER_BYTES));
     this.#heldBytes += payload.length - PART_HEADER_BYTES;
     const bytesMax = this.#heldBytesMax;
-    if (this.#heldBytes > bytesMax) bad(`makes parts of unfinished messages exceed ${bytesMax} bytes`);
+    if (this.#heldBytes > bytesMax) badFrame(`makes parts of unfinished messages exceed ${bytesMax} bytes`);
     if (!(flags & FLAG_MORE)) this.#finish(stream, message, (flags & FLAG_COMPRESSED) !== 0);
   }
 
   #begin(type: number, stream: number, totalBytes: number): OpenMessage {
-    if (this.#open.has(stream)) bad(`begins a message on stream ${stream}, which is in the middle of one`);
-    if (this.#open.size >= OPEN_STREAMS_MAX) bad(`begins more than ${OPEN_STREAMS_MAX} messages at a time`);
+    if (this.#open.has(stream)) badFrame(`begins a message on stream ${stream}, which is in the middle of one`);
+    if (this.#open.size >= OPEN_STREAMS_MAX) badFrame(`begins more than ${OPEN_STREAMS_MAX} messages at a time`);
     const message: OpenMessage = { type, totalBytes, parts: 0, bytes: NOTHING, filledBytes: 0 };
     this.#open.set(stream, message);
     return message;
@@ -119,13 +119,10 @@ export class MessageAssembly implements FrameSink {
 }
 
 function checkPart(index: number, totalBytes: number, flags: number, bytes: number): void {
-  if (totalBytes <= CHUNK_BYTES || totalBytes > MESSAGE_BYTES_MAX) bad(`is a part of a message of ${totalBytes} bytes`);
+  if (totalBytes <= CHUNK_BYTES || totalBytes > MESSAGE_BYTES_MAX)
+    badFrame(`is a part of a message of ${totalBytes} bytes`);
   const parts = partCount(totalBytes);
-  if (index >= parts) bad(`is part ${index} of ${parts}`);
-  if (bytes !== partBytes(totalBytes, index)) bad(`is part ${index} of ${totalBytes} bytes and carries ${bytes}`);
-  if (((flags & FLAG_MORE) !== 0) !== index < parts - 1) bad(`is part ${index} of ${parts} and says otherwise`);
-}
-
-function bad(what: string): never {
-  throw new NodeError('NODE_BAD_FRAME', `a frame ${what}`);
+  if (index >= parts) badFrame(`is part ${index} of ${parts}`);
+  if (bytes !== partBytes(totalBytes, index)) badFrame(`is part ${index} of ${totalBytes} bytes and carries ${bytes}`);
+  if (((flags & FLAG_MORE) !== 0) !== index < parts - 1) badFrame(`is part ${index} of ${parts} and says otherwise`);
 }

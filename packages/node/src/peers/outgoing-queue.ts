@@ -5,7 +5,7 @@
  */
 import { Buffer } from 'node:buffer';
 import { FRAME_HEADER_BYTES, CHUNK_BYTES, PART_HEADER_BYTES } from './frame.ts';
-import { partBytes, partCount, wholeFrameBytes, writePart, writeWhole } from './frame.ts';
+import { partBytes, partCount, writePart, writeWhole } from './frame.ts';
 
 /** Long messages that are under way at a time. */
 const LONG_OPEN_MAX = 4;
@@ -95,7 +95,7 @@ export class OutgoingQueue {
       this.#bytes -= entry.payload.length;
       if (this.#late(entry, now)) continue;
       this.#picked.push(entry);
-      bytes += wholeFrameBytes(entry.payload);
+      bytes += FRAME_HEADER_BYTES + entry.payload.length;
     }
     this.#trimShort();
     return bytes;

@@ -18,7 +18,9 @@ import type { ClockReading } from './agreed-clock.ts';
 import type { Socket, SocketHandlers } from '../runtime/runtime.ts';
 import type { TurnBudget } from '../runtime/turn-budget.ts';
 import { compressed } from './compression.ts';
+import { DeferredRequests } from './deferred-requests.ts';
 import {
+  badFrame,
   controlFrame,
   FLAG_COMPRESSED,
   FRAME_PAYLOAD_BYTES_MAX,
@@ -97,6 +99,8 @@ export class PeerConnection implements SocketHandlers, MessageSink {
    * sender's.
    */
   readonly unanswered = new Map<number, number>();
+  /** Requests that wait until the peer has read the earlier answers. */
+  readonly deferred = new DeferredRequests();
   readonly #handshake: Handshake;
   readonly #owner: ConnectionOwner;
   readonly #options: Required<TransportOptions>;
@@ -364,11 +368,7 @@ export class PeerConnection implements SocketHandlers, MessageSink {
   #controlWhenOpen(type: number, payload: Buffer): void {
     if (type === TYPE_PING && payload.length === PING_BYTES) this.#pong(payload);
     else if (type === TYPE_PONG) this.#measure(payload);
-    else
-      throw new NodeError(
-        'NODE_BAD_FRAME',
-        `a frame of type ${type} and ${payload.length} bytes came after the handshake`,
-      );
+    else badFrame(`of type ${type} and ${payload.length} bytes came after the handshake`);
   }
 
   /** Asks the peer for a sign of life, and for its time. */

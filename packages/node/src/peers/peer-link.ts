@@ -2,8 +2,9 @@
  * This node's own connection to one peer. It redials for ever, with exponential backoff up to a bound. Jitter keeps the
  * nodes of a cluster from all dialling a returned peer at the same instant.
  */
-import type { Random, TimerHandle, Timers } from '../runtime/runtime.ts';
+import type { Random, Timers } from '../runtime/runtime.ts';
 import type { PeerConnection } from './peer-connection.ts';
+import { NextStep } from '../runtime/next-step.ts';
 
 /** The wait before the first new attempt. Each further one waits twice as long, up to the maximum. */
 const RECONNECT_MIN_MS = 50;
@@ -21,14 +22,14 @@ export class PeerLink {
   /** Why the last attempt was refused, by either side; `undefined` once one has succeeded. */
   refusal: string | undefined;
   readonly #dependencies: PeerLinkDependencies;
+  readonly #nextDial: NextStep;
   #connection: PeerConnection | undefined;
-  #timer: TimerHandle | undefined;
   #attempts = 0;
-  #stopped = false;
 
   constructor(id: string, dependencies: PeerLinkDependencies) {
     this.id = id;
     this.#dependencies = dependencies;
+    this.#nextDial = new NextStep(dependencies.timers, () => this.dial());
   }
 
   /** The connection that can be sent on now. */
@@ -48,8 +49,8 @@ export class PeerLink {
 
   /** Dials, unless it does or has done so already. A wait is cut short: the peer has given a sign of life. */
   dial(): void {
-    if (this.#stopped || this.#connection) return;
-    this.#clearTimer();
+    if (this.#nextDial.isStopped || this.#connection) return;
+    this.#nextDial.cancel();
     this.#connection = this.#dependencies.dial(this);
   }
 
@@ -67,27 +68,18 @@ export class PeerLink {
     this.#connection = undefined;
     // A peer that accepts and breaks at once is not called in a tight loop.
     if (livedMs >= RECONNECT_MAX_MS) this.#attempts = 0;
-    if (!this.#stopped) this.#dialLater();
+    if (!this.#nextDial.isStopped) this.#dialLater();
   }
 
   /** Ends the link and its connection. */
   stop(): void {
-    this.#stopped = true;
-    this.#clearTimer();
+    this.#nextDial.stop();
     this.#connection?.finish();
   }
 
   #dialLater(): void {
     const waitMs = Math.min(RECONNECT_MAX_MS, RECONNECT_MIN_MS * 2 ** Math.min(this.#attempts++, 16));
     const spread = 0.5 + this.#dependencies.random.uint32() / 0x200000000;
-    this.#timer = this.#dependencies.timers.set(waitMs * spread, () => {
-      this.#timer = undefined;
-      this.dial();
-    });
-  }
-
-  #clearTimer(): void {
-    if (this.#timer !== undefined) this.#dependencies.timers.clear(this.#timer);
-    this.#timer = undefined;
+    this.#nextDial.after(waitMs * spread);
   }
 }

@@ -28,8 +28,7 @@ import { ConnectionReport, TransportCounters } from './connection-report.ts';
 import { MESSAGE_BYTES_MAX } from './frame.ts';
 import { type AcceptedPeer, Handshake, type Identity, refuse } from './handshake.ts';
 import { type Hello, NONCE_BYTES, type Refusal } from './hello.ts';
-import { DeferredRequests, isAnsweredAtLength } from './deferred-requests.ts';
-import { isReply, remainingMs } from './message-direction.ts';
+import { isAnsweredAtLength } from './deferred-requests.ts';
 import { resolveTransportOptions, type TransportOptions } from './options.ts';
 import { type CloseReason, type ConnectionOwner, PeerConnection } from './peer-connection.ts';
 import { LinkPace } from './link-pace.ts';
@@ -93,17 +92,16 @@ const UNAUTHENTICATED_MAX = 64;
 const TCP_EVERY = 4;
 
 export class Transport implements ConnectionOwner {
+  readonly counters = new TransportCounters();
+  readonly budget: TurnBudget;
   readonly #setup: TransportSetup;
   readonly #options: Required<TransportOptions>;
   #identity: Identity;
-  readonly #counters = new TransportCounters();
   readonly #report: ConnectionReport;
   readonly #secret: PeerSecret | undefined;
   readonly #links = new Map<NodeId, PeerLink>();
   /** For each peer, the connection that the peer has dialled. */
   readonly #accepted = new Map<NodeId, PeerConnection>();
-  /** Requests that wait until their peer has read the earlier answers. */
-  readonly #held = new DeferredRequests<PeerConnection>();
   /** Connections whose next questions are answered in a later turn. */
   readonly #nextTurn = new Set<PeerConnection>();
   /** All connections that have a socket. */
@@ -123,8 +121,9 @@ export class Transport implements ConnectionOwner {
 
   constructor(setup: TransportSetup) {
     this.#setup = setup;
+    this.budget = setup.budget;
     this.#options = resolveTransportOptions(setup.options);
-    this.#report = new ConnectionReport(setup.runtime, this.#counters);
+    this.#report = new ConnectionReport(setup.runtime, this.counters);
     this.#pace = new LinkPace(setup.farBytesPerSecond ?? 0);
     const { peerSecret = '' } = setup;
     this.#secret = peerSecret === '' ? undefined : new PeerSecret(Buffer.from(peerSecret, 'utf8'), setup.runtime.mac);
@@ -132,18 +131,10 @@ export class Transport implements ConnectionOwner {
     this.#identity = { id, incarnation, clusterId: setup.cluster.id, generation: setup.cluster.generation };
   }
 
-  get budget(): TurnBudget {
-    return this.#setup.budget;
-  }
-
   /** True while received messages are unprocessed. Code that judges peers by their silence must wait meanwhile. */
   get isBehind(): boolean {
     for (const connection of this.#connections) if (connection.isBehind) return true;
     return false;
-  }
-
-  get counters(): Readonly<TransportCounters> {
-    return this.#counters;
   }
 
   /** The port that it listens on, once started. */
@@ -203,7 +194,7 @@ export class Transport implements ConnectionOwner {
     if (isReply(message)) return this.#reply(to, message);
     const connection = this.#links.get(to)?.open;
     if (connection !== undefined) return this.#put(connection, message);
-    this.#counters.droppedUnreachable++;
+    this.counters.droppedUnreachable++;
     return false;
   }
 
@@ -214,7 +205,7 @@ export class Transport implements ConnectionOwner {
     const connection = this.#accepted.get(to);
     const stream = connection?.unanswered.get(message.stream);
     if (connection === undefined || stream === undefined) {
-      this.#counters.droppedReplies++;
+      this.counters.droppedReplies++;
       return false;
     }
     if (message.kind !== 'forward-batch-reply' || message.isLast) connection.unanswered.delete(message.stream);
@@ -224,13 +215,13 @@ export class Transport implements ConnectionOwner {
   #put(connection: PeerConnection, message: Message): boolean {
     const codec = codecOf((connection.peer as AcceptedPeer).version);
     const payload = codec.encode(message, this.#setup.hybridNow());
-    const deadline = this.now() + (remainingMs(message) ?? QUEUE_MS);
+    const deadline = this.now() + remainingMs(message);
     if (payload.length > MESSAGE_BYTES_MAX || !connection.send(codec.typeOf(message), payload, deadline)) {
-      this.#counters.droppedOverflow++;
+      this.counters.droppedOverflow++;
       this.#setup.runtime.probe?.('transport-overflow');
       return false;
     }
-    this.#counters.sent++;
+    this.counters.sent++;
     return true;
   }
 
@@ -345,16 +336,16 @@ export class Transport implements ConnectionOwner {
     if (!decoded || this.#stopped) return;
     const { message, hybridTime } = decoded;
     if (isReply(message) !== (connection.dialled !== undefined)) {
-      this.#counters.droppedMisdirected++;
+      this.counters.droppedMisdirected++;
       return;
     }
-    this.#counters.received++;
+    this.counters.received++;
     // The decoder has just made this object, so nobody else sees the change.
     if (!isReply(message)) (message as { stream: number }).stream = this.#take(connection, message.stream);
     if (isAnsweredAtLength(message) && this.#mustHold(connection)) {
-      this.#counters.heldQuestions++;
-      const deadline = this.now() + (remainingMs(message) ?? QUEUE_MS);
-      this.#held.add(connection, { message, hybridTime, deadline });
+      this.counters.heldQuestions++;
+      const deadline = this.now() + remainingMs(message);
+      connection.deferred.add({ message, hybridTime, deadline });
     } else this.#setup.onMessage(peer.id, message, hybridTime);
   }
 
@@ -372,17 +363,18 @@ export class Transport implements ConnectionOwner {
   }
 
   #mustHold(connection: PeerConnection): boolean {
-    return connection.queuedBytes >= this.#options.holdBytes || this.#held.has(connection);
+    return connection.queuedBytes >= this.#options.holdBytes || !connection.deferred.isEmpty;
   }
 
   /** Answers held requests as the queue gets room. Answers made earlier would be dropped. */
   flushed(connection: PeerConnection): void {
     if (this.#nextTurn.has(connection)) return;
     while (!this.#stopped && connection.isOpen && connection.queuedBytes < this.#options.holdBytes) {
-      const question = this.#held.take(connection, this.now());
+      const question = connection.deferred.take(this.now());
       if (question === undefined) return;
       this.#setup.onMessage((connection.peer as AcceptedPeer).id, question.message, question.hybridTime);
-      if (this.budget.isSpent && this.#held.has(connection)) return this.#answerLater(connection);
+      if (this.budget.isSpent && connection.isOpen && !connection.deferred.isEmpty)
+        return this.#answerLater(connection);
     }
   }
 
@@ -395,8 +387,7 @@ export class Transport implements ConnectionOwner {
   }
 
   closed(connection: PeerConnection, reason: CloseReason): void {
-    this.#counters.expired += connection.takeExpired();
-    this.#held.forget(connection);
+    this.counters.expired += connection.takeExpired();
     this.#report.closed(connection, reason);
     const { peer, dialled, openedAt } = connection;
     if (dialled === undefined) {
@@ -464,7 +455,7 @@ export class Transport implements ConnectionOwner {
   #tick(): void {
     const now = this.now();
     for (const connection of this.#connections) {
-      this.#counters.expired += connection.takeExpired();
+      this.counters.expired += connection.takeExpired();
       connection.tick(now);
     }
     this.refresh();
@@ -517,7 +508,7 @@ export class Transport implements ConnectionOwner {
 
   #accept(socket: Socket): void {
     if (this.#stopped) {
-      this.#counters.refused++;
+      this.counters.refused++;
       socket.handle(TURNED_AWAY);
       socket.destroy();
       return;
@@ -586,6 +577,16 @@ export class Transport implements ConnectionOwner {
       return undefined;
     }
   }
+}
+
+/** The kind of each reply is that of its request, followed by `-reply`. */
+function isReply(message: Message): boolean {
+  return message.kind.endsWith('-reply');
+}
+
+/** Milliseconds that the sender of a message still waits for its effect. */
+function remainingMs(message: Message): number {
+  return 'header' in message ? message.header.remainingMs : QUEUE_MS;
 }
 
 const TURNED_AWAY: SocketHandlers = { data() {}, closed() {} };

@@ -29,9 +29,14 @@ export class NextStep {
     });
   }
 
-  stop(): void {
-    this.#isStopped = true;
+  /** Drops the pending step, if there is one. */
+  cancel(): void {
     if (this.#timer !== undefined) this.#timers.clear(this.#timer);
     this.#timer = undefined;
+  }
+
+  stop(): void {
+    this.#isStopped = true;
+    this.cancel();
   }
 }

@@ -102,7 +102,13 @@ export class NodeNetwork implements Network {
       server.off('error', failed);
       // An error of accept (EMFILE) concerns that connection only: the listener lives on.
       server.on('error', () => {});
-      done(undefined, new NodeListener(server));
+      const address = server.address();
+      // `net.Server` says "closed" when the last connection has gone; here the port is free at once, and that is what counts.
+      const close = (closed: () => void): void => {
+        server.close();
+        setImmediate(closed);
+      };
+      done(undefined, { port: address !== null && typeof address === 'object' ? address.port : 0, close });
     });
   }
 
@@ -118,23 +124,6 @@ export class NodeNetwork implements Network {
     });
     connection.handle(handlers);
     return connection;
-  }
-}
-
-class NodeListener implements Listener {
-  readonly port: number;
-  readonly #server: net.Server;
-
-  constructor(server: net.Server) {
-    this.#server = server;
-    const address = server.address();
-    this.port = address !== null && typeof address === 'object' ? address.port : 0;
-  }
-
-  /** `net.Server` says "closed" when the last connection has gone; here the port is free at once, and that is what counts. */
-  close(done: () => void): void {
-    this.#server.close();
-    setImmediate(done);
   }
 }
 

@@ -1,11 +1,10 @@
 /** The real runtime: what a node uses outside of tests. */
 import { NodeFileSystem, WorkerRunner } from '@kvd/lsm';
-import type { LogLevel, Runtime } from './runtime.ts';
+import type { LogLevel, ProcessUsage, Runtime } from './runtime.ts';
 import { NodeClock, NodeTimers } from './node-timers.ts';
 import { stderrLog } from './node-log.ts';
 import { nodeMac } from './node-mac.ts';
 import { type HandedConnections, NodeNetwork } from './node-network.ts';
-import { nodeProcessUsage } from './node-usage.ts';
 import { NodeRandom, NodeSecrets } from './node-random.ts';
 
 export interface RealRuntimeOptions {
@@ -40,8 +39,15 @@ export function createRealRuntime(options: RealRuntimeOptions): Runtime {
     sharedSettings: options.handed?.settings,
     fileSystem,
     tasks,
-    processUsage: () => nodeProcessUsage(tasks.memoryBytes),
+    processUsage: () => processUsage(tasks.memoryBytes),
     openFilesMax: fileSystem.openFilesMax(),
     log: stderrLog({ level: options.logLevel, form: options.logForm ?? 'text' }, () => clock.wallMs()),
   };
+}
+
+function processUsage(threadBytes: number): ProcessUsage {
+  const { user, system } = process.cpuUsage();
+  const { rss, heapTotal, arrayBuffers } = process.memoryUsage();
+  const memory = { residentBytes: rss, heapBytes: heapTotal, bufferBytes: arrayBuffers, threadBytes };
+  return { processId: process.pid, ...memory, cpuUserUs: user, cpuSystemUs: system };
 }

@@ -1,7 +1,6 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { checksum } from '../../src/peers/checksum.ts';
-import { CHUNK_BYTES, controlFrame, TYPE_PING, writeWhole } from '../../src/peers/frame.ts';
+import { checksum, CHUNK_BYTES, controlFrame, TYPE_PING, writeWhole } from '../../src/peers/frame.ts';
 import { areSame, pattern, Receiver, writesOf } from './frames.ts';
 
 const shortMessages = fc.array(
