@@ -20,6 +20,7 @@ import { ALL_SLOTS, type CountWalk } from '../shard/count-walk.ts';
 import type { Runtime, TimerHandle } from '../runtime/runtime.ts';
 import { damagedHealth, MENDED } from './fill-watch.ts';
 import { NextStep } from '../runtime/next-step.ts';
+import { PLACE_BYTES } from '../shard/known-address.ts';
 
 /** Soon after the start, since a disk is changed or repaired while the node is down. */
 const FIRST_SCRUB_MS = 2000;
@@ -33,8 +34,6 @@ const DIRECTORY_LOOK_MS = 1000;
  * learns that a disk is failing.
  */
 const MENDED_MS = 15_000;
-/** Where the name begins in an engine key (docs/reference/formats.md "Keys"). */
-const NAME_AT = 9;
 
 export interface DamageRepairDependencies {
   readonly engine: Engine;
@@ -253,8 +252,8 @@ function slotsOf({ gte, lte }: LostRange): SlotsOfRun {
 
 /** The client's key, or '-' for what the node keeps for itself. The slot in front of it is reported separately. */
 function nameOf(key: Uint8Array): string {
-  if (key[NAME_AT - 1] !== FAMILY.records) return '-';
-  return Buffer.from(key.subarray(NAME_AT))
+  if (key[PLACE_BYTES] !== FAMILY.records) return '-';
+  return Buffer.from(key.subarray(PLACE_BYTES + 1))
     .toString('latin1')
     .replace(/[^\x20-\x7e]+$/, '')
     .replace(/[^\x20-\x7e]/g, '.');

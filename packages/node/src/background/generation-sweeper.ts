@@ -24,7 +24,7 @@ import { NextStep } from '../runtime/next-step.ts';
 import type { Timers } from '../runtime/runtime.ts';
 import type { TurnBudget } from '../runtime/turn-budget.ts';
 import type { DatabasesInUse } from '../shard/databases-in-use.ts';
-import type { Generations } from '../shard/known-address.ts';
+import { type Generations, PLACE_BYTES } from '../shard/known-address.ts';
 import type { RecordKeeper } from '../shard/record-keeper.ts';
 
 /** A step ends after this many deletes: about a millisecond of work. */
@@ -39,8 +39,6 @@ const PAUSE_MS = 5;
 /** The pause after the engine was too busy, or could not read. */
 const PAUSE_AFTER_ERROR_MS = 1000;
 const MARKS = localKey(FAMILY.nodeState, Buffer.from('swept/'));
-/** Slot, database, generation: what the keys of one place begin with. */
-const PLACE_BYTES = 8;
 
 export interface GenerationSweeperDependencies {
   readonly engine: Engine;

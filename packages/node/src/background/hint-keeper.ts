@@ -28,7 +28,7 @@ interface Waiting {
 }
 
 export interface HintKeeperDependencies {
-  readonly replica: Pick<Replica, 'keepHint' | 'counters'>;
+  readonly replica: Pick<Replica, 'merges' | 'counters'>;
   readonly budget: Pick<TurnBudget, 'isSpent' | 'later'>;
   readonly wakeAt: (at: number) => void;
   readonly now: () => number;
@@ -109,7 +109,7 @@ export class HintKeeper {
   }
 
   #try(hint: Waiting): void {
-    this.#deps.replica.keepHint(hint.target, hint.address, hint.record, (error) => {
+    this.#deps.replica.merges.keepHint(hint.target, hint.address, hint.record, (error) => {
       if (error === undefined) this.#deps.kept(hint.target);
       else if (LATER.has((error as { code?: unknown }).code)) this.#tryAgain(hint);
       else this.#deps.replica.counters.hintsLost++;

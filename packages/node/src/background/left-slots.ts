@@ -38,7 +38,7 @@ export interface LeftSlotsDependencies {
   readonly keeper: Pick<RecordKeeper, 'recount' | 'forget' | 'forgetParts'>;
   readonly dots: Pick<DotIssuer, 'retire' | 'unsaved'>;
   readonly hints: HintStore;
-  readonly replica: Pick<Replica, 'keepHint' | 'merge'>;
+  readonly replica: Pick<Replica, 'merges'>;
   readonly store: Pick<LocalReplicaStore, 'hints' | 'removeHints'>;
   readonly timers: Timers;
 }
@@ -171,7 +171,7 @@ export class LeftSlots {
     const [owner] = placement.near.row(slot);
     // An unreadable hint has no bytes.
     if (owner === undefined || hint.record.length === 0) given();
-    else if (placement.holds(slot)) replica.merge([hint], given);
-    else replica.keepHint(owner, hint.address, hint.record, given);
+    else if (placement.holds(slot)) replica.merges.merge([hint], given);
+    else replica.merges.keepHint(owner, hint.address, hint.record, given);
   }
 }

@@ -17,7 +17,7 @@
  * because it may jump back (peers/agreed-clock.ts). So nothing is stripped that a reader still sees, or may see again.
  */
 import { Buffer } from 'node:buffer';
-import { type Engine, LsmError, WriteBatch } from '@kvd/lsm';
+import { type Engine, WriteBatch } from '@kvd/lsm';
 import { FAMILY, type HybridTime, LOCAL_SLOT, localKey, slotOfAddress, slotPrefix } from '@kvd/replication';
 import type { DatabasesInUse } from '../shard/databases-in-use.ts';
 import type { DueRecord, ExpiryIndex } from '../shard/expiry-index.ts';
@@ -25,6 +25,7 @@ import { AT_ONCE } from '../shard/part-ledger.ts';
 import type { RecordKeeper } from '../shard/record-keeper.ts';
 import { NextStep } from '../runtime/next-step.ts';
 import type { Clock, Timers } from '../runtime/runtime.ts';
+import { isDamage } from '../shard/replica-contract.ts';
 
 const LOOK_EVERY_MS = 500;
 /** Records of one step: each is read and written, in one or two milliseconds for all. */
@@ -226,8 +227,7 @@ export class Expiry {
       return kind.take(batch, entry);
     } catch (error) {
       this.counters.errors++;
-      const isDamaged = error instanceof LsmError && error.code === 'LSM_CORRUPTION';
-      if (!isDamaged) this.#noteUnread(kind.index, entry);
+      if (!isDamage(error)) this.#noteUnread(kind.index, entry);
       else
         for (const index of [this.#deps.index, this.#deps.over, this.#deps.gone])
           index.remove(batch, entry.address, entry.atMs);

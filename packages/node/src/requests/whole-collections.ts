@@ -24,6 +24,7 @@ import {
 } from '@kvd/replication';
 import { SizedCache } from '../runtime/sized-cache.ts';
 import type { MachineDependencies } from './streams.ts';
+import { textOf } from '../shard/order-cache.ts';
 
 /** Less than 5 ms of work on either side. */
 const KEYS_PER_PAGE = 500;
@@ -134,7 +135,7 @@ export class WholeCollections {
    * time is over, a second at most. `address` is the key's address.
    */
   ensure(address: Uint8Array, { enough, withinMs }: Wanted, done: Done): void {
-    const name = nameOf(address);
+    const name = textOf(address);
     const known = this.#known.get(name);
     const isEnough = known !== undefined && (known.compared.nodes >= enough || this.#wereAllAsked(address, known.by));
     // What a damaged copy was found to hold may be what it has lost.
@@ -170,7 +171,7 @@ export class WholeCollections {
   }
 
   #begin(address: Uint8Array, waiting: Job['waiting']): void {
-    const name = nameOf(address);
+    const name = textOf(address);
     const { owners, self, reachable, now, out, probe } = this.#deps;
     const begunMs = now();
     const wasDamaged = this.#isDamaged(address);
@@ -202,14 +203,14 @@ export class WholeCollections {
   /** Others know more of the key than this node: its copy is compared before the next command looks at it. */
   foundBehind(address: Uint8Array): void {
     this.changed(address);
-    if (this.#behind.size < BEHIND_MAX) this.#behind.add(nameOf(address));
+    if (this.#behind.size < BEHIND_MAX) this.#behind.add(textOf(address));
     else this.#behindSlots.set(slotOfAddress(address), this.#deps.now() + SLOT_BEHIND_MS);
   }
 
   isBehind(address: Uint8Array): boolean {
-    if (this.#behind.size > 0 && this.#behind.has(nameOf(address))) return true;
+    if (this.#behind.size > 0 && this.#behind.has(textOf(address))) return true;
     const untilMs = this.#behindSlots.get(slotOfAddress(address));
-    return untilMs !== undefined && this.#deps.now() < untilMs && this.#known.get(nameOf(address))?.isCaughtUp !== true;
+    return untilMs !== undefined && this.#deps.now() < untilMs && this.#known.get(textOf(address))?.isCaughtUp !== true;
   }
 
   /** False if `isBehind` is false for every key of the slot. */
@@ -222,14 +223,14 @@ export class WholeCollections {
    * owners.
    */
   catchUp(address: Uint8Array): void {
-    if (this.#jobs.size < UNAWAITED_MAX && this.isBehind(address) && !this.#jobs.has(nameOf(address)))
+    if (this.#jobs.size < UNAWAITED_MAX && this.isBehind(address) && !this.#jobs.has(textOf(address)))
       this.#begin(address, []);
   }
 
   /** A record of the key has come from elsewhere. */
   changed(address: Uint8Array): void {
     if (this.#known.size + this.#jobs.size === 0) return;
-    const name = nameOf(address);
+    const name = textOf(address);
     this.#known.delete(name);
     const job = this.#jobs.get(name);
     if (job?.merging === 0) job.isOutdated = true;
@@ -362,8 +363,4 @@ export class WholeCollections {
 
 function endOf({ address }: Job): Buffer {
   return Buffer.concat([address, BEHIND]);
-}
-
-function nameOf(address: Uint8Array): string {
-  return Buffer.prototype.latin1Slice.call(address);
 }

@@ -24,7 +24,7 @@ import {
 } from '@kvd/replication';
 import { NextStep } from '../runtime/next-step.ts';
 import type { Timers } from '../runtime/runtime.ts';
-import { type Generations, isCurrent } from './known-address.ts';
+import { type Generations, isCurrent, PLACE_BYTES } from './known-address.ts';
 import type { HintStore } from './hint-store.ts';
 import type { RecordKeeper } from './record-keeper.ts';
 import type { SlotSums } from './slot-sums.ts';
@@ -34,8 +34,6 @@ const RECOUNT = localKey(FAMILY.nodeState, Buffer.from('recount'));
 const ALL = Buffer.alloc(0);
 /** Sorts before the first key that a slot can have. */
 const NOTHING_YET = Buffer.from([0]);
-/** The offset of the family byte in an engine key. */
-const FAMILY_AT = 8;
 /** Work of one step: one or two milliseconds. */
 const ENTRIES_PER_STEP = 256;
 const BYTES_PER_STEP = 256 * 1024;
@@ -214,7 +212,7 @@ export class CountWalk {
     let bytes = 0;
     for (let entries = 1; cursor.next(); entries++) {
       const { key } = cursor;
-      if (key[FAMILY_AT] === FAMILY.records) {
+      if (key[PLACE_BYTES] === FAMILY.records) {
         const address = addressOfStorageKey(key, FAMILY.records);
         if (isCurrent(address, generations)) {
           slots.add(slotOfAddress(address));

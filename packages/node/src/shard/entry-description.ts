@@ -13,6 +13,7 @@ import {
   parseHintKey,
   wallMsOf,
 } from '@kvd/replication';
+import { PLACE_BYTES } from './known-address.ts';
 
 export interface DescribedValue {
   /** `member:tenure@counter`. */
@@ -45,7 +46,6 @@ export interface DescribedEntry {
   readonly values: readonly DescribedValue[] | undefined;
 }
 
-const FAMILY_AT = 8;
 /** The id before a hint's record. */
 const HINT_ID_BYTES = 8;
 
@@ -54,8 +54,8 @@ const HINT_ID_BYTES = 8;
  * damaged entry.
  */
 export function describeEntry(key: Buffer, value: Buffer): DescribedEntry | undefined {
-  if (key.length <= FAMILY_AT) return undefined;
-  const number = key[FAMILY_AT] as number;
+  if (key.length <= PLACE_BYTES) return undefined;
+  const number = key[PLACE_BYTES] as number;
   const family = (Object.keys(FAMILY) as (keyof typeof FAMILY)[]).find((name) => FAMILY[name] === number);
   if (family === 'records' || family === 'incoming') return describeRecord(family, key, value);
   if (family === 'hints') return describeHint(key, value);
@@ -66,7 +66,7 @@ export function describeEntry(key: Buffer, value: Buffer): DescribedEntry | unde
     slot: slot === LOCAL_SLOT ? undefined : slot,
     database: isOfDatabase ? database : undefined,
     generation: isOfDatabase ? generation : undefined,
-    key: key.subarray(FAMILY_AT + 1),
+    key: key.subarray(PLACE_BYTES + 1),
     subkey: undefined,
     target: undefined,
     values: undefined,

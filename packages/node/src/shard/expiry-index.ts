@@ -11,10 +11,8 @@
 import { Buffer } from 'node:buffer';
 import type { Engine, WriteBatch } from '@kvd/lsm';
 import { databaseOfAddress, generationOfAddress } from '@kvd/replication';
-import { generationPrefix, type Generations } from './known-address.ts';
+import { generationPrefix, type Generations, PLACE_BYTES } from './known-address.ts';
 
-/** Slot, database, generation: what an address begins with. */
-const PLACE_BYTES = 8;
 const ENDS_KEY = Buffer.from([1]);
 const ENDS_BYTES = Buffer.from([0]);
 

@@ -24,29 +24,22 @@ export interface GroupedMergeDependencies {
   readonly put: (batch: WriteBatch, item: ReplicaItem) => string;
   /** Called when the changes for an item of this slot did not reach the engine. */
   readonly undo: (slot: number) => void;
+  readonly durability: Durability;
+  readonly done: (refused: readonly RefusedItem[]) => void;
 }
 
 export class GroupedMerge {
   readonly #deps: GroupedMergeDependencies;
   readonly #items: readonly ReplicaItem[];
-  readonly #durability: Durability;
-  readonly #done: (refused: readonly RefusedItem[]) => void;
   readonly #refused: RefusedItem[] = [];
   readonly #hasBundles: boolean;
   #next = 0;
   /** Batches that are not answered yet, and the loop itself. */
   #open = 1;
 
-  constructor(
-    dependencies: GroupedMergeDependencies,
-    items: readonly ReplicaItem[],
-    durability: Durability,
-    done: (refused: readonly RefusedItem[]) => void,
-  ) {
+  constructor(dependencies: GroupedMergeDependencies, items: readonly ReplicaItem[]) {
     this.#deps = dependencies;
     this.#items = items;
-    this.#durability = durability;
-    this.#done = done;
     this.#hasBundles = items.some(({ record }) => isBundle(record));
   }
 
@@ -99,7 +92,7 @@ export class GroupedMerge {
 
   #commit(batch: WriteBatch, first: number, end: number): void {
     this.#open++;
-    this.#deps.engine.commit(batch, this.#durability, (error) => {
+    this.#deps.engine.commit(batch, this.#deps.durability, (error) => {
       if (error !== undefined) for (let i = first; i < end; i++) this.#refuse(i, 'failed');
       this.#close();
     });
@@ -111,7 +104,7 @@ export class GroupedMerge {
   }
 
   #close(): void {
-    if (--this.#open === 0) this.#done(this.#refused);
+    if (--this.#open === 0) this.#deps.done(this.#refused);
   }
 }
 

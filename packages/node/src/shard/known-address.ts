@@ -9,6 +9,9 @@
 import { Buffer } from 'node:buffer';
 import { databaseOfAddress, DATABASES, FAMILY, generationOfAddress, isRecordAddress, localKey } from '@kvd/replication';
 
+/** Slot, database, generation: what an address begins with. In an engine key, the family byte follows. */
+export const PLACE_BYTES = 8;
+
 /** In which generation each database is, as this node knows it. */
 export interface Generations {
   generationOf(database: number): number;

@@ -34,6 +34,7 @@ import { recentBytes, withoutOldValues } from './old-values.ts';
 import type { RecordKeeper } from './record-keeper.ts';
 import type { Replica } from './replica.ts';
 import type { SlotSums } from './slot-sums.ts';
+import { textOf } from './order-cache.ts';
 
 const NOTHING = Buffer.alloc(0);
 
@@ -80,7 +81,7 @@ export class LocalReplicaStore implements ReplicaStore {
 
   merge(items: readonly ReplicaItem[], done: (error?: Error) => void, spans: readonly SlotSpan[] = []): void {
     const merge = (error?: Error): void => {
-      if (error === undefined) this.#deps.replica.merge(items, done);
+      if (error === undefined) this.#deps.replica.merges.merge(items, done);
       else done(error);
     };
     if (this.#deps.stable() === 0) merge();
@@ -102,7 +103,7 @@ export class LocalReplicaStore implements ReplicaStore {
     } catch (error) {
       return done(error as Error);
     }
-    replica.merge(recent, done);
+    replica.merges.merge(recent, done);
   }
 
   /**
@@ -118,12 +119,12 @@ export class LocalReplicaStore implements ReplicaStore {
       done(error);
     };
     try {
-      const sent = new Map(items.map(({ address, record }) => [latin1(address), record]));
+      const sent = new Map(items.map(({ address, record }) => [textOf(address), record]));
       for (const { slot, ...range } of spans) {
         for (const cursor of this.#recordsOf(slot, range)) {
           const address = addressOfStorageKey(cursor.key, FAMILY.records);
           const held = decodeTrustedRecord(cursor.valueView);
-          const item = sent.get(latin1(address));
+          const item = sent.get(textOf(address));
           const left = withoutOldValues(held, stable(), item && decodeRecordContext(item));
           if (left === held) continue;
           slots.add(slot);
@@ -272,8 +273,4 @@ function boundsIn(prefix: Buffer, { after, until }: Partial<ListRange>): RangeOp
     ...(from !== undefined && Buffer.compare(from, prefix) >= 0 ? { gt: from } : { gte: prefix }),
     ...(to !== undefined && Buffer.compare(to, end) < 0 ? { lte: to } : { lt: end }),
   };
-}
-
-function latin1(address: Uint8Array): string {
-  return Buffer.from(address.buffer, address.byteOffset, address.byteLength).toString('latin1');
 }

@@ -27,6 +27,7 @@ import {
   winner,
 } from '@kvd/replication';
 import type { TurnBudget } from '../runtime/turn-budget.ts';
+import { PLACE_BYTES } from './known-address.ts';
 
 export interface ScanRange {
   readonly database: number;
@@ -58,8 +59,6 @@ const PAGE_BYTES_MAX = 1024 * 1024;
 const SLOTS_OF_FIRST_CURSOR = 64;
 /** The most slots without records that one page skips. */
 const EMPTY_SLOTS_MAX = 4096;
-/** Slot, keyspace, generation; then the family byte. */
-const PLACE_BYTES = 8;
 const NOTHING = Buffer.alloc(0);
 
 export interface RecordScanDependencies {

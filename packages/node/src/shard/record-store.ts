@@ -1,14 +1,18 @@
 /**
  * What writes, merges and reads of the local replica share: which stored records still count, what an incoming record
  * reveals about this node's tenure and other coordinators, and hints.
+ *
+ * Invariant: an unreadable record is never treated as absent. It ends the tenure of its slot, because this node may no
+ * longer hold all that it issued in that tenure.
  */
 import { Buffer } from 'node:buffer';
-import type { WriteBatch } from '@kvd/lsm';
+import { WriteBatch } from '@kvd/lsm';
 import {
   type CoordinateRequest,
   decodeTrustedRecord,
   type DottedRecord,
   encodeRecord,
+  FAMILY,
   type HybridTime,
   isPart,
   keyAddressOf,
@@ -16,11 +20,11 @@ import {
   mergeRecords,
   SLOT_MAX,
   slotOfAddress,
+  storageKey,
   withoutFormerActors,
   withoutFirstRuns,
   withoutRemoved,
 } from '@kvd/replication';
-import { HeldRecords } from './held-records.ts';
 import type { ReplicaDependencies } from './replica-contract.ts';
 
 const NOTHING = Buffer.alloc(0);
@@ -54,14 +58,59 @@ export class RecordStore {
     siblingsRefused: 0,
   };
   events: ReplicaEvents = { onForeign() {}, onBehind() {}, onMisplacedHint() {}, isApart: () => false };
-  readonly own: HeldRecords;
   readonly #deps: ReplicaDependencies;
   /** For each slot, the latest time of any value received here that another node coordinated. */
   readonly #othersWroteAt = new Float64Array(SLOT_MAX + 1);
 
   constructor(dependencies: ReplicaDependencies) {
     this.#deps = dependencies;
-    this.own = new HeldRecords(dependencies);
+  }
+
+  /** The record held here as an owner. Throws what the engine throws. */
+  read(address: Uint8Array): Buffer | undefined {
+    try {
+      return this.#deps.engine.getSync(storageKey(address, FAMILY.records));
+    } catch (error) {
+      this.#deps.unreadable(error);
+      throw error;
+    }
+  }
+
+  /** What this node has of the record: as a holder of its slot, or in hints. What cannot be read ends the tenure. */
+  held(address: Uint8Array, isHolder: boolean): Buffer | undefined {
+    try {
+      return isHolder ? this.read(address) : this.#fromHints(address);
+    } catch (error) {
+      this.#retire(slotOfAddress(address));
+      throw error;
+    }
+  }
+
+  /** The engine's checksums have vouched for these bytes. */
+  decode(address: Uint8Array, held: Uint8Array): DottedRecord {
+    try {
+      return decodeTrustedRecord(held);
+    } catch (error) {
+      this.#retire(slotOfAddress(address));
+      throw error;
+    }
+  }
+
+  #fromHints(address: Uint8Array): Buffer | undefined {
+    let all: DottedRecord | undefined;
+    for (const bytes of this.#deps.hints.records(address)) {
+      all = this.#deps.rules.merge(address, all, decodeTrustedRecord(bytes));
+    }
+    return all === undefined ? undefined : encodeRecord(all);
+  }
+
+  /** The slot's tenure ends: this node may not hold all that it issued in it. */
+  #retire(slot: number): void {
+    const batch = new WriteBatch();
+    this.#deps.dots.retire(slot, 'failed-read', batch);
+    this.#deps.engine.commit(batch, 'memory', (error) => {
+      if (error !== undefined) this.#deps.dots.unsaved(slot);
+    });
   }
 
   /** Values of the slot from before this time may have been deleted since (old-values.ts). 0: there are none. */

@@ -37,12 +37,11 @@ import { beginAsEmptied } from './local-state.ts';
 import { openNodeEngine } from './node-engine.ts';
 import { MERGE_OPERATOR } from './slot-sums.ts';
 import type { Random } from '../runtime/runtime.ts';
+import { PLACE_BYTES } from './known-address.ts';
 
 const PREFIX = 'engine.refused-';
 const UNFINISHED = '.unfinished';
 
-/** The offset of the family byte in an engine key. */
-const FAMILY_AT = 8;
 /** What the node knows of itself and of others, whatever data it holds. */
 const KEPT = ['identity', 'ring', 'boot', 'keyspaces', 'lease', 'member/'].map((name) =>
   localKey(FAMILY.nodeState, Buffer.from(name)),
@@ -149,10 +148,10 @@ function taking(engine: Engine, refuseStopped: () => void): (key: Buffer, value:
     refuseStopped();
     if (slotOfAddress(key) === LOCAL_SLOT) {
       if (KEPT.some((kept) => key.subarray(0, kept.length).equals(kept))) batch.put(key, value);
-    } else if (key[FAMILY_AT] === FAMILY.records) {
+    } else if (key[PLACE_BYTES] === FAMILY.records) {
       databases.use(databaseOfAddress(key), batch);
       batch.put(key, value);
-    } else if (key[FAMILY_AT] === FAMILY.hints) {
+    } else if (key[PLACE_BYTES] === FAMILY.hints) {
       const { address, target } = parseHintKey(key);
       hints.put(batch, target, address, recordOfHint(value));
     }

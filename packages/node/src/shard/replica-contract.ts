@@ -64,16 +64,10 @@ export interface ReplicaDependencies {
   readonly probe: (name: string) => void;
   /** Called with each error that a read throws, so that background/damage-repair.ts can repair the damage. */
   readonly unreadable: (error: unknown) => void;
-  /**
-   * Bytes that a value may grow to.
-   * @default Infinity
-   */
-  readonly maxValueBytes?: number;
-  /**
-   * Records that one request may write.
-   * @default 65536
-   */
-  readonly changesMax?: number;
+  /** Bytes that a value may grow to. */
+  readonly maxValueBytes: number;
+  /** Records that one request may write. */
+  readonly changesMax: number;
 }
 
 /** Learns what becomes of a batch of writes. Each write is refused, or postponed, or among those of `merged`. */

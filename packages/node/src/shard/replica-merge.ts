@@ -108,8 +108,8 @@ export class ReplicaMerge {
     done: (refused: readonly RefusedItem[]) => void,
   ): void {
     const undo = (slot: number): void => this.#store.undo(slot);
-    const parts = { engine: this.#deps.engine, batch: this.#batch, budget: this.#deps.budget, put, undo };
-    new GroupedMerge(parts, items, durability, done).run();
+    const { engine, budget } = this.#deps;
+    new GroupedMerge({ engine, batch: this.#batch, budget, put, undo, durability, done }, items).run();
   }
 
   /** Keeps a hint for an owner that has not acknowledged. */
@@ -163,30 +163,30 @@ export class ReplicaMerge {
   /** Whether another coordinator has changed a key that the incoming transaction has watched. */
   #hasChanged({ address, context }: WatchedState): boolean {
     const writer = this.#writer;
-    const held = writer && this.#store.own.held(address, true);
+    const held = writer && this.#store.held(address, true);
     if (writer === undefined || held === undefined) return false;
-    return hasChanged(this.#store.own.decode(address, held), VersionVector.decode(context), writer);
+    return hasChanged(this.#store.decode(address, held), VersionVector.decode(context), writer);
   }
 
   /** Checks that an incoming hint is a valid record, and whether it shows own writes that this node has lost. */
   #checkHint(batch: WriteBatch, address: Uint8Array, record: Uint8Array): void {
     const theirs = decodeRecord(record);
     if (!this.#deps.dots.isNamedIn(theirs.context)) return;
-    const held = this.#store.own.held(address, false);
-    const mine = held === undefined ? undefined : this.#store.own.decode(address, held);
+    const held = this.#store.held(address, false);
+    const mine = held === undefined ? undefined : this.#store.decode(address, held);
     this.#store.checkTenure(batch, slotOfAddress(address), mine, theirs);
   }
 
   /** Puts the merge of what is held and what came into the batch; leaves it empty when nothing changes. */
   #mergeInto(batch: WriteBatch, address: Uint8Array, incoming: Uint8Array): void {
     this.#store.counters.merges++;
-    const held = this.#store.own.held(address, true);
+    const held = this.#store.held(address, true);
     if (this.#supersedes(incoming, held) && this.#replace(batch, address, held)) return;
     if (held?.equals(incoming)) {
       this.#store.counters.mergesWithoutChange++;
       return;
     }
-    const mine = held === undefined ? undefined : this.#store.own.decode(address, held);
+    const mine = held === undefined ? undefined : this.#store.decode(address, held);
     const known = mine === undefined || this.#store.mayForget(address, mine) ? undefined : this.#store.present(mine);
     const came = mine === undefined ? decodeRecord(incoming) : decodeRecordBeside(mine, incoming);
     const theirs = this.#store.notRemoved(address, mine === undefined ? came : this.#store.present(came));

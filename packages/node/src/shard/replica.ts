@@ -10,7 +10,6 @@ import { Buffer } from 'node:buffer';
 import { type Durability, WriteBatch } from '@kvd/lsm';
 import {
   type FetchReplyMessage,
-  type ReplicaItem,
   type ScanMessage,
   type ScanReplyMessage,
   SLOT_MAX,
@@ -70,16 +69,6 @@ export class Replica {
     return this.store.counters;
   }
 
-  /** See `ReplicaMerge.merge`. */
-  merge(items: readonly ReplicaItem[], done: (error?: Error) => void): void {
-    this.merges.merge(items, done);
-  }
-
-  /** See `ReplicaMerge.keepHint`. */
-  keepHint(target: string, address: Uint8Array, record: Uint8Array, done: (error?: Error) => void): void {
-    this.merges.keepHint(target, address, record, done);
-  }
-
   /** The time that deadlines go by, milliseconds since 1970: peers/agreed-clock.ts. */
   nowMs(): number {
     return this.#deps.clock.wallMs();
@@ -114,7 +103,7 @@ export class Replica {
     let bytes = 0;
     try {
       for (const address of addresses) {
-        const held = this.store.own.held(address, standing !== 'fallback');
+        const held = this.store.held(address, standing !== 'fallback');
         records.push(shown.doubt ? recentBytes(held, this.store.doubtedBefore(slotOfAddress(address))) : held);
         bytes += held?.length ?? 0;
         if (isBatch && bytes > BATCH_REPLY_BYTES_MAX) return refusedFetch(MIXED);
@@ -143,65 +132,53 @@ export class Replica {
 
   /** A page for a reading coordinator; refused when this node cannot vouch for all of the range, or cannot read it. */
   scan(range: ScanRange): Omit<ScanReplyMessage, 'kind' | 'stream'> {
-    const page = this.scanHeld(range);
-    return page.status === 'refused' || this.#deps.copies.answer(range.fromSlot, range.toSlot) ? page : refusedScan('');
-  }
-
-  /** A page of what is held here of a range of slots, whole or not. */
-  scanHeld(range: ScanRange): Omit<ScanReplyMessage, 'kind' | 'stream'> {
-    const { seed } = this.#deps;
-    const { fromSlot, toSlot, database, generation } = range;
-    const isSound = fromSlot <= toSlot && toSlot <= SLOT_MAX;
-    if (generation !== this.#deps.generations.generationOf(database)) {
-      this.store.counters.otherGeneration++;
-      return refusedScan('generation');
-    }
+    const { engine, seed, budget, parts, copies, isUncounted } = this.#deps;
+    const { fromSlot, toSlot } = range;
+    if (this.#isOtherGeneration(range)) return refusedScan('generation');
+    if (!this.#ownsAll(fromSlot, toSlot)) return refusedScan('');
+    const isEmptied = (address: Buffer, type: number): boolean =>
+      !isUncounted(slotOfAddress(address)) && parts.isEmptied(address, type, this.nowMs());
     try {
-      if (isSound && this.store.own.ownsAll(fromSlot, toSlot)) {
-        const { budget, parts, isUncounted } = this.#deps;
-        const isEmptied = (address: Buffer, type: number): boolean =>
-          !isUncounted(slotOfAddress(address)) && parts.isEmptied(address, type, this.#deps.clock.wallMs());
-        const page = scanRecords(
-          { engine: this.#deps.engine, seed, budget, isEmptied },
-          range,
-          this.#deps.clock.wallMs(),
-        );
-        return { status: 'ok', reason: '', doubt: !this.#deps.copies.areWhole(fromSlot, toSlot), ...page };
-      }
+      const page = scanRecords({ engine, seed, budget, isEmptied }, range, this.nowMs());
+      if (!copies.answer(fromSlot, toSlot)) return refusedScan('');
+      return { status: 'ok', reason: '', doubt: !copies.areWhole(fromSlot, toSlot), ...page };
     } catch (error) {
       this.#deps.unreadable(error);
-      this.store.counters.refused++;
-      if (isDamage(error)) return refusedScan('corrupt');
+      this.counters.refused++;
+      return refusedScan(isDamage(error) ? 'corrupt' : '');
     }
-    return refusedScan('');
   }
 
   /** How many keys of a database this node holds in runs of slots; refused when it cannot vouch for all of them. */
-  countKeys(
-    { database, generation }: ScanMessage,
-    runs: readonly SlotsOfRun[],
-  ): Omit<ScanReplyMessage, 'kind' | 'stream'> {
-    if (generation !== this.#deps.generations.generationOf(database)) {
-      this.store.counters.otherGeneration++;
-      return refusedScan('generation');
-    }
-    if (this.#deps.isRebuildingCounts()) return refusedScan('');
+  countKeys(message: ScanMessage, runs: readonly SlotsOfRun[]): Omit<ScanReplyMessage, 'kind' | 'stream'> {
+    const { copies, keeper, isRebuildingCounts } = this.#deps;
+    if (this.#isOtherGeneration(message)) return refusedScan('generation');
+    const canTell = ({ from, to }: SlotsOfRun): boolean => this.#ownsAll(from, to) && copies.answer(from, to);
+    if (isRebuildingCounts() || !runs.every(canTell)) return refusedScan('');
     try {
-      const { copies } = this.#deps;
-      const canTell = ({ from, to }: SlotsOfRun): boolean =>
-        this.store.own.ownsAll(from, to) && copies.answer(from, to);
-      if (runs.every((run) => run.from <= run.to && run.to <= SLOT_MAX && canTell(run))) {
-        const { keys } = this.#deps.keeper.keys(database, runs, this.#deps.clock.wallMs());
-        return { status: 'ok', reason: '', doubt: false, records: [], covered: NOTHING, count: keys };
-      }
+      const { keys } = keeper.keys(message.database, runs, this.nowMs());
+      return { status: 'ok', reason: '', doubt: false, records: [], covered: NOTHING, count: keys };
     } catch {
-      this.store.counters.refused++;
+      this.counters.refused++;
+      return refusedScan('');
     }
-    return refusedScan('');
+  }
+
+  #isOtherGeneration({ database, generation }: Pick<ScanRange, 'database' | 'generation'>): boolean {
+    const isOther = generation !== this.#deps.generations.generationOf(database);
+    if (isOther) this.counters.otherGeneration++;
+    return isOther;
+  }
+
+  /** False for an invalid range too. */
+  #ownsAll(fromSlot: number, toSlot: number): boolean {
+    const { near: ring, self } = this.#deps.placement;
+    const isSound = fromSlot <= toSlot && toSlot <= SLOT_MAX;
+    return isSound && ring.runs().every(({ from, to, row }) => to < fromSlot || from > toSlot || row.includes(self));
   }
 
   /** The record held here as an owner. Throws what the engine throws. */
   read(address: Uint8Array): Buffer | undefined {
-    return this.store.own.read(address);
+    return this.store.read(address);
   }
 }

@@ -27,10 +27,10 @@ import {
 import { slotOf } from '@kvd/ring';
 import type { AgreedClock } from '../peers/agreed-clock.ts';
 import type { RespValue } from '../resp/value.ts';
-import type { HeldRecords } from './held-records.ts';
 import type { LongRead } from './long-read.ts';
 import { hasMark, type PartLedger } from './part-ledger.ts';
 import type { RecordRules } from './record-rules.ts';
+import type { RecordStore } from './record-store.ts';
 import { type BudgetLimits, bytesIn, RequestBudget } from './request-budget.ts';
 import { DELETE_HELD, type TouchedKey } from './touched-record.ts';
 import { WorkingSet } from './working-set.ts';
@@ -80,7 +80,7 @@ export type Lookup = (reader: ElementReader, args: readonly Buffer[]) => RespVal
 
 export interface TransactionDependencies {
   readonly engine: Engine;
-  readonly own: Pick<HeldRecords, 'held' | 'decode'>;
+  readonly own: Pick<RecordStore, 'held' | 'decode'>;
   readonly parts: PartLedger;
   readonly rules: RecordRules;
   /** The slot's next dot. */

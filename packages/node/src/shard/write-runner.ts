@@ -31,7 +31,6 @@ import {
   type WatchedState,
   type WriteOperation,
 } from '@kvd/replication';
-import { CHANGES_MAX } from '../settings/memory-shares.ts';
 import { isCurrent } from './known-address.ts';
 import { recentBytes } from './old-values.ts';
 import type { KnownRecords } from './record-keeper.ts';
@@ -138,14 +137,14 @@ export class WriteRunner {
     const doubtedBefore = this.#store.doubtedBefore(slotOfAddress(address));
     if (doubtedBefore === 0 || isPlainSet(operation)) return false;
     if (operation.type === 'commands') return true;
-    const held = this.#store.own.held(address, true);
+    const held = this.#store.held(address, true);
     return recentBytes(held, doubtedBefore) !== held;
   }
 
   #runOperation(request: CoordinateRequest, batch: WriteBatch): Ran {
     const isHolder = this.#deps.placement.holds(slotOfAddress(request.address));
-    const held = this.#store.own.held(request.address, isHolder);
-    const mine = held === undefined ? undefined : this.#store.own.decode(request.address, held);
+    const held = this.#store.held(request.address, isHolder);
+    const mine = held === undefined ? undefined : this.#store.decode(request.address, held);
     const found = this.#baseOf(request, mine, batch);
     const base = this.#withoutEmptied(request, found, batch);
     if (this.#store.isLate(request)) return LATE;
@@ -194,14 +193,7 @@ export class WriteRunner {
   }
 
   #transactionOf(request: CoordinateRequest, batch: WriteBatch): Transaction {
-    const {
-      dots,
-      engine,
-      parts,
-      rules,
-      maxValueBytes: valueBytesMax = Infinity,
-      changesMax = CHANGES_MAX,
-    } = this.#deps;
+    const { dots, engine, parts, rules, clock, maxValueBytes: valueBytesMax, changesMax } = this.#deps;
     const slot = slotOfAddress(request.address);
     const { operation } = request;
     const isJoined = operation.type === 'commands' && isOfPipeline(operation);
@@ -212,13 +204,12 @@ export class WriteRunner {
       transaction.mayChange(++changes > atOnceMax ? Infinity : changes);
       return dots.issue(slot, batch, after);
     };
-    const { clock } = this.#deps;
     const [stable, nowMs] = [this.#deps.stable(), clock.wallMs()];
     const isUncounted = this.#deps.isUncounted(slot);
     const memoryBytes = Math.max(changesMax * MEMORY_BYTES_PER_CHANGE, VALUES_IN_MEMORY * valueBytesMax);
     const workBytes = isJoined ? PIPELINED_WORK_BYTES_MAX : WORK_BYTES_MAX;
     const limits = operation.type === 'commands' ? { memoryBytes, workBytes } : UNLIMITED;
-    const { own } = this.#store;
+    const own = this.#store;
     const transaction = new Transaction(
       {
         engine,
@@ -305,8 +296,8 @@ export class WriteRunner {
         const theirs = decodeRecord(item.record);
         if (this.#store.isForgotten(theirs)) continue;
         const slot = slotOfAddress(address);
-        const held = this.#store.own.held(item.address, true);
-        const mine = held === undefined ? undefined : this.#store.own.decode(item.address, held);
+        const held = this.#store.held(item.address, true);
+        const mine = held === undefined ? undefined : this.#store.decode(item.address, held);
         this.#store.noteOthers(slot, theirs);
         this.#store.checkTenure(batch, slot, mine, theirs);
       }
@@ -337,7 +328,7 @@ export class WriteRunner {
     base: DottedRecord | undefined,
     batch: WriteBatch,
   ): Applied {
-    const { dots, rules, maxValueBytes = Number.POSITIVE_INFINITY } = this.#deps;
+    const { dots, rules, maxValueBytes } = this.#deps;
     const slot = slotOfAddress(address);
     const seen = seenByClient(operation);
     if (seen !== undefined) dots.observeClient(slot, seen.vector, base?.context, batch);

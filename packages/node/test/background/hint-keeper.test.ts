@@ -16,8 +16,7 @@ function scene() {
     /** Hints that the present turn has time for. */
     time: Infinity,
   };
-  const replica = {
-    counters: scene.counters,
+  const merges = {
     keepHint: (target: string, _address: Uint8Array, _record: Uint8Array, done: (error?: Error) => void) => {
       scene.tried.push(target);
       scene.time--;
@@ -25,7 +24,7 @@ function scene() {
     },
   };
   const keeper = new HintKeeper({
-    replica: replica as never,
+    replica: { counters: scene.counters, merges } as never,
     budget: {
       get isSpent() {
         return scene.time <= 0;

@@ -91,7 +91,7 @@ it('what is kept late for who has left finds an owner (until a restart nobody fo
   cluster.settle();
   // A member, a data centre, and an owner of other slots.
   for (const target of ['n9', '@gone', other]) {
-    local.replica.keepHint(target, addressOf('k'), local.replica.read(addressOf('k')) as Buffer, () => {});
+    local.replica.merges.keepHint(target, addressOf('k'), local.replica.read(addressOf('k')) as Buffer, () => {});
     cluster.settle();
     expect(local.hints.targets()).toEqual([target]);
     for (let i = 0; i < 30; i++) cluster.advance(100);
@@ -108,7 +108,7 @@ it('who leaves keeps nothing for a data centre that is away, and an owner has it
   node.coordinate(own, 'written', { hintFor: ['@us'] });
   node.settle();
   const record = replica.read(addressOf(own)) as Buffer;
-  const keepAsStandIn = (): void => replica.keepHint('@us', addressOf(other), record, () => {});
+  const keepAsStandIn = (): void => replica.merges.keepHint('@us', addressOf(other), record, () => {});
   keepAsStandIn();
   node.settle();
 

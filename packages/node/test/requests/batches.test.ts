@@ -53,9 +53,9 @@ it('writes that are applied, change nothing or are rejected each get their own o
 
 it('a write that the only other replica refuses does not make its neighbours uncertain', async () => {
   const { cluster, keys, atOnce } = await start();
-  const { own } = cluster.node('n2').local.replica.store;
-  const held = own.held.bind(own);
-  own.held = (address, isHolder) => {
+  const { store } = cluster.node('n2').local.replica;
+  const held = store.held.bind(store);
+  store.held = (address, isHolder) => {
     if (addressOf(keys[3]).equals(address)) throw new Error('unreadable');
     return held(address, isHolder);
   };

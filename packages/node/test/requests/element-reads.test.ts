@@ -22,7 +22,7 @@ function store({ local }: DriverNode, key: string, field: string | undefined, co
   const write = { dot, hybridTime: counter, value: Buffer.from([1]), supersedes: 'held', collection } as const;
   const record = encodeRecord(applyWrite(undefined, write));
   const address = Buffer.concat([addressOf(key), ...(field === undefined ? [] : [subkeyOf(field)])]);
-  local.replica.merge([{ address, record }], () => {});
+  local.replica.merges.merge([{ address, record }], () => {});
   cluster.settle();
   return record;
 }

@@ -135,7 +135,7 @@ describe('refusals', () => {
     const stale = { address: addressIn(0, 0, 'a') };
     expect(node.coordinate('a', 'v', stale).events).toEqual(['failed outdated']);
     const errors: (Error | undefined)[] = [];
-    node.replica.keepHint('n2', stale.address, written('v'), (error) => errors.push(error));
+    node.replica.merges.keepHint('n2', stale.address, written('v'), (error) => errors.push(error));
     node.settle();
     expect(errors).toEqual([undefined]);
     expect(node.hints.targets()).toEqual([]);

@@ -267,7 +267,7 @@ describe('hints by reference', () => {
     const write = node.coordinate('a', '1');
     node.settle();
     const told: unknown[] = [];
-    node.replica.keepHint('n3', addressOf('a'), write.state as Buffer, (error) => told.push(error));
+    node.replica.merges.keepHint('n3', addressOf('a'), write.state as Buffer, (error) => told.push(error));
     node.turn();
     expect(told).toEqual([]);
     node.settle();

@@ -42,6 +42,7 @@ import { Replica } from '../../src/shard/replica.ts';
 import type { ReplicaDependencies } from '../../src/shard/replica-contract.ts';
 import { SlotSums } from '../../src/shard/slot-sums.ts';
 import { Expiry } from '../../src/background/tombstones-and-expiry.ts';
+import { CHANGES_MAX } from '../../src/settings/memory-shares.ts';
 
 export const CLUSTER_ID = Buffer.alloc(16, 7);
 const SEED = hashOfCluster(CLUSTER_ID);
@@ -201,7 +202,7 @@ export class LocalNode {
         for (let i = 0; i < bytes.length; i++) bytes[i] = this.#random.uint32();
       },
     };
-    const { leaseCounters, maxValueBytes, changesMax } = this.#options;
+    const { leaseCounters, maxValueBytes = Infinity, changesMax = CHANGES_MAX } = this.#options;
     this.dots = new DotIssuer({
       stable: () => this.stable,
       engine,
@@ -274,8 +275,8 @@ export class LocalNode {
       commands: (transaction, operation) => this.commands(transaction, operation),
       probe,
       settled: stable,
-      ...(maxValueBytes !== undefined && { maxValueBytes }),
-      ...(changesMax !== undefined && { changesMax }),
+      maxValueBytes,
+      changesMax,
     });
     this.store = new LocalReplicaStore({ ...parts, copies, replica: this.replica, old: () => 0 });
     const { store, replica } = this;
