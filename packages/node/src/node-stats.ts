@@ -1,24 +1,16 @@
 /** The statistics of a node as flat numbers, for INFO, kvctl and metrics. */
-import type { Engine } from '@kvd/lsm';
+import { reportHealth, type Running } from './lifecycle/node-context.ts';
 import type { Driver } from './requests/driver.ts';
-import type { NodeParts } from './requests/node-parts.ts';
 import type { NodeStats } from './requests/services.ts';
 
-export interface StatsSources {
-  readonly uptimeMs: number;
-  readonly health: string;
-  readonly engine: Engine;
-  readonly parts: NodeParts;
-  readonly driver: Driver;
-  /** The counters of background/damage-repair.ts. */
-  readonly damage: object;
-}
-
-export function nodeStats({ uptimeMs, health, engine, parts, driver, damage }: StatsSources): NodeStats {
-  const stats = engine.stats();
+export function nodeStats(driver: Driver, running: Running, startedMs: number): NodeStats {
+  const { parts } = driver;
+  const uptimeMs = driver.now() - startedMs;
+  const health = reportHealth(running);
+  const stats = parts.engine.stats();
   const tableBytes = stats.levels.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0);
   const hintsPending: Record<string, number> = {};
-  for (const target of parts.store.hintTargets()) hintsPending[target] = parts.hintSlots(target);
+  for (const target of parts.store.hintTargets()) hintsPending[target] = parts.hints.slotsOf(target);
   return {
     uptimeMs,
     incarnation: parts.incarnation,
@@ -36,7 +28,7 @@ export function nodeStats({ uptimeMs, health, engine, parts, driver, damage }: S
       ...prefixed('router', driver.router.counters),
       ...(parts.placement.datacenter !== undefined && prefixed('remote', driver.across.writes.counters)),
       ...prefixed('replica', parts.replica.counters),
-      ...prefixed('damaged', damage),
+      ...prefixed('damaged', running.damageRepair?.counters ?? {}),
       ...prefixed('lww', parts.rules.counters),
       // Deprecated. A node with a wrong clock uses the time of the others, so it refuses no write.
       lww_clock_refusals: 0,
@@ -57,29 +49,18 @@ export function nodeStats({ uptimeMs, health, engine, parts, driver, damage }: S
 
 /** `log`, `bytesWritten` → `logBytesWritten`. */
 function nested(group: string, values: object): Record<string, number> {
-  const entries = Object.entries(numbersOf(values));
-  return Object.fromEntries(
-    entries.map(([name, value]) => [`${group}${name.charAt(0).toUpperCase()}${name.slice(1)}`, value]),
-  );
-}
-
-function prefixed(prefix: string, counters: object): Record<string, number> {
-  return Object.fromEntries(
-    Object.entries(numbersOf(counters)).map(([name, value]) => [prefixName(prefix, snake(name)), value]),
-  );
-}
-
-function numbersOf(values: object): Record<string, number> {
-  return Object.fromEntries(
-    Object.entries(values).filter((entry): entry is [string, number] => typeof entry[1] === 'number'),
-  );
-}
-
-function snake(name: string): string {
-  return name.replace(/[A-Z]/g, (letter) => `_${letter.toLowerCase()}`);
+  return numbersOf(values, (name) => `${group}${name.charAt(0).toUpperCase()}${name.slice(1)}`);
 }
 
 /** `readRepairs` of `read` is `read_repairs`, not `read_read_repairs`. */
-function prefixName(prefix: string, name: string): string {
-  return name.startsWith(`${prefix}_`) ? name : `${prefix}_${name}`;
+function prefixed(prefix: string, counters: object): Record<string, number> {
+  return numbersOf(counters, (name) => {
+    const snake = name.replace(/[A-Z]/g, (letter) => `_${letter.toLowerCase()}`);
+    return snake.startsWith(`${prefix}_`) ? snake : `${prefix}_${snake}`;
+  });
+}
+
+function numbersOf(values: object, rename = (name: string) => name): Record<string, number> {
+  const numbers = Object.entries(values).filter(([, value]) => typeof value === 'number');
+  return Object.fromEntries(numbers.map(([name, value]) => [rename(name), value]));
 }

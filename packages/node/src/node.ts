@@ -22,7 +22,6 @@ import { AWAITING_CLUSTER } from './placement/cluster-state.ts';
 import { checkFormat } from './shard/directory-format.ts';
 import { type FirstStart, type LocalState, type Outgrown, openLocalState, outgrow } from './shard/local-state.ts';
 import { Applicants } from './placement/applicants.ts';
-import type { Identity } from './placement/identity.ts';
 import { whoIsThere } from './placement/member-addresses.ts';
 import type { Runtime } from './runtime/runtime.ts';
 import type { FileShares } from './runtime/open-files.ts';
@@ -53,12 +52,6 @@ const DISMISS_MS = 2000;
 const LEAVE_MS = 1000;
 /** How often one process may take a later incarnation. More often means that another process runs as this node. */
 const REBIRTHS_MAX = 3;
-
-interface Loaded {
-  readonly engine: Engine;
-  readonly parts: NodeParts;
-  readonly identity: Identity;
-}
 
 export class KvdNode {
   readonly #failed = Promise.withResolvers<Error>();
@@ -222,7 +215,7 @@ export class KvdNode {
     await this.#run(begun ? this.#firstStarts.asBefore() : await this.#firstStarts.ofNewDirectory());
   }
 
-  async #loadFrom(engine: Engine, first: FirstStart | undefined): Promise<Loaded> {
+  async #loadFrom(engine: Engine, first: FirstStart | undefined): Promise<NodeParts> {
     const { random } = this.#runtime;
     const { tailDoubt } = engine.recovery;
     const start = this.#firstStarts.startOf(first, this.#outgrownState);
@@ -244,38 +237,30 @@ export class KvdNode {
     };
     const parts = buildParts(this.#context, host, engine, state);
     await parts.counting.load();
-    return { engine, parts, identity: state.identity };
+    return parts;
   }
 
   /** `first`: the initial state of a new directory; undefined if the node has joined before and has a directory. */
   async #run(first: FirstStart | undefined): Promise<void> {
     throwIfStopped(this.#context);
-    const { engine, parts, identity } = await openDirectory(this.#context, {
+    const parts = await openDirectory(this.#context, {
       first,
       openTablesMax: this.#files.tables,
       load: (opened) => this.#loadFrom(opened, first),
       leave: () => this.#leave(),
     });
+    const { engine } = parts;
     this.hadLeft = parts.placement.isOut;
     if (this.hadLeft) return this.#leftCluster(parts.placement.ring);
     const there = whoIsThere(parts.placement.ring, this.config);
     if (there !== undefined)
       this.#runtime.log('warn', 'address-of-another-member', { member: there, todo: ADVERTISED });
-    await refuseTwin(this.#context, identity, parts.placement.ring);
+    await refuseTwin(this.#context, parts.forced.identity, parts.placement.ring);
     throwIfStopped(this.#context);
     const driver = new Driver(parts);
     this.#running.driver = driver;
     parts.stable.adopt(this.#outdatedBy);
-    this.#running.services = new Entry(parts, driver, () =>
-      nodeStats({
-        uptimeMs: this.#runtime.clock.monotonicMs() - this.#startedMs,
-        health: reportHealth(this.#running),
-        engine,
-        parts,
-        driver,
-        damage: this.#running.damageRepair?.counters ?? {},
-      }),
-    );
+    this.#running.services = new Entry(parts, driver, () => nodeStats(driver, this.#running, this.#startedMs));
     engine.onFailure((error) => {
       if (this.#phase === 'ready' && isDiskFull(error)) this.#starting = this.#openAgain(engine, error);
       else this.#engineFailed(error);

@@ -12,15 +12,14 @@
  * node's health say which slots are damaged, for as long as they are.
  */
 import { Buffer } from 'node:buffer';
-import { type Engine, type LostRange, WriteBatch } from '@kvd/lsm';
+import { type LostRange, WriteBatch } from '@kvd/lsm';
 import { FAMILY, SLOT_MAX, type SlotsOfRun } from '@kvd/replication';
-import type { Copies } from '../placement/copies.ts';
-import type { DotIssuer } from '../shard/dot-issuer.ts';
 import { ALL_SLOTS, type CountWalk } from '../shard/count-walk.ts';
 import type { Runtime, TimerHandle } from '../runtime/runtime.ts';
 import { damagedHealth, MENDED } from './fill-watch.ts';
 import { NextStep } from '../runtime/next-step.ts';
 import { PLACE_BYTES } from '../shard/known-address.ts';
+import type { ShardParts } from '../shard/replica-contract.ts';
 
 /** Soon after the start, since a disk is changed or repaired while the node is down. */
 const FIRST_SCRUB_MS = 2000;
@@ -35,10 +34,7 @@ const DIRECTORY_LOOK_MS = 1000;
  */
 const MENDED_MS = 15_000;
 
-export interface DamageRepairDependencies {
-  readonly engine: Engine;
-  readonly copies: Copies;
-  readonly dots: DotIssuer;
+export interface DamageRepairDependencies extends Pick<ShardParts, 'engine' | 'copies' | 'dots'> {
   readonly counting: CountWalk;
   readonly runtime: Pick<Runtime, 'timers' | 'log'>;
   /** Whether other nodes hold what this one holds. */

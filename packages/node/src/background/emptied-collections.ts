@@ -9,7 +9,7 @@
  * collection has elements again.
  */
 import { Buffer } from 'node:buffer';
-import { type Engine, WriteBatch } from '@kvd/lsm';
+import { WriteBatch } from '@kvd/lsm';
 import {
   type CommandsOperation,
   decodeAddress,
@@ -21,12 +21,10 @@ import {
   wallMsOf,
   winner,
 } from '@kvd/replication';
-import type { Placement } from '../placement/placement.ts';
-import type { Timers } from '../runtime/runtime.ts';
-import type { DatabasesInUse } from '../shard/databases-in-use.ts';
 import type { DueRecord, ExpiryIndex } from '../shard/expiry-index.ts';
-import { AT_ONCE, type PartLedger } from '../shard/part-ledger.ts';
+import { AT_ONCE } from '../shard/part-ledger.ts';
 import { NextStep } from '../runtime/next-step.ts';
+import type { EngineWith } from '../shard/replica-contract.ts';
 
 const LOOK_EVERY_MS = 2000;
 const PAUSE_MS = 2;
@@ -41,18 +39,11 @@ const RETRY_MS = 30_000;
  */
 export const AFTER_ALL_OWNERS = { w: 1, pw: 0, dw: 0 } as const;
 
-export interface EmptiedCollectionsDependencies {
-  readonly engine: Engine;
-  readonly timers: Timers;
+export interface EmptiedCollectionsDependencies extends EngineWith<'timers' | 'parts' | 'placement' | 'stable'> {
   readonly emptied: ExpiryIndex;
-  readonly parts: PartLedger;
-  readonly databases: DatabasesInUse;
-  readonly placement: Pick<Placement, 'self' | 'near' | 'ring' | 'holds'>;
   /** Sends the operation as a client's would be sent, and calls `done` whatever its outcome. */
   readonly write: (database: number, key: Uint8Array, operation: CommandsOperation, done: () => void) => void;
   readonly nowMs: () => number;
-  /** All writes before this hybrid time are on all owners. */
-  readonly stable: () => number;
 }
 
 export class EmptiedCollections {

@@ -18,14 +18,11 @@
  * records. The dots of the new generation's records were issued later, with counters that no old context covers.
  */
 import { Buffer } from 'node:buffer';
-import { type Engine, WriteBatch } from '@kvd/lsm';
+import { WriteBatch } from '@kvd/lsm';
 import { FAMILY, familyPrefix, localKey, prefixEnd, SLOT_MAX, slotOfAddress, slotPrefix } from '@kvd/replication';
 import { NextStep } from '../runtime/next-step.ts';
-import type { Timers } from '../runtime/runtime.ts';
-import type { TurnBudget } from '../runtime/turn-budget.ts';
-import type { DatabasesInUse } from '../shard/databases-in-use.ts';
-import { type Generations, PLACE_BYTES } from '../shard/known-address.ts';
-import type { RecordKeeper } from '../shard/record-keeper.ts';
+import { PLACE_BYTES } from '../shard/known-address.ts';
+import type { EngineWith } from '../shard/replica-contract.ts';
 
 /** A step ends after this many deletes: about a millisecond of work. */
 const DELETES_PER_STEP = 128;
@@ -40,14 +37,7 @@ const PAUSE_MS = 5;
 const PAUSE_AFTER_ERROR_MS = 1000;
 const MARKS = localKey(FAMILY.nodeState, Buffer.from('swept/'));
 
-export interface GenerationSweeperDependencies {
-  readonly engine: Engine;
-  readonly timers: Timers;
-  readonly databases: DatabasesInUse;
-  readonly generations: Generations;
-  readonly keeper: Pick<RecordKeeper, 'drop'>;
-  readonly budget: Pick<TurnBudget, 'isSpent'>;
-}
+export type GenerationSweeperDependencies = EngineWith<'timers' | 'keeper' | 'budget'>;
 
 /** A walk over all slots, for one database. */
 interface Pass {

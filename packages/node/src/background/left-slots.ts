@@ -8,19 +8,12 @@
  *
  * A member is out of the ring only once nothing of this is left.
  */
-import { type Engine, WriteBatch } from '@kvd/lsm';
+import { WriteBatch } from '@kvd/lsm';
 import { datacenterOf, FAMILY, type Hint, LOCAL_SLOT, prefixEnd, slotOfAddress, slotPrefix } from '@kvd/replication';
-import type { Copies } from '../placement/copies.ts';
-import type { Placement } from '../placement/placement.ts';
 import { NextStep } from '../runtime/next-step.ts';
-import type { Timers } from '../runtime/runtime.ts';
-import type { DatabasesInUse } from '../shard/databases-in-use.ts';
-import type { DotIssuer } from '../shard/dot-issuer.ts';
-import type { HintStore } from '../shard/hint-store.ts';
-import type { Generations } from '../shard/known-address.ts';
-import type { RecordKeeper } from '../shard/record-keeper.ts';
 import type { Replica } from '../shard/replica.ts';
 import type { LocalReplicaStore } from '../shard/local-replica-store.ts';
+import type { EngineWith } from '../shard/replica-contract.ts';
 
 /** Work of one step: about a millisecond. */
 const SLOTS_PER_STEP = 64;
@@ -29,18 +22,10 @@ const HINT_BYTES_PER_STEP = 256 * 1024;
 const PAUSE_MS = 5;
 const LOOK_EVERY_MS = 250;
 
-export interface LeftSlotsDependencies {
-  readonly engine: Engine;
-  readonly placement: Placement;
-  readonly copies: Copies;
-  readonly databases: DatabasesInUse;
-  readonly generations: Generations;
-  readonly keeper: Pick<RecordKeeper, 'recount' | 'forget' | 'forgetParts'>;
-  readonly dots: Pick<DotIssuer, 'retire' | 'unsaved'>;
-  readonly hints: HintStore;
+export interface LeftSlotsDependencies
+  extends EngineWith<'timers' | 'placement' | 'copies' | 'keeper' | 'dots' | 'hints'> {
   readonly replica: Pick<Replica, 'merges'>;
   readonly store: Pick<LocalReplicaStore, 'hints' | 'removeHints'>;
-  readonly timers: Timers;
 }
 
 export class LeftSlots {

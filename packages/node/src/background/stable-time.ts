@@ -18,19 +18,13 @@ import {
   type ToldStability,
 } from '@kvd/replication';
 import { TIMEOUT_MS_MAX } from '../settings/config.ts';
-import type { AgreedClock } from '../peers/agreed-clock.ts';
-import type { Copies } from '../placement/copies.ts';
-import type { Placement } from '../placement/placement.ts';
 import { comparisonsNeeded } from '../placement/shared-slots.ts';
+import type { ShardParts } from '../shard/replica-contract.ts';
 
 const KEY = localKey(FAMILY.nodeState, Buffer.from('stable'));
 const LOOK_EVERY_MS = 500;
 
-export interface StableTimeDependencies {
-  readonly engine: Engine;
-  readonly clock: AgreedClock;
-  readonly placement: Placement;
-  readonly copies: Copies;
+export interface StableTimeDependencies extends Pick<ShardParts, 'engine' | 'clock' | 'placement' | 'copies'> {
   /** Writes and deletes younger than this are always kept. */
   readonly graceMs: number;
   readonly onOldDirectory: () => void;

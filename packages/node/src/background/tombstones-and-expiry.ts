@@ -17,15 +17,13 @@
  * because it may jump back (peers/agreed-clock.ts). So nothing is stripped that a reader still sees, or may see again.
  */
 import { Buffer } from 'node:buffer';
-import { type Engine, WriteBatch } from '@kvd/lsm';
-import { FAMILY, type HybridTime, LOCAL_SLOT, localKey, slotOfAddress, slotPrefix } from '@kvd/replication';
-import type { DatabasesInUse } from '../shard/databases-in-use.ts';
+import { WriteBatch } from '@kvd/lsm';
+import { FAMILY, LOCAL_SLOT, localKey, slotOfAddress, slotPrefix } from '@kvd/replication';
 import type { DueRecord, ExpiryIndex } from '../shard/expiry-index.ts';
 import { AT_ONCE } from '../shard/part-ledger.ts';
-import type { RecordKeeper } from '../shard/record-keeper.ts';
 import { NextStep } from '../runtime/next-step.ts';
-import type { Clock, Timers } from '../runtime/runtime.ts';
-import { isDamage } from '../shard/replica-contract.ts';
+import type { Clock } from '../runtime/runtime.ts';
+import { type EngineWith, isDamage } from '../shard/replica-contract.ts';
 
 const LOOK_EVERY_MS = 500;
 /** Records of one step: each is read and written, in one or two milliseconds for all. */
@@ -63,19 +61,13 @@ interface Work extends Kind {
   readonly due: readonly DueRecord[];
 }
 
-export interface ExpiryDependencies {
-  readonly engine: Engine;
+export interface ExpiryDependencies extends EngineWith<'timers' | 'keeper' | 'stable'> {
   readonly clock: Clock;
-  readonly timers: Timers;
   readonly index: ExpiryIndex;
   /** The index of records that have nothing left to read or to expire. */
   readonly over: ExpiryIndex;
   /** The index of deleted collections whose parts are still stored. */
   readonly gone: ExpiryIndex;
-  /** The stable time. Records that ended before it can be forgotten. */
-  readonly stable: () => HybridTime;
-  readonly keeper: RecordKeeper;
-  readonly databases: DatabasesInUse;
   /** A time that has certainly passed, whatever a wrong clock says. */
   readonly nowMs: () => number;
 }

@@ -1,6 +1,6 @@
 /** Builds the parts of a node on an open engine, and connects them. It starts none of them. */
 import type { Engine } from '@kvd/lsm';
-import { type Consistency, hashOfCluster, type HybridClock, SLOT_MAX, wallMsOf } from '@kvd/replication';
+import { type Consistency, hashOfCluster, SLOT_MAX, wallMsOf } from '@kvd/replication';
 import type { Ring } from '@kvd/ring';
 import { FillWatch } from '../background/fill-watch.ts';
 import { DamageRepair } from '../background/damage-repair.ts';
@@ -43,6 +43,7 @@ import type { NodeServices } from '../requests/services.ts';
 import { Transport } from '../peers/transport.ts';
 import { type NodeContext, reportHealth, type Running } from './node-context.ts';
 import { hasOtherCopies } from './open-directory.ts';
+import type { ShardParts } from '../shard/replica-contract.ts';
 
 /** The hint ids of an incarnation start at this number times the incarnation. */
 const HINT_IDS_PER_INCARNATION = 2 ** 32;
@@ -77,10 +78,7 @@ export function buildParts(node: NodeContext, host: Host, engine: Engine, state:
       running.transport?.beginGeneration(generation);
     },
   });
-  placement.onPrepare((change, batch) => {
-    forced.prepare(change, batch);
-    return () => {};
-  });
+  placement.onPrepare((change, batch) => void forced.prepare(change, batch));
   placement.onChange((change) => forced.ringChanged(change));
   const votes = new RingVotes(engine, self, state.directory);
   const clock = new AgreedClock({
@@ -178,22 +176,13 @@ export function buildParts(node: NodeContext, host: Host, engine: Engine, state:
   hints.load();
   const rules = new RecordRules(keyspaces);
   const openReads = new OpenReads(runtime);
+  const shard = { ...known, timers, budget, clock, placement, copies, dots, hints, sums, keeper, parts, rules, seed };
   const replica = new Replica({
-    ...known,
-    budget,
-    placement,
-    clock,
-    dots,
-    hints,
-    keeper,
-    copies,
+    ...shard,
     isUncounted,
     isRebuildingCounts: () => counting.isRebuilding,
     countNow: (slot) => counting.countNow(slot),
-    rules,
-    parts,
     commands: commandsAtCoordinator(() => host.services(), openReads),
-    seed,
     stable: () => stable.now,
     settled: () => stable.said,
     probe: (name) => runtime.probe?.(name),
@@ -212,20 +201,8 @@ export function buildParts(node: NodeContext, host: Host, engine: Engine, state:
       keyspaces.saveAgain((error) => (error === undefined ? dots.renewLease(done) : done(error)));
     },
   });
-  const store = new LocalReplicaStore({
-    ...known,
-    replica,
-    sums,
-    hints,
-    dots,
-    placement,
-    keeper,
-    copies,
-    seed,
-    stable: () => stable.now,
-    old: () => stable.old,
-  });
-  const leftSlots = new LeftSlots({ ...known, placement, copies, keeper, dots, hints, replica, store, timers });
+  const store = new LocalReplicaStore({ ...shard, replica, stable: () => stable.now, old: () => stable.old });
+  const leftSlots = new LeftSlots({ ...shard, replica, store });
   running.jobs = [sweeper, counting, expiry, emptiedCollections, leftSlots, openReads];
   placement.onPrepare((change, batch) => copies.prepare(change.near, batch));
   placement.onPrepare((change, batch) => dots.prepare(change.runs, self, batch));
@@ -237,7 +214,7 @@ export function buildParts(node: NodeContext, host: Host, engine: Engine, state:
     running.fillWatch?.wake();
     if (placement.isOut) host.onLeft(change.after);
   });
-  running.transport = makeTransport(node, budget, state, placement, dots.hybrid, clock);
+  running.transport = makeTransport(node, state, shard);
   return {
     self,
     incarnation,
@@ -276,7 +253,8 @@ export function buildParts(node: NodeContext, host: Host, engine: Engine, state:
     },
     transport: running.transport,
     clusterId: identity.clusterId,
-    hintSlots: (target) => hints.slotsOf(target),
+    engine,
+    hints,
     failed: () => running.failure !== undefined || node.isOutgrown(),
     onNewerSelf: (known, life) => host.onOutgrown(known, !hasWrittenNothing(life, state.mark)),
     onOutdated: host.onOutdated,
@@ -302,16 +280,11 @@ function effectiveConfig(node: NodeContext, ring: Ring): Required<NodeConfig> {
   return config;
 }
 
-function makeTransport(
-  node: NodeContext,
-  budget: TurnBudget,
-  state: LocalState,
-  placement: Placement,
-  hybrid: HybridClock,
-  clock: AgreedClock,
-): Transport {
+function makeTransport(node: NodeContext, state: LocalState, shard: Omit<ShardParts, 'stable'>): Transport {
   const { config, runtime, running } = node;
   const { identity, incarnation } = state;
+  const { budget, placement, clock } = shard;
+  const { hybrid } = shard.dots;
   return new Transport({
     self: { id: config.id, host: config.host, peerPort: config.peerPort, incarnation },
     cluster: { id: identity.clusterId, generation: identity.generation },

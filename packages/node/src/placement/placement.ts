@@ -33,10 +33,10 @@ export interface PlacementChanged extends RingChanged {
 }
 
 /**
- * Puts the local changes that follow from a ring into the batch that stores the ring. Returns a function to call if the
- * batch is refused.
+ * Puts the local changes that follow from a ring into the batch that stores the ring. May return a function to call if
+ * the batch is refused.
  */
-export type Preparer = (change: PlacementChanged, batch: WriteBatch) => () => void;
+export type Preparer = (change: PlacementChanged, batch: WriteBatch) => (() => void) | undefined;
 
 export interface PlacementDependencies {
   readonly engine: Engine;
@@ -196,11 +196,11 @@ export class Placement {
     const number = after.member(this.self)?.number ?? this.#number;
     const isReplaced = this.#number !== undefined && number !== this.#number;
     if (isReplaced) batch.put(REPLACED_KEY, Buffer.alloc(0));
-    const undo: (() => void)[] = [];
+    const undo: ReturnType<Preparer>[] = [];
     // After a failure the ring will arrive again: members compare their epochs with each gossip.
     const failed = (): void => {
       this.#next = undefined;
-      for (const each of undo) each();
+      for (const each of undo) each?.();
     };
     try {
       for (const prepare of this.#preparers) undo.push(prepare(change, batch));

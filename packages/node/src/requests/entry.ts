@@ -55,9 +55,10 @@ export class Entry implements NodeServices {
   readonly budget: TurnBudget;
   readonly access: Access;
   readonly hot: HotKeys;
+  readonly applicants: Applicants;
+  readonly stats: () => NodeStats;
   readonly #parts: NodeParts;
   readonly #driver: Driver;
-  readonly #stats: () => NodeStats;
   readonly database: number;
   /** The entries of all databases used so far, by number. */
   readonly #all: Entry[];
@@ -74,17 +75,18 @@ export class Entry implements NodeServices {
     this.runtime = parts.runtime;
     this.budget = parts.budget;
     this.access = parts.access;
+    this.applicants = parts.applicants;
     this.hot = of?.first.hot ?? new HotKeys(() => parts.runtime.clock.monotonicMs());
     this.database = of?.database ?? 0;
     this.#all = of === undefined ? [this] : of.first.#all;
     this.#parts = parts;
     this.#driver = driver;
-    this.#stats = stats;
+    this.stats = stats;
   }
 
   inDatabase(database: number): Entry {
     const first = this.#all[0] as Entry;
-    this.#all[database] ??= new Entry(this.#parts, this.#driver, this.#stats, { database, first });
+    this.#all[database] ??= new Entry(this.#parts, this.#driver, this.stats, { database, first });
     return this.#all[database];
   }
 
@@ -139,10 +141,6 @@ export class Entry implements NodeServices {
     return this.#parts.placement.ring;
   }
 
-  get applicants(): Applicants {
-    return this.#parts.applicants;
-  }
-
   changeRing(make: (ring: Ring) => Ring, done: (error?: Error) => void): void {
     this.#driver.ringAdmin.change(make, done);
   }
@@ -170,10 +168,6 @@ export class Entry implements NodeServices {
 
   clockAheadMs(id: string): number | undefined {
     return this.reachable(id) ? this.#parts.clock.aheadMs(id) : undefined;
-  }
-
-  stats(): NodeStats {
-    return this.#stats();
   }
 
   consistency(overrides: ConsistencyOverrides, key?: Uint8Array): Consistency | string {

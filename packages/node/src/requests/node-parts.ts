@@ -5,26 +5,20 @@ import type { NodeConfig } from '../settings/config.ts';
 import type { KeyspaceRegistry } from '../keyspaces/registry.ts';
 import type { Applicants } from '../placement/applicants.ts';
 import type { ClusterState } from '../placement/cluster-state.ts';
-import type { Copies } from '../placement/copies.ts';
 import type { EmptiedCollections } from '../background/emptied-collections.ts';
 import type { Expiry } from '../background/tombstones-and-expiry.ts';
 import type { CountWalk } from '../shard/count-walk.ts';
-import type { AgreedClock } from '../peers/agreed-clock.ts';
-import type { DatabasesInUse } from '../shard/databases-in-use.ts';
 import type { LeftSlots } from '../background/left-slots.ts';
 import type { GenerationSweeper } from '../background/generation-sweeper.ts';
-import type { RecordKeeper } from '../shard/record-keeper.ts';
-import type { RecordRules } from '../shard/record-rules.ts';
 import type { KnownIncarnations } from '../placement/known-incarnations.ts';
 import type { Replica } from '../shard/replica.ts';
 import type { ForcedRing } from '../placement/forced-ring.ts';
-import type { Placement } from '../placement/placement.ts';
 import type { RingVotes } from '../placement/ring-votes.ts';
 import type { CurrentSlots } from '../placement/current-slots.ts';
 import type { Runtime } from '../runtime/runtime.ts';
 import type { StableTime } from '../background/stable-time.ts';
-import type { TurnBudget } from '../runtime/turn-budget.ts';
 import type { Transport } from '../peers/transport.ts';
+import type { ShardParts } from '../shard/replica-contract.ts';
 
 /** What commands look at beside the record of their first key. */
 export interface LookedAt {
@@ -36,7 +30,9 @@ export interface LookedAt {
   readonly isTaking: boolean;
 }
 
-export interface NodeParts {
+type OfShard = 'engine' | 'budget' | 'clock' | 'placement' | 'copies' | 'databases' | 'hints' | 'keeper' | 'rules';
+
+export interface NodeParts extends Pick<ShardParts, OfShard> {
   readonly self: string;
   readonly incarnation: number;
   /** See MemberDigest. */
@@ -44,9 +40,6 @@ export interface NodeParts {
   readonly config: Required<NodeConfig>;
   readonly access: Access;
   readonly runtime: Runtime;
-  readonly budget: TurnBudget;
-  readonly clock: AgreedClock;
-  readonly placement: Placement;
   readonly forced: ForcedRing;
   readonly votes: RingVotes;
   readonly applicants: Applicants;
@@ -54,16 +47,12 @@ export interface NodeParts {
   readonly replica: Replica;
   readonly lookedAt: (operation: CommandsOperation, address: Uint8Array) => LookedAt;
   readonly store: ReplicaStore;
-  readonly copies: Copies;
   readonly clusterState: ClusterState;
   readonly currentSlots: CurrentSlots;
   readonly stable: StableTime;
   readonly keyspaces: KeyspaceRegistry;
-  readonly rules: RecordRules;
   /** The next time of this node's hybrid clock. */
   readonly hybridNow: () => HybridTime;
-  readonly databases: DatabasesInUse;
-  readonly keeper: RecordKeeper;
   readonly counting: CountWalk;
   readonly expiry: Expiry;
   readonly emptiedCollections: EmptiedCollections;
@@ -73,8 +62,6 @@ export interface NodeParts {
   readonly onAllHeard: () => void;
   readonly transport: Transport;
   readonly clusterId: Buffer;
-  /** The number of slots that may have hints for the node. */
-  readonly hintSlots: (target: string) => number;
   /** The engine takes no more writes. */
   readonly failed: () => boolean;
   /** Somebody knows a later incarnation of this node than the one it runs with. */

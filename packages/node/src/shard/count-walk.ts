@@ -23,11 +23,8 @@ import {
   slotPrefix,
 } from '@kvd/replication';
 import { NextStep } from '../runtime/next-step.ts';
-import type { Timers } from '../runtime/runtime.ts';
-import { type Generations, isCurrent, PLACE_BYTES } from './known-address.ts';
-import type { HintStore } from './hint-store.ts';
-import type { RecordKeeper } from './record-keeper.ts';
-import type { SlotSums } from './slot-sums.ts';
+import { isCurrent, PLACE_BYTES } from './known-address.ts';
+import type { EngineWith } from './replica-contract.ts';
 
 const COUNTED = localKey(FAMILY.nodeState, Buffer.from('counted'));
 const RECOUNT = localKey(FAMILY.nodeState, Buffer.from('recount'));
@@ -43,13 +40,7 @@ const PAUSE_AFTER_ERROR_MS = 200;
 
 export const ALL_SLOTS: readonly number[] = Array.from({ length: SLOT_MAX + 1 }, (_, slot) => slot);
 
-export interface CountWalkDependencies {
-  readonly engine: Engine;
-  readonly timers: Timers;
-  readonly sums: SlotSums;
-  readonly keeper: RecordKeeper;
-  readonly hints: Pick<HintStore, 'markAgain'>;
-  readonly generations: Generations;
+export interface CountWalkDependencies extends EngineWith<'timers' | 'sums' | 'keeper' | 'hints'> {
   /** The N by which version 0.1 named its leaves. */
   readonly group: number;
 }

@@ -26,9 +26,9 @@ import {
   prefixEnd,
   slotOfAddress,
 } from '@kvd/replication';
-import type { DatabasesInUse } from './databases-in-use.ts';
-import { type Generations, isCurrent } from './known-address.ts';
+import { isCurrent } from './known-address.ts';
 import { recentBytes } from './old-values.ts';
+import type { ShardParts } from './replica-contract.ts';
 
 const ID_BYTES = 8;
 const EMPTY = Buffer.alloc(0);
@@ -58,12 +58,9 @@ interface Asked {
   readonly each: (hint: Hint) => boolean;
 }
 
-export interface HintStoreDependencies {
-  readonly engine: Engine;
+export interface HintStoreDependencies extends Pick<ShardParts, 'engine' | 'databases' | 'generations'> {
   /** Larger than any id of an earlier incarnation. */
   readonly firstId: number;
-  readonly databases: DatabasesInUse;
-  readonly generations: Generations;
   /** In a restored directory, values from before this time were delivered or deleted long ago (old-values.ts). */
   readonly old?: () => HybridTime;
 }

@@ -1,6 +1,6 @@
 /** The local copy as anti-entropy and handoff see it: ReplicaStore over the replica and the engine. */
 import { Buffer } from 'node:buffer';
-import { type Cursor, type Engine, type RangeOptions, WriteBatch } from '@kvd/lsm';
+import { type Cursor, type RangeOptions, WriteBatch } from '@kvd/lsm';
 import {
   addressOfStorageKey,
   decodeRecord,
@@ -24,17 +24,11 @@ import {
   slotOfAddress,
   storageKey,
 } from '@kvd/replication';
-import type { Copies } from '../placement/copies.ts';
-import type { Placement } from '../placement/placement.ts';
-import type { DatabasesInUse } from './databases-in-use.ts';
-import type { DotIssuer } from './dot-issuer.ts';
-import type { HintStore } from './hint-store.ts';
-import { type Generations, isCurrent } from './known-address.ts';
+import { isCurrent } from './known-address.ts';
 import { recentBytes, withoutOldValues } from './old-values.ts';
-import type { RecordKeeper } from './record-keeper.ts';
 import type { Replica } from './replica.ts';
-import type { SlotSums } from './slot-sums.ts';
 import { textOf } from './order-cache.ts';
+import type { ShardParts } from './replica-contract.ts';
 
 const NOTHING = Buffer.alloc(0);
 
@@ -49,27 +43,14 @@ interface ListRange {
 type RecordRange = Parameters<ReplicaStore['readRecords']>[1];
 type RecordPage = ReturnType<ReplicaStore['readRecords']>;
 
-export interface LocalReplicaStoreDependencies {
-  readonly engine: Engine;
+export interface LocalReplicaStoreDependencies
+  extends Omit<ShardParts, 'timers' | 'budget' | 'clock' | 'parts' | 'rules'> {
   readonly replica: Replica;
-  readonly sums: SlotSums;
-  readonly hints: HintStore;
-  readonly dots: DotIssuer;
-  readonly placement: Placement;
-  readonly keeper: Pick<RecordKeeper, 'dropRecord' | 'forget' | 'put'>;
-  readonly copies: Copies;
-  readonly seed: number;
-  readonly databases: DatabasesInUse;
-  readonly generations: Generations;
-  /** The stable time. Records that ended before it are forgotten, and are not sent to any node. */
-  readonly stable: () => HybridTime;
   /**
    * Set if the directory was an old copy, otherwise 0. Data from before this time that is kept here for other nodes has
    * since been deleted, or they already have it.
    */
   readonly old: () => HybridTime;
-  /** Called with each error that a read throws. */
-  readonly unreadable: (error: unknown) => void;
 }
 
 export class LocalReplicaStore implements ReplicaStore {

@@ -10,7 +10,7 @@
  * after its `frontier` are not counted yet, and writes to them change no counts.
  */
 import { Buffer } from 'node:buffer';
-import type { Cursor, Engine, WriteBatch } from '@kvd/lsm';
+import type { Cursor, WriteBatch } from '@kvd/lsm';
 import {
   addHashes,
   addressOfStorageKey,
@@ -45,12 +45,11 @@ import {
   ZERO_HASH,
 } from '@kvd/replication';
 import { addPlainHash, PlainRecord } from '@kvd/replication/internal';
-import type { DatabasesInUse } from './databases-in-use.ts';
 import type { DueRecord, ExpiryIndex } from './expiry-index.ts';
-import type { Generations } from './known-address.ts';
-import type { PartLedger, PartState } from './part-ledger.ts';
+import type { PartState } from './part-ledger.ts';
 import { isShown } from './part-types.ts';
-import { EXPIRING_LANE, KEYS_LANE, type KeyCount, newSums, type SlotSums } from './slot-sums.ts';
+import { EXPIRING_LANE, KEYS_LANE, type KeyCount, newSums } from './slot-sums.ts';
+import type { EngineWith } from './replica-contract.ts';
 
 /** The most expired but still stored keys that a count leaves out. Any more count until expiry processes them. */
 const DUE_MAX = 1000;
@@ -74,17 +73,10 @@ export interface KnownRecords {
 
 const NOTHING_KNOWN: KnownRecords = { before: undefined, state: undefined };
 
-export interface RecordKeeperDependencies {
-  readonly engine: Engine;
-  readonly sums: SlotSums;
+export interface RecordKeeperDependencies extends EngineWith<'sums' | 'parts' | 'seed'> {
   readonly expiry: ExpiryIndex;
   /** The index of records that have nothing left to read or to expire. */
   readonly over: ExpiryIndex;
-  readonly databases: DatabasesInUse;
-  readonly generations: Generations;
-  readonly parts: PartLedger;
-  /** The seed of record hashes. */
-  readonly seed: number;
 }
 
 export class RecordKeeper {

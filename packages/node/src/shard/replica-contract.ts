@@ -13,6 +13,7 @@ import {
 import type { AgreedClock } from '../peers/agreed-clock.ts';
 import type { Copies } from '../placement/copies.ts';
 import type { Placement } from '../placement/placement.ts';
+import type { Timers } from '../runtime/runtime.ts';
 import type { TurnBudget } from '../runtime/turn-budget.ts';
 import type { DatabasesInUse } from './databases-in-use.ts';
 import type { DotIssuer } from './dot-issuer.ts';
@@ -21,6 +22,7 @@ import type { Generations } from './known-address.ts';
 import type { PartLedger } from './part-ledger.ts';
 import type { RecordKeeper } from './record-keeper.ts';
 import type { RecordRules } from './record-rules.ts';
+import type { SlotSums } from './slot-sums.ts';
 import type { Transaction } from './transaction.ts';
 
 /** Read-only commands with a long reply. */
@@ -29,41 +31,50 @@ export interface UnfinishedCommands {
   goOn(): readonly SequenceResult[] | undefined;
 }
 
-export interface ReplicaDependencies {
+/** The parts of the local copy that the replica, its store and the background jobs share. Each picks what it needs. */
+export interface ShardParts {
   readonly engine: Engine;
-  readonly placement: Placement;
+  readonly timers: Timers;
+  /** Time that one turn of the event loop may take. */
+  readonly budget: TurnBudget;
   /** The cluster's agreed time. */
   readonly clock: AgreedClock;
+  readonly placement: Placement;
+  readonly copies: Copies;
+  readonly databases: DatabasesInUse;
+  readonly generations: Generations;
   readonly dots: DotIssuer;
   readonly hints: HintStore;
-  readonly copies: Copies;
+  readonly sums: SlotSums;
+  readonly keeper: RecordKeeper;
+  readonly parts: PartLedger;
+  readonly rules: RecordRules;
+  /** Seed of record hashes, from the cluster id. */
+  readonly seed: number;
+  /** The stable time: records that ended before it may be forgotten (background/stable-time.ts). */
+  readonly stable: () => HybridTime;
+  /** Called with each error that a read throws, so that background/damage-repair.ts can repair the damage. */
+  readonly unreadable: (error: unknown) => void;
+}
+
+/** The engine with the databases that it holds, and more parts by name. */
+export type EngineWith<Name extends keyof ShardParts> = Pick<ShardParts, 'engine' | 'databases' | 'generations' | Name>;
+
+export interface ReplicaDependencies extends Omit<ShardParts, 'timers'> {
   /** Whether the slot lost records to damage and has not been recounted yet. */
   readonly isUncounted: (slot: number) => boolean;
   /** Whether the numbers of keys are being rebuilt, and would be far too low. */
   readonly isRebuildingCounts: () => boolean;
   /** Recounts such a slot, if that is possible right now. */
   readonly countNow: (slot: number) => void;
-  readonly keeper: RecordKeeper;
-  readonly databases: DatabasesInUse;
-  readonly generations: Generations;
-  readonly rules: RecordRules;
-  readonly parts: PartLedger;
   /** Runs the commands of an operation on what the transaction shows: their replies, in their order. */
   readonly commands: (
     transaction: Transaction,
     operation: CommandsOperation,
   ) => readonly SequenceResult[] | UnfinishedCommands;
-  /** Time that one turn of the event loop may take. */
-  readonly budget: Pick<TurnBudget, 'isSpent' | 'later'>;
-  /** Seed of record hashes, from the cluster id. */
-  readonly seed: number;
-  /** The stable time: records that ended before it may be forgotten (background/stable-time.ts). */
-  readonly stable: () => HybridTime;
   /** No member's stable time is later than this. */
   readonly settled: () => HybridTime;
   readonly probe: (name: string) => void;
-  /** Called with each error that a read throws, so that background/damage-repair.ts can repair the damage. */
-  readonly unreadable: (error: unknown) => void;
   /** Bytes that a value may grow to. */
   readonly maxValueBytes: number;
   /** Records that one request may write. */

@@ -13,7 +13,7 @@
  * All sums of a database lie next to each other: a start reads them in one go, and they are in memory from then on.
  */
 import { Buffer } from 'node:buffer';
-import { type Engine, WriteBatch } from '@kvd/lsm';
+import { WriteBatch } from '@kvd/lsm';
 import { addLanes } from '@kvd/lsm/internal';
 import {
   type Hash128,
@@ -26,8 +26,8 @@ import {
   ZERO_HASH,
 } from '@kvd/replication';
 import type { Timers } from '../runtime/runtime.ts';
-import type { DatabasesInUse } from './databases-in-use.ts';
-import { generationPrefix, type Generations } from './known-address.ts';
+import { generationPrefix } from './known-address.ts';
+import type { ShardParts } from './replica-contract.ts';
 
 /** The engine's merge operator that adds the lanes. Every node directory is opened with it. */
 export const MERGE_OPERATOR = 'uint32-add';
@@ -63,11 +63,7 @@ interface Part {
   readonly lanes: Uint32Array;
 }
 
-export interface SlotSumsDependencies {
-  readonly engine: Engine;
-  readonly databases: DatabasesInUse;
-  readonly generations: Generations;
-}
+export type SlotSumsDependencies = Pick<ShardParts, 'engine' | 'databases' | 'generations'>;
 
 export class SlotSums {
   readonly #deps: SlotSumsDependencies;

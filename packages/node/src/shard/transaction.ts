@@ -25,11 +25,9 @@ import {
   type WatchedState,
 } from '@kvd/replication';
 import { slotOf } from '@kvd/ring';
-import type { AgreedClock } from '../peers/agreed-clock.ts';
 import type { RespValue } from '../resp/value.ts';
 import type { LongRead } from './long-read.ts';
 import { hasMark, type PartLedger } from './part-ledger.ts';
-import type { RecordRules } from './record-rules.ts';
 import type { RecordStore } from './record-store.ts';
 import { type BudgetLimits, bytesIn, RequestBudget } from './request-budget.ts';
 import { DELETE_HELD, type TouchedKey } from './touched-record.ts';
@@ -47,6 +45,7 @@ import {
   UNSURE_OF_TYPE,
   WRONG_TYPE,
 } from './transaction-limits.ts';
+import type { ShardParts } from './replica-contract.ts';
 
 /** What a command does at the coordinator of its keys, on what the transaction shows. Throws Refused. */
 export type Run = (transaction: Transaction, args: readonly Buffer[]) => RespValue | Pick<LongRead, 'goOn'>;
@@ -78,15 +77,11 @@ export interface ElementReader {
 /** A `Run` that only needs an `ElementReader`. */
 export type Lookup = (reader: ElementReader, args: readonly Buffer[]) => RespValue;
 
-export interface TransactionDependencies {
-  readonly engine: Engine;
+export interface TransactionDependencies extends Pick<ShardParts, 'engine' | 'parts' | 'rules' | 'clock'> {
   readonly own: Pick<RecordStore, 'held' | 'decode'>;
-  readonly parts: PartLedger;
-  readonly rules: RecordRules;
   /** The slot's next dot. */
   readonly stamp: (after: HybridTime) => Stamp;
   readonly nowMs: number;
-  readonly clock: Pick<AgreedClock, 'livesFromMs'>;
   readonly stable: HybridTime;
   readonly valueBytesMax: number;
   /** Elements that the commands may go through. Absent: as many as a client may ask for at once. */
