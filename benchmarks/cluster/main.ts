@@ -25,7 +25,7 @@ Then compares the CPU time of kvd's commands. A system that is not on the PATH i
   --clients N    connections, each with one request in flight (default 64)
   --keys N       distinct keys (default 100000)
   --seconds N    about how long each measurement lasts (default 2)
-  --warm-up N    seconds of the same load before a system's first measurement (default 5 × --seconds)
+  --warm-up N    requests of the same load before a system's first measurement (default 60000)
   --rounds N     measurements of each kind; the median counts (default 3)
   --port N       the first of 30 ports (default: free ones)
   --json FILE    also write the results as JSON; with -, print them instead of the tables
@@ -46,8 +46,8 @@ const COMMANDS = [
 ];
 /** Flushes and compactions that follow a run within this time count towards it. */
 const SETTLE_MS = 500;
-/** Requests per client in the run that finds out how many fit into a measurement. */
-const PROBE_REQUESTS = 50;
+/** Each run has at least this many requests per client. */
+const REQUESTS_MIN = 50;
 /** Reads are cheap. With too few of them, the nodes' idle work would hide the difference between two commands. */
 const READS_PER_WRITE = 4;
 const BAR_WIDTH = 30;
@@ -66,7 +66,7 @@ function parseSettings() {
     },
   });
   const number = (name: Exclude<keyof typeof values, 'help'>, otherwise: number): number => {
-    const isTime = name === 'seconds' || name === 'warm-up';
+    const isTime = name === 'seconds';
     const value = Number(values[name] ?? otherwise);
     if (values[name] === undefined || (value > 0 && (isTime || Number.isInteger(value)))) return value;
     throw new Error(`--${name} takes a positive ${isTime ? 'number' : 'integer'}, not '${values[name]}'`);
@@ -75,7 +75,7 @@ function parseSettings() {
   if (values.only === 'cpu' && values.plot !== undefined)
     throw new Error('--plot draws the throughput: drop --only cpu');
   const load = { clients: number('clients', 64), keys: number('keys', 100_000) };
-  const times = { seconds: number('seconds', 2), warmUpSeconds: number('warm-up', 5 * number('seconds', 2)) };
+  const times = { seconds: number('seconds', 2), warmUpRequests: number('warm-up', 60_000) };
   return { ...values, ...load, ...times, rounds: number('rounds', 3), port: number('port', 0) };
 }
 
@@ -125,17 +125,16 @@ function withSystems<Result>(
 }
 
 /**
- * Warms the server up, and returns a load that lasts `settings.seconds`. V8 needs some ten thousand requests to compile
- * the code that runs once per batch.
+ * Warms the server up, and returns a load that lasts `settings.seconds`. The warm-up counts requests, not seconds: V8
+ * compiles the code that runs once per batch only after some forty thousand.
  */
 async function calibrated(settings: Settings, measure: (load: Load) => Promise<Figures>): Promise<Load> {
-  const least = settings.clients * PROBE_REQUESTS;
-  const lasting = ({ perSecond }: Figures, seconds: number): Load => ({
+  const of = (requests: number): Load => ({
     ...settings,
-    requests: Math.max(least, Math.round(perSecond * seconds)),
+    requests: Math.max(settings.clients * REQUESTS_MIN, Math.round(requests)),
   });
-  const probe = await measure({ ...settings, requests: least });
-  return lasting(await measure(lasting(probe, settings.warmUpSeconds)), settings.seconds);
+  const { perSecond } = await measure(of(settings.warmUpRequests));
+  return of(perSecond * settings.seconds);
 }
 
 function medianRatio(left: readonly number[], right: readonly number[]): number {
@@ -177,8 +176,10 @@ function compareThroughput(systems: readonly System[], settings: Settings): Prom
 function compareCosts(settings: Settings): Promise<Cost[]> {
   const step = progressOf('cpu', 2 + COMMANDS.length * (1 + settings.rounds));
   return withSystems([kvd(3), kvd(5)], settings, step, async (clusters) => {
+    const [three, five] = clusters as readonly [Running, Running];
+    await calibrated(settings, (load) => five.measure('write', load));
     // All writes get the same number of requests, so that RPOP never finds the list empty.
-    const writes = await calibrated(settings, (probe) => (clusters[0] as Running).measure('write', probe));
+    const writes = await calibrated(settings, (load) => three.measure('write', load));
     const costs = new Map(COMMANDS.map(({ name }) => [name, [] as number[]]));
     // Round 0 only warms the code of each command up.
     for (let round = 0; round <= settings.rounds; round++) {
