@@ -36,6 +36,10 @@ const WITH_DEADLINES_MAX = 64;
 /** This many commands of the first two kinds are worth a request of their own: they cost less there. */
 const WORTH_A_REQUEST = 16;
 
+const OVERTAKEN = failure(
+  'TRYAGAIN kvd: the read has no answer, and a later write of its pipeline may have taken effect',
+);
+
 /** Which neighbours a command may share a request with. */
 export type Grouping = 'slot' | 'key' | 'none';
 
@@ -197,8 +201,12 @@ function sendTransaction(group: Group, consistency?: Consistency): void {
   const recover = (failure: WriteFailure): boolean => {
     const maySucceed = isRejected(failure) || (lacksOwner(failure) && group.some(needsNoOwner));
     if (!maySucceed && (lastWrite === undefined || !group.some(isRead))) return false;
-    // Reads may succeed where writes fail, so they run again in their place.
-    for (const call of maySucceed ? [] : group) if (!isRead(call)) call.failure = writeFailed(failure, first.services);
+    // Reads may succeed where writes fail, so they run again, unless they could see a write that was sent after them.
+    for (const call of maySucceed ? [] : group) {
+      if (!isRead(call)) call.failure = writeFailed(failure, first.services);
+      else if (failure.status === 'indeterminate') call.failure = OVERTAKEN;
+      if (call === lastWrite) break;
+    }
     regroup(group, smaller);
     return true;
   };

@@ -60,12 +60,20 @@ test('without an owner, commands on strings go one by one, in order', () => {
   expect(requests.slice(1)).toEqual(['put', 'HSET', 'add add']);
 });
 
-test('writes that may have run are not sent again, and the reads among them still get an answer', () => {
+test('writes that may have run are not sent again, and only the reads after the last of them run again', () => {
   entry.say('SET {t}a 0');
   outcomeOf = () => LOST;
-  const uncertain = expect.stringMatching(/^UNCERTAIN/);
-  expect(entry.pipeline('INCR {t}b', 'GET {t}a', 'INCR {t}c')).toEqual([uncertain, '0', uncertain]);
-  expect(requests).toEqual(['put', 'INCR GET INCR']);
+  const [uncertain, unread] = [expect.stringMatching(/^UNCERTAIN/), expect.stringMatching(/^TRYAGAIN.*later write/)];
+  const replies = entry.pipeline('GET {t}b', 'INCR {t}b', 'GET {t}c', 'INCR {t}c', 'GET {t}a');
+  expect(replies).toEqual([unread, uncertain, unread, uncertain, '0']);
+  expect(requests).toEqual(['put', 'GET INCR GET INCR GET']);
+});
+
+test('all reads among writes that certainly failed run again', () => {
+  entry.say('SET {t}a 0');
+  outcomeOf = () => ({ status: 'failed', reason: 'overload', detail: 'full' });
+  const refused = expect.stringMatching(/^TRYAGAIN kvd: full/);
+  expect(entry.pipeline('INCR {t}b', 'GET {t}a', 'INCR {t}c')).toEqual([refused, '0', refused]);
 });
 
 test('commands that are too much together run separately', () => {
