@@ -306,13 +306,13 @@ export class Driver {
       const isOutdated = this.parts.stable.isOutdated(from);
       const refusal = isOutdated ? refusalOfOutdated(received) : undefined;
       const message = isOutdated ? withoutOutdatedData(received) : received;
+      const staleAt = message.kind === 'forward-batch' ? this.#forwarded.staleAt(sentAt) : Infinity;
       if (refusal !== undefined) this.send(from, refusal);
-      else if (message.kind === 'forward-batch' && this.#forwarded.isStale(sentAt))
-        this.send(from, refusalOfAll(message, STALE));
+      else if (message.kind === 'forward-batch' && staleAt === -Infinity) this.send(from, refusalOfAll(message, STALE));
       else if ('header' in message && message.header.ringEpoch > this.parts.placement.ring.epoch) {
-        this.#waitForRing(message.header.ringEpoch, () => this.#dispatch(from, message));
+        this.#waitForRing(message.header.ringEpoch, () => this.#dispatch(from, message, staleAt));
         this.changes.behind(from, this.now());
-      } else this.#dispatch(from, message);
+      } else this.#dispatch(from, message, staleAt);
     });
     this.#doing('');
   }
@@ -530,12 +530,12 @@ export class Driver {
     this.#doing('');
   }
 
-  #dispatch(from: string, message: Message): void {
+  #dispatch(from: string, message: Message, staleAt = Infinity): void {
     const now = this.now();
     if (!this.traces.isIdle) this.traces.receiving(from, message);
     switch (message.kind) {
       case 'forward-batch':
-        return this.#forwarded.receive(from, message, now);
+        return this.#forwarded.receive(from, message, now, staleAt);
       case 'forward-batch-reply':
         return this.router.receive(from, message);
       case 'replicate':

@@ -7,7 +7,8 @@
  *   `indeterminate`, never `failed`.
  * - A silent coordinator may wake up and run the write after the one that took its place, and supersede what the client
  *   writes next. So the client gets `ok` only when each node that has the write has answered or is lost, or the time is
- *   over. A lost node runs nothing older than FORWARD_AGE_MAX_MS, and a silent connection is closed later than that.
+ *   over. A lost node gives no write a timestamp more than FORWARD_AGE_MAX_MS after its sending, and a silent
+ *   connection is closed later than that.
  */
 import {
   DeadlineQueue,

@@ -49,19 +49,31 @@ export class ForwardedWrites {
   }
 
   /**
-   * Whether a batch sent at that hybrid time is too old to run. If this node or the link was paused, another node may
-   * have run the writes by now, and their clients may have written again. Also true if either node does not know the time.
+   * The monotonic time from which a batch sent at that hybrid time is too old to run. If this node or the link was
+   * paused, another node may have run the writes by then, and their clients may have written again. It is in the past if
+   * either node does not know the time.
    */
-  isStale(sentAt: HybridTime): boolean {
+  staleAt(sentAt: HybridTime): number {
     const { clock, stable, runtime } = this.#context.parts;
+    const now = this.#context.now();
     // No message has a time before the stable time, however far the clocks were set back.
     const ageMs = Math.max(clock.wallMs(), wallMsOf(stable.now)) - wallMsOf(sentAt);
-    const isStale = !clock.isKnown || ageMs > FORWARD_AGE_MAX_MS || ageMs < -CLOCKS_APART_MS;
-    if (isStale) runtime.probe?.('stale-forward');
-    return isStale;
+    if (clock.isKnown && ageMs <= FORWARD_AGE_MAX_MS && ageMs >= -CLOCKS_APART_MS)
+      return now + FORWARD_AGE_MAX_MS - Math.max(0, ageMs);
+    runtime.probe?.('stale-forward');
+    return -Infinity;
   }
 
-  receive(from: string, message: ForwardBatchMessage, now: number): void {
+  /**
+   * Whether the sender may have given this node up since it sent the batch. Without a pause, the connection has stayed
+   * open and the sender still waits, however long the writes take.
+   */
+  #isAbandoned(staleAt: number): boolean {
+    const now = this.#context.now();
+    return now > staleAt && this.#context.noticePause(now) > staleAt - FORWARD_AGE_MAX_MS;
+  }
+
+  receive(from: string, message: ForwardBatchMessage, now: number, staleAt: number): void {
     const context = this.#context;
     const { header, consistency } = message;
     const { length } = context.parts.placement.near.members;
@@ -79,7 +91,10 @@ export class ForwardedWrites {
       outcomes: [],
       bytes: 0,
     };
-    const origin: WriteOrigin = { coordinated: (write, outcome) => this.#coordinated(batch, write, outcome) };
+    const origin: WriteOrigin = {
+      coordinated: (write, outcome) => this.#coordinated(batch, write, outcome),
+      isAbandoned: () => this.#isAbandoned(staleAt),
+    };
     const { entry, incarnation } = header.id;
     const writes = message.writes.map(({ n, address, operation, sending }, item) => {
       const write = new Write(address, consistency, NO_REPLY, operation, { entry, incarnation, n });

@@ -66,6 +66,8 @@ export class Read extends Request<ReadOutcome> implements BatchedRead {
 /** Who has asked this node to coordinate a write. */
 export interface WriteOrigin {
   coordinated(write: Write, outcome: WriteOutcome): void;
+  /** Whether the client may have been answered by way of another coordinator. */
+  isAbandoned?(): boolean;
 }
 
 export class Write extends Request<WriteOutcome> implements BatchedWrite, CoordinateRequest {

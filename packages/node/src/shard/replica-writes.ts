@@ -32,8 +32,11 @@ const TOO_LATE = {
   detail: 'the time of the write was over while it waited at its coordinator',
 } as const;
 
+const ABANDONED = { refused: 'refused', detail: 'the coordinator was paused while it had the write' } as const;
+
 /** The replica sets `state`, `context` and `result`. */
-export type LocalWrite = CoordinateRequest & Pick<BatchedWrite, 'state' | 'context' | 'result'>;
+export type LocalWrite = CoordinateRequest &
+  Pick<BatchedWrite, 'state' | 'context' | 'result'> & { readonly origin?: { isAbandoned?(): boolean } | undefined };
 
 /** One batch while it runs, and until it is durable. */
 interface Run<Write> {
@@ -147,6 +150,12 @@ export class ReplicaWrites {
       const later = listener.postponed([write]);
       // In a later turn: the engine may answer at once, while the engine batch is still in use.
       return dots.leaseMore((failure) => budget.later(() => this.#resume([write], later, epoch, failure)));
+    }
+    // Asked after the write has its timestamps, because a pause may come at any point. With timestamps from after the
+    // pause, it would hide what its client has written since.
+    if ('state' in ran && ran.state !== undefined && write.origin?.isAbandoned?.()) {
+      this.#store.undo(slot);
+      ran = ABANDONED;
     }
     if (!('state' in ran) || ran.state === undefined) {
       // What the write has changed of the slot's tenure goes into the slot's next commit.

@@ -58,3 +58,23 @@ it('a coordinator that was paused does not count fallbacks for a conditional wri
   expect([conditional, plain, later]).toEqual([['indeterminate'], ['ok'], ['ok']]);
   expect(first.local.replica.read(addressOf('a'))).toBeDefined();
 });
+
+it.each([
+  { pauseMs: 4000, ageMs: 0, isRun: false },
+  { pauseMs: 1500, ageMs: 1500, isRun: false },
+  { pauseMs: 1500, ageMs: 0, isRun: true },
+])('a coordinator that pauses within a forwarded write drops it if it is stale by then: %o', async (given) => {
+  const [cluster, first, second] = await clusterWithKey(3);
+  cluster.tickAll();
+  const before = first.local.replica.read(addressOf('a'));
+  const { dots } = first.local;
+  const issue = dots.issue.bind(dots);
+  dots.issue = (...args) => {
+    cluster.time.standStill(given.pauseMs);
+    return issue(...args);
+  };
+  cluster.ageMs = given.ageMs;
+  second.run('a', SET);
+  cluster.deliver();
+  expect(first.local.replica.read(addressOf('a'))?.equals(before as Buffer)).toBe(!given.isRun);
+});
