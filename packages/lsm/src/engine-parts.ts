@@ -44,6 +44,8 @@ export interface EngineDependencies {
   readonly tasks: TaskRunner;
   /** Receives what an operator should know: doubt about the log's tail, failed background work. */
   readonly log?: EngineLog | undefined;
+  /** The memory of the machine or container, of which `memoryBytes` takes a share by default. */
+  readonly memoryLimitBytes?: number | undefined;
 }
 
 export interface EngineParts {
@@ -343,7 +345,7 @@ function assemble(base: Base, writers: Writers, { state, memtables, report }: Re
   const { fileSystem, timers, random, tasks } = base.dependencies;
   const { health, versions, logs } = writers;
   const arenas = new ArenaPool(options.memtableSizeBytes, options.sealedMemtablesMax + 1);
-  const tree = new Tree({ versions, arenas, random }, state.lastSequence, logs.currentNumber);
+  const tree = new Tree({ versions, arenas }, state.lastSequence, logs.currentNumber);
   tree.adopt(memtables);
   snapshots.onOldestReleased = () => background.poke();
   const reads = new ReadPath(tree, open, options.mergeOperatorName);

@@ -7,6 +7,7 @@
  * LSM_DURABILITY_LOST.
  */
 import { Buffer } from 'node:buffer';
+import { boundBytesOf, bytesOf, type Data, keyBytesOf } from './arguments.ts';
 import { Cursor, type RangeOptions, sequenceOf } from './reads/cursor.ts';
 import { type EngineDependencies, type EngineParts, openParts } from './engine-parts.ts';
 import { makeCheckpoint } from './checkpoint.ts';
@@ -28,6 +29,7 @@ import { withAsyncCalls } from './file-system/older-file-system.ts';
 import type { EngineStatus, FailureListener } from './health.ts';
 import { errorCode } from './file-system/file-error.ts';
 import { typed } from './file-system/io-error.ts';
+import { memoryLimitBytes } from './runtime/node-memory.ts';
 import { NodeRandom } from './runtime/node-random.ts';
 import { nodeTimers } from './runtime/node-timers.ts';
 import {
@@ -42,11 +44,16 @@ import { called, problemOf, releaseAll } from './promises.ts';
 import type { RecoveryReport } from './recovery/recovery.ts';
 import type { Snapshot } from './reads/snapshot.ts';
 import { WorkerRunner } from './task-runner/worker-runner.ts';
-import { checkBytes, checkKey, WriteBatch } from './writes/write-batch.ts';
+import { WriteBatch } from './writes/write-batch.ts';
 
 export interface ReadOptions {
   /** Read from this state. @default the newest */
   readonly snapshot?: Snapshot | undefined;
+}
+
+/** Makes a read return strings instead of Buffers. */
+export interface TextOptions {
+  readonly encoding: 'utf8';
 }
 
 export interface WriteOptions {
@@ -66,7 +73,7 @@ const ENTRIES_PER_TURN = 1000;
 const BYTES_PER_TURN = 1024 * 1024;
 const EMPTY = Buffer.alloc(0);
 
-export class Engine {
+export class Engine implements AsyncDisposable {
   /** Replaced at most once: when the disk was full at open and later has room. */
   #parts: EngineParts;
   /** Made by the engine itself, so closed by it. */
@@ -94,7 +101,7 @@ export class Engine {
   ): Promise<Engine> {
     checkPath(path);
     if (options?.extensionModules !== undefined) await loadExtensions(options.extensionModules);
-    const resolved = resolveOptions(options);
+    const resolved = resolveOptions(options, dependencies.memoryLimitBytes ?? memoryLimitBytes());
     const ownTasks = dependencies.tasks === undefined ? new WorkerRunner() : undefined;
     const timers = dependencies.timers ?? nodeTimers;
     const all: EngineDependencies = {
@@ -130,35 +137,46 @@ export class Engine {
   }
 
   /** The value of `key`, `undefined` when absent. Rejects with LSM_CLOSED, LSM_IO, LSM_CORRUPTION. */
-  async get(key: Uint8Array, options?: ReadOptions): Promise<Buffer | undefined> {
+  get(key: Data, options: ReadOptions & TextOptions): Promise<string | undefined>;
+  get(key: Data, options?: ReadOptions): Promise<Buffer | undefined>;
+  async get(key: Data, options?: ReadOptions): Promise<Buffer | string | undefined> {
     return this.getSync(key, options);
   }
 
   /** Like `get`, but synchronous. Reads the disk if it must. */
-  getSync(key: Uint8Array, options?: ReadOptions): Buffer | undefined {
-    checkKey(key);
+  getSync(key: Data, options: ReadOptions & TextOptions): string | undefined;
+  getSync(key: Data, options?: ReadOptions): Buffer | undefined;
+  getSync(key: Data, options?: ReadOptions): Buffer | string | undefined {
+    const userKey = keyBytesOf(key);
+    if (options === undefined) return this.#read(userKey, undefined);
     checkCallOptions('read', options);
+    const value = this.#read(userKey, options?.snapshot);
+    return wantsText(options) ? value?.toString() : value;
+  }
+
+  #read(userKey: Buffer, snapshot: Snapshot | undefined): Buffer | undefined {
     const { health, reads, tree, rows } = this.#parts;
     health.assertReadable();
-    const userKey = asBuffer(key);
-    if (rows !== undefined && options?.snapshot === undefined)
+    if (rows !== undefined && snapshot === undefined)
       return rows.get(userKey, () => reads.get(userKey, tree.lastSequence));
-    return reads.get(userKey, sequenceOf(options?.snapshot, this.#parts));
+    return reads.get(userKey, sequenceOf(snapshot, this.#parts));
   }
 
   /** Whether `key` has a value. Cheaper than `get`: nothing is copied. Rejects as `get`. */
-  async has(key: Uint8Array, options?: ReadOptions): Promise<boolean> {
-    checkKey(key);
+  async has(key: Data, options?: ReadOptions): Promise<boolean> {
+    const userKey = keyBytesOf(key);
     const { health, reads } = this.#parts;
     health.assertReadable();
-    return reads.has(asBuffer(key), sequenceOf(options?.snapshot, this.#parts));
+    return reads.has(userKey, sequenceOf(options?.snapshot, this.#parts));
   }
 
   /** The values of `keys`, in their order, all as of one state. Rejects as `get`; then there are none. */
-  async getMany(keys: readonly Uint8Array[], options?: ReadOptions): Promise<(Buffer | undefined)[]> {
+  getMany(keys: readonly Data[], options: ReadOptions & TextOptions): Promise<(string | undefined)[]>;
+  getMany(keys: readonly Data[], options?: ReadOptions): Promise<(Buffer | undefined)[]>;
+  async getMany(keys: readonly Data[], options?: ReadOptions): Promise<(Buffer | string | undefined)[]> {
     if (!Array.isArray(keys)) throw new TypeError('keys must be a list');
     using own = options?.snapshot === undefined && keys.length > ENTRIES_PER_TURN ? this.snapshot() : undefined;
-    const read = own === undefined ? options : { snapshot: own };
+    const read = own === undefined ? options : { ...options, snapshot: own };
     const values: (Buffer | undefined)[] = [];
     for (const key of keys) {
       values.push(this.getSync(key, read));
@@ -168,7 +186,7 @@ export class Engine {
   }
 
   /** As `getSync`, with its errors given to `done`. In this version `done` has always run when the call returns. */
-  lookup(key: Uint8Array, done: (error: Error | undefined, value: Buffer | undefined) => void): void {
+  lookup(key: Data, done: (error: Error | undefined, value: Buffer | undefined) => void): void {
     let value: Buffer | undefined;
     try {
       value = this.getSync(key);
@@ -183,11 +201,11 @@ export class Engine {
    * Sets `key`. Rejects with LSM_DURABILITY_LOST, LSM_CLOSED, LSM_NO_SPACE, LSM_COMPACTION when memory is full and no flush succeeds, or LSM_IO when
    * the process may open no more files: nothing happened then, and later writes are taken.
    */
-  put(key: Uint8Array, value: Uint8Array, options?: WriteOptions): Promise<void> {
+  put(key: Data, value: Data, options?: WriteOptions): Promise<void> {
     return this.#write(() => this.#batch.clear().put(key, value), options);
   }
 
-  delete(key: Uint8Array, options?: WriteOptions): Promise<void> {
+  delete(key: Data, options?: WriteOptions): Promise<void> {
     return this.#write(() => this.#batch.clear().delete(key), options);
   }
 
@@ -195,12 +213,12 @@ export class Engine {
    * Removes all keys from `gte` up to `lt`, `lt` not included, in one write, however many they are. What it costs later
    * reads does not grow with them either.
    */
-  deleteRange(gte: Uint8Array, lt: Uint8Array, options?: WriteOptions): Promise<void> {
+  deleteRange(gte: Data, lt: Data, options?: WriteOptions): Promise<void> {
     return this.#write(() => this.#batch.clear().deleteRange(gte, lt), options);
   }
 
   /** Gives `operand` to the merge operator. Rejects with LSM_OPTIONS when there is none. */
-  merge(key: Uint8Array, operand: Uint8Array, options?: WriteOptions): Promise<void> {
+  merge(key: Data, operand: Data, options?: WriteOptions): Promise<void> {
     return this.#write(() => this.#batch.clear().merge(key, operand), options);
   }
 
@@ -222,9 +240,12 @@ export class Engine {
   }
 
   /** Entries in key order. What it shows is the state at the first step. It steps synchronously, a turn at a time. */
-  async *iterate(options: IterateOptions = {}): AsyncIterable<[Buffer, Buffer]> {
+  iterate(options: IterateOptions & TextOptions): AsyncIterable<[string, string]>;
+  iterate(options?: IterateOptions): AsyncIterable<[Buffer, Buffer]>;
+  async *iterate(options: IterateOptions = {}): AsyncIterable<[Buffer, Buffer] | [string, string]> {
     const { keys = true, values = true } = options;
-    using cursor = this.cursor(options);
+    const isText = wantsText(options);
+    using cursor = this.#cursor('iterate', options);
     let entries = 0;
     let bytes = 0;
     for (let found = cursor.step(); found !== false; found = cursor.step()) {
@@ -232,7 +253,8 @@ export class Engine {
         const value = values ? cursor.value : EMPTY;
         entries++;
         bytes += value.length;
-        yield [keys ? cursor.key : EMPTY, value];
+        const key = keys ? cursor.key : EMPTY;
+        yield isText ? [key.toString(), value.toString()] : [key, value];
       }
       if (found && entries < ENTRIES_PER_TURN && bytes < BYTES_PER_TURN) continue;
       // Promises alone would keep timers and sockets waiting.
@@ -244,7 +266,11 @@ export class Engine {
 
   /** A synchronous walk; the caller closes it. Throws LSM_CLOSED. */
   cursor(options: RangeOptions = {}): Cursor {
-    checkCallOptions('range', options);
+    return this.#cursor('range', options);
+  }
+
+  #cursor(call: 'range' | 'iterate', options: RangeOptions): Cursor {
+    checkCallOptions(call, options);
     const { health, reads, tree, snapshots, dependencies } = this.#parts;
     health.assertReadable();
     const onClosed = (closed: Cursor) => this.#cursors.delete(closed);
@@ -281,9 +307,9 @@ export class Engine {
    * Compacts all that is in tables between `gte` and `lt`, down to the deepest level that holds any of it: deletes and
    * what they hide are gone then, save for snapshots, and the compaction filter has seen it. Flushes first.
    */
-  async compactRange(range: { readonly gte?: Uint8Array; readonly lt?: Uint8Array } = {}): Promise<void> {
-    for (const bound of [range.gte, range.lt]) if (bound !== undefined) checkBytes(bound, 'a bound');
-    const limits = { gte: range.gte && Buffer.from(range.gte), lt: range.lt && Buffer.from(range.lt) };
+  async compactRange(range: { readonly gte?: Data; readonly lt?: Data } = {}): Promise<void> {
+    const [gte, lt] = [boundBytesOf(range.gte), boundBytesOf(range.lt)];
+    const limits = { gte: gte && Buffer.from(gte), lt: lt && Buffer.from(lt) };
     await this.flush();
     const { background, versions, options } = this.#parts;
     const rewritesAll = options.compactionFilterName !== '';
@@ -297,11 +323,10 @@ export class Engine {
   }
 
   /** Bytes that tables use for the keys from `gte` up to `lt`; what is only in memory is not counted. */
-  approximateSize(gte: Uint8Array, lt: Uint8Array): number {
-    checkBytes(gte, 'gte');
-    checkBytes(lt, 'lt');
+  approximateSize(gte: Data, lt: Data): number {
+    const [from, to] = [bytesOf(gte, 'gte'), bytesOf(lt, 'lt')];
     this.#parts.health.assertReadable();
-    return Buffer.compare(gte, lt) >= 0 ? 0 : this.#parts.reads.approximateSize(asBuffer(gte), asBuffer(lt));
+    return from.compare(to) >= 0 ? 0 : this.#parts.reads.approximateSize(from, to);
   }
 
   /**
@@ -417,6 +442,11 @@ export class Engine {
     return this.#closing;
   }
 
+  /** Closes the engine at the end of an `await using` block. */
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close();
+  }
+
   async #close(): Promise<void> {
     const { health, resumption } = this.#parts;
     const hadFailed = health.failure !== undefined;
@@ -491,6 +521,9 @@ export class Engine {
   }
 }
 
-function asBuffer(bytes: Uint8Array): Buffer {
-  return Buffer.isBuffer(bytes) ? bytes : Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength);
+/** Throws LSM_OPTIONS for an unknown encoding. */
+function wantsText(options: object | null): boolean {
+  const encoding = (options as Partial<TextOptions> | null)?.encoding;
+  if (encoding === undefined || encoding === 'utf8') return encoding !== undefined;
+  throw new LsmError('LSM_OPTIONS', `option encoding must be utf8, or absent for Buffers; found ${String(encoding)}`);
 }

@@ -1,6 +1,6 @@
 /** The public surface of @kvd/lsm. */
 export { Cursor, type RangeOptions } from './reads/cursor.ts';
-export { Engine, type IterateOptions, type ReadOptions, type WriteOptions } from './engine.ts';
+export { Engine, type IterateOptions, type ReadOptions, type TextOptions, type WriteOptions } from './engine.ts';
 export type { EngineEvent, EngineListener } from './event-hub.ts';
 export type { CompactionFilter } from './compaction/compaction-filter.ts';
 export { TableBuilder, type TableBuilderDependencies, type TableBuilderOptions } from './sstable/table-builder.ts';
@@ -46,4 +46,5 @@ export type { Job, JobResult, LostRange } from './compaction/job.ts';
 export type { TaskRunner } from './task-runner/task-runner.ts';
 export { WorkerRunner } from './task-runner/worker-runner.ts';
 export type { Random, TimerHandle, Timers } from './runtime/timers.ts';
-export { BATCH_BYTES_MAX, KEY_BYTES_MAX, VALUE_BYTES_MAX, WriteBatch } from './writes/write-batch.ts';
+export { type Data, KEY_BYTES_MAX, VALUE_BYTES_MAX } from './arguments.ts';
+export { BATCH_BYTES_MAX, WriteBatch } from './writes/write-batch.ts';

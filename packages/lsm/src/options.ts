@@ -108,7 +108,8 @@ export interface EngineOptions {
   readonly syncIntervalMs?: number;
   /**
    * Memory that the engine may use, in bytes, at least 8 MiB; it divides it among memtables, block cache and open tables.
-   * Any of those options that is given explicitly keeps its value. 0 leaves all of them at their defaults.
+   * Any of those options that is given explicitly keeps its value. 0 takes a sixteenth of the machine's memory or of the
+   * container's limit, from 64 to 256 MiB. With 0 and a `memtableSizeBytes`, each option has its own default instead.
    * @default 0
    */
   readonly memoryBytes?: number;
@@ -221,12 +222,15 @@ const RANGES = {
   compactionBytesPerSecond: [0, 2 ** 40],
 } as const satisfies Partial<Record<keyof EngineOptions, readonly [number, number]>>;
 
-/** Fills in the defaults. Throws LSM_OPTIONS naming the option that is unknown or out of its range. */
-export function resolveOptions(options: EngineOptions = {}): ResolvedOptions {
+/**
+ * Fills in the defaults. With `memoryLimitBytes`, the memory of the machine, `memoryBytes` defaults to a share of it.
+ * Throws LSM_OPTIONS naming the option that is unknown or out of its range.
+ */
+export function resolveOptions(options: EngineOptions = {}, memoryLimitBytes?: number): ResolvedOptions {
   if (typeof options !== 'object' || options === null) throw new TypeError('options must be an object');
   for (const name of Object.keys(options)) if (!(name in DEFAULTS)) refuse(name, 'is not an option of the engine');
   const given: EngineOptions = Object.fromEntries(Object.entries(options).filter(([, value]) => value !== undefined));
-  const shares = memoryShares(given.memoryBytes ?? 0);
+  const shares = memoryShares(given.memoryBytes || defaultMemoryBytes(given, memoryLimitBytes));
   const filled: ResolvedOptions = { ...DEFAULTS, ...shares, ...given };
   const level0Bytes = filled.level0CompactionTables * filled.memtableSizeBytes;
   const level1SizeBytes = given.level1SizeBytes ?? Math.max(DEFAULTS.level1SizeBytes, level0Bytes);
@@ -245,10 +249,11 @@ export function resolveOptions(options: EngineOptions = {}): ResolvedOptions {
 
 /** Options of single calls, by kind. */
 const CALL_OPTIONS = {
-  read: ['snapshot'],
+  read: ['snapshot', 'encoding'],
   write: ['durability'],
   table: ['codec', 'blockSizeBytes', 'bloomBitsPerKey'],
   range: ['gte', 'gt', 'lte', 'lt', 'reverse', 'limit', 'snapshot', 'keys', 'values'],
+  iterate: ['gte', 'gt', 'lte', 'lt', 'reverse', 'limit', 'snapshot', 'keys', 'values', 'encoding'],
 } as const;
 
 /**
@@ -304,6 +309,14 @@ function refuse(name: string, problem: string): never {
 const MEMTABLES = 4;
 const MEMTABLE_BYTES_MAX = 64 * 1024 * 1024;
 const MEMORY_BYTES_MIN = 8 * 1024 * 1024;
+const DEFAULT_MEMORY = { share: 1 / 16, bytesMin: 64 * 1024 * 1024, bytesMax: 256 * 1024 * 1024 };
+
+/** A caller who sizes the memtable has planned the engine's memory, and gets no budget on top of that. */
+function defaultMemoryBytes(given: EngineOptions, limitBytes: number | undefined): number {
+  if (limitBytes === undefined || given.memtableSizeBytes !== undefined) return 0;
+  const { share, bytesMin, bytesMax } = DEFAULT_MEMORY;
+  return Math.min(bytesMax, Math.max(bytesMin, Math.floor(limitBytes * share)));
+}
 
 /**
  * The options that follow from `memoryBytes`: a quarter each for memtables and open tables, the rest for blocks. Undefined

@@ -16,6 +16,9 @@ import { WriteBatch } from '../src/writes/write-batch.ts';
 import { Machine, turns } from './machine.ts';
 import { readFile, writeFile } from './memory-disk.ts';
 
+/** A string that has no UTF-8 bytes. */
+const HALF_A_PAIR = 'text \ud83d';
+
 const TINY = { memtableSizeBytes: 16_384, tableSizeBytes: 4096, level1SizeBytes: 8192 };
 const MIB = 1024 * 1024;
 const text = (value: string) => Buffer.from(value);
@@ -74,14 +77,14 @@ const WRONG: readonly (readonly [name: string, call: (engine: Engine, wrong: nev
   ['commit, batch', (engine, wrong) => engine.commit(wrong, 'os', () => {})],
   ['commit, done', (engine, wrong) => engine.commit(new WriteBatch().put(text('k'), text('v')), 'os', wrong)],
   ['events.subscribe', (engine, wrong) => engine.events.subscribe(wrong)],
-  ['ingest', (engine, wrong) => engine.ingest([wrong === 'text' ? 7 : wrong] as never)],
-  ['checkpoint', (engine, wrong) => engine.checkpoint(wrong === 'text' ? ('' as never) : wrong)],
+  ['ingest', (engine, wrong) => engine.ingest([wrong === HALF_A_PAIR ? 7 : wrong] as never)],
+  ['checkpoint', (engine, wrong) => engine.checkpoint(wrong === HALF_A_PAIR ? ('' as never) : wrong)],
 ];
 
 describe('wrong types', () => {
   it.each(WRONG)('%s is a TypeError, and nothing happens', async (_, call) => {
     const engine = await new Machine().open();
-    for (const wrong of ['text', 7, null, {}, [1, 2], true, new Uint16Array(2), new ArrayBuffer(3)]) {
+    for (const wrong of [HALF_A_PAIR, 7, null, {}, [1, 2], true, new Uint16Array(2), new ArrayBuffer(3)]) {
       await expect((async () => call(engine, wrong as never))(), String(wrong)).rejects.toThrow(TypeError);
     }
     for await (const entry of engine.iterate()) expect(entry).toBeUndefined();

@@ -119,13 +119,13 @@ describe('an engine', () => {
   it('refuses wrong use at the door', async () => {
     const engine = await new Machine().open();
     expect(() => engine.getSync(Buffer.alloc(0))).toThrow(RangeError);
-    await expect(engine.put('k' as unknown as Buffer, bytes('v'))).rejects.toThrow(TypeError);
-    await expect(engine.put(bytes('k'), 'v' as unknown as Buffer)).rejects.toThrow(TypeError);
+    await expect(engine.put(7 as unknown as Buffer, bytes('v'))).rejects.toThrow(TypeError);
+    await expect(engine.put(bytes('k'), 7 as unknown as Buffer)).rejects.toThrow(TypeError);
     await expect(engine.merge(bytes('k'), bytes('vvvv'))).rejects.toThrow(refused('LSM_OPTIONS'));
     const never = { durability: 'never' as 'sync' };
     await expect(engine.put(bytes('k'), bytes('v'), never)).rejects.toThrow(refused('LSM_OPTIONS'));
     expect(() => engine.cursor({ limit: -2 })).toThrow(RangeError);
-    expect(() => engine.cursor({ gt: 'a' as unknown as Buffer })).toThrow(TypeError);
+    expect(() => engine.cursor({ gt: 7 as unknown as Buffer })).toThrow(TypeError);
     await engine.close();
     expect(() => engine.getSync(bytes('k'))).toThrow(refused('LSM_CLOSED'));
     await expect(engine.put(bytes('k'), bytes('v'))).rejects.toThrow(refused('LSM_CLOSED'));
@@ -286,6 +286,8 @@ describe('an engine', () => {
     await engine.settled();
     expect(engine.stats().background.compactions).toBeGreaterThan(0);
     cursor.close();
+    // Files are removed off the main thread.
+    await turns(20);
     const live = engine.stats().levels.reduce((sum, level) => sum + level.tables, 0);
     expect(machine.disk.readdir('/db').filter((name) => name.endsWith('.sst'))).toHaveLength(live);
     expect(engine.stats().versionsHeld).toBe(1);

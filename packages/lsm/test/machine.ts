@@ -15,6 +15,7 @@ import type { TaskRunner } from '../src/task-runner/task-runner.ts';
 import type { Timers } from '../src/runtime/timers.ts';
 
 export const DIRECTORY = '/db';
+const MEMORY_BYTES = 2 ** 30;
 
 export class Machine {
   readonly disk: MemoryFileSystem;
@@ -49,11 +50,12 @@ export class Machine {
     const timers = timersOf(process, () => this.skippedMs);
     const runner = slowCompactions(new InlineRunner({ fileSystem, timers }), timers, this.#turns);
     const tasks = this.#counted(runner);
+    const log = (line: string) => void this.logged.push(line);
     this.jobsShortOfOutputs = 0;
     return Engine.open(
       directory,
       { writeDelayMaxMs: 0, ...options },
-      { fileSystem, timers, random: this.#random, tasks, log: (line) => void this.logged.push(line) },
+      { fileSystem, timers, random: this.#random, tasks, log, memoryLimitBytes: MEMORY_BYTES },
     );
   }
 
@@ -114,6 +116,7 @@ function timersOf(process: { readonly isDead: boolean }, skippedMs: () => number
     setTimer: (delayMs, callback) => nodeTimers.setTimer(Math.min(delayMs, 1), unlessDead(callback)),
     clearTimer: nodeTimers.clearTimer,
     defer: (callback) => nodeTimers.defer(unlessDead(callback)),
+    afterMicrotasks: (callback) => nodeTimers.afterMicrotasks?.(unlessDead(callback)),
   };
 }
 

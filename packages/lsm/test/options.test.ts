@@ -36,6 +36,18 @@ describe('options', () => {
     expect(given).toMatchObject({ blockCacheSizeBytes: 5, memtableSizeBytes: 4 << 20 });
   });
 
+  it('take a bounded share of the machine by default, unless the memtable is sized', () => {
+    const mebibytesOn = (machineMebibytes: number, options: EngineOptions = {}) => {
+      const all = resolveOptions(options, machineMebibytes * 2 ** 20);
+      const memtables = all.memtableSizeBytes * (all.sealedMemtablesMax + 1);
+      return (memtables + all.blockCacheSizeBytes + all.openTablesSizeBytes) / 2 ** 20;
+    };
+    expect([512, 2048, 65_536].map((machine) => mebibytesOn(machine))).toEqual([64, 128, 256]);
+    expect(mebibytesOn(65_536, { memoryBytes: 2 ** 30 })).toBe(1024);
+    expect(resolveOptions(DEFAULTS, 2 ** 36)).toEqual(DEFAULTS);
+    expect(resolveOptions({ memtableSizeBytes: DEFAULTS.memtableSizeBytes }, 2 ** 36)).toEqual(DEFAULTS);
+  });
+
   it('delay no write for what one compaction of large memtables brings (more memory made writes slower)', () => {
     const pressure = { level0Tables: 5, sealedMemtables: 0, debtBytes: 5 * 2 ** 26 };
     expect(writeDelayMs(resolveOptions({ memoryBytes: 2 ** 30 }), pressure)).toBe(0);

@@ -190,8 +190,8 @@ export const ENGINE_MUTANTS: readonly EngineMutant[] = [
     edits: [
       {
         file: `${SRC}/encoding/filter.ts`,
-        find: '    filter.hashing.hash = hash;\n',
-        replace: '    filter.hashing.hash = hash >>> 1;\n',
+        find: '    let index = hash;\n',
+        replace: '    let index = hash >>> 1;\n',
       },
     ],
     campaign: 'metamorphic',

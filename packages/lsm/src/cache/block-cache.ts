@@ -5,31 +5,31 @@
  * Walks over whole tables do not put blocks in (they are told not to), so a scan does not flush the cache.
  */
 import type { Block } from '../sstable/block.ts';
-import { LruCache, LruNode } from './lru-cache.ts';
+import { ClockCache, CacheNode } from './clock-cache.ts';
 
 /** What a block costs beside its bytes: objects and map entry, roughly. */
 const BLOCK_OVERHEAD_BYTES = 200;
 
 export class BlockCache {
-  readonly lru: LruCache<CachedBlock>;
+  readonly clock: ClockCache<CachedBlock>;
 
   /** 0: nothing is cached. */
   constructor(capacityBytes: number) {
-    this.lru = new LruCache<CachedBlock>(capacityBytes, (node) => node.table.forget(node));
+    this.clock = new ClockCache<CachedBlock>(capacityBytes, (node) => node.table.forget(node));
   }
 
   /** Bytes of the cached blocks, overhead included. */
   get sizeBytes(): number {
-    return this.lru.weight;
+    return this.clock.weight;
   }
 
   /** The part of one table. `clear` must be called when the table is no longer used. */
   table(): TableBlocks {
-    return new TableBlocks(this.lru);
+    return new TableBlocks(this.clock);
   }
 }
 
-class CachedBlock extends LruNode {
+class CachedBlock extends CacheNode {
   readonly table: TableBlocks;
   readonly offset: number;
   readonly block: Block;
@@ -44,30 +44,30 @@ class CachedBlock extends LruNode {
 
 /** The cached blocks of one table. */
 export class TableBlocks {
-  readonly #lru: LruCache<CachedBlock>;
+  readonly #clock: ClockCache<CachedBlock>;
   readonly #nodes = new Map<number, CachedBlock>();
 
-  constructor(lru: LruCache<CachedBlock>) {
-    this.#lru = lru;
+  constructor(clock: ClockCache<CachedBlock>) {
+    this.#clock = clock;
   }
 
   get(offset: number): Block | undefined {
     const node = this.#nodes.get(offset);
     if (node === undefined) return undefined;
-    this.#lru.touch(node);
+    node.isUsed = true;
     return node.block;
   }
 
   /** Keeps a block that is not in the cache; one that is larger than all of the cache is not kept. */
   put(offset: number, block: Block): void {
     const node = new CachedBlock(this, offset, block);
-    if (node.weight > this.#lru.capacity) return;
+    if (node.weight > this.#clock.capacity) return;
     this.#nodes.set(offset, node);
-    this.#lru.add(node);
+    this.#clock.add(node);
   }
 
   clear(): void {
-    for (const node of this.#nodes.values()) this.#lru.remove(node);
+    for (const node of this.#nodes.values()) this.#clock.remove(node);
     this.#nodes.clear();
   }
 

@@ -3,12 +3,12 @@
  * see the write, a range delete or an ingestion removes all.
  */
 import { Buffer } from 'node:buffer';
-import { LruCache, LruNode } from './lru-cache.ts';
+import { ClockCache, CacheNode } from './clock-cache.ts';
 
 /** Memory of a row beyond its key and value, roughly. */
 const ROW_OVERHEAD_BYTES = 150;
 
-class Row extends LruNode {
+class Row extends CacheNode {
   readonly key: string;
   /** `undefined`: the key is known to be absent. */
   readonly value: Buffer | undefined;
@@ -22,14 +22,14 @@ class Row extends LruNode {
 
 export class RowCache {
   readonly #rows = new Map<string, Row>();
-  readonly #lru: LruCache<Row>;
+  readonly #clock: ClockCache<Row>;
 
   constructor(capacityBytes: number) {
-    this.#lru = new LruCache<Row>(capacityBytes, (row) => void this.#rows.delete(row.key));
+    this.#clock = new ClockCache<Row>(capacityBytes, (row) => void this.#rows.delete(row.key));
   }
 
   get sizeBytes(): number {
-    return this.#lru.weight;
+    return this.#clock.weight;
   }
 
   /** The value as bytes of your own, or what `load` gives, which is kept. */
@@ -37,7 +37,7 @@ export class RowCache {
     const key = userKey.toString('latin1');
     const row = this.#rows.get(key);
     if (row !== undefined) {
-      this.#lru.touch(row);
+      row.isUsed = true;
       return copyOf(row.value);
     }
     const value = load();
@@ -50,18 +50,18 @@ export class RowCache {
     const row = this.#rows.get(source.toString('latin1', start, start + length));
     if (row === undefined) return;
     this.#rows.delete(row.key);
-    this.#lru.remove(row);
+    this.#clock.remove(row);
   }
 
   clear(): void {
-    for (const row of this.#rows.values()) this.#lru.remove(row);
+    for (const row of this.#rows.values()) this.#clock.remove(row);
     this.#rows.clear();
   }
 
   #keep(row: Row): void {
-    if (row.weight > this.#lru.capacity) return;
+    if (row.weight > this.#clock.capacity) return;
     this.#rows.set(row.key, row);
-    this.#lru.add(row);
+    this.#clock.add(row);
   }
 }
 

@@ -9,7 +9,7 @@ import type { FileSystem } from '../file-system/file-system.ts';
 import type { ReadCounters } from '../sstable/read-counters.ts';
 import { TableReader } from '../sstable/table-reader.ts';
 import type { BlockCache } from './block-cache.ts';
-import { LruCache, LruNode } from './lru-cache.ts';
+import { ClockCache, CacheNode } from './clock-cache.ts';
 
 /** What the MANIFEST says of a table, as far as opening it goes. */
 export interface TableIdentity {
@@ -28,7 +28,7 @@ export interface TableCacheDependencies {
   readonly onFilterDamaged?: (tableNumber: number) => void;
 }
 
-class OpenTable extends LruNode {
+class OpenTable extends CacheNode {
   readonly number: number;
   reader: TableReader | undefined;
   listed = false;
@@ -42,12 +42,12 @@ class OpenTable extends LruNode {
 export class TableCache {
   readonly #dependencies: TableCacheDependencies;
   readonly #tables = new Map<number, OpenTable>();
-  readonly #open: LruCache<OpenTable>;
+  readonly #open: ClockCache<OpenTable>;
 
   /** `bytesMax` limits the memory for indexes and filters. */
   constructor(dependencies: TableCacheDependencies, openTablesMax: number, bytesMax: number = Infinity) {
     this.#dependencies = dependencies;
-    this.#open = new LruCache<OpenTable>(bytesMax, (table) => this.#evicted(table), openTablesMax);
+    this.#open = new ClockCache<OpenTable>(bytesMax, (table) => this.#evicted(table), openTablesMax);
   }
 
   /** Number of open descriptors. */
@@ -59,7 +59,7 @@ export class TableCache {
   get(table: TableIdentity): TableReader {
     const known = this.#tables.get(table.number);
     if (known?.reader !== undefined) {
-      if (known.listed) this.#open.touch(known);
+      known.isUsed = true;
       return known.reader;
     }
     return this.#openTable(table);

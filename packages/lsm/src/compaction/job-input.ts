@@ -7,7 +7,7 @@ import { isLostForGood } from '../file-system/io-error.ts';
 import { openTableShares } from '../file-system/open-files.ts';
 import type { InternalIterator } from '../iterator/iterator.ts';
 import { MergingIterator } from '../iterator/merging-iterator.ts';
-import { memtableIterator } from '../memtable/memtable.ts';
+import { memtableIterator } from '../memtable/memtable-iterator.ts';
 import { type RangeDelete, rangeDeletesOf } from '../range-delete/fragment.ts';
 import { createReadCounters } from '../sstable/read-counters.ts';
 import { TableReader } from '../sstable/table-reader.ts';
@@ -33,7 +33,7 @@ export function openInput(job: WritingJob, fileSystem: FileSystem): JobInput {
 
 function openMemtable(job: FlushJob): JobInput {
   return {
-    iterator: memtableIterator(job.arena, job.arenaBytes),
+    iterator: memtableIterator(job.arena),
     entries: undefined,
     rangeDeletes: job.rangeDeletes.map(({ start, end, sequence }) => ({
       start: asBuffer(start),

@@ -45,7 +45,7 @@ interface JobBase {
 /** Writes a sealed memtable to one level-0 table (tableSizeBytes does not split it). */
 export interface FlushJob extends JobBase {
   readonly type: 'flush';
-  /** The memtable's arena and the number of bytes in use; see memtable/memtable.ts. */
+  /** The memtable's arena and the number of bytes in use; see memtable/arena.ts. */
   readonly arena: SharedArrayBuffer;
   readonly arenaBytes: number;
   readonly rangeDeletes: readonly RangeDelete[];

@@ -9,6 +9,13 @@ export function copyBytes(source: Buffer, from: number, target: Buffer, at: numb
   else for (let i = 0; i < length; i++) target[at + i] = source[from + i] as number;
 }
 
+/** A copy of `length` bytes of `source`. */
+export function copyRange(source: Buffer, from: number, length: number): Buffer {
+  const copy = Buffer.allocUnsafe(length);
+  copyBytes(source, from, copy, 0, length);
+  return copy;
+}
+
 /** Copies a view, because a source reuses the memory of what it returns. */
 export function copyOf(view: Uint8Array): Buffer {
   const copy = Buffer.allocUnsafe(view.length);

@@ -33,13 +33,25 @@ export const SEQUENCE_MAX = Number.MAX_SAFE_INTEGER;
 export function writeTrailer(target: Buffer, offset: number, sequence: number, kind: number): void {
   const high = Math.floor(sequence / 0x1000000);
   const low = sequence - high * 0x1000000;
-  target.writeUInt32BE(high, offset);
-  target.writeUInt32BE(((low << 8) | kind) >>> 0, offset + 4);
+  // Byte by byte: Buffer's methods check their arguments, which costs more than the write.
+  target[offset] = high >>> 24;
+  target[offset + 1] = high >>> 16;
+  target[offset + 2] = high >>> 8;
+  target[offset + 3] = high;
+  target[offset + 4] = low >>> 16;
+  target[offset + 5] = low >>> 8;
+  target[offset + 6] = low;
+  target[offset + 7] = kind;
 }
 
 /** Sequence number of the internal key that ends at `end` in `bytes`. */
 export function sequenceAt(bytes: Buffer, end: number): number {
-  return bytes.readUInt32BE(end - 8) * 0x1000000 + (bytes.readUInt32BE(end - 4) >>> 8);
+  const high = (bytes[end - 8] as number) * 0x1000000 + uint24At(bytes, end - 7);
+  return high * 0x1000000 + uint24At(bytes, end - 4);
+}
+
+function uint24At(bytes: Buffer, at: number): number {
+  return ((bytes[at] as number) << 16) | ((bytes[at + 1] as number) << 8) | (bytes[at + 2] as number);
 }
 
 export function kindAt(bytes: Buffer, end: number): number {

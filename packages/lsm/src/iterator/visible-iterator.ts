@@ -21,7 +21,7 @@ import {
   SEQUENCE_MAX,
 } from '../encoding/internal-key.ts';
 import { kindAt, sequenceAt, TRAILER_BYTES } from '../encoding/internal-key.ts';
-import { copyBytes, copyOf } from '../encoding/copy-bytes.ts';
+import { copyBytes, copyOf, copyRange } from '../encoding/copy-bytes.ts';
 import { LsmError } from '../errors.ts';
 import { compareRanges } from '../encoding/key-order.ts';
 import type { SpanCover } from '../range-delete/span-cover.ts';
@@ -123,6 +123,10 @@ export class VisibleIterator {
   /** Views, valid until the next move. The value stays valid while the source is read on. */
   get key(): Buffer {
     return this.#key.subarray(0, this.#keyLength);
+  }
+
+  copyKey(): Buffer {
+    return copyRange(this.#key, 0, this.#keyLength);
   }
 
   get value(): Buffer {

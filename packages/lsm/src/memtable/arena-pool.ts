@@ -2,7 +2,7 @@
  * Arenas for memtables, used again: the first touch of a fresh page costs more than many inserts into it.
  * Arenas of another size than the pool's (for one large batch) are made and dropped.
  */
-import { SkipList } from './skiplist.ts';
+import { Arena } from './arena.ts';
 
 export class ArenaPool {
   readonly arenaBytes: number;
@@ -24,7 +24,7 @@ export class ArenaPool {
   take(bytesMin = 0): SharedArrayBuffer {
     const wanted = Math.max(this.arenaBytes, (bytesMin + 7) & ~7);
     const arena = (wanted === this.arenaBytes ? this.#free.pop() : undefined) ?? this.#make(wanted);
-    SkipList.format(arena);
+    Arena.format(arena);
     return arena;
   }
 

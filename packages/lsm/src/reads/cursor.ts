@@ -1,5 +1,6 @@
 /** A synchronous walk over keys in order: what scans inside a process use, and what `iterate` is made of. */
-import { Buffer } from 'node:buffer';
+import type { Buffer } from 'node:buffer';
+import { boundBytesOf, bytesOf, type Data } from '../arguments.ts';
 import { copyOf } from '../encoding/copy-bytes.ts';
 import { LsmError } from '../errors.ts';
 import type { Health } from '../health.ts';
@@ -7,15 +8,14 @@ import type { Found, VisibleIterator } from '../iterator/visible-iterator.ts';
 import type { ReadPath } from './read-path.ts';
 import type { Snapshot, SnapshotList } from './snapshot.ts';
 import type { Tree, TreeView } from './tree.ts';
-import { checkBytes } from '../writes/write-batch.ts';
 
 export interface RangeOptions {
   /** At or above this key. If both `gte` and `gt` are given, the narrower counts. */
-  readonly gte?: Uint8Array | undefined;
-  readonly gt?: Uint8Array | undefined;
+  readonly gte?: Data | undefined;
+  readonly gt?: Data | undefined;
   /** At or below this key. If both `lte` and `lt` are given, the narrower counts. */
-  readonly lte?: Uint8Array | undefined;
-  readonly lt?: Uint8Array | undefined;
+  readonly lte?: Data | undefined;
+  readonly lt?: Data | undefined;
   /** From the last key to the first. @default false */
   readonly reverse?: boolean;
   /** Entries at most, whichever way the walk goes; -1 is no limit. @default -1 */
@@ -60,10 +60,10 @@ export class Cursor implements Disposable {
   #value: Buffer | undefined;
   #isClosed = false;
 
-  /** Throws TypeError if a bound is not bytes, RangeError for an invalid limit. */
+  /** Throws TypeError if a bound is neither bytes nor a string, RangeError for an invalid limit. */
   constructor(options: RangeOptions, dependencies: CursorDependencies) {
     const { gte, gt, lte, lt, reverse = false, limit = -1, snapshot } = options;
-    for (const bound of [gte, gt, lte, lt]) if (bound !== undefined) checkBytes(bound, 'a bound');
+    const bounds = { gte: boundBytesOf(gte), gt: boundBytesOf(gt), lte: boundBytesOf(lte), lt: boundBytesOf(lt) };
     if (!Number.isSafeInteger(limit) || limit < -1)
       throw new RangeError(`limit must be -1 or an integer from 0, found ${limit}`);
     if (typeof reverse !== 'boolean') throw new TypeError('reverse must be true or false');
@@ -73,7 +73,7 @@ export class Cursor implements Disposable {
     const { tree, reads } = dependencies;
     this.#view = tree.view(sequenceOf(snapshot, dependencies));
     try {
-      this.#walk = reads.walk(this.#view, { gte, gt, lte, lt });
+      this.#walk = reads.walk(this.#view, bounds);
     } catch (error) {
       tree.release(this.#view);
       throw error;
@@ -81,12 +81,12 @@ export class Cursor implements Disposable {
   }
 
   /** The next `next` goes to the first entry at `key` or beyond, `prev` to the last one before it, within the bounds. */
-  seek(key: Uint8Array): void {
+  seek(key: Data): void {
     this.#seek(key, false);
   }
 
   /** The next `prev` goes to the last entry at `key` or before, `next` to the first one beyond it, within the bounds. */
-  seekForPrev(key: Uint8Array): void {
+  seekForPrev(key: Data): void {
     this.#seek(key, true);
   }
 
@@ -149,7 +149,7 @@ export class Cursor implements Disposable {
   /** Key of the entry: bytes of your own. Only after `next` or `prev` answered true. */
   get key(): Buffer {
     this.#assertAtEntry();
-    return (this.#key ??= Buffer.from(this.#walk.key));
+    return (this.#key ??= this.#walk.copyKey());
   }
 
   /** Value of the entry: bytes of your own. Only after `next` or `prev` answered true. */
@@ -185,9 +185,8 @@ export class Cursor implements Disposable {
     this.close();
   }
 
-  #seek(key: Uint8Array, isBehind: boolean): void {
-    checkBytes(key, 'a key');
-    this.#sought = Buffer.from(key);
+  #seek(key: Data, isBehind: boolean): void {
+    this.#sought = copyOf(bytesOf(key, 'a key'));
     this.#isBehindSought = isBehind;
     this.#place = 'sought';
   }

@@ -1,4 +1,8 @@
+import { Buffer } from 'node:buffer';
+import { copyRange } from '../encoding/copy-bytes.ts';
 import { KIND_DELETE, KIND_MERGE, KIND_PUT } from '../encoding/internal-key.ts';
+
+const NOT_COPIED = Buffer.alloc(0);
 
 /**
  * The state of one point read while it goes from the memtable down through the tables. Each source calls `add` with the
@@ -8,32 +12,35 @@ import { KIND_DELETE, KIND_MERGE, KIND_PUT } from '../encoding/internal-key.ts';
 export class Lookup {
   readonly userKey: Buffer;
   readonly sequence: number;
-  /** Hash of the user key for bloom filters, computed once for all tables; see filter.ts. */
+  /** The hash of the user key, computed once for all memtables and filters; see filter.ts. */
   readonly filterHash: number;
-  /** A view into the source, to be copied before it is given away; `undefined` when absent or deleted. */
+  /** A copy of the value; `undefined` when absent or deleted. */
   value: Buffer | undefined;
   /** Sequence of the newest visible range delete over the key that was met so far; 0 when there is none. */
   cover = 0;
   /** Merge operands met above the base value, newest first. */
   operands: Buffer[] | undefined;
+  readonly #needsBytes: boolean;
 
-  constructor(userKey: Buffer, sequence: number, filterHash: number) {
+  /** Without `needsBytes`, the value and the operands are empty. */
+  constructor(userKey: Buffer, sequence: number, filterHash: number, needsBytes = true) {
     this.userKey = userKey;
     this.sequence = sequence;
     this.filterHash = filterHash;
+    this.#needsBytes = needsBytes;
   }
 
-  /** True when no older entry matters. `sequence` counts only once a cover is known. */
-  add(kind: number, value: Buffer, sequence: number): boolean {
+  /** Takes an entry whose value is `length` bytes of `source`. True when no older entry matters. */
+  add(kind: number, sequence: number, source: Buffer, start: number, length: number): boolean {
     if (sequence < this.cover) return true;
     switch (kind) {
       case KIND_PUT:
-        this.value = value;
+        this.value = this.#needsBytes ? copyRange(source, start, length) : NOT_COPIED;
         return true;
       case KIND_DELETE:
         return true;
       case KIND_MERGE:
-        (this.operands ??= []).push(value);
+        (this.operands ??= []).push(this.#needsBytes ? copyRange(source, start, length) : NOT_COPIED);
         return false;
       default:
         throw new Error(`entry kind ${kind} cannot be read by format 1`);

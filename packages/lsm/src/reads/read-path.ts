@@ -5,7 +5,6 @@
 import { filterHash } from '../encoding/filter.ts';
 import type { InternalIterator } from '../iterator/iterator.ts';
 import { DeadSpans } from '../iterator/dead-spans.ts';
-import { copyOf } from '../encoding/copy-bytes.ts';
 import { LateIterator } from '../iterator/late-iterator.ts';
 import { LevelIterator } from '../iterator/level-iterator.ts';
 import { MergingIterator } from '../iterator/merging-iterator.ts';
@@ -53,13 +52,12 @@ export class ReadPath {
   get(userKey: Buffer, sequence: number): Buffer | undefined {
     const lookup = new Lookup(userKey, sequence, filterHash(userKey));
     this.#find(lookup);
-    if (lookup.operands !== undefined) return this.resolve(lookup.value, lookup.operands);
-    return lookup.value === undefined ? undefined : copyOf(lookup.value);
+    return lookup.operands === undefined ? lookup.value : this.resolve(lookup.value, lookup.operands);
   }
 
   /** True when `get` would give a value. Nothing is copied or merged. */
   has(userKey: Buffer, sequence: number): boolean {
-    const lookup = new Lookup(userKey, sequence, filterHash(userKey));
+    const lookup = new Lookup(userKey, sequence, filterHash(userKey), false);
     this.#find(lookup);
     return lookup.value !== undefined || lookup.operands !== undefined;
   }

@@ -5,7 +5,6 @@
 import { strict as assert } from 'node:assert';
 import { Memtable } from '../memtable/memtable.ts';
 import type { ArenaPool } from '../memtable/arena-pool.ts';
-import type { Random } from '../runtime/timers.ts';
 import type { VersionSet } from '../version/version-set.ts';
 import type { Version } from '../version/version.ts';
 
@@ -26,22 +25,19 @@ export interface TreeView {
 export interface TreeDependencies {
   readonly versions: VersionSet;
   readonly arenas: ArenaPool;
-  readonly random: Random;
 }
 
 export class Tree {
   readonly versions: VersionSet;
   readonly #arenas: ArenaPool;
-  readonly #random: Random;
   #active: LoggedMemtable;
   #sealed: readonly LoggedMemtable[] = [];
   #lastSequence: number;
   readonly #views = new Set<TreeView>();
 
-  constructor({ versions, arenas, random }: TreeDependencies, lastSequence: number, logNumber: number) {
+  constructor({ versions, arenas }: TreeDependencies, lastSequence: number, logNumber: number) {
     this.versions = versions;
     this.#arenas = arenas;
-    this.#random = random;
     this.#lastSequence = lastSequence;
     this.#active = this.#newMemtable(logNumber, 0);
   }
@@ -143,7 +139,7 @@ export class Tree {
 
   #newMemtable(logNumber: number, bytesMin: number): LoggedMemtable {
     const arena = this.#arenas.take(bytesMin);
-    return { memtable: new Memtable(arena, this.#random.uint32()), logNumber, holders: 1 };
+    return { memtable: new Memtable(arena), logNumber, holders: 1 };
   }
 
   #leave(each: LoggedMemtable): void {

@@ -77,8 +77,7 @@ export class Replay {
   async #replay(payload: Buffer, firstSequence: number, count: number): Promise<void> {
     const bytes = memtableBytesMax(payload, count);
     if (this.#memtable !== undefined && this.#memtable.bytesFree < bytes) await this.#flush();
-    const seed = this.#dependencies.random.uint32();
-    this.#memtable ??= new Memtable(this.#arenas.take(bytes + EMPTY_ARENA_BYTES), seed);
+    this.#memtable ??= new Memtable(this.#arenas.take(bytes + EMPTY_ARENA_BYTES));
     const reader = this.#reader.reset(payload);
     let sequence = firstSequence;
     for (; reader.next(); sequence++) this.#memtable.add(payload, reader.key, reader.value, sequence, reader.kind);

@@ -5,6 +5,8 @@ export interface Timers {
   clearTimer(handle: TimerHandle): void;
   /** Runs `callback` after the current turn of the event loop (setImmediate). */
   defer(callback: () => void): void;
+  /** Runs `callback` within this turn, once all promise reactions have run. Without it, awaited writes take a turn each. */
+  afterMicrotasks?(callback: () => void): void;
 }
 
 export type TimerHandle = unknown;

@@ -123,7 +123,7 @@ export class SalvageSource {
     const batches = [...log.records, ...(this.#takesBehind ? log.behind : [])].filter(isBatch);
     const bytes = batches.reduce((sum, { payload, count }) => sum + memtableBytesMax(payload, count), 0);
     const arena = new ArenaPool(bytes + EMPTY_ARENA_BYTES, 1).take(bytes + EMPTY_ARENA_BYTES);
-    const memtable = new Memtable(arena, 1);
+    const memtable = new Memtable(arena);
     const reader = new BatchReader();
     for (const { payload, firstSequence } of batches) {
       reader.reset(payload);

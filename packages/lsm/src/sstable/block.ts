@@ -15,6 +15,9 @@ export class Block {
   readonly restarts: number;
   /** End of the entries, beginning of the restart offsets. */
   readonly entriesEnd: number;
+  /** For an index block: the number of searches so far, and what makes further ones faster (index-cursor.ts). */
+  searches = 0;
+  prefixes: { restartsBefore(key: Buffer): number } | undefined = undefined;
 
   /** Throws LSM_CORRUPTION when the restart points do not fit. */
   constructor(bytes: Buffer) {
@@ -82,7 +85,7 @@ export class EntryHeader {
 const header = new EntryHeader();
 
 /** Order of the whole key at a restart point and `key`. */
-function compareRestart(block: Block, ordinal: number, key: Buffer): number {
+export function compareRestart(block: Block, ordinal: number, key: Buffer): number {
   header.decode(block, block.restartAt(ordinal));
   return compareKeyRange(block.bytes, header.keyAt, header.valueAt, key);
 }
@@ -171,8 +174,8 @@ function giveEntries(block: Block, seekKey: Buffer, lookup: Lookup): FindResult 
     const kind = block.bytes[header.valueAt - 1] as number;
     if (kind > KIND_MERGE) throw new LsmError('LSM_INCOMPATIBLE_FORMAT', `entry kind ${kind} is not known`);
     const end = header.end;
-    const sequence = lookup.cover === 0 ? 0 : sequenceAt(block.bytes, header.valueAt);
-    if (lookup.add(kind, block.bytes.subarray(header.valueAt, end), sequence)) return FIND_DONE;
+    const sequence = sequenceAt(block.bytes, header.valueAt);
+    if (lookup.add(kind, sequence, block.bytes, header.valueAt, end - header.valueAt)) return FIND_DONE;
     if (end >= block.entriesEnd) return FIND_CONTINUES;
     header.decode(block, end);
     if (!isSought(block.bytes, seekKey)) return FIND_ENDED;

@@ -4,6 +4,10 @@
 import { readVarint } from '../encoding/encoding.ts';
 import { type Block, EntryHeader, restartsBefore } from './block.ts';
 import type { BlockHandle } from './format.ts';
+import { KeyPrefixes } from './key-prefixes.ts';
+
+/** Collecting the prefixes of an index block costs about as much as it saves in this many searches. */
+const SEARCHES_WITHOUT_PREFIXES = 32;
 
 /** Fetches an index partition; may throw LSM_CORRUPTION, LSM_IO. */
 export type PartitionLoader = (handle: BlockHandle) => Block;
@@ -32,8 +36,8 @@ export class IndexCursor implements BlockHandle {
   /** To the block that holds the first entry at or behind `key`, if any block does. */
   seek(key: Buffer): void {
     if (this.#top === undefined) return;
-    if (this.#load !== undefined && !this.#enter(restartsBefore(this.#top, key))) return;
-    this.#place(restartsBefore(this.#leaf as Block, key));
+    if (this.#load !== undefined && !this.#enter(search(this.#top, key))) return;
+    this.#place(search(this.#leaf as Block, key));
     if (!this.valid && this.#load !== undefined) this.next();
   }
 
@@ -87,4 +91,9 @@ export class IndexCursor implements BlockHandle {
     this.length = readVarint(block.bytes, cursor, this.#header.end);
     this.isLone = cursor.at < this.#header.end;
   }
+}
+
+function search(block: Block, key: Buffer): number {
+  if (block.prefixes === undefined && block.searches++ < SEARCHES_WITHOUT_PREFIXES) return restartsBefore(block, key);
+  return (block.prefixes ??= new KeyPrefixes(block)).restartsBefore(key);
 }

@@ -1,5 +1,6 @@
 /** Writes a table outside of any engine, to be ingested by one: the way to load much data at once. */
 import { Buffer } from 'node:buffer';
+import { type Data, keyBytesOf, valueBytesOf } from '../arguments.ts';
 import { LsmError } from '../errors.ts';
 import type { File, FileSystem } from '../file-system/file-system.ts';
 import { NodeFileSystem } from '../file-system/node-file-system.ts';
@@ -9,7 +10,6 @@ import { NodeRandom } from '../runtime/node-random.ts';
 import { checkCallOptions, type CodecName, resolveOptions } from '../options.ts';
 import { TableWriter } from './table-writer.ts';
 import type { Random } from '../runtime/timers.ts';
-import { checkKey, checkValue } from '../writes/write-batch.ts';
 
 export interface TableBuilderOptions {
   /** @default 'snappy' */
@@ -62,14 +62,13 @@ export class TableBuilder {
   }
 
   /** Keys must come in ascending order, each once; both are copied. RangeError if not, LSM_CLOSED behind `finish`. */
-  put(key: Uint8Array, value: Uint8Array): this {
-    checkValue(value);
-    return this.#add(key, value, KIND_PUT);
+  put(key: Data, value: Data): this {
+    return this.#add(keyBytesOf(key), valueBytesOf(value), KIND_PUT);
   }
 
   /** Ingesting the table deletes the key. */
-  delete(key: Uint8Array): this {
-    return this.#add(key, NO_VALUE, KIND_DELETE);
+  delete(key: Data): this {
+    return this.#add(keyBytesOf(key), NO_VALUE, KIND_DELETE);
   }
 
   /** Writes the rest and syncs the file. Throws RangeError without entries, LSM_IO, LSM_NO_SPACE. */
@@ -93,13 +92,11 @@ export class TableBuilder {
     });
   }
 
-  #add(key: Uint8Array, value: Uint8Array, kind: number): this {
-    checkKey(key);
+  #add(key: Buffer, value: Buffer, kind: number): this {
     this.#assertOpen();
     if (this.#lastKey !== undefined && Buffer.compare(this.#lastKey, key) >= 0)
       throw new RangeError('keys of a table must come in ascending order, each once');
-    const bytes = Buffer.from(value.buffer, value.byteOffset, value.byteLength);
-    this.#guard('write', () => this.#writer.add(makeInternalKey(key, INGESTED_SEQUENCE, kind), bytes));
+    this.#guard('write', () => this.#writer.add(makeInternalKey(key, INGESTED_SEQUENCE, kind), value));
     this.#lastKey = Buffer.from(key);
     return this;
   }

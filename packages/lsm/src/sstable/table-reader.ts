@@ -9,6 +9,7 @@
 import { Buffer } from 'node:buffer';
 import type { BlockCache, TableBlocks } from '../cache/block-cache.ts';
 import { LsmError } from '../errors.ts';
+import { copyBytes } from '../encoding/copy-bytes.ts';
 import { FilterProbe } from '../encoding/filter.ts';
 import { isLostForGood } from '../file-system/io-error.ts';
 import {
@@ -268,8 +269,8 @@ function seekKeyOf(lookup: Lookup): Buffer {
   const userKey = lookup.userKey;
   const length = userKey.length + TRAILER_BYTES;
   if (length > seekBuffer.length) seekBuffer = Buffer.allocUnsafeSlow(length * 2);
-  if (length !== seekView.length || seekView.buffer !== seekBuffer.buffer) seekView = seekBuffer.subarray(0, length);
-  seekView.set(userKey);
+  if (length !== seekView.length) seekView = seekBuffer.subarray(0, length);
+  copyBytes(userKey, 0, seekView, 0, userKey.length);
   writeTrailer(seekView, userKey.length, lookup.sequence, KIND_SEEK);
   return seekView;
 }

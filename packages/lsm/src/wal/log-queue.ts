@@ -23,6 +23,11 @@ import { GROUP_BYTES_MAX, type GroupBuffer, LogWriter } from './log-writer.ts';
 /** If no record follows a sync, a marker records the sync within this time. */
 export const MARKER_DELAY_MS = 40;
 const GROUP_BUFFER_BYTES = 128 * 1024;
+/**
+ * Writers that write again as soon as they are answered are served within the same turn, because a turn of the event
+ * loop costs more than a write. The loop turns after this many bytes of the log.
+ */
+const TURN_BYTES = 8 * 1024;
 
 export interface LogQueueDependencies {
   readonly fileSystem: FileSystem;
@@ -93,6 +98,7 @@ export class LogQueue {
   #syncs = 0;
   #writes = 0;
   #bytesWritten = 0;
+  #bytesWrittenBeforeTurn = 0;
 
   /** Creates the first log; its name is durable on return. */
   constructor(dependencies: LogQueueDependencies, logNumber: number) {
@@ -264,6 +270,7 @@ export class LogQueue {
     this.#turnScheduled = true;
     this.#dependencies.timers.defer(() => {
       this.#turnScheduled = false;
+      this.#bytesWrittenBeforeTurn = this.#bytesWritten;
       this.#endTurn();
     });
   }
@@ -304,7 +311,14 @@ export class LogQueue {
     const waiting = this.#waitingForWrite;
     this.#waitingForWrite = [];
     this.#dependencies.stall.answer(waiting);
+    if (this.#bytesWritten - this.#bytesWrittenBeforeTurn < TURN_BYTES)
+      this.#dependencies.timers.afterMicrotasks?.(this.#writeAgain);
   }
+
+  readonly #writeAgain = (): void => {
+    // An empty batch waits without appending. It must not keep the loop from turning.
+    if (this.#waitingForWrite.length > 0 && this.#current.groupLength > 0) this.#endTurn();
+  };
 
   #startSync(): void {
     if (this.#syncInFlight || this.#dependencies.health.failure !== undefined) return;

@@ -8,16 +8,14 @@
  * so that a commit copies it once into the log and once into the memtable, and looks at nothing else.
  */
 import { Buffer } from 'node:buffer';
+import { bytesOf, type Data, KEY_BYTES_MAX, keyBytesOf, valueBytesOf } from '../arguments.ts';
 import { isAddition, operandBytesOf } from '../encoding/addition.ts';
-import { isBytes, readVarint, varintLength, writeVarint } from '../encoding/encoding.ts';
+import { readVarint, varintLength, writeVarint } from '../encoding/encoding.ts';
 import { LsmError } from '../errors.ts';
 import { KIND_ADDITION, KIND_DELETE, KIND_MERGE, KIND_PUT, KIND_RANGE_DELETE } from '../encoding/internal-key.ts';
-import { NODE_OVERHEAD_MAX, type Span } from '../memtable/skiplist.ts';
+import type { Span } from '../memtable/arena.ts';
+import { ENTRY_OVERHEAD_BYTES_MAX } from '../memtable/memtable.ts';
 
-/** Room for a kvd key: 64 KiB, twice that when every byte must be escaped, and its prefix. */
-export const KEY_BYTES_MAX = 132 * 1024;
-/** Room for a record whose siblings have 64 MiB on each of four sides of a partition. */
-export const VALUE_BYTES_MAX = 256 * 1024 * 1024 + 512 * 1024;
 /** What one batch may hold, encoded: it must fit one WAL record and one arena. */
 export const BATCH_BYTES_MAX = 512 * 1024 * 1024;
 
@@ -106,17 +104,17 @@ export class WriteBatch {
   }
 
   /** Sets `key` to `value`; both are copied. RangeError if one is too long or the key is empty. */
-  put(key: Uint8Array, value: Uint8Array): this {
+  put(key: Data, value: Data): this {
     return this.#append(KIND_PUT, key, value);
   }
 
   /** Removes `key`. */
-  delete(key: Uint8Array): this {
+  delete(key: Data): this {
     return this.#append(KIND_DELETE, key, EMPTY);
   }
 
   /** Gives `operand` to the merge operator for `key`. */
-  merge(key: Uint8Array, operand: Uint8Array): this {
+  merge(key: Data, operand: Data): this {
     this.#append(KIND_MERGE, key, operand);
     this.#merges++;
     return this;
@@ -126,13 +124,11 @@ export class WriteBatch {
    * Removes all keys from `gte` up to `lt`, `lt` not included, that were written before, in this batch or earlier. An
    * empty `gte` is the first key of all; an empty range adds nothing. RangeError when `gte` is behind `lt`.
    */
-  deleteRange(gte: Uint8Array, lt: Uint8Array): this {
-    checkBytes(gte, 'gte');
-    checkKey(lt);
-    const order = Buffer.compare(gte, lt);
-    if (order > 0) throw new RangeError('a range must not end before it begins');
-    const start = gte.length === 0 ? FIRST_KEY : gte;
-    return Buffer.compare(start, lt) < 0 ? this.#append(KIND_RANGE_DELETE, start, lt) : this;
+  deleteRange(gte: Data, lt: Data): this {
+    const [from, end] = [bytesOf(gte, 'gte'), keyBytesOf(lt)];
+    if (from.compare(end) > 0) throw new RangeError('a range must not end before it begins');
+    const start = from.length === 0 ? FIRST_KEY : from;
+    return start.compare(end) < 0 ? this.#append(KIND_RANGE_DELETE, start, end) : this;
   }
 
   /** Empties the batch; its buffer is used again. */
@@ -193,9 +189,9 @@ export class WriteBatch {
     return this.#buffer.subarray(0, this.#length);
   }
 
-  #append(kind: number, key: Uint8Array, value: Uint8Array): this {
-    checkKey(key);
-    if (kind !== KIND_DELETE) checkValue(value);
+  #append(kind: number, keyData: Data, valueData: Data): this {
+    const key = keyBytesOf(keyData);
+    const value = valueBytesOf(valueData);
     const room = 1 + varintLength(key.length) + key.length + varintLength(value.length) + value.length;
     this.#reserve(room);
     const buffer = this.#buffer;
@@ -239,30 +235,11 @@ export function operandBytesMax(batch: WriteBatch): number {
 
 /** The most memtable space that a logged batch of `count` entries takes. Throws as `BatchReader.next` does. */
 export function memtableBytesMax(payload: Buffer, count: number): number {
-  let bytes = payload.length + count * NODE_OVERHEAD_MAX;
+  let bytes = payload.length + count * ENTRY_OVERHEAD_BYTES_MAX;
   for (const reader = new BatchReader().reset(payload); reader.next(); ) {
     if (reader.kind === KIND_ADDITION) bytes += operandBytesOf(payload, reader.value.start);
   }
   return bytes;
-}
-
-/** Checks a key: TypeError if not bytes, RangeError if empty or too long. */
-export function checkKey(key: Uint8Array): void {
-  checkBytes(key, 'a key');
-  if (key.length === 0) throw new RangeError('a key must not be empty');
-  if (key.length > KEY_BYTES_MAX)
-    throw new RangeError(`a key of ${key.length} bytes is over the limit of ${KEY_BYTES_MAX}`);
-}
-
-/** TypeError unless `bytes` is a Uint8Array. */
-export function checkBytes(bytes: Uint8Array, name: string): void {
-  if (!isBytes(bytes)) throw new TypeError(`${name} must be a Buffer or a Uint8Array`);
-}
-
-export function checkValue(value: Uint8Array): void {
-  checkBytes(value, 'a value');
-  if (value.length <= VALUE_BYTES_MAX) return;
-  throw new RangeError(`a value of ${value.length} bytes is over the limit of ${VALUE_BYTES_MAX}`);
 }
 
 /** Walks an encoded batch without allocating: `next` moves `kind`, `key` and `value` to the next entry. */

@@ -71,8 +71,9 @@ export function outputEntries(fileSystem: FileSystem, table: TableOutput, direct
 
 export function flushJob(entries: readonly Entry[], change: Partial<FlushJob> = {}): FlushJob {
   const arena = new ArenaPool(64 * 1024, 1).take();
-  const memtable = new Memtable(arena, 1);
-  for (const { key, value } of entries) {
+  const memtable = new Memtable(arena);
+  const sequenceOf = ({ key }: Entry) => sequenceAt(key, key.length);
+  for (const { key, value } of entries.toSorted((a, b) => sequenceOf(a) - sequenceOf(b))) {
     const source = Buffer.concat([userKeyOf(key), value]);
     const keyLength = key.length - 8;
     memtable.add(

@@ -1,7 +1,9 @@
 import { readFileSync } from 'node:fs';
+import bloomFilters from 'bloom-filters';
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { FilterBuilder, FilterProbe, filterHash } from '../../src/encoding/filter.ts';
+import { FilterProbe, filterHash } from '../../src/encoding/filter.ts';
+import { FilterBuilder, KeyHashing } from '../../src/encoding/filter-builder.ts';
 
 function build(keys: readonly Uint8Array[], bitsPerKey = 10): Buffer | undefined {
   const builder = new FilterBuilder(bitsPerKey);
@@ -91,7 +93,29 @@ describe('the filter', () => {
   });
 });
 
+test('the probe answers as the library does for the same bits', () => {
+  const hashes = fc.array(fc.integer(), { minLength: 1, maxLength: 200 });
+  fc.assert(
+    fc.property(hashes, hashes, fc.integer({ min: 1, max: 64 }), (added, asked, bitsPerKey) => {
+      const builder = new FilterBuilder(bitsPerKey);
+      for (const hash of added) builder.add(hash);
+      const block = builder.finish() as Buffer;
+      const size = block.readUInt32LE(4);
+      const _filter = { size, content: block.subarray(8).toString('base64') };
+      const json = { type: 'BloomFilter', _seed: 1, _size: size, _nbHashes: block[1], _filter };
+      const library = bloomFilters.BloomFilter.fromJSON(json as never);
+      const hashing = new KeyHashing();
+      library._hashing = hashing;
+      for (const hash of [...added, ...asked]) {
+        hashing.hash = hash;
+        expect(FilterProbe.open(block)?.mayContain(hash)).toBe(library.has(''));
+      }
+    }),
+    { numRuns: 40 },
+  );
+});
+
 test('Node.js 22.15, which the package promises, can load the library: it finds no named exports in it', () => {
-  const source = readFileSync(new URL('../../src/encoding/filter.ts', import.meta.url), 'utf8');
-  expect(source).toContain("\nimport bloomFilter from 'bloom-filters/dist/bloom/bloom-filter.js';\n");
+  const source = readFileSync(new URL('../../src/encoding/filter-builder.ts', import.meta.url), 'utf8');
+  expect(source).toContain("\nimport bloomFilters from 'bloom-filters';\n");
 });

@@ -39,7 +39,7 @@ describe('the visible entries', () => {
         fc.option(key, { nil: undefined }),
         (list, sequence, range, reverse, from) => {
           const arena = pool.take();
-          const memtable = new Memtable(arena, 3);
+          const memtable = new Memtable(arena);
           list.forEach(({ key: name, kind, value }, i) => {
             const source = Buffer.from(name + value);
             memtable.add(
@@ -80,7 +80,7 @@ describe('the visible entries', () => {
   it('cost a few steps of a key that was written a thousand times, of whatever kind', () => {
     for (const kind of [KIND_PUT, KIND_DELETE, KIND_MERGE]) {
       const arena = pool.take();
-      const memtable = new Memtable(arena, 3);
+      const memtable = new Memtable(arena);
       const source = Buffer.from('kz1');
       for (let sequence = 1; sequence <= 1000; sequence++)
         memtable.add(
@@ -104,7 +104,7 @@ describe('the visible entries', () => {
   it('cost a few steps of such a key backward, too, also where the newest entries are not visible (a reverse read took 10 ms)', () => {
     for (const kind of [KIND_PUT, KIND_DELETE, KIND_MERGE]) {
       const arena = pool.take();
-      const memtable = new Memtable(arena, 3);
+      const memtable = new Memtable(arena);
       const source = Buffer.from('ak123');
       const add = (at: number, valueAt: number, sequence: number, of: number) =>
         memtable.add(source, { start: at, length: 1 }, { start: valueAt, length: 1 }, sequence, of);
@@ -127,7 +127,7 @@ describe('the visible entries', () => {
 
   it('resolve the merges of a key backward as forward, and move none of them about (a busy counter froze the process)', () => {
     const arena = pool.take();
-    const memtable = new Memtable(arena, 3);
+    const memtable = new Memtable(arena);
     const source = Buffer.from('k0123456789');
     for (let sequence = 1; sequence <= 500; sequence++)
       memtable.add(source, { start: 0, length: 1 }, { start: 1 + (sequence % 10), length: 1 }, sequence, KIND_MERGE);

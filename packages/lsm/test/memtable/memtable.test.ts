@@ -7,15 +7,22 @@ import {
   KIND_MERGE,
   KIND_PUT,
   makeInternalKey,
+  sequenceAt,
 } from '../../src/encoding/internal-key.ts';
+import { compareKeys } from '../../src/encoding/key-order.ts';
+import { Arena } from '../../src/memtable/arena.ts';
+import { KeyTable } from '../../src/memtable/key-table.ts';
+import { SeededRandom } from '../../src/testing/seeded-random.ts';
+import { readBackward, readForward } from '../sstable/table-fixtures.ts';
 import { Lookup } from '../../src/reads/lookup.ts';
 import { ArenaPool } from '../../src/memtable/arena-pool.ts';
-import { ENTRY_OVERHEAD_BYTES_MAX, Memtable, memtableIterator } from '../../src/memtable/memtable.ts';
+import { ENTRY_OVERHEAD_BYTES_MAX, Memtable} from "../../src/memtable/memtable.ts";
+import { memtableIterator } from "../../src/memtable/memtable-iterator.ts";
 
 const pool = new ArenaPool(1 << 20, 2);
 
-function newMemtable(seed = 1): Memtable {
-  return new Memtable(pool.take(), seed);
+function newMemtable(): Memtable {
+  return new Memtable(pool.take());
 }
 
 function add(memtable: Memtable, key: Buffer, sequence: number, kind: number, value: Buffer): void {
@@ -47,13 +54,13 @@ const entries = fc.array(
 describe('a memtable', () => {
   it('walks its entries in internal key order, both ways, as a worker does by the arena alone', () => {
     fc.assert(
-      fc.property(entries, fc.nat(), (list, seed) => {
-        const memtable = newMemtable(seed);
+      fc.property(entries, (list) => {
+        const memtable = newMemtable();
         for (const [i, { key, kind, value }] of list.entries()) add(memtable, key, i + 1, kind, Buffer.from(value));
         const expected = list
           .map(({ key, kind, value }, i) => ({ key: makeInternalKey(key, i + 1, kind), value: Buffer.from(value) }))
           .sort((a, b) => compareInternalKeys(a.key, b.key));
-        const iterator = memtableIterator(memtable.arena, memtable.bytesUsed);
+        const iterator = memtableIterator(memtable.arena);
         const forward = [];
         for (iterator.seekToFirst(); iterator.valid(); iterator.next()) {
           forward.push({ key: Buffer.from(iterator.key()), value: Buffer.from(iterator.value()) });
@@ -88,6 +95,59 @@ describe('a memtable', () => {
     );
   });
 
+  it('keeps its order, and the places of open iterators, while scans and writes take turns', () => {
+    for (let seed = 1; seed <= 4; seed++) {
+      const random = new SeededRandom(seed);
+      const below = (limit: number) => random.uint32() % limit;
+      const prefixes = ['', 'a'.repeat(70), 'a'.repeat(71)];
+      const drawKey = () =>
+        Buffer.from([...Buffer.from(prefixes[below(3)]!), ...Array.from({ length: 1 + below(7) }, () => [0, 1, 97, 255][below(4)]!)]);
+      const memtable = newMemtable();
+      const written: Buffer[] = [];
+      const slow = memtable.iterator();
+      const passed: Buffer[] = [];
+      let first: Buffer[] | undefined;
+      while (written.length < 3000) {
+        for (let left = first === undefined ? 600 : [1, 5, 60, 400][below(4)]!; left > 0; left--) {
+          const key = drawKey();
+          add(memtable, key, written.length + 1, KIND_PUT, Buffer.alloc(0));
+          written.push(makeInternalKey(key, written.length + 1, KIND_PUT));
+        }
+        written.sort(compareKeys);
+        if (first === undefined) slow.seekToFirst();
+        first ??= [...written];
+        const sought = makeInternalKey(drawKey(), below(3000), KIND_PUT);
+        const iterator = memtable.iterator();
+        iterator.seek(sought);
+        expect(iterator.valid() ? iterator.key() : undefined).toEqual(written.find((key) => compareKeys(key, sought) >= 0));
+        for (let i = 0; i < 20 && slow.valid(); i++, slow.next()) passed.push(Buffer.from(slow.key()));
+      }
+      for (; slow.valid(); slow.next()) passed.push(Buffer.from(slow.key()));
+      const hex = (keys: readonly Buffer[]) => keys.map((key) => key.toString('hex'));
+      expect(hex(passed.filter((key) => sequenceAt(key, key.length) <= 600))).toEqual(hex(first ?? []));
+      for (const read of [readForward, readBackward]) {
+        const keys = read(memtable.iterator()).map(({ key }) => key);
+        expect(hex(read === readForward ? keys : keys.reverse())).toEqual(hex(written));
+      }
+      pool.give(memtable.arena);
+    }
+  });
+
+  it('tells apart keys whose hashes are equal, however many they are', () => {
+    const arena = new Arena(pool.take());
+    const table = new KeyTable(arena);
+    const names = Array.from({ length: 600 }, (_, i) => Buffer.from(`key ${i}`));
+    const hashOf = (i: number) => (i % 3 === 0 ? filterHash(names[i]!) : -1);
+    const stored = names.map((name, i) => {
+      expect(table.find(hashOf(i), name, 0, name.length)).toBe(0);
+      const key = arena.addKey(name, { start: 0, length: name.length });
+      arena.addVersion(key, i + 1, KIND_PUT, 0);
+      table.add(hashOf(i), key);
+      return key;
+    });
+    expect(names.map((name, i) => table.find(hashOf(i), name, 0, name.length))).toEqual(stored);
+  });
+
   it('answers with the newest entry that the reader may see', () => {
     const memtable = newMemtable();
     const key = Buffer.from('key');
@@ -117,9 +177,9 @@ describe('a memtable', () => {
   it('uses no more room for an entry than it says', () => {
     const memtable = newMemtable();
     for (let i = 1; i <= 500; i++) {
-      const before = memtable.bytesUsed;
+      const before = memtable.bytesFree;
       add(memtable, Buffer.from(`k${i % 7}`), i, KIND_PUT, Buffer.from('xyz'));
-      expect(memtable.bytesUsed - before).toBeLessThanOrEqual(2 + 3 + ENTRY_OVERHEAD_BYTES_MAX);
+      expect(before - memtable.bytesFree).toBeLessThanOrEqual(2 + 3 + ENTRY_OVERHEAD_BYTES_MAX);
     }
     pool.give(memtable.arena);
   });
@@ -127,11 +187,11 @@ describe('a memtable', () => {
   it('starts empty in an arena that was used before', () => {
     const small = new ArenaPool(4096, 1);
     const arena = small.take();
-    const first = new Memtable(arena, 1);
+    const first = new Memtable(arena);
     add(first, Buffer.from('a'), 1, KIND_PUT, Buffer.from('1'));
     small.give(arena);
     expect(small.take()).toBe(arena);
-    const second = new Memtable(arena, 1);
+    const second = new Memtable(arena);
     expect(second.entries).toBe(0);
     expect(find(second, Buffer.from('a'), 9).value).toBeUndefined();
   });

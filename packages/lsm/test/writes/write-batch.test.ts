@@ -1,7 +1,8 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { KIND_DELETE, KIND_MERGE, KIND_PUT } from '../../src/encoding/internal-key.ts';
-import { BatchReader, KEY_BYTES_MAX, VALUE_BYTES_MAX, WriteBatch } from '../../src/writes/write-batch.ts';
+import { KEY_BYTES_MAX, VALUE_BYTES_MAX } from '../../src/arguments.ts';
+import { BatchReader, WriteBatch } from '../../src/writes/write-batch.ts';
 
 const bytes = (max: number) => fc.uint8Array({ minLength: 1, maxLength: max }).map((array) => Buffer.from(array));
 const writes = fc.array(
@@ -50,7 +51,7 @@ describe('a write batch', () => {
 
   it('refuses keys and values that are no bytes, empty or too long', () => {
     const batch = new WriteBatch();
-    expect(() => batch.put('text' as unknown as Buffer, Buffer.from('v'))).toThrow(TypeError);
+    expect(() => batch.put(7 as unknown as Buffer, Buffer.from('v'))).toThrow(TypeError);
     expect(() => batch.put(Buffer.from('k'), 1 as unknown as Buffer)).toThrow(TypeError);
     expect(() => batch.delete(Buffer.alloc(0))).toThrow(RangeError);
     expect(() => batch.delete(Buffer.alloc(KEY_BYTES_MAX + 1))).toThrow(RangeError);
@@ -78,7 +79,7 @@ describe('a write batch', () => {
     expect(new WriteBatch().deleteRange(Buffer.from('a'), Buffer.from('a')).count).toBe(0);
     expect(() => batch.deleteRange(Buffer.from('b'), Buffer.from('a'))).toThrow(RangeError);
     expect(() => batch.deleteRange(Buffer.from('b'), Buffer.alloc(0))).toThrow(RangeError);
-    expect(() => batch.deleteRange(Buffer.from('a'), 'b' as unknown as Buffer)).toThrow(TypeError);
+    expect(() => batch.deleteRange(Buffer.from('a'), 7 as unknown as Buffer)).toThrow(TypeError);
     for (const bytes of [
       [3, 1, 66, 1, 65],
       [3, 1, 66, 1, 66],

@@ -1,8 +1,8 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { LruCache, LruNode } from '../../src/cache/lru-cache.ts';
+import { ClockCache, CacheNode } from '../../src/cache/clock-cache.ts';
 
-class Item extends LruNode {
+class Item extends CacheNode {
   readonly name: number;
   constructor(name: number, weight: number) {
     super(weight);
@@ -19,13 +19,14 @@ const commands = fc.array(
   { maxLength: 80 },
 );
 
-test('drives out what was used least recently, as a list that is searched would', () => {
+test('evicts the oldest node that was not used since its last chance, as a plain list would', () => {
   fc.assert(
     fc.property(commands, fc.integer({ min: 1, max: 30 }), (list, capacity) => {
       const nodes = new Map<number, Item>();
       let model: Item[] = [];
+      const used = new Set<Item>();
       const evicted: number[] = [];
-      const lru = new LruCache<Item>(capacity, (item) => {
+      const clock = new ClockCache<Item>(capacity, (item) => {
         nodes.delete(item.name);
         evicted.push(item.name);
       });
@@ -34,24 +35,26 @@ test('drives out what was used least recently, as a list that is searched would'
         const known = nodes.get(name);
         if (what === 'remove') {
           if (known === undefined) continue;
-          lru.remove(known);
+          clock.remove(known);
           nodes.delete(name);
           model = model.filter((item) => item !== known);
         } else if (known !== undefined) {
-          lru.touch(known);
-          model = [...model.filter((item) => item !== known), known];
+          known.isUsed = true;
+          used.add(known);
         } else {
           const item = new Item(name, weight);
           nodes.set(name, item);
-          lru.add(item);
-          model.push(item);
-          while (model.length > 1 && model.reduce((sum, { weight }) => sum + weight, 0) > capacity) {
-            expected.push((model.shift() as Item).name);
+          clock.add(item);
+          while (model.length > 0 && model.reduce((sum, { weight }) => sum + weight, weight) > capacity) {
+            const oldest = model.shift() as Item;
+            if (used.delete(oldest)) model.push(oldest);
+            else expected.push(oldest.name);
           }
+          model.push(item);
         }
         expect(evicted).toEqual(expected);
-        expect(lru.weight).toBe(model.reduce((sum, { weight }) => sum + weight, 0));
-        expect(lru.count).toBe(model.length);
+        expect(clock.weight).toBe(model.reduce((sum, { weight }) => sum + weight, 0));
+        expect(clock.count).toBe(model.length);
       }
     }),
   );

@@ -1,0 +1,109 @@
+/**
+ * The keys of an arena in order. Writes and point reads do not need it, so it is brought up to date only when a scan or a
+ * flush asks. The keys are kept in short sorted leaves, so that a scan after each write costs one small insertion.
+ *
+ * A position is a leaf's index times LEAF_KEYS_MAX, plus the index within the leaf. It is valid until `count` changes.
+ */
+import type { Buffer } from 'node:buffer';
+import type { Arena } from './arena.ts';
+import { sortKeys } from './radix-sort.ts';
+
+const LEAF_BITS = 8;
+/** A leaf of this size is split. */
+const LEAF_KEYS_MAX = 1 << LEAF_BITS;
+const IN_LEAF = LEAF_KEYS_MAX - 1;
+/** Inserting a key costs about as much as sorting this many. */
+const INSERTION_COST = 4;
+
+export class SortedKeys {
+  /** The number of keys that are in order. */
+  count = 0;
+  readonly #arena: Arena;
+  /** No leaf is empty. */
+  #leaves: number[][] = [];
+
+  constructor(arena: Arena) {
+    this.#arena = arena;
+  }
+
+  /** Takes in the keys that were added to the arena since the last call. */
+  update(): void {
+    const arena = this.#arena;
+    const added = arena.keys - this.count;
+    if (added === 0) return;
+    const sortsAll = added * INSERTION_COST > arena.keys;
+    const keys = arena.lastKeys(sortsAll ? arena.keys : added);
+    // Insertions in order touch the same leaves and keys one after another, which is faster.
+    sortKeys(arena, keys);
+    if (sortsAll) this.#leaves = leavesOf(keys);
+    else for (const key of keys) this.#insert(key);
+    this.count = arena.keys;
+  }
+
+  /** The position after the last key. */
+  get end(): number {
+    return this.#leaves.length << LEAF_BITS;
+  }
+
+  /** The key at the position; 0 before the first and after the last. */
+  at(position: number): number {
+    if (position < 0 || position >= this.end) return 0;
+    return this.#leaf(position >> LEAF_BITS)[position & IN_LEAF] as number;
+  }
+
+  after(position: number): number {
+    const isLast = (position & IN_LEAF) + 1 === this.#leaf(position >> LEAF_BITS).length;
+    return (isLast ? position | IN_LEAF : position) + 1;
+  }
+
+  before(position: number): number {
+    if (position === 0 || (position & IN_LEAF) > 0) return position - 1;
+    return position - LEAF_KEYS_MAX + this.#leaf((position >> LEAF_BITS) - 1).length - 1;
+  }
+
+  /** The position of the first key that is not below `length` bytes of `source`. */
+  search(source: Buffer, start: number, length: number): number {
+    const arena = this.#arena;
+    let low = 0;
+    for (let high = this.#leaves.length; low < high; ) {
+      const middle = (low + high) >>> 1;
+      const leaf = this.#leaf(middle);
+      if (arena.compareKey(leaf[leaf.length - 1] as number, source, start, length) < 0) low = middle + 1;
+      else high = middle;
+    }
+    if (low === this.#leaves.length) return this.end;
+    const leaf = this.#leaf(low);
+    let index = 0;
+    for (let high = leaf.length - 1; index < high; ) {
+      const middle = (index + high) >>> 1;
+      if (arena.compareKey(leaf[middle] as number, source, start, length) < 0) index = middle + 1;
+      else high = middle;
+    }
+    return (low << LEAF_BITS) + index;
+  }
+
+  /** There must be a leaf. */
+  #insert(key: number): void {
+    const arena = this.#arena;
+    const found = this.search(arena.bytes, arena.keyStart(key), arena.keyLength(key));
+    const position = found === this.end ? this.before(found) + 1 : found;
+    const leaf = this.#leaf(position >> LEAF_BITS);
+    leaf.splice(position & IN_LEAF, 0, key);
+    if (leaf.length === LEAF_KEYS_MAX)
+      this.#leaves.splice((position >> LEAF_BITS) + 1, 0, leaf.splice(LEAF_KEYS_MAX / 2));
+  }
+
+  #leaf(index: number): number[] {
+    return this.#leaves[index] as number[];
+  }
+}
+
+function leavesOf(keys: Int32Array): number[][] {
+  const leaves: number[][] = [];
+  for (let from = 0; from < keys.length; from += LEAF_KEYS_MAX / 2) {
+    const leaf: number[] = [];
+    for (let i = from; i < Math.min(keys.length, from + LEAF_KEYS_MAX / 2); i++) leaf.push(keys[i] as number);
+    leaves.push(leaf);
+  }
+  return leaves;
+}
