@@ -2,20 +2,30 @@
  * Decompressed blocks of all tables, bounded by their bytes. Each table keeps its own map by offset, so that a hit is one
  * lookup of a small integer, and a table that goes takes its blocks along.
  *
- * Walks over whole tables do not put blocks in (they are told not to), so a scan does not flush the cache.
+ * Once the cache is full, a point read adds a block only if the block was missed a short while ago too. Keeping a block
+ * costs more than reading it, and most blocks of a large store would be evicted before their next use.
  */
 import type { Block } from '../sstable/block.ts';
-import { ClockCache, CacheNode } from './clock-cache.ts';
+import { ClockCache } from './clock-cache.ts';
 
 /** What a block costs beside its bytes: objects and map entry, roughly. */
-const BLOCK_OVERHEAD_BYTES = 200;
+const BLOCK_OVERHEAD_BYTES = 300;
+/** One miss is remembered for this many bytes of the capacity. */
+const BYTES_PER_MISS = 16 * 1024;
+const MISSES_MIN = 64;
+const MISSES_MAX = 1024 * 1024;
 
 export class BlockCache {
-  readonly clock: ClockCache<CachedBlock>;
+  readonly clock: ClockCache<Block>;
+  /** Hashes of blocks that were missed lately. Each has one place, and replaces what is there. */
+  readonly #missed: Int32Array;
+  #tables = 0;
 
   /** 0: nothing is cached. */
   constructor(capacityBytes: number) {
-    this.clock = new ClockCache<CachedBlock>(capacityBytes, (node) => node.table.forget(node));
+    this.clock = new ClockCache<Block>(capacityBytes, (block) => block.cachedIn?.delete(block.offset));
+    const misses = Math.floor(capacityBytes / BYTES_PER_MISS);
+    this.#missed = new Int32Array(Math.min(MISSES_MAX, Math.max(MISSES_MIN, misses)));
   }
 
   /** Bytes of the cached blocks, overhead included. */
@@ -25,54 +35,55 @@ export class BlockCache {
 
   /** The part of one table. `clear` must be called when the table is no longer used. */
   table(): TableBlocks {
-    return new TableBlocks(this.clock);
+    return new TableBlocks(this, ++this.#tables);
   }
-}
 
-class CachedBlock extends CacheNode {
-  readonly table: TableBlocks;
-  readonly offset: number;
-  readonly block: Block;
-
-  constructor(table: TableBlocks, offset: number, block: Block) {
-    super(block.bytes.length + BLOCK_OVERHEAD_BYTES);
-    this.table = table;
-    this.offset = offset;
-    this.block = block;
+  /** Notes a miss, and returns whether the same block was missed lately. */
+  missedAgain(table: number, offset: number): boolean {
+    const hash = Math.imul(offset ^ Math.imul(table, 0x85ebca6b), 0x9e3779b1);
+    const place = (hash >>> 8) % this.#missed.length;
+    const isAgain = this.#missed[place] === hash;
+    this.#missed[place] = hash;
+    return isAgain;
   }
 }
 
 /** The cached blocks of one table. */
 export class TableBlocks {
-  readonly #clock: ClockCache<CachedBlock>;
-  readonly #nodes = new Map<number, CachedBlock>();
+  readonly #cache: BlockCache;
+  readonly #table: number;
+  readonly #blocks = new Map<number, Block>();
 
-  constructor(clock: ClockCache<CachedBlock>) {
-    this.#clock = clock;
+  constructor(cache: BlockCache, table: number) {
+    this.#cache = cache;
+    this.#table = table;
   }
 
   get(offset: number): Block | undefined {
-    const node = this.#nodes.get(offset);
-    if (node === undefined) return undefined;
-    node.isUsed = true;
-    return node.block;
+    const block = this.#blocks.get(offset);
+    if (block !== undefined) block.isUsed = true;
+    return block;
+  }
+
+  /** Whether a block that a point read has just missed is worth keeping. `storedBytes`: its size in the file. */
+  admits(offset: number, storedBytes: number): boolean {
+    const { clock } = this.#cache;
+    // After an eviction, space for about one block is left. That must not count as free.
+    const isFree = clock.fits(Math.max(clock.capacity / 64, storedBytes));
+    return isFree || this.#cache.missedAgain(this.#table, offset);
   }
 
   /** Keeps a block that is not in the cache; one that is larger than all of the cache is not kept. */
   put(offset: number, block: Block): void {
-    const node = new CachedBlock(this, offset, block);
-    if (node.weight > this.#clock.capacity) return;
-    this.#nodes.set(offset, node);
-    this.#clock.add(node);
+    block.weight = block.bytes.length + BLOCK_OVERHEAD_BYTES;
+    if (block.weight > this.#cache.clock.capacity) return;
+    block.cachedIn = this.#blocks.set(offset, block);
+    block.offset = offset;
+    this.#cache.clock.add(block);
   }
 
   clear(): void {
-    for (const node of this.#nodes.values()) this.#clock.remove(node);
-    this.#nodes.clear();
-  }
-
-  /** Called when the block has been driven out. */
-  forget(node: CachedBlock): void {
-    this.#nodes.delete(node.offset);
+    for (const block of this.#blocks.values()) this.#cache.clock.remove(block);
+    this.#blocks.clear();
   }
 }

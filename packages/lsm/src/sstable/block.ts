@@ -2,14 +2,18 @@
  * Reads the bytes of a block (block-builder.ts has the drawing): the search of a point read, which makes no copy of any
  * key, and the two searches by restart point that iterators share with it.
  */
+import { CacheNode } from '../cache/clock-cache.ts';
 import { readVarint } from '../encoding/encoding.ts';
 import { LsmError } from '../errors.ts';
 import { KIND_MERGE, sequenceAt, TRAILER_BYTES } from '../encoding/internal-key.ts';
 import { compareKeyRange, compareRanges, compareTrailers } from '../encoding/key-order.ts';
 import type { Lookup } from '../reads/lookup.ts';
 
-/** The uncompressed bytes of a block, and where its restart points are. */
-export class Block {
+/**
+ * The uncompressed bytes of a block, and where its restart points are. It is its own node in the cache, because
+ * each further object on the way of a read costs a miss of the CPU's cache.
+ */
+export class Block extends CacheNode {
   readonly bytes: Buffer;
   /** Number of restart points, at least 1. */
   readonly restarts: number;
@@ -18,9 +22,13 @@ export class Block {
   /** For an index block: the number of searches so far, and what makes further ones faster (index-cursor.ts). */
   searches = 0;
   prefixes: { restartsBefore(key: Buffer): number } | undefined = undefined;
+  /** For the block cache: the map that holds the block, and its key there. */
+  cachedIn: Map<number, Block> | undefined = undefined;
+  offset = 0;
 
   /** Throws LSM_CORRUPTION when the restart points do not fit. */
   constructor(bytes: Buffer) {
+    super(0);
     this.bytes = bytes;
     this.restarts = bytes.length < 4 ? 0 : bytes.readUInt32LE(bytes.length - 4);
     this.entriesEnd = bytes.length - 4 - 4 * this.restarts;

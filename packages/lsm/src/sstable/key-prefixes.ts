@@ -1,5 +1,5 @@
 /**
- * Speeds up the search of an index block. It holds four bytes of each user key, those after the prefix that all share, as
+ * Speeds up the search of an index block. It holds six bytes of each user key, those after the prefix that all share, as
  * one number. A binary search then reads a few cache lines of this array, and a key only where the numbers are equal.
  */
 import type { Buffer } from 'node:buffer';
@@ -7,9 +7,12 @@ import { TRAILER_BYTES } from '../encoding/internal-key.ts';
 import { compareRanges } from '../encoding/key-order.ts';
 import { type Block, compareRestart, EntryHeader } from './block.ts';
 
+/** As many as a double holds exactly. */
+const PREFIX_BYTES = 6;
+
 export class KeyPrefixes {
   readonly #block: Block;
-  readonly #prefixes: Int32Array;
+  readonly #prefixes: Float64Array;
   /** Where the shared prefix is in the block. */
   readonly #sharedAt: number;
   readonly #sharedLength: number;
@@ -26,7 +29,7 @@ export class KeyPrefixes {
     this.#block = block;
     this.#sharedAt = first.keyAt;
     this.#sharedLength = shared;
-    this.#prefixes = new Int32Array(restarts);
+    this.#prefixes = new Float64Array(restarts);
     for (let i = 0; i < restarts; i++) {
       entry.decode(block, block.restartAt(i));
       this.#prefixes[i] = prefixAt(bytes, entry.keyAt + shared, entry.keyAt + entry.unshared);
@@ -53,9 +56,9 @@ export class KeyPrefixes {
   }
 }
 
-/** Four bytes from `at`, with zeros from `end` on, as a signed integer that sorts as the bytes do. */
+/** The bytes from `at`, with zeros from `end` on, as an integer that sorts as the bytes do. */
 function prefixAt(bytes: Buffer, at: number, end: number): number {
   let prefix = 0;
-  for (let i = at; i < at + 4; i++) prefix = (prefix << 8) | (i < end ? (bytes[i] as number) : 0);
-  return prefix ^ 0x80000000;
+  for (let i = at; i < at + PREFIX_BYTES; i++) prefix = prefix * 256 + (i < end ? (bytes[i] as number) : 0);
+  return prefix;
 }

@@ -3,7 +3,8 @@
  * closed between any two; the next read opens the file again, so that a bound on open files never ends an iterator.
  */
 import { Buffer } from 'node:buffer';
-import { CODEC_NONE, uncompress } from '../encoding/compression.ts';
+import { CODEC_NONE, CODEC_SNAPPY, uncompress } from '../encoding/compression.ts';
+import { decodeSnappy, Scratch } from '../encoding/snappy-decoder.ts';
 import type { TableSalt } from '../compaction/job.ts';
 import { LsmError } from '../errors.ts';
 import { errorCode } from '../file-system/file-error.ts';
@@ -34,9 +35,10 @@ export interface TableFileDependencies {
   readonly onOpen?: () => void;
 }
 
-/** Blocks up to this size are read through one buffer of all tables: reads are synchronous, it is never in use twice. */
-const SHARED_BUFFER_BYTES = 64 * 1024;
-const sharedBuffer = Buffer.allocUnsafeSlow(SHARED_BUFFER_BYTES);
+/** Blocks up to this size are read and decoded in memory that all tables share. Reads are synchronous, so that is safe. */
+const SCRATCH_BYTES = 64 * 1024;
+const stored = new Scratch(SCRATCH_BYTES);
+const decoded = new Scratch(SCRATCH_BYTES);
 
 export class TableFile {
   readonly path: string;
@@ -70,18 +72,32 @@ export class TableFile {
 
   /** The uncompressed bytes of a block, in memory of their own. Throws LSM_CORRUPTION, LSM_IO. */
   readBlock(handle: BlockHandle): Buffer {
-    const { offset, length } = handle;
+    return this.#unpack(this.#readChecked(handle), handle);
+  }
+
+  /** Like `readBlock`, but the bytes are valid only until the next read of any table. */
+  borrowBlock(handle: BlockHandle): Buffer {
+    const raw = this.#readChecked(handle);
+    const { length } = handle;
+    if (raw[length] === CODEC_NONE) return raw.subarray(0, length);
+    const isInScratch = raw[length] === CODEC_SNAPPY && raw.length <= SCRATCH_BYTES;
+    const decodedLength = isInScratch ? decodeSnappy(stored, length, decoded) : -1;
+    return decodedLength < 0 ? this.#unpack(raw, handle) : decoded.bytes.subarray(0, decodedLength);
+  }
+
+  /** The block as it is stored, with its trailer. */
+  #readChecked({ offset, length }: BlockHandle): Buffer {
     const total = length + BLOCK_TRAILER_BYTES;
     if (offset + total > this.#dependencies.sizeBytes)
       throw this.#damaged('block', 'has a block behind its end', offset);
-    const raw = total <= SHARED_BUFFER_BYTES ? sharedBuffer.subarray(0, total) : Buffer.allocUnsafeSlow(total);
+    const raw = total <= SCRATCH_BYTES ? stored.bytes.subarray(0, total) : Buffer.allocUnsafeSlow(total);
     this.#read(raw, offset);
     const expected = raw.readUInt32LE(length + 1);
     const found = blockChecksum(this.#saltChecksum, offset, raw.subarray(0, length + 1));
     if (found !== expected)
       throw this.#damaged('block', `has a block with checksum ${found}, expected ${expected}`, offset);
     this.#dependencies.counters.blocksRead++;
-    return this.#unpack(raw[length] as number, raw.subarray(0, length), offset);
+    return raw;
   }
 
   /** Closes the descriptor; the next read opens it again. Nothing was written by it, so nothing is lost when that fails. */
@@ -100,17 +116,18 @@ export class TableFile {
     return this.#file !== undefined;
   }
 
-  #unpack(codec: number, stored: Buffer, offset: number): Buffer {
-    if (codec !== CODEC_NONE) return this.#uncompress(codec, stored, offset);
-    if (stored.buffer !== sharedBuffer.buffer) return stored;
-    const own = Buffer.allocUnsafeSlow(stored.length);
-    own.set(stored);
+  #unpack(raw: Buffer, { offset, length }: BlockHandle): Buffer {
+    const bytes = raw.subarray(0, length);
+    if (raw[length] !== CODEC_NONE) return this.#uncompress(raw[length] as number, bytes, offset);
+    if (raw.length > SCRATCH_BYTES) return bytes;
+    const own = Buffer.allocUnsafeSlow(length);
+    own.set(bytes);
     return own;
   }
 
-  #uncompress(codec: number, stored: Buffer, offset: number): Buffer {
+  #uncompress(codec: number, bytes: Buffer, offset: number): Buffer {
     try {
-      return uncompress(codec, stored);
+      return uncompress(codec, bytes);
     } catch (cause) {
       if ((cause as LsmError).code === 'LSM_INCOMPATIBLE_FORMAT') throw cause;
       throw this.#damaged('block', 'has a block that cannot be decoded', offset, cause);

@@ -154,7 +154,7 @@ export class TableReader implements BlockSource {
   #findAt(cursor: IndexCursor, seekKey: Buffer, lookup: Lookup): number {
     if (cursor.isLone && !userKeyOf(cursor.key).equals(lookup.userKey)) return FIND_ENDED;
     try {
-      return findInBlock(this.block(cursor, true), seekKey, lookup);
+      return findInBlock(this.#blockToSearch(cursor), seekKey, lookup);
     } catch (error) {
       throw this.#located(error, cursor.offset);
     }
@@ -183,15 +183,27 @@ export class TableReader implements BlockSource {
 
   /** A block by its handle, from the cache or the file. Throws LSM_CORRUPTION, LSM_IO. */
   block(handle: BlockHandle, fillCache: boolean): Block {
-    const offset = handle.offset;
+    return this.#cachedBlock(handle) ?? this.#readBlock(handle, fillCache);
+  }
+
+  /** A block for a point read. It may be valid only until the next read. */
+  #blockToSearch(handle: BlockHandle): Block {
+    const cached = this.#cachedBlock(handle);
+    if (cached !== undefined) return cached;
+    if (this.#cached?.admits(handle.offset, handle.length)) return this.#readBlock(handle, true);
+    return this.#parse(this.#file.borrowBlock(handle), handle.offset);
+  }
+
+  #cachedBlock({ offset }: BlockHandle): Block | undefined {
     const cached = this.#cached?.get(offset);
-    if (cached !== undefined) {
-      this.#dependencies.counters.cacheHits++;
-      return cached;
-    }
-    this.#dependencies.counters.cacheMisses++;
-    const block = this.#parse(this.#file.readBlock(handle), offset);
-    if (fillCache) this.#cached?.put(offset, block);
+    if (cached === undefined) this.#dependencies.counters.cacheMisses++;
+    else this.#dependencies.counters.cacheHits++;
+    return cached;
+  }
+
+  #readBlock(handle: BlockHandle, fillCache: boolean): Block {
+    const block = this.#parse(this.#file.readBlock(handle), handle.offset);
+    if (fillCache) this.#cached?.put(handle.offset, block);
     return block;
   }
 

@@ -28,6 +28,13 @@ describe('the block cache', () => {
     expect(second.get(19_000)).toBeDefined();
   });
 
+  test('admits every block while it has space, and then only those that are missed twice', () => {
+    const table = new BlockCache(100_000).table();
+    expect(table.admits(0, 700)).toBe(true);
+    for (let i = 0; i < 200; i++) table.put(i * 1000, blockOf(700));
+    expect([500_000, 501_000, 500_000].map((offset) => table.admits(offset, 400))).toEqual([false, false, true]);
+  });
+
   test('gives up all blocks of a table at once', () => {
     const cache = new BlockCache(10_000);
     const table = cache.table();
