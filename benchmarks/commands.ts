@@ -1,9 +1,8 @@
 /** All tests that redis-benchmark runs unless told otherwise, on kvd and on redis-server: strings, lists, sets, hashes and sorted sets. */
-import { rotated } from './engine.ts';
 import type { BenchmarkOptions } from './options.ts';
 import { withDirectory } from './places.ts';
 import { run } from './processes.ts';
-import { type Section, SectionBuilder } from './results.ts';
+import { rotated, type Section, SectionBuilder } from './results.ts';
 import { CLIENTS, INSTALL, isOurs, KEYS, parsed, TIMEOUT_MS } from './server.ts';
 import { freePort, isInstalled, SERVER_SUBJECTS, type ServerSubject, whenReady } from './server-subjects.ts';
 

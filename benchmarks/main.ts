@@ -2,7 +2,7 @@
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join, relative } from 'node:path';
 import { benchmarkCommands } from './commands.ts';
-import { benchmarkEngine } from './engine.ts';
+import { benchmarkEngine } from './engine/section.ts';
 import { describeMachine, machineLine, noiseWarning } from './machine.ts';
 import { type BenchmarkOptions, HELP, isComplete, parseOptions } from './options.ts';
 import { removeDataAtExit, resultsDirectory, rootDirectory } from './places.ts';

@@ -1,9 +1,8 @@
 /** kvd as a server beside redis-server and a bare Node server, by redis-benchmark; each subject in turn, started anew. */
-import { rotated } from './engine.ts';
 import type { BenchmarkOptions } from './options.ts';
 import { withDirectory } from './places.ts';
 import { run } from './processes.ts';
-import { type RunResult, type Section, SectionBuilder } from './results.ts';
+import { rotated, type RunResult, type Section, SectionBuilder } from './results.ts';
 import { freePort, isInstalled, SERVER_SUBJECTS, type ServerSubject, setUp, whenReady } from './server-subjects.ts';
 
 export const CLIENTS = 50;

@@ -1,7 +1,7 @@
 /** Methods of consistent hashing side by side: how evenly they spread copies over nodes, and how many copies they move. */
 import { type Member, Ring } from '@kvd/ring';
 import { type ConsistentHash, JumpHash, RendezvousHash, SlotRing, TokenRing } from '@kvd/ring/consistent-hashing';
-import { KeySequence } from '../entries.ts';
+import { KeySequence } from '../engine/entries.ts';
 
 export const REPLICAS = 3;
 export const NODE_COUNTS = [3, 6, 12, 25, 50, 100] as const;
