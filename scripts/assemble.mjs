@@ -1,7 +1,7 @@
 // The layout of the package `kvd`, which holds both programs:
 //
 //   packages/cli/             the programs, where they are in a clone
-//   packages/node_modules/    the other kvd packages, and whatever else is included
+//   packages/node_modules/    the kvd packages that they need, and whatever else is included
 import { cpSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { isTooOld, NODE_PACKAGE } from '../packages/cli/bin/launch.mjs';
@@ -10,6 +10,18 @@ import { packageDirectories, rootDirectory, say } from './prepare.mjs';
 /** @param {string} directory @returns {Record<string, any>} */
 export function manifestOf(directory) {
   return JSON.parse(readFileSync(join(directory, 'package.json'), 'utf8'));
+}
+
+/** The directories of the programs' package and of the kvd packages that it needs. @returns {string[]} */
+export function programDirectories() {
+  const directories = new Map(packageDirectories().map((directory) => [manifestOf(directory).name, directory]));
+  const needed = new Set([directories.get('@kvd/cli')]);
+  for (const directory of needed) {
+    for (const name of Object.keys(manifestOf(directory).dependencies ?? {})) {
+      if (directories.has(name)) needed.add(directories.get(name));
+    }
+  }
+  return [...needed].sort();
 }
 
 /** Copies what a built package publishes. @param {string} from @param {string} to @returns {void} */
@@ -22,7 +34,7 @@ export function copyPackage(from, to) {
 /** Fills packages/node_modules below `target`. @param {string} target @returns {void} */
 export function includeLibraries(target) {
   const modules = join(target, 'packages/node_modules');
-  for (const directory of packageDirectories()) {
+  for (const directory of programDirectories()) {
     const { name, bin } = manifestOf(directory);
     if (bin === undefined) copyPackage(directory, join(modules, name));
   }

@@ -2,7 +2,7 @@
 import { cpSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
-import { copyPackage, includeLibraries, manifestOf } from './assemble.mjs';
+import { copyPackage, includeLibraries, manifestOf, programDirectories } from './assemble.mjs';
 import { ensureBuilt, ensureInstalled, fail, packageDirectories, rootDirectory, runNpm, say } from './prepare.mjs';
 
 const destination = resolve(process.argv[2] ?? 'packed');
@@ -17,7 +17,7 @@ includeLibraries(stage);
 for (const name of ['README.md', 'LICENSE']) cpSync(join(rootDirectory, name), join(stage, name));
 
 // npm installs the third-party libraries, so that each platform gets its own native code.
-const needed = packageDirectories().flatMap((directory) => Object.entries(manifestOf(directory).dependencies ?? {}));
+const needed = programDirectories().flatMap((directory) => Object.entries(manifestOf(directory).dependencies ?? {}));
 const dependencies = Object.fromEntries(needed.filter(([name]) => !name.startsWith('@kvd/')));
 const { name, version, description, license, type, engines, bin, files } = manifestOf(rootDirectory);
 const manifest = { name, version, description, license, type, engines, bin, files, dependencies };

@@ -6,6 +6,7 @@ const ARROWS: Readonly<Record<string, readonly string[]>> = {
   cli: ['node', 'client'],
   node: ['replication', 'ring', 'lsm'],
   replication: ['ring'],
+  level: ['lsm'],
   lsm: [],
   ring: [],
   client: [],

@@ -182,6 +182,8 @@ class TypeWalk {
     for (const { valueType } of this.#checker.getIndexInfosOfType(type)) this.#describe(`${path}.*`, valueType);
     for (const property of properties) {
       if (property.name.includes('#') || property.name === 'prototype' || isForeign(property)) continue;
+      // Only abstract-level calls the methods whose names begin with one underscore.
+      if (/^_[a-z]/.test(property.name)) continue;
       const name = property.name.replace(/^__@(\w+).*/, '@$1');
       this.#describe(`${path}.${name}`, this.#checker.getTypeOfSymbol(property));
     }

@@ -1,0 +1,3 @@
+/** The public surface of @kvd/level. */
+export { LsmLevel } from './lsm-level.ts';
+export type { OpenOptions, WriteOptions } from './options.ts';
