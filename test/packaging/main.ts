@@ -9,6 +9,7 @@ import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { freeBasePort } from '../integration/support/free-ports.ts';
 import { rootDirectory } from '../tidy/sources.ts';
+import { ESBUILD, expectWorkingStore } from './embedded-stores.ts';
 import { expectStopAfterKill, expectWorkingPrograms, withCluster } from './installed-cluster.ts';
 import { examplesOf } from './readme-examples.ts';
 import { User } from './user.ts';
@@ -66,7 +67,8 @@ async function checkTarballs(clone: User): Promise<void> {
   });
   await step(`npm install -g kvd-${version}.tgz`, () => installGlobally('tarball', tarballOf('kvd')));
   await project('oldest').run('npm', 'install', `${NODE_PACKAGE}@${OLDEST_NODE}`);
-  await step(`@kvd/lsm alone, and its examples, on Node.js ${OLDEST_NODE}`, checkEngine);
+  await step(`@kvd/lsm alone, its examples and bundles, on Node.js ${OLDEST_NODE}`, checkEngine);
+  await step(`@kvd/level, its example and bundles, on Node.js ${OLDEST_NODE}`, checkLevel);
   await step(`the other examples and the programs on Node.js ${OLDEST_NODE}`, checkLibraries);
 }
 
@@ -81,10 +83,18 @@ async function installGlobally(name: string, source: string): Promise<void> {
 async function checkEngine(): Promise<void> {
   const user = project('engine', [oldestNode]);
   assert.equal(await user.run('node', '--version'), `v${OLDEST_NODE}`);
-  await user.run('npm', 'install', tarballOf('kvd-lsm'));
+  await user.run('npm', 'install', tarballOf('kvd-lsm'), ESBUILD);
   writeFileSync(join(user.folder, 'flush.mjs'), FLUSH_IN_WORKER);
   await user.run('node', 'flush.mjs');
   for (const folder of ['.', 'packages/lsm']) await runExamples(user, folder);
+  await expectWorkingStore(user, 'lsm');
+}
+
+async function checkLevel(): Promise<void> {
+  const user = project('level', [oldestNode]);
+  await user.run('npm', 'install', tarballOf('kvd-level'), tarballOf('kvd-lsm'), ESBUILD);
+  await runExamples(user, 'packages/level');
+  await expectWorkingStore(user, 'level');
 }
 
 async function checkLibraries(): Promise<void> {
