@@ -194,6 +194,18 @@ describe('reading', () => {
     expect(hasTurned).toBe(true);
   });
 
+  // The suite lists such cases under "seek() respects range", but never runs them.
+  test.each([false, true])('a seek outside the range ends the iteration (reverse: %s)', async (reverse) => {
+    const db = await open(6);
+    const iterator = db.keys({ gt: '000001', lte: '000003', reverse });
+    const found: (string | undefined)[] = [];
+    for (const target of keysOf(6)) {
+      iterator.seek(target);
+      found.push(await iterator.next());
+    }
+    expect(found).toEqual([undefined, undefined, '000002', '000003', undefined, undefined]);
+  });
+
   test('a signal stops a long read', async () => {
     const db = await open(MANY);
     const controller = new AbortController();
