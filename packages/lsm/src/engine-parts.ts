@@ -348,8 +348,8 @@ function assemble(base: Base, writers: Writers, { state, memtables, report }: Re
   const tree = new Tree({ versions, arenas }, state.lastSequence, logs.currentNumber);
   tree.adopt(memtables);
   snapshots.onOldestReleased = () => background.poke();
-  const reads = new ReadPath(tree, open, options.mergeOperatorName);
   const rows = options.rowCacheSizeBytes === 0 ? undefined : new RowCache(options.rowCacheSizeBytes);
+  const reads = new ReadPath(tree, open, options.mergeOperatorName, rows);
   // What a filter drops reads as deleted from then on.
   if (options.compactionFilterName !== '') events.subscribe(({ type }) => type === 'compaction' && rows?.clear());
   const leaks = new LeakWatch(base.dependencies.log, options.leakWarningMs);

@@ -155,10 +155,8 @@ export class Engine implements AsyncDisposable {
   }
 
   #read(userKey: Buffer, snapshot: Snapshot | undefined): Buffer | undefined {
-    const { health, reads, tree, rows } = this.#parts;
+    const { health, reads } = this.#parts;
     health.assertReadable();
-    if (rows !== undefined && snapshot === undefined)
-      return rows.get(userKey, () => reads.get(userKey, tree.lastSequence));
     return reads.get(userKey, sequenceOf(snapshot, this.#parts));
   }
 
@@ -388,6 +386,8 @@ export class Engine implements AsyncDisposable {
     if (health.refusal !== undefined) throw health.refusal;
     const onLost: OnLost = (ranges, done) => void lost(ranges).then(() => done(), done);
     const pick = (version: Version): TableWork | undefined => {
+      // This is also called after each rewritten table, whose lost keys must read the same by every call.
+      this.#parts.rows?.clear();
       for (const [level, tables] of version.levels.entries()) {
         // An ingested table gets its sequence from the MANIFEST, and only a walk over an undamaged table applies it.
         const table = tables.find((each) => background.damaged.has(each) && each.globalSequence === 0);

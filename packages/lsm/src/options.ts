@@ -150,8 +150,8 @@ export interface EngineOptions {
    */
   readonly compactionFilterName?: string;
   /**
-   * Memory for the newest values of keys that were read, in bytes. 0 keeps none. Larger: repeated reads of a key cost one
-   * look-up; each write costs one more.
+   * Memory for the newest values of keys that were read, in bytes; at most 2 GiB are used. 0 keeps none. A repeated read of
+   * a row of up to 2 KiB then costs one lookup, and each write and each other read costs one more.
    * @default 0
    */
   readonly rowCacheSizeBytes?: number;

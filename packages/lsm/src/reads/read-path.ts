@@ -2,6 +2,7 @@
  * Point reads and walks over a tree: memtables from new to old, then level 0 from new to old, then one table of each
  * deeper level. A read stops at the first entry that decides; one that cannot be read is an error, never "absent".
  */
+import type { RowCache } from '../cache/row-cache.ts';
 import { filterHash } from '../encoding/filter.ts';
 import type { InternalIterator } from '../iterator/iterator.ts';
 import { DeadSpans } from '../iterator/dead-spans.ts';
@@ -38,11 +39,13 @@ export type OpenTableOf = (table: TableMeta) => OpenTable;
 export class ReadPath {
   readonly #tree: Tree;
   readonly #open: OpenTableOf;
+  readonly #rows: RowCache | undefined;
   readonly resolve: Resolve;
   readonly deadSpans: DeadSpans;
 
-  constructor(tree: Tree, open: OpenTableOf, mergeOperatorName: string) {
+  constructor(tree: Tree, open: OpenTableOf, mergeOperatorName: string, rows: RowCache | undefined) {
     this.#tree = tree;
+    this.#rows = rows;
     this.#open = open;
     this.resolve = resolverOf(mergeOperatorName);
     this.deadSpans = new DeadSpans(() => tree.lastSequence);
@@ -50,9 +53,16 @@ export class ReadPath {
 
   /** The value of a key at a sequence, as a copy; `undefined` when absent. */
   get(userKey: Buffer, sequence: number): Buffer | undefined {
-    const lookup = new Lookup(userKey, sequence, filterHash(userKey));
+    const hash = filterHash(userKey);
+    // The row cache holds only the newest state.
+    const rows = sequence === this.#tree.lastSequence ? this.#rows : undefined;
+    const cached = rows?.get(hash, userKey);
+    if (cached !== undefined) return cached;
+    const lookup = new Lookup(userKey, sequence, hash);
     this.#find(lookup);
-    return lookup.operands === undefined ? lookup.value : this.resolve(lookup.value, lookup.operands);
+    const value = lookup.operands === undefined ? lookup.value : this.resolve(lookup.value, lookup.operands);
+    if (value !== undefined) rows?.add(hash, userKey, value);
+    return value;
   }
 
   /** True when `get` would give a value. Nothing is copied or merged. */

@@ -19,7 +19,8 @@ import type { DeadSpans } from '../iterator/dead-spans.ts';
 import type { Logs } from '../wal/log-queue.ts';
 import type { RowCache } from '../cache/row-cache.ts';
 import type { SpaceWatch } from './space-watch.ts';
-import { KIND_DELETE, KIND_RANGE_DELETE } from '../encoding/internal-key.ts';
+import { filterHash } from '../encoding/filter.ts';
+import { KIND_DELETE, KIND_PUT, KIND_RANGE_DELETE } from '../encoding/internal-key.ts';
 import { BatchReader, operandBytesMax, type WriteBatch } from './write-batch.ts';
 
 export interface WritePathDependencies {
@@ -165,7 +166,7 @@ export class WritePath {
     const reader = this.#reader.reset(payload);
     const { rows, deadSpans } = this.#dependencies;
     for (let sequence = firstSequence; reader.next(); sequence++) {
-      if (rows !== undefined) forgetRow(rows, reader);
+      if (rows !== undefined && rows.sizeBytes > 0) updateRow(rows, reader);
       if (reader.kind !== KIND_DELETE && reader.kind !== KIND_RANGE_DELETE)
         deadSpans.revive(payload, reader.key.start, reader.key.length);
       memtable.add(payload, reader.key, reader.value, sequence, reader.kind, this.#readers);
@@ -187,7 +188,7 @@ export class WritePath {
   }
 }
 
-function forgetRow(rows: RowCache, { kind, source, key }: BatchReader): void {
+function updateRow(rows: RowCache, { kind, source, key, value }: BatchReader): void {
   if (kind === KIND_RANGE_DELETE) rows.clear();
-  else rows.remove(source, key.start, key.length);
+  else rows.update(filterHash(source, key.length, key.start), source, key, kind === KIND_PUT ? value : undefined);
 }
