@@ -1,13 +1,13 @@
 /**
- * The bugs B1 to B15 of engines that others have written, as changes to the source of this one. Each must be found by a campaign of
- * the engine's fault proof; one that is not means that the proof is weaker than it claims. They are applied to copies only
- * (run-engine-mutant.ts). `find` must occur exactly once, so that none turns into a no-op unseen when the source changes.
+ * Typical bugs of storage engines, as changes to the source of this one. Each must be found by a fault campaign. They are
+ * applied to copies only (run-engine-mutant.ts). `find` must occur exactly once, so that none turns into a no-op unseen
+ * when the source changes.
  */
 import type { Edit } from '../edit.ts';
 
 export interface EngineMutant {
   readonly name: string;
-  /** The label of the bug (B1 to B15), and what goes wrong. */
+  /** The label of the bug (B1, B2 and so on), and what goes wrong. */
   readonly bug: string;
   readonly edits: readonly Edit[];
   /** The campaign that finds it, and from which seed on, for so many. */
@@ -236,5 +236,64 @@ export const ENGINE_MUTANTS: readonly EngineMutant[] = [
     ],
     campaign: 'metamorphic',
     seeds: { first: 1, count: 5 },
+  },
+  {
+    name: 'row-outlives-range-delete',
+    bug: 'B16: a range delete leaves its keys in the row cache',
+    edits: [
+      {
+        file: `${SRC}/writes/write-path.ts`,
+        find: 'if (kind === KIND_RANGE_DELETE) rows.clear();',
+        replace: 'if (kind === KIND_RANGE_DELETE) rows.update(0, source, key, undefined);',
+      },
+    ],
+    campaign: 'metamorphic',
+    seeds: { first: 1, count: 10 },
+  },
+  {
+    name: 'scan-loses-its-place',
+    bug: 'B17: a memtable iterator keeps its position after new keys were sorted in',
+    edits: [
+      {
+        file: `${SRC}/memtable/memtable-iterator.ts`,
+        find: 'if (this.#positionCount === this.#sorted.count)',
+        replace: 'if (this.#positionCount <= this.#sorted.count)',
+      },
+    ],
+    campaign: 'metamorphic',
+    seeds: { first: 1, count: 10 },
+  },
+  {
+    name: 'equal-prefix-taken-for-equal-key',
+    bug: 'B18: an index search does not compare keys whose prefixes are equal',
+    edits: [
+      {
+        file: `${SRC}/sstable/key-prefixes.ts`,
+        find: 'prefix === sought ? compareRestart(this.#block, middle, key) < 0 : prefix < sought',
+        replace: 'prefix <= sought',
+      },
+    ],
+    campaign: 'metamorphic',
+    seeds: { first: 1, count: 10 },
+  },
+  {
+    name: 'overlapping-copy',
+    bug: 'B19: the decoder of uncached blocks copies a short pattern by words',
+    edits: [{ file: `${SRC}/encoding/snappy-decoder.ts`, find: 'if (distance < 4)', replace: 'if (distance < 1)' }],
+    campaign: 'metamorphic',
+    seeds: { first: 1, count: 10 },
+  },
+  {
+    name: 'answered-within-the-turn-unwritten',
+    bug: 'B20: a write that is served within the same turn is acknowledged before it is in the log',
+    edits: [
+      {
+        file: `${SRC}/wal/log-queue.ts`,
+        find: 'this.#current.groupLength > 0) this.#endTurn();',
+        replace: 'this.#current.groupLength > 0) this.#answerWritten();',
+      },
+    ],
+    campaign: 'crash',
+    seeds: { first: 1, count: 40 },
   },
 ];

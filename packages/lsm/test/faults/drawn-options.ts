@@ -24,7 +24,7 @@ const SIZES: readonly EngineOptions[] = [
   TINY,
   { ...TINY, blockSizeBytes: 64, blockCacheSizeBytes: 0, openTablesMax: 2 },
   { ...TINY, sealedMemtablesMax: 1, bloomBitsPerKey: 0 },
-  { ...TINY, memtableSizeBytes: 16384, level1SizeBytes: 8192 },
+  { ...TINY, memtableSizeBytes: 16384, level1SizeBytes: 8192, blockCacheSizeBytes: 2048 },
   { ...TINY, memoryBytes: 8_388_608 },
 ];
 /** Mostly snappy: each file that it makes smaller is one with fewer bytes to try, and a zstd block costs more than all else. */

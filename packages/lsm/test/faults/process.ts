@@ -17,14 +17,30 @@ const CLOCK_STEP_MS = 10;
 /** Virtual time after which nothing comes any more. */
 const HANG_MS = 120_000;
 
+/** Like Node's timers, these run `afterMicrotasks` callbacks before the next turn. */
+class EagerTimers extends ManualTimers {
+  readonly #beforeTurn: (() => void)[] = [];
+
+  afterMicrotasks(callback: () => void): void {
+    this.#beforeTurn.push(callback);
+  }
+
+  override turn(): boolean {
+    const callbacks = this.#beforeTurn.splice(0);
+    for (const callback of callbacks) callback();
+    return callbacks.length > 0 || super.turn();
+  }
+}
+
 export class SimulatedProcess {
-  readonly timers = new ManualTimers();
+  readonly timers: ManualTimers;
   readonly disk: MemoryFileSystem;
   readonly #random: SeededRandom;
   readonly #turns: SeededRandom;
 
   /** Without `of` the disk is new; else it is a copy of that one. */
   constructor(seed: number, of?: MemoryFileSystem) {
+    this.timers = seed % 2 === 0 ? new EagerTimers() : new ManualTimers();
     const options = { deferAsync: (completion: () => void) => this.timers.defer(completion) };
     this.disk = of === undefined ? new MemoryFileSystem(options) : of.fork(options);
     this.#random = new SeededRandom(seed);
