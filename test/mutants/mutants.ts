@@ -53,7 +53,7 @@ export const MUTANTS: readonly Mutant[] = [
       },
     ],
     foundBy: ['I4', 'I13', 'I16'],
-    seed: 21,
+    seed: 16,
   },
   {
     name: 'hint-overwrites',
@@ -324,7 +324,7 @@ export const MUTANTS: readonly Mutant[] = [
       },
     ],
     foundBy: ['I24', 'I11'],
-    seed: 11,
+    seed: 5,
     flags: '--workloads registers,flushes --nodes 4 --drills='.split(' '),
   },
   {

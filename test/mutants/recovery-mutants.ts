@@ -16,7 +16,7 @@ export const RECOVERY_MUTANTS: readonly Mutant[] = [
       },
     ],
     foundBy: ['I31'],
-    seed: 15,
+    seed: 2,
     flags: RESTORE,
   },
   {
@@ -86,7 +86,7 @@ export const RECOVERY_MUTANTS: readonly Mutant[] = [
       },
     ],
     foundBy: ['I35'],
-    seed: 3,
+    seed: 24,
     flags: ['--nodes', '3', '--workloads', 'swaps', ...PAUSES],
   },
   {
