@@ -56,7 +56,7 @@ export interface Settings {
   readonly isProfiled: boolean;
 }
 
-export const DEFAULTS = { entries: '1M', runs: 3, seconds: 1, fillSeconds: 10 } as const;
+export const DEFAULTS = { entries: '1M', runs: 3, seconds: 3, fillSeconds: 10 } as const;
 const [ENTRIES_MIN, ENTRIES_MAX] = [1000, 100_000_000];
 
 export const HELP = `npm run bench:engine -- [flags]
