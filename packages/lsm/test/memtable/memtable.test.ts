@@ -16,8 +16,8 @@ import { SeededRandom } from '../../src/testing/seeded-random.ts';
 import { readBackward, readForward } from '../sstable/table-fixtures.ts';
 import { Lookup } from '../../src/reads/lookup.ts';
 import { ArenaPool } from '../../src/memtable/arena-pool.ts';
-import { ENTRY_OVERHEAD_BYTES_MAX, Memtable} from "../../src/memtable/memtable.ts";
-import { memtableIterator } from "../../src/memtable/memtable-iterator.ts";
+import { ENTRY_OVERHEAD_BYTES_MAX, Memtable } from '../../src/memtable/memtable.ts';
+import { memtableIterator } from '../../src/memtable/memtable-iterator.ts';
 
 const pool = new ArenaPool(1 << 20, 2);
 
@@ -101,7 +101,10 @@ describe('a memtable', () => {
       const below = (limit: number) => random.uint32() % limit;
       const prefixes = ['', 'a'.repeat(70), 'a'.repeat(71)];
       const drawKey = () =>
-        Buffer.from([...Buffer.from(prefixes[below(3)]!), ...Array.from({ length: 1 + below(7) }, () => [0, 1, 97, 255][below(4)]!)]);
+        Buffer.from([
+          ...Buffer.from(prefixes[below(3)]!),
+          ...Array.from({ length: 1 + below(7) }, () => [0, 1, 97, 255][below(4)]!),
+        ]);
       const memtable = newMemtable();
       const written: Buffer[] = [];
       const slow = memtable.iterator();
@@ -119,7 +122,9 @@ describe('a memtable', () => {
         const sought = makeInternalKey(drawKey(), below(3000), KIND_PUT);
         const iterator = memtable.iterator();
         iterator.seek(sought);
-        expect(iterator.valid() ? iterator.key() : undefined).toEqual(written.find((key) => compareKeys(key, sought) >= 0));
+        expect(iterator.valid() ? iterator.key() : undefined).toEqual(
+          written.find((key) => compareKeys(key, sought) >= 0),
+        );
         for (let i = 0; i < 20 && slow.valid(); i++, slow.next()) passed.push(Buffer.from(slow.key()));
       }
       for (; slow.valid(); slow.next()) passed.push(Buffer.from(slow.key()));
