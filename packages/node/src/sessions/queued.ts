@@ -1,5 +1,6 @@
 /** What a connection has sent since MULTI, and what it watches. */
 import type { VersionVector } from '@kvd/replication';
+import type { ConsistencyOverrides } from '../keyspaces/consistency.ts';
 import type { Command } from '../resp/decoder.ts';
 
 export interface QueuedCommands {
@@ -8,6 +9,8 @@ export interface QueuedCommands {
   bytes: number;
   /** True if a command was refused when it was queued. Then none is run. */
   isBroken: boolean;
+  /** The options of `KVD.WITH … MULTI`. */
+  readonly overrides: ConsistencyOverrides | undefined;
 }
 
 /** A key as it was when WATCH looked at it. Until then only its name is known. */

@@ -15,9 +15,9 @@ import { family } from '../spec-builders.ts';
 const CHANGED = NO_ARRAY;
 const BROKEN = failure('EXECABORT Transaction discarded because of previous errors.');
 
-function multi({ session, reply }: Call): void {
+function multi({ session, overrides, reply }: Call): void {
   if (session.queued !== undefined) return reply(failure('ERR MULTI calls can not be nested'));
-  session.queued = { commands: [], bytes: 0, isBroken: false };
+  session.queued = { commands: [], bytes: 0, isBroken: false, overrides };
   reply(OK);
 }
 
@@ -87,19 +87,21 @@ interface Queued {
 }
 
 /** The spec for an EXEC of these commands. Its keys are their keys and the watched keys. */
-export function execSpec({ commands, isBroken }: QueuedCommands, watched: readonly WatchedKey[]): CommandSpec {
+export function execSpec(transaction: QueuedCommands, watched: readonly WatchedKey[]): CommandSpec {
+  const { commands, isBroken, overrides } = transaction;
   const queued = commands.map((args): Queued => {
     const spec = resolve(args).spec as CommandSpec;
     return { args, spec, keys: keysOf(spec, args) };
   });
   const keys = [...queued.flatMap((each) => each.keys), ...watched.map(({ key }) => key)];
-  const mayShare = !isBroken && watched.length === 0 && queued.every((each) => each.keys.length > 0);
+  const isPlain = !isBroken && watched.length === 0 && overrides === undefined;
+  const mayShare = isPlain && queued.every((each) => each.keys.length > 0);
   return {
     ...EXEC,
     ...(mayShare && queued.some(({ spec }) => !isReadOnly(spec)) && { queued: commands }),
     findKeys: () => keys,
     alone: queued.some(({ spec }) => spec.alone !== undefined),
-    handler: (call) => (isBroken ? call.reply(BROKEN) : exec(call, queued, watched)),
+    handler: (call) => (isBroken ? call.reply(BROKEN) : exec(derivedCall(call, { overrides }), queued, watched)),
   };
 }
 

@@ -49,3 +49,12 @@ it('a string command on a hash has the wrong type, and finds nothing once the la
   const asked = ['GET a', 'STRLEN a', 'TTL a', 'GET b', 'TTL b', 'SET b 2 NX', 'GET b'];
   expect(await say('MULTI', ...asked, 'EXEC')).toBe(`*7 ${wrong} ${wrong} :-1 $-1 :-2 +OK $1 2`);
 });
+
+it('options before MULTI hold for that transaction only', async () => {
+  const refusal = await say('KVD.WITH W 3 SET a 1');
+  expect(refusal).toMatch(/^-/);
+  expect(await say('KVD.WITH W 3 MULTI', 'SET a 1', 'EXEC')).toBe(refusal);
+  expect(await say('KVD.WITH W 3 MULTI', 'SET a 1', 'SET b 1', 'EXEC')).toBe(`*2 ${refusal} ${refusal}`);
+  expect(await say('KVD.WITH W 1 MULTI', 'INCR a', 'EXEC')).toBe('*1 :1');
+  expect(await say('KVD.WITH W 3 MULTI', 'DISCARD', 'MULTI', 'INCR a', 'EXEC')).toBe('*1 :2');
+});
