@@ -128,6 +128,30 @@ describe('salvage', () => {
     await engine.close();
   });
 
+  it('saves every key, wherever the MANIFEST is cut off', async () => {
+    const written = async () => {
+      const machine = new Machine();
+      const engine = await machine.open({ mergeOperatorName: 'uint32-add' });
+      for (let i = 0; i < 4; i++) {
+        await engine.put(key(i), 'value');
+        if (i < 3) await engine.flush();
+      }
+      await engine.compactRange();
+      await engine.put(key(4), 'value');
+      await engine.close();
+      const path = `/db/${machine.disk.readdir('/db').find((name) => name.startsWith('MANIFEST'))}`;
+      return { machine, path, bytes: readFile(machine.disk, path) };
+    };
+    for (let length = (await written()).bytes.length; length > 0; length -= 17) {
+      const { machine, path, bytes } = await written();
+      writeFile(machine.disk, path, bytes.subarray(0, length));
+      const { report, engine } = await saved(machine);
+      expect(report.entries, `cut at ${length}`).toBe(5);
+      expect(report.losses.map(({ file }) => `/db/${file}`)).toEqual(report.manifestRead ? [] : [path]);
+      await engine.close();
+    }
+  });
+
   it('is refused while the directory is open, and into one that is not empty', async () => {
     const machine = new Machine();
     const engine = await machine.open();

@@ -24,6 +24,7 @@ import { decodeCurrent } from '../version/current-file.ts';
 import { type EngineState, stateOf } from '../version/engine-state.ts';
 import { readManifest } from '../version/manifest.ts';
 import type { TableMeta } from '../version/version.ts';
+import { assertNoLogWritten } from '../wal/log-history.ts';
 import { isBatch, readLog } from '../wal/log-reader.ts';
 import { BatchReader, memtableBytesMax } from '../writes/write-batch.ts';
 import { type Loss, TolerantIterator } from './tolerant-iterator.ts';
@@ -49,7 +50,7 @@ export class SalvageSource {
     this.#fileSystem = fileSystem;
     this.#directory = directory;
     const names = fileSystem.readdir(directory);
-    this.state = this.#readState();
+    this.state = this.#readState(names);
     try {
       for (const log of this.#logs(names)) this.#openLog(log, this.#durableLength(log));
       for (const table of this.#tables(names)) this.#openTable(table);
@@ -68,7 +69,7 @@ export class SalvageSource {
     for (const reader of this.readers) reader.close();
   }
 
-  #readState(): EngineState | undefined {
+  #readState(names: readonly string[]): EngineState | undefined {
     const name = this.#guarded(CURRENT_FILE, () => {
       const bytes = this.#readFile(CURRENT_FILE);
       return manifestFileName(decodeCurrent(bytes.subarray(0, 256), CURRENT_FILE));
@@ -79,7 +80,10 @@ export class SalvageSource {
       try {
         const number = Number(name.slice('MANIFEST-'.length));
         const { edits, features } = readManifest(file, name, number);
-        return stateOf(edits, features);
+        const state = stateOf(edits, features);
+        if (state.logs.length === 0) assertNoLogWritten(this.#fileSystem, this.#directory, names);
+        assertNotOutdated(state, name, names);
+        return state;
       } finally {
         file.close();
       }
@@ -187,6 +191,20 @@ export class SalvageSource {
       return undefined;
     }
   }
+}
+
+/**
+ * A MANIFEST that has lost its end reads as an earlier state. That shows if a file it lists is gone, and a newer table is
+ * there that it does not list: the table may hold the file's data. Throws LSM_CORRUPTION.
+ */
+function assertNotOutdated(state: EngineState, manifest: string, names: readonly string[]): void {
+  const listed = new Set([...state.logs, ...state.version.tables()].map(({ number }) => number));
+  const tables = numbersOf(names, 'table');
+  const present = new Set([...tables, ...numbersOf(names, 'log')]);
+  const unlisted = tables.find((number) => !listed.has(number)) ?? 0;
+  if (![...listed].some((number) => number < unlisted && !present.has(number))) return;
+  const message = `${manifest} has lost its end: it lists missing files, but not the newer ${tableFileName(unlisted)}`;
+  throw new LsmError('LSM_CORRUPTION', message, { file: manifest, kind: 'manifest' });
 }
 
 /** Descending: the newest first. */

@@ -15,7 +15,7 @@ import type { TableReader } from '../sstable/table-reader.ts';
 export interface Loss {
   readonly file: string;
   readonly error: LsmError;
-  /** User keys that may have been in it lie behind `after`, up to `upTo`; `undefined` is no bound. */
+  /** User keys that may have been in it lie from `after` to `upTo`, both included; `undefined` is no bound. */
   readonly after: Buffer | undefined;
   readonly upTo: Buffer | undefined;
 }
