@@ -7,7 +7,7 @@
  * LSM_DURABILITY_LOST.
  */
 import { Buffer } from 'node:buffer';
-import { boundBytesOf, bytesOf, type Data, keyBytesOf } from './arguments.ts';
+import { boundBytesOf, bytesOf, type Data, keyBytesOf, withOwnBounds } from './arguments.ts';
 import { Cursor, type RangeOptions, sequenceOf } from './reads/cursor.ts';
 import { type EngineDependencies, type EngineParts, openParts } from './engine-parts.ts';
 import { makeCheckpoint } from './checkpoint.ts';
@@ -240,7 +240,11 @@ export class Engine implements AsyncDisposable {
   /** Entries in key order. What it shows is the state at the first step. It steps synchronously, a turn at a time. */
   iterate(options: IterateOptions & TextOptions): AsyncIterable<[string, string]>;
   iterate(options?: IterateOptions): AsyncIterable<[Buffer, Buffer]>;
-  async *iterate(options: IterateOptions = {}): AsyncIterable<[Buffer, Buffer] | [string, string]> {
+  iterate(options: IterateOptions = {}): AsyncIterable<[Buffer, Buffer] | [string, string]> {
+    return this.#entries(withOwnBounds(options));
+  }
+
+  async *#entries(options: IterateOptions): AsyncIterable<[Buffer, Buffer] | [string, string]> {
     const { keys = true, values = true } = options;
     const isText = wantsText(options);
     using cursor = this.#cursor('iterate', options);

@@ -44,3 +44,12 @@ test('await using closes the engine', async () => {
   expect(again.recovery.tailDoubt).toBe(false);
   expect(again.getSync('k', TEXT)).toBe('v');
 });
+
+test('iterate copies its bounds when it is called', async () => {
+  await using engine = await new Machine().open();
+  for (const key of 'abc') await engine.put(key, '');
+  const gte = Buffer.from('b');
+  const entries = engine.iterate({ gte, encoding: 'utf8' });
+  gte.write('a');
+  expect((await Array.fromAsync(entries)).map(([key]) => key)).toEqual(['b', 'c']);
+});
