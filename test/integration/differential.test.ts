@@ -101,11 +101,12 @@ function sortedLines(reply: string): string {
   return reply.split('\r\n').sort().join('\r\n');
 }
 
-/** The last commands that share a word with the one that was answered differently. */
+/** The last commands that share a word with the one that was answered differently; for EXEC, all of the last. */
 function report(done: readonly Generated[], want: Buffer, have: Buffer): string {
   const failed = done.at(-1) as Generated;
   const key = String(failed.words[1]);
-  const about = done.filter(({ words }) => words.slice(1).some((word) => String(word) === key)).slice(-12);
+  const hasKey = ({ words }: Generated) => words.slice(1).some((word) => String(word) === key);
+  const about = (failed.words.length === 1 ? done : done.filter(hasKey)).slice(-12);
   const lines = about.map(({ words }) => `  ${words.map(shown).join(' ')}`);
   return [
     `command ${done.length} of seed ${SEED}: ${failed.words.map(shown).join(' ')}`,

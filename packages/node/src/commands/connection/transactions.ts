@@ -185,6 +185,8 @@ const OTHER_DATABASE = failure('ERR kvd: a key that is watched is in another dat
 /** Runs the commands without keys on this node, one by one, after those with keys. Then answers all in their order. */
 function callHere(call: Call, queued: readonly Queued[], replies: Map<Queued, RespValue>): void {
   const { services } = call;
+  // EXEC has forgotten its watched keys already. Those of the session are now from a later WATCH in the pipeline.
+  for (const each of queued) if (each.spec.name === 'unwatch') replies.set(each, OK);
   const here = queued.filter((each) => !replies.has(each));
   let begun = 0;
   const goOn = (): void => {

@@ -58,3 +58,16 @@ it('options before MULTI hold for that transaction only', async () => {
   expect(await say('KVD.WITH W 1 MULTI', 'INCR a', 'EXEC')).toBe('*1 :1');
   expect(await say('KVD.WITH W 3 MULTI', 'DISCARD', 'MULTI', 'INCR a', 'EXEC')).toBe('*1 :2');
 });
+
+it.each(['OFF', 'ON'])('UNWATCH does not forget a WATCH later in its pipeline, with ORDERED %s', async (ordered) => {
+  await say(`KVD.SESSION ORDERED ${ordered}`);
+  for (const before of [
+    ['SET b 1', 'UNWATCH'],
+    ['MULTI', 'SET b 1', 'UNWATCH', 'EXEC'],
+    ['SET b 1', 'MULTI', 'DISCARD'],
+  ]) {
+    await say(...before, 'WATCH a');
+    expect(await say('SET a 1', 'MULTI', 'GET a', 'EXEC'), before.join()).toBe('*-1');
+  }
+  await say('KVD.SESSION ORDERED OFF');
+});
