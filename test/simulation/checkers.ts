@@ -78,6 +78,10 @@ export function unrest(cluster: Cluster, history: History): string | undefined {
   try {
     state = finalState(cluster, history);
   } catch (error) {
+    // A restored directory keeps its deleted values until it is rebuilt, and shows them to nobody (decision 0037).
+    const rebuilding = cluster.machines.find(({ node }) => (node?.services.stats().copies.missing ?? 0) > 0);
+    if (error instanceof InvariantViolation && rebuilding !== undefined)
+      return `${error.message}, and ${rebuilding.id} is still being rebuilt`;
     if (!(error instanceof LsmError)) throw error;
     // Damage that has not been mended yet, and may not have been met by anybody else.
     cluster.readTables();
