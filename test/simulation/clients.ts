@@ -145,6 +145,13 @@ export class Clients {
     this.#call(client, words, done);
   }
 
+  /** Opens a connection, and returns a function that sends one command on it. */
+  connect(machine: Machine): (words: readonly string[], done: (reply: Reply) => void) => void {
+    const client = new Client(-1, false);
+    this.#connectTo(client, machine);
+    return (words, done) => this.#call(client, words, done);
+  }
+
   #client(number: number): Client {
     const known = this.#clients.get(number);
     if (known !== undefined) return known;

@@ -3,6 +3,7 @@ import type { Engine } from '@kvd/lsm';
 import { decodeRecord, endOf } from '@kvd/replication';
 import { slotOf } from '@kvd/ring';
 import { afterEach, expect, it } from 'vitest';
+import { NO_ARRAY } from '../../packages/node/src/resp/value.ts';
 import type { Machine } from './cluster.ts';
 import { Scenario } from './scenario.ts';
 import { hints, records } from './store-tap.ts';
@@ -166,4 +167,41 @@ it('a directory from before values were replaced, by writers whose names have go
     }
   }
   await scenario.heal();
+});
+
+it('a restored node may keep deleted values until it is rebuilt', async () => {
+  const [a, b, c] = await boot();
+  await done(a, 'KVD.WITH', 'W', '3', 'SET', 'k0', 'v0.');
+  const backup = c.disk.image();
+  await done(a, 'KVD.WITH', 'W', '3', 'DEL', 'k0');
+  await scenario.until(() => [a, b, c].every((machine) => over(machine) === 0));
+  scenario.cluster.stop(c);
+  await scenario.until(() => c.state === 'down');
+  scenario.cluster.replaceDisk(c, backup);
+  scenario.network.slowness.set(c.host, 300);
+  scenario.cluster.start(c);
+  await scenario.heal();
+  expect(records(c.engine as Engine)).toEqual([]);
+});
+
+it.each([
+  ['existed', true],
+  ['did not exist', false],
+])('EXEC fails after a delete whose tombstone is gone, if the watched key %s', async (_, exists) => {
+  const [a, b, c] = await boot();
+  const watcher = scenario.connect(a);
+  const increment = async () => {
+    await watcher('MULTI');
+    await watcher('INCR', 'o{q}b');
+    return watcher('EXEC');
+  };
+  if (exists) await done(b, 'SET', 'o{q}a', 'v0.');
+  await watcher('WATCH', 'o{q}a');
+  await done(b, 'SET', 'o{q}a', 'v1.');
+  await done(b, 'KVD.WITH', 'W', '3', 'DEL', 'o{q}a');
+  await scenario.until(() => [a, b, c].every((machine) => over(machine) === 0));
+  expect(await increment()).toEqual(NO_ARRAY);
+  await watcher('WATCH', 'o{q}a');
+  await scenario.wait(4000);
+  expect(await increment()).toEqual([1]);
 });

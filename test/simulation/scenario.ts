@@ -87,13 +87,19 @@ export class Scenario {
   }
 
   /** Sends a command to a node, as a client's first on a new connection. */
-  async send(machine: Machine, ...words: string[]): Promise<Reply> {
-    let reply: { readonly value: Reply } | undefined;
-    this.#clients.command(machine, words, (value) => {
-      reply = { value };
-    });
-    await this.until(() => reply !== undefined);
-    return (reply as unknown as { readonly value: Reply }).value;
+  send(machine: Machine, ...words: string[]): Promise<Reply> {
+    return this.connect(machine)(...words);
+  }
+
+  /** Opens a connection, and returns a function that sends one command on it. */
+  connect(machine: Machine): (...words: string[]) => Promise<Reply> {
+    const call = this.#clients.connect(machine);
+    return async (...words) => {
+      const replies: Reply[] = [];
+      call(words, (reply) => replies.push(reply));
+      await this.until(() => replies.length > 0);
+      return replies[0] as Reply;
+    };
   }
 
   /** Sends a command, and does not wait for its reply. */

@@ -79,6 +79,7 @@ function watchedKeys(session: Session, keys: readonly Buffer[]): readonly Watche
       hasBegun: false,
       isSeen: false,
       generation: 0,
+      sinceMs: 0,
       context: undefined,
       untilMs: 0,
     };

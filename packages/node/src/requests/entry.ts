@@ -15,6 +15,7 @@ import {
   type KeyspaceTable,
   type MemberView,
   type ReadOutcome,
+  wallMsOf,
   type WriteOperation,
   type WriteOutcome,
 } from '@kvd/replication';
@@ -131,6 +132,10 @@ export class Entry implements NodeServices {
 
   isStable(mark: HybridTime): boolean {
     return mark < this.#parts.stable.now;
+  }
+
+  collectedUntilMs(): number {
+    return wallMsOf(this.#parts.stable.said);
   }
 
   isTimeAgreed(): boolean {

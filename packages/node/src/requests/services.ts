@@ -122,6 +122,8 @@ export interface NodeServices {
   mark(): HybridTime;
   /** Whether all writes before the mark are on all owners. Deletes among them may be forgotten by now. */
   isStable(mark: HybridTime): boolean;
+  /** No member has collected a tombstone that was written after this time, in milliseconds since 1970. */
+  collectedUntilMs(): number;
   /** Whether most members' clocks have agreed on the time. If not, this node may be using a wrong clock. */
   isTimeAgreed(): boolean;
   ring(): Ring;

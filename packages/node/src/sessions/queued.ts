@@ -22,6 +22,8 @@ export interface WatchedKey {
   /** WATCH has looked at it. Where that failed the key is not watched. */
   isSeen: boolean;
   generation: number;
+  /** When WATCH started to read it, in milliseconds since 1970. */
+  sinceMs: number;
   /** The writes that every read of the key has seen, from WATCH on. Undefined until the first read ends. */
   context: VersionVector | undefined;
   /** When it expires; 0: it was absent. */

@@ -163,6 +163,10 @@ export class MemoryServices implements NodeServices {
     return false;
   }
 
+  collectedUntilMs(): number {
+    return 0;
+  }
+
   nowMs(): number {
     return this.time.wallMs();
   }

@@ -43,6 +43,7 @@ function watch(call: Call, keys: readonly WatchedKey[]): void {
       if (watched.isSeen) return settled(true);
       watched.hasBegun = true;
       watched.generation = services.generation();
+      watched.sinceMs = services.nowMs();
       const problem = keyProblem(watched.key);
       if (problem !== undefined) return settled(undefined, problem);
       withEach(call, watched.key, settled, (consistency) =>
@@ -115,6 +116,8 @@ function exec(call: Call, queued: readonly Queued[], asked: readonly WatchedKey[
   const isGone = ({ untilMs, ...key }: WatchedKey) =>
     untilMs > 0 && (key.generation !== generation || untilMs <= nowMs);
   if (watched.some(isGone)) return call.reply(CHANGED);
+  // The key may have been deleted since, with no tombstone left to show it.
+  if (watched.some(({ sinceMs }) => sinceMs < call.services.collectedUntilMs())) return call.reply(CHANGED);
   if (watched.some((key) => key.database !== database)) return call.reply(OTHER_DATABASE);
   if (keys.length === 0) return callHere(call, queued, new Map());
   const slot = slotOf(keys[0] as Buffer);
