@@ -191,17 +191,17 @@ it.each([
   const [a, b, c] = await boot();
   const watcher = scenario.connect(a);
   const increment = async () => {
-    await watcher('MULTI');
-    await watcher('INCR', 'o{q}b');
-    return watcher('EXEC');
+    await watcher(['MULTI']);
+    await watcher(['INCR', 'o{q}b']);
+    return watcher(['EXEC']);
   };
   if (exists) await done(b, 'SET', 'o{q}a', 'v0.');
-  await watcher('WATCH', 'o{q}a');
+  await watcher(['WATCH', 'o{q}a']);
   await done(b, 'SET', 'o{q}a', 'v1.');
   await done(b, 'KVD.WITH', 'W', '3', 'DEL', 'o{q}a');
   await scenario.until(() => [a, b, c].every((machine) => over(machine) === 0));
   expect(await increment()).toEqual(NO_ARRAY);
-  await watcher('WATCH', 'o{q}a');
+  await watcher(['WATCH', 'o{q}a']);
   await scenario.wait(4000);
   expect(await increment()).toEqual([1]);
 });

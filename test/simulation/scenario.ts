@@ -88,13 +88,13 @@ export class Scenario {
 
   /** Sends a command to a node, as a client's first on a new connection. */
   send(machine: Machine, ...words: string[]): Promise<Reply> {
-    return this.connect(machine)(...words);
+    return this.connect(machine)(words);
   }
 
   /** Opens a connection, and returns a function that sends one command on it. */
-  connect(machine: Machine): (...words: string[]) => Promise<Reply> {
+  connect(machine: Machine): (words: readonly string[]) => Promise<Reply> {
     const call = this.#clients.connect(machine);
-    return async (...words) => {
+    return async (words) => {
       const replies: Reply[] = [];
       call(words, (reply) => replies.push(reply));
       await this.until(() => replies.length > 0);
