@@ -296,4 +296,17 @@ export const ENGINE_MUTANTS: readonly EngineMutant[] = [
     campaign: 'crash',
     seeds: { first: 1, count: 40 },
   },
+  {
+    name: 'directory-passes-a-longer-key',
+    bug: "B21: a search of a cached block's directory passes keys that extend the sought one",
+    edits: [
+      {
+        file: `${SRC}/sstable/key-directory.ts`,
+        find: 'if (matched === soughtLength || (next < end',
+        replace: 'if ((matched === soughtLength && next === end) || (next < end',
+      },
+    ],
+    campaign: 'metamorphic',
+    seeds: { first: 1, count: 10 },
+  },
 ];

@@ -1,6 +1,6 @@
 /**
- * Decompressed blocks of all tables, bounded by their bytes. Each table keeps its own map by offset, so that a hit is one
- * lookup of a small integer, and a table that goes takes its blocks along.
+ * Decompressed blocks of all tables, bounded by their bytes. Each table keeps its own array by offset, so that a hit
+ * is one array access, and a table that goes takes its blocks along.
  *
  * Once the cache is full, a point read adds a block only if the block was missed a short while ago too. Keeping a block
  * costs more than reading it, and most blocks of a large store would be evicted before their next use.
@@ -8,10 +8,12 @@
 import type { Block } from '../sstable/block.ts';
 import { ClockCache } from './clock-cache.ts';
 
-/** What a block costs beside its bytes: objects and map entry, roughly. */
+/** What a block costs beside its bytes: objects and bucket, roughly. */
 const BLOCK_OVERHEAD_BYTES = 300;
 /** One miss is remembered for this many bytes of the capacity. */
 const BYTES_PER_MISS = 16 * 1024;
+/** Only an ingested table is large enough to reach this. */
+const BUCKETS_MAX = 64 * 1024;
 const MISSES_MIN = 64;
 const MISSES_MAX = 1024 * 1024;
 
@@ -23,7 +25,7 @@ export class BlockCache {
 
   /** 0: nothing is cached. */
   constructor(capacityBytes: number) {
-    this.clock = new ClockCache<Block>(capacityBytes, (block) => block.cachedIn?.delete(block.offset));
+    this.clock = new ClockCache<Block>(capacityBytes, (block) => block.cachedIn?.evicted(block));
     const misses = Math.floor(capacityBytes / BYTES_PER_MISS);
     this.#missed = new Int32Array(Math.min(MISSES_MAX, Math.max(MISSES_MIN, misses)));
   }
@@ -34,8 +36,8 @@ export class BlockCache {
   }
 
   /** The part of one table. `clear` must be called when the table is no longer used. */
-  table(): TableBlocks {
-    return new TableBlocks(this, ++this.#tables);
+  table(sizeBytes: number, blocks: number): TableBlocks {
+    return new TableBlocks(this, ++this.#tables, sizeBytes, Math.min(BUCKETS_MAX, 2 * blocks + 1));
   }
 
   /** Notes a miss, and returns whether the same block was missed lately. */
@@ -48,19 +50,25 @@ export class BlockCache {
   }
 }
 
-/** The cached blocks of one table. */
+/** The cached blocks of one table. A bucket chains the blocks that start in one part of the file: mostly one or none. */
 export class TableBlocks {
   readonly #cache: BlockCache;
   readonly #table: number;
-  readonly #blocks = new Map<number, Block>();
+  readonly #bucketCount: number;
+  readonly #bucketsPerByte: number;
+  /** Empty until a block is put. */
+  #buckets: (Block | undefined)[] = [];
 
-  constructor(cache: BlockCache, table: number) {
+  constructor(cache: BlockCache, table: number, sizeBytes: number, buckets: number) {
     this.#cache = cache;
     this.#table = table;
+    this.#bucketCount = buckets;
+    this.#bucketsPerByte = buckets / sizeBytes;
   }
 
   get(offset: number): Block | undefined {
-    const block = this.#blocks.get(offset);
+    let block = this.#buckets[this.#bucketOf(offset)];
+    while (block !== undefined && block.offset !== offset) block = block.nextInBucket;
     if (block !== undefined) block.isUsed = true;
     return block;
   }
@@ -75,15 +83,36 @@ export class TableBlocks {
 
   /** Keeps a block that is not in the cache; one that is larger than all of the cache is not kept. */
   put(offset: number, block: Block): void {
-    block.weight = block.bytes.length + BLOCK_OVERHEAD_BYTES;
+    block.weight = block.bytes.length + (block.directory?.length ?? 0) + BLOCK_OVERHEAD_BYTES;
     if (block.weight > this.#cache.clock.capacity) return;
-    block.cachedIn = this.#blocks.set(offset, block);
+    if (this.#buckets.length === 0) this.#buckets = new Array<Block | undefined>(this.#bucketCount).fill(undefined);
+    const bucket = this.#bucketOf(offset);
+    block.cachedIn = this;
     block.offset = offset;
+    block.nextInBucket = this.#buckets[bucket];
+    this.#buckets[bucket] = block;
     this.#cache.clock.add(block);
   }
 
+  evicted(block: Block): void {
+    const bucket = this.#bucketOf(block.offset);
+    let before = this.#buckets[bucket] as Block;
+    if (before === block) this.#buckets[bucket] = block.nextInBucket;
+    else {
+      while (before.nextInBucket !== block) before = before.nextInBucket as Block;
+      before.nextInBucket = block.nextInBucket;
+    }
+    // An iterator may still hold the block. It must not keep others alive.
+    block.nextInBucket = undefined;
+  }
+
   clear(): void {
-    for (const block of this.#blocks.values()) this.#cache.clock.remove(block);
-    this.#blocks.clear();
+    for (const first of this.#buckets)
+      for (let block = first; block !== undefined; block = block.nextInBucket) this.#cache.clock.remove(block);
+    this.#buckets = [];
+  }
+
+  #bucketOf(offset: number): number {
+    return (offset * this.#bucketsPerByte) | 0;
   }
 }

@@ -106,13 +106,13 @@ export class VisibleIterator {
     this.#isBackward = isBackward;
     this.#hiddenKeys = 0;
     this.#deadKeys = 0;
-    const { low, high, highIncluded } = this.#bounds;
+    const { low, lowIncluded, high, highIncluded } = this.#bounds;
     const isBelow = from !== undefined && this.#bounds.isBelow(from, from.length);
     const isAbove = from !== undefined && this.#bounds.isAbove(from, from.length);
     if (isBackward ? isBelow : isAbove) return this.#stop();
     const isInside = from !== undefined && !isBelow && !isAbove;
     if (isBackward) return isInside ? this.#startBackward(from, included) : this.#startBackward(high, highIncluded);
-    return isInside ? this.#startForward(from, included) : this.#startForward(low, true);
+    return isInside ? this.#startForward(from, included) : this.#startForward(low, lowIncluded);
   }
 
   /** Goes on. */
@@ -175,13 +175,12 @@ export class VisibleIterator {
         continue;
       }
       this.#hiddenKeys = 0;
-      const isHidden = this.#bounds.isBelow(this.#key, this.#keyLength);
       if (!this.#gatherForward(kindOf(key), cover)) {
         this.#passDead();
         continue;
       }
       this.#endRun();
-      if (!isHidden) return true;
+      return true;
     }
     return this.#stopAtEnd();
   }
@@ -292,7 +291,6 @@ export class VisibleIterator {
       if (this.#deadKeysInStep > DEAD_KEYS_PER_STEP) return this.#pause();
       this.#takeKey(source.key());
       if (this.#bounds.isBelow(this.#key, this.#keyLength)) return this.#stop();
-      const isHidden = this.#bounds.isAbove(this.#key, this.#keyLength);
       const cover = this.#covers === undefined ? 0 : this.#covers.at(this.#key, this.#keyLength);
       let operands: Buffer[] | undefined;
       let base: Buffer | undefined;
@@ -324,7 +322,7 @@ export class VisibleIterator {
         continue;
       }
       this.#endRun();
-      if (!isHidden) return true;
+      return true;
     }
     return this.#stopAtEnd();
   }

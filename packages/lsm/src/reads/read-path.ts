@@ -9,7 +9,7 @@ import { DeadSpans } from '../iterator/dead-spans.ts';
 import { LateIterator } from '../iterator/late-iterator.ts';
 import { LevelIterator } from '../iterator/level-iterator.ts';
 import { MergingIterator } from '../iterator/merging-iterator.ts';
-import { type Resolve, VisibleIterator, type VisibleIteratorOptions } from '../iterator/visible-iterator.ts';
+import { type Bounds, type Resolve, VisibleIterator } from '../iterator/visible-iterator.ts';
 import { Lookup } from './lookup.ts';
 import { mergeOperator, mergeWith } from '../merge-operator.ts';
 import { LsmError } from '../errors.ts';
@@ -86,11 +86,12 @@ export class ReadPath {
   }
 
   /** A walk over what `view` holds. */
-  walk(view: TreeView, options: Omit<VisibleIteratorOptions, 'sequence' | 'resolve'>): VisibleIterator {
+  walk(view: TreeView, bounds: Bounds): VisibleIterator {
     const source = new MergingIterator(this.#sources(view));
     const covers = this.#covers(view);
     const { resolve, deadSpans } = this;
-    return new VisibleIterator(source, { ...options, sequence: view.sequence, resolve, covers, deadSpans });
+    const { gte, gt, lte, lt } = bounds;
+    return new VisibleIterator(source, { gte, gt, lte, lt, sequence: view.sequence, resolve, covers, deadSpans });
   }
 
   #find(lookup: Lookup): void {
@@ -112,20 +113,21 @@ export class ReadPath {
   }
 
   #sources(view: TreeView): InternalIterator[] {
-    const sources = view.memtables.map(({ memtable }) => memtable.iterator());
-    const iteratorOf = (table: TableMeta) => this.#iteratorOf(table);
-    sources.push(...view.version.level(0).map(iteratorOf));
-    for (const tables of view.version.levels.slice(1)) {
-      if (tables.length > 0) sources.push(new LevelIterator(tables, iteratorOf));
+    const sources: InternalIterator[] = [];
+    for (const { memtable } of view.memtables) sources.push(memtable.iterator());
+    for (const table of view.version.level(0)) sources.push(this.#iteratorOf(table));
+    for (let level = 1; level < LEVELS; level++) {
+      const tables = view.version.level(level);
+      if (tables.length > 0) sources.push(new LevelIterator(tables, this.#iteratorOf));
     }
     return sources;
   }
 
   /** With range deletes a table may begin before its first entry. */
-  #iteratorOf(table: TableMeta): InternalIterator {
+  readonly #iteratorOf = (table: TableMeta): InternalIterator => {
     const iterator = this.#open(table).iterator();
     return hasRangeDeletes(table) ? iterator : new LateIterator(iterator, table.smallest);
-  }
+  };
 
   /** The range deletes of the same sources, with the same ages. */
   #covers({ memtables, version, sequence }: TreeView): SpanCover | undefined {

@@ -6,7 +6,8 @@ import { Buffer } from 'node:buffer';
 import { TRAILER_BYTES } from '../encoding/internal-key.ts';
 import type { InternalIterator } from '../iterator/iterator.ts';
 import { compareKeyRange } from '../encoding/key-order.ts';
-import { type Block, damagedBlock, EntryHeader, restartOf, restartsBefore } from './block.ts';
+import { type Block, damagedBlock, EntryHeader, restartOf } from './block.ts';
+import { searchStart } from './key-directory.ts';
 
 /** Below this many bytes, a loop beats a call into the runtime. */
 const LOOP_COPY_BYTES = 32;
@@ -22,14 +23,15 @@ export class BlockIterator implements InternalIterator {
   #valid = false;
   #key = Buffer.allocUnsafe(128);
   #keyLength = TRAILER_BYTES;
-  #keyView = this.#key.subarray(0, TRAILER_BYTES);
-  readonly #interval = new Interval();
+  #keyView: Buffer = NOTHING;
+  /** Only walks backwards need it. */
+  #interval: Interval | undefined;
 
   /** Begins anew, at no entry, in another block or in none. */
   reset(block: Block | undefined): void {
     this.#block = block;
     this.#valid = false;
-    this.#interval.clear();
+    this.#interval?.clear();
   }
 
   valid(): boolean {
@@ -43,7 +45,7 @@ export class BlockIterator implements InternalIterator {
   seekToLast(): void {
     const block = this.#block;
     if (block === undefined) return;
-    this.#interval.clear();
+    this.#interval?.clear();
     this.#restart(block.restarts - 1);
     while (this.#valid && this.#header.end < block.entriesEnd) this.next();
   }
@@ -51,7 +53,8 @@ export class BlockIterator implements InternalIterator {
   seek(internalKey: Buffer): void {
     const block = this.#block;
     if (block === undefined) return;
-    this.#restart(Math.max(0, restartsBefore(block, internalKey) - 1));
+    this.#setKey(internalKey, 0, 0, internalKey.length);
+    this.#load(searchStart(block, internalKey));
     while (this.#valid && compareKeyRange(this.#key, 0, this.#keyLength, internalKey) < 0) this.next();
   }
 
@@ -61,8 +64,8 @@ export class BlockIterator implements InternalIterator {
 
   prev(): void {
     const block = this.#block as Block;
-    const interval = this.#interval;
-    if (interval.endAt !== this.#at) this.#fillInterval(block);
+    const interval = (this.#interval ??= new Interval());
+    if (interval.endAt !== this.#at) this.#fillInterval(block, interval);
     if (interval.count === 0) {
       this.#valid = false;
       return;
@@ -118,9 +121,8 @@ export class BlockIterator implements InternalIterator {
   }
 
   /** Takes in the entries from the restart point before the current entry up to it. */
-  #fillInterval(block: Block): void {
+  #fillInterval(block: Block, interval: Interval): void {
     const end = this.#at;
-    const interval = this.#interval;
     interval.begin(end);
     if (end === 0) return;
     this.#restart(restartOf(block, end - 1));
@@ -140,7 +142,6 @@ interface IntervalEntry {
 
 /** Entries before the current one, of one restart interval, with their whole keys. */
 class Interval {
-  /** Only walks backwards need it. */
   keys = NOTHING;
   count = 0;
   /** Offset of the entry that follows the last one kept. */

@@ -22,9 +22,12 @@ export class Block extends CacheNode {
   /** For an index block: the number of searches so far, and what makes further ones faster (index-cursor.ts). */
   searches = 0;
   prefixes: { restartsBefore(key: Buffer): number } | undefined = undefined;
-  /** For the block cache: the map that holds the block, and its key there. */
-  cachedIn: Map<number, Block> | undefined = undefined;
+  /** For a cached data block: its keys (key-directory.ts). */
+  directory: string | undefined = undefined;
+  /** For the block cache: the table that holds the block, its offset there, and the next block of its bucket. */
+  cachedIn: { evicted(block: Block): void } | undefined = undefined;
   offset = 0;
+  nextInBucket: Block | undefined = undefined;
 
   /** Throws LSM_CORRUPTION when the restart points do not fit. */
   constructor(bytes: Buffer) {
@@ -132,16 +135,16 @@ export type FindResult = 0 | 1 | 2;
 
 /**
  * Gives the entries of the lookup's key to it, newest first. `seekKey` is the internal key that comes before all of
- * them that it may see.
+ * them that it may see, and `start` is its `searchStart`.
  *
  * `matched` is how many bytes of the sought user key the entry before (which is smaller) began with. An entry that
  * shares more than that with it is smaller too; any other is compared from its first own byte. So no key is rebuilt.
  */
-export function findInBlock(block: Block, seekKey: Buffer, lookup: Lookup): FindResult {
+export function findInBlock(block: Block, start: number, seekKey: Buffer, lookup: Lookup): FindResult {
   const bytes = block.bytes;
   const soughtLength = seekKey.length - TRAILER_BYTES;
-  let matched = 0;
-  let at = block.restartAt(Math.max(0, restartsBefore(block, seekKey) - 1));
+  let matched = soughtLength;
+  let at = start;
   while (at < block.entriesEnd) {
     header.decode(block, at);
     at = header.end;

@@ -28,6 +28,7 @@ import { Block, damagedBlock, FIND_CONTINUES, FIND_ENDED, findInBlock } from './
 import type { BlockHandle, Footer } from './format.ts';
 import { decodeHandle } from './index-builder.ts';
 import { IndexCursor } from './index-cursor.ts';
+import { keyDirectoryOf, searchStart } from './key-directory.ts';
 import * as properties from './properties.ts';
 import { countSequences, decodeRangeDeletes } from './range-delete-block.ts';
 import { TableFile, type TableFileDependencies } from './table-file.ts';
@@ -97,11 +98,11 @@ export class TableReader implements BlockSource {
     this.#file = file;
     this.#globalSequence = dependencies.globalSequence ?? 0;
     this.#indexLevels = footer.indexLevels;
-    this.#cached = dependencies.blockCache?.table();
     this.#index =
       footer.index.length === 0 ? undefined : this.#parse(file.readBlock(footer.index), footer.index.offset);
     this.#filter = this.#openFilter(footer.filter);
     this.properties = readProperties(file.readBlock(footer.properties), file.path);
+    this.#cached = dependencies.blockCache?.table(dependencies.sizeBytes, this.properties.dataBlocks);
     this.memoryBytes =
       READER_BYTES + (this.#index?.bytes.length ?? 0) + footer.filter.length + footer.properties.length;
     this.rangeDeletes = footer.hasRangeDeletes ? this.#openRangeDeletes() : undefined;
@@ -154,7 +155,8 @@ export class TableReader implements BlockSource {
   #findAt(cursor: IndexCursor, seekKey: Buffer, lookup: Lookup): number {
     if (cursor.isLone && !userKeyOf(cursor.key).equals(lookup.userKey)) return FIND_ENDED;
     try {
-      return findInBlock(this.#blockToSearch(cursor), seekKey, lookup);
+      const block = this.#blockToSearch(cursor);
+      return findInBlock(block, searchStart(block, seekKey), seekKey, lookup);
     } catch (error) {
       throw this.#located(error, cursor.offset);
     }
@@ -203,7 +205,13 @@ export class TableReader implements BlockSource {
 
   #readBlock(handle: BlockHandle, fillCache: boolean): Block {
     const block = this.#parse(this.#file.readBlock(handle), handle.offset);
-    if (fillCache) this.#cached?.put(handle.offset, block);
+    if (!fillCache || this.#cached === undefined) return block;
+    try {
+      block.directory = keyDirectoryOf(block);
+    } catch (error) {
+      throw this.#located(error, handle.offset);
+    }
+    this.#cached.put(handle.offset, block);
     return block;
   }
 
