@@ -3,7 +3,6 @@
  * and lies on the same file system. CURRENT comes last: a directory without it is an unfinished checkpoint, which nothing
  * opens.
  */
-import { Buffer } from 'node:buffer';
 import { LsmError } from './errors.ts';
 import { logFileName, manifestFileName, tableFileName } from './file-system/file-names.ts';
 import type { FileSystem } from './file-system/file-system.ts';
@@ -12,7 +11,7 @@ import { prepareCurrent, switchCurrent } from './version/current-file.ts';
 import { type EngineState, snapshotEdit } from './version/engine-state.ts';
 import { ManifestWriter } from './version/manifest.ts';
 import { RECORD_CLEAN_SHUTDOWN } from './wal/log-format.ts';
-import { LogWriter } from './wal/log-writer.ts';
+import { GroupBuffer, LogWriter } from './wal/log-writer.ts';
 
 /** Tables linked in one turn. */
 const TABLES_PER_TURN = 100;
@@ -81,7 +80,7 @@ function writeCleanLog(fileSystem: FileSystem, path: string, logNumber: number, 
   const file = fileSystem.open(path, 'create');
   try {
     const header = { logNumber, previousLogNumber: 0, previousFinalLength: 0, previousDurableLength: 0 };
-    const log = new LogWriter(file, header, { bytes: Buffer.allocUnsafeSlow(256) });
+    const log = new LogWriter(file, header, new GroupBuffer(256));
     log.appendMark(RECORD_CLEAN_SHUTDOWN, lastSequence + 1);
     log.writeGroup();
     file.syncNow();

@@ -116,6 +116,7 @@ function timersOf(process: { readonly isDead: boolean }, skippedMs: () => number
     setTimer: (delayMs, callback) => nodeTimers.setTimer(Math.min(delayMs, 1), unlessDead(callback)),
     clearTimer: nodeTimers.clearTimer,
     defer: (callback) => nodeTimers.defer(unlessDead(callback)),
+    microtask: (callback) => nodeTimers.microtask?.(unlessDead(callback)),
     afterMicrotasks: (callback) => nodeTimers.afterMicrotasks?.(unlessDead(callback)),
   };
 }

@@ -9,6 +9,7 @@ export const nodeTimers: Timers = {
   setTimer: (delayMs, callback): TimerHandle => setTimeout(callback, delayMs),
   clearTimer: (handle) => clearTimeout(handle as NodeJS.Timeout),
   defer: (callback) => void setImmediate(callback),
+  microtask: (callback) => void RESOLVED.then(callback),
   // A tick that a microtask queues runs when no microtask is left.
   afterMicrotasks: (callback) => void RESOLVED.then(() => process.nextTick(callback)),
 };

@@ -5,7 +5,9 @@ export interface Timers {
   clearTimer(handle: TimerHandle): void;
   /** Runs `callback` after the current turn of the event loop (setImmediate). */
   defer(callback: () => void): void;
-  /** Runs `callback` within this turn, once all promise reactions have run. Without it, awaited writes take a turn each. */
+  /** Runs `callback` after the promise reactions that are due. Without it and the next, awaited writes take a turn each. */
+  microtask?(callback: () => void): void;
+  /** Runs `callback` within this turn, once all promise reactions have run. */
   afterMicrotasks?(callback: () => void): void;
 }
 

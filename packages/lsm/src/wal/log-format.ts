@@ -87,20 +87,20 @@ function refuseNewer(format: number, incompatible: number, file: string): void {
   throw new LsmError('LSM_INCOMPATIBLE_FORMAT', `${file} was written by a newer version (${found})`, { file });
 }
 
-/**
- * Writes a record header with its checksum at `at`. The payload must follow it there already, unless it is given
- * separately.
- */
-export function writeRecordHeader(target: Buffer, at: number, fields: RecordFields, payload: Buffer): void {
-  target.writeUInt32LE(payload.length, at + 4);
-  target.writeUInt32LE(fields.logNumber, at + 8);
-  target.writeUInt32LE(fields.kind, at + 12);
-  writeUInt64LE(target, at + 16, fields.offset);
-  writeUInt64LE(target, at + 24, fields.firstSequence);
-  target.writeUInt32LE(fields.count, at + 32);
-  writeUInt64LE(target, at + 36, fields.durableUpTo);
-  const checksum = crc32(payload, crc32(target.subarray(at + 4, at + RECORD_HEADER_BYTES)));
-  target.writeUInt32LE(checksum, at);
+/** Writes the header of a record at `at`, all but its checksum. */
+export function writeRecordHeader(target: DataView, at: number, fields: RecordFields, payloadLength: number): void {
+  target.setUint32(at + 4, payloadLength, true);
+  target.setUint32(at + 8, fields.logNumber, true);
+  target.setUint32(at + 12, fields.kind, true);
+  setUint64(target, at + 16, fields.offset);
+  setUint64(target, at + 24, fields.firstSequence);
+  target.setUint32(at + 32, fields.count, true);
+  setUint64(target, at + 36, fields.durableUpTo);
+}
+
+function setUint64(target: DataView, at: number, value: number): void {
+  target.setUint32(at, value >>> 0, true);
+  target.setUint32(at + 4, value / 0x100000000, true);
 }
 
 /** True when a whole record of log `logNumber` stands at `at`, as written there and nowhere else. */

@@ -6,7 +6,7 @@
  *   sealed, oldest first ──► current
  *   [n-1] [n]                [n+1]      syncs go from left to right
  */
-import { Buffer } from 'node:buffer';
+import type { Buffer } from 'node:buffer';
 import { strict as assert } from 'node:assert';
 import type { LsmError } from '../errors.ts';
 import { logFileName } from '../file-system/file-names.ts';
@@ -18,11 +18,10 @@ import type { TimerHandle, Timers } from '../runtime/timers.ts';
 import type { LogState } from '../version/version-edit.ts';
 import type { WriteStall } from '../writes/write-stall.ts';
 import { RECORD_CLEAN_SHUTDOWN, RECORD_MARKER, RECORD_SEAL } from './log-format.ts';
-import { GROUP_BYTES_MAX, type GroupBuffer, LogWriter } from './log-writer.ts';
+import { GROUP_BYTES_MAX, GroupBuffer, LogWriter } from './log-writer.ts';
 
 /** If no record follows a sync, a marker records the sync within this time. */
 export const MARKER_DELAY_MS = 40;
-const GROUP_BUFFER_BYTES = 128 * 1024;
 /**
  * Writers that write again as soon as they are answered are served within the same turn, because a turn of the event
  * loop costs more than a write. The loop turns after this many bytes of the log.
@@ -72,7 +71,7 @@ export type Logs = Pick<
 
 export class LogQueue {
   readonly #dependencies: LogQueueDependencies;
-  readonly #group: GroupBuffer = { bytes: Buffer.allocUnsafeSlow(GROUP_BUFFER_BYTES) };
+  readonly #group = new GroupBuffer();
   #current: LogWriter;
   #sealed: SealedLog[] = [];
   /** Sealed, synced and closed logs whose entries are not yet in tables. */
@@ -90,6 +89,8 @@ export class LogQueue {
   #waitingForFlight: Done[] = [];
   #syncInFlight = false;
   #turnScheduled = false;
+  /** Writers were answered, and their promise reactions are still running. */
+  #isAnswering = false;
   #markerTimer: TimerHandle | undefined;
   #intervalTimer: TimerHandle | undefined;
   /** The clean-shutdown record is framed: nothing may follow it. */
@@ -138,7 +139,7 @@ export class LogQueue {
     const isDurable = this.#sealed.length === 0 && this.#current.durable === this.#current.end;
     if (durability === 'memory' || isDurable) return this.#dependencies.stall.answer([done]);
     if (durability === 'sync') this.#waitingForSync.push(done);
-    else this.#waitingForWrite.push(done);
+    else if (this.#waitingForWrite.push(done) === 1 && this.#isAnswering) this.#writeInThisTurn();
     if (durability === 'interval') this.#armInterval();
     this.#scheduleTurn();
   }
@@ -310,9 +311,18 @@ export class LogQueue {
     if (this.#waitingForWrite.length === 0) return;
     const waiting = this.#waitingForWrite;
     this.#waitingForWrite = [];
-    this.#dependencies.stall.answer(waiting);
+    const { stall, timers } = this.#dependencies;
+    if (!this.#isAnswering && timers.afterMicrotasks !== undefined) {
+      this.#isAnswering = true;
+      timers.afterMicrotasks(() => void (this.#isAnswering = false));
+    }
+    stall.answer(waiting);
+  }
+
+  /** The other writers that were answered together run first, so they join the group. */
+  #writeInThisTurn(): void {
     if (this.#bytesWritten - this.#bytesWrittenBeforeTurn < TURN_BYTES)
-      this.#dependencies.timers.afterMicrotasks?.(this.#writeAgain);
+      this.#dependencies.timers.microtask?.(this.#writeAgain);
   }
 
   readonly #writeAgain = (): void => {

@@ -6,6 +6,7 @@
  *            on disk        in the file    in the group buffer up to here
  */
 import { Buffer } from 'node:buffer';
+import { crc32 } from '../encoding/checksum.ts';
 import type { Done, File } from '../file-system/file-system.ts';
 import { encodeLogHeader, LOG_HEADER_BYTES, LOG_NUMBER_MAX, type LogHeader } from './log-format.ts';
 import { RECORD_BATCH, RECORD_HEADER_BYTES, writeRecordHeader } from './log-format.ts';
@@ -14,11 +15,27 @@ import { RECORD_BATCH, RECORD_HEADER_BYTES, writeRecordHeader } from './log-form
 const APART_BYTES = 256 * 1024;
 /** A group above this does not wait for the end of the turn. */
 export const GROUP_BYTES_MAX = 1024 * 1024;
+const GROUP_BUFFER_BYTES = 128 * 1024;
 const EMPTY = Buffer.alloc(0);
 
 /** The buffer in which groups are framed; one for all logs of an engine. */
-export interface GroupBuffer {
+export class GroupBuffer {
   bytes: Buffer;
+  view: DataView;
+
+  constructor(sizeBytes: number = GROUP_BUFFER_BYTES) {
+    this.bytes = Buffer.allocUnsafeSlow(Math.max(sizeBytes, RECORD_HEADER_BYTES));
+    this.view = new DataView(this.bytes.buffer, this.bytes.byteOffset);
+  }
+
+  /** Makes space for `length` bytes, and keeps the first `used`. */
+  reserve(length: number, used: number): void {
+    if (length <= this.bytes.length) return;
+    const grown = Buffer.allocUnsafeSlow(Math.max(length, this.bytes.length * 2));
+    grown.set(this.bytes.subarray(0, used), 0);
+    this.bytes = grown;
+    this.view = new DataView(grown.buffer, grown.byteOffset);
+  }
 }
 
 export class LogWriter {
@@ -98,16 +115,20 @@ export class LogWriter {
   #frame(kind: number, payload: Buffer, firstSequence: number, count: number): void {
     const at = this.#groupLength;
     const end = at + RECORD_HEADER_BYTES + payload.length;
-    this.#reserve(end);
-    writeRecordHeader(this.#group.bytes, at, this.#fields(kind, firstSequence, count), payload);
-    this.#group.bytes.set(payload, at + RECORD_HEADER_BYTES);
+    this.#group.reserve(end, at);
+    const { bytes, view } = this.#group;
+    writeRecordHeader(view, at, this.#fields(kind, firstSequence, count), payload.length);
+    bytes.set(payload, at + RECORD_HEADER_BYTES);
+    view.setUint32(at, crc32(bytes.subarray(at + 4, end)), true);
     this.#groupLength = end;
   }
 
   #writeApart(payload: Buffer, firstSequence: number, count: number): void {
     this.writeGroup();
-    const header = Buffer.allocUnsafe(RECORD_HEADER_BYTES);
-    writeRecordHeader(header, 0, this.#fields(RECORD_BATCH, firstSequence, count), payload);
+    const { bytes, view } = this.#group;
+    const header = bytes.subarray(0, RECORD_HEADER_BYTES);
+    writeRecordHeader(view, 0, this.#fields(RECORD_BATCH, firstSequence, count), payload.length);
+    view.setUint32(0, crc32(payload, crc32(header.subarray(4))), true);
     this.#file.write(header, this.#written);
     this.#file.write(payload, this.#written + RECORD_HEADER_BYTES);
     this.#written += RECORD_HEADER_BYTES + payload.length;
@@ -116,12 +137,5 @@ export class LogWriter {
   #fields(kind: number, firstSequence: number, count: number) {
     this.#told = this.#durable;
     return { logNumber: this.logNumber, offset: this.end, kind, firstSequence, count, durableUpTo: this.#durable };
-  }
-
-  #reserve(length: number): void {
-    if (length <= this.#group.bytes.length) return;
-    const grown = Buffer.allocUnsafeSlow(Math.max(length, this.#group.bytes.length * 2));
-    grown.set(this.#group.bytes.subarray(0, this.#groupLength), 0);
-    this.#group.bytes = grown;
   }
 }

@@ -17,16 +17,21 @@ const CLOCK_STEP_MS = 10;
 /** Virtual time after which nothing comes any more. */
 const HANG_MS = 120_000;
 
-/** Like Node's timers, these run `afterMicrotasks` callbacks before the next turn. */
+/** Like Node's timers, these run microtasks, and then `afterMicrotasks` callbacks, before the next turn. */
 class EagerTimers extends ManualTimers {
+  readonly #microtasks: (() => void)[] = [];
   readonly #beforeTurn: (() => void)[] = [];
+
+  microtask(callback: () => void): void {
+    this.#microtasks.push(callback);
+  }
 
   afterMicrotasks(callback: () => void): void {
     this.#beforeTurn.push(callback);
   }
 
   override turn(): boolean {
-    const callbacks = this.#beforeTurn.splice(0);
+    const callbacks = (this.#microtasks.length > 0 ? this.#microtasks : this.#beforeTurn).splice(0);
     for (const callback of callbacks) callback();
     return callbacks.length > 0 || super.turn();
   }

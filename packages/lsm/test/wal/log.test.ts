@@ -9,7 +9,7 @@ import {
   RECORD_SEAL,
 } from '../../src/wal/log-format.ts';
 import { checkDurablePart, type LogContents, readLog } from '../../src/wal/log-reader.ts';
-import { LogWriter } from '../../src/wal/log-writer.ts';
+import { GroupBuffer, LogWriter } from '../../src/wal/log-writer.ts';
 import { crc32 } from '../../src/encoding/checksum.ts';
 import { documented } from '../documented.ts';
 import { flipBit, newBench } from '../memory-disk.ts';
@@ -37,7 +37,7 @@ function read(bytes: Buffer): LogContents {
 function writeLog(payloads: readonly Buffer[], syncAfter: (index: number) => boolean): Buffer {
   const { disk, timers } = newBench();
   const file = disk.open('/db/log', 'create');
-  const writer = new LogWriter(file, HEADER, { bytes: Buffer.alloc(16) });
+  const writer = new LogWriter(file, HEADER, new GroupBuffer(16));
   payloads.forEach((payload, index) => {
     writer.appendBatch(payload, index + 1, 1);
     if (!syncAfter(index)) return;
@@ -82,7 +82,7 @@ describe('a log', () => {
     const writer = new LogWriter(
       file,
       { logNumber: 3, previousLogNumber: 0, previousFinalLength: 0, previousDurableLength: 0 },
-      { bytes: Buffer.alloc(64) },
+      new GroupBuffer(64),
     );
     writer.appendBatch(Buffer.from('0101610131', 'hex'), 1, 1);
     writer.appendMark(RECORD_SEAL, 2);
@@ -146,7 +146,7 @@ describe('a log', () => {
 
   it('tells of a sync in the next record, or in a marker', () => {
     const { disk, timers } = newBench();
-    const writer = new LogWriter(disk.open('/db/log', 'create'), HEADER, { bytes: Buffer.alloc(64) });
+    const writer = new LogWriter(disk.open('/db/log', 'create'), HEADER, new GroupBuffer(64));
     writer.appendBatch(Buffer.from('x'), 1, 1);
     writer.writeGroup();
     writer.sync(() => {});
@@ -163,7 +163,7 @@ describe('a log', () => {
 
   it('does not call durable what was written while the sync ran', () => {
     const { disk, timers } = newBench();
-    const writer = new LogWriter(disk.open('/db/log', 'create'), HEADER, { bytes: Buffer.alloc(64) });
+    const writer = new LogWriter(disk.open('/db/log', 'create'), HEADER, new GroupBuffer(64));
     writer.appendBatch(Buffer.from('x'), 1, 1);
     writer.writeGroup();
     const written = writer.written;
