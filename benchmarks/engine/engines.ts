@@ -52,7 +52,10 @@ async function kvd(): Promise<Open> {
   // A static import would add to the memory of the peers' processes.
   const { Engine, WriteBatch } = await import('@kvd/lsm');
   return async (directory, { durableWriters, blockCacheSizeBytes }) => {
-    const engine = await Engine.open(directory, blockCacheSizeBytes ? { blockCacheSizeBytes } : {});
+    const engine = await Engine.open(
+      directory,
+      blockCacheSizeBytes ? { blockCacheSizeBytes, rowCacheSizeBytes: 0 } : {},
+    );
     const writeOptions = durableWriters ? ({ durability: 'sync' } as const) : undefined;
     const batch = new WriteBatch();
     return {

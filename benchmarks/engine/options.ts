@@ -30,6 +30,10 @@ export const METRICS: readonly Metric[] = [
     unit: 'MiB',
   },
   {
+    ...{ name: 'memory-growth', job: 'ycsb-a', figure: 'memoryGrowthMiB', unit: 'MiB' },
+    about: 'resident memory that opening and ycsb-a add to the process, at the peak',
+  },
+  {
     name: 'pause',
     about: 'longest event-loop pause of fillrandom',
     job: 'fillrandom',

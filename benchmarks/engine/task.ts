@@ -25,6 +25,7 @@ export interface Outcome {
   readonly writeAmplification?: number;
   readonly sizeMiB?: number;
   readonly memoryMaxMiB?: number;
+  readonly memoryGrowthMiB?: number;
   readonly reopenMs?: number;
 }
 
@@ -71,19 +72,23 @@ async function drive({ step }: Script, workload: Workload, { from, steps, second
 async function measure(open: Open, task: Task, workload: Workload): Promise<Outcome> {
   const { entriesPerStep = 1, hasWarmUp, isFill } = workload;
   const steps = Math.floor((isFill ? task.entries : Math.min(task.entries, OPERATIONS_MAX)) / entriesPerStep);
+  const unopenedKiB = processCounter('status', 'VmRSS');
   const store = await open(task.directory, workload.options ?? {});
+  const openedKiB = processCounter('status', 'VmRSS');
   const [values, entries] = [new Values(task.valueBytes), entriesOf(task.entries, task.valueBytes)];
   const script = workload.prepare({ store, values, entries, steps: hasWarmUp ? 2 * steps : steps });
+  const scriptKiB = processCounter('status', 'VmRSS') - openedKiB;
   const from = hasWarmUp ? await drive(script, workload, { from: 0, steps, seconds: task.seconds / 2 }) : 0;
   const pauses = new PauseMeter();
   const start = performance.now();
   const done = await drive(script, workload, { from, steps, seconds: task.seconds });
   const perSecond = (done * entriesPerStep) / ((performance.now() - start) / 1000);
   const pauseMaxMs = pauses.stop();
+  const memoryGrowthMiB = (processCounter('status', 'VmHWM') - unopenedKiB - scriptKiB) / 1024;
   script.verify?.(from + done);
   // Any other directory is about to be deleted, and closing may flush or sync for seconds.
   if (workload.database === 'loaded') await store.close();
-  return { perSecond, pauseMaxMs };
+  return { perSecond, pauseMaxMs, memoryGrowthMiB };
 }
 
 /** Writes every entry once, in random order, and leaves the database settled. */

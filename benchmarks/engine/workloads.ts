@@ -68,7 +68,7 @@ export const WORKLOADS: readonly Workload[] = [
   { ...FILL, name: 'fill-10kb', about: 'puts of 10 KB values', valueBytes: 10_000 },
   { ...READ, name: 'readrandom', about: 'synchronous gets of random keys' },
   {
-    ...{ ...READ, name: 'readrandom-8mib', about: 'the same with 8 MiB of block cache (lmdb has none)' },
+    ...{ ...READ, name: 'readrandom-8mib', about: 'the same with 8 MiB of block cache and no other (lmdb has none)' },
     options: { blockCacheSizeBytes: 8 * 2 ** 20 },
   },
   { ...READ, name: 'readmissing', about: 'gets of keys between the existing ones', prepare: missingGets },
