@@ -72,6 +72,7 @@ export interface IterateOptions extends RangeOptions {
 const ENTRIES_PER_TURN = 1000;
 const BYTES_PER_TURN = 1024 * 1024;
 const EMPTY = Buffer.alloc(0);
+const ZERO = Buffer.alloc(1);
 
 export class Engine implements AsyncDisposable {
   /** Replaced at most once: when the disk was full at open and later has room. */
@@ -306,12 +307,12 @@ export class Engine implements AsyncDisposable {
   }
 
   /**
-   * Compacts all that is in tables between `gte` and `lt`, down to the deepest level that holds any of it: deletes and
+   * Compacts all that is in tables within the range, down to the deepest level that holds any of it: deletes and
    * what they hide are gone then, save for snapshots, and the compaction filter has seen it. Flushes first.
    */
-  async compactRange(range: { readonly gte?: Data; readonly lt?: Data } = {}): Promise<void> {
-    const [gte, lt] = [boundBytesOf(range.gte), boundBytesOf(range.lt)];
-    const limits = { gte: gte && Buffer.from(gte), lt: lt && Buffer.from(lt) };
+  async compactRange(range: Pick<RangeOptions, 'gte' | 'gt' | 'lte' | 'lt'> = {}): Promise<void> {
+    const [gt, gte = gt, lt, lte] = [range.gt, range.gte, range.lt, range.lte].map(boundBytesOf);
+    const limits = { gte: gte && Buffer.from(gte), lt: lt ? Buffer.from(lt) : lte && Buffer.concat([lte, ZERO]) };
     await this.flush();
     const { background, versions, options } = this.#parts;
     const rewritesAll = options.compactionFilterName !== '';

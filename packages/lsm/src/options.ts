@@ -107,9 +107,10 @@ export interface EngineOptions {
    */
   readonly syncIntervalMs?: number;
   /**
-   * Memory that the engine may use, in bytes, at least 8 MiB; it divides it among memtables, block cache and open tables.
-   * Any of those options that is given explicitly keeps its value. 0 takes a sixteenth of the machine's memory or of the
-   * container's limit, from 64 to 256 MiB. With 0 and a `memtableSizeBytes`, each option has its own default instead.
+   * Memory that the engine may use, in bytes, at least 8 MiB. A third, up to 128 MiB, is left for the worker thread and
+   * for garbage. The rest is divided among memtables, caches and open tables; any of those options that is given keeps
+   * its value. 0 takes a sixteenth of the machine's memory or of the container's limit, from 96 to 384 MiB. With 0 and a
+   * `memtableSizeBytes`, each option has its own default instead.
    * @default 0
    */
   readonly memoryBytes?: number;
@@ -261,9 +262,12 @@ const CALL_OPTIONS = {
  * by losing data.
  */
 export function checkCallOptions(kind: keyof typeof CALL_OPTIONS, options: object | undefined): void {
+  if (options === undefined) return;
   const known: readonly string[] = CALL_OPTIONS[kind];
+  if (typeof options === 'boolean' || typeof options === 'function' || (typeof options === 'string' && options !== ''))
+    throw new LsmError('LSM_OPTIONS', `options must be an object with ${known.join(', ')}; found a ${typeof options}`);
   for (const name in options)
-    if (!known.includes(name)) refuse(name, `is none of this call, which takes ${known.join(', ')}`);
+    if (!known.includes(name)) refuse(name, `is unknown; this call takes ${known.join(', ')}`);
 }
 
 /** The codec of tables of a level. */
@@ -309,7 +313,9 @@ function refuse(name: string, problem: string): never {
 const MEMTABLES = 4;
 const MEMTABLE_BYTES_MAX = 64 * 1024 * 1024;
 const MEMORY_BYTES_MIN = 8 * 1024 * 1024;
-const DEFAULT_MEMORY = { share: 1 / 16, bytesMin: 64 * 1024 * 1024, bytesMax: 256 * 1024 * 1024 };
+const DEFAULT_MEMORY = { share: 1 / 16, bytesMin: 96 * 1024 * 1024, bytesMax: 384 * 1024 * 1024 };
+/** The worker thread, and buffers that the garbage collector has not freed yet. */
+const OVERHEAD = { share: 1 / 3, bytesMax: 128 * 1024 * 1024 };
 
 /** A caller who sizes the memtable has planned the engine's memory, and gets no budget on top of that. */
 function defaultMemoryBytes(given: EngineOptions, limitBytes: number | undefined): number {
@@ -319,14 +325,18 @@ function defaultMemoryBytes(given: EngineOptions, limitBytes: number | undefined
 }
 
 /**
- * The options that follow from `memoryBytes`: a quarter each for memtables and open tables, the rest for blocks. Undefined
- * for 0, which leaves the defaults.
+ * The options that follow from `memoryBytes`, less the overhead: a quarter for memtables, a quarter for open tables and
+ * rows, the rest for blocks. Undefined for 0, which leaves the defaults.
  */
 function memoryShares(memoryBytes: number): EngineOptions | undefined {
   if (!(memoryBytes > 0)) return undefined;
-  const quarter = Math.floor(Math.max(memoryBytes, MEMORY_BYTES_MIN) / 4);
+  const overhead = Math.min(OVERHEAD.bytesMax, Math.floor(memoryBytes * OVERHEAD.share));
+  const shared = Math.max(memoryBytes - overhead, MEMORY_BYTES_MIN);
+  const quarter = Math.floor(shared / 4);
   const memtableSizeBytes = Math.min(MEMTABLE_BYTES_MAX, Math.floor(quarter / MEMTABLES));
   const used = memtableSizeBytes * MEMTABLES + quarter;
-  const blockCacheSizeBytes = Math.max(memoryBytes, MEMORY_BYTES_MIN) - used;
-  return { memtableSizeBytes, sealedMemtablesMax: MEMTABLES - 1, blockCacheSizeBytes, openTablesSizeBytes: quarter };
+  const blockCacheSizeBytes = shared - used;
+  const rowCacheSizeBytes = Math.floor(quarter / 8);
+  const caches = { blockCacheSizeBytes, rowCacheSizeBytes, openTablesSizeBytes: quarter - rowCacheSizeBytes };
+  return { memtableSizeBytes, sealedMemtablesMax: MEMTABLES - 1, ...caches };
 }

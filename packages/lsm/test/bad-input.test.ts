@@ -98,6 +98,9 @@ describe('wrong types', () => {
     const engine = await new Machine().open();
     for (const limit of [-2, 1.5, Number.NaN, '3'])
       expect(() => engine.cursor({ limit: limit as number })).toThrow(RangeError);
+    expect(() => engine.cursor({ limit: '3' as never })).toThrow("found '3'");
+    await engine.put('k', 'v');
+    expect(await Array.fromAsync(engine.iterate({ limit: Infinity }))).toHaveLength(1);
     await engine.close();
   });
 });
@@ -108,8 +111,10 @@ describe('options that a call does not have', () => {
     const engine = await machine.open(TINY);
     const options = (given: object) => given as Record<string, never>;
     await expect(async () => engine.put(key(1), text('v'), options({ sync: true }))).rejects.toThrow(
-      'option sync is none of this call, which takes durability',
+      'option sync is unknown; this call takes durability',
     );
+    for (const wrong of [true, 'sync', () => {}])
+      await expect(engine.put(key(1), text('v'), wrong as never)).rejects.toThrow('must be an object with durability');
     await expect(async () => engine.get(key(1), options({ fillCache: false }))).rejects.toThrow(code('LSM_OPTIONS'));
     expect(() => engine.cursor(options({ prefix: 'k' }))).toThrow(code('LSM_OPTIONS'));
     await expect(

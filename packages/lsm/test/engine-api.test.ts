@@ -106,6 +106,17 @@ describe('compactRange', () => {
     await engine.close();
   });
 
+  it.each([
+    [{ gt: 'c' }, 1],
+    [{ lte: 'a' }, 1],
+    [{ lte: 'b' }, 0],
+  ])('with %o leaves %i tables with the key b in level 0', async (range, tables) => {
+    await using engine = await new Machine().open();
+    await engine.put('b', 'v');
+    await engine.compactRange(range);
+    expect(engine.stats().levels[0]?.tables).toBe(tables);
+  });
+
   it('is refused by a closed engine', async () => {
     const engine = await new Machine().open();
     await engine.close();

@@ -25,14 +25,16 @@ describe('options', () => {
   });
 
   it('divide a budget of memory among themselves, save those that are given', () => {
-    for (const memoryBytes of [1, 8 << 20, 64 << 20, 2 ** 30, 2 ** 36]) {
-      const all = resolveOptions({ memoryBytes });
+    const sharedMebibytes = { 1: 8, 8: 8, 96: 64, 1024: 896, 65536: 65_408 };
+    for (const [budget, shared] of Object.entries(sharedMebibytes)) {
+      const all = resolveOptions({ memoryBytes: Number(budget) * 2 ** 20 });
       const { memtableSizeBytes, sealedMemtablesMax, blockCacheSizeBytes, openTablesSizeBytes } = all;
-      const used = memtableSizeBytes * (sealedMemtablesMax + 1) + blockCacheSizeBytes + openTablesSizeBytes;
-      expect(used).toBe(Math.max(memoryBytes, 8 << 20));
-      expect(blockCacheSizeBytes).toBeGreaterThanOrEqual(Math.max(memoryBytes, 8 << 20) / 2);
+      const caches = blockCacheSizeBytes + openTablesSizeBytes + all.rowCacheSizeBytes;
+      const used = memtableSizeBytes * (sealedMemtablesMax + 1) + caches;
+      expect(used).toBe(shared * 2 ** 20);
+      expect(blockCacheSizeBytes).toBeGreaterThanOrEqual(used / 2);
     }
-    const given = resolveOptions({ memoryBytes: 64 << 20, blockCacheSizeBytes: 5 });
+    const given = resolveOptions({ memoryBytes: 96 << 20, blockCacheSizeBytes: 5 });
     expect(given).toMatchObject({ blockCacheSizeBytes: 5, memtableSizeBytes: 4 << 20 });
   });
 
@@ -40,10 +42,10 @@ describe('options', () => {
     const mebibytesOn = (machineMebibytes: number, options: EngineOptions = {}) => {
       const all = resolveOptions(options, machineMebibytes * 2 ** 20);
       const memtables = all.memtableSizeBytes * (all.sealedMemtablesMax + 1);
-      return (memtables + all.blockCacheSizeBytes + all.openTablesSizeBytes) / 2 ** 20;
+      return (memtables + all.blockCacheSizeBytes + all.openTablesSizeBytes + all.rowCacheSizeBytes) / 2 ** 20;
     };
-    expect([512, 2048, 65_536].map((machine) => mebibytesOn(machine))).toEqual([64, 128, 256]);
-    expect(mebibytesOn(65_536, { memoryBytes: 2 ** 30 })).toBe(1024);
+    expect([512, 3072, 65_536].map((machine) => mebibytesOn(machine))).toEqual([64, 128, 256]);
+    expect(mebibytesOn(65_536, { memoryBytes: 2 ** 30 })).toBe(896);
     expect(resolveOptions(DEFAULTS, 2 ** 36)).toEqual(DEFAULTS);
     expect(resolveOptions({ memtableSizeBytes: DEFAULTS.memtableSizeBytes }, 2 ** 36)).toEqual(DEFAULTS);
   });

@@ -17,7 +17,7 @@ import type { Span } from '../memtable/arena.ts';
 const HEADER_BYTES = 8;
 const BUCKET_NUMBERS = 8;
 /** One bucket of 64 bytes for this many bytes of the capacity. */
-const BYTES_PER_BUCKET = 640;
+const BYTES_PER_BUCKET = 448;
 /** Copying a larger row costs more than finding it in its block. */
 const ROW_BYTES_MAX = 2048;
 const CAPACITY_BYTES_MAX = 2 ** 31;
@@ -57,15 +57,21 @@ export class RowCache {
     return value;
   }
 
-  /** Adds a key that is not cached, in place of the oldest row of its bucket. */
+  /**
+   * Adds a key that is not cached, in place of the oldest row of its bucket. Once the ring is full, only its hash is
+   * noted at first, and the row is added if the hash is still there at the next read.
+   */
   add(hash: number, key: Buffer, value: Buffer): void {
     const buckets = this.#buckets;
     const first = this.#bucketOf(hash);
-    let pair = first;
-    for (let other = first + 2; other < first + BUCKET_NUMBERS; other += 2)
-      if ((buckets[other + 1] as number) < (buckets[pair + 1] as number)) pair = other;
-    buckets[pair] = hash;
-    this.#append(pair, key, 0, key.length, value, 0, value.length);
+    let oldest = first;
+    for (let pair = first; pair < first + BUCKET_NUMBERS; pair += 2) {
+      if (buckets[pair] === hash) return this.#append(pair, key, 0, key.length, value, 0, value.length);
+      if ((buckets[pair + 1] as number) < (buckets[oldest + 1] as number)) oldest = pair;
+    }
+    buckets[oldest] = hash;
+    if (this.sizeBytes === this.#ring.length) buckets[oldest + 1] = 0;
+    else this.#append(oldest, key, 0, key.length, value, 0, value.length);
   }
 
   /** If the key is cached, gives it the value, or removes it if there is none. Both are parts of `source`. */

@@ -18,7 +18,7 @@ export interface RangeOptions {
   readonly lt?: Data | undefined;
   /** From the last key to the first. @default false */
   readonly reverse?: boolean;
-  /** Entries at most, whichever way the walk goes; -1 is no limit. @default -1 */
+  /** Entries at most, whichever way the walk goes; -1 and Infinity are no limit. @default -1 */
   readonly limit?: number;
   /** Read from this state. @default the state when the walk begins */
   readonly snapshot?: Snapshot | undefined;
@@ -64,8 +64,10 @@ export class Cursor implements Disposable {
   constructor(options: RangeOptions, dependencies: CursorDependencies) {
     const { gte, gt, lte, lt, reverse = false, limit = -1, snapshot } = options;
     const bounds = { gte: boundBytesOf(gte), gt: boundBytesOf(gt), lte: boundBytesOf(lte), lt: boundBytesOf(lt) };
-    if (!Number.isSafeInteger(limit) || limit < -1)
-      throw new RangeError(`limit must be -1 or an integer from 0, found ${limit}`);
+    if (limit !== Number.POSITIVE_INFINITY && (!Number.isSafeInteger(limit) || limit < -1)) {
+      const found = typeof limit === 'string' ? `'${limit}'` : limit;
+      throw new RangeError(`limit must be an integer from 0, or -1 for none; found ${found}`);
+    }
     if (typeof reverse !== 'boolean') throw new TypeError('reverse must be true or false');
     this.#dependencies = dependencies;
     this.#reverse = reverse;

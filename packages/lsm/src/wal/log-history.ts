@@ -132,7 +132,11 @@ function listedLength(log: LogContents, listed: readonly LogState[]): number {
 
 function missingLog(number: number): LsmError {
   const file = logFileName(number);
-  return new LsmError('LSM_CORRUPTION', `${file} is missing`, { file, kind: 'missing' });
+  return new LsmError(
+    'LSM_CORRUPTION',
+    `${file} is missing, or the MANIFEST has lost its end; salvage recovers the rest`,
+    { file, kind: 'missing' },
+  );
 }
 
 function sum(logs: readonly LogContents[], of: (log: LogContents) => number): number {

@@ -64,3 +64,16 @@ test('a key that was read and then written is still cached after a flush', async
   expect(String(engine.getSync('k', { snapshot: before }))).toBe('old');
   expect(String(engine.getSync('k'))).toBe('new');
 });
+
+test('a full cache admits a row at its second read', () => {
+  const cache = new RowCache(10_000);
+  const read = (id: number) => {
+    const key = Buffer.from(`key ${id}`);
+    const cached = cache.get(2 * id, key);
+    if (cached === undefined) cache.add(2 * id, key, Buffer.alloc(100));
+    return cached !== undefined;
+  };
+  expect([read(1), read(1)]).toEqual([false, true]);
+  for (let id = 2; id < 200; id++) read(id);
+  expect([read(500), read(500), read(500)]).toEqual([false, false, true]);
+});

@@ -21,7 +21,7 @@ it('refuses options that it does not have, and values out of range', () => {
     new TableBuilder('/b.sst', options, {
       fileSystem: new MemoryFileSystem({ deferAsync: (completion) => setImmediate(completion) }),
     });
-  expect(make({ blockSize: 100 })).toThrow('option blockSize is none of this call');
+  expect(make({ blockSize: 100 })).toThrow('option blockSize is unknown');
   expect(make({ codec: 'lz4' })).toThrow(code('LSM_OPTIONS'));
   expect(make({ bloomBitsPerKey: 1e9 })).toThrow(code('LSM_OPTIONS'));
 });
