@@ -297,13 +297,13 @@ export const ENGINE_MUTANTS: readonly EngineMutant[] = [
     seeds: { first: 1, count: 40 },
   },
   {
-    name: 'directory-passes-a-longer-key',
-    bug: "B21: a search of a cached block's directory passes keys that extend the sought one",
+    name: 'directory-passes-the-key',
+    bug: "B21: a search of a cached block's directory stops only after the sought key",
     edits: [
       {
         file: `${SRC}/sstable/key-directory.ts`,
         find: 'if (matched === soughtLength || (next < end',
-        replace: 'if ((matched === soughtLength && next === end) || (next < end',
+        replace: 'if ((next < end',
       },
     ],
     campaign: 'metamorphic',
