@@ -97,6 +97,8 @@ export function readOptions(
       // A larger number could not be shown again exactly as it was given.
       if (!Number.isSafeInteger(number)) return NOT_AN_INTEGER;
       overrides[name] = number;
+    } else if (word === 'CAUSAL' || word === 'ORDERED') {
+      return failure(`ERR syntax error: send KVD.SESSION ${word} ON or OFF as a separate command`);
     } else break;
   }
   return { overrides, requestToken, commandAt: at, ...(copiesIn === undefined ? {} : { copiesIn }) };

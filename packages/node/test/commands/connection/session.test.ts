@@ -86,9 +86,18 @@ describe('KVD.SESSION', () => {
     expect(run('KVD.SESSION R 4')).toBe('Error: ERR kvd: R=4 is more than N=3');
     expect(run('KVD.SESSION W 1 PW 2')).toBe('Error: ERR kvd: PW=2 is more than W=1');
     expect(run('KVD.SESSION R x')).toBe('Error: ERR value is not an integer or out of range');
-    for (const words of ['R', 'W 1 GET', 'PRESET', 'CAUSAL', 'RESET NOW', 'HELLO']) {
+    for (const words of ['R', 'W 1 GET', 'PRESET', 'RESET NOW', 'HELLO']) {
       expect(run(`KVD.SESSION ${words}`)).toBe('Error: ERR syntax error');
     }
+    for (const words of [
+      'SESSION ORDERED',
+      'SESSION ORDERED ON CAUSAL ON',
+      'SESSION R 1 ORDERED ON',
+      'WITH ORDERED GET k',
+    ])
+      expect(run(`KVD.${words}`)).toBe(
+        'Error: ERR syntax error: send KVD.SESSION ORDERED ON or OFF as a separate command',
+      );
     for (const name of ['CAUSAL', 'ORDERED'])
       expect(run(`KVD.SESSION ${name} MAYBE`)).toBe(`Error: ERR syntax error: ${name} takes ON or OFF`);
     expect(run('KVD.SESSION REQUEST x')).toMatch(/^Error: ERR kvd: REQUEST of a whole session is not available/);
