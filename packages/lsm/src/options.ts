@@ -262,9 +262,9 @@ const CALL_OPTIONS = {
  * by losing data.
  */
 export function checkCallOptions(kind: keyof typeof CALL_OPTIONS, options: object | undefined): void {
-  if (options === undefined) return;
+  if (!options) return;
   const known: readonly string[] = CALL_OPTIONS[kind];
-  if (typeof options === 'boolean' || typeof options === 'function' || (typeof options === 'string' && options !== ''))
+  if (typeof options === 'boolean' || typeof options === 'function' || typeof options === 'string')
     throw new LsmError('LSM_OPTIONS', `options must be an object with ${known.join(', ')}; found a ${typeof options}`);
   for (const name in options)
     if (!known.includes(name)) refuse(name, `is unknown; this call takes ${known.join(', ')}`);

@@ -113,6 +113,8 @@ describe('options that a call does not have', () => {
     await expect(async () => engine.put(key(1), text('v'), options({ sync: true }))).rejects.toThrow(
       'option sync is unknown; this call takes durability',
     );
+    // As in `isImportant && { durability: 'sync' }`.
+    await expect(engine.delete('absent', false as never)).resolves.toBeUndefined();
     for (const wrong of [true, 'sync', () => {}])
       await expect(engine.put(key(1), text('v'), wrong as never)).rejects.toThrow('must be an object with durability');
     await expect(async () => engine.get(key(1), options({ fillCache: false }))).rejects.toThrow(code('LSM_OPTIONS'));

@@ -12,7 +12,7 @@ import { ClockCache } from './clock-cache.ts';
 const BLOCK_OVERHEAD_BYTES = 300;
 /** One miss is remembered for this many bytes of the capacity. */
 const BYTES_PER_MISS = 16 * 1024;
-/** Only an ingested table is large enough to reach this. */
+/** Bounds the array of a very large table, whose buckets then hold several blocks. */
 const BUCKETS_MAX = 64 * 1024;
 const MISSES_MIN = 64;
 const MISSES_MAX = 1024 * 1024;
