@@ -24,6 +24,8 @@ export const SEAMS: readonly string[] = [
   'packages/lsm/src/runtime/node-timers.ts',
   'packages/lsm/src/task-runner/worker-runner.ts',
   'packages/lsm/src/task-runner/lsm-worker.ts',
+  'packages/node/src/runtime/node-certificates.ts',
+  'packages/node/src/runtime/node-tls.ts',
   'packages/node/src/runtime/node-http.ts',
   'packages/node/src/runtime/node-log.ts',
   'packages/node/src/runtime/node-mac.ts',
@@ -131,6 +133,8 @@ function impureGlobals({ path, code }: SourceFile): string[] {
 /** The command line starts nodes and reads settings; data is the engine's. */
 const CLI_FILE_READERS = [
   ...['input-files.ts', 'version.ts', 'kvd/dev.ts', 'kvd/growth.ts', 'kvd/pid-file.ts'],
+  'kvd/certs.ts',
+  'kvctl/tls-files.ts',
   'kvd/format-check.ts',
   'scaling/provisioners.ts',
 ];

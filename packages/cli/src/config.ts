@@ -25,11 +25,15 @@ export interface ConfigFile {
   readonly content: unknown;
 }
 
+/** Defaults that depend on the machine, or on settings that come earlier in the schema. Undefined: the usual default. */
+export type ComputedDefaults = Readonly<Record<string, (earlier: Readonly<Record<string, unknown>>) => unknown>>;
+
 export interface ConfigSources {
   /** Typed flags by camelCase name. */
   readonly flags: Readonly<Record<string, unknown>>;
   readonly environment: Readonly<Record<string, string | undefined>>;
   readonly file?: ConfigFile | undefined;
+  readonly defaults?: ComputedDefaults | undefined;
 }
 
 interface Found {
@@ -60,7 +64,8 @@ export function resolveSettings<Schema extends SettingsSchema>(
     const found = find(setting, sources, file);
     if (found === undefined) {
       if (setting.isRequired) refuseMissing(setting);
-      if (setting.defaultValue !== undefined) values[setting.name] = setting.defaultValue;
+      const value = sources.defaults?.[setting.name]?.(values) ?? setting.defaultValue;
+      if (value !== undefined) values[setting.name] = value;
       continue;
     }
     const value = normalizeValue(setting, found.value);

@@ -1,6 +1,6 @@
 /** Where a command gets its settings: flags, variables, the config file, and files that hold secrets. */
 import { type Command, Option, typedFlags } from './command-line.ts';
-import { CONFIG_VARIABLE, type ConfigFile, resolveSettings } from './config.ts';
+import { CONFIG_VARIABLE, type ComputedDefaults, type ConfigFile, resolveSettings } from './config.ts';
 import { parseConfig } from './config-syntax.ts';
 import { expandHome, InputFiles } from './input-files.ts';
 import { withSecrets } from './secrets.ts';
@@ -27,11 +27,12 @@ export function settingsOf<Schema extends SettingsSchema>(
   schema: Schema,
   environment: NodeJS.ProcessEnv,
   files: InputFiles = new InputFiles(environment),
+  defaults?: ComputedDefaults,
 ): SettingsOf<Schema> {
   const flags = typedFlags(command);
   const path = flags['config'] ?? environment[CONFIG_VARIABLE];
   const file = typeof path === 'string' ? readConfigFile(expandHome(path), files) : undefined;
-  const settings: Record<string, unknown> = resolveSettings(schema, { flags, environment, file });
+  const settings: Record<string, unknown> = resolveSettings(schema, { flags, environment, file, defaults });
   for (const { name, form } of listSettings(schema)) {
     const value = settings[name];
     if (form === 'path' && typeof value === 'string') settings[name] = expandHome(value);

@@ -55,7 +55,7 @@ function wholeNumberOf(text: string): number | undefined {
   return /^\d+$/.test(text) ? Number(text) : undefined;
 }
 
-function booleanOf(text: string): boolean | undefined {
+export function booleanOf(text: string): boolean | undefined {
   const word = text.toLowerCase();
   return YES.includes(word) || NO.includes(word) ? YES.includes(word) : undefined;
 }

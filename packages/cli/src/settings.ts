@@ -68,6 +68,24 @@ function secret(least: number, placeholder: string, description: string) {
   return { schema: z.string().min(least).max(512), meta };
 }
 
+function choice<const Word extends string>(words: readonly [Word, ...Word[]], defaultWord: Word, description: string) {
+  const meta: SettingMeta = {
+    description,
+    placeholder: words.join('|'),
+    form: 'choice',
+    allowed: `one of ${words.join(', ')}`,
+  };
+  return z
+    .enum(words)
+    .default(defaultWord as never)
+    .meta({ ...meta });
+}
+
+function optionalFile(description: string) {
+  const { schema, meta } = path('file', description);
+  return schema.optional().meta({ ...meta });
+}
+
 function secretFile(of: string) {
   return path('file', `file with the ${of} in it, so that it stands in no list of processes`);
 }
@@ -132,6 +150,20 @@ const sharedSettings = {
   'peer-secret': peerSecret.schema.optional().meta({ ...peerSecret.meta }),
   'peer-secret-file': peerSecretFile.schema.optional().meta({ ...peerSecretFile.meta }),
   'unsafe-no-auth': unsafe.schema.default(false).meta({ ...unsafe.meta }),
+  'tls-cert-file': optionalFile("the node's certificate in PEM; switches TLS on, and is read again when it changes"),
+  'tls-key-file': optionalFile('the private key of that certificate'),
+  'tls-ca-file': optionalFile('the authorities that sign the certificates of nodes'),
+  'tls-clients': choice(
+    ['allow', 'require', 'mutual'],
+    'require',
+    'with a certificate: clients may use TLS, must use it, or must also present a certificate',
+  ),
+  'tls-peers': choice(
+    ['allow', 'prefer', 'require'],
+    'require',
+    'with a certificate: the three steps by which a running cluster switches to TLS between its nodes',
+  ),
+  'admin-host': host.schema.default('127.0.0.1').meta({ ...host.meta, description: 'address of metrics and health' }),
   flush: z
     .enum(flushWords)
     .default('yes')
@@ -160,7 +192,7 @@ const adminPort = wholeNumber(
   0,
   65_535,
   'port',
-  'port of metrics and health, on loopback; 0: none (default: port + 20000, if that is a port)',
+  'port of metrics and health; 0: none (default: port + 20000, if that is a port)',
 );
 const data = path('directory', "directory of this node's data, made when missing");
 const initialMembers = list(
@@ -238,6 +270,10 @@ export const nodeSettings = z.strictObject({
   cores: cores.schema.default(1).meta({ ...cores.meta }),
   'log-level': logLevel.default('info').meta({ ...logLevelMeta }),
   ...sharedSettings,
+  'max-memory-bytes': sharedSettings['max-memory-bytes'].meta({
+    ...maxMemoryBytes.meta,
+    description: `${maxMemoryBytes.meta.description}; in a container, the default is 80 % of its limit`,
+  }),
 });
 export type NodeSettings = z.infer<typeof nodeSettings>;
 

@@ -8,6 +8,9 @@ test('a default that help shows is the default of the node', () => {
   const shown = resolveSettings(nodeSettings, { flags, environment: {} });
   const node = resolveConfig({ id: 'node-1', dataDirectory: './d', initialMembers: flags.initialMembers });
   expect(shown).toEqual({
+    'admin-host': node.adminHost,
+    'tls-clients': node.tlsClients,
+    'tls-peers': node.tlsPeers,
     weight: node.weight,
     'cluster-state': node.clusterState,
     // Of the process that starts them.

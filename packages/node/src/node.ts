@@ -94,6 +94,9 @@ export class KvdNode {
   /** Throws NodeError NODE_BAD_CONFIG. */
   constructor(config: NodeConfig, runtime: Runtime) {
     this.config = resolveConfig(config);
+    if (this.config.tlsCertFile !== '' && runtime.tls === undefined) {
+      throw new NodeError('NODE_BAD_CONFIG', 'a certificate is given, but the runtime has no TLS; use startNode');
+    }
     this.#runtime = runtime;
     this.#budget = new TurnBudget(runtime);
     this.#access = new Access(this.config, runtime);
@@ -139,6 +142,9 @@ export class KvdNode {
     return {
       stats: () => services.stats(),
       clients: server.clients,
+      tls: this.#runtime.tls,
+      memoryMaxBytes: this.config.maxMemoryBytes,
+      keys: () => services.databases().reduce((sum, each) => sum + services.inDatabase(each).keysHeld().keys, 0),
       clockAheadMs: () => services.clockAheadMs(this.config.id) ?? 0,
       peers: () => others.map(({ id }) => ({ id, reachable: services.reachable(id) })),
     };

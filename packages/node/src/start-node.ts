@@ -61,6 +61,7 @@ export async function startNode(
     logForm: resolved.logFormat,
     threadHeapBytes: memoryShares(resolved.maxMemoryBytes).threadHeapBytes,
     handed,
+    tls: resolved.tlsCertFile === '' ? undefined : resolved,
   });
   const pauses = new PauseWatch(real);
   // Pauses do not count before the node has started, because no client waits for it yet.
@@ -80,6 +81,7 @@ export async function startNode(
   let admin: HttpListener | undefined;
   const close = async (): Promise<void> => {
     turns.stop();
+    real.tls?.stop();
     await admin?.close();
     await runtime.tasks.close();
   };

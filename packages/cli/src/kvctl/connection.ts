@@ -3,13 +3,13 @@ import { kvdModule } from '@kvd/client';
 import type { RedisClientType } from '@redis/client';
 import { formatAddress } from '../address.ts';
 import { CliError } from '../errors.ts';
-import { BasicCommandParser, ErrorReply, Wire } from './wire.ts';
+import { BasicCommandParser, type Endpoint, ErrorReply, Wire } from './wire.ts';
 
-export interface ConnectionTarget {
-  readonly host: string;
-  readonly port: number;
+export interface ConnectionTarget extends Endpoint {
   /** @default 0 */
   readonly database?: number;
+  /** @default 'default' */
+  readonly user?: string | undefined;
   readonly password?: string | undefined;
   /** The timeout for connecting, and again for each command. */
   readonly timeoutMs: number;
@@ -59,15 +59,16 @@ export function connectForLoad(target: ConnectionTarget): Promise<LoadConnection
 }
 
 async function openWire(target: ConnectionTarget): Promise<Wire> {
-  const { password, database = 0 } = target;
-  const wire = new Wire(target);
+  const { user, password, database = 0 } = target;
+  let wire: Wire | undefined;
   try {
-    const credentials = password === undefined ? [] : ['AUTH', 'default', password];
+    wire = new Wire(target);
+    const credentials = (user ?? password) === undefined ? [] : ['AUTH', user ?? 'default', password ?? ''];
     await within(target, wire.send(['HELLO', '3', ...credentials]));
     if (database > 0) await within(target, wire.send(['SELECT', String(database)]));
     return wire;
   } catch (error) {
-    wire.close();
+    wire?.close();
     throw explain(error, target);
   }
 }
@@ -126,6 +127,13 @@ function repliedInWords(message: string): string {
 function inWords(message: string): string {
   if (/no answer within/.test(message)) return message;
   if (/ECONNREFUSED/.test(message)) return `nothing listens there; ${OTHER_NODE}`;
+  if (/self.signed|unable to (?:verify|get)/.test(message)) {
+    return `its certificate is not signed by a trusted authority (${message}); --cacert names the authority`;
+  }
+  if (/altnames|certificate has expired/.test(message)) return `its certificate is not accepted: ${message}`;
+  if (/wrong version number|packet length too long|before secure TLS/.test(message)) {
+    return 'the TLS handshake failed; does that node have a certificate? Without --tls, --cacert and rediss://, kvctl uses plain text';
+  }
   if (/ENOTFOUND|EAI_AGAIN/.test(message)) return 'that name has no address; --host names another';
   if (/Socket closed|Connection closed|ECONNRESET|EPIPE|socket hang up/i.test(message)) {
     return `the connection was closed by the other side; did the node stop, or is that no port for Redis clients? ${OTHER_NODE}`;

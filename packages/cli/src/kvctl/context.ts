@@ -26,7 +26,17 @@ export function addCommonFlags(command: Command): Command {
     .addOption(
       new Option('-a, --password <password>', 'of the cluster (better: KVCTL_PASSWORD, which ps does not show)'),
     )
-    .addOption(new Option('-u, --url <url>', 'all of these as redis://:password@host:port/database (KVCTL_URL)'))
+    .addOption(new Option('--user <name>', 'user to log in as (KVCTL_USER; default: default)'))
+    .addOption(
+      new Option(
+        '-u, --url <url>',
+        'all of these as redis://user:password@host:port/database; rediss:// for TLS (KVCTL_URL)',
+      ),
+    )
+    .addOption(new Option('--tls', "use TLS, and trust the system's authorities (KVCTL_TLS=yes)"))
+    .addOption(new Option('--cacert <file>', 'use TLS, and trust the authorities in this file (KVCTL_CACERT)'))
+    .addOption(new Option('--cert <file>', 'client certificate, if the node asks for one (KVCTL_CERT)'))
+    .addOption(new Option('--key <file>', 'its private key (KVCTL_KEY)'))
     .addOption(new Option('--timeout <duration>', 'longest wait for an answer (default: 5s; of kvctl cluster 15s)'))
     .addOption(new Option('--json', 'print one line of JSON; scan: one for each key'));
 }

@@ -4,8 +4,10 @@
  */
 import { splitAddress, withoutBrackets } from '../address.ts';
 import { CliError } from '../errors.ts';
+import { booleanOf } from '../setting-values.ts';
 import { suggest } from '../suggest.ts';
 import type { ConnectionTarget } from './connection.ts';
+import { type ClientTls, readClientTls } from './tls-files.ts';
 
 export type Environment = Readonly<Record<string, string | undefined>>;
 
@@ -16,11 +18,17 @@ const VARIABLES = {
   database: 'KVCTL_DATABASE',
   password: 'KVCTL_PASSWORD',
   url: 'KVCTL_URL',
+  user: 'KVCTL_USER',
+  tls: 'KVCTL_TLS',
+  cacert: 'KVCTL_CACERT',
+  cert: 'KVCTL_CERT',
+  key: 'KVCTL_KEY',
 } as const;
 type Name = keyof typeof VARIABLES;
 
 const DATABASE_MAX = 15;
-const URL_FORM = 'redis://[:password@]host[:port][/database], with special characters of the password percent-encoded';
+const URL_FORM =
+  'redis[s]://[[user]:password@]host[:port][/database], with special characters of the password percent-encoded';
 
 interface Given {
   readonly text: string;
@@ -36,16 +44,27 @@ export function resolveTarget(
   environment: Environment,
 ): Omit<ConnectionTarget, 'timeoutMs'> {
   refuseUnknownVariables(environment);
-  const { host, port, database, password } = {
+  const parts = {
     ...partsOf((name) => given(environment[VARIABLES[name]], VARIABLES[name])),
     ...partsOf((name) => given(flags[name], `the flag --${name}`)),
   };
+  const { host, port, database, user, password } = parts;
   return {
     host: host?.text ?? '127.0.0.1',
     port: port === undefined ? 7379 : wholeNumber('port', port, { least: 1, most: 65_535 }),
     database: database === undefined ? 0 : wholeNumber('database', database, { least: 0, most: DATABASE_MAX }),
+    user: user?.text,
     password: password?.text,
+    tls: tlsOf(parts),
   };
+}
+
+/** Naming a certificate file asks for TLS, unless TLS is switched off explicitly. */
+function tlsOf({ tls, cacert, cert, key }: Parts): ClientTls | undefined {
+  const isOn = tls === undefined ? (cacert ?? cert ?? key) !== undefined : booleanOf(tls.text.trim());
+  if (isOn === undefined)
+    throw new CliError('CLI_BAD_CONFIG', `${tls?.source} is '${tls?.text}': it must be yes or no`);
+  return isOn ? readClientTls({ ca: cacert?.text, cert: cert?.text, key: key?.text }) : undefined;
 }
 
 function given(value: unknown, source: string): Given | undefined {
@@ -53,14 +72,9 @@ function given(value: unknown, source: string): Given | undefined {
 }
 
 function partsOf(find: (name: Name) => Given | undefined): Parts {
-  const [url, host, port, database, password] = (['url', 'host', 'port', 'database', 'password'] as const).map(find);
-  return {
-    ...(url && urlParts(url)),
-    ...(host && hostParts(host)),
-    ...(port && { port }),
-    ...(database && { database }),
-    ...(password && { password }),
-  };
+  const found = (Object.keys(VARIABLES) as Name[]).map((name) => [name, find(name)] as const);
+  const { url, host, ...single } = Object.fromEntries(found.filter(([, value]) => value !== undefined));
+  return { ...(url && urlParts(url)), ...(host && hostParts(host)), ...single };
 }
 
 function hostParts({ text, source }: Given): Parts {
@@ -75,16 +89,17 @@ function urlParts({ text, source }: Given): Parts {
     throw new CliError('CLI_BAD_CONFIG', `the URL (from ${source}) ${problem}`);
   };
   const url = URL.parse(text.trim());
-  if (url?.protocol === 'rediss:') return refuse('asks for TLS, which kvd does not have: use redis://');
-  const isPlain = url?.protocol === 'redis:' && /^\/?\d*$/.test(url.pathname) && url.search + url.hash === '';
+  const isPlain =
+    url !== null && /^rediss?:$/.test(url.protocol) && /^\/?\d*$/.test(url.pathname) && url.search + url.hash === '';
   if (url === null || !isPlain || url.hostname === '') return refuse(`must be ${URL_FORM}`);
   // As in redis-cli, a single word before the `@` is the password.
   const [user, password] = url.password === '' ? ['', url.username] : [url.username, url.password];
-  if (user !== '' && user !== 'default') return refuse("names a user, and kvd has only the user 'default'");
   const parts = {
     host: withoutBrackets(url.hostname),
     port: url.port,
     database: url.pathname.slice(1),
+    tls: url.protocol === 'rediss:' ? 'yes' : '',
+    user: percentDecoded(user) ?? refuse(`must be ${URL_FORM}`),
     password: percentDecoded(password) ?? refuse(`must be ${URL_FORM}`),
   };
   const present = Object.entries(parts).filter(([, part]) => part !== '');

@@ -2,11 +2,13 @@
  * One connection to a node: words go out, replies come back in the same order. Only what encodes and decodes is taken from
  * node-redis: loading the several hundred commands of its client would take longer than most commands of kvctl.
  */
-import { connect, type Socket } from 'node:net';
+import { connect, isIP, type Socket } from 'node:net';
+import { connect as connectSecurely } from 'node:tls';
 import { BasicCommandParser } from '@redis/client/dist/lib/client/parser.js';
 import { ErrorReply } from '@redis/client/dist/lib/errors.js';
 import { Decoder, RESP_TYPES } from '@redis/client/dist/lib/RESP/decoder.js';
 import encoder from '@redis/client/dist/lib/RESP/encoder.js';
+import type { ClientTls } from './tls-files.ts';
 
 export { BasicCommandParser, ErrorReply };
 
@@ -17,6 +19,19 @@ interface Waiting {
   reject(error: Error): void;
 }
 
+export interface Endpoint {
+  readonly host: string;
+  readonly port: number;
+  /** Absent: plain text. */
+  readonly tls?: ClientTls | undefined;
+}
+
+/** What is written to the socket leaves once it is connected, and under TLS once the server is verified. */
+export function openSocket({ host, port, tls }: Endpoint): Socket {
+  if (tls === undefined) return connect({ host, port, noDelay: true });
+  return connectSecurely({ host, port, ...tls, ...(isIP(host) === 0 && { servername: host }) }).setNoDelay(true);
+}
+
 export class Wire {
   readonly #socket: Socket;
   readonly #decoder: Decoder;
@@ -25,7 +40,7 @@ export class Wire {
   #failure: Error | undefined;
   #isCorked = false;
 
-  constructor(target: { readonly host: string; readonly port: number }) {
+  constructor(target: Endpoint) {
     this.#decoder = new Decoder({
       onReply: (reply) => this.#waiting.shift()?.resolve(reply),
       onErrorReply: (error) => this.#waiting.shift()?.reject(error),
@@ -33,7 +48,7 @@ export class Wire {
       // Bulk strings are bytes: a value need not be text.
       getTypeMapping: () => ({ [RESP_TYPES.BLOB_STRING]: Buffer }),
     });
-    this.#socket = connect({ ...target, noDelay: true })
+    this.#socket = openSocket(target)
       .on('data', (chunk: Buffer) => this.#decode(chunk))
       .on('error', (error) => this.#fail(error))
       .on('close', () => this.#fail(new Error('Socket closed')));

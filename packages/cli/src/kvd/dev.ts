@@ -3,6 +3,7 @@ import { accessSync, constants, existsSync } from 'node:fs';
 import { delimiter, join } from 'node:path';
 import { heapFlags } from '@kvd/node/memory-shares';
 import { parseDuration } from '../duration.ts';
+import { tlsOfNode } from '../kvctl/tls-files.ts';
 import { CliError } from '../errors.ts';
 import { EXIT_CODES } from '../exit-codes.ts';
 import { secretVariables } from '../secrets.ts';
@@ -114,7 +115,13 @@ function supervise(
     supervisor.start();
     const newcomers = nodes.filter(({ joins }) => joins).flatMap(({ id }) => coreNames(id, settings.cores));
     const { host, port, requirepass: password } = settings;
-    const at = { host: host === '0.0.0.0' ? '127.0.0.1' : host, port, password, timeoutMs: CONNECT_TIMEOUT_MS };
+    const at = {
+      host: host === '0.0.0.0' ? '127.0.0.1' : host,
+      port,
+      password,
+      tls: tlsOfNode(settings),
+      timeoutMs: CONNECT_TIMEOUT_MS,
+    };
     if (newcomers.length > 0)
       void takeIn(
         newcomers,

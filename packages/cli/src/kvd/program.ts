@@ -5,6 +5,8 @@ import { addSettingFlags, settingsOf } from '../setting-flags.ts';
 import { autoscaleSettings, devSettings, nodeSettings, type SettingsOf, type SettingsSchema } from '../settings.ts';
 import type { Terminal } from '../terminal.ts';
 import { packageVersion } from '../version.ts';
+import { addCertsCommand } from './certs.ts';
+import { containerMemoryBytes } from './container-memory.ts';
 import { addDatabaseCommands } from './db/program.ts';
 import { beginWithHeapFlags } from './heap-limit.ts';
 
@@ -20,7 +22,9 @@ export function createKvdProgram(terminal: Terminal, environment: NodeJS.Process
     .addOption(new Option('--handed').hideHelp())
     .action(async () => {
       const files = new InputFiles(environment);
-      const settings = settingsOf(start, nodeSettings, environment, files);
+      const settings = settingsOf(start, nodeSettings, environment, files, {
+        'max-memory-bytes': ({ cores }) => containerMemoryBytes(cores as number),
+      });
       const supervised = start.opts()['supervised'] === true;
       const isHanded = start.opts()['handed'] === true;
       const { refuseIdleWeight, refuseOtherCores, startCores } = await import('./cores.ts');
@@ -57,6 +61,7 @@ export function createKvdProgram(terminal: Terminal, environment: NodeJS.Process
     const supervised = scale.opts()['supervised'] === true;
     terminal.exitCode = await autoscale(settings, { supervised }, terminal);
   });
+  addCertsCommand(program, terminal);
   addDatabaseCommands(program, terminal);
   return program;
 }

@@ -5,6 +5,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { formatAddress, splitAddress } from '../address.ts';
 import { formatDuration, parseDuration } from '../duration.ts';
+import { tlsOfNode } from '../kvctl/tls-files.ts';
 import { CliError } from '../errors.ts';
 import { EXIT_CODES } from '../exit-codes.ts';
 import type { ClusterState } from '../kvctl/commands/cluster.ts';
@@ -164,7 +165,7 @@ export class Autoscaler {
   }
 
   #access() {
-    return { password: this.#settings.requirepass, timeoutMs: CONNECT_TIMEOUT_MS };
+    return { password: this.#settings.requirepass, tls: tlsOfNode(this.#settings), timeoutMs: CONNECT_TIMEOUT_MS };
   }
 
   /** Connects to the first member that answers. */

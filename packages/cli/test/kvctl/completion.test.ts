@@ -45,7 +45,7 @@ test.runIf(spawnSync('fish', ['--version']).status === 0)('fish completes behind
 
 test('fish is told which flags take the next word', () => {
   expect(completionScript(kvctl, 'fish')).toContain(
-    'case -h --host -p --port -n --database -a --password -u --url --timeout\n',
+    'case -h --host -p --port -n --database -a --password --user -u --url --cacert --cert --key --timeout\n',
   );
 });
 

@@ -7,6 +7,8 @@ import { collectDefaultMetrics, type Metric, Registry } from 'prom-client';
 import { takesWrites } from '../background/fill-watch.ts';
 import type { ClientRegistry } from '../sessions/client-registry.ts';
 import type { NodeStats } from '../requests/services.ts';
+import type { TlsStatus } from '../runtime/runtime.ts';
+import { KVD_VERSION } from '../commands/server/info.ts';
 import { TIME_BOUNDS_SECONDS, TimeHistogram } from '../stats/histograms.ts';
 
 /** What is asked at each scrape. */
@@ -17,6 +19,10 @@ export interface MetricSources {
   peers(): readonly { readonly id: string; readonly reachable: boolean }[];
   /** The offset of this node's wall clock from the agreed time. */
   clockAheadMs(): number;
+  readonly tls?: TlsStatus | undefined;
+  readonly memoryMaxBytes?: number;
+  /** The keys of which this node holds a replica. */
+  keys?(): number;
 }
 
 export interface Sample {
@@ -77,12 +83,16 @@ function pauseFamily(turns: TimeHistogram): MetricFamily {
 }
 
 /** All of kvd's own metrics, without those of the process. */
-export function metricFamilies({ stats, clients, peers, clockAheadMs }: MetricSources): readonly MetricFamily[] {
+export function metricFamilies(sources: MetricSources): readonly MetricFamily[] {
+  const { stats, clients, peers, clockAheadMs, tls, memoryMaxBytes = 0, keys } = sources;
   const told = stats();
   const hints = Object.entries({ ...Object.fromEntries(peers().map(({ id }) => [id, 0])), ...told.hintsPending });
   const reached = peers().map(({ id, reachable }) => [id, Number(reachable)] as const);
   return [
     gauge('kvd_up', 'Whether the engine takes writes.', takesWrites(told.health) ? 1 : 0),
+    family('kvd_build_info', 'gauge', 'Always 1. The label has the release.', labelled('version', [[KVD_VERSION, 1]])),
+    gauge('kvd_keys', 'Keys of which this node holds a replica.', keys?.() ?? 0),
+    gauge('kvd_memory_max_bytes', 'The setting max-memory-bytes.', memoryMaxBytes),
     gauge('kvd_uptime_seconds', 'Since the node began to start.', told.uptimeMs / 1000),
     gauge('kvd_incarnation', 'Number of this start of the node.', told.incarnation),
     gauge('kvd_slots_not_whole', 'Copies of slots here that have to be compared with the others.', told.copies.left),
@@ -93,6 +103,18 @@ export function metricFamilies({ stats, clients, peers, clockAheadMs }: MetricSo
     ...Object.entries(told.counters).flatMap(([name, value]) => nodeFamilies(name, value)),
     ...Object.entries(told.engine).map(([name, value]) => engineFamily(name, value)),
     ...clientFamilies(clients),
+    ...(tls === undefined ? [] : tlsFamilies(tls)),
+  ];
+}
+
+function tlsFamilies({ expiresAtMs, refusals }: TlsStatus): readonly MetricFamily[] {
+  return [
+    gauge(
+      'kvd_tls_certificate_expiry_timestamp_seconds',
+      'When the certificate or its authority expires.',
+      expiresAtMs / 1000,
+    ),
+    counter('kvd_tls_refusals', 'Connections refused before or during their TLS handshake.', refusals),
   ];
 }
 

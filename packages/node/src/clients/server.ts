@@ -70,7 +70,7 @@ export class RespServer implements ConnectionOwner {
     const { host, port } = this.services.config;
     return new Promise((resolve, reject) => {
       this.services.runtime.network.listen(
-        { host, port },
+        { host, port, isForClients: true },
         (socket) => this.#accept(socket),
         (error, listener) => {
           if (listener === undefined) return reject(listenError(error, host, port));

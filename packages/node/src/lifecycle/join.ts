@@ -160,15 +160,18 @@ function exchange(runtime: JoinOptions['runtime'], address: Address, commands: s
       else reject(outcome);
     };
     const timeout = runtime.timers.set(PATIENCE_MS, () => end(new Error('no answer')));
-    const socket = runtime.network.connect(address, {
-      data: (chunk) => {
-        received = Buffer.concat([received, chunk]);
-        const reply = lastReply(received, commands.length);
-        if (reply !== undefined) end(reply);
-        else if (received.length > ANSWER_BYTES_MAX) end(new Error('no reply of a member'));
+    const socket = runtime.network.connect(
+      { ...address, isForClients: true },
+      {
+        data: (chunk) => {
+          received = Buffer.concat([received, chunk]);
+          const reply = lastReply(received, commands.length);
+          if (reply !== undefined) end(reply);
+          else if (received.length > ANSWER_BYTES_MAX) end(new Error('no reply of a member'));
+        },
+        closed: (error) => end(error ?? new Error('the connection was closed')),
       },
-      closed: (error) => end(error ?? new Error('the connection was closed')),
-    });
+    );
     // A command is encoded like a reply that is an array of bulk strings.
     for (const args of commands) socket.write(encodeReply(args, 2));
   });

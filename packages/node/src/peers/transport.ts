@@ -477,10 +477,11 @@ export class Transport implements ConnectionOwner {
       return connection;
     }
     const peer = this.#setup.peers().find((candidate) => candidate.id === id);
-    const places =
-      peer === undefined ? [] : [peer, peer.elsewhere, this.#callerOf(peer)].filter((at) => at !== undefined);
+    const caller = peer && this.#callerOf(peer);
+    const places = [peer, peer?.elsewhere, caller].filter((at) => at !== undefined);
     const at = places[(this.#links.get(id)?.attempts ?? 0) % places.length];
-    const address = { host: at?.host ?? '', port: at?.peerPort ?? 0 };
+    const certifiedAs = (at === caller ? peer : at)?.host ?? '';
+    const address = { host: at?.host ?? '', port: at?.peerPort ?? 0, certifiedAs };
     connection.attach(network.connect(address, connection));
     return connection;
   }

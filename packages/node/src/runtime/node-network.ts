@@ -1,10 +1,13 @@
 /**
- * The network of the machine: TCP and unix sockets by node:net. Every error of a socket ends in one `closed(error)`. The ends close
+ * The network of the machine: TCP and unix sockets by node:net, and TLS over TCP (node-tls.ts).
+ * Every error of a socket ends in one `closed(error)`. The ends close
  * separately (`allowHalfOpen`): a handler that does not care about `ended` gets the usual answer, an end in return.
  */
 import { Buffer } from 'node:buffer';
 import net from 'node:net';
+import tls from 'node:tls';
 import { addressText } from './address.ts';
+import type { NodeTls } from './node-tls.ts';
 import {
   type Address,
   type Listener,
@@ -47,20 +50,32 @@ export class NodeNetwork implements Network {
   readonly arrivals: Arrivals = { count: 0 };
   readonly local: Sockets<string> | undefined;
   readonly #handed: HandedConnections | undefined;
+  readonly #tls: NodeTls | undefined;
   /** All dialled sockets read into it: a chunk is valid only during its call. */
   readonly #readBuffer = Buffer.allocUnsafeSlow(READ_BYTES);
 
-  constructor(handed?: HandedConnections) {
+  constructor(handed?: HandedConnections, security?: NodeTls) {
     this.#handed = handed;
+    this.#tls = security;
     if (handed === undefined || process.platform !== 'linux') return;
     // Names in Linux's abstract namespace are no files, so a killed process leaves nothing behind.
     this.local = {
-      listen: (name, accept, done) => this.#listen({ path: `\0${name}` }, LOCAL_ADDRESS, accept, done),
+      listen: (name, accept, done) =>
+        listen(
+          { path: `\0${name}` },
+          (socket) => accept(new NodeSocket(socket, this.arrivals, { remoteAddress: LOCAL_ADDRESS })),
+          done,
+        ),
       connect: (name, handlers) => this.#connect({ path: `\0${name}`, allowHalfOpen: true }, LOCAL_ADDRESS, handlers),
     };
   }
 
   listen(address: Address, accept: (socket: Socket) => void, done: (error?: Error, listener?: Listener) => void): void {
+    const admit = (socket: net.Socket, number?: number): void => {
+      const admitted = (open: net.Socket): void => accept(new NodeSocket(open, this.arrivals, { number }));
+      if (this.#tls === undefined) admitted(socket);
+      else this.#tls.admit(socket, address, admitted);
+    };
     const handed = this.#handed;
     if (handed?.port === address.port) {
       const close = (closed: () => void): void => {
@@ -73,43 +88,25 @@ export class NodeNetwork implements Network {
           socket.allowHalfOpen = true;
           socket.setNoDelay(true);
           socket.setKeepAlive(true, KEEP_ALIVE_MS);
-          accept(new NodeSocket(socket, this.arrivals, { number }));
+          admit(socket, number);
           socket.resume();
         });
         done(undefined, { port: address.port, close });
       });
       return;
     }
-    this.#listen({ host: address.host, port: address.port }, undefined, accept, done);
+    listen({ host: address.host, port: address.port }, admit, done);
   }
 
-  connect({ host, port }: Address, handlers: SocketHandlers): Socket {
-    return this.#connect({ host, port, ...TCP }, addressText(host, port), handlers);
-  }
-
-  /** `remoteAddress`: that of all accepted sockets; undefined if each has its own. */
-  #listen(
-    where: net.ListenOptions,
-    remoteAddress: string | undefined,
-    accept: (socket: Socket) => void,
-    done: (error?: Error, listener?: Listener) => void,
-  ): void {
-    const server = net.createServer(TCP);
-    server.on('connection', (socket) => accept(new NodeSocket(socket, this.arrivals, { remoteAddress })));
-    const failed = (error: Error): void => done(error);
-    server.once('error', failed);
-    server.listen({ ...where, backlog: BACKLOG }, () => {
-      server.off('error', failed);
-      // An error of accept (EMFILE) concerns that connection only: the listener lives on.
-      server.on('error', () => {});
-      const address = server.address();
-      // `net.Server` says "closed" when the last connection has gone; here the port is free at once, and that is what counts.
-      const close = (closed: () => void): void => {
-        server.close();
-        setImmediate(closed);
-      };
-      done(undefined, { port: address !== null && typeof address === 'object' ? address.port : 0, close });
-    });
+  connect(address: Address, handlers: SocketHandlers): Socket {
+    const { host, port } = address;
+    const remoteAddress = addressText(host, port);
+    const socket = this.#tls?.dial(address, TCP);
+    if (socket === undefined) return this.#connect({ host, port, ...TCP }, remoteAddress, handlers);
+    socket.setNoDelay(true).setKeepAlive(true, KEEP_ALIVE_MS);
+    const connection = new NodeSocket(socket, this.arrivals, { remoteAddress });
+    connection.handle(handlers);
+    return connection;
   }
 
   /** `onread` passes by Node's stream and its new buffer for each read. Accepted sockets have no such option. */
@@ -127,6 +124,28 @@ export class NodeNetwork implements Network {
   }
 }
 
+function listen(
+  where: net.ListenOptions,
+  accept: (socket: net.Socket) => void,
+  done: (error?: Error, listener?: Listener) => void,
+): void {
+  const server = net.createServer(TCP, accept);
+  const failed = (error: Error): void => done(error);
+  server.once('error', failed);
+  server.listen({ ...where, backlog: BACKLOG }, () => {
+    server.off('error', failed);
+    // An error of accept (EMFILE) concerns that connection only: the listener lives on.
+    server.on('error', () => {});
+    const address = server.address();
+    // `net.Server` says "closed" when the last connection has gone; here the port is free at once, and that is what counts.
+    const close = (closed: () => void): void => {
+      server.close();
+      setImmediate(closed);
+    };
+    done(undefined, { port: address !== null && typeof address === 'object' ? address.port : 0, close });
+  });
+}
+
 class NodeSocket implements Socket {
   readonly remoteAddress: string;
   readonly number: number | undefined;
@@ -138,13 +157,16 @@ class NodeSocket implements Socket {
   constructor(
     socket: net.Socket,
     arrivals: Arrivals,
-    { remoteAddress, number }: { readonly remoteAddress?: string | undefined; readonly number?: number } = {},
+    {
+      remoteAddress,
+      number,
+    }: { readonly remoteAddress?: string | undefined; readonly number?: number | undefined } = {},
   ) {
     this.number = number;
     this.#socket = socket;
     this.#arrivals = arrivals;
     this.remoteAddress = remoteAddress ?? addressText(socket.remoteAddress ?? '?', socket.remotePort ?? '?');
-    socket.on('connect', () => this.#handlers.connected?.());
+    socket.on(socket instanceof tls.TLSSocket ? 'secureConnect' : 'connect', () => this.#handlers.connected?.());
     socket.on('drain', () => this.#handlers.drained?.());
     socket.on('end', () => this.#ended());
     socket.on('error', (error) => {

@@ -5,6 +5,7 @@ import { NodeClock, NodeTimers } from './node-timers.ts';
 import { stderrLog } from './node-log.ts';
 import { nodeMac } from './node-mac.ts';
 import { type HandedConnections, NodeNetwork } from './node-network.ts';
+import { NodeTls, type TlsSettings } from './node-tls.ts';
 import { NodeRandom, NodeSecrets } from './node-random.ts';
 
 export interface RealRuntimeOptions {
@@ -21,12 +22,22 @@ export interface RealRuntimeOptions {
    */
   readonly threadHeapBytes?: number;
   readonly handed?: HandedConnections | undefined;
+  readonly tls?: TlsSettings | undefined;
 }
 
-/** The caller must close the runtime's `tasks`, after the last engine that uses them. */
-export function createRealRuntime(options: RealRuntimeOptions): Runtime {
+export interface RealRuntime extends Runtime {
+  readonly tls?: NodeTls | undefined;
+}
+
+/**
+ * The caller must close the runtime's `tasks`, after the last engine that uses them, and stop its `tls`. Throws
+ * NODE_BAD_CONFIG if the certificates cannot be used.
+ */
+export function createRealRuntime(options: RealRuntimeOptions): RealRuntime {
   const clock = new NodeClock();
-  const network = new NodeNetwork(options.handed);
+  const log = stderrLog({ level: options.logLevel, form: options.logForm ?? 'text' }, () => clock.wallMs());
+  const tls = options.tls && new NodeTls(options.tls, { clock, log });
+  const network = new NodeNetwork(options.handed, tls);
   const fileSystem = new NodeFileSystem();
   const tasks = new WorkerRunner({ heapBytesMax: options.threadHeapBytes ?? 0 });
   return {
@@ -36,12 +47,13 @@ export function createRealRuntime(options: RealRuntimeOptions): Runtime {
     secrets: new NodeSecrets(),
     mac: nodeMac,
     network,
+    tls,
     sharedSettings: options.handed?.settings,
     fileSystem,
     tasks,
     processUsage: () => processUsage(tasks.memoryBytes),
     openFilesMax: fileSystem.openFilesMax(),
-    log: stderrLog({ level: options.logLevel, form: options.logForm ?? 'text' }, () => clock.wallMs()),
+    log,
   };
 }
 

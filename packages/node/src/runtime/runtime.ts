@@ -49,6 +49,10 @@ export interface Address {
   readonly host: string;
   /** 0 when listening: any free port, told by `Listener.port`. */
   readonly port: number;
+  /** True for a client port. A network with TLS treats it differently from a peer port. */
+  readonly isForClients?: boolean;
+  /** The name that a TLS certificate at this address must have, if that is not `host`. */
+  readonly certifiedAs?: string;
 }
 
 /** What a socket tells its owner. Never called again after `closed`. */
@@ -144,6 +148,13 @@ export interface SharedSettings {
   take(apply: (settings: Readonly<Record<string, string>>) => void): void;
 }
 
+export interface TlsStatus {
+  /** When the node's certificate, or one that it depends on, expires. Milliseconds since 1970. */
+  readonly expiresAtMs: number;
+  /** Connections that were refused before or during their handshake. */
+  readonly refusals: number;
+}
+
 export interface Runtime {
   readonly clock: Clock;
   readonly timers: Timers;
@@ -151,6 +162,8 @@ export interface Runtime {
   readonly secrets: Secrets;
   readonly mac: Mac;
   readonly network: Network;
+  /** Present if `network` uses TLS. */
+  readonly tls?: TlsStatus | undefined;
   readonly fileSystem: FileSystem;
   readonly tasks: TaskRunner;
   readonly log: Log;

@@ -107,7 +107,39 @@ export interface NodeConfig {
    * @default 'one-slot'
    */
   readonly transactions?: 'one-slot' | 'per-slot';
-  /** Port of metrics and health, on loopback; 0: none. Default: port + 20000, or none where that is no port. */
+  /**
+   * PEM file with this node's certificate, followed by any intermediate ones; '' for no TLS. The three files are read
+   * again when they change.
+   * @default ''
+   */
+  readonly tlsCertFile?: string;
+  /**
+   * PEM file with the certificate's private key.
+   * @default ''
+   */
+  readonly tlsKeyFile?: string;
+  /**
+   * PEM file with the authorities that sign the certificates of nodes, and of clients under `mutual`.
+   * @default ''
+   */
+  readonly tlsCaFile?: string;
+  /**
+   * With a certificate: clients may use TLS, must use it, or must also present a certificate.
+   * @default 'require'
+   */
+  readonly tlsClients?: 'allow' | 'require' | 'mutual';
+  /**
+   * With a certificate: `allow` accepts both kinds of peer connection and dials in plain text, `prefer` accepts both and
+   * dials with TLS, `require` uses only TLS. Nodes work together while they are at most one step apart.
+   * @default 'require'
+   */
+  readonly tlsPeers?: 'allow' | 'prefer' | 'require';
+  /**
+   * Address on which metrics and health are served. That port has neither authentication nor TLS.
+   * @default '127.0.0.1'
+   */
+  readonly adminHost?: string;
+  /** Port of metrics and health; 0: none. Default: port + 20000, or none where that is no port. */
   readonly adminPort?: number;
   /**
    * Largest value a client may write, bytes; at most 64 MiB.
@@ -189,6 +221,12 @@ export const DEFAULTS = Object.freeze({
   requirepass: '',
   peerSecret: '',
   unsafeNoAuth: false,
+  tlsCertFile: '',
+  tlsKeyFile: '',
+  tlsCaFile: '',
+  tlsClients: 'require' as const,
+  tlsPeers: 'require' as const,
+  adminHost: '127.0.0.1',
   flush: 'yes' as const,
   transactions: 'one-slot' as const,
   maxValueBytes: 8 * 1024 * 1024,
@@ -300,6 +338,7 @@ function check(config: Required<NodeConfig>): void {
   }
   checkAdminPort(config);
   checkSecrets(config);
+  checkTls(config);
   checkDefaults(config.consistency as Consistency);
 }
 
@@ -314,11 +353,21 @@ export function advertisedAddress({ id, advertise }: Pick<Required<NodeConfig>, 
   return bad('advertise', advertise, 'host:port[@peerPort], where clients and the other nodes reach this one');
 }
 
-function checkAdminPort({ adminPort, port, peerPort }: Required<NodeConfig>): void {
+function checkAdminPort({ adminHost, adminPort, port, peerPort }: Required<NodeConfig>): void {
+  if (adminHost === '') bad('admin-host', '', 'a host name or an address');
   checkRange('admin-port', adminPort, 0, 65_535);
   if (adminPort === port || adminPort === peerPort) {
     bad('admin-port', String(adminPort), 'another port than --port and --peer-port');
   }
+}
+
+function checkTls({ tlsCertFile, tlsKeyFile, tlsCaFile, tlsClients, tlsPeers }: Required<NodeConfig>): void {
+  checkOneOf('tls-clients', tlsClients, ['allow', 'require', 'mutual']);
+  checkOneOf('tls-peers', tlsPeers, ['allow', 'prefer', 'require']);
+  const files = Object.entries({ 'tls-cert-file': tlsCertFile, 'tls-key-file': tlsKeyFile, 'tls-ca-file': tlsCaFile });
+  const missing = files.find(([, path]) => path === '');
+  if (missing === undefined || (files.every(([, path]) => path === '') && tlsClients !== 'mutual')) return;
+  bad(missing[0], '', 'given for TLS, which needs a certificate, its key and an authority; "kvd certs" makes them');
 }
 
 /** Messages say how long a secret is, never what it is. */

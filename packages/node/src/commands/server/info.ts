@@ -11,7 +11,7 @@ import { family } from '../spec-builders.ts';
 /** The Redis whose commands and replies kvd follows: clients switch features on by it. */
 export const REDIS_VERSION = '7.4.0';
 /** The version of this package. */
-const KVD_VERSION = '0.2.0';
+export const KVD_VERSION = '0.2.0';
 
 type Fields = readonly (readonly [string, string | number])[];
 
@@ -72,6 +72,7 @@ function server({ services }: Call, stats: NodeStats): Fields {
     ['server_time_usec', services.nowMs() * 1000],
     ['uptime_in_seconds', seconds],
     ['uptime_in_days', Math.floor(seconds / 86_400)],
+    ...(runtime.tls === undefined ? [] : ([['kvd_certificate_expires_at', runtime.tls.expiresAtMs / 1000]] as const)),
   ];
 }
 

@@ -1,0 +1,39 @@
+/** The files with which a connection uses TLS. */
+import { readFileSync } from 'node:fs';
+import { CliError } from '../errors.ts';
+import { expandHome } from '../input-files.ts';
+
+/** In PEM. Without `ca`, the system's authorities are trusted. */
+export interface ClientTls {
+  readonly ca?: string | undefined;
+  readonly cert?: string | undefined;
+  readonly key?: string | undefined;
+}
+
+/** Reads the files that these paths name. Throws CliError CLI_BAD_CONFIG. */
+export function readClientTls({ ca, cert, key }: ClientTls): ClientTls {
+  if ((cert === undefined) !== (key === undefined)) {
+    throw new CliError('CLI_BAD_CONFIG', 'a client certificate needs both --cert and --key');
+  }
+  return { ca: readPem(ca), cert: readPem(cert), key: readPem(key) };
+}
+
+/** How a program that has a node's settings reaches the client port of such a node. */
+export function tlsOfNode(
+  settings: Readonly<Partial<Record<`tls-${'ca' | 'cert' | 'key'}-file`, string | undefined>>>,
+): ClientTls | undefined {
+  const { 'tls-ca-file': ca, 'tls-cert-file': cert, 'tls-key-file': key } = settings;
+  return cert === undefined ? undefined : readClientTls({ ca, cert, key });
+}
+
+function readPem(path: string | undefined): string | undefined {
+  if (path === undefined) return undefined;
+  let text: string;
+  try {
+    text = readFileSync(expandHome(path), 'utf8');
+  } catch (cause) {
+    throw new CliError('CLI_BAD_CONFIG', `${path} cannot be read: ${(cause as Error).message}`, { cause });
+  }
+  if (text.includes('-----BEGIN ')) return text;
+  throw new CliError('CLI_BAD_CONFIG', `${path} holds no certificate or key in PEM, which begins with -----BEGIN`);
+}
