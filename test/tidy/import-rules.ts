@@ -63,6 +63,7 @@ export function checkArrows(sources: readonly SourceFile[]): string[] {
 
 /** The rooms of `packages/node/src`, from the ground up: each may use those before it. What lies in no room is the hall, and uses all. */
 const ROOMS = [
+  'rdb',
   'runtime',
   'settings',
   'resp',

@@ -13,6 +13,7 @@ export type NodeErrorCode =
   | 'NODE_RECORD_TOO_LARGE' // deprecated, never thrown
   | 'NODE_BAD_FRAME' // bytes from a peer are not a frame of this protocol
   | 'NODE_BAD_HELLO' // a peer's first frame is not a hello
+  | 'NODE_BAD_RDB' // bytes are not an RDB file or a DUMP payload of Redis
   | 'NODE_BAD_RESP'; // a client's bytes are not RESP
 
 export interface NodeErrorDetails {

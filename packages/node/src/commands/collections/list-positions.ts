@@ -34,6 +34,13 @@ export function positionBetween(before: Buffer | undefined, after: Buffer | unde
   return Buffer.concat([before.subarray(0, next), level(number, mark)]);
 }
 
+/** Whether `positionBetween` can find a position on both sides of these bytes. */
+export function isPosition(bytes: Buffer): boolean {
+  if (bytes.length === 0 || bytes.length % LEVEL_BYTES !== 0) return false;
+  for (let at = 0; at < bytes.length; at += LEVEL_BYTES) if (numberAt(bytes, at) > 1.5 * MIDDLE) return false;
+  return bytes.subarray(-MARK_BYTES).some((byte) => byte !== 0);
+}
+
 /** A level that sorts before the level of `position` at offset `at`. */
 function beforeLevel(position: Buffer, at: number, mark: Buffer): Buffer {
   const number = numberAt(position, at);

@@ -1,16 +1,16 @@
 /** RENAME RENAMENX COPY DUMP RESTORE SORT SORT_RO: keys as a whole, of whichever type, at the coordinator of their slot. */
 import { Buffer } from 'node:buffer';
-import { KEY_TYPES, type KeyType, murmur3 } from '@kvd/replication';
+import type { KeyType } from '@kvd/replication';
 import { NOTHING, OK, type RespValue } from '../../resp/value.ts';
 import { Refused, WRONG_TYPE } from '../../shard/transaction-limits.ts';
 import type { Run, Transaction } from '../../shard/transaction.ts';
 import type { CommandSpec } from '../command-spec.ts';
-import { type Content, contentOf, deadlineOf, mayCopy, write } from './contents.ts';
+import { contentOf, deadlineOf, write } from './contents.ts';
+import { contentOfPayload, payloadOf } from './payloads.ts';
 import { expiryTime, TIME_UNITS } from '../common/expiry-options.ts';
 import { int64Of, integerOf, isFloat, optionName, SYNTAX } from '../common/arguments.ts';
 import { positionBetween } from '../collections/list-positions.ts';
 import { keysWithStore } from '../execution/over-keys.ts';
-import { refuse, valueTooLarge } from '../common/reply-errors.ts';
 import { coordinatedFamily } from '../spec-builders.ts';
 
 /** For the budget of SORT: the work of one lookup, the memory of one result, and how often a weight is compared. */
@@ -55,59 +55,10 @@ const copy: Run = (transaction, args) => {
   return 1;
 };
 
-/**
- *   'KVD' | format u8 | type u8 | count u32 | per element: length u32, name, deadline f64 (0: none), length u32, value | check u32
- */
-const MAGIC = Buffer.from('KVD\x01', 'latin1');
-const CHECK_BYTES = 4;
-const BAD_PAYLOAD = 'ERR DUMP payload version or checksum are wrong';
-
 const dump: Run = (transaction, args) => {
   const content = contentOf(transaction, args[1] as Buffer);
-  if (content === undefined) return null;
-  const sized = (bytes: Buffer): readonly Buffer[] => [wordOf(bytes.length), bytes];
-  const elements = content.elements.flatMap(({ name, value, deadlineMs = 0 }) => {
-    const deadline = Buffer.allocUnsafe(8);
-    deadline.writeDoubleBE(deadlineMs);
-    return [...sized(name), deadline, ...sized(value)];
-  });
-  const type = Buffer.from([KEY_TYPES.indexOf(content.type)]);
-  const payload = Buffer.concat([MAGIC, type, wordOf(content.elements.length), ...elements]);
-  return Buffer.concat([payload, checkOf(payload)]);
+  return content === undefined ? null : payloadOf(content);
 };
-
-function wordOf(value: number): Buffer {
-  const bytes = Buffer.allocUnsafe(4);
-  bytes.writeUInt32BE(value);
-  return bytes;
-}
-
-function checkOf(payload: Buffer): Buffer {
-  return wordOf(murmur3(payload, payload.length, 0)[0]);
-}
-
-function readPayload(bytes: Buffer, valueBytesMax: number): Content {
-  const payload = bytes.subarray(0, -CHECK_BYTES);
-  const isGood =
-    bytes.length > MAGIC.length + CHECK_BYTES &&
-    payload.subarray(0, MAGIC.length).equals(MAGIC) &&
-    checkOf(payload).equals(bytes.subarray(-CHECK_BYTES));
-  const type = KEY_TYPES[payload[MAGIC.length] as number];
-  if (!isGood || type === undefined) throw new Refused(BAD_PAYLOAD);
-  let at = MAGIC.length + 1;
-  const word = (): number => payload.readUInt32BE((at += 4) - 4);
-  const sized = (): Buffer => {
-    const length = word();
-    if (length > valueBytesMax) refuse(valueTooLarge(length, valueBytesMax));
-    return payload.subarray(at, (at += length));
-  };
-  const elements = Array.from({ length: word() }, () => {
-    const name = sized();
-    const deadlineMs = payload.readDoubleBE((at += 8) - 8);
-    return { name, deadlineMs: deadlineMs === 0 ? undefined : deadlineMs, value: sized() };
-  });
-  return { type, elements };
-}
 
 /** RESTORE key ttl payload [REPLACE] [ABSTTL] [IDLETIME seconds] [FREQ frequency]. */
 const restore: Run = (transaction, args) => {
@@ -124,9 +75,7 @@ const restore: Run = (transaction, args) => {
   const given = int64Of(ttl);
   if (given < 0n) throw new Refused('ERR Invalid TTL value, must be >= 0');
   const atMs = expiryTime(ttl, isAbsolute ? TIME_UNITS.PXAT : TIME_UNITS.PX, transaction.livesFromMs(), 'restore');
-  const content = readPayload(payload, transaction.valueBytesMax);
-  transaction.mayChange(content.elements.length);
-  for (const { name, value } of content.elements) mayCopy(transaction, name, value);
+  const content = contentOfPayload(transaction, payload);
   const deadlineMs = given === 0n ? undefined : atMs;
   if (deadlineMs !== undefined && deadlineMs <= transaction.nowMs) transaction.delete(key);
   else write(transaction, key, content, deadlineMs);

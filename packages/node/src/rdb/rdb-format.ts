@@ -1,0 +1,97 @@
+/**
+ * Redis's RDB format, which its snapshots, full synchronizations and DUMP payloads share. The numbers are those of
+ * Redis's rdb.h.
+ *
+ *   file:     'REDIS' version, 4 digits | opcodes and keys | EOF | CRC-64, from version 5 on
+ *   key:      type u8 | name | value
+ *   payload:  type u8 | value | version u16 | CRC-64
+ */
+import type { Buffer } from 'node:buffer';
+import { NodeError } from '../errors.ts';
+
+/** Redis 7.4. */
+export const REDIS_VERSION_MAX = 12;
+/** Valkey 9, whose files begin with 'VALKEY' and three digits. Earlier releases write Redis's version 11. */
+export const VALKEY_VERSION = 80;
+
+export const TYPE = {
+  string: 0,
+  list: 1,
+  set: 2,
+  zsetWithTextScores: 3,
+  hash: 4,
+  zset: 5,
+  module: 7,
+  hashZipmap: 9,
+  listZiplist: 10,
+  setIntset: 11,
+  zsetZiplist: 12,
+  hashZiplist: 13,
+  listQuicklist: 14,
+  stream: 15,
+  hashListpack: 16,
+  zsetListpack: 17,
+  listQuicklist2: 18,
+  stream2: 19,
+  setListpack: 20,
+  stream3: 21,
+  /** Release candidates of Redis 7.4 and Valkey 9 use this number for different layouts. */
+  hashWithExpiryEarly: 22,
+  hashListpackWithExpiryEarly: 23,
+  hashWithExpiry: 24,
+  hashListpackWithExpiry: 25,
+} as const;
+
+export const OPCODE = {
+  slotImport: 243,
+  slotInfo: 244,
+  function: 245,
+  moduleAux: 247,
+  idle: 248,
+  frequency: 249,
+  aux: 250,
+  resizeDatabase: 251,
+  expireMs: 252,
+  expireSeconds: 253,
+  selectDatabase: 254,
+  end: 255,
+} as const;
+
+export const CHECKSUM_BYTES = 8;
+
+export type ValueType = 'string' | 'hash' | 'set' | 'zset' | 'list';
+
+/** A string and a list use `value`, a set `name`, a sorted set `name` and `score`, and a hash `name` and `value`. */
+export interface RdbElement {
+  readonly name: Buffer;
+  readonly value: Buffer;
+  readonly score?: number;
+  /** Only for a field of a hash. */
+  readonly expiresAtMs?: number;
+}
+
+export type RdbValue =
+  | {
+      readonly type: ValueType;
+      /** Decodes the value, anew on each call. Throws NodeError NODE_BAD_RDB, or StringTooLarge. */
+      elements(): Iterable<RdbElement>;
+    }
+  | { readonly type: 'unsupported' /** Such as `a stream`. */; readonly what: string };
+
+/** A string is well formed, but longer than the reader may hold in memory. */
+export class StringTooLarge extends RangeError {
+  readonly sizeBytes: number;
+
+  constructor(sizeBytes: number, sizeBytesMax: number) {
+    super(`a value of ${sizeBytes} bytes exceeds the limit of ${sizeBytesMax}`);
+    this.sizeBytes = sizeBytes;
+  }
+}
+
+export function badRdb(problem: string): NodeError {
+  return new NodeError('NODE_BAD_RDB', problem);
+}
+
+export function isKnownVersion(version: number): boolean {
+  return (version >= 1 && version <= REDIS_VERSION_MAX) || version === VALKEY_VERSION;
+}

@@ -1,0 +1,153 @@
+/** Reads an RDB file entry by entry. Memory is bounded by the longest string, whatever the size of a collection. */
+import type { Buffer } from 'node:buffer';
+import { NodeError } from '../errors.ts';
+import { Crc64 } from './crc64.ts';
+import { type ByteSource, RdbCursor } from './rdb-cursor.ts';
+import {
+  badRdb,
+  CHECKSUM_BYTES,
+  isKnownVersion,
+  OPCODE,
+  type RdbValue,
+  REDIS_VERSION_MAX,
+  StringTooLarge,
+  VALKEY_VERSION,
+} from './rdb-format.ts';
+import { readValue } from './rdb-values.ts';
+import { skipModuleValue } from './unsupported-values.ts';
+
+export type RdbEntry =
+  | {
+      readonly kind: 'key';
+      readonly database: number;
+      readonly key: Buffer;
+      readonly expiresAtMs: number | undefined;
+      readonly value: RdbValue;
+    }
+  /** Data that belongs to no key. */
+  | { readonly kind: 'function library' | 'module data'; readonly name: string }
+  | { readonly kind: 'aux'; readonly name: string; readonly value: string }
+  /** `checksum` is undefined if the writer computed none. It covers the first `checkedBytes`. */
+  | {
+      readonly kind: 'end';
+      readonly checksum: Buffer | undefined;
+      readonly checkedBytes: number;
+      readonly trailingBytes: number;
+    };
+
+export interface RdbSummary {
+  readonly keys: number;
+  readonly hasFieldExpiry: boolean;
+  /** The file is the base of an append-only file, so later writes are not in its RDB data. */
+  readonly isAofBase: boolean;
+  /** The database that a replication stream continues in. */
+  readonly streamDatabase: number;
+}
+
+const HEADER_BYTES = 9;
+const FIRST_VERSION_WITH_CHECKSUM = 5;
+const CHECKED_AT_ONCE_BYTES = 1024 * 1024;
+/** `checkRdb` yields after this many keys and elements. */
+const CHECKED_AT_ONCE = 16_384;
+
+/** Does not compare the checksum: see `checkRdb`. Throws NodeError NODE_BAD_RDB. */
+export function* readRdb(source: ByteSource, stringBytesMax: number): Generator<RdbEntry> {
+  const cursor = new RdbCursor(source, stringBytesMax);
+  const version = readVersion(cursor);
+  try {
+    yield* readEntries(cursor, version);
+    const checkedBytes = cursor.position;
+    const stored = version < FIRST_VERSION_WITH_CHECKSUM ? undefined : cursor.bytes(CHECKSUM_BYTES);
+    const checksum = stored?.some((byte) => byte !== 0) ? stored : undefined;
+    yield { kind: 'end', checksum, checkedBytes, trailingBytes: cursor.bytesLeft };
+  } catch (error) {
+    throw located(error, `near byte ${cursor.position} of ${source.sizeBytes}`);
+  }
+}
+
+function readVersion(cursor: RdbCursor): number {
+  const header = cursor.bytes(Math.min(HEADER_BYTES, cursor.bytesLeft)).toString('latin1');
+  const digits = /^(?:REDIS0|VALKEY)(\d{3})$/.exec(header)?.[1];
+  if (digits === undefined) throw badRdb('it does not begin with REDIS or VALKEY and a version');
+  if (isKnownVersion(Number(digits))) return Number(digits);
+  const known = `up to ${REDIS_VERSION_MAX} (Redis 7.4) and ${VALKEY_VERSION} (Valkey 9)`;
+  throw badRdb(`it has RDB version ${Number(digits)}, and kvd reads versions ${known}`);
+}
+
+function* readEntries(cursor: RdbCursor, version: number): Generator<RdbEntry> {
+  let database = 0;
+  let expiresAtMs: number | undefined;
+  const text = (): string => cursor.string().toString('utf8', 0, 256);
+  for (let code = cursor.byte(); code !== OPCODE.end; code = cursor.byte()) {
+    if (code === OPCODE.selectDatabase) database = cursor.length();
+    else if (code === OPCODE.expireMs) expiresAtMs = cursor.timeMs();
+    else if (code === OPCODE.expireSeconds) expiresAtMs = cursor.integer(4) * 1000;
+    else if (code === OPCODE.aux) yield { kind: 'aux', name: text(), value: text() };
+    else if (code === OPCODE.moduleAux) yield { kind: 'module data', name: skipModuleValue(cursor) };
+    else if (code === OPCODE.function) yield { kind: 'function library', name: /name=(\S+)/.exec(text())?.[1] ?? '' };
+    else if (!skipHint(cursor, code, version)) {
+      yield { kind: 'key', database, key: cursor.string(), expiresAtMs, value: readValue(cursor, code, version) };
+      expiresAtMs = undefined;
+    }
+  }
+}
+
+/** Passes what only matters to the server that loads the file. Returns false if the code is no such opcode. */
+function skipHint(cursor: RdbCursor, code: number, version: number): boolean {
+  if (code === OPCODE.resizeDatabase) cursor.skipLengths(2);
+  else if (code === OPCODE.slotInfo) cursor.skipLengths(3);
+  else if (code === OPCODE.idle) cursor.skipLengths(1);
+  else if (code === OPCODE.frequency) cursor.skip(1);
+  else if (code === OPCODE.slotImport && version === VALKEY_VERSION) {
+    cursor.skipString();
+    cursor.repeat(() => cursor.skipLengths(2));
+  } else return false;
+  return true;
+}
+
+/**
+ * Decodes every value and compares the checksum. Yields now and then, so that the caller can attend to other work.
+ * Throws NodeError NODE_BAD_RDB.
+ */
+export function* checkRdb(source: ByteSource, stringBytesMax: number): Generator<void, RdbSummary> {
+  const summary = { keys: 0, hasFieldExpiry: false, isAofBase: false, streamDatabase: 0 };
+  let steps = 0;
+  for (const entry of readRdb(source, stringBytesMax)) {
+    if (entry.kind === 'aux') {
+      if (/^aof-(?:base|preamble)$/.test(entry.name) && entry.value === '1') summary.isAofBase = true;
+      if (entry.name === 'repl-stream-db') summary.streamDatabase = Math.max(0, Number(entry.value) || 0);
+    } else if (entry.kind === 'end') {
+      if (entry.checksum !== undefined) yield* compareChecksum(source, entry.checkedBytes, entry.checksum);
+      if (entry.trailingBytes > 0 && !summary.isAofBase) throw badRdb(`${entry.trailingBytes} bytes follow its end`);
+    } else if (entry.kind === 'key') {
+      summary.keys++;
+      try {
+        for (const { expiresAtMs } of entry.value.type === 'unsupported' ? [] : entry.value.elements()) {
+          if (expiresAtMs !== undefined) summary.hasFieldExpiry = true;
+          if (++steps % CHECKED_AT_ONCE === 0) yield;
+        }
+      } catch (error) {
+        // An oversized value fails only its own key, when that is imported.
+        const where = `in the key ${JSON.stringify(entry.key.toString('utf8', 0, 100))}`;
+        if (!(error instanceof StringTooLarge)) throw located(error, where);
+      }
+    }
+  }
+  return summary;
+}
+
+function* compareChecksum(source: ByteSource, sizeBytes: number, stored: Buffer): Generator<void> {
+  const crc = new Crc64();
+  for (let position = 0; position < sizeBytes; position += CHECKED_AT_ONCE_BYTES) {
+    const length = Math.min(CHECKED_AT_ONCE_BYTES, sizeBytes - position);
+    crc.update(source.read(position, length).subarray(0, length));
+    yield;
+  }
+  const found = crc.digest();
+  if (found.equals(stored)) return;
+  throw badRdb(`its checksum is ${stored.toString('hex')}, but its contents have ${found.toString('hex')}`);
+}
+
+function located(error: unknown, where: string): unknown {
+  return error instanceof NodeError || error instanceof StringTooLarge ? badRdb(`${error.message}, ${where}`) : error;
+}
