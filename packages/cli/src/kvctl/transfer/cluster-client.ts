@@ -1,0 +1,118 @@
+/** Bulk access to a kvd cluster that outlasts the failure of a node: it retries, and moves on to another member. */
+import { setTimeout as sleep } from 'node:timers/promises';
+import { CliError } from '../../errors.ts';
+import { type ConnectionTarget, explain, type Reply } from '../connection.ts';
+import { type MemberStatus, parseJson, parseMembers } from '../replies.ts';
+import { ErrorReply } from '../wire.ts';
+import { Channel, ChannelPool, type Command } from './channel.ts';
+
+export const DATABASES = 16;
+
+const HAD_NO_EFFECT = /^(?:TRYAGAIN|NOREPLICAS|CLUSTERDOWN|LOADING)(?:_NORESEND)?\b/;
+const RETRY_FOR_MS = 60_000;
+/** A large key may take longer than RETRY_FOR_MS for one attempt. */
+const ATTEMPTS_MIN = 5;
+const BACKOFF_MS_MAX = 1000;
+
+/** Whether the command that failed with this error may have taken effect, or may still do so. */
+export function isUncertain(error: unknown): boolean {
+  if (!(error instanceof ErrorReply)) return isLostConnection(error);
+  // The engine refuses a field or member that is too long for its keys only once the write is under way.
+  return error.message.startsWith('UNCERTAIN') && !error.message.includes('is over the limit');
+}
+
+/** Failures of sockets are plain Errors. Subclasses come from the work itself. */
+function isLostConnection(error: unknown): boolean {
+  return error instanceof Error && error.constructor === Error;
+}
+
+function isTransient(error: unknown): boolean {
+  if (error instanceof CliError) return error.code === 'CLI_CANNOT_CONNECT' || isTransient(error.cause);
+  return isUncertain(error) || (error instanceof ErrorReply && HAD_NO_EFFECT.test(error.message));
+}
+
+export class ClusterClient {
+  readonly #channels = new ChannelPool();
+  /** The given node, and then the other members. */
+  #nodes: readonly ConnectionTarget[];
+  #current = 0;
+
+  private constructor(target: ConnectionTarget) {
+    this.#nodes = [target];
+  }
+
+  /** Throws CliError at once if the given node does not answer, or is not kvd. */
+  static async open(target: ConnectionTarget): Promise<ClusterClient> {
+    const client = new ClusterClient(target);
+    try {
+      const channel = await client.#channel(0);
+      // A user without the right to list the members can still work through the given node.
+      const members = await channel.send(['KVD.MEMBERS']).then(membersOf, (error: Error) => {
+        if (error.message.startsWith('NOPERM')) return [];
+        throw explain(/unknown command/.test(error.message) ? new TypeError(error.message) : error, target);
+      });
+      const others = members.filter(({ host, port }) => host !== target.host || port !== target.port);
+      client.#nodes = [target, ...others.map(({ host, port }) => ({ ...target, host, port }))];
+      return client;
+    } catch (error) {
+      client.close();
+      throw error;
+    }
+  }
+
+  /**
+   * Runs `work`, and runs it again from its start after a transient error. Rejects with ErrorReply if the cluster
+   * refuses the work for good, and with CliError if it stays unavailable for a minute.
+   */
+  async run<Result>(database: number, work: (channel: Channel) => Promise<Result>): Promise<Result> {
+    let giveUpAtMs: number | undefined;
+    for (let attempt = 1; ; attempt++) {
+      try {
+        return await work(await this.#channel(database));
+      } catch (error) {
+        if (!isTransient(error)) throw error;
+        giveUpAtMs ??= Date.now() + RETRY_FOR_MS;
+        if (this.#channels.isClosed || (Date.now() > giveUpAtMs && attempt >= ATTEMPTS_MIN)) {
+          throw error instanceof CliError ? error : explain(error, this.#nodes[this.#current] as ConnectionTarget);
+        }
+        await sleep(Math.min(10 * 2 ** attempt, BACKOFF_MS_MAX));
+      }
+    }
+  }
+
+  /** For an idempotent command. Throws CliError. */
+  async command(database: number, command: Command): Promise<unknown> {
+    try {
+      return await this.run(database, (channel) => channel.send(command));
+    } catch (error) {
+      throw error instanceof ErrorReply ? explain(error, this.#nodes[0] as ConnectionTarget) : error;
+    }
+  }
+
+  /** Empty if the user may not list the members. */
+  async unreachableMembers(): Promise<readonly string[]> {
+    if (this.#nodes.length === 1) return [];
+    const members = membersOf(await this.command(0, ['KVD.MEMBERS']));
+    return members.filter(({ reachable, isLost }) => reachable === false && !isLost).map(({ id }) => id);
+  }
+
+  close(): void {
+    this.#channels.close();
+  }
+
+  #channel(database: number): Promise<Channel> {
+    return this.#channels.get(database, async () => {
+      const index = this.#current;
+      try {
+        return await Channel.open({ ...(this.#nodes[index] as ConnectionTarget), database });
+      } catch (error) {
+        this.#current = (index + 1) % this.#nodes.length;
+        throw error;
+      }
+    });
+  }
+}
+
+function membersOf(reply: unknown): readonly MemberStatus[] {
+  return parseMembers(parseJson(reply as Reply));
+}

@@ -1,0 +1,77 @@
+/** A key with its contents, on its way between stores, and the Redis commands that write it. */
+import type { RdbElement, ValueType } from '@kvd/node/rdb';
+import type { Command } from './channel.ts';
+
+export type Element = RdbElement;
+
+export interface KeyName {
+  readonly database: number;
+  readonly key: Buffer;
+}
+
+export interface KeyData extends KeyName {
+  readonly type: ValueType;
+  readonly expiresAtMs: number | undefined;
+  /** May be called again, to retry. */
+  elements(): Iterable<Element>;
+}
+
+/** A key that was not transferred, or that differs. */
+export interface KeyProblem extends KeyName {
+  readonly reason: string;
+}
+
+/** kvd runs a longer command in steps of this many arguments anyway. */
+const CHUNK_ELEMENTS = 500;
+const CHUNK_BYTES = 256 * 1024;
+/** kvd's latest expiry time. Redis allows later ones, all over 285 000 years away. */
+const EXPIRY_MS_MAX = 2 ** 53 - 2;
+
+/** For maps of keys. */
+export function idOf({ database, key }: KeyName): string {
+  return `${database}:${key.toString('latin1')}`;
+}
+
+export function cappedExpiry(atMs: number): number {
+  return Math.min(atMs, EXPIRY_MS_MAX);
+}
+
+export function textOfScore(score: number): string {
+  return Number.isFinite(score) ? String(score) : score > 0 ? 'inf' : '-inf';
+}
+
+export function* chunksOf(elements: Iterable<Element>): Generator<Element[]> {
+  let chunk: Element[] = [];
+  let sizeBytes = 0;
+  for (const element of elements) {
+    if (chunk.length === CHUNK_ELEMENTS || sizeBytes >= CHUNK_BYTES) {
+      yield chunk;
+      [chunk, sizeBytes] = [[], 0];
+    }
+    chunk.push(element);
+    sizeBytes += element.name.length + element.value.length;
+  }
+  if (chunk.length > 0) yield chunk;
+}
+
+/** The commands that append a chunk to a key, or set a string. */
+export function commandsToAdd(key: Buffer, type: ValueType, chunk: readonly Element[]): Command[] {
+  switch (type) {
+    case 'string':
+      return chunk.map(({ value }) => ['SET', key, value]);
+    case 'list':
+      return [['RPUSH', key, ...chunk.map(({ value }) => value)]];
+    case 'set':
+      return [['SADD', key, ...chunk.map(({ name }) => name)]];
+    case 'zset':
+      return [['ZADD', key, ...chunk.flatMap(({ name, score = 0 }) => [textOfScore(score), name])]];
+    case 'hash':
+      return [['HSET', key, ...chunk.flatMap(({ name, value }) => [name, value])], ...fieldExpiries(key, chunk)];
+  }
+}
+
+function fieldExpiries(key: Buffer, chunk: readonly Element[]): Command[] {
+  return chunk.flatMap(({ name, expiresAtMs }) =>
+    expiresAtMs === undefined ? [] : [['HPEXPIREAT', key, String(expiresAtMs), 'FIELDS', '1', name]],
+  );
+}

@@ -1,0 +1,133 @@
+/**
+ * Writes one key to kvd. A key that fits into one chunk is written atomically. A larger one is deleted and then built
+ * chunk by chunk, while a marker key says that it is incomplete. Every attempt starts from the beginning, so a retry
+ * never appends twice.
+ */
+import { createHash } from 'node:crypto';
+import { buildDumpPayload, StringTooLarge } from '@kvd/node/rdb';
+import { ErrorReply } from '../wire.ts';
+import type { Channel, Command } from './channel.ts';
+import { type ClusterClient, DATABASES, isUncertain } from './cluster-client.ts';
+import { cappedExpiry, chunksOf, commandsToAdd, type Element, type KeyData } from './key-data.ts';
+
+export interface WriteOptions {
+  readonly existing: 'replace' | 'keep';
+  /** Commands that follow the write of the key. */
+  readonly after?: readonly Command[];
+  /** Called when an attempt on a collection may have added elements that a later attempt does not remove. */
+  readonly onUncertain?: () => void;
+}
+
+export type WriteOutcome = 'written' | 'kept' | 'expired' | { readonly reason: string };
+
+/** A node closes the connection on a longer argument. */
+export const VALUE_BYTES_MAX = 64 * 1024 * 1024;
+const MARKER_PREFIX = 'kvd:loading:';
+
+/** Throws CliError if the cluster stays unavailable. */
+export async function writeKey(client: ClusterClient, data: KeyData, options: WriteOptions): Promise<WriteOutcome> {
+  if (data.database >= DATABASES) return { reason: `kvd has only the databases 0 to ${DATABASES - 1}` };
+  const writer = new KeyWriter(data, options);
+  try {
+    return await client.run(data.database, (channel) => writer.attempt(channel));
+  } catch (error) {
+    if (!(error instanceof ErrorReply || error instanceof StringTooLarge)) throw error;
+    if (writer.isPartial) await client.command(data.database, ['DEL', data.key, markerOf(data.key)]);
+    return { reason: error.message };
+  }
+}
+
+class KeyWriter {
+  /** The key is known to hold only some of its chunks. */
+  isPartial = false;
+  readonly #data: KeyData;
+  readonly #options: WriteOptions;
+  #mustKeep: boolean;
+
+  constructor(data: KeyData, options: WriteOptions) {
+    this.#data = data;
+    this.#options = options;
+    this.#mustKeep = options.existing === 'keep';
+  }
+
+  async attempt(channel: Channel): Promise<WriteOutcome> {
+    const { after = [], onUncertain } = this.#options;
+    const chunks = chunksOf(storable(this.#data.elements()));
+    const [first, second] = [chunks.next().value, chunks.next().value] as (Element[] | undefined)[];
+    if (first === undefined || (this.#data.expiresAtMs ?? Infinity) <= Date.now()) return 'expired';
+    // With several commands, a retry could not tell its own earlier write from an existing key.
+    if (this.#mustKeep && (second !== undefined || after.length > 0)) {
+      if (await this.#isComplete(channel)) return 'kept';
+      this.#mustKeep = false;
+    }
+    try {
+      if (second !== undefined) await this.#writeChunks(channel, [[first, second], chunks]);
+      else if (!(await this.#writeAtomically(channel, first))) return 'kept';
+    } catch (error) {
+      if (this.#data.type !== 'string' && isUncertain(error)) onUncertain?.();
+      throw error;
+    }
+    for (const command of after) await channel.send(command);
+    return 'written';
+  }
+
+  async #isComplete(channel: Channel): Promise<boolean> {
+    const { key } = this.#data;
+    const [exists, isLoading] = await channel.sendAll([
+      ['EXISTS', key],
+      ['EXISTS', markerOf(key)],
+    ]);
+    return exists === 1 && isLoading === 0;
+  }
+
+  /** Returns false if the key exists and must be kept. */
+  async #writeAtomically(channel: Channel, elements: readonly Element[]): Promise<boolean> {
+    const { key, type, expiresAtMs } = this.#data;
+    const atMs = String(cappedExpiry(expiresAtMs ?? 0));
+    if (type === 'string') {
+      const options = [...(this.#mustKeep ? ['NX'] : []), ...(expiresAtMs === undefined ? [] : ['PXAT', atMs])];
+      return (await channel.send(['SET', key, (elements[0] as Element).value, ...options])) !== null;
+    }
+    const payload = buildDumpPayload(type, elements);
+    if (payload.length > VALUE_BYTES_MAX) throw new StringTooLarge(payload.length, VALUE_BYTES_MAX);
+    try {
+      await channel.send(['RESTORE', key, atMs, payload, 'ABSTTL', ...(this.#mustKeep ? [] : ['REPLACE'])]);
+      return true;
+    } catch (error) {
+      if (error instanceof ErrorReply && error.message.startsWith('BUSYKEY')) return false;
+      throw error;
+    }
+  }
+
+  async #writeChunks(channel: Channel, parts: readonly Iterable<Element[]>[]): Promise<void> {
+    const { key, type, expiresAtMs } = this.#data;
+    const marker = markerOf(key);
+    // A user who is confined to some keys may not write the marker, and does without it.
+    const isMarked = await channel.send(['SET', marker, key]).then(
+      () => true,
+      (error: Error) => (error.message.startsWith('NOPERM') ? false : Promise.reject(error)),
+    );
+    await channel.send(['DEL', key]);
+    this.isPartial = true;
+    for (const chunks of parts) for (const chunk of chunks) await channel.sendAll(commandsToAdd(key, type, chunk));
+    if (expiresAtMs !== undefined) await channel.send(['PEXPIREAT', key, String(cappedExpiry(expiresAtMs))]);
+    if (isMarked) await channel.send(['DEL', marker]);
+    this.isPartial = false;
+  }
+}
+
+/** Leaves out the fields that have expired. Throws StringTooLarge. */
+function* storable(elements: Iterable<Element>): Generator<Element> {
+  const nowMs = Date.now();
+  for (const element of elements) {
+    const { name, value, expiresAtMs } = element;
+    const sizeBytes = name.length + value.length;
+    if (sizeBytes > VALUE_BYTES_MAX) throw new StringTooLarge(sizeBytes, VALUE_BYTES_MAX);
+    if (expiresAtMs === undefined) yield element;
+    else if (expiresAtMs > nowMs) yield { ...element, expiresAtMs: cappedExpiry(expiresAtMs) };
+  }
+}
+
+function markerOf(key: Buffer): string {
+  return MARKER_PREFIX + createHash('sha256').update(key).digest('hex');
+}

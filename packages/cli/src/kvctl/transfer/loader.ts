@@ -1,0 +1,102 @@
+/** Loads many keys into a kvd cluster, side by side and in bounded memory, and counts what became of them. */
+import { StringTooLarge } from '@kvd/node/rdb';
+import type { ConnectionTarget } from '../connection.ts';
+import type { Command } from './channel.ts';
+import { ClusterClient } from './cluster-client.ts';
+import { chunksOf, type Element, idOf, type KeyData, type KeyName, type KeyProblem } from './key-data.ts';
+import { VALUE_BYTES_MAX, writeKey } from './key-writer.ts';
+import { TaskWindow } from './task-window.ts';
+
+export type { Element, KeyData };
+
+export interface LoaderOptions {
+  /** What happens to a key that the cluster already has. */
+  readonly existing: 'replace' | 'keep';
+}
+
+export interface LoadReport {
+  readonly written: number;
+  readonly kept: number;
+  readonly expired: number;
+  readonly failed: number;
+  /** The first FAILURES_NAMED_MAX of the keys that failed. */
+  readonly failures: readonly KeyProblem[];
+  /**
+   * Lists that were written again after an attempt with an unknown outcome. If a node died with that attempt on its
+   * disk, the list has those items twice once the node is back.
+   */
+  readonly uncertain: readonly KeyName[];
+}
+
+export const FAILURES_NAMED_MAX = 10_000;
+/** What an element costs in memory besides its bytes. */
+const ELEMENT_OVERHEAD_BYTES = 256;
+
+export class Loader {
+  readonly client: ClusterClient;
+  readonly #options: LoaderOptions;
+  readonly #window = new TaskWindow();
+  readonly #counts = { written: 0, kept: 0, expired: 0, failed: 0 };
+  readonly #failures: KeyProblem[] = [];
+  readonly #uncertain = new Map<string, KeyName>();
+  /** The writes in flight. A key that is added twice must not be written by two at once. */
+  readonly #writing = new Map<string, Promise<void>>();
+
+  constructor(client: ClusterClient, options: LoaderOptions) {
+    this.client = client;
+    this.#options = options;
+  }
+
+  /** Throws CliError. */
+  static async open(target: ConnectionTarget, options: LoaderOptions): Promise<Loader> {
+    return new Loader(await ClusterClient.open(target), options);
+  }
+
+  /**
+   * Resolves when the next key may be added. The `after` commands run once the key was written. `data.elements` may be
+   * called until `finish` resolves. Throws CliError if the cluster stays unavailable.
+   */
+  async add(data: KeyData, after: readonly Command[] = []): Promise<void> {
+    const id = idOf(data);
+    await this.#writing.get(id);
+    await this.#window.add(() => {
+      const writing = this.#write(data, after).finally(() => this.#writing.delete(id));
+      this.#writing.set(id, writing);
+      return writing;
+    }, heldBytesOf(data));
+  }
+
+  /** Counts a key that the caller cannot offer. */
+  fail({ database, key, reason }: KeyProblem): void {
+    if (this.#counts.failed++ < FAILURES_NAMED_MAX) this.#failures.push({ database, key: Buffer.from(key), reason });
+  }
+
+  /** Waits for all writes. Throws CliError if the cluster stays unavailable. */
+  async finish(): Promise<LoadReport> {
+    await this.#window.drain();
+    return { ...this.#counts, failures: [...this.#failures], uncertain: [...this.#uncertain.values()] };
+  }
+
+  close(): void {
+    this.client.close();
+  }
+
+  async #write(data: KeyData, after: readonly Command[]): Promise<void> {
+    const { database, key, type } = data;
+    const onUncertain = () => type === 'list' && this.#uncertain.set(idOf(data), { database, key: Buffer.from(key) });
+    const outcome = await writeKey(this.client, data, { ...this.#options, after, onUncertain });
+    if (typeof outcome === 'string') this.#counts[outcome]++;
+    else this.fail({ database, key, reason: outcome.reason });
+  }
+}
+
+/** A write holds one chunk at a time, and the first is taken as typical. */
+function heldBytesOf(data: KeyData): number {
+  try {
+    const [chunk = []] = chunksOf(data.elements());
+    return chunk.reduce((sum, { name, value }) => sum + name.length + value.length + ELEMENT_OVERHEAD_BYTES, 0);
+  } catch (error) {
+    if (error instanceof StringTooLarge) return VALUE_BYTES_MAX;
+    throw error;
+  }
+}
