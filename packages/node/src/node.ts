@@ -11,6 +11,7 @@ import type { Phase } from './admin/http.ts';
 import type { MetricSources } from './admin/metrics.ts';
 import { type NodeConfig, resolveConfig } from './settings/config.ts';
 import { takeSettings } from './commands/server/config.ts';
+import { keysHere } from './commands/server/info.ts';
 import { Access } from './settings/access.ts';
 import { liveSettings } from './settings/live-settings.ts';
 import { Driver } from './requests/driver.ts';
@@ -143,8 +144,9 @@ export class KvdNode {
       stats: () => services.stats(),
       clients: server.clients,
       tls: this.#runtime.tls,
+      lastBackupMs: () => services.checkpoints.lastBackupMs,
       memoryMaxBytes: this.config.maxMemoryBytes,
-      keys: () => services.databases().reduce((sum, each) => sum + services.inDatabase(each).keysHeld().keys, 0),
+      keys: () => keysHere(services),
       clockAheadMs: () => services.clockAheadMs(this.config.id) ?? 0,
       peers: () => others.map(({ id }) => ({ id, reachable: services.reachable(id) })),
     };

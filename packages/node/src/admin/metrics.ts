@@ -23,6 +23,7 @@ export interface MetricSources {
   readonly memoryMaxBytes?: number;
   /** The keys of which this node holds a replica. */
   keys?(): number;
+  lastBackupMs?(): number;
 }
 
 export interface Sample {
@@ -84,7 +85,7 @@ function pauseFamily(turns: TimeHistogram): MetricFamily {
 
 /** All of kvd's own metrics, without those of the process. */
 export function metricFamilies(sources: MetricSources): readonly MetricFamily[] {
-  const { stats, clients, peers, clockAheadMs, tls, memoryMaxBytes = 0, keys } = sources;
+  const { stats, clients, peers, clockAheadMs, tls, memoryMaxBytes = 0, keys, lastBackupMs } = sources;
   const told = stats();
   const hints = Object.entries({ ...Object.fromEntries(peers().map(({ id }) => [id, 0])), ...told.hintsPending });
   const reached = peers().map(({ id, reachable }) => [id, Number(reachable)] as const);
@@ -93,6 +94,11 @@ export function metricFamilies(sources: MetricSources): readonly MetricFamily[] 
     family('kvd_build_info', 'gauge', 'Always 1. The label has the release.', labelled('version', [[KVD_VERSION, 1]])),
     gauge('kvd_keys', 'Keys of which this node holds a replica.', keys?.() ?? 0),
     gauge('kvd_memory_max_bytes', 'The setting max-memory-bytes.', memoryMaxBytes),
+    gauge(
+      'kvd_backup_last_success_timestamp_seconds',
+      'When this node last took part in a complete backup; 0: never.',
+      (lastBackupMs?.() ?? 0) / 1000,
+    ),
     gauge('kvd_uptime_seconds', 'Since the node began to start.', told.uptimeMs / 1000),
     gauge('kvd_incarnation', 'Number of this start of the node.', told.incarnation),
     gauge('kvd_slots_not_whole', 'Copies of slots here that have to be compared with the others.', told.copies.left),
@@ -124,6 +130,7 @@ function clientFamilies(clients: ClientRegistry): readonly MetricFamily[] {
     counter('kvd_client_connections', 'Client connections accepted.', clients.connectionsReceived),
     counter('kvd_client_connections_refused', 'Client connections turned away.', clients.connectionsRefused),
     counter('kvd_client_auth_failures', 'AUTH and HELLO with a wrong name or password.', clients.authFailures),
+    counter('kvd_client_denied_commands', 'Commands that their user may not run.', clients.denials.commands),
     counter('kvd_commands', 'Commands taken.', clients.commandsProcessed),
     counter('kvd_error_replies', 'Commands answered with an error.', clients.errorReplies),
     counter('kvd_client_received_bytes', 'Bytes from clients.', clients.bytesReceived),

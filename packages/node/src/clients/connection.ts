@@ -44,6 +44,7 @@ import {
   OUTPUT_BYTES_MAX,
   OUTPUT_PAUSE_BYTES,
   OUTPUT_STALL_MS,
+  PUSHED_BYTES_MAX,
   READ_AHEAD_BYTES_MAX,
   REFUSED_REPLY_BYTES,
   REQUEST_LIMITS,
@@ -56,6 +57,7 @@ import type { ByteGauge } from '../sessions/byte-gauge.ts';
 import { loadOf } from '../sessions/command-gauge.ts';
 import { isLarge, type Place } from '../sessions/large-requests.ts';
 import { resolveFor } from './queued-commands.ts';
+import { hasLostAccess } from './authorization.ts';
 import { Fifo } from './fifo.ts';
 import { ReplyInPieces } from './reply-in-pieces.ts';
 import { guardAgainstResend } from './resends.ts';
@@ -170,6 +172,8 @@ export class Connection {
   #lastWords: RespValue | undefined;
   /** A push that waits for the gap between two replies. */
   #notice: RespValue | undefined;
+  /** Values that answer no command. They leave once all replies have. */
+  readonly #pushes = new Fifo<RespValue>();
   /** Whether the owner counts this client as one that has given its password. */
   #isAuthenticated: boolean;
 
@@ -180,6 +184,7 @@ export class Connection {
     this.session = session;
     this.#isAuthenticated = session.authenticated;
     session.kill = () => this.destroy();
+    session.push = (value) => this.#push(value);
     if (!session.authenticated) this.#decoder.limits = UNAUTHENTICATED_LIMITS;
     socket.handle({
       data: (chunk) => this.#received(chunk),
@@ -198,6 +203,17 @@ export class Connection {
   notify(notice: RespValue): void {
     if (!this.session.wantsNotices || this.session.protocol !== 3 || this.session.closing) return;
     this.#notice = notice;
+    this.#owner.flushLater(this);
+  }
+
+  #push(value: RespValue): void {
+    if (this.session.closing) return;
+    if (this.#output.bytes > PUSHED_BYTES_MAX) {
+      this.session.closing = true;
+      return this.#cutOff('client-output-overflow', { bytes: this.#output.bytes, limit: PUSHED_BYTES_MAX });
+    }
+    this.#pushes.push(value);
+    this.#output.addAnswered(weightOf(value));
     this.#owner.flushLater(this);
   }
 
@@ -334,6 +350,7 @@ export class Connection {
     }
     this.session.clients.large.forget(this.session);
     this.#entries.clear();
+    this.#pushes.clear();
     this.#ahead = [];
     this.#output.close();
     this.#forgetInput();
@@ -448,7 +465,7 @@ export class Connection {
     // Do this now, not when the command starts: a later SELECT must not affect it.
     const { queued } = session;
     const { commandBytes } = this.#decoder;
-    const resolved = resolveFor(session, args, commandBytes);
+    const resolved = resolveFor(services, session, args, commandBytes);
     const entry = new RunningCommand(this, session.servicesOf(services), args, resolved);
     entry.requestBytes = commandBytes;
     // EXEC has taken over the words that were queued.
@@ -576,7 +593,7 @@ export class Connection {
   /** True when something was sent. */
   #send(): boolean {
     this.#measure();
-    const hasWords = this.#notice !== undefined || this.#lastWords !== undefined;
+    const hasWords = this.#notice !== undefined || this.#lastWords !== undefined || this.#pushes.length > 0;
     if (this.#output.isBlocked || (this.#entries.first?.value === undefined && !hasWords)) return false;
     const { writer } = this.#owner;
     const { isHeldUp } = this.#output;
@@ -605,6 +622,11 @@ export class Connection {
       this.#entries.shift();
       this.#output.addAnswered(-entry.weight);
       this.#requestBytes -= entry.requestBytes;
+    }
+    while (this.#pushes.length > 0 && this.inFlight === 0 && bytes + writer.lengthBytes < OUTPUT_PAUSE_BYTES) {
+      const value = this.#pushes.shift() as RespValue;
+      writer.write(value, this.session.protocol);
+      this.#output.addAnswered(-weightOf(value));
     }
     if (this.#lastWords !== undefined && this.inFlight === 0) {
       writer.write(this.#guarded(this.#lastWords), this.session.protocol);
@@ -695,9 +717,11 @@ export class Connection {
     });
   }
 
-  /** Call every STALL_LOOK_MS. Disconnects a client that reads none of a large output, or does not finish a command. */
+  /** Call every STALL_LOOK_MS. Disconnects a client that has lost its rights, reads none of a large output, or does not
+   * finish a command. */
   look(nowMs: number): void {
     if (this.#closed) return;
+    if (hasLostAccess(this.#owner.services, this.session)) return this.#cutOff('client-lost-access', {});
     // What is read ahead waits for the node, not for the client.
     const isAsked = !this.#paused && !this.#waits && !this.#inputEnded && !this.session.closing;
     if (this.#output.isStalled(nowMs, this.#isAheadFull ? 0 : OUTPUT_BYTES_MAX, OUTPUT_STALL_MS)) {

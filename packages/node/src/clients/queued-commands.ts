@@ -7,6 +7,9 @@ import { nameOf } from '../commands/common/arguments.ts';
 import { resolve, type Resolved } from '../commands/dispatch.ts';
 import { TOO_MANY_REQUESTS } from '../commands/common/reply-errors.ts';
 import { execSpec, watchSpec, whyNotInside } from '../commands/connection/transactions.ts';
+import { showToMonitors } from '../commands/server/monitor.ts';
+import type { NodeServices } from '../requests/services.ts';
+import { whyNotPermitted } from './authorization.ts';
 import type { Command } from '../resp/decoder.ts';
 import { REQUEST_BYTES_MAX } from '../resp/limits.ts';
 import { errorOf, failure, type RespValue, simple } from '../resp/value.ts';
@@ -22,10 +25,12 @@ const WATCHED_KEY_BYTES = 400;
 const ABOUT_IT: ReadonlySet<string> = new Set(['multi', 'discard', 'watch', 'reset', 'quit']);
 
 /** Decides what to run for the command. `bytes`: the size of its arguments, overhead included. */
-export function resolveFor(session: Session, args: Command, bytes: number): Resolved {
-  const resolved = resolve(args);
+export function resolveFor(services: NodeServices, session: Session, args: Command, bytes: number): Resolved {
+  let resolved = resolve(args);
   // The client will get NOAUTH, and nothing may be queued for it.
   if (!session.authenticated) return resolved;
+  if (session.user !== undefined) resolved = authorized(services, session, args, resolved);
+  if (session.clients.monitors.size > 0 && resolved.spec !== undefined) showToMonitors(services, session, args);
   const { queued, watched } = session;
   const isEnd = resolved.name === 'exec';
   if (isEnd && resolved.spec === undefined) {
@@ -56,6 +61,16 @@ export function resolveFor(session: Session, args: Command, bytes: number): Reso
     queued.bytes += bytes;
   } else queued.isBroken = true;
   return { spec: undefined, name: resolved.name, refusal: problem ?? QUEUED };
+}
+
+/** The user may have lost a right since a command was queued, so EXEC checks them all again. */
+function authorized(services: NodeServices, session: Session, args: Command, resolved: Resolved): Resolved {
+  const queued = resolved.name === 'exec' ? (session.queued?.commands ?? []) : [];
+  for (const command of [args, ...queued]) {
+    const refusal = whyNotPermitted(services, session, command);
+    if (refusal !== undefined) return { spec: undefined, name: resolved.name, refusal };
+  }
+  return resolved;
 }
 
 /**

@@ -1,6 +1,7 @@
 /** One command of a connection, from its arguments to its reply. It is the call that its handler gets. */
 import { slotOf } from '@kvd/ring';
 import { commonSlot, isReadOnly, keysOf, takesKeys } from '../commands/command-spec.ts';
+import { commandChain } from '../commands/command-table.ts';
 import { aloneOf, type Resolved } from '../commands/dispatch.ts';
 import { ORDERED_KEYS_MAX } from '../resp/limits.ts';
 import type { Command } from '../resp/decoder.ts';
@@ -117,7 +118,7 @@ export class RunningCommand implements PipelinedCall, QueuedCommand<RunningComma
   }
 }
 
-const SECRET_COMMANDS = new Set(['auth', 'hello', 'config|set']);
+const SECRET_COMMANDS = new Set(['auth', 'hello', 'config|set', 'acl|setuser', 'acl|dryrun']);
 
 /** Records the statistics of an answered command: its duration, whether it failed, and the slow log. */
 export function measure(entry: RunningCommand, nowMs: number): void {
@@ -138,8 +139,8 @@ export function measure(entry: RunningCommand, nowMs: number): void {
 
 /** Passwords and unknown commands are not logged. */
 function noteSlow(entry: RunningCommand, tookMs: number, session: Session, services: NodeServices): void {
-  const { name, spec } = entry.resolved;
-  if (spec === undefined || SECRET_COMMANDS.has(name)) return;
+  if (entry.resolved.spec === undefined || commandChain(entry.args).some(([{ name }]) => SECRET_COMMANDS.has(name)))
+    return;
   const { address, name: clientName, clients } = session;
   clients.slowLog.note({ args: entry.args, tookMs, wallMs: services.nowMs(), address, clientName });
 }

@@ -136,6 +136,7 @@ export class RespServer implements ConnectionOwner {
   closed(connection: Connection): void {
     this.#forgetUnauthenticated(connection);
     this.clients.remove(connection.session);
+    void this.services.checkpoints.end(connection.session);
     this.#connections.delete(connection);
     if (this.#connections.size > 0) return;
     if (this.#lookTimer !== undefined) this.services.runtime.timers.clear(this.#lookTimer);

@@ -21,6 +21,7 @@ export type CommandGroup =
   | 'connection'
   | 'server'
   | 'string'
+  | 'bitmap'
   | 'generic'
   | 'cluster'
   | 'kvd'
@@ -98,7 +99,7 @@ export interface CommandSpec {
   /** The number of arguments, including the name (and subcommand). A negative number means at least that many. */
   readonly arity: number;
   readonly flags: readonly CommandFlag[];
-  /** ACL categories beside those that the flags and the group imply. */
+  /** ACL categories beside those that the flags imply. A subject, such as `list`, replaces that of the group. */
   readonly categories?: readonly string[];
   /**
    * The position of the first key (0: no key), the position of the last key (-1: the last argument), and the step between

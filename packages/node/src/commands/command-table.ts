@@ -124,6 +124,21 @@ export function resolve(args: readonly Buffer[]): Resolved {
   return arityFits(found.spec, args.length) ? found : refusal(found.name, wrongArity(found.name));
 }
 
+/** KVD.EXPLAIN KVD.WITH … is the longest chain of prefixes; a longer one is refused when it runs. */
+const PREFIXES_MAX = 2;
+
+/** The command and those that it runs, each with its arguments. The list ends before one that cannot be run. */
+export function commandChain(args: readonly Buffer[]): readonly (readonly [FoundSpec, readonly Buffer[]])[] {
+  const chain: (readonly [FoundSpec, readonly Buffer[]])[] = [];
+  for (let own = args; own.length > 0 && chain.length <= PREFIXES_MAX; ) {
+    const found = resolve(own);
+    if (found.spec === undefined) break;
+    chain.push([found, own]);
+    own = found.spec.behind?.(own) ?? [];
+  }
+  return chain;
+}
+
 function resolveSubcommand(command: FoundSpec, args: readonly Buffer[]): Resolved {
   const word = args[1] as Buffer;
   const found = TABLE.find(`${command.name}|${nameOf(word)}`);

@@ -2,6 +2,9 @@
  * The entry to the command layer. Importing this file fills the command table. The families cannot be imported by the
  * table itself, because some of their commands look up other commands.
  */
+import { ACL_COMMAND } from './access/acl.ts';
+import { MONITOR_COMMAND } from './server/monitor.ts';
+import { BACKUP_COMMAND } from './cluster/backup.ts';
 import { BIT_COMMANDS } from './strings/bits.ts';
 import { CHANGE_COMMANDS } from './strings/changes.ts';
 import { CLUSTER_COMMAND } from './cluster/cluster.ts';
@@ -37,7 +40,7 @@ import { WAIT_COMMANDS } from './connection/wait.ts';
 import { WHOLE_KEY_COMMANDS } from './keys/whole-keys.ts';
 import type { PauseMode } from '../sessions/client-pause.ts';
 import type { CommandSpec } from './command-spec.ts';
-import { commandTable, resolve, type Resolved, run } from './command-table.ts';
+import { commandChain, commandTable, resolve, type Resolved, run } from './command-table.ts';
 import { MEMORY_COMMAND } from './server/memory.ts';
 import { OBJECT_COMMAND } from './keys/object.ts';
 
@@ -69,6 +72,8 @@ commandTable().add([
   ...WAIT_COMMANDS,
   ...SLOW_LOG_COMMANDS,
   ...SERVER_COMMANDS,
+  ACL_COMMAND,
+  MONITOR_COMMAND,
   OBJECT_COMMAND,
   MEMORY_COMMAND,
   ...EXPIRY_COMMANDS,
@@ -76,6 +81,7 @@ commandTable().add([
   ...KVD_COMMANDS,
   KEYSPACE_COMMAND,
   KVD_CLUSTER_COMMAND,
+  BACKUP_COMMAND,
   ...VERSION_COMMANDS,
   ...SESSION_COMMANDS,
   ...EXPLAIN_COMMANDS,
@@ -92,7 +98,7 @@ export function isHeldBack(
 ): boolean {
   const { spec, name } = resolve(args);
   if (spec === undefined || name === 'client|unpause') return false;
-  if (mode === 'all' || mayWrite(spec, args)) return true;
+  if (mode === 'all' || commandChain(args).some(([each]) => each.spec.flags.includes('write'))) return true;
   return name === 'exec' && queued.some((each) => isHeldBack(mode, each));
 }
 
@@ -100,16 +106,4 @@ export function isHeldBack(
 export function aloneOf(spec: CommandSpec, args: readonly Buffer[]): CommandSpec['alone'] {
   const behind = spec.behind?.(args) ?? [];
   return behind.length === 0 ? spec.alone : resolve(behind).spec?.alone;
-}
-
-/** KVD.EXPLAIN KVD.WITH … is the longest chain of prefixes; a longer one is refused. */
-const PREFIXES_MAX = 2;
-
-function mayWrite(spec: CommandSpec, args: readonly Buffer[], prefixes = 0): boolean {
-  if (spec.flags.includes('write')) return true;
-  if (prefixes === PREFIXES_MAX) return false;
-  const behind = spec.behind?.(args) ?? [];
-  if (behind.length === 0) return false;
-  const { spec: inner } = resolve(behind);
-  return inner !== undefined && mayWrite(inner, behind, prefixes + 1);
 }

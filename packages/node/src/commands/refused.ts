@@ -26,7 +26,7 @@ const COMMANDS: ReadonlyMap<string, string> = new Map([
     'sync psync replicaof slaveof replconf failover sentinel',
   ),
   ...because(
-    'every write is on disk when it is answered; a backup of a node is a copy of its data directory while it is stopped',
+    'every write is on disk when it is answered; kvctl backup makes a backup of the running cluster',
     'save bgsave',
   ),
   ...because(
@@ -43,7 +43,6 @@ const COMMANDS: ReadonlyMap<string, string> = new Map([
   ),
   ['shutdown', 'a client does not stop a node; send SIGTERM to kvd, which answers what it has begun and then ends'],
   ['debug', 'it would show or harm the inside of one node; KVD.EXPLAIN, KVD.LOCATE and KVD.STATS show what happens'],
-  ['monitor', 'commands are not told to other clients; SLOWLOG GET and KVD.EXPLAIN show what happens'],
   [
     'move',
     'a key stays in its database, which is part of its address; read it, SELECT the other database, and write it there',
@@ -56,8 +55,6 @@ const COMMANDS: ReadonlyMap<string, string> = new Map([
 ]);
 
 const SUBCOMMANDS: ReadonlyMap<string, string> = new Map([
-  ...because('there is one user, default; requirepass is its password', 'setuser deluser getuser load save log', 'acl'),
-  ['acl cat', 'COMMAND LIST FILTERBY ACLCAT category lists the commands of one'],
   ...because(NO_MODULES, 'load loadex unload', 'module'),
   ...because(EXPLICIT_RING, 'addslots addslotsrange delslots delslotsrange flushslots setslot', 'cluster'),
   ...because(EXPLICIT_RING, 'meet forget replicate failover reset bumpepoch set-config-epoch saveconfig', 'cluster'),

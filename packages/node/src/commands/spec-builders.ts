@@ -40,7 +40,11 @@ export function operationFamily(shared: Traits): SpecBuilder<KeyOperation> {
 export function container(name: string, subcommands: readonly CommandSpec[], own?: Partial<CommandSpec>): CommandSpec {
   const { group, categories } = subcommands[0] as CommandSpec;
   const lines = helpLines(name, subcommands);
-  const helping = family({ flags: ['loading', 'stale'], group, ...(categories && { categories }) });
+  const helping = family({
+    flags: ['loading', 'stale'],
+    group,
+    categories: categories?.filter((each) => each !== 'clusteradmin') ?? [],
+  });
   const help = helping('help', 2, (call) => call.reply(lines));
   return { name, arity: -2, flags: [], group, subcommands: [...subcommands, help], ...own };
 }

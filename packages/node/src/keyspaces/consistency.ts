@@ -94,7 +94,7 @@ export function checkedTable(
   before: KeyspaceTable,
   rest: ConsistencyLimits & { readonly configured: Consistency },
 ): KeyspaceTable {
-  if (made === before) return made;
+  if (made.entries === before.entries) return made;
   for (const { prefix, settings } of made.entries) {
     if (settings === undefined) continue;
     const { configured, datacenter } = rest;

@@ -53,7 +53,7 @@ export class KeyspaceRegistry {
   /** Loads what is stored. Throws NodeError NODE_BAD_STATE. */
   constructor(dependencies: KeyspaceRegistryDependencies) {
     this.#deps = dependencies;
-    this.#table = load(dependencies.engine);
+    this.#table = loadKeyspaces(dependencies.engine);
   }
 
   /** The node's name. */
@@ -153,7 +153,8 @@ export function saveKeyspaces(table: KeyspaceTable, batch: WriteBatch): void {
   batch.put(TABLE_KEY, table.encode());
 }
 
-function load(engine: Engine): KeyspaceTable {
+/** Throws NodeError NODE_BAD_STATE. */
+export function loadKeyspaces(engine: Engine): KeyspaceTable {
   const bytes = engine.getSync(TABLE_KEY);
   if (bytes === undefined) return KeyspaceTable.EMPTY;
   try {

@@ -43,6 +43,7 @@ import type { NodeParts } from './node-parts.ts';
 import type { Trace } from './request-traces.ts';
 import { Read, Write } from './request.ts';
 import { retryOrEnd, withRetries } from './retries.ts';
+import { Checkpoints } from '../shard/checkpoints.ts';
 import type { ScanPage, ScanRange } from '../shard/record-scan.ts';
 import type { ScanOutcome, ScanRequest } from './scan-reader.ts';
 import type { Copies, CopiesRequest, KeysHeld, NodeServices, NodeStats, RequestOptions } from './services.ts';
@@ -56,6 +57,7 @@ export class Entry implements NodeServices {
   readonly budget: TurnBudget;
   readonly access: Access;
   readonly hot: HotKeys;
+  readonly checkpoints: Checkpoints;
   readonly applicants: Applicants;
   readonly stats: () => NodeStats;
   readonly #parts: NodeParts;
@@ -77,6 +79,8 @@ export class Entry implements NodeServices {
     this.budget = parts.budget;
     this.access = parts.access;
     this.applicants = parts.applicants;
+    this.checkpoints =
+      of?.first.checkpoints ?? new Checkpoints(parts.engine, parts.config.dataDirectory, parts.runtime);
     this.hot = of?.first.hot ?? new HotKeys(() => parts.runtime.clock.monotonicMs());
     this.database = of?.database ?? 0;
     this.#all = of === undefined ? [this] : of.first.#all;
@@ -156,6 +160,10 @@ export class Entry implements NodeServices {
 
   ringWaitsFor(): readonly string[] {
     return this.#driver.changes.waitsFor;
+  }
+
+  holdsFormerSlots(): boolean {
+    return this.#parts.copies.leaving > 0;
   }
 
   members(): readonly MemberView[] {

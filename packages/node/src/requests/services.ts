@@ -30,6 +30,7 @@ import type { ForcedPlan } from '../placement/forced-ring.ts';
 import type { KeyCountOutcome } from './key-count.ts';
 import type { Runtime } from '../runtime/runtime.ts';
 import type { TurnBudget } from '../runtime/turn-budget.ts';
+import type { Checkpoints } from '../shard/checkpoints.ts';
 import type { ScanPage, ScanRange } from '../shard/record-scan.ts';
 import type { ScanOutcome, ScanRequest } from './scan-reader.ts';
 
@@ -108,6 +109,8 @@ export interface NodeServices {
   readonly access: Access;
   /** What the clients of this node ask for most. */
   readonly hot: HotKeys;
+  /** The checkpoints that backups are reading. */
+  readonly checkpoints: Checkpoints;
   /** The database in which all keys are: that of SELECT, 0 to 15. */
   readonly database: number;
   /** @deprecated Never set: causal guarantees belong to a connection. */
@@ -141,6 +144,8 @@ export interface NodeServices {
   forceRing(isMeant: boolean, done: (told: ForcedPlan | Error) => void): void;
   /** Members for which the change under way waits. */
   ringWaitsFor(): readonly string[];
+  /** Whether this node still has replicas of slots that it no longer owns. */
+  holdsFormerSlots(): boolean;
   members(): readonly MemberView[];
   /** True when this node has a connection to the member now. */
   reachable(id: string): boolean;

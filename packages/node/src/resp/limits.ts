@@ -8,6 +8,8 @@ export const OUTPUT_PAUSE_BYTES = 1024 * 1024;
 /** When more output than this waits, the client must read some of it every OUTPUT_STALL_MS, or it is disconnected. */
 export const OUTPUT_BYTES_MAX = 64 * 1024 * 1024;
 export const OUTPUT_STALL_MS = 10_000;
+/** A client that gets values without asking, as under MONITOR, is disconnected when more output than this waits. */
+export const PUSHED_BYTES_MAX = 32 * 1024 * 1024;
 /** Bytes written to a client's socket at a time. */
 export const WRITE_BYTES = 256 * 1024;
 /** When commands whose replies are not sent yet hold more bytes than this, nothing more is taken or read. */

@@ -5,6 +5,8 @@ import { ClientPause } from './client-pause.ts';
 import { CommandStats } from '../stats/command-stats.ts';
 import { ByteGauge } from './byte-gauge.ts';
 import { CommandGauge } from './command-gauge.ts';
+import { DenialLog } from './denial-log.ts';
+import { LoginLimit } from './login-limit.ts';
 import { LargeRequests } from './large-requests.ts';
 import { CONNECTIONS_MAX } from '../resp/limits.ts';
 import { MAX_MEMORY_BYTES, memoryShares } from '../settings/memory-shares.ts';
@@ -47,6 +49,10 @@ export class ClientRegistry {
   readonly warnings = new LimitedWarnings();
   /** AUTH and HELLO with a wrong name or password. */
   authFailures = 0;
+  readonly logins = new LoginLimit();
+  readonly denials = new DenialLog();
+  /** The sessions that have sent MONITOR. */
+  readonly monitors = new Set<Session>();
   /** What CONFIG SET has set at this node. */
   readonly settings: LiveSettings;
   /** The encoding thresholds that CONFIG SET has changed, by their current names. */
@@ -84,6 +90,7 @@ export class ClientRegistry {
 
   remove(session: Session): void {
     this.#sessions.delete(session.id);
+    this.monitors.delete(session);
   }
 
   get size(): number {

@@ -2,6 +2,7 @@
 import type { Consistency, Keyspace } from '@kvd/replication';
 import type { CausalSession } from './causal-session.ts';
 import type { RespProtocol } from '../resp/encoder.ts';
+import type { RespValue } from '../resp/value.ts';
 import type { NodeServices } from '../requests/services.ts';
 import type { ConsistencyOverrides } from '../keyspaces/consistency.ts';
 import { ConnectionWrites } from './connection-writes.ts';
@@ -35,6 +36,8 @@ export class Session {
   readonly createdMs: number;
   protocol: RespProtocol = 2;
   authenticated: boolean;
+  /** Who has logged in; undefined for the user `default`. */
+  user: { readonly name: string; readonly createdAt: number } | undefined;
   name = '';
   libraryName = '';
   libraryVersion = '';
@@ -67,6 +70,8 @@ export class Session {
   replies: 'on' | 'off' | 'skip' = 'on';
   /** Closes the connection synchronously. The connection sets this function. */
   kill: () => void = () => {};
+  /** Sends a value that answers no command, once no reply is due. The connection sets this function. */
+  push: (value: RespValue) => void = () => {};
   /** No command is taken after this one; its reply is sent, then the connection ends. */
   closing = false;
   /**
@@ -106,13 +111,20 @@ export class Session {
     return made;
   }
 
+  get userName(): string {
+    return this.user?.name ?? 'default';
+  }
+
   /** The client's address and name, for the log. */
   get described(): string {
-    return this.name === '' ? this.address : `${this.address} (${this.name})`;
+    const client = this.name === '' ? this.address : `${this.address} (${this.name})`;
+    return this.user === undefined ? client : `${client} as ${this.user.name}`;
   }
 
   /** Restores the state of a new connection, but keeps the id. */
   reset(): void {
+    this.user = undefined;
+    this.clients.monitors.delete(this);
     this.protocol = 2;
     this.replies = 'on';
     this.name = '';

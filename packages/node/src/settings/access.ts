@@ -1,5 +1,5 @@
 /**
- * Who may talk to this node as a client: the password, and protected mode where there is none. One user, `default`, as in Redis.
+ * Who may talk to this node as a client: the password of the user `default`, and protected mode where there is none.
  * A password set while the node runs holds until it ends, for connections made from then on.
  *
  * Passwords are compared as MACs under a key of this process, so the length and the time are the same for any input.
@@ -29,7 +29,7 @@ export class Access {
   }
 
   /**
-   * '' if no password is required. As in Redis, CONFIG GET shows it to authenticated clients; nothing else may show it.
+   * '' if no password is required. As in Redis, CONFIG GET shows it to the user `default`; nothing else may show it.
    */
   get password(): string {
     return this.#password;

@@ -364,7 +364,7 @@ describe('connection', () => {
     ],
     [
       'SAVE',
-      '-ERR kvd: SAVE is not available: every write is on disk when it is answered; a backup of a node is a copy of its data directory while it is stopped',
+      '-ERR kvd: SAVE is not available: every write is on disk when it is answered; kvctl backup makes a backup of the running cluster',
     ],
     ['JSON.GET k', '-ERR kvd: JSON.GET is not available: there are no modules'],
     ['__proto__', "-ERR unknown command '__proto__', with args beginning with:"],

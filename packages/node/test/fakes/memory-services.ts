@@ -70,6 +70,7 @@ export class MemoryServices implements NodeServices {
   readonly runtime: Runtime;
   readonly budget: TurnBudget;
   readonly access: Access;
+  readonly checkpoints = { end: async () => {} };
   readonly time: ManualTime;
   readonly requests: Request[] = [];
   /** Keep requests until `release`. */

@@ -1,8 +1,10 @@
 /**
- * What is set for keys by their prefix, and the generation of each database: one table, of which every member has a copy.
+ * What is set for keys by their prefix, the generation of each database, and the users: one table, of which every member
+ * has a copy.
  *
  *   entries      by prefix: the greatest of (version, hybrid time, actor) counts
  *   generations  by database: the greatest counts
+ *   users        by name, like entries (users.ts)
  *
  * Invariants: a table never changes; `merge` is associative, commutative and idempotent, so that members which have heard
  * the same changes, in whatever order, have equal tables, equal bytes and equal digests. A prefix that was unset keeps its
@@ -22,6 +24,7 @@ import { murmur3 } from '../murmur3.ts';
 import { compareEntries, comparePrefixes, entryField, type KeyspaceEntry, PREFIX_BYTES_MAX } from './entry.ts';
 import { type Keyspace, KeyspaceIndex } from './keyspace.ts';
 import type { KeyspaceSettings } from './settings.ts';
+import { mergeUsers, readUsers, type UserEntry, type Users, withUser, writeUsers } from './users.ts';
 
 /** Databases of `SELECT`: 0 to 15. */
 export const DATABASES = 16;
@@ -33,6 +36,8 @@ export const KEYSPACE_TABLE_BYTES_MAX = 64 * 1024;
 export const GENERATION_MAX = 0xfffffffe;
 const MERGED_ENTRIES_MAX = 4096;
 const FORMAT = 1;
+/** The format of a table that has users. */
+const FORMAT_WITH_USERS = 2;
 const TABLE_BYTES = 256;
 
 const generationsField = list(structure({ database: byte, generation: number }));
@@ -53,18 +58,21 @@ export interface SettingsChange extends KeyspaceStamp {
 export type UnsetChange = Omit<SettingsChange, 'settings'>;
 
 export class KeyspaceTable {
-  static readonly EMPTY = new KeyspaceTable([], new Array<number>(DATABASES).fill(0));
+  static readonly EMPTY = new KeyspaceTable([], new Array<number>(DATABASES).fill(0), new Map());
 
   /** Ascending by prefix, unset ones included. */
   readonly entries: readonly KeyspaceEntry[];
+  /** By name, deleted ones included. */
+  readonly users: Users;
   /** Generation of each database, by its number. */
   readonly #generations: readonly number[];
   readonly #index: KeyspaceIndex;
   #encoded: Buffer | undefined;
   #digest: string | undefined;
 
-  private constructor(entries: readonly KeyspaceEntry[], generations: readonly number[]) {
+  private constructor(entries: readonly KeyspaceEntry[], generations: readonly number[], users: Users) {
     this.entries = entries;
+    this.users = users;
     this.#generations = generations;
     this.#index = new KeyspaceIndex(entries);
   }
@@ -72,7 +80,8 @@ export class KeyspaceTable {
   /** Throws REPLICATION_BAD_KEYSPACES unless the bytes are the canonical form of a table. */
   static decode(bytes: Uint8Array): KeyspaceTable {
     const reader = new ByteReader(bytes, 'REPLICATION_BAD_KEYSPACES');
-    if (reader.uint8() !== FORMAT) reader.fail('another format than 1');
+    const format = reader.uint8();
+    if (format !== FORMAT && format !== FORMAT_WITH_USERS) reader.fail('another format than 1 and 2');
     const generations = readGenerations(reader);
     const entries = entriesField.read(reader);
     if (entries.length > MERGED_ENTRIES_MAX) reader.fail(`${entries.length} entries`);
@@ -80,8 +89,9 @@ export class KeyspaceTable {
       const before = entries[i - 1];
       if (before !== undefined && comparePrefixes(before, entry) >= 0) reader.fail('prefixes that do not ascend');
     });
+    const users = format === FORMAT ? new Map() : readUsers(reader);
     reader.end();
-    return new KeyspaceTable(entries, generations);
+    return new KeyspaceTable(entries, generations, users);
   }
 
   /** The keyspace that the key is in; the same object for all keys of it, as long as the table is the same. */
@@ -133,14 +143,20 @@ export class KeyspaceTable {
     const isGeneration = Number.isInteger(generation) && generation >= 0 && generation <= GENERATION_MAX;
     if (!isDatabase || !isGeneration) throw new RangeError(`generation ${generation} of database ${database}`);
     if (generation <= this.generationOf(database)) return this;
-    return new KeyspaceTable(this.entries, this.#generations.with(database, generation));
+    return new KeyspaceTable(this.entries, this.#generations.with(database, generation), this.users);
+  }
+
+  /** An empty definition deletes the user. Throws REPLICATION_KEYSPACE_LIMIT. */
+  withUser(line: Omit<UserEntry, 'version'>): KeyspaceTable {
+    return new KeyspaceTable(this.entries, this.#generations, withUser(this.users, line));
   }
 
   /** Merges the changes of both tables. Returns this same table if the other adds nothing. */
   merge(other: KeyspaceTable): KeyspaceTable {
     if (other === this) return this;
     const lines = new Map(this.entries.map((entry) => [nameOf(entry), entry]));
-    let isSame = true;
+    const users = mergeUsers(this.users, other.users);
+    let isSame = users === this.users;
     for (const entry of other.entries) {
       const mine = lines.get(nameOf(entry));
       if (mine !== undefined && compareEntries(mine, entry) >= 0) continue;
@@ -149,7 +165,7 @@ export class KeyspaceTable {
     }
     const generations = this.#generations.map((mine, database) => Math.max(mine, other.generationOf(database)));
     if (isSame && generations.every((each, database) => each === this.generationOf(database))) return this;
-    return new KeyspaceTable(latest([...lines.values()]), generations);
+    return new KeyspaceTable(latest([...lines.values()]), generations, users);
   }
 
   equals(other: KeyspaceTable): boolean {
@@ -160,13 +176,14 @@ export class KeyspaceTable {
   encode(): Buffer {
     if (this.#encoded !== undefined) return this.#encoded;
     const writer = new ByteWriter(TABLE_BYTES);
-    writer.uint8(FORMAT);
+    writer.uint8(this.users.size === 0 ? FORMAT : FORMAT_WITH_USERS);
     const generations = this.#generations.map((generation, database) => ({ database, generation }));
     generationsField.write(
       writer,
       generations.filter(({ generation }) => generation > 0),
     );
     entriesField.write(writer, this.entries);
+    if (this.users.size > 0) writeUsers(writer, this.users);
     this.#encoded = writer.finish();
     return this.#encoded;
   }
@@ -191,9 +208,9 @@ export class KeyspaceTable {
     const before = this.#lineOf(line.prefix);
     const entry = { ...line, version: (before?.version ?? 0) + 1 };
     const others = this.entries.filter((each) => each !== before);
-    const made = new KeyspaceTable([...others, entry].sort(comparePrefixes), this.#generations);
-    if (before === undefined) refuseTooMany(made);
-    return made;
+    const entries = [...others, entry].sort(comparePrefixes);
+    if (before === undefined) refuseTooMany(new KeyspaceTable(entries, this.#generations, new Map()));
+    return new KeyspaceTable(entries, this.#generations, this.users);
   }
 }
 

@@ -193,7 +193,7 @@ function withPreset(
 }
 
 const reads = family({ flags: ['loading', 'stale', 'fast'], group: 'kvd', outermost: true });
-const changes = family({ flags: ['admin'], group: 'kvd', outermost: true });
+const changes = family({ flags: ['admin'], categories: ['clusteradmin'], group: 'kvd', outermost: true });
 
 export const KEYSPACE_COMMAND: CommandSpec = container(
   'kvd.keyspace',

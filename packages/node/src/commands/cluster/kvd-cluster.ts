@@ -336,7 +336,7 @@ function abort(call: Call): void {
   change(call, (ring) => (ring.change?.state === 'staged' ? unstage(ring) : abortChange(ring)));
 }
 
-const admin = family({ flags: ['admin'], group: 'kvd' });
+const admin = family({ flags: ['admin'], categories: ['clusteradmin'], group: 'kvd' });
 const anyone = family({ flags: ['stale'], group: 'kvd' });
 
 export const KVD_CLUSTER_COMMAND: CommandSpec = container('kvd.cluster', [

@@ -10,6 +10,8 @@ import { isPrefix, readOptions } from '../common/consistency-options.ts';
 import { commandDocs } from '../docs.ts';
 import { notAvailable, wrongArity } from '../common/reply-errors.ts';
 import { family, helpEntry } from '../spec-builders.ts';
+import { keysHere, KVD_VERSION } from '../server/info.ts';
+import { TIME_BOUNDS_SECONDS } from '../../stats/histograms.ts';
 import { isReachable } from './cluster-view.ts';
 
 /** Keys and slots that KVD.HOT tells of, unless it is asked for another number. */
@@ -128,8 +130,22 @@ function locate(call: Call): void {
 
 function stats(call: Call): void {
   const { connectionsReceived, connectionsRefused, commandsProcessed, errorReplies, size } = call.session.clients;
-  const clients = { connected: size, connectionsReceived, connectionsRefused, commandsProcessed, errorReplies };
-  call.reply(JSON.stringify({ ...call.services.stats(), clients }));
+  const { bytesReceived, bytesSent, times } = call.session.clients;
+  // The counts of commands on keys by their duration. The last bucket has no upper bound.
+  const latency = {
+    boundsSeconds: TIME_BOUNDS_SECONDS,
+    reads: [...times.read.counts],
+    writes: [...times.write.counts],
+  };
+  const counts = { connectionsReceived, connectionsRefused, commandsProcessed, errorReplies, bytesReceived, bytesSent };
+  const clients = { connected: size, ...counts, latency };
+  const { services } = call;
+  const own = {
+    version: KVD_VERSION,
+    certificateExpiresAtMs: services.runtime.tls?.expiresAtMs,
+    keys: keysHere(services),
+  };
+  call.reply(JSON.stringify({ ...services.stats(), ...own, clients }));
 }
 
 /** The lines of KVD.HELP: kvd's own commands, in the format of Redis's HELP, made from the table. */
@@ -140,7 +156,7 @@ function lines(): readonly RespValue[] {
 }
 
 /** The family of the commands that run another command. */
-export const prefix = family({ flags: ['movablekeys'], group: 'kvd', outermost: true });
+export const prefix = family({ flags: ['movablekeys'], categories: ['connection'], group: 'kvd', outermost: true });
 const report = family({ flags: ['loading', 'stale'], group: 'kvd' });
 
 export const KVD_COMMANDS: readonly CommandSpec[] = [
@@ -151,10 +167,11 @@ export const KVD_COMMANDS: readonly CommandSpec[] = [
   prefix('kvd.local', -2, runLocal, {
     flags: ['readonly', 'movablekeys'],
     findKeys: (args) => keysOfInner(args.slice(1)),
+    behind: (args) => args.slice(1),
   }),
   report('kvd.members', 1, members),
   report('kvd.locate', 2, locate),
-  report('kvd.hot', -1, hot),
+  report('kvd.hot', -1, hot, { categories: ['admin', 'dangerous'] }),
   report('kvd.stats', 1, stats),
   report('kvd.help', 1, (call) => call.reply(lines())),
 ];

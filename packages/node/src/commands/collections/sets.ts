@@ -138,7 +138,7 @@ export const SET_TYPE_COMMANDS: readonly CommandSpec[] = [
   stores('sinterstore', -3, stored(intersectionOf), { lastKey: -1 }),
   stores('sdiffstore', -3, stored(differenceOf), { lastKey: -1 }),
   looksUp('sismember', 3, sismember, { keyFlags: ['RO'] }),
-  looksUp('smismember', -3, smismember, { keyFlags: ['RO'] }),
+  looksUp('smismember', -3, smismember),
   combines('sunion', -2, sunion.handler, sunion),
   filtered('sinter', intersectionOf, { isIntersection: true }),
   filtered('sdiff', differenceOf, { isIntersection: false }),

@@ -59,8 +59,9 @@ function filterOf({ services }: Call, name: string, value: string): Filter {
     case 'LADDR':
       return () => addressText(services.config.host, services.config.port) === value;
     case 'USER':
-      if (value !== 'default') throw new Refused(`ERR No such user '${value}'`);
-      return () => true;
+      if (value !== 'default' && !services.keyspaces().users.has(value))
+        throw new Refused(`ERR No such user '${value}'`);
+      return (other) => other.userName === value;
     default:
       throw new Refused(SYNTAX);
   }

@@ -70,7 +70,7 @@ function describe(call: Call, session: Session): string {
   const { host, port } = call.services.config;
   const seconds = (sinceMs: number): number => Math.floor((clock.monotonicMs() - sinceMs) / 1000);
   const { queued, noEvict, noTouch } = session;
-  const flags = `${queued === undefined ? '' : 'x'}${noEvict ? 'e' : ''}${noTouch ? 'T' : ''}`;
+  const flags = `${session.clients.monitors.has(session) ? 'O' : ''}${queued === undefined ? '' : 'x'}${noEvict ? 'e' : ''}${noTouch ? 'T' : ''}`;
   const fields = [
     `id=${session.id}`,
     `addr=${session.address}`,
@@ -85,7 +85,7 @@ function describe(call: Call, session: Session): string {
     `qbuf=0 qbuf-free=0 argv-mem=0 multi-mem=${queued?.bytes ?? 0}`,
     'rbs=0 rbp=0 obl=0 oll=0 omem=0 tot-mem=0 events=r',
     `cmd=${session.lastCommand}`,
-    'user=default redir=-1',
+    `user=${session.userName} redir=-1`,
     `resp=${session.protocol}`,
     `lib-name=${session.libraryName}`,
     `lib-ver=${session.libraryVersion}`,

@@ -2,7 +2,7 @@
 import { Buffer } from 'node:buffer';
 import { DATABASES } from '@kvd/replication';
 import { failure, mapOf, OK, type RespValue, simple } from '../../resp/value.ts';
-import { hostOf } from '../../runtime/address.ts';
+import { logIn } from '../access/login.ts';
 import type { Call, CommandSpec } from '../command-spec.ts';
 import { SYNTAX_ERROR, wrongArity } from '../common/reply-errors.ts';
 import { REDIS_VERSION } from '../server/info.ts';
@@ -11,7 +11,6 @@ import { Refused } from '../../shard/transaction-limits.ts';
 import { int64Of } from '../common/arguments.ts';
 
 const PONG = simple('PONG');
-const WRONG_PASSWORD = failure('WRONGPASS invalid username-password pair or user is disabled.');
 const NO_PASSWORD_IS_SET = failure(
   'ERR AUTH <password> called without any password configured for the default user. Are you sure your configuration is correct?',
 );
@@ -58,20 +57,9 @@ function auth(call: Call): void {
   if (args.length > 3) return call.reply(SYNTAX_ERROR);
   if (args.length === 2 && !call.services.access.needsPassword) return call.reply(NO_PASSWORD_IS_SET);
   const user = args.length === 3 ? (args[1] as Buffer) : DEFAULT_USER;
-  if (!isRight(call, user, args.at(-1) as Buffer)) return call.reply(WRONG_PASSWORD);
+  call.session.user = logIn(call, user, args.at(-1) as Buffer);
   call.session.authenticated = true;
   call.reply(OK);
-}
-
-/** The password is compared whoever the user is, so that the time taken does not tell which users there are. */
-function isRight(call: Call, user: Buffer, password: Buffer): boolean {
-  const { services, session } = call;
-  const isPassword = services.access.isRight(password);
-  if (isPassword && user.equals(DEFAULT_USER)) return true;
-  const { clients, address } = session;
-  clients.warnings.warn(services.runtime, 'client-auth-failed', hostOf(address), { client: address });
-  clients.authFailures++;
-  return false;
 }
 
 /** `HELLO [protocol [AUTH user password] [SETNAME name]]`: nothing is changed unless all of it is right. */
@@ -80,11 +68,11 @@ function hello(call: Call): void {
   const protocol = args.length > 1 ? int64Of(args[1], BAD_PROTOCOL) : BigInt(session.protocol);
   if (protocol !== 2n && protocol !== 3n) return call.reply(failure('NOPROTO unsupported protocol version'));
   let name: string | undefined;
-  let { authenticated } = session;
+  let { authenticated, user } = session;
   for (let i = 2; i < args.length; i++) {
     const option = (args[i] as Buffer).toString('latin1', 0, 16).toUpperCase();
     if (option === 'AUTH' && i + 2 < args.length) {
-      if (!isRight(call, args[i + 1] as Buffer, args[i + 2] as Buffer)) return call.reply(WRONG_PASSWORD);
+      user = logIn(call, args[i + 1] as Buffer, args[i + 2] as Buffer);
       authenticated = true;
       i += 2;
     } else if (option === 'SETNAME' && i + 1 < args.length) {
@@ -95,6 +83,7 @@ function hello(call: Call): void {
   }
   if (!authenticated) return call.reply(HELLO_WITHOUT_AUTH);
   session.authenticated = true;
+  session.user = user;
   session.protocol = protocol === 3n ? 3 : 2;
   if (name !== undefined) session.name = name;
   call.reply(describeServer(call));

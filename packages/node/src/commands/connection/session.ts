@@ -105,7 +105,12 @@ function toggle({ session, reply }: Call, name: 'CAUSAL' | 'ORDERED', word: stri
   reply(OK);
 }
 
-const setting = family({ flags: ['noscript', 'loading', 'stale', 'fast'], group: 'kvd', outermost: true });
+const setting = family({
+  flags: ['noscript', 'loading', 'stale', 'fast'],
+  categories: ['connection'],
+  group: 'kvd',
+  outermost: true,
+});
 
 export const SESSION_COMMANDS: readonly CommandSpec[] = [
   // Earlier commands that still wait must run with the settings under which they were sent.

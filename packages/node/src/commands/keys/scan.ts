@@ -146,6 +146,6 @@ const reads = family({ flags: ['readonly'], group: 'generic', alone: true });
 export const SCAN_COMMANDS: readonly CommandSpec[] = [
   reads('scan', -2, scan, { categories: ['keyspace'], alone: 'behind-keys' }),
   reads('keys', 2, keys, { categories: ['dangerous'] }),
-  reads('dbsize', 1, dbsize, { group: 'server' }),
+  reads('dbsize', 1, dbsize, { group: 'server', categories: ['keyspace', 'fast'] }),
   reads('randomkey', 1, randomKey),
 ];

@@ -199,6 +199,13 @@ function numberIn(text: string): number {
   return Number(text.replace(/inf(inity)?$/i, 'Infinity'));
 }
 
+/** Whether the command is a SORT that looks up other keys, which are not among its arguments. */
+export function readsKeysByPattern(name: string, args: readonly Buffer[]): boolean {
+  const isLookUp = (word: Buffer, i: number): boolean =>
+    ['BY', 'GET'].includes(optionName(word)) && args[i + 1]?.includes('*') === true;
+  return (name === 'sort' || name === 'sort_ro') && args.some(isLookUp);
+}
+
 const sortReadOnly: Run = (transaction, args) => {
   if (readSort(args).store !== undefined) throw new Refused(SYNTAX);
   return sort(transaction, args);
@@ -206,6 +213,7 @@ const sortReadOnly: Run = (transaction, args) => {
 
 const reads = coordinatedFamily({ group: 'generic', flags: ['readonly'], keyFlags: ['RO', 'access'] });
 const writes = coordinatedFamily({ group: 'generic', flags: ['write', 'denyoom'], keyFlags: ['RO', 'access'] });
+const SORTS = ['set', 'sortedset', 'list', 'dangerous'];
 const MOVES = { lastKey: 2, keyFlags: ['RW', 'access', 'delete'] } as const;
 
 export const WHOLE_KEY_COMMANDS: readonly CommandSpec[] = [
@@ -216,8 +224,8 @@ export const WHOLE_KEY_COMMANDS: readonly CommandSpec[] = [
   writes('restore', -4, restore, { categories: ['dangerous'], keyFlags: ['OW', 'update'] }),
   writes('sort', -2, sort, {
     flags: ['write', 'denyoom', 'movablekeys'],
-    categories: ['dangerous'],
+    categories: SORTS,
     findKeys: (args) => keysWithStore(args, 2, { BY: 1, GET: 1, LIMIT: 2, STORE: 1 }),
   }),
-  reads('sort_ro', -2, sortReadOnly, { flags: ['readonly', 'movablekeys'], categories: ['dangerous'] }),
+  reads('sort_ro', -2, sortReadOnly, { flags: ['readonly', 'movablekeys'], categories: SORTS }),
 ];

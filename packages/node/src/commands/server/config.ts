@@ -81,7 +81,9 @@ function kebab(name: string): string {
 
 /** As in Redis, a name that is not a pattern is returned in the client's spelling. Each setting is returned once. */
 function get(call: Call): void {
-  const all = settings(call.services, call.session.clients);
+  const all = new Map(settings(call.services, call.session.clients));
+  // With it, any user could log in as the administrator.
+  if (call.session.user !== undefined) all.delete('requirepass');
   if (call.args.length - 2 > all.size) return call.reply(TOO_MANY_NAMES);
   const words = call.args.slice(2).map((word) => checkedPattern(word).toString('latin1'));
   const found = new Map<string, readonly [string, string]>();

@@ -204,6 +204,11 @@ export function keysOfCluster(services: NodeServices): { readonly keys: number; 
   return { keys: ofAll(keys), expiring: ofAll(expiring) };
 }
 
+/** The keys of all databases of which this node holds a replica. */
+export function keysHere(services: NodeServices): number {
+  return services.databases().reduce((sum, database) => sum + services.inDatabase(database).keysHeld().keys, 0);
+}
+
 function keyspace({ services }: Call): Fields {
   return services.databases().flatMap((database) => {
     const { keys, expiring } = keysOfCluster(services.inDatabase(database));

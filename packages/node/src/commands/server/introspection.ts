@@ -6,7 +6,7 @@ import { commandTable, type FoundSpec } from '../command-table.ts';
 import { nameOf } from '../common/arguments.ts';
 import { type ArgumentDoc, commandDocs } from '../docs.ts';
 import { checkedPattern, globMatches } from '../common/glob.ts';
-import { keySpecReply, keySpecsOf, specIndexOf } from './key-specs.ts';
+import { keyFlagsAt, keySpecReply, keySpecsOf, specIndexOf } from './key-specs.ts';
 import { SYNTAX_ERROR } from '../common/reply-errors.ts';
 import { container, family } from '../spec-builders.ts';
 import { Refused } from '../../shard/transaction-limits.ts';
@@ -18,9 +18,9 @@ const GROUP_CATEGORIES: Readonly<Partial<Record<CommandSpec['group'], string>>> 
   transactions: 'transaction',
 };
 
-/** The Redis ACL categories in which kvd has commands, in the order of Redis. */
-const CATEGORIES =
-  'keyspace read write set sortedset list hash string hyperloglog geo admin fast slow dangerous connection transaction'.split(
+/** The ACL categories of Redis in its order, then kvd's own. Some have no commands, but rules may name them. */
+export const CATEGORIES: readonly string[] =
+  'keyspace read write set sortedset list hash string bitmap hyperloglog geo stream pubsub admin fast slow blocking dangerous connection transaction scripting clusteradmin'.split(
     ' ',
   );
 
@@ -28,11 +28,12 @@ const CATEGORIES =
 export function categoriesOf(spec: CommandSpec): readonly string[] {
   const { flags, group } = spec;
   const names = new Set(spec.categories);
-  if (spec.subcommands === undefined) names.add(GROUP_CATEGORIES[group] ?? group);
+  const namesSubject = [...names].some((name) => !['admin', 'dangerous', 'fast'].includes(name));
+  if (spec.subcommands === undefined && !namesSubject) names.add(GROUP_CATEGORIES[group] ?? group);
   if (flags.includes('readonly')) names.add('read');
   if (flags.includes('write')) names.add('write');
   if (flags.includes('admin')) names.add('admin').add('dangerous');
-  names.add(flags.includes('fast') ? 'fast' : 'slow');
+  names.add(flags.includes('fast') || names.has('fast') ? 'fast' : 'slow');
   return CATEGORIES.filter((name) => names.has(name));
 }
 
@@ -128,7 +129,7 @@ function list(call: Call): void {
   call.reply(namesBy(kind, value));
 }
 
-function namesBy(kind: 'module' | 'aclcat' | 'pattern', value: string): readonly string[] {
+export function namesBy(kind: 'module' | 'aclcat' | 'pattern', value: string): readonly string[] {
   if (kind === 'module') return [];
   const all = allRows().flatMap((row) => [row, ...(row.spec.subcommands ?? []).map((sub) => named(row.spec, sub))]);
   const isShown = ({ name, spec }: FoundSpec): boolean =>
@@ -155,9 +156,7 @@ function getKeys(call: Call): void {
 function getKeysAndFlags(call: Call): void {
   const command = call.args.slice(2);
   const spec = specWithKeys(command);
-  const [specs, own] = [keySpecsOf(spec), spec.keyFlagsOf?.(command)];
-  const flagsOf = (i: number): readonly string[] => own ?? specs[specIndexOf(spec, i)]?.flags ?? spec.keyFlags ?? [];
-  call.reply(keysOf(spec, command).map((key, i) => [key, setOf(flagsOf(i).map(simple))]));
+  call.reply(keysOf(spec, command).map((key, i) => [key, setOf(keyFlagsAt(spec, command, i).map(simple))]));
 }
 
 const anyone = family({ flags: ['loading', 'stale'], categories: ['connection'], group: 'server' });

@@ -87,6 +87,11 @@ export function specIndexOf(spec: CommandSpec, n: number): number {
   return specs[n]?.begin === UNKNOWN ? last : Math.min(n, last);
 }
 
+/** What the command does with its n-th key, from 0. */
+export function keyFlagsAt(spec: CommandSpec, args: readonly Buffer[], n: number): readonly KeyFlag[] {
+  return spec.keyFlagsOf?.(args) ?? keySpecsOf(spec)[specIndexOf(spec, n)]?.flags ?? spec.keyFlags ?? [];
+}
+
 export function keySpecReply({ flags, begin, find }: KeySpec, notes: string | undefined): RespValue {
   const search = ({ type, spec }: Search): RespValue =>
     mapOf([

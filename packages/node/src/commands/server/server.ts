@@ -1,14 +1,10 @@
-/** Small answers that clients and tools of Redis ask for: READONLY READWRITE ASKING ROLE LASTSAVE TIME ACL MODULE FUNCTION. */
+/** Small answers that clients and tools of Redis ask for: READONLY READWRITE ASKING ROLE LASTSAVE TIME MODULE FUNCTION. */
 import { OK } from '../../resp/value.ts';
 import type { Call, CommandSpec } from '../command-spec.ts';
 import { container, family } from '../spec-builders.ts';
 
 const ok = (call: Call): void => call.reply(OK);
 const emptyList = (call: Call): void => call.reply([]);
-
-function aclList(call: Call): void {
-  call.reply([`user default on ${call.services.access.needsPassword ? '' : 'nopass '}~* &* +@all`]);
-}
 
 /** Uses the clock that decides expiry, which has millisecond resolution. */
 function time(call: Call): void {
@@ -18,19 +14,16 @@ function time(call: Call): void {
 
 const FAST = ['loading', 'stale', 'fast'] as const;
 const server = family({ flags: ['noscript'], group: 'server' });
-const acl = family({ flags: ['admin', 'noscript', 'loading', 'stale'], group: 'server' });
 const status = family({ flags: FAST, categories: ['admin', 'dangerous'], group: 'server' });
 const clusterClient = family({ flags: FAST, categories: ['connection'], group: 'cluster' });
 
 export const SERVER_COMMANDS: readonly CommandSpec[] = [
-  container('acl', [
-    acl('list', 2, aclList),
-    acl('users', 2, (call) => call.reply(['default'])),
-    acl('whoami', 2, (call) => call.reply('default'), { flags: ['noscript', 'loading', 'stale'] }),
-  ]),
   container('module', [server('list', 2, emptyList, { flags: ['admin', 'noscript'] })]),
   // kvd has no functions. These exist so that tools that empty a server before they load it do not fail.
-  container('function', [server('flush', -2, ok), server('list', -2, emptyList)]),
+  container('function', [
+    server('list', -2, emptyList, { categories: ['scripting'] }),
+    server('flush', -2, ok, { categories: ['write', 'scripting'] }),
+  ]),
   clusterClient('asking', 1, ok, { flags: ['fast'] }),
   clusterClient('readonly', 1, ok),
   clusterClient('readwrite', 1, ok),

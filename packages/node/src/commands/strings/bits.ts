@@ -7,7 +7,7 @@ import { readInt64 } from '../../resp/decimal.ts';
 import { NOTHING, type RespValue } from '../../resp/value.ts';
 import { Refused, WRONG_TYPE } from '../../shard/transaction-limits.ts';
 import type { Run, Transaction } from '../../shard/transaction.ts';
-import { type CommandSpec, noElements } from '../command-spec.ts';
+import { type CommandSpec, noElements, type KeyFlag } from '../command-spec.ts';
 import { countOf, int64Of, integerOf, optionName, SYNTAX } from '../common/arguments.ts';
 import { placesOf } from '../collections/lists.ts';
 import { refuse, resultTooLarge } from '../common/reply-errors.ts';
@@ -281,9 +281,14 @@ function numberOf(value: bigint): RespValue {
   return Number.isSafeInteger(Number(value)) ? Number(value) : value;
 }
 
-const STRING = { group: 'string', elementsOf: noElements } as const;
-const reads = coordinatedFamily({ ...STRING, flags: ['readonly'], keyFlags: ['RO', 'access'] });
-const writes = coordinatedFamily({ ...STRING, flags: ['write', 'denyoom'], keyFlags: ['RW', 'access', 'update'] });
+function keyFlagsOfBitfield(args: readonly Buffer[]): readonly KeyFlag[] {
+  const isWriting = args.slice(2).some((word) => ['SET', 'INCRBY'].includes(optionName(word)));
+  return isWriting ? ['RW', 'access', 'update'] : ['RO', 'access'];
+}
+
+const BITMAP = { group: 'bitmap', elementsOf: noElements } as const;
+const reads = coordinatedFamily({ ...BITMAP, flags: ['readonly'], keyFlags: ['RO', 'access'] });
+const writes = coordinatedFamily({ ...BITMAP, flags: ['write', 'denyoom'], keyFlags: ['RW', 'access', 'update'] });
 
 export const BIT_COMMANDS: readonly CommandSpec[] = [
   writes('setbit', 4, setbit),
@@ -291,6 +296,6 @@ export const BIT_COMMANDS: readonly CommandSpec[] = [
   reads('bitcount', -2, bitcount),
   reads('bitpos', -3, bitpos),
   writes('bitop', -4, bitop, { firstKey: 2, lastKey: -1 }),
-  writes('bitfield', -2, bitfield(false)),
+  writes('bitfield', -2, bitfield(false), { keyFlagsOf: keyFlagsOfBitfield }),
   reads('bitfield_ro', -2, bitfield(true), { flags: ['readonly', 'fast'] }),
 ];

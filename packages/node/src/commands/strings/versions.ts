@@ -132,8 +132,15 @@ function write(call: Call, key: Buffer, operation: WriteOperation): void {
   );
 }
 
-const READS = { ...ONE_KEY, group: 'kvd', arity: 2, flags: ['readonly', 'fast'], local: true } as const;
-const WRITES = { ...ONE_KEY, group: 'kvd' } as const;
+const READS = {
+  ...ONE_KEY,
+  group: 'kvd',
+  categories: ['string'],
+  arity: 2,
+  flags: ['readonly', 'fast'],
+  local: true,
+} as const;
+const WRITES = { ...ONE_KEY, group: 'kvd', categories: ['string'] } as const;
 
 export const VERSION_COMMANDS: readonly CommandSpec[] = [
   { name: 'kvd.get', ...READS, keyFlags: ['RO', 'access'], handler: kvdGet },

@@ -35,7 +35,7 @@ function expectedBy(read: string, answers: readonly (readonly [request: number, 
   const say = (line: string): void => {
     const args = line.split(' ').map((word) => Buffer.from(word));
     const call = { services, session, args, protocol: 2, overrides: undefined, local: false, reply: () => {} };
-    run(resolveFor(session, args, 0), call);
+    run(resolveFor(services, session, args, 0), call);
   };
   for (const line of ['WATCH k', read]) say(line);
   for (const [request, version] of answers) waiting[request](version);

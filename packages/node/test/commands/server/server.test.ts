@@ -259,10 +259,9 @@ describe('small answers', () => {
   test.each([
     'SHUTDOWN',
     'DEBUG SLEEP 1',
-    'MONITOR',
     'CLIENT TRACKING on',
     'CLIENT TRACKING on REDIRECT 7 PREFIX a BCAST NOLOOP',
-    'ACL SETUSER a',
+    'ACL LOAD',
     'SUBSCRIBE news',
     'PUBLISH news today',
     'EVAL 1 0',

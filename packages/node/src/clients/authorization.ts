@@ -1,0 +1,42 @@
+/** Applies a user's permissions to a connection. A change of the user applies from its next command on. */
+import { Buffer } from 'node:buffer';
+import { currentPermissions, describeDenial } from '../commands/access/permissions.ts';
+import type { NodeServices } from '../requests/services.ts';
+import { failure, type RespValue } from '../resp/value.ts';
+import type { Session } from '../sessions/session.ts';
+
+const MONITOR = [Buffer.from('monitor')];
+
+/** The error to reply with if the connection's user may not run the command. */
+export function whyNotPermitted(
+  services: NodeServices,
+  session: Session,
+  args: readonly Buffer[],
+): RespValue | undefined {
+  const { user, clients } = session;
+  if (user === undefined) return undefined;
+  const permissions = currentPermissions(services.keyspaces(), user);
+  if (permissions === undefined) {
+    session.closing = true;
+    return failure(`NOPERM User ${user.name} was deleted`);
+  }
+  const denial = permissions.denialOf(args);
+  if (denial === undefined) return undefined;
+  const context = session.queued === undefined ? 'toplevel' : 'multi';
+  clients.denials.note({ ...denial, context, user: user.name }, session.described, services.nowMs());
+  clients.warnings.warn(services.runtime, 'client-denied', user.name, {
+    client: session.described,
+    user: user.name,
+    ...denial,
+  });
+  return failure(`NOPERM ${describeDenial(user.name, denial)}`);
+}
+
+/** True if the connection must end although it sends nothing: its user is gone, or may no longer monitor. */
+export function hasLostAccess(services: NodeServices, session: Session): boolean {
+  if (session.user === undefined) return false;
+  const permissions = currentPermissions(services.keyspaces(), session.user);
+  return (
+    permissions === undefined || (session.clients.monitors.has(session) && permissions.denialOf(MONITOR) !== undefined)
+  );
+}

@@ -1,0 +1,234 @@
+/**
+ * ACL. Users are in the keyspace table, so all members have the same. The user `default` is not: it comes from the
+ * node's `requirepass` and has all rights, so that an operator can never be locked out.
+ *
+ * A change first merges the tables of a majority, and succeeds once a majority holds it. So it builds on every change
+ * that succeeded before, and cannot bring back a deleted user or an old password.
+ */
+import { Buffer } from 'node:buffer';
+import type { KeyspaceTable } from '@kvd/replication';
+import type { TableChange } from '../../keyspaces/registry.ts';
+import type { SpreadResult } from '../../keyspaces/spread.ts';
+import type { NodeServices } from '../../requests/services.ts';
+import { errorOf, failure, mapOf, OK, type RespValue, setOf } from '../../resp/value.ts';
+import { Refused } from '../../shard/transaction-limits.ts';
+import type { Call, CommandSpec } from '../command-spec.ts';
+import { resolve } from '../command-table.ts';
+import { integerOf, nameOf } from '../common/arguments.ts';
+import { notAvailable, wrongUse } from '../common/reply-errors.ts';
+import { CATEGORIES, namesBy } from '../server/introspection.ts';
+import { container, family } from '../spec-builders.ts';
+import { DEFAULT_USER, USER_NAME_BYTES_MAX } from './login.ts';
+import { currentPermissions, describeDenial, permissionsOf } from './permissions.ts';
+import {
+  ALL_RIGHTS,
+  describeSelector,
+  flagsOf,
+  newUser,
+  rulesOf,
+  type Selector,
+  type User,
+  withRules,
+} from './user.ts';
+
+const RULES_MAX = 1024;
+/** Every command of the user is matched against its patterns, so they are few. */
+const DEFINITION_BYTES_MAX = 16 * 1024;
+const PASSWORD_BITS_MAX = 4096;
+const DEFAULT_IS_FIXED =
+  "ERR kvd: the user 'default' is the administrator and cannot be changed; its password is requirepass. Give applications users of their own";
+
+const latin1 = (bytes: Buffer | undefined): string => (bytes as Buffer).toString('latin1');
+const bytesOf = (text: string): Buffer => Buffer.from(text, 'latin1');
+
+function userOf(services: NodeServices, name: string): User | undefined {
+  if (name !== DEFAULT_USER) return permissionsOf(services.keyspaces(), name)?.user;
+  // The hash of requirepass is not shown: other users could search for the password offline.
+  return { ...newUser(0), isEnabled: true, takesAnyPassword: !services.access.needsPassword, root: ALL_RIGHTS };
+}
+
+function namesIn(table: KeyspaceTable): readonly string[] {
+  const present = [...table.users.values()].filter(({ definition }) => definition !== '');
+  return [DEFAULT_USER, ...present.map(({ name }) => name)].sort();
+}
+
+function setUser(call: Call): void {
+  const { args } = call;
+  const name = latin1(args[2]);
+  if (name === DEFAULT_USER) throw new Refused(DEFAULT_IS_FIXED);
+  if (/[\s\0]/.test(name)) throw new Refused("ERR Usernames can't contain spaces or null characters");
+  if (name === '' || name.length > USER_NAME_BYTES_MAX)
+    throw new Refused(`ERR kvd: a user name has 1 to ${USER_NAME_BYTES_MAX} bytes`);
+  const size = args.reduce((sum, { length }) => sum + length, 0);
+  const tooLong = `ERR kvd: a user has at most ${DEFINITION_BYTES_MAX} bytes of rules; use fewer, wider patterns`;
+  if (args.length > RULES_MAX || size > DEFINITION_BYTES_MAX) throw new Refused(tooLong);
+  const rules = args.slice(3).map(latin1);
+  const make: TableChange = (table, stamp) => {
+    const before = permissionsOf(table, name)?.user ?? newUser(stamp.hybridTime);
+    const definition = JSON.stringify(withRules(before, rules));
+    if (definition.length > DEFINITION_BYTES_MAX) throw new Refused(tooLong);
+    return table.withUser({ name, definition, ...stamp });
+  };
+  change(call, make, [name], () => OK);
+}
+
+function deleteUsers(call: Call): void {
+  if (call.args.length > RULES_MAX) throw new Refused(`ERR kvd: ACL DELUSER takes at most ${RULES_MAX - 2} users`);
+  const names = [...new Set(call.args.slice(2).map(latin1))];
+  if (names.includes(DEFAULT_USER)) throw new Refused("ERR The 'default' user cannot be removed");
+  let deleted: readonly string[] = [];
+  const make: TableChange = (table, stamp) => {
+    deleted = names.filter((name) => permissionsOf(table, name) !== undefined);
+    return deleted.reduce((made, name) => made.withUser({ name, definition: '', ...stamp }), table);
+  };
+  change(call, make, names, () => {
+    // The other nodes close theirs at the next command, or within seconds (clients/server.ts).
+    for (const session of [...call.session.clients.sessions()]) {
+      if (session.user === undefined || currentPermissions(call.services.keyspaces(), session.user)) continue;
+      if (session === call.session) session.closing = true;
+      else session.kill();
+    }
+    return deleted.length;
+  });
+}
+
+function change(call: Call, make: TableChange, names: readonly string[], succeeded: () => RespValue): void {
+  const { services, session, reply } = call;
+  const isMajority = ({ holders, missing }: SpreadResult): boolean => holders.length > missing.length;
+  const apply = (): void =>
+    services.changeKeyspaces(make, (error, result) => {
+      if (error instanceof Refused) return reply(failure(error.message));
+      if (error !== undefined) return reply(notStored(error));
+      const users = names.map((name) => name.slice(0, USER_NAME_BYTES_MAX)).join(' ');
+      services.runtime.log('warn', 'users-changed', {
+        client: session.described,
+        command: nameOf(call.args[1]),
+        users,
+      });
+      if (isMajority(result)) return reply(succeeded());
+      reply(
+        failure(`UNCERTAIN kvd: ${result.missing.join(', ')} did not confirm the change; it may still take effect`),
+      );
+    });
+  services.changeKeyspaces(
+    (table) => table,
+    (error, result) => {
+      if (error === undefined && isMajority(result)) return apply();
+      const why = error?.message ?? `${result.missing.join(', ')} did not answer`;
+      reply(
+        failure(`CLUSTERDOWN kvd: changing users needs a majority of the members, and ${why}; nothing was changed`),
+      );
+    },
+  );
+}
+
+function notStored(error: Error & { readonly code?: string }): RespValue {
+  if (error.code === 'REPLICATION_KEYSPACE_LIMIT') return failure(`ERR kvd: ${error.message}`);
+  return failure(`UNCERTAIN kvd: the change could not be stored here: ${error.message}; it may still take effect`);
+}
+
+function getUser({ services, args, reply }: Call): void {
+  const user = userOf(services, latin1(args[2]));
+  if (user === undefined) return reply(null);
+  const fields = (selector: Selector): readonly (readonly [string, RespValue])[] =>
+    Object.entries(describeSelector(selector)).map(([name, text]) => [name, bytesOf(text)]);
+  const selectors = user.selectors.map((selector) => mapOf(fields(selector)));
+  reply(
+    mapOf([
+      ['flags', setOf(flagsOf(user))],
+      ['passwords', user.passwords],
+      ...fields(user.root),
+      ['selectors', selectors],
+    ]),
+  );
+}
+
+function list({ services, reply }: Call): void {
+  const line = (name: string): string => ['user', name, ...rulesOf(userOf(services, name) as User)].join(' ');
+  reply(namesIn(services.keyspaces()).map(line).map(bytesOf));
+}
+
+function categories({ args, reply }: Call): void {
+  if (args.length > 3) return reply(wrongUse('acl', args[1] as Buffer));
+  if (args.length === 2) return reply(CATEGORIES);
+  const category = nameOf(args[2]);
+  reply(CATEGORIES.includes(category) ? namesBy('aclcat', category) : failure(`ERR Unknown category '${category}'`));
+}
+
+function dryRun({ services, args, reply }: Call): void {
+  const [name, command] = [latin1(args[2]).slice(0, USER_NAME_BYTES_MAX + 1), args.slice(3)];
+  if (userOf(services, name) === undefined) return reply(failure(`ERR User '${name}' not found`));
+  const { refusal } = resolve(command);
+  if (refusal !== undefined) {
+    return reply(
+      errorOf(refusal)?.startsWith('ERR unknown') ? failure(`ERR Command '${nameOf(args[3])}' not found`) : refusal,
+    );
+  }
+  const denial = permissionsOf(services.keyspaces(), name)?.denialOf(command);
+  reply(denial === undefined ? OK : describeDenial(name, denial));
+}
+
+function generatePassword({ services, args, reply }: Call): void {
+  if (args.length > 3) return reply(wrongUse('acl', args[1] as Buffer));
+  const bits = args[2] === undefined ? 256 : integerOf(args[2]);
+  if (bits < 1 || bits > PASSWORD_BITS_MAX) {
+    return reply(
+      failure(
+        `ERR ACL GENPASS argument must be the number of bits for the output password, a positive number up to ${PASSWORD_BITS_MAX}`,
+      ),
+    );
+  }
+  const bytes = Buffer.alloc(Math.ceil(bits / 8));
+  services.runtime.secrets.fill(bytes);
+  reply(bytes.toString('hex').slice(0, Math.ceil(bits / 4)));
+}
+
+/** `ACL LOG [count | RESET]`, of this node alone. */
+function log({ services, session, args, reply }: Call): void {
+  const { denials } = session.clients;
+  if (args.length > 3) return reply(wrongUse('acl', args[1] as Buffer));
+  if (nameOf(args[2]) === 'reset') {
+    denials.clear();
+    return reply(OK);
+  }
+  const entries = denials.latest(args[2] === undefined ? 10 : Math.max(0, integerOf(args[2])));
+  reply(
+    entries.map((entry) =>
+      mapOf([
+        ['count', entry.count],
+        ['reason', entry.reason],
+        ['context', entry.context],
+        ['object', entry.object],
+        ['username', bytesOf(entry.user)],
+        ['age-seconds', { kind: 'double', value: (services.nowMs() - entry.updatedMs) / 1000 }],
+        ['client-info', `addr=${entry.client}`],
+        ['entry-id', entry.id],
+        ['timestamp-created', entry.createdMs],
+        ['timestamp-last-updated', entry.updatedMs],
+      ]),
+    ),
+  );
+}
+
+const NO_FILE = notAvailable(
+  'ACL LOAD',
+  'users are stored in the cluster; send each line of the file with ACL SETUSER',
+);
+const anyone = family({ flags: ['noscript', 'loading', 'stale'], group: 'server' });
+const admin = family({ flags: ['admin', 'noscript', 'loading', 'stale'], group: 'server' });
+
+export const ACL_COMMAND: CommandSpec = container('acl', [
+  admin('list', 2, list),
+  admin('users', 2, (call) => call.reply(namesIn(call.services.keyspaces()).map(bytesOf))),
+  anyone('whoami', 2, (call) => call.reply(bytesOf(call.session.userName))),
+  anyone('cat', -2, categories),
+  admin('deluser', -3, deleteUsers, { alone: true }),
+  admin('dryrun', -4, dryRun),
+  anyone('genpass', -2, generatePassword),
+  admin('getuser', 3, getUser),
+  admin('load', 2, (call) => call.reply(NO_FILE)),
+  admin('log', -2, log),
+  // Every change is on disk when it is answered.
+  admin('save', 2, (call) => call.reply(OK)),
+  admin('setuser', -3, setUser, { alone: true }),
+]);

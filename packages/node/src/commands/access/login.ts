@@ -1,0 +1,49 @@
+/** Checks a user name and a password, for AUTH and HELLO. */
+import { Buffer } from 'node:buffer';
+import { failure, type RespValue } from '../../resp/value.ts';
+import { hostOf } from '../../runtime/address.ts';
+import { isSameSecret } from '../../runtime/constant-time.ts';
+import type { Session } from '../../sessions/session.ts';
+import type { Call } from '../command-spec.ts';
+import { refuse } from '../common/reply-errors.ts';
+import { permissionsOf } from './permissions.ts';
+import { passwordHash } from './user.ts';
+
+export const DEFAULT_USER = 'default';
+export const USER_NAME_BYTES_MAX = 128;
+
+const WRONG_PASSWORD = failure('WRONGPASS invalid username-password pair or user is disabled.');
+const TOO_MANY_FAILURES: RespValue = failure(
+  'ERR kvd: too many failed logins from this address; the password was not checked, try again in a second',
+);
+
+/** Returns who has logged in; undefined for the user `default`. Throws Refused. */
+export function logIn({ services, session }: Call, nameBytes: Buffer, password: Buffer): Session['user'] {
+  const { clients, address } = session;
+  const { runtime } = services;
+  const [name, host] = [nameBytes.toString('latin1', 0, USER_NAME_BYTES_MAX + 1), hostOf(address)];
+  const nowMs = runtime.clock.monotonicMs();
+  if (clients.logins.isBlocked(host, nowMs)) {
+    clients.authFailures++;
+    clients.warnings.warn(runtime, 'client-logins-limited', host, { client: address });
+    refuse(TOO_MANY_FAILURES);
+  }
+  // The same work is done for every name, so that the time taken does not tell which users there are.
+  const hash = passwordHash(password);
+  const isDefaultPassword = services.access.isRight(password);
+  const user = permissionsOf(services.keyspaces(), name)?.user;
+  const isListed = user?.passwords.some((each) => isSameSecret(Buffer.from(each), Buffer.from(hash))) === true;
+  if (name === DEFAULT_USER && isDefaultPassword) return undefined;
+  if (user?.isEnabled && (user.takesAnyPassword || isListed)) return { name, createdAt: user.createdAt };
+  clients.authFailures++;
+  clients.logins.failed(host, passwordHash(Buffer.from(`${hash}${name}`, 'latin1')), nowMs);
+  // A name that is no user's may be a password in the wrong place.
+  const shown = user !== undefined || name === DEFAULT_USER ? name : '(unknown)';
+  clients.warnings.warn(runtime, 'client-auth-failed', host, { client: address, user: shown });
+  clients.denials.note(
+    { reason: 'auth', context: 'toplevel', object: 'AUTH', user: shown },
+    session.described,
+    services.nowMs(),
+  );
+  return refuse(WRONG_PASSWORD);
+}

@@ -1,0 +1,93 @@
+/** KVD.BACKUP: lets `kvctl backup` copy a checkpoint of this member. docs/reference/commands.md "KVD.BACKUP". */
+import type { Buffer } from 'node:buffer';
+import type { Consistency } from '@kvd/replication';
+import { readHealth } from '../../background/fill-watch.ts';
+import type { NodeServices } from '../../requests/services.ts';
+import { OK, type RespValue } from '../../resp/value.ts';
+import type { FileOfCheckpoint } from '../../shard/checkpoints.ts';
+import { DIRECTORY_FORMAT } from '../../shard/directory-format.ts';
+import { Refused } from '../../shard/transaction-limits.ts';
+import type { Call, CommandSpec, Handler } from '../command-spec.ts';
+import { integerOf, optionName, SYNTAX } from '../common/arguments.ts';
+import { replyOfError } from '../common/reply-errors.ts';
+import { keysOfCluster, KVD_VERSION } from '../server/info.ts';
+import { container, family } from '../spec-builders.ts';
+
+/** With these, the member may lack writes that it has acknowledged, or hold keys that were deleted long ago. */
+const UNFIT = ['FILLING', 'DAMAGED', 'FAILED'];
+
+async function begin({ services, session }: Call): Promise<RespValue> {
+  // The state before counts too: data that leaves during the checkpoint may be in none of its files.
+  const wasInTransit = isInTransit(services);
+  refuseIfUnfit(services);
+  const checkpoint = await services.checkpoints.begin(session);
+  refuseIfUnfit(services);
+  const keys = services
+    .databases()
+    .reduce((sum, database) => sum + keysOfCluster(services.inDatabase(database)).keys, 0);
+  return JSON.stringify({
+    ...checkpoint,
+    member: services.config.id,
+    clusterId: services.stats().clusterId,
+    version: KVD_VERSION,
+    format: DIRECTORY_FORMAT,
+    timeMs: services.nowMs(),
+    isInTransit: wasInTransit || isInTransit(services),
+    leastCopies: leastCopies(services),
+    keys,
+  });
+}
+
+function refuseIfUnfit(services: NodeServices): void {
+  const { word } = readHealth(services.stats().health);
+  if (UNFIT.includes(word)) throw new Refused(`TRYAGAIN kvd: its health is ${word}, so its replicas may lack data`);
+}
+
+/** Whether data may move from here to another member and then be dropped here: hints, and slots that change owners. */
+function isInTransit(services: NodeServices): boolean {
+  const { hintsPending } = services.stats();
+  return Object.keys(hintsPending).length > 0 || services.ring().change !== undefined || services.holdsFormerSlots();
+}
+
+/** The smallest W of any keyspace: on how many nodes an acknowledged write surely is. */
+function leastCopies(services: NodeServices): number {
+  const prefixes = [undefined, ...services.keyspaces().entries.map(({ prefix }) => prefix)];
+  const all = prefixes.map((prefix) => services.consistency({}, prefix));
+  return Math.min(...all.map((each: Consistency | string) => (typeof each === 'string' ? 1 : each.w)));
+}
+
+function fileOf({ args }: Call): FileOfCheckpoint {
+  return { number: integerOf(args[2]), name: (args[3] as Buffer).toString('latin1', 0, 64) };
+}
+
+async function read(call: Call): Promise<RespValue> {
+  const offset = integerOf(call.args[4]);
+  if (offset < 0) throw new Refused('ERR offset is out of range');
+  return call.services.checkpoints.read(call.session, fileOf(call), offset);
+}
+
+async function end({ services, session, args }: Call): Promise<RespValue> {
+  if (args.length > 3 || (args.length === 3 && optionName(args[2]) !== 'COMPLETE')) throw new Refused(SYNTAX);
+  await services.checkpoints.end(session);
+  if (args.length === 2) return OK;
+  await services.checkpoints.recordBackup(services.nowMs());
+  services.runtime.log('info', 'backup-completed', { client: session.described });
+  return OK;
+}
+
+function answering(work: (call: Call) => Promise<RespValue>): Handler {
+  return (call) => void work(call).catch(replyOfError).then(call.reply);
+}
+
+const admin = family({ flags: ['admin', 'noscript'], categories: ['clusteradmin'], group: 'kvd', outermost: true });
+
+export const BACKUP_COMMAND: CommandSpec = container('kvd.backup', [
+  admin('begin', 2, answering(begin), { alone: true }),
+  admin('end', -2, answering(end), { alone: true }),
+  admin('read', 5, answering(read)),
+  admin(
+    'sum',
+    4,
+    answering(async (call) => call.services.checkpoints.sum(call.session, fileOf(call))),
+  ),
+]);

@@ -1,0 +1,75 @@
+/**
+ * The users in the keyspace table: one line for each name, merged like the lines of prefixes. What a definition means is
+ * the node's business. docs/reference/formats.md "Keyspace table".
+ */
+import { Buffer } from 'node:buffer';
+import type { ByteReader, ByteWriter } from '../encoding.ts';
+import { ReplicationError } from '../errors.ts';
+import { list, nodeId, number, structure, text, time } from '../fields.ts';
+import type { HybridTime } from '../hybrid-clock.ts';
+import type { NodeId } from '../messages.ts';
+
+/** Names that can be in use or deleted. A merge may exceed it, because dropping a deletion could bring a user back. */
+export const USER_NAMES_MAX = 4096;
+export const USER_DEFINITIONS_BYTES_MAX = 512 * 1024;
+
+export interface UserEntry {
+  readonly name: string;
+  /** One more than that of the line which the change was made over. */
+  readonly version: number;
+  readonly hybridTime: HybridTime;
+  readonly actor: NodeId;
+  /** '' if the user was deleted; the line stays, so that the deletion reaches everybody. */
+  readonly definition: string;
+}
+
+export type Users = ReadonlyMap<string, UserEntry>;
+
+const linesField = list(
+  structure<UserEntry>({ name: text, version: number, hybridTime: time, actor: nodeId, definition: text }),
+);
+
+/** Throws REPLICATION_KEYSPACE_LIMIT. A deletion, or a change that makes a definition shorter, is never refused. */
+export function withUser(users: Users, line: Omit<UserEntry, 'version'>): Users {
+  const before = users.get(line.name);
+  const made = new Map(users).set(line.name, { ...line, version: (before?.version ?? 0) + 1 });
+  if (before === undefined && made.size > USER_NAMES_MAX) {
+    throw limit(`there are ${USER_NAMES_MAX} user names, deleted ones included; use one of them again`);
+  }
+  const bytes = [...made.values()].reduce((sum, { definition }) => sum + Buffer.byteLength(definition), 0);
+  if (bytes > USER_DEFINITIONS_BYTES_MAX && line.definition.length > (before?.definition.length ?? 0)) {
+    throw limit(`all users together would have more than ${USER_DEFINITIONS_BYTES_MAX} bytes of rules; delete some`);
+  }
+  return made;
+}
+
+/** Returns `mine` itself if the other adds nothing. */
+export function mergeUsers(mine: Users, theirs: Users): Users {
+  const later = [...theirs].filter(([name, line]) => isLater(line, mine.get(name)));
+  return later.length === 0 ? mine : new Map([...mine, ...later]);
+}
+
+function isLater(line: UserEntry, other: UserEntry | undefined): boolean {
+  if (other === undefined) return true;
+  const field = (['version', 'hybridTime', 'actor', 'definition'] as const).find((name) => line[name] !== other[name]);
+  return field !== undefined && line[field] > other[field];
+}
+
+export function writeUsers(writer: ByteWriter, users: Users): void {
+  linesField.write(
+    writer,
+    [...users.values()].sort((a, b) => (a.name < b.name ? -1 : 1)),
+  );
+}
+
+export function readUsers(reader: ByteReader): Users {
+  const lines = linesField.read(reader);
+  if (lines.length === 0) reader.fail('an empty list of users');
+  if (lines.some(({ name }, i) => i > 0 && name <= (lines[i - 1] as UserEntry).name))
+    reader.fail('users that do not ascend');
+  return new Map(lines.map((line) => [line.name, line]));
+}
+
+function limit(what: string): ReplicationError {
+  return new ReplicationError('REPLICATION_KEYSPACE_LIMIT', what);
+}
