@@ -135,6 +135,7 @@ function impureGlobals({ path, code }: SourceFile): string[] {
 const CLI_FILE_READERS = [
   ...['input-files.ts', 'version.ts', 'kvd/dev.ts', 'kvd/growth.ts', 'kvd/pid-file.ts'],
   'kvd/certs.ts',
+  'kvctl/backup/store.ts',
   'kvctl/tls-files.ts',
   'kvd/format-check.ts',
   'scaling/provisioners.ts',

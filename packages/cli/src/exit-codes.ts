@@ -16,7 +16,7 @@ export const EXIT_CODES = Object.freeze({
   portInUse: 5,
   /** `kvd`: the data directory is another node's, in use by a live process, of a newer format, or cannot be used at all. */
   dataDirectory: 6,
-  /** `kvd db`: something in the directory is damaged. */
+  /** `kvd db`, `kvctl backup verify`, `kvctl restore`: something in the directory is damaged. */
   damaged: 7,
   /** `kvd start`: the disk failed under a write. The node stops rather than acknowledge what may not last. */
   durabilityLost: 70,

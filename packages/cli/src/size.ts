@@ -11,3 +11,13 @@ export function parseSize(text: string): number | undefined {
   if (unit === undefined) return amount.includes('.') ? undefined : Number(amount);
   return Math.round(Number(amount) * (binary === undefined ? 1000 : 1024) ** ('kmgt'.indexOf(unit) + 1));
 }
+
+const UNITS = ['bytes', 'KiB', 'MiB', 'GiB', 'TiB'];
+
+/** `4.2 MiB`. */
+export function formatSize(bytes: number): string {
+  let unit = 0;
+  let size = bytes;
+  for (; size >= 1024 && unit < UNITS.length - 1; unit++) size /= 1024;
+  return `${unit === 0 ? size : size.toFixed(1)} ${UNITS[unit]}`;
+}

@@ -6,20 +6,28 @@ import { rmSync } from 'node:fs';
 import { mkdtemp } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { freeBasePort } from './free-ports.ts';
-import { type Ending, fromSources, Program, run } from './program.ts';
+import { type Ending, fromSources, type Installation, Program, run } from './program.ts';
 
 /** So many nodes there are at most, in all its time. */
 const NODES_MAX = 8;
+const UNTIL_MS = 120_000;
 
 export interface ElasticClusterOptions {
   /** The first of eight ports. */
   readonly port?: number;
   /** The nodes' data are in a new folder below it. */
   readonly data?: string;
+  /** The initial values of the fields with these names. */
+  readonly flags?: readonly string[];
+  readonly installation?: Installation;
 }
 
 export class ElasticCluster {
+  /** More flags, and the programs, for the nodes that start from now on. */
+  flags: readonly string[] = [];
+  installation = fromSources;
   readonly #port: number;
   readonly #data: string;
   readonly #programs = new Map<number, Program>();
@@ -36,6 +44,8 @@ export class ElasticCluster {
     const port = options.port ?? (await freeBasePort(NODES_MAX));
     const data = await mkdtemp(join(options.data ?? tmpdir(), 'kvd-elastic-'));
     const cluster = new ElasticCluster(port, data);
+    cluster.flags = options.flags ?? [];
+    cluster.installation = options.installation ?? fromSources;
     const numbers = Array.from({ length: nodes }, (_, index) => index + 1);
     const members = numbers.map((number) => `${nameOf(number)}=127.0.0.1:${cluster.portOf(number)}`);
     for (const number of numbers) cluster.#clusterFlags.set(number, ['--initial-members', members.join(',')]);
@@ -58,15 +68,15 @@ export class ElasticCluster {
     return this.#port + number - 1;
   }
 
-  /** `kill -9`, over when the process is gone. */
-  async kill(number: number): Promise<void> {
+  /** `kill -9` unless another signal is named. Over when the process is gone. */
+  async kill(number: number, signal: NodeJS.Signals = 'SIGKILL'): Promise<void> {
     const program = this.#program(number);
-    program.child.kill('SIGKILL');
+    program.child.kill(signal);
     await program.ended;
   }
 
   loseDisk(number: number): void {
-    rmSync(this.#folderOf(number), { recursive: true, force: true });
+    rmSync(this.folderOf(number), { recursive: true, force: true });
   }
 
   /** How the node's process ends by itself. */
@@ -74,9 +84,23 @@ export class ElasticCluster {
     return this.#program(number).ended;
   }
 
+  /** `kvctl` through the node; the exit code and all that was printed. */
+  kvctl(number: number, ...words: readonly string[]): Promise<Ending & { readonly output: string }> {
+    return run([...fromSources.kvctl, '-p', `${this.portOf(number)}`, ...words]);
+  }
+
+  /** Repeats `kvctl` until it succeeds, and returns what it printed. Throws that if it does not. */
+  async until(number: number, ...words: readonly string[]): Promise<string> {
+    for (const deadline = Date.now() + UNTIL_MS; ; await sleep(200)) {
+      const { code, output } = await this.kvctl(number, ...words);
+      if (code === 0) return output;
+      if (Date.now() > deadline) throw new Error(`kvctl ${words.join(' ')} still ends with ${code}:\n${output}`);
+    }
+  }
+
   /** `kvctl cluster …` through the node. Throws what it printed unless it ended well. */
   async operate(number: number, ...words: readonly string[]): Promise<string> {
-    const { code, output } = await run([...fromSources.kvctl, '-p', `${this.portOf(number)}`, 'cluster', ...words]);
+    const { code, output } = await this.kvctl(number, 'cluster', ...words);
     if (code !== 0) throw new Error(`kvctl cluster ${words.join(' ')} ended with ${code}:\n${output}`);
     return output;
   }
@@ -98,10 +122,10 @@ export class ElasticCluster {
   }
 
   #spawn(number: number): Program {
-    const own = ['--id', nameOf(number), '--port', `${this.portOf(number)}`, '--data', this.#folderOf(number)];
+    const own = ['--id', nameOf(number), '--port', `${this.portOf(number)}`, '--data', this.folderOf(number)];
     const cluster = this.#clusterFlags.get(number) ?? [];
     const flags = ['--supervised', '--log-level', 'warn', '--admin-port', '0'];
-    const program = new Program([...fromSources.kvd, 'start', ...own, ...cluster, ...flags]);
+    const program = new Program([...this.installation.kvd, 'start', ...own, ...cluster, ...flags, ...this.flags]);
     this.#programs.set(number, program);
     return program;
   }
@@ -112,7 +136,7 @@ export class ElasticCluster {
     return program;
   }
 
-  #folderOf(number: number): string {
+  folderOf(number: number): string {
     return join(this.#data, nameOf(number));
   }
 }

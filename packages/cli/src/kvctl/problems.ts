@@ -12,6 +12,8 @@ export interface ClusterView {
   readonly datacenters?: readonly RemoteDatacenter[];
   /** A change of the members is under way. */
   readonly isChanging?: boolean;
+  /** The time against which certificates are judged. */
+  readonly nowMs?: number;
 }
 
 export interface Problem {
@@ -29,7 +31,33 @@ export function findProblems(view: ClusterView): readonly Problem[] {
     memberProblems(member, { isServed, isAnyWhole, isChanging: view.isChanging === true }),
   );
   const ofFounding = isAnyWhole ? [] : foundingProblems(view.members);
-  return [...away.map(datacenterProblem), ...ofFounding, ...ofMembers, ...clusterProblems(view), ...hintProblems(view)];
+  return [
+    ...away.map(datacenterProblem),
+    ...ofFounding,
+    ...ofMembers,
+    ...certificateProblems(view),
+    ...clusterProblems(view),
+    ...hintProblems(view),
+  ];
+}
+
+const CERTIFICATE_WARNING_MS = 30 * 86_400_000;
+const RENEW = 'replace its certificate files; it reads them again within seconds, without a restart';
+
+function certificateProblems({ members, nowMs = 0 }: ClusterView): readonly Problem[] {
+  return members
+    .filter(({ certificateExpiresAtMs = Infinity }) => certificateExpiresAtMs <= nowMs)
+    .map(({ id }) => ({ problem: `the certificate of ${id} has expired, so new connections fail`, advice: RENEW }));
+}
+
+/** These do not change the exit code, because nothing is wrong yet. */
+export function certificateWarnings({ members, nowMs = 0 }: ClusterView): readonly string[] {
+  return members.flatMap(({ id, certificateExpiresAtMs = Infinity }) => {
+    const leftMs = certificateExpiresAtMs - nowMs;
+    return leftMs > 0 && leftMs < CERTIFICATE_WARNING_MS
+      ? [`the certificate of ${id} expires in ${roughly(leftMs)}: ${RENEW}`]
+      : [];
+  });
 }
 
 /** A node whose cores are all away is one problem. Its first core stands for it. */
@@ -107,7 +135,7 @@ function memberProblems(member: MemberStatus, { isServed, isAnyWhole, isChanging
   } else if (reachable === false) {
     const soon =
       'wait: if it has just stopped, the others find out in some seconds, and it is shown as suspect, then dead';
-    const advice = `${soon}.${isServed ? ' Others stand in for it.' : ''} If it stays so, look at the network to ${formatAddress(host, port)}; "${look}" asks it`;
+    const advice = `${soon}.${isServed ? ' Others stand in for it.' : ''} If it stays so, look at the network to ${formatAddress(host, port)}, and with TLS at the logs; "${look}" asks it`;
     problems.push({ problem: `${id} cannot be reached from here, and nobody has called it dead yet`, advice });
   }
   if (health === 'OK') return problems;

@@ -2,6 +2,7 @@
 import { type Command, createProgram, Option, typedFlags } from '../command-line.ts';
 import type { Terminal } from '../terminal.ts';
 import { packageVersion } from '../version.ts';
+import { addBackup } from './commands/backup.ts';
 import { addBench } from './commands/bench.ts';
 import { addCluster } from './commands/cluster.ts';
 import { addCompletion } from './commands/completion.ts';
@@ -17,6 +18,7 @@ import { runPut, valueToPut } from './commands/put.ts';
 import { runRing } from './commands/ring.ts';
 import { addScan } from './commands/scan.ts';
 import { runStatus } from './commands/status.ts';
+import { addTop } from './commands/top.ts';
 import { addCommonFlags, type CommandContext, type Environment, targetOf, withConnection } from './context.ts';
 
 /** What a command's file is given to add itself. */
@@ -57,6 +59,8 @@ export function createKvctlProgram(terminal: Terminal, environment: Environment 
   addClusterCommands(builder);
   addCluster(builder);
   addKeyspace(builder);
+  addTop(builder);
+  addBackup(builder);
   addBench(builder);
   addCompletion(builder);
   return program;
@@ -125,13 +129,13 @@ function addLookingCommands({ add, run, environment }: Pick<KvctlBuilder, 'add' 
   );
 }
 
-function addClusterCommands({ add, run }: KvctlBuilder): void {
+function addClusterCommands({ add, run, environment }: KvctlBuilder): void {
   const status = add('status', 'say how the cluster is, what is wrong and what to do', [
     'kvctl status',
     'kvctl status --json',
     'kvctl status > /dev/null || echo "not well"',
   ]);
-  status.action(() => run(status, runStatus));
+  status.action(() => run(status, (context, flags) => runStatus(context, targetOf(flags, environment))));
   const members = add('members', 'list the members as this node sees them', ['kvctl members', 'kvctl members --json']);
   members.action(() => run(members, runMembers));
   const ring = add('ring', "show each member's share of the slots", ['kvctl ring', 'kvctl ring --runs']).addOption(

@@ -20,6 +20,8 @@ export interface MemberStatus {
   /** It has damaged data that no other node has, in these slots: `12-14,9205`. */
   readonly damagedSlots?: string | undefined;
   readonly suspectedBy: readonly string[];
+  /** True for the member that was asked. */
+  readonly isSelf?: boolean | undefined;
   /** An operator has said that it is gone for good. */
   readonly isLost: boolean;
   /** Whether the asked node can reach the member now; undefined if it does not say. */
@@ -28,6 +30,9 @@ export interface MemberStatus {
   readonly refusal?: string | undefined;
   /** The offset of the member's wall clock from the agreed time. */
   readonly clockAheadMs?: number | undefined;
+  /** Only the member itself can tell these two. */
+  readonly version?: string | undefined;
+  readonly certificateExpiresAtMs?: number | undefined;
 }
 
 /** Where a key lives (`KVD.LOCATE`). */
@@ -97,6 +102,7 @@ export function parseMembers(value: unknown): readonly MemberStatus[] {
     damagedSlots: typeof member['damagedSlots'] === 'string' ? member['damagedSlots'] : undefined,
     suspectedBy: Object.hasOwn(member, 'suspectedBy') ? stringsField(member, 'suspectedBy') : [],
     isLost: Object.hasOwn(member, 'isLost') && member['isLost'] === true,
+    isSelf: member['self'] === true || undefined,
     reachable: typeof member['reachable'] === 'boolean' ? member['reachable'] : undefined,
     refusal: typeof member['refusal'] === 'string' ? member['refusal'] : undefined,
     clockAheadMs: typeof member['clockAheadMs'] === 'number' ? member['clockAheadMs'] : undefined,

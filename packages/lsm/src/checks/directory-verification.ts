@@ -24,6 +24,8 @@ import { lossesInSlices } from './table-damage.ts';
 export interface DirectoryVerifyOptions {
   /** Told after each part of each table. */
   readonly onProgress?: (progress: VerifyProgress) => void;
+  /** Names of table files that are known to be good. They are neither read nor counted. */
+  readonly skip?: ReadonlySet<string>;
 }
 
 export interface DirectoryVerifyReport extends VerifyReport {
@@ -66,7 +68,8 @@ class DirectoryVerification {
   async run(): Promise<DirectoryVerifyReport> {
     const recorded = this.#attempt(CURRENT_FILE, () => recordedState(this.#path, this.#fileSystem));
     const logs = recorded === undefined ? NO_LOGS : (this.#attempt('', () => this.#readLogs(recorded)) ?? NO_LOGS);
-    const tables = recorded?.state.version.tables() ?? [];
+    const isWanted = ({ number }: TableMeta): boolean => this.#options.skip?.has(tableFileName(number)) !== true;
+    const tables = recorded?.state.version.tables().filter(isWanted) ?? [];
     const bytesTotal = tables.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0);
     for (const table of tables) await this.#checkTable(table, { tablesTotal: tables.length, bytesTotal });
     const counts = { tables: this.#tables, entries: this.#entries, bytesRead: this.#bytesRead };

@@ -12,6 +12,7 @@ import { roughly } from '../problems.ts';
 import type { KvctlBuilder } from '../program.ts';
 import { parseJson } from '../replies.ts';
 import { runAdvise } from './advise.ts';
+import { runSafeToStop } from './safe-to-stop.ts';
 
 const SLOTS = 16_384;
 const LOOK_EVERY_MS = 500;
@@ -43,6 +44,7 @@ const ACTIONS = {
   weight: [2, 2, 'a member, and its share of the data relative to the others'],
   zone: [2, 2, 'a member, and its zone'],
   advise: [0, 0, ''],
+  'safe-to-stop': [1, 1, 'the member that is to be stopped'],
   plan: [0, 0, ''],
   commit: [0, 0, ''],
   watch: [0, 0, ''],
@@ -130,6 +132,7 @@ export function addCluster({ add, run, environment }: KvctlBuilder): void {
     'kvctl cluster advise                  # measures for some seconds: are more nodes wanted, or fewer?',
     'kvctl cluster plan                    # what would move; nothing has happened yet',
     'kvctl cluster commit && kvctl cluster watch',
+    'kvctl cluster safe-to-stop node-2     # exit code 0 if no key would lose its quorum, else 1',
     'kvctl cluster lost node-3             # its machine is gone for good',
     'kvctl cluster force                   # half of the members are gone for good: what going on without them means',
   ])
@@ -176,6 +179,8 @@ async function runCluster(
   switch (action) {
     case 'advise':
       return runAdvise(context, target, (await ask('STATUS')) as ClusterState);
+    case 'safe-to-stop':
+      return runSafeToStop(context, target, names[0] as string, (await ask('STATUS')) as ClusterState);
     case 'plan':
       return printPlan(context, (await ask('PLAN')) as Plan);
     case 'watch':

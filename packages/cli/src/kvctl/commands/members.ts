@@ -14,7 +14,8 @@ export async function runMembers(context: CommandContext): Promise<number> {
 export function memberTable(members: readonly MemberStatus[]): readonly string[] {
   const hasDatacenters = members.some(({ datacenter }) => datacenter !== undefined);
   const hasZones = members.some(({ zone }) => zone !== undefined);
-  const rows = members.map(({ id, host, port, datacenter, zone, state, health, reachable }) => [
+  const hasVersions = members.some(({ version }) => version !== undefined);
+  const rows = members.map(({ id, host, port, datacenter, zone, state, health, reachable, version }) => [
     id,
     formatAddress(host, port),
     ...(hasDatacenters ? [datacenter ?? '-'] : []),
@@ -23,7 +24,11 @@ export function memberTable(members: readonly MemberStatus[]): readonly string[]
     reachable === undefined ? '-' : reachable ? 'yes' : 'no',
     // For a dead member, only its last report is known.
     state === 'dead' ? '-' : health,
+    ...(hasVersions ? [version ?? '-'] : []),
   ]);
   const places = [...(hasDatacenters ? ['DATA CENTRE'] : []), ...(hasZones ? ['ZONE'] : [])];
-  return formatTable([['MEMBER', 'ADDRESS', ...places, 'STATE', 'REACHABLE', 'HEALTH'], ...rows]);
+  return formatTable([
+    ['MEMBER', 'ADDRESS', ...places, 'STATE', 'REACHABLE', 'HEALTH', ...(hasVersions ? ['VERSION'] : [])],
+    ...rows,
+  ]);
 }

@@ -1,27 +1,57 @@
 import { EXIT_CODES } from '../../exit-codes.ts';
 import { type CommandContext, print } from '../context.ts';
-import { type ClusterView, findProblems, type Problem } from '../problems.ts';
-import { datacentersOf, hintsOf, parseInfo, parseJson, parseMembers, textOf } from '../replies.ts';
+import type { ConnectionTarget } from '../connection.ts';
+import { MemberConnections, membersOf } from '../member-connections.ts';
+import { answered, statsOfAll } from '../member-stats.ts';
+import { certificateWarnings, type ClusterView, findProblems, type Problem } from '../problems.ts';
+import { datacentersOf, hintsOf, type MemberStatus, parseInfo, parseJson, textOf } from '../replies.ts';
 import type { ClusterState } from './cluster.ts';
 import { memberTable } from './members.ts';
 
+/** A member that does not answer in this time is shown without its version. */
+const MEMBER_TIMEOUT_MS = 1000;
+
 /** `kvctl status`: exits with 1 if something is wrong, so that a script need not parse the output. */
-export async function runStatus(context: CommandContext): Promise<number> {
+export async function runStatus(context: CommandContext, target: ConnectionTarget): Promise<number> {
   const { connection } = context;
   const info = parseInfo(textOf(await connection.command('INFO')));
   const cluster = parseInfo(textOf(await connection.command('CLUSTER', 'INFO')));
-  const members = parseMembers(parseJson(await connection.command('KVD.MEMBERS')));
+  const members = await withVersions(await membersOf(connection), target);
   const stats = parseJson(await connection.command('KVD.STATS'));
   const { change } = parseJson(await connection.command('KVD.CLUSTER', 'STATUS')) as ClusterState;
   const isChanging = change !== undefined && change.state !== 'staged';
-  const view = { cluster, members, hints: hintsOf(stats), datacenters: datacentersOf(stats), isChanging };
+  const view = {
+    cluster,
+    members,
+    hints: hintsOf(stats),
+    datacenters: datacentersOf(stats),
+    isChanging,
+    nowMs: Date.now(),
+  };
   const found = findProblems(view);
   const problems = found.map(({ problem }) => problem);
   const advice = found.map((problem) => problem.advice);
   const notes = changeLines(change);
-  const told = [...lines(view, found), ...notes];
-  print(context, { ok: found.length === 0, problems, advice, notes, members, cluster, info, change }, told);
+  const warnings = certificateWarnings(view);
+  const told = [...lines(view, found), ...warnings.map((warning) => `warning: ${warning}`), ...notes];
+  print(context, { ok: found.length === 0, problems, advice, warnings, notes, members, cluster, info, change }, told);
   return found.length === 0 ? EXIT_CODES.ok : EXIT_CODES.failed;
+}
+
+/** Versions and certificates are not gossiped, so each member is asked. */
+async function withVersions(
+  members: readonly MemberStatus[],
+  target: ConnectionTarget,
+): Promise<readonly MemberStatus[]> {
+  using connections = await MemberConnections.open(
+    { ...target, timeoutMs: Math.min(target.timeoutMs, MEMBER_TIMEOUT_MS) },
+    members,
+  );
+  const stats = await statsOfAll(connections, members);
+  return members.map((member) => {
+    const { version, certificateExpiresAtMs } = answered(stats, member.id) ?? {};
+    return { ...member, version, certificateExpiresAtMs };
+  });
 }
 
 function lines({ members, cluster }: ClusterView, problems: readonly Problem[]): readonly string[] {

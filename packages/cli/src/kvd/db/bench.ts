@@ -6,7 +6,7 @@ import { Latencies, type LatencySummary } from '../../kvctl/bench/latencies.ts';
 import { NO_PROGRESS, type Progress, startProgress } from '../../kvctl/bench/progress.ts';
 import { numberFlag } from '../../kvctl/context.ts';
 import { formatTable } from '../../output.ts';
-import { formatSize } from './bytes.ts';
+import { formatSize } from '../../size.ts';
 import type { DatabaseContext } from './context.ts';
 import { assertVacant, guarded } from './database.ts';
 

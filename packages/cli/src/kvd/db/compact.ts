@@ -2,7 +2,7 @@
 import type { Engine } from '@kvd/node/engine';
 import { EXIT_CODES } from '../../exit-codes.ts';
 import { formatFields } from '../../output.ts';
-import { formatSize } from './bytes.ts';
+import { formatSize } from '../../size.ts';
 import type { DatabaseContext } from './context.ts';
 import { findDatabase, withDatabase } from './database.ts';
 import { watchBytes } from './watch.ts';

@@ -1,7 +1,8 @@
 /** `kvd db stat DIR`: what a directory holds, without opening an engine or changing anything. */
 import { inspect, type Inspection } from '@kvd/node/engine';
 import { formatFields, formatTable } from '../../output.ts';
-import { escapeBytes, formatSize } from './bytes.ts';
+import { escapeBytes } from './bytes.ts';
+import { formatSize } from '../../size.ts';
 import type { DatabaseContext } from './context.ts';
 import { findDatabase, guarded } from './database.ts';
 

@@ -1,6 +1,7 @@
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
-import { escapeBytes, formatSize, unescapeBytes } from '../../../src/kvd/db/bytes.ts';
+import { escapeBytes, unescapeBytes } from '../../../src/kvd/db/bytes.ts';
+import { formatSize } from '../../../src/size.ts';
 
 it('what is escaped is printable ASCII, and comes back as it was', () => {
   fc.assert(

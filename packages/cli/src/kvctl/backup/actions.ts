@@ -1,0 +1,110 @@
+/** `kvctl backup DIR`, and its actions `list`, `verify` and `prune`. Each returns the exit code. */
+import { CliError } from '../../errors.ts';
+import { EXIT_CODES } from '../../exit-codes.ts';
+import { formatTable } from '../../output.ts';
+import { formatSize } from '../../size.ts';
+import type { ConnectionTarget } from '../connection.ts';
+import { type CommandContext, print } from '../context.ts';
+import { collectBackup } from './collect.ts';
+import { type BackupStore, bytesOf, filesOf, type Manifest } from './store.ts';
+import { checkpointProblems, fileProblems } from './verification.ts';
+import { Steps } from './work.ts';
+
+type Output = Pick<CommandContext, 'json' | 'terminal'>;
+
+export async function take(
+  context: CommandContext,
+  target: ConnectionTarget,
+  store: BackupStore,
+  allowsIncomplete: boolean,
+): Promise<number> {
+  await using _lock = await store.lock();
+  using steps = new Steps(context.terminal);
+  const track = (totalBytes: number) => steps.begin(totalBytes, 'MiB copied or checked');
+  const { manifest, copiedBytes } = await collectBackup(context.connection, target, store, { allowsIncomplete, track });
+  steps[Symbol.dispose]();
+  const summary = summaryOf(manifest);
+  print(context, { ...summary, copiedBytes }, [
+    ...manifest.absent.map(({ member, why }) => `without ${member}: ${why}`),
+    `backup ${manifest.id} is ${stateOf(manifest)}: about ${manifest.keys} keys, ${formatSize(summary.sizeBytes)}, of which ${formatSize(copiedBytes)} were copied`,
+  ]);
+  return manifest.isComplete ? EXIT_CODES.ok : EXIT_CODES.failed;
+}
+
+export function list(output: Output, store: BackupStore): number {
+  const backups = store.ids().map((id) => readable(store, id) ?? id);
+  const rows = backups.map((each) => {
+    if (typeof each === 'string') return [each, '-', '-', '-', 'unreadable'];
+    const { id, keys, sizeBytes, members } = summaryOf(each);
+    return [
+      id,
+      `${keys}`,
+      formatSize(sizeBytes),
+      `${members.length} of ${members.length + each.absent.length}`,
+      stateOf(each),
+    ];
+  });
+  const value = backups.map((each) =>
+    typeof each === 'string' ? { id: each, isComplete: false, isReadable: false } : summaryOf(each),
+  );
+  print(output, value, formatTable([['BACKUP', 'KEYS', 'SIZE', 'MEMBERS', 'STATE'], ...rows]));
+  return EXIT_CODES.ok;
+}
+
+export async function verify(output: Output, store: BackupStore, id: string | undefined): Promise<number> {
+  const manifest = store.manifest(id);
+  using steps = new Steps(output.terminal);
+  const problems = [...(await fileProblems(store, manifest, steps.begin(bytesOf(filesOf(manifest)), 'MiB of files')))];
+  if (problems.length === 0) {
+    const advance = steps.begin(bytesOf(manifest.checkpoints.flatMap(({ files }) => files)), 'MiB of tables');
+    for (const checkpoint of manifest.checkpoints)
+      problems.push(...(await checkpointProblems(store, checkpoint, advance)));
+  }
+  steps[Symbol.dispose]();
+  const verdict =
+    problems.length === 0 ? `intact and ${stateOf(manifest)}` : 'damaged; choose another with --id, or take a new one';
+  print(output, { ...summaryOf(manifest), isIntact: problems.length === 0, problems }, [
+    ...problems,
+    `backup ${manifest.id} is ${verdict}`,
+  ]);
+  if (problems.length > 0) return EXIT_CODES.damaged;
+  return manifest.isComplete ? EXIT_CODES.ok : EXIT_CODES.failed;
+}
+
+/** Keeps the latest `keep` complete backups, and all later ones. */
+export async function prune(output: Output, store: BackupStore, keep: number): Promise<number> {
+  store.ids();
+  await using _lock = await store.lock();
+  const ids = store.ids();
+  const oldestKept = ids.filter((id) => readable(store, id)?.isComplete).at(-keep) ?? '';
+  const removed = ids.filter((id) => id < oldestKept);
+  const freedBytes = await store.remove(removed);
+  print(output, { removed, freedBytes }, [
+    `removed ${removed.length} of ${ids.length} backups, and freed ${formatSize(freedBytes)}`,
+  ]);
+  return EXIT_CODES.ok;
+}
+
+function readable(store: BackupStore, id: string): Manifest | undefined {
+  try {
+    return store.manifest(id);
+  } catch (error) {
+    if (error instanceof CliError) return undefined;
+    throw error;
+  }
+}
+
+function stateOf({ isComplete }: Manifest): string {
+  return isComplete ? 'complete' : 'incomplete';
+}
+
+interface Summary extends Omit<Manifest, 'checkpoints' | 'timeMs'> {
+  readonly time: string;
+  readonly members: readonly string[];
+  readonly sizeBytes: number;
+}
+
+function summaryOf({ checkpoints, timeMs, ...rest }: Manifest): Summary {
+  const members = [...new Set(checkpoints.map(({ member }) => member))];
+  return { ...rest, time: new Date(timeMs).toISOString(), members, sizeBytes: bytesOf(filesOf({ checkpoints })) };
+}

@@ -1,0 +1,222 @@
+/**
+ * Takes a backup: a checkpoint of each member, copied into the store. Files that the store has are not copied again, which
+ * makes a backup incremental and lets an interrupted one continue.
+ *
+ * An acknowledged write is on W nodes, so the backup has it if fewer than W nodes are absent. But a hint, or a slot that
+ * changes owners, could leave a member before its checkpoint and reach another after that one's. So there are two rounds.
+ * What had left a member before its first checkpoint has arrived before any second one. A first checkpoint is kept only if
+ * it has such data.
+ */
+import { formatAddress } from '../../address.ts';
+import { CliError } from '../../errors.ts';
+import type { Connection, ConnectionTarget } from '../connection.ts';
+import { MemberConnections, membersOf } from '../member-connections.ts';
+import { type MemberStatus, parseJson, textOf } from '../replies.ts';
+import {
+  type BackupStore,
+  bytesOf,
+  filesOf,
+  isValidFile,
+  type Manifest,
+  type StoredCheckpoint,
+  type StoredFile,
+} from './store.ts';
+import { type Advance, checkpointProblems } from './verification.ts';
+
+/** A checkpoint waits for a flush, which may wait for compactions. */
+const MEMBER_TIMEOUT_MS = 60_000;
+
+/** The reply of KVD.BACKUP BEGIN. */
+interface Begun extends Omit<StoredCheckpoint, 'files'> {
+  readonly number: number;
+  readonly files: readonly Omit<StoredFile, 'sha256'>[];
+  readonly clusterId: string;
+  readonly timeMs: number;
+  readonly isInTransit: boolean;
+  readonly leastCopies: number;
+  readonly keys: number;
+}
+
+export interface CollectOptions {
+  /** Finish even if acknowledged writes may be missing. */
+  readonly allowsIncomplete: boolean;
+  /** Called once the size of the work is known. */
+  readonly track: (totalBytes: number) => Advance;
+}
+
+export interface Collected {
+  readonly manifest: Manifest;
+  readonly copiedBytes: number;
+}
+
+/** Throws CliError, or the error of the file system. The caller must hold the store's lock. */
+export async function collectBackup(
+  seed: Connection,
+  target: ConnectionTarget,
+  store: BackupStore,
+  options: CollectOptions,
+): Promise<Collected> {
+  const members = (await membersOf(seed)).filter(({ isLost }) => !isLost);
+  using connections = await MemberConnections.open(
+    { ...target, timeoutMs: Math.max(target.timeoutMs, MEMBER_TIMEOUT_MS) },
+    members,
+  );
+  return await new Collection(connections, members, store, options).run();
+}
+
+class Collection {
+  readonly #connections: MemberConnections;
+  readonly #members: readonly MemberStatus[];
+  readonly #store: BackupStore;
+  readonly #options: CollectOptions;
+  /** Why each absent member is absent. */
+  readonly #absent = new Map<string, string>();
+  /** The files of the latest backup, which the engine has checked. */
+  readonly #knownGood: ReadonlySet<string>;
+  /** By checksum: two members may have the same file. */
+  readonly #copied = new Map<string, StoredFile>();
+
+  constructor(
+    connections: MemberConnections,
+    members: readonly MemberStatus[],
+    store: BackupStore,
+    options: CollectOptions,
+  ) {
+    this.#connections = connections;
+    this.#members = members;
+    this.#store = store;
+    this.#options = options;
+    this.#knownGood = new Set(latestFiles(store).map(({ sha256 }) => sha256));
+  }
+
+  async run(): Promise<Collected> {
+    const first = await this.#onEach(begin);
+    const second = await this.#onEach(begin);
+    this.#checkCoverage(second);
+    await this.#checkMembers();
+    const wanted = [...first.filter(({ isInTransit, member }) => isInTransit && !this.#absent.has(member)), ...second];
+    const advance = this.#options.track(2 * bytesOf(wanted.flatMap(({ files }) => files)));
+    const copied = await this.#onEach(async (connection, id) => {
+      const own: StoredCheckpoint[] = [];
+      for (const begun of wanted) if (begun.member === id) own.push(await this.#copy(connection, begun, advance));
+      return own;
+    });
+    const present = second.filter(({ member }) => !this.#absent.has(member));
+    const isComplete = this.#checkCoverage(present);
+    const timeMs = Math.min(...first.map((begun) => begun.timeMs));
+    const { clusterId, keys } = present[0] as Begun;
+    const absent = [...this.#absent].map(([member, why]) => ({ member, why }));
+    const manifest = {
+      id: this.#store.newId(timeMs),
+      timeMs,
+      clusterId,
+      keys,
+      isComplete,
+      absent,
+      checkpoints: copied.flat(),
+    };
+    await this.#store.addManifest(manifest);
+    await this.#onEach((connection) => connection.command('KVD.BACKUP', 'END', ...(isComplete ? ['COMPLETE'] : [])));
+    return { manifest, copiedBytes: bytesOf([...this.#copied.values()]) };
+  }
+
+  /** Runs on all members that are not absent, at once. A member that fails is absent from then on. */
+  async #onEach<Result>(work: (connection: Connection, id: string) => Promise<Result>): Promise<Result[]> {
+    const ask = async ({ id }: MemberStatus): Promise<readonly Result[]> => {
+      const result = await this.#connections.ask(id, (connection) => work(connection, id));
+      if (!(result instanceof CliError)) return [result];
+      this.#absent.set(id, result.message);
+      return [];
+    };
+    // All must have ended before a failure releases the store's lock.
+    const outcomes = await Promise.allSettled(this.#members.filter(({ id }) => !this.#absent.has(id)).map(ask));
+    return outcomes.flatMap((outcome) => {
+      if (outcome.status === 'rejected') throw outcome.reason;
+      return outcome.value;
+    });
+  }
+
+  /** Returns whether the checkpoints hold every acknowledged write. Throws if they do not and must. */
+  #checkCoverage(present: readonly Begun[]): boolean {
+    const absent = this.#members.filter(({ id }) => this.#absent.has(id));
+    const nodes = new Set(absent.map(({ host, port }) => formatAddress(host, port))).size;
+    const copies = Math.min(...present.map(({ leastCopies }) => leastCopies));
+    if (present.length > 0 && (nodes < copies || this.#options.allowsIncomplete)) return nodes < copies;
+    const why = [...this.#absent].map(([id, reason]) => `${id}: ${reason}`).join('; ');
+    const what =
+      present.length === 0
+        ? 'no member can be backed up'
+        : `with W=${copies}, acknowledged writes may be only on the absent members`;
+    const force = present.length === 0 ? '' : ', or take what there is with --allow-incomplete';
+    throw new CliError(
+      'CLI_BACKUP_FAILED',
+      `${what} (${why}). Run it again when "kvctl status" succeeds${force}; files that were copied are kept`,
+    );
+  }
+
+  /** Data could have moved to a member that was not asked. */
+  async #checkMembers(): Promise<void> {
+    const views = await this.#onEach(membersOf);
+    const newcomer = views
+      .flat()
+      .find(({ id, isLost }) => !isLost && !this.#members.some((member) => member.id === id));
+    if (newcomer !== undefined)
+      throw new CliError('CLI_BACKUP_FAILED', `${newcomer.id} joined while the backup began; run it again`);
+  }
+
+  async #copy(
+    connection: Connection,
+    { member, version, format, number, files: listed }: Begun,
+    advance: Advance,
+  ): Promise<StoredCheckpoint> {
+    const files: StoredFile[] = [];
+    for (const { name, sizeBytes } of listed) {
+      const file = {
+        name,
+        sizeBytes,
+        sha256: textOf(await connection.command('KVD.BACKUP', 'SUM', `${number}`, name)),
+      };
+      if (!isValidFile(file)) throw new CliError('CLI_BAD_REPLY', 'it named a file that no checkpoint has');
+      // A stored file that has gone bad is replaced, which also repairs the earlier backups.
+      if ((await this.#store.problemOf(file)) !== undefined) {
+        await this.#store.addFile(file, chunksOf(connection, number, file));
+        this.#copied.set(file.sha256, file);
+      }
+      files.push(file);
+      advance(this.#knownGood.has(file.sha256) ? 2 * sizeBytes : sizeBytes);
+    }
+    const checkpoint = { member, version, format, files };
+    const [problem] = await checkpointProblems(this.#store, checkpoint, advance, ({ sha256 }) =>
+      this.#knownGood.has(sha256),
+    );
+    if (problem !== undefined) throw new CliError('CLI_BACKUP_FAILED', problem);
+    return checkpoint;
+  }
+}
+
+async function begin(connection: Connection): Promise<Begun> {
+  return parseJson(await connection.command('KVD.BACKUP', 'BEGIN')) as Begun;
+}
+
+async function* chunksOf(
+  connection: Connection,
+  checkpoint: number,
+  { name, sizeBytes }: StoredFile,
+): AsyncGenerator<Buffer> {
+  for (let offset = 0; offset < sizeBytes; ) {
+    const chunk = await connection.command('KVD.BACKUP', 'READ', `${checkpoint}`, name, `${offset}`);
+    if (!Buffer.isBuffer(chunk) || chunk.length === 0)
+      throw new CliError('CLI_BAD_REPLY', `${name} ended after ${offset} of ${sizeBytes} bytes`);
+    offset += chunk.length;
+    yield chunk;
+  }
+}
+
+function latestFiles(store: BackupStore): readonly StoredFile[] {
+  try {
+    return filesOf(store.manifest(undefined));
+  } catch (error) {
+    if (error instanceof CliError) return [];
+    throw error;
+  }
+}

@@ -1,0 +1,167 @@
+/**
+ * `kvctl restore`: writes the keys of a backup into a running cluster, with ordinary commands. So the cluster may have any
+ * size, it issues its own dots, and a restored key replaces a later delete.
+ */
+import { BackupReader, type Selection, type StoredKey } from '@kvd/node/backup';
+import { CliError } from '../../errors.ts';
+import { EXIT_CODES } from '../../exit-codes.ts';
+import { printable } from '../../output.ts';
+import type { Connection, ConnectionTarget } from '../connection.ts';
+import { type CommandContext, print } from '../context.ts';
+import { Loader } from '../transfer/loader.ts';
+import { type BackupStore, bytesOf, filesOf, type Manifest } from './store.ts';
+import { fileProblems } from './verification.ts';
+import { Steps } from './work.ts';
+
+const SLOTS = 16_384;
+
+export interface RestoreOptions {
+  readonly id: string | undefined;
+  readonly selection: Selection;
+  readonly replaces: boolean;
+  readonly withUsers: boolean;
+  readonly allowsIncomplete: boolean;
+  readonly isDryRun: boolean;
+}
+
+export async function restore(
+  context: CommandContext,
+  target: ConnectionTarget,
+  store: BackupStore,
+  options: RestoreOptions,
+): Promise<number> {
+  const manifest = store.manifest(options.id);
+  using steps = new Steps(context.terminal);
+  await refuseUnfit(store, manifest, options, steps);
+  using linked = store.link(manifest.checkpoints);
+  await using reader = await BackupReader.open(linked.directories, manifest.timeMs);
+  const keys = tracked(reader.keys(options.selection), steps);
+  const { id } = manifest;
+  if (options.isDryRun) {
+    let count = 0;
+    for (const _ of keys) count++;
+    print(context, { id, keys: count }, [`backup ${id} has ${count} such keys; nothing was written`]);
+    return EXIT_CODES.ok;
+  }
+  const settings = await restoreSettings(context.connection, reader, options);
+  const { failures, uncertain, ...counts } = await load(keys, target, options);
+  const problems = [
+    ...settings.problems,
+    ...failures.map(({ database, key, reason }) => `key ${key} of database ${database}: ${reason}`),
+    ...uncertain.map(
+      ({ database, key }) =>
+        `list ${key} of database ${database}: a node failed while it was written, so it may have items twice; restore it again with --prefix and --replace when all nodes are up`,
+    ),
+  ];
+  const skippedUsers = options.withUsers || !isWhole(options) ? 0 : reader.users().length;
+  print(context, { id, ...counts, keyspaces: settings.keyspaces, users: settings.users, problems }, [
+    ...problems.map((problem) => printable(`not restored: ${problem}`)),
+    `backup ${id}: ${counts.written} keys restored, ${counts.expired} had expired, ${counts.failed} failed`,
+    ...(counts.kept === 0 ? [] : [`${counts.kept} keys exist and were left as they are; --replace overwrites them`]),
+    ...(settings.keyspaces + settings.users === 0
+      ? []
+      : [`${settings.keyspaces} keyspace settings and ${settings.users} users restored`]),
+    ...(skippedUsers === 0 ? [] : [`the backup also has ${skippedUsers} users; --users restores them`]),
+  ]);
+  return problems.length + counts.failed === 0 ? EXIT_CODES.ok : EXIT_CODES.failed;
+}
+
+async function refuseUnfit(
+  store: BackupStore,
+  manifest: Manifest,
+  { allowsIncomplete }: RestoreOptions,
+  steps: Steps,
+): Promise<void> {
+  const refuse = (what: string): never => {
+    throw new CliError(
+      'CLI_BACKUP_DAMAGED',
+      `backup ${manifest.id} ${what}. Nothing was written; --id chooses another backup`,
+    );
+  };
+  if (!manifest.isComplete && !allowsIncomplete) {
+    refuse(
+      `lacks ${manifest.absent.map(({ member }) => member).join(', ')}, so keys may be missing; --allow-incomplete restores it anyway`,
+    );
+  }
+  const [first, ...more] = await fileProblems(store, manifest, steps.begin(bytesOf(filesOf(manifest)), 'MiB checked'));
+  if (first !== undefined)
+    refuse(`is damaged: ${first}${more.length === 0 ? '' : `, and ${more.length} more files are damaged`}`);
+}
+
+function* tracked(keys: Iterable<StoredKey>, steps: Steps): Generator<StoredKey> {
+  const advance = steps.begin(SLOTS, 'slots', 1);
+  let slot = 0;
+  for (const key of keys) {
+    if (key.slot > slot) advance(key.slot - slot);
+    slot = key.slot;
+    yield key;
+  }
+  steps[Symbol.dispose]();
+}
+
+async function load(
+  keys: Iterable<StoredKey>,
+  target: ConnectionTarget,
+  { replaces }: RestoreOptions,
+): ReturnType<Loader['finish']> {
+  const loader = await Loader.open(target, { existing: replaces ? 'replace' : 'keep' });
+  try {
+    for (const data of keys) {
+      // A sibling that has expired since is written too, so that it hides the older ones as it did.
+      const lifetime = (atMs: number | undefined) =>
+        atMs === undefined ? [] : ['PX', `${Math.max(1, atMs - Date.now())}`];
+      await loader.add(
+        data,
+        data.laterSiblings.map(({ value, expiresAtMs }) => ['KVD.PUT', data.key, value, ...lifetime(expiresAtMs)]),
+      );
+    }
+    return await loader.finish();
+  } finally {
+    loader.close();
+  }
+}
+
+function isWhole({ selection }: RestoreOptions): boolean {
+  return selection.prefixes.length === 0 && selection.database === undefined;
+}
+
+interface RestoredSettings {
+  readonly keyspaces: number;
+  readonly users: number;
+  readonly problems: readonly string[];
+}
+
+/** Users come back only on request: one that was deleted since must not regain its access unnoticed. */
+async function restoreSettings(
+  connection: Connection,
+  reader: BackupReader,
+  options: RestoreOptions,
+): Promise<RestoredSettings> {
+  const problems: string[] = [];
+  const succeeds = async (what: string, commands: readonly (readonly (string | Buffer)[])[]): Promise<number> => {
+    try {
+      for (const words of commands) await connection.command(...words);
+      return 1;
+    } catch (error) {
+      if (!(error instanceof CliError) || error.code !== 'CLI_COMMAND_FAILED') throw error;
+      problems.push(`${what}: ${error.message}`);
+      return 0;
+    }
+  };
+  let [keyspaces, users] = [0, 0];
+  const stored = isWhole(options) ? reader.keyspaces() : [];
+  const present = stored.length === 0 || options.replaces ? [] : await connection.kvd.keyspaces();
+  for (const { prefix, commands } of stored) {
+    if (present.some((each) => each.set.length > 0 && prefix.equals(Buffer.from(each.prefix)))) continue;
+    const named = prefix.length === 0 ? ['DEFAULT'] : ['PREFIX', prefix];
+    keyspaces += await succeeds(
+      `keyspace '${prefix}'`,
+      commands.map((words) => ['KVD.KEYSPACE', 'SET', ...named, ...words]),
+    );
+  }
+  for (const { name, rules } of options.withUsers ? reader.users() : []) {
+    if (!options.replaces && (await connection.command('ACL', 'GETUSER', name)) !== null) continue;
+    users += await succeeds(`user ${name}`, [['ACL', 'SETUSER', name, 'reset', ...rules]]);
+  }
+  return { keyspaces, users, problems };
+}

@@ -1,0 +1,48 @@
+/** What the commands on backups share: the progress bar, and errors of the file system in words. */
+import { CliError } from '../../errors.ts';
+import type { Terminal } from '../../terminal.ts';
+import { NO_PROGRESS, type Progress, startProgress } from '../bench/progress.ts';
+
+/** A progress bar for one step after the other. It is drawn only in a terminal. */
+export class Steps implements Disposable {
+  readonly #terminal: Terminal;
+  #bar: Progress = NO_PROGRESS;
+
+  constructor(terminal: Terminal) {
+    this.#terminal = terminal;
+  }
+
+  /** Returns the function that is told of each amount done. `perUnit`: how much of the amount makes one `unit`. */
+  begin(total: number, unit: string, perUnit = 2 ** 20): (amount: number) => void {
+    this.#bar.stop();
+    this.#bar = this.#terminal.isWatched === true ? startProgress(Math.ceil(total / perUnit), unit) : NO_PROGRESS;
+    const startedMs = performance.now();
+    let done = 0;
+    return (amount) => {
+      done += amount / perUnit;
+      this.#bar.update(Math.floor(done), (1000 * done) / (performance.now() - startedMs));
+    };
+  }
+
+  [Symbol.dispose](): void {
+    this.#bar.stop();
+    this.#bar = NO_PROGRESS;
+  }
+}
+
+/** Runs work on a backup directory. Errors of the system and of the engine become CliError. */
+export async function inDirectory<Result>(directory: string, work: () => Promise<Result>): Promise<Result> {
+  try {
+    return await work();
+  } catch (cause) {
+    const { code, message } = cause as NodeJS.ErrnoException;
+    if (cause instanceof CliError || typeof code !== 'string' || code.startsWith('ERR_')) throw cause;
+    const advice =
+      code === 'ENOSPC' ? '; free some space, for example with "kvctl backup prune", and run it again' : '';
+    throw new CliError(
+      code === 'LSM_CORRUPTION' ? 'CLI_BACKUP_DAMAGED' : 'CLI_BACKUP_FAILED',
+      `${directory}: ${message}${advice}`,
+      { cause },
+    );
+  }
+}

@@ -1,0 +1,115 @@
+/** The flags of `kvctl backup` and `kvctl restore`. What they do is in ../backup/, which loads the engine. */
+import { Argument, Option, typedFlags } from '../../command-line.ts';
+import { CliError } from '../../errors.ts';
+import { expandHome } from '../../input-files.ts';
+import { suggest } from '../../suggest.ts';
+import type { BackupStore } from '../backup/store.ts';
+import { numberFlag, targetOf } from '../context.ts';
+import type { KvctlBuilder } from '../program.ts';
+
+const ACTIONS = ['list', 'verify', 'prune'];
+const ID = ['--id <backup>', 'which backup, as "kvctl backup list" names it (default: the latest)'] as const;
+
+export function addBackup(builder: KvctlBuilder): void {
+  addTaking(builder);
+  addRestore(builder);
+}
+
+function addTaking({ add, run, terminal, environment }: KvctlBuilder): void {
+  const backup = add('backup', 'back up the running cluster into a directory; list, verify or prune backups', [
+    'kvctl backup /backups/kvd                 # copies only what the directory lacks',
+    'kvctl backup list /backups/kvd',
+    'kvctl backup verify /backups/kvd          # reads every byte; needs no cluster',
+    'kvctl backup prune /backups/kvd --keep 14',
+  ])
+    .addArgument(new Argument('[action]', `${ACTIONS.join(', ')}; without one, a backup is taken`))
+    .addArgument(new Argument('[directory]', 'where the backups are'))
+    .addOption(new Option('--allow-incomplete', 'finish even if so many nodes are absent that writes may be missing'))
+    .addOption(new Option(...ID))
+    .addOption(new Option('--keep <number>', 'prune: how many complete backups stay'));
+  backup.action(async (first: string | undefined, second: string | undefined) => {
+    const { action, directory } = argumentsOf(first, second);
+    const flags = typedFlags(backup);
+    if ((action === 'prune') !== (flags['keep'] !== undefined)) {
+      throw new CliError(
+        'CLI_BAD_USAGE',
+        `--keep and prune go together: kvctl backup prune ${directory} --keep NUMBER`,
+      );
+    }
+    if (action !== 'verify' && flags['id'] !== undefined)
+      throw new CliError('CLI_BAD_USAGE', '--id is for "kvctl backup verify" and "kvctl restore"');
+    const output = { json: flags['json'] === true, terminal };
+    const { take, list, verify, prune } = await import('../backup/actions.ts');
+    await withStore(directory, async (store) => {
+      if (action === 'list') terminal.exitCode = list(output, store);
+      else if (action === 'verify') terminal.exitCode = await verify(output, store, flags['id'] as string | undefined);
+      else if (action === 'prune')
+        terminal.exitCode = await prune(output, store, numberFlag(flags, 'keep', 1, 1_000_000));
+      else
+        await run(backup, (context) =>
+          take(context, targetOf(flags, environment), store, flags['allowIncomplete'] === true),
+        );
+    });
+  });
+}
+
+function argumentsOf(
+  first: string | undefined,
+  second: string | undefined,
+): { readonly action: string; readonly directory: string } {
+  const action = first?.toLowerCase() ?? '';
+  if (ACTIONS.includes(action) && second) return { action, directory: second };
+  if (second !== undefined && !ACTIONS.includes(action)) {
+    const near = suggest(action, ACTIONS);
+    throw new CliError(
+      'CLI_BAD_USAGE',
+      `there is no 'kvctl backup ${first}'; ${near === undefined ? `there are ${ACTIONS.join(', ')}` : `did you mean ${near}?`}`,
+    );
+  }
+  if (first && !ACTIONS.includes(action)) return { action: 'take', directory: first };
+  throw new CliError(
+    'CLI_BAD_USAGE',
+    `name the directory of the backups: ${`kvctl backup ${action}`.trim()} DIRECTORY`,
+  );
+}
+
+function addRestore({ add, run, environment }: KvctlBuilder): void {
+  const command = add('restore <directory>', 'write the keys of a backup into the running cluster', [
+    'kvctl restore /backups/kvd --users                    # into a new cluster of any size',
+    'kvctl restore /backups/kvd --prefix user:42:          # undo a delete: only missing keys are written',
+    'kvctl restore /backups/kvd --prefix cart: --replace   # also overwrite the keys that exist',
+    'kvctl restore /backups/kvd -n 3 --dry-run             # count the keys of database 3',
+  ])
+    .addOption(new Option(...ID))
+    .addOption(
+      new Option('--prefix <text>', 'only keys that begin with this; may be repeated').argParser(
+        (prefix, earlier: readonly string[] = []) => [...earlier, prefix],
+      ),
+    )
+    .addOption(new Option('--replace', 'overwrite keys that exist; without it they stay as they are'))
+    .addOption(new Option('--users', 'restore the users too'))
+    .addOption(new Option('--allow-incomplete', 'restore a backup that lacks too many nodes'))
+    .addOption(new Option('--dry-run', 'check the backup and count the keys, but write nothing'));
+  command.action((directory: string) =>
+    run(command, async (context, flags) => {
+      const target = targetOf(flags, environment, '15s');
+      const prefixes = ((flags['prefix'] ?? []) as readonly string[]).map((prefix) => Buffer.from(prefix));
+      const options = {
+        id: flags['id'] as string | undefined,
+        selection: { prefixes, database: flags['database'] === undefined ? undefined : target.database },
+        ...{ replaces: flags['replace'] === true, withUsers: flags['users'] === true },
+        ...{ allowsIncomplete: flags['allowIncomplete'] === true, isDryRun: flags['dryRun'] === true },
+      };
+      const { restore } = await import('../backup/restore.ts');
+      return withStore(directory, (store) => restore(context, target, store, options));
+    }),
+  );
+}
+
+async function withStore<Result>(directory: string, work: (store: BackupStore) => Promise<Result>): Promise<Result> {
+  const [{ BackupStore }, { inDirectory }] = await Promise.all([
+    import('../backup/store.ts'),
+    import('../backup/work.ts'),
+  ]);
+  return inDirectory(directory, () => work(new BackupStore(expandHome(directory))));
+}

@@ -1,0 +1,167 @@
+/** `kvctl top`: what each member is doing, measured between two samples and redrawn in a terminal. */
+import { setTimeout as sleep } from 'node:timers/promises';
+import { Option } from '../../command-line.ts';
+import { CliError } from '../../errors.ts';
+import { EXIT_CODES } from '../../exit-codes.ts';
+import { formatTable } from '../../output.ts';
+import { formatSize } from '../../size.ts';
+import { type ConnectionTarget, connect } from '../connection.ts';
+import { type CommandContext, durationFlag, numberFlag, print, targetOf } from '../context.ts';
+import { MemberConnections, membersOf } from '../member-connections.ts';
+import { answered, type MemberStats, statsOfAll, type StatsByMember } from '../member-stats.ts';
+import type { KvctlBuilder } from '../program.ts';
+import type { MemberStatus } from '../replies.ts';
+
+const CLEAR_SCREEN = '\x1b[H\x1b[2J';
+const MEMBER_TIMEOUT_MS = 2000;
+
+interface Sample {
+  readonly members: readonly MemberStatus[];
+  readonly stats: StatsByMember;
+}
+
+/** Rates are per second, and absent after a restart. `p99Ms` is the upper bound of a histogram bucket. */
+export interface TopRow {
+  readonly member: string;
+  readonly health: string;
+  readonly clients?: number;
+  readonly keys?: number | undefined;
+  readonly diskBytes?: number | undefined;
+  readonly hintSlots?: number;
+  readonly reads?: number;
+  readonly writes?: number;
+  readonly errors?: number;
+  readonly p99Ms?: number | undefined;
+  readonly bytesIn?: number;
+  readonly bytesOut?: number;
+  readonly repairs?: number;
+}
+
+export function addTop({ add, run, environment }: KvctlBuilder): void {
+  const top = add('top', 'show requests, latency, bytes, keys, hints and repair for each node, live', [
+    'kvctl top',
+    'kvctl top --interval 5s',
+    'kvctl top --count 1 --json',
+  ])
+    .addOption(new Option('--interval <duration>', 'time between two samples (default: 2s)'))
+    .addOption(new Option('--count <number>', 'stop after so many tables (default: at Ctrl-C)'));
+  top.action(() =>
+    run(top, (context, flags) => {
+      const count = flags['count'] === undefined ? Infinity : numberFlag(flags, 'count', 1, Number.MAX_SAFE_INTEGER);
+      return runTop(context, targetOf(flags, environment), {
+        count,
+        intervalMs: durationFlag(flags, 'interval', '2s'),
+      });
+    }),
+  );
+}
+
+async function runTop(
+  context: CommandContext,
+  target: ConnectionTarget,
+  { count, intervalMs }: { readonly count: number; readonly intervalMs: number },
+): Promise<number> {
+  const { terminal } = context;
+  const quick = { ...target, timeoutMs: Math.min(target.timeoutMs, MEMBER_TIMEOUT_MS) };
+  let before = await sample([quick]);
+  for (let shown = 0; shown < count && terminal.isGone !== true; shown++) {
+    await sleep(intervalMs);
+    const now = await sample([quick, ...before.members.map(({ host, port }) => ({ ...quick, host, port }))]);
+    const rows = now.members.map(({ id, health }) =>
+      topRow(id, health, answered(before.stats, id), answered(now.stats, id)),
+    );
+    const time = new Date().toISOString();
+    const heading = `${terminal.isWatched === true && count > 1 ? CLEAR_SCREEN : ''}${time}  rates per second`;
+    print(context, { time, members: rows }, [heading, ...topTable(rows)]);
+    before = now;
+  }
+  return EXIT_CODES.ok;
+}
+
+/** Asks the first node that answers for the members, so that the display outlives any one of them. */
+async function sample([target, ...fallbacks]: readonly ConnectionTarget[]): Promise<Sample> {
+  try {
+    const connection = await connect(target as ConnectionTarget);
+    const members = await membersOf(connection).finally(() => connection.close());
+    using connections = await MemberConnections.open(target as ConnectionTarget, members);
+    return { members, stats: await statsOfAll(connections, members) };
+  } catch (error) {
+    if (!(error instanceof CliError) || fallbacks.length === 0) throw error;
+    return sample(fallbacks);
+  }
+}
+
+export function topRow(
+  member: string,
+  health: string,
+  before: MemberStats | undefined,
+  now: MemberStats | undefined,
+): TopRow {
+  if (now === undefined) return { member, health: 'NO ANSWER' };
+  const hintSlots = sum(Object.values(now.hintsPending));
+  const state = {
+    member,
+    health,
+    clients: now.clients.connected,
+    keys: now.keys,
+    diskBytes: now.engine['tableBytes'],
+    hintSlots,
+  };
+  if (before?.incarnation !== now.incarnation || now.uptimeMs <= before.uptimeMs) return state;
+  // CONFIG RESETSTAT makes counters fall.
+  const rate = (of: (stats: MemberStats) => number | undefined): number =>
+    (1000 * Math.max(0, (of(now) ?? 0) - (of(before) ?? 0))) / (now.uptimeMs - before.uptimeMs);
+  const bounds = [...(now.clients.latency?.boundsSeconds ?? []), Infinity];
+  const buckets = bounds.map((_, i) =>
+    rate(({ clients: { latency } }) => (latency?.reads[i] ?? 0) + (latency?.writes[i] ?? 0)),
+  );
+  const at = buckets.findIndex((_, i) => sum(buckets.slice(0, i + 1)) >= 0.99 * sum(buckets));
+  return {
+    ...state,
+    reads: rate(({ clients }) => sum(clients.latency?.reads ?? [])),
+    writes: rate(({ clients }) => sum(clients.latency?.writes ?? [])),
+    errors: rate(({ clients }) => clients.errorReplies),
+    p99Ms: sum(buckets) === 0 ? undefined : 1000 * (bounds[at] as number),
+    bytesIn: rate(({ clients }) => clients.bytesReceived),
+    bytesOut: rate(({ clients }) => clients.bytesSent),
+    repairs: rate(({ counters }) => (counters['read_repairs'] ?? 0) + (counters['exchange_records_received'] ?? 0)),
+  };
+}
+
+function topTable(rows: readonly TopRow[]): readonly string[] {
+  const whole = (value: number | undefined): string => value?.toFixed(0) ?? '-';
+  const bytes = (value: number | undefined): string => (value === undefined ? '-' : formatSize(Math.round(value)));
+  const time = (ms: number | undefined): string => (ms === undefined ? '-' : ms === Infinity ? '>5 s' : `<${ms} ms`);
+  return formatTable([
+    [
+      'MEMBER',
+      'HEALTH',
+      'CLIENTS',
+      'READS',
+      'WRITES',
+      'ERRORS',
+      'P99',
+      'IN',
+      'OUT',
+      'KEYS',
+      'DISK',
+      'HINT SLOTS',
+      'REPAIRS',
+    ],
+    ...rows.map((row) => [
+      ...[row.member, row.health, ...[row.clients, row.reads, row.writes, row.errors].map(whole), time(row.p99Ms)],
+      ...[
+        bytes(row.bytesIn),
+        bytes(row.bytesOut),
+        whole(row.keys),
+        bytes(row.diskBytes),
+        whole(row.hintSlots),
+        whole(row.repairs),
+      ],
+    ]),
+  ]);
+}
+
+function sum(values: readonly number[]): number {
+  return values.reduce((total, value) => total + value, 0);
+}
