@@ -59,9 +59,6 @@ test('a node joins over TLS; one with the certificate of another authority is to
   void cluster.apply(1, 5).catch(() => {});
   expect(await cluster.line(5, 'tls-handshake-failed')).toMatch(/self.signed|unable to verify/);
   await cluster.kill(5);
-  cluster.flags = [...filesIn(ours), '--requirepass', 'sesame'];
-  await cluster.kill(1, 'SIGTERM');
-  await cluster.startNode(1);
   cluster.flags = filesIn(ours);
   await cluster.apply(2, 4);
   await cluster.until(2, 'cluster', 'join', 'node-4');
@@ -77,6 +74,9 @@ test('kvctl says what is wrong with its TLS flags', async () => {
 });
 
 test('10 000 idle connections are closed, take bounded memory, and keep no client out', async () => {
+  cluster.flags = [...filesIn(ours), '--requirepass', 'sesame'];
+  await cluster.kill(1, 'SIGTERM');
+  await cluster.startNode(1);
   const port = cluster.portOf(1);
   const ca = readFileSync(join(ours, 'ca.crt'));
   const residentMiB = async () => {

@@ -1,0 +1,95 @@
+/** `node benchmarks/backup/main.ts`, after `npm run build`: time and memory of a backup and of its restore. Linux only. */
+import { spawn } from 'node:child_process';
+import { randomBytes } from 'node:crypto';
+import { once } from 'node:events';
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { text } from 'node:stream/consumers';
+import { parseArgs } from 'node:util';
+import { Redis } from 'ioredis';
+import { withCluster } from '../dev-cluster.ts';
+import { describeMachine, machineLine } from '../machine.ts';
+import { rootDirectory, withDirectory } from '../places.ts';
+import { table } from '../report.ts';
+
+const HELP = `node benchmarks/backup/main.ts [flags], after npm run build
+  --megabytes N   of values, 1000 random bytes each (default 100)
+  --port N        the first of three ports (default 7479)`;
+const VALUE_BYTES = 1000;
+const PIPELINE = 500;
+const SAMPLE_MS = 50;
+
+const { values: flags } = parseArgs({
+  options: {
+    megabytes: { type: 'string', default: '100' },
+    port: { type: 'string', default: '7479' },
+    help: { type: 'boolean', default: false },
+  },
+});
+const [keys, port] = [(Number(flags.megabytes) * 1e6) / VALUE_BYTES, Number(flags.port)];
+const rows: string[][] = [];
+
+async function write(prefix: string, count: number): Promise<void> {
+  const client = new Redis({ port });
+  for (let from = 0; from < count; from += PIPELINE) {
+    const pipeline = client.pipeline();
+    for (let i = from; i < Math.min(count, from + PIPELINE); i++)
+      pipeline.set(`${prefix}${i}`, randomBytes(VALUE_BYTES));
+    for (const [error] of (await pipeline.exec()) ?? []) if (error !== null) throw error;
+  }
+  client.disconnect();
+}
+
+function residentMiB(pid: number | undefined): number {
+  try {
+    return Number(/VmRSS:\s*(\d+)/.exec(readFileSync(`/proc/${pid}/status`, 'latin1'))?.[1] ?? 0) / 1024;
+  } catch {
+    // The process has just ended.
+    return 0;
+  }
+}
+
+/** Runs kvctl, adds a row to the table, and returns the JSON that it printed. */
+async function measure(name: string, data: string, args: readonly string[]): Promise<Record<string, number>> {
+  const nodes = [1, 2, 3].map((node) => Number(readFileSync(join(data, `node-${node}`, 'kvd.pid'), 'utf8')));
+  const largestNode = (): number => Math.max(...nodes.map(residentMiB));
+  const [nodeBefore, startedMs] = [largestNode(), performance.now()];
+  const program = [join(rootDirectory, 'packages/cli/dist/bin/kvctl.js'), '-p', `${port}`, '--json', ...args];
+  const kvctl = spawn(process.execPath, program, { stdio: ['ignore', 'pipe', 'inherit'] });
+  const peak = { kvctl: 0, node: nodeBefore };
+  const sampler = setInterval(() => {
+    peak.kvctl = Math.max(peak.kvctl, residentMiB(kvctl.pid));
+    peak.node = Math.max(peak.node, largestNode());
+  }, SAMPLE_MS);
+  const [printed, [code]] = await Promise.all([text(kvctl.stdout), once(kvctl, 'exit')]);
+  clearInterval(sampler);
+  if (code !== 0) throw new Error(`kvctl ${args.join(' ')} ended with ${code}: ${printed}`);
+  const result = JSON.parse(printed) as Record<string, number>;
+  const copied = result['copiedBytes'] === undefined ? '-' : (result['copiedBytes'] / 2 ** 20).toFixed(0);
+  const seconds = ((performance.now() - startedMs) / 1000).toFixed(1);
+  rows.push([name, seconds, copied, peak.kvctl.toFixed(0), `${nodeBefore.toFixed(0)} → ${peak.node.toFixed(0)}`]);
+  return result;
+}
+
+async function main(backups: string): Promise<void> {
+  await withCluster(port, [], async (data) => {
+    await write('key:', keys);
+    await measure('first backup', data, ['backup', backups]);
+    await write('more:', keys / 100);
+    await measure('backup after 1 % more keys', data, ['backup', backups]);
+    await measure('verify', data, ['backup', 'verify', backups]);
+  });
+  await withCluster(port, [], async (data) => {
+    const { written } = await measure('restore into a new cluster', data, ['restore', backups]);
+    if (written !== keys + keys / 100) throw new Error(`${written} keys were restored`);
+  });
+  console.log(
+    table([`${flags.megabytes} MB`, 'seconds', 'MiB copied', 'MiB of kvctl', 'MiB of the largest node'], rows),
+  );
+}
+
+if (flags.help) console.log(HELP);
+else {
+  console.log(machineLine(describeMachine()));
+  await withDirectory((directory) => main(join(directory, 'backups')));
+}
