@@ -20,7 +20,8 @@ async function run(answers: Readonly<Record<string, string>>, ...args: readonly 
 }
 
 const member = { host: '127.0.0.1', port: 7379, state: 'alive', health: 'OK', suspectedBy: [], reachable: true };
-const alive = { ...member, id: 'node-1' };
+/** `status` asks each reachable member. It finds this one at the scripted server, not at the address above. */
+const alive = { ...member, id: 'node-1', self: true };
 const dead = {
   ...member,
   id: 'node-2',
