@@ -137,6 +137,7 @@ const CLI_FILE_READERS = [
   'kvd/certs.ts',
   'kvctl/backup/store.ts',
   'kvctl/tls-files.ts',
+  'kvctl/transfer/rdb-files.ts',
   'kvd/format-check.ts',
   'scaling/provisioners.ts',
 ];

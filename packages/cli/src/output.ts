@@ -29,6 +29,12 @@ export function jsonBytes(bytes: Buffer): { readonly value: string } | { readonl
   return Buffer.from(text, 'utf8').equals(bytes) ? { value: text } : { valueBase64: bytes.toString('base64') };
 }
 
+/** Like `jsonBytes`, under another name: `{ key }` or `{ keyBase64 }`. */
+export function jsonBytesAs(name: string, bytes: Buffer): Readonly<Record<string, string>> {
+  const json = jsonBytes(bytes);
+  return 'value' in json ? { [name]: json.value } : { [`${name}Base64`]: json.valueBase64 };
+}
+
 /** A name that another node reports must not steer the terminal. */
 export function printable(text: string): string {
   // biome-ignore lint/suspicious/noControlCharactersInRegex: control characters are what this removes.

@@ -1,10 +1,10 @@
-/** A redis-server of its own for a test, with nothing on disk. */
+/** A redis-server of its own for a test, with nothing on disk unless the test asks for it. */
 import { type ChildProcess, spawn, spawnSync } from 'node:child_process';
 import { freeBasePort } from './free-ports.ts';
 
 /** The version line; undefined when it is not installed. */
-export function redisServerVersion(): string | undefined {
-  const { status, stdout } = spawnSync('redis-server', ['--version'], { encoding: 'utf8' });
+export function redisServerVersion(program = 'redis-server'): string | undefined {
+  const { status, stdout } = spawnSync(program, ['--version'], { encoding: 'utf8' });
   return status === 0 ? stdout.trim() : undefined;
 }
 
@@ -18,10 +18,10 @@ export class RedisServer {
   }
 
   /** Resolves once it takes connections. */
-  static async start(): Promise<RedisServer> {
+  static async start(extraSettings: readonly string[] = [], program = 'redis-server'): Promise<RedisServer> {
     const port = await freeBasePort(1);
     const settings = ['--port', `${port}`, '--bind', '127.0.0.1', '--save', '', '--appendonly', 'no'];
-    const child = spawn('redis-server', settings, { stdio: ['ignore', 'pipe', 'inherit'] });
+    const child = spawn(program, [...settings, ...extraSettings], { stdio: ['ignore', 'pipe', 'inherit'] });
     await new Promise<void>((resolve, reject) => {
       let printed = '';
       child.stdout?.on('data', (chunk: Buffer) => {

@@ -19,6 +19,7 @@ import { runRing } from './commands/ring.ts';
 import { addScan } from './commands/scan.ts';
 import { runStatus } from './commands/status.ts';
 import { addTop } from './commands/top.ts';
+import { addTransfer } from './commands/transfer.ts';
 import { addCommonFlags, type CommandContext, type Environment, targetOf, withConnection } from './context.ts';
 
 /** What a command's file is given to add itself. */
@@ -61,6 +62,7 @@ export function createKvctlProgram(terminal: Terminal, environment: Environment 
   addKeyspace(builder);
   addTop(builder);
   addBackup(builder);
+  addTransfer(builder);
   addBench(builder);
   addCompletion(builder);
   return program;

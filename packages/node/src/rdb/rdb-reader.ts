@@ -25,7 +25,7 @@ export type RdbEntry =
       readonly value: RdbValue;
     }
   /** Data that belongs to no key. */
-  | { readonly kind: 'function library' | 'module data'; readonly name: string }
+  | { readonly kind: 'extra'; readonly what: string }
   | { readonly kind: 'aux'; readonly name: string; readonly value: string }
   /** `checksum` is undefined if the writer computed none. It covers the first `checkedBytes`. */
   | {
@@ -40,8 +40,8 @@ export interface RdbSummary {
   readonly hasFieldExpiry: boolean;
   /** The file is the base of an append-only file, so later writes are not in its RDB data. */
   readonly isAofBase: boolean;
-  /** The database that a replication stream continues in. */
-  readonly streamDatabase: number;
+  /** The data that belongs to no key, in words. */
+  readonly extras: readonly string[];
 }
 
 const HEADER_BYTES = 9;
@@ -83,13 +83,18 @@ function* readEntries(cursor: RdbCursor, version: number): Generator<RdbEntry> {
     else if (code === OPCODE.expireMs) expiresAtMs = cursor.timeMs();
     else if (code === OPCODE.expireSeconds) expiresAtMs = cursor.integer(4) * 1000;
     else if (code === OPCODE.aux) yield { kind: 'aux', name: text(), value: text() };
-    else if (code === OPCODE.moduleAux) yield { kind: 'module data', name: skipModuleValue(cursor) };
-    else if (code === OPCODE.function) yield { kind: 'function library', name: /name=(\S+)/.exec(text())?.[1] ?? '' };
+    else if (code === OPCODE.moduleAux)
+      yield { kind: 'extra', what: `the data of the module ${skipModuleValue(cursor)}` };
+    else if (code === OPCODE.function) yield { kind: 'extra', what: `the function library ${libraryName(text())}` };
     else if (!skipHint(cursor, code, version)) {
       yield { kind: 'key', database, key: cursor.string(), expiresAtMs, value: readValue(cursor, code, version) };
       expiresAtMs = undefined;
     }
   }
+}
+
+function libraryName(code: string): string {
+  return /name=(\S+)/.exec(code)?.[1] ?? 'without a name';
 }
 
 /** Passes what only matters to the server that loads the file. Returns false if the code is no such opcode. */
@@ -110,12 +115,13 @@ function skipHint(cursor: RdbCursor, code: number, version: number): boolean {
  * Throws NodeError NODE_BAD_RDB.
  */
 export function* checkRdb(source: ByteSource, stringBytesMax: number): Generator<void, RdbSummary> {
-  const summary = { keys: 0, hasFieldExpiry: false, isAofBase: false, streamDatabase: 0 };
+  const summary = { keys: 0, hasFieldExpiry: false, isAofBase: false, extras: [] as string[] };
   let steps = 0;
   for (const entry of readRdb(source, stringBytesMax)) {
     if (entry.kind === 'aux') {
       if (/^aof-(?:base|preamble)$/.test(entry.name) && entry.value === '1') summary.isAofBase = true;
-      if (entry.name === 'repl-stream-db') summary.streamDatabase = Math.max(0, Number(entry.value) || 0);
+    } else if (entry.kind === 'extra') {
+      summary.extras.push(entry.what);
     } else if (entry.kind === 'end') {
       if (entry.checksum !== undefined) yield* compareChecksum(source, entry.checkedBytes, entry.checksum);
       if (entry.trailingBytes > 0 && !summary.isAofBase) throw badRdb(`${entry.trailingBytes} bytes follow its end`);

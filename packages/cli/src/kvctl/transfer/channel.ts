@@ -81,6 +81,13 @@ export class Channel {
   }
 }
 
+export function encodeCommand(command: Command): Buffer {
+  const parts = command.flatMap((arg) => [`$${Buffer.byteLength(arg)}\r\n`, arg, '\r\n']);
+  return Buffer.concat(
+    [`*${command.length}\r\n`, ...parts].map((part) => (typeof part === 'string' ? Buffer.from(part) : part)),
+  );
+}
+
 export function loginOf({ user, password }: ConnectionTarget): Command | undefined {
   if (user !== undefined) return ['AUTH', user, password ?? ''];
   return password === undefined ? undefined : ['AUTH', password];

@@ -7,6 +7,7 @@ import { ErrorReply } from '../wire.ts';
 import { Channel, ChannelPool, type Command } from './channel.ts';
 
 export const DATABASES = 16;
+export const ALL_DATABASES: readonly number[] = Array.from({ length: DATABASES }, (_, database) => database);
 
 const HAD_NO_EFFECT = /^(?:TRYAGAIN|NOREPLICAS|CLUSTERDOWN|LOADING)(?:_NORESEND)?\b/;
 const RETRY_FOR_MS = 60_000;
@@ -87,6 +88,11 @@ export class ClusterClient {
     } catch (error) {
       throw error instanceof ErrorReply ? explain(error, this.#nodes[0] as ConnectionTarget) : error;
     }
+  }
+
+  async keyCount(databases: readonly number[]): Promise<number> {
+    const counts = await Promise.all(databases.map((database) => this.command(database, ['DBSIZE'])));
+    return counts.reduce((sum: number, count) => sum + Number(count), 0);
   }
 
   /** Empty if the user may not list the members. */

@@ -1,5 +1,5 @@
 /** A key with its contents, on its way between stores, and the Redis commands that write it. */
-import type { RdbElement, ValueType } from '@kvd/node/rdb';
+import { type RdbElement, StringTooLarge, type ValueType } from '@kvd/node/rdb';
 import type { Command } from './channel.ts';
 
 export type Element = RdbElement;
@@ -21,6 +21,12 @@ export interface KeyProblem extends KeyName {
   readonly reason: string;
 }
 
+/** A report counts all keys with a problem, and names this many. */
+export const PROBLEMS_NAMED_MAX = 10_000;
+/** The longest RDB string that is decoded: kvd's largest value, with space for a listpack around it. */
+export const STRING_BYTES_MAX = 128 * 1024 * 1024;
+/** What an element costs in memory besides its bytes. */
+const ELEMENT_OVERHEAD_BYTES = 256;
 /** kvd runs a longer command in steps of this many arguments anyway. */
 const CHUNK_ELEMENTS = 500;
 const CHUNK_BYTES = 256 * 1024;
@@ -52,6 +58,21 @@ export function* chunksOf(elements: Iterable<Element>): Generator<Element[]> {
     sizeBytes += element.name.length + element.value.length;
   }
   if (chunk.length > 0) yield chunk;
+}
+
+/** The memory that work on a key takes. It holds one chunk at a time, and the first is taken as typical. */
+export function heldBytesOf(data: KeyData): number {
+  try {
+    const [chunk = []] = chunksOf(data.elements());
+    return chunk.reduce((sum, { name, value }) => sum + name.length + value.length + ELEMENT_OVERHEAD_BYTES, 0);
+  } catch (error) {
+    if (error instanceof StringTooLarge) return 0;
+    throw error;
+  }
+}
+
+export function* batchesOf<Item>(items: readonly Item[], size: number): Generator<readonly Item[]> {
+  for (let from = 0; from < items.length; from += size) yield items.slice(from, from + size);
 }
 
 /** The commands that append a chunk to a key, or set a string. */

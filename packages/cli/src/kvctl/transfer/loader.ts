@@ -1,10 +1,17 @@
 /** Loads many keys into a kvd cluster, side by side and in bounded memory, and counts what became of them. */
-import { StringTooLarge } from '@kvd/node/rdb';
 import type { ConnectionTarget } from '../connection.ts';
 import type { Command } from './channel.ts';
 import { ClusterClient } from './cluster-client.ts';
-import { chunksOf, type Element, idOf, type KeyData, type KeyName, type KeyProblem } from './key-data.ts';
-import { VALUE_BYTES_MAX, writeKey } from './key-writer.ts';
+import {
+  type Element,
+  heldBytesOf,
+  idOf,
+  PROBLEMS_NAMED_MAX,
+  type KeyData,
+  type KeyName,
+  type KeyProblem,
+} from './key-data.ts';
+import { writeKey } from './key-writer.ts';
 import { TaskWindow } from './task-window.ts';
 
 export type { Element, KeyData };
@@ -19,7 +26,7 @@ export interface LoadReport {
   readonly kept: number;
   readonly expired: number;
   readonly failed: number;
-  /** The first FAILURES_NAMED_MAX of the keys that failed. */
+  /** The first PROBLEMS_NAMED_MAX of the keys that failed. */
   readonly failures: readonly KeyProblem[];
   /**
    * Lists that were written again after an attempt with an unknown outcome. If a node died with that attempt on its
@@ -27,10 +34,6 @@ export interface LoadReport {
    */
   readonly uncertain: readonly KeyName[];
 }
-
-export const FAILURES_NAMED_MAX = 10_000;
-/** What an element costs in memory besides its bytes. */
-const ELEMENT_OVERHEAD_BYTES = 256;
 
 export class Loader {
   readonly client: ClusterClient;
@@ -57,18 +60,23 @@ export class Loader {
    * called until `finish` resolves. Throws CliError if the cluster stays unavailable.
    */
   async add(data: KeyData, after: readonly Command[] = []): Promise<void> {
+    await this.#window.add(() => this.write(data, after), heldBytesOf(data));
+  }
+
+  /** Like `add`, but resolves once the key is written. For callers that limit the concurrency themselves. */
+  write(data: KeyData, after: readonly Command[] = []): Promise<void> {
     const id = idOf(data);
-    await this.#writing.get(id);
-    await this.#window.add(() => {
-      const writing = this.#write(data, after).finally(() => this.#writing.delete(id));
-      this.#writing.set(id, writing);
-      return writing;
-    }, heldBytesOf(data));
+    const start = () => this.#write(data, after);
+    const writing = (this.#writing.get(id)?.then(start) ?? start()).finally(() => {
+      if (this.#writing.get(id) === writing) this.#writing.delete(id);
+    });
+    this.#writing.set(id, writing);
+    return writing;
   }
 
   /** Counts a key that the caller cannot offer. */
   fail({ database, key, reason }: KeyProblem): void {
-    if (this.#counts.failed++ < FAILURES_NAMED_MAX) this.#failures.push({ database, key: Buffer.from(key), reason });
+    if (this.#counts.failed++ < PROBLEMS_NAMED_MAX) this.#failures.push({ database, key: Buffer.from(key), reason });
   }
 
   /** Waits for all writes. Throws CliError if the cluster stays unavailable. */
@@ -87,16 +95,5 @@ export class Loader {
     const outcome = await writeKey(this.client, data, { ...this.#options, after, onUncertain });
     if (typeof outcome === 'string') this.#counts[outcome]++;
     else this.fail({ database, key, reason: outcome.reason });
-  }
-}
-
-/** A write holds one chunk at a time, and the first is taken as typical. */
-function heldBytesOf(data: KeyData): number {
-  try {
-    const [chunk = []] = chunksOf(data.elements());
-    return chunk.reduce((sum, { name, value }) => sum + name.length + value.length + ELEMENT_OVERHEAD_BYTES, 0);
-  } catch (error) {
-    if (error instanceof StringTooLarge) return VALUE_BYTES_MAX;
-    throw error;
   }
 }

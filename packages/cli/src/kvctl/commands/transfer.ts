@@ -1,0 +1,108 @@
+/** `kvctl import` and `kvctl export`: their flags. The work is in transfer/, which is loaded only when it is needed. */
+import { Option, typedFlags, withChoices } from '../../command-line.ts';
+import { CliError } from '../../errors.ts';
+import type { ConnectionTarget } from '../connection.ts';
+import { type Environment, targetOf } from '../context.ts';
+import type { KvctlBuilder } from '../program.ts';
+
+type Flags = Readonly<Record<string, unknown>>;
+
+const REDIS_PORT = 6379;
+const ALL_DATABASES = 'import copies all databases, and keeps their numbers';
+
+export function addTransfer(builder: KvctlBuilder): void {
+  addImport(builder);
+  addExport(builder);
+}
+
+function addImport({ add, terminal, environment }: KvctlBuilder): void {
+  const command = add('import [files...]', 'copy the keys of a Redis or Valkey, or of its RDB files', [
+    'kvctl import dump.rdb --verify',
+    'kvctl import --from redis://10.0.0.5:6379               # one server, or any node of a cluster',
+    'kvctl import --from redis://10.0.0.5:6379 --follow      # keep up until Ctrl-C',
+    'kvctl import --from redis://10.0.0.5:6379 --verify-only # compare, and write nothing',
+    'REDISCLI_AUTH=secret kvctl import --from rediss://redis.internal --from-user ada --from-cacert ca.pem',
+  ])
+    .addOption(new Option('--from <url>', 'the source, as redis[s]://[user:password@]host[:port]'))
+    .addOption(new Option('--from-user <name>', 'user of the source; REDISCLI_AUTH may hold the password'))
+    .addOption(new Option('--from-cacert <file>', "use TLS, and trust these authorities for the source's certificate"))
+    .addOption(new Option('--from-cert <file>', 'client certificate, if the source asks for one'))
+    .addOption(new Option('--from-key <file>', 'its private key'))
+    .addOption(new Option('--follow', "apply the source's writes until Ctrl-C; needs an empty cluster"))
+    .addOption(
+      withChoices(new Option('--existing <action>', 'for keys that kvd already has (default: replace)'), [
+        'replace',
+        'keep',
+      ]).conflicts('follow'),
+    )
+    .addOption(new Option('--verify', 'compare both sides afterwards (default with --follow)'))
+    .addOption(new Option('--no-verify', 'do not compare them'))
+    .addOption(new Option('--verify-only', 'compare both sides, and write nothing').conflicts(['follow', 'existing']));
+  command.action(async (files: readonly string[]) => {
+    const flags = typedFlags(command);
+    const target = targetOf(flags, environment);
+    if (target.database) throw badUsage(`${ALL_DATABASES}; leave out --database`);
+    const follows = flags['follow'] === true;
+    const options = {
+      target,
+      from: sourceOf(files, flags, environment),
+      mode: follows ? 'follow' : flags['verifyOnly'] === true ? 'verify-only' : 'copy',
+      existing: flags['existing'] === 'keep' ? 'keep' : 'replace',
+      shouldVerify: (flags['verify'] ?? follows) === true,
+      json: flags['json'] === true,
+    } as const;
+    const { runImport } = await import('../transfer/import.ts');
+    terminal.exitCode = await runImport(options, terminal);
+  });
+}
+
+function sourceOf(
+  files: readonly string[],
+  flags: Flags,
+  environment: Environment,
+): ConnectionTarget | readonly string[] {
+  if (files.some((file) => /^\w+:\/\//.test(file))) throw badUsage('a URL goes after --from');
+  if ((flags['from'] === undefined) === (files.length === 0))
+    throw badUsage('name either RDB files or --from redis://…');
+  if (files.length > 0 && flags['follow'] === true) throw badUsage('--follow needs --from redis://…');
+  if (files.length > 0) return files;
+  const url = String(flags['from']);
+  const own = { user: flags['fromUser'], cacert: flags['fromCacert'], cert: flags['fromCert'], key: flags['fromKey'] };
+  const port = URL.parse(url.trim())?.port || REDIS_PORT;
+  let source: ConnectionTarget;
+  try {
+    source = targetOf({ ...own, url, port, timeout: flags['timeout'] }, {});
+  } catch (cause) {
+    if (!(cause instanceof CliError)) throw cause;
+    const message = cause.message.replace(/--(?:url|port)\b/, '--from').replace(/--(cert|key)\b/g, '--from-$1');
+    throw new CliError(cause.code, message, { cause });
+  }
+  if (source.database) throw badUsage(`${ALL_DATABASES}; leave the database out of --from`);
+  return { ...source, password: source.password ?? environment['REDISCLI_AUTH'] };
+}
+
+function addExport({ add, terminal, environment }: KvctlBuilder): void {
+  const command = add('export [pattern]', 'print the keys of all databases, or of --database, with their values', [
+    'kvctl export | redis-cli -h 10.0.0.5 --pipe',
+    'kvctl export > keys.resp',
+    "kvctl export 'user:*' --format ndjson | jq .key",
+  ]).addOption(
+    withChoices(
+      new Option('--format <format>', 'Redis commands, or lines of JSON (default: resp; ndjson with --json)'),
+      ['resp', 'ndjson'],
+    ),
+  );
+  command.action(async (pattern: string | undefined) => {
+    const flags = typedFlags(command);
+    const target = targetOf(flags, environment);
+    const json = flags['json'] === true;
+    const format = (flags['format'] ?? (json ? 'ndjson' : 'resp')) === 'resp' ? 'resp' : 'ndjson';
+    const database = target.database || flags['database'] !== undefined ? target.database : undefined;
+    const { runExport } = await import('../transfer/export.ts');
+    terminal.exitCode = await runExport({ target, format, database, pattern, json }, terminal);
+  });
+}
+
+function badUsage(problem: string): CliError {
+  return new CliError('CLI_BAD_USAGE', `${problem}; "kvctl import --help" shows what it takes`);
+}

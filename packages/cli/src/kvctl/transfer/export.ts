@@ -1,0 +1,83 @@
+/** `kvctl export`: the keys of a cluster as Redis commands, or as lines of JSON. */
+import { EXIT_CODES } from '../../exit-codes.ts';
+import { formatJson, jsonBytesAs } from '../../output.ts';
+import type { Terminal } from '../../terminal.ts';
+import type { ConnectionTarget } from '../connection.ts';
+import { encodeCommand } from './channel.ts';
+import { ALL_DATABASES, ClusterClient } from './cluster-client.ts';
+import { readKey, type StoredKey, scanCluster } from './cluster-reader.ts';
+import { Job } from './job.ts';
+import { batchesOf, commandsToAdd, type Element, textOfScore } from './key-data.ts';
+
+export interface ExportOptions {
+  readonly target: ConnectionTarget;
+  readonly format: 'resp' | 'ndjson';
+  /** Undefined: all. */
+  readonly database: number | undefined;
+  readonly pattern: string | undefined;
+  readonly json: boolean;
+}
+
+/** Keys whose first pages are read side by side. */
+const READ_AHEAD_KEYS = 64;
+
+export async function runExport(options: ExportOptions, terminal: Terminal): Promise<number> {
+  const client = await ClusterClient.open(options.target);
+  const job = new Job(terminal, 'the export is incomplete');
+  const databases = options.database === undefined ? ALL_DATABASES : [options.database];
+  const encode = options.format === 'resp' ? respEncoder() : encodeJson;
+  let exported = 0;
+  try {
+    job.begin(terminal.isWatched ? await client.keyCount(databases) : 0, 'keys exported');
+    for await (const page of scanCluster(client, databases, options.pattern)) {
+      for (const names of batchesOf(page, READ_AHEAD_KEYS)) {
+        for (const stored of await Promise.all(names.map((name) => readKey(client, name)))) {
+          for await (const bytes of stored === undefined ? [] : encode(stored)) {
+            terminal.outRaw?.(bytes);
+            await terminal.drained?.();
+            if (terminal.isGone) return EXIT_CODES.failed;
+            job.advance(0);
+          }
+          if (stored !== undefined) exported++;
+          job.advance(1);
+        }
+      }
+    }
+  } finally {
+    job.end();
+    client.close();
+  }
+  terminal.err(options.json ? formatJson({ exported }) : `exported ${exported} keys`);
+  return EXIT_CODES.ok;
+}
+
+/** The commands replace each key, so loading them twice does no harm. */
+function respEncoder(): (stored: StoredKey) => AsyncGenerator<Buffer> {
+  let selected = 0;
+  return async function* ({ database, key, type, expiresAtMs, pages }) {
+    if (database !== selected) yield encodeCommand(['SELECT', String(database)]);
+    selected = database;
+    if (type !== 'string') yield encodeCommand(['DEL', key]);
+    for await (const page of pages()) yield Buffer.concat(commandsToAdd(key, type, page).map(encodeCommand));
+    if (expiresAtMs !== undefined) yield encodeCommand(['PEXPIREAT', key, String(expiresAtMs)]);
+  };
+}
+
+/** A large collection takes consecutive lines, so that no reader needs it in memory. */
+async function* encodeJson({ database, key, type, expiresAtMs, pages }: StoredKey): AsyncGenerator<Buffer> {
+  let isContinued = false;
+  for await (const page of pages()) {
+    const head = { database, ...jsonBytesAs('key', key), type, expiresAtMs, ...(isContinued && { continued: true }) };
+    const elements = page.map((element) => jsonOfElement(type, element));
+    yield Buffer.from(`${formatJson({ ...head, ...(type === 'string' ? elements[0] : { elements }) })}\n`);
+    isContinued = true;
+  }
+}
+
+function jsonOfElement(type: StoredKey['type'], { name, value, score = 0, expiresAtMs }: Element): object {
+  if (type === 'hash') return { ...jsonBytesAs('field', name), ...jsonBytesAs('value', value), expiresAtMs };
+  if (type === 'set') return jsonBytesAs('member', name);
+  if (type === 'zset')
+    return { ...jsonBytesAs('member', name), score: Number.isFinite(score) ? score : textOfScore(score) };
+  return jsonBytesAs('value', value);
+}

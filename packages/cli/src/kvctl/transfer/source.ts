@@ -1,0 +1,31 @@
+/** What an import reads from: RDB files, or a running Redis. */
+import type { RdbValue } from '@kvd/node/rdb';
+import type { KeyData, KeyName, KeyProblem } from './key-data.ts';
+
+/** A key of the source, or why kvd cannot hold it. */
+export type SourceKey = KeyData | KeyProblem;
+
+export type Visit = (key: SourceKey) => Promise<void>;
+
+export interface Source {
+  /** For the progress bar. */
+  readonly keyCount: number;
+  /** Data that belongs to no key, such as `the function library mylib`. kvd can hold none of it. */
+  readonly extras: readonly string[];
+  /** How far off the source's expiry times may be. */
+  readonly expiryErrorMs: number;
+  /** Visits every key, or only the named ones, several at a time. */
+  forEach(visit: Visit, only?: readonly KeyName[]): Promise<void>;
+  /** Returns those of the keys that the source does not have. */
+  lacking(names: readonly KeyName[]): Promise<readonly KeyName[]>;
+  close(): void;
+}
+
+export function sourceKeyOf({ database, key }: KeyName, value: RdbValue, expiresAtMs: number | undefined): SourceKey {
+  if (value.type === 'unsupported') return unsupported({ database, key }, value.what);
+  return { database, key, expiresAtMs, type: value.type, elements: value.elements };
+}
+
+export function unsupported({ database, key }: KeyName, what: string): KeyProblem {
+  return { database, key, reason: `kvd cannot store ${what}` };
+}
