@@ -186,7 +186,7 @@ test('NDJSON keeps any bytes, and splits a large collection over consecutive lin
   await kvd.sendAll([
     ['SET', bytes, bytes, 'PXAT', '4102444800000'],
     ['ZADD', 'zset', '-inf', bytes],
-    ['RPUSH', 'list', ...range(700).map(String)],
+    ['RPUSH', 'list', ...range(300).map(String)],
   ]);
   const lines = String(exported('--format', 'ndjson'))
     .trimEnd()
@@ -208,6 +208,6 @@ test('NDJSON keeps any bytes, and splits a large collection over consecutive lin
   });
   const list = lines.filter(({ key }) => key === 'list');
   expect(list.map(({ continued }) => continued)).toEqual([undefined, true]);
-  expect(list.flatMap(({ elements }) => elements)).toEqual(range(700).map((i) => ({ value: String(i) })));
+  expect(list.flatMap(({ elements }) => elements)).toEqual(range(300).map((i) => ({ value: String(i) })));
   expect(String(exported('-n', '1'))).toBe('');
 });

@@ -19,6 +19,9 @@ type Ask = (command: Command) => Promise<unknown>;
 
 const PAGE_KEYS = 500;
 const PAGE_ELEMENTS = 500;
+/** A node limits the bytes of a scan's page, but not those of a range. So a list's pages adapt to its items. */
+const FIRST_PAGE_ITEMS = 100;
+const LIST_PAGE_BYTES = 4 * 1024 * 1024;
 const NOTHING = Buffer.alloc(0);
 const END: Page = { elements: [], cursor: '0' };
 
@@ -64,7 +67,7 @@ export async function readKey(client: ClusterClient, { database, key }: KeyName)
 /** Resolves with undefined if the key has another type by now. */
 async function readPage(ask: Ask, key: Buffer, type: KeyData['type'], cursor: string): Promise<Page | undefined> {
   try {
-    if (type === 'list') return await listPage(ask, key, Number(cursor));
+    if (type === 'list') return await listPage(ask, key, cursor);
     if (type !== 'string') return await scanPage(ask, key, type, cursor);
     const value = (await ask(['GET', key])) as Buffer | null;
     return value === null ? END : { elements: [{ name: NOTHING, value }], cursor: '0' };
@@ -74,10 +77,14 @@ async function readPage(ask: Ask, key: Buffer, type: KeyData['type'], cursor: st
   }
 }
 
-async function listPage(ask: Ask, key: Buffer, from: number): Promise<Page> {
-  const values = (await ask(['LRANGE', key, String(from), String(from + PAGE_ELEMENTS - 1)])) as Buffer[];
-  const cursor = values.length < PAGE_ELEMENTS ? '0' : String(from + PAGE_ELEMENTS);
-  return { elements: values.map((value) => ({ name: NOTHING, value })), cursor };
+/** The cursor is `from:count`. */
+async function listPage(ask: Ask, key: Buffer, cursor: string): Promise<Page> {
+  const [from = 0, count = FIRST_PAGE_ITEMS] = cursor.split(':').map(Number);
+  const values = (await ask(['LRANGE', key, String(from), String(from + count - 1)])) as Buffer[];
+  const sizeBytes = values.reduce((sum, value) => sum + value.length, 1);
+  const nextCount = Math.min(PAGE_ELEMENTS, Math.ceil((count * LIST_PAGE_BYTES) / sizeBytes));
+  const elements = values.map((value) => ({ name: NOTHING, value }));
+  return { elements, cursor: values.length < count ? '0' : `${from + count}:${nextCount}` };
 }
 
 async function scanPage(ask: Ask, key: Buffer, type: 'hash' | 'set' | 'zset', from: string): Promise<Page> {

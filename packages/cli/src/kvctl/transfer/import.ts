@@ -88,6 +88,12 @@ class Import {
   }
 
   async follow(source: RedisSource): Promise<ImportReport> {
+    if (source.commands.size === 0) {
+      throw new CliError(
+        'CLI_SOURCE_FAILED',
+        'the source refuses COMMAND, which --follow needs to find the keys of its writes',
+      );
+    }
     const keyCount = await this.#client.keyCount(ALL_DATABASES);
     if (keyCount > 0) {
       const reason = `--follow deletes keys that the source lacks, so it needs an empty cluster, and this one has ${keyCount} keys`;

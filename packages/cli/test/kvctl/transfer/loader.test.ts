@@ -1,0 +1,104 @@
+/** The loader against a node, through a proxy that can cut the connection. */
+import { connect, createServer } from 'node:net';
+import { afterAll, beforeAll, beforeEach, expect, it } from 'vitest';
+import { startSingleNode } from '../../../../../test/integration/support/single-node.ts';
+import { Channel } from '../../../src/kvctl/transfer/channel.ts';
+import { type KeyData, Loader } from '../../../src/kvctl/transfer/loader.ts';
+import { runAlone } from '../run-kvctl.ts';
+
+let node: Awaited<ReturnType<typeof startSingleNode>>;
+let channel: Channel;
+
+const at = (port: number) => ({ host: '127.0.0.1', port, timeoutMs: 10_000 });
+
+beforeAll(async () => {
+  node = await startSingleNode();
+  channel = await Channel.open(at(node.port));
+});
+beforeEach(() => channel.send(['FLUSHALL']));
+afterAll(async () => {
+  channel.close();
+  await node.stop();
+});
+
+function list(count: number, onItem = (_index: number): void => {}): KeyData {
+  return {
+    ...{ database: 0, key: Buffer.from('list'), type: 'list', expiresAtMs: undefined },
+    *elements() {
+      for (let i = 0; i < count; i++) {
+        onItem(i);
+        yield { name: Buffer.alloc(0), value: Buffer.from(`item-${i}`) };
+      }
+    },
+  };
+}
+
+async function load(keys: readonly KeyData[], existing: 'keep' | 'replace', port = node.port) {
+  const loader = await Loader.open(at(port), { existing });
+  try {
+    for (const data of keys) await loader.add(data);
+    return await loader.finish();
+  } finally {
+    loader.close();
+  }
+}
+
+it('a large key that an interrupted run left half written is not kept, and a complete one is', async () => {
+  const interrupted = list(1600, (i) => {
+    if (i === 1599) throw new RangeError('interrupted');
+  });
+  await expect(load([interrupted], 'replace')).rejects.toThrow('interrupted');
+  expect(await channel.send(['LLEN', 'list'])).toBe(1500);
+  expect(await load([list(1600)], 'keep')).toMatchObject({ written: 1, kept: 0 });
+  expect(await load([list(700)], 'keep')).toMatchObject({ written: 0, kept: 1 });
+  expect(await channel.sendAll([['LLEN', 'list'], ['DBSIZE']])).toEqual([1600, 1]);
+});
+
+it('a key that is added twice is not written by both at once', async () => {
+  await load([list(1100), list(1100)], 'replace');
+  expect(await channel.send(['LLEN', 'list'])).toBe(1100);
+});
+
+it('a list whose reply is lost is written again from its start, and named as uncertain', async () => {
+  let cuts = 0;
+  const proxy = createServer((client) => {
+    const server = connect(node.port, '127.0.0.1');
+    client.on('error', () => {}).pipe(server);
+    server.on('data', (reply) => {
+      if (String(reply) !== ':1000\r\n' || cuts++ > 0) return void client.write(reply);
+      for (const socket of [client, server]) socket.destroy();
+    });
+  });
+  await new Promise<void>((resolve) => proxy.listen(0, '127.0.0.1', resolve));
+  const report = await load([list(1100)], 'keep', (proxy.address() as { port: number }).port).finally(() =>
+    proxy.close(),
+  );
+  expect(report).toMatchObject({ written: 1, uncertain: [{ key: Buffer.from('list') }] });
+  expect(await channel.send(['LLEN', 'list'])).toBe(1100);
+});
+
+it('expired keys, and members that are too long for kvd, are counted and not retried', async () => {
+  const long: KeyData = {
+    ...list(0),
+    type: 'set',
+    elements: () => [{ name: Buffer.alloc(200_000), value: Buffer.alloc(0) }],
+  };
+  expect(await load([{ ...list(1), expiresAtMs: 1 }, long], 'replace')).toMatchObject({
+    written: 0,
+    expired: 1,
+    failed: 1,
+  });
+});
+
+it.each([
+  ['', 'name either RDB files or --from'],
+  ['dump.rdb --follow', '--follow needs --from'],
+  ['redis://:secret@127.0.0.1', 'a URL goes after --from'],
+  ['--from http://:secret@127.0.0.1', '(from the flag --from) must be redis'],
+  ['--from redis://127.0.0.1/3', 'copies all databases'],
+  ['dump.rdb -n 3', 'copies all databases'],
+])('kvctl import %s is wrong usage', async (line, problem) => {
+  const { exitCode, errors } = await runAlone({}, 'import', ...line.split(' ').filter(Boolean));
+  expect([exitCode, errors]).toEqual([2, [expect.stringContaining(problem)]]);
+  expect(errors.join()).not.toContain('secret');
+});
