@@ -2,7 +2,7 @@
 import { spawnSync } from 'node:child_process';
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest';
+import { afterAll, beforeAll, beforeEach, describe, expect, onTestFinished, test } from 'vitest';
 import type { Channel } from '../../packages/cli/src/kvctl/transfer/channel.ts';
 import { DevCluster } from './support/dev-cluster.ts';
 import { freeBasePort } from './support/free-ports.ts';
@@ -15,7 +15,7 @@ import {
   scratchDirectory,
   startRedis,
 } from './support/migration.ts';
-import { fromSources, run } from './support/program.ts';
+import { fromSources, Program, run } from './support/program.ts';
 
 let cluster: DevCluster;
 let kvd: Channel;
@@ -32,7 +32,7 @@ afterAll(async () => {
 
 async function importJson(...args: readonly string[]) {
   const { code, output } = await cluster.kvctl(1, 'import', '--json', ...args);
-  return { code, ...JSON.parse(output) };
+  return { code, ...JSON.parse(output.split('\n').at(-1) as string) };
 }
 
 function exported(...args: readonly string[]): Buffer {
@@ -179,6 +179,16 @@ test('a source with TLS and a restricted user', async () => {
   expect((await importJson('--from', url('wrong'), ...tls)).error.message).toContain('WRONGPASS');
   expect((await importJson('--from', url('s%40cret'), ...tls, '--follow')).error.message).toContain('+psync');
   expect(await importJson('--from', url('s%40cret'), ...tls, '--verify')).toMatchObject({ code: 0, written: 1 });
+
+  await kvd.send(['FLUSHALL']);
+  await redis.say('ACL SETUSER ada +role +psync +replconf; CONFIG SET repl-diskless-sync-delay 0');
+  const follow = ['-p', `${cluster.port}`, 'import', '--from', url('s%40cret'), ...tls, '--follow'];
+  const following = new Program([...fromSources.kvctl, ...follow]);
+  onTestFinished(() => void following.child.kill('SIGKILL'));
+  await following.line('following the source');
+  await redis.say('SET b 2');
+  following.child.kill('SIGINT');
+  expect([(await following.ended).code, following.lines.at(-1)]).toEqual([0, 'kvd and the source are equal']);
 });
 
 test('NDJSON keeps any bytes, and splits a large collection over consecutive lines', async () => {

@@ -20,7 +20,7 @@ function offered(...words: readonly string[]): string[] {
 }
 
 test('bash completes commands, flags of a command, and words that an argument may be', () => {
-  expect(offered('kvctl', 'e')).toEqual(['explain']);
+  expect(offered('kvctl', 'e')).toEqual(['explain', 'export']);
   expect(offered('kvctl', '-p', '7380', 'get', '--s')).toEqual(['--siblings']);
   expect(offered('kvctl', 'bench', 'mi')).toEqual(['mixed']);
   expect(offered('kvctl', '--pa')).toEqual(['--password']);
