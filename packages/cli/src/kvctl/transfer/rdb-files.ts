@@ -68,7 +68,9 @@ export class RdbFile implements ByteSource {
 
   /** Throws CliError CLI_BAD_INPUT. */
   async check(signal: AbortSignal): Promise<RdbSummary> {
-    const aofError = badInput(`${this.name} is part of an append-only file (AOF), which kvctl does not read; ${AOF_ADVICE}`);
+    const aofError = badInput(
+      `${this.name} is part of an append-only file (AOF), which kvctl does not read; ${AOF_ADVICE}`,
+    );
     if (AOF_START.test(this.read(0, 0).toString('latin1', 0, 300))) throw aofError;
     const steps = checkRdb(this, STRING_BYTES_MAX);
     try {
