@@ -6,7 +6,7 @@ import { connectTo } from './migration.ts';
 const COMMANDS = [
   ...['SET %s v%n', 'INCR %s', 'APPEND %s 1', 'SETBIT %s %n 1', 'MSET %s 1 %s 2', 'BITOP XOR %s %s %s', 'GETDEL %s'],
   ...['RPUSH %l %n %n %n', 'LPUSH %l %n', 'LPOP %l', 'RPOP %l 2', 'LSET %l 1 x', 'LREM %l 1 %n', 'LTRIM %l 1 -1'],
-  ...['LINSERT %l BEFORE %n y', 'LMOVE %l %l LEFT RIGHT', 'RPOPLPUSH %l %l', 'SORT %e STORE %l', 'BLPOP %l 0.001'],
+  ...['LINSERT %l BEFORE %n y', 'LMOVE %l %l LEFT RIGHT', 'RPOPLPUSH %l %l', 'SORT %e STORE %l', 'BLPOP %l 0.01'],
   ...['SADD %e %n %n %n', 'SREM %e %n', 'SPOP %e', 'SMOVE %e %e %n', 'SUNIONSTORE %e %e %e'],
   ...['ZADD %z %n m%n %n m%n', 'ZINCRBY %z 0.1 m%n', 'ZINCRBY %z 2 m%n', 'ZADD %z INCR 0.7 m%n', 'ZPOPMIN %z'],
   ...[
