@@ -139,6 +139,7 @@ const CLI_FILE_READERS = [
   'kvctl/tls-files.ts',
   'kvctl/transfer/rdb-files.ts',
   'kvd/format-check.ts',
+  'kvd/cluster-state-file.ts',
   'scaling/provisioners.ts',
 ];
 

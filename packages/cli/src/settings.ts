@@ -258,6 +258,10 @@ export const nodeSettings = z.strictObject({
   data: data.schema.meta({ ...data.meta }),
   'initial-members': initialMembers.schema.optional().meta({ ...initialMembers.meta }),
   join: join.schema.optional().meta({ ...join.meta }),
+  // It comes first, because the default of the next setting depends on it.
+  'cluster-state-file': optionalFile(
+    'a file outside the data disk, created once the cluster has formed; while it exists, cluster-state defaults to existing',
+  ),
   'cluster-state': z
     .enum(clusterStates)
     .default('new')

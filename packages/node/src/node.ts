@@ -134,6 +134,11 @@ export class KvdNode {
     return `being filled, ${Math.floor(copies.progress.share * 100)} %; do not stop another node`;
   }
 
+  /** True while the node serves and none of its replicas lacks data. */
+  get hasAllData(): boolean {
+    return this.#phase === 'ready' && this.#running.copies?.progress.missing === 0;
+  }
+
   /** The sources of the metrics; `undefined` while the node is not running. */
   metricSources(): MetricSources | undefined {
     const services = this.#running.services;

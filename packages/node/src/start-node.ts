@@ -30,6 +30,8 @@ export interface RunningNode {
   readonly hadLeft: boolean;
   /** Valid once the node has left: true if another node has its name. */
   readonly isReplaced: boolean;
+  /** True while no replica of this node lacks data. In a new cluster, that needs the other owners to have started. */
+  readonly hasAllData: boolean;
   /** Reports "not ready" from now on, ends the requests in flight, and closes the data. */
   stop(): Promise<void>;
 }
@@ -107,6 +109,9 @@ export async function startNode(
     hadLeft: node.hadLeft,
     get isReplaced() {
       return node.isReplaced;
+    },
+    get hasAllData() {
+      return node.hasAllData;
     },
     stop: async () => {
       runtime.log('info', 'node-stopping', { id });

@@ -7,6 +7,7 @@ import { CliError } from '../errors.ts';
 import { EXIT_CODES } from '../exit-codes.ts';
 import type { NodeSettings } from '../settings.ts';
 import type { Terminal } from '../terminal.ts';
+import { recordWhenFormed } from './cluster-state-file.ts';
 import { refuseNewerFormat } from './format-check.ts';
 import { hasLeftLine, putAsideOrTell } from './growth.ts';
 import { removePidFile, writePidFile, writePidFileToJoin } from './pid-file.ts';
@@ -55,7 +56,9 @@ export async function start(
     return asksAgain ? start(settings, dependencies, terminal) : EXIT_CODES.failed;
   }
   dependencies.announce(readyLine(settings));
+  const stopRecording = recordWhenFormed(settings['cluster-state-file'], node, terminal);
   const end = await Promise.race([dependencies.stopWish, node.failed, node.left.then(() => 'left' as const)]);
+  stopRecording();
   if (end === 'left')
     dependencies.tellEnd(dependencies.handed === undefined ? hasLeftLine(settings) : coreHasLeftLine(settings));
   const failure = end === 'left' ? undefined : end;
