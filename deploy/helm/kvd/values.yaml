@@ -1,0 +1,86 @@
+# The number of pods. New pods join the cluster, and removed pods hand their data over first. 0 stops the cluster.
+replicaCount: 3
+
+# These three cannot change after the installation.
+# Replicas of each key. This many pods found the cluster, and the others join it.
+replicationFactor: 3
+# Processes in each pod. Each needs a CPU and 640 MiB of the memory limit.
+cores: 1
+# The client port. Peers use port + 10000, and health and metrics port + 20000.
+port: 7379
+
+image:
+  # No public image exists. Build deploy/container/Containerfile and push it to your registry.
+  repository: registry.example.com/kvd
+  # Empty: the chart's appVersion.
+  tag: ""
+  pullPolicy: IfNotPresent
+  pullSecrets: []
+
+auth:
+  # A Secret with the keys password and peer-secret. Empty: the chart generates one and keeps it. Tools that render
+  # without access to the cluster, such as "helm template" and Argo CD, need this value.
+  existingSecret: ""
+
+tls:
+  # A Secret with tls.crt, tls.key and ca.crt. The certificate must be valid for servers and clients, and name
+  # *.NAME-peers.NAMESPACE.svc.cluster.local and the service NAME. Empty: no TLS.
+  secretName: ""
+  # The settings tls-clients and tls-peers.
+  clients: require
+  peers: require
+
+# More settings of "kvd start", such as log-format: json.
+settings: {}
+
+persistence:
+  size: 10Gi
+  # Empty: the default class.
+  storageClass: ""
+
+# kvd takes 80 % of the memory limit as its budget.
+resources:
+  requests: { cpu: 1, memory: 1Gi }
+  limits: { memory: 1Gi }
+
+# The time that a removed pod has to hand its data over, at about 10 MiB a second. A restart does not wait for this.
+drainTimeoutSeconds: 21600
+# How long a restarting pod waits until the other nodes can do without it. Then it stops anyway.
+safeToStopTimeoutSeconds: 600
+# A pod is ready before all peers have found its new address, so a rolling update pauses for this long.
+minReadySeconds: 30
+
+disruptionBudget:
+  enabled: true
+
+service:
+  type: ClusterIP
+  annotations: {}
+clusterDomain: cluster.local
+# '::' in an IPv6 cluster.
+listenAddress: 0.0.0.0
+
+# These need the Prometheus Operator.
+serviceMonitor:
+  enabled: false
+  interval: 15s
+  labels: {}
+prometheusRule:
+  enabled: false
+  labels: {}
+
+# required: never two pods on one machine. preferred: only if there is no other place. Ignored if affinity is set.
+antiAffinity: preferred
+affinity: {}
+nodeSelector: {}
+tolerations: []
+topologySpreadConstraints: []
+priorityClassName: ""
+podAnnotations: {}
+podSecurityContext:
+  runAsNonRoot: true
+  runAsUser: 7379
+  runAsGroup: 7379
+  fsGroup: 7379
+  fsGroupChangePolicy: OnRootMismatch
+  seccompProfile: { type: RuntimeDefault }

@@ -1,0 +1,1 @@
+../helm/kvd/files/alerts.yml
