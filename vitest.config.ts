@@ -49,7 +49,7 @@ export default defineConfig({
     projects: [
       // These files share their processes: loading and optimizing the modules again takes longer than most of them.
       project('unit', ['packages/*/test/**/*.test.ts'], MOCKING, false),
-      project('system', ['test/**/*.test.ts'], ['test/integration/**', ...SLOW], false),
+      project('system', ['test/**/*.test.ts'], ['test/integration/**', 'test/deploy/**', ...SLOW], false),
       project('smoke', SMOKE, [], true),
       project('integration', ['test/integration/**/*.test.ts', ...SLOW], SMOKE, true),
       { extends: true, test: { name: 'mocking', include: MOCKING } },

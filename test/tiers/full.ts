@@ -11,6 +11,7 @@ const STEPS: readonly (readonly string[])[] = [
   ['test'],
   ['test:integration'],
   ['check:packages'],
+  ['test:deploy'],
   ['lsm:mutants'],
   ...SIMULATIONS.map(({ script, flags, seeds }) => [script, '--', ...flags, '--seeds', `${seeds}`, ...workers]),
   // Without --seeds, a campaign also checks that it has explored enough.

@@ -1,0 +1,94 @@
+/** The chart's objects, as Helm and a real API server judge them. */
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { afterAll, beforeAll, expect, test } from 'vitest';
+import { type ApiObject, CHART, ControlPlane } from './support/control-plane.ts';
+import { succeed } from './support/processes.ts';
+
+const EVERYTHING = {
+  cores: 2,
+  auth: { existingSecret: 'mine' },
+  tls: { secretName: 'tls', clients: 'mutual' },
+  settings: { 'max-value-bytes': 16_000_000, flush: false },
+  persistence: { storageClass: 'fast' },
+  image: { tag: '1.0', pullSecrets: [{ name: 'registry' }] },
+  service: { type: 'LoadBalancer', annotations: { a: 'b' } },
+  serviceMonitor: { enabled: true, labels: { release: 'prometheus' } },
+  prometheusRule: { enabled: true, labels: { release: 'prometheus' } },
+  antiAffinity: 'required',
+  nodeSelector: { disk: 'ssd' },
+  tolerations: [{ key: 'storage', operator: 'Exists' }],
+  topologySpreadConstraints: [
+    { maxSkew: 1, topologyKey: 'zone', whenUnsatisfiable: 'ScheduleAnyway', labelSelector: {} },
+  ],
+  priorityClassName: 'high',
+  podAnnotations: { a: 'b' },
+};
+const plane = new ControlPlane();
+const valuesFile = join(plane.directory, 'values.json');
+
+/** Returns the objects as the API server would store them. A pod security warning counts as an error. */
+async function dryRun(...flags: string[]): Promise<ApiObject[]> {
+  const file = join(plane.directory, 'rendered.yaml');
+  writeFileSync(file, await plane.succeed('helm', 'template', 'orders', CHART, ...flags));
+  const strictly = ['--dry-run=server', '--validate=strict', '--warnings-as-errors'];
+  return JSON.parse(await plane.succeed('kubectl', 'apply', ...strictly, '-f', file, '-o', 'json')).items;
+}
+
+/** The Prometheus Operator's kinds, without their schemas. */
+function defineKind(kind: string): Promise<unknown> {
+  const [group, plural] = ['monitoring.coreos.com', `${kind.toLowerCase()}s`];
+  const schema = { openAPIV3Schema: { type: 'object', 'x-kubernetes-preserve-unknown-fields': true } };
+  const versions = [{ name: 'v1', served: true, storage: true, schema }];
+  return plane.api('POST', '/apis/apiextensions.k8s.io/v1/customresourcedefinitions', {
+    metadata: { name: `${plural}.${group}` },
+    spec: { group, scope: 'Namespaced', names: { kind, plural }, versions },
+  });
+}
+
+beforeAll(async () => {
+  writeFileSync(valuesFile, JSON.stringify(EVERYTHING));
+  await plane.start();
+  await Promise.all(['ServiceMonitor', 'PrometheusRule'].map(defineKind));
+  await plane.succeed('kubectl', 'wait', '--for=condition=established', 'crd', '--all');
+});
+
+afterAll(() => plane.stop());
+
+test('the defaults pass helm lint and a server-side dry run', async () => {
+  await plane.succeed('helm', 'lint', '--strict', CHART);
+  expect((await dryRun()).map(({ kind }) => kind)).toContain('PodDisruptionBudget');
+});
+
+test('so do all options together, and the alert rules select only this release', async () => {
+  await plane.succeed('helm', 'lint', '--strict', CHART, '-f', valuesFile);
+  const objects = Object.fromEntries(
+    (await dryRun('-f', valuesFile)).map((object) => [object.kind, object.spec ?? {}]),
+  );
+  expect(objects).not.toHaveProperty('Secret');
+  const { env } = objects.StatefulSet.template.spec.containers[0];
+  expect(env).toContainEqual({ name: 'KVD_MAX_VALUE_BYTES', value: '16000000' });
+
+  const job = objects.ServiceMonitor.endpoints[0].relabelings[0].replacement;
+  const expressions = objects.PrometheusRule.groups.flatMap(({ rules }: ApiObject) => rules.map(({ expr }) => expr));
+  expect(new Set(expressions.join().match(/job=~?"[^"]*"/g))).toEqual(new Set([`job="${job}"`]));
+  const rules = join(plane.directory, 'rules.json');
+  writeFileSync(rules, JSON.stringify(objects.PrometheusRule));
+  await succeed(['promtool', 'check', 'rules', rules]);
+});
+
+test.each([
+  ['replicaCount=2', 'at least replicationFactor'],
+  ['replicas=5', 'replicas'],
+  ['settings.join=a:1', 'the chart manages it'],
+])('%s is refused', async (values, message) => {
+  const { code, stderr } = await plane.attempt('helm', 'template', 'kvd', CHART, '--set', values);
+  expect([code, stderr]).toEqual([1, expect.stringContaining(message)]);
+});
+
+test('an upgrade cannot change what the cluster was founded with', async () => {
+  await plane.succeed('helm', 'install', 'kvd', CHART);
+  const { code, stderr } = await plane.attempt('helm', 'upgrade', 'kvd', CHART, '--set', 'cores=2');
+  expect([code, stderr]).toEqual([1, expect.stringContaining('cores cannot change')]);
+  await plane.succeed('helm', 'upgrade', 'kvd', CHART, '--set', 'cores=1');
+});
