@@ -85,7 +85,9 @@ afterAll(() => rmSync(directory, { recursive: true, force: true }));
 
 /** A promtool test that `query` has a result at that minute. */
 function ruleTest(query: string, minute: number, changed: Series, cores: readonly string[]): object {
-  const input_series = Object.entries({ ...HEALTHY, ...changed }).flatMap(([key, value]) => {
+  // To evaluate all rules for many hours is slow, so a long test has only the series that it needs.
+  const others = minute > 100 ? { 'kvd_build_info,version="1"': '1' } : HEALTHY;
+  const input_series = Object.entries({ ...others, ...changed }).flatMap(([key, value]) => {
     const [name, ...labels] = key.split(',');
     const values = `${value}${/.[+-]|_/.test(value) ? '' : '+0'}x${minute}`;
     const selector = (core: string) => `${name}{${['job="kvd"', 'instance="a"', ...labels, core]}}`;

@@ -28,7 +28,7 @@ const unitSetting = (name: string) =>
   new RegExp(`^${name}=(.*)$`, 'm').exec(readFileSync(join(unpacked, UNIT), 'utf8'))![1]!;
 
 beforeAll(async () => {
-  await succeed(['node', 'scripts/pack-deb.mjs', directory]);
+  await succeed(['node', 'scripts/pack-deb.mjs', directory], { DPKG_DEB_COMPRESSOR_LEVEL: '1' });
   archive = join(directory, readdirSync(directory)[0]!);
   await succeed(['dpkg-deb', '--raw-extract', archive, unpacked]);
 });
@@ -67,6 +67,7 @@ describe.runIf(process.env['TEST_INSTALL_DEB'] === 'yes')('installed', () => {
     attempt(['/usr/bin/kvctl', '-p', `${port}`, ...args], {
       KVCTL_PASSWORD: readFileSync('/etc/kvd/password', 'utf8').trim(),
     });
+  const install = () => succeed(['dpkg', '--force-unsafe-io', '--install', archive]);
   const readiness = async () => (await fetch(`http://127.0.0.1:${port + 20_000}/readyz`)).text();
 
   beforeAll(async () => {
@@ -85,13 +86,13 @@ describe.runIf(process.env['TEST_INSTALL_DEB'] === 'yes')('installed', () => {
   });
 
   test('a package that never ran leaves no file after a purge', async () => {
-    await succeed(['dpkg', '--install', archive]);
+    await install();
     await succeed(['dpkg', '--purge', 'kvd']);
     expect([...KEPT, '/usr/lib/kvd'].filter(existsSync)).toEqual([]);
   });
 
   test('dpkg installs a valid unit and private secrets', async () => {
-    expect(await succeed(['dpkg', '--install', archive])).toContain('kvd is not started');
+    expect(await install()).toContain('kvd is not started');
     expect(await attempt(['systemd-analyze', 'verify', UNIT])).toEqual({ code: 0, stdout: '', stderr: '' });
     const modes = await succeed([
       'stat',
@@ -122,8 +123,8 @@ describe.runIf(process.env['TEST_INSTALL_DEB'] === 'yes')('installed', () => {
   test('upgrades keep the running node, its code, its settings and its secrets', async () => {
     appendFileSync(CONFIG, '// Edited.\n');
     const release = readlinkSync(`/proc/${node!.pid}/exe`).replace('/bin/node', '');
-    expect(await succeed(['dpkg', '--install', archive])).toContain('kvd is not restarted');
-    await succeed(['dpkg', '--install', archive]);
+    expect(await install()).toContain('kvd is not restarted');
+    await install();
     expect(await kvctl('get', 'greeting')).toMatchObject({ stdout: 'hello\n' });
     expect(readlinkSync(`/proc/${node!.pid}/exe`)).toBe(`${release}/bin/node`);
     expect(readFileSync(CONFIG, 'utf8')).toContain('// Edited.');

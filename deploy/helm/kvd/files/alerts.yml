@@ -161,16 +161,14 @@ groups:
           action: "Lower the write rate, use a faster disk or add nodes."
 
       - alert: KvdBackupStale
-        expr: |
-          time() - (max by (job) (max_over_time(kvd_backup_last_success_timestamp_seconds{job=~"kvd.*"}[1d])) > 0)
-          > 26 * 3600
+        expr: time() - (max by (job) (kvd_backup_last_success_timestamp_seconds{job=~"kvd.*"}) > 0) > 26 * 3600
         labels: { severity: warning }
         annotations:
           summary: "The last complete backup of {{ $labels.job }} is {{ $value | humanizeDuration }} old."
           action: 'Run "kvctl backup DIR", and find out why the scheduled one fails.'
 
       - alert: KvdBackupMissing
-        expr: max by (job) (max_over_time(kvd_backup_last_success_timestamp_seconds{job=~"kvd.*"}[7d])) == 0
+        expr: max by (job) (kvd_backup_last_success_timestamp_seconds{job=~"kvd.*"}) == 0
         for: 26h
         labels: { severity: warning }
         annotations:
