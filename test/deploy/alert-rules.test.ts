@@ -73,7 +73,7 @@ const FAULTS: readonly (readonly [string, number, Series])[] = [
   ['KvdClockWrong', 6, { kvd_clock_ahead_seconds: '-90' }],
   ['KvdMemoryHigh', 11, { process_resident_memory_bytes: '6e8' }],
   ['KvdConnectionsRefused', 7, { kvd_client_connections_refused_total: '0+1' }],
-  ['KvdMixedVersions', 241, { 'kvd_build_info,version="2"': '1' }],
+  ['KvdMixedVersions', 5 * 60, { 'kvd_build_info,version="2"': '1' }],
   ['KvdCertificateExpiresSoon', 1, { [EXPIRY]: '1e6' }],
   ['KvdCertificateExpiresNow', 1, { [EXPIRY]: '1e5' }],
   ['KvdLoginsFailing', 9, { kvd_client_auth_failures_total: '0+60' }],
@@ -85,9 +85,7 @@ afterAll(() => rmSync(directory, { recursive: true, force: true }));
 
 /** A promtool test that `query` has a result at that minute. */
 function ruleTest(query: string, minute: number, changed: Series, cores: readonly string[]): object {
-  // To evaluate all rules for many hours is slow, so a long test has only the series that it needs.
-  const others = minute > 100 ? { 'kvd_build_info,version="1"': '1' } : HEALTHY;
-  const input_series = Object.entries({ ...others, ...changed }).flatMap(([key, value]) => {
+  const input_series = Object.entries({ ...HEALTHY, ...changed }).flatMap(([key, value]) => {
     const [name, ...labels] = key.split(',');
     const values = `${value}${/.[+-]|_/.test(value) ? '' : '+0'}x${minute}`;
     const selector = (core: string) => `${name}{${['job="kvd"', 'instance="a"', ...labels, core]}}`;
@@ -97,9 +95,9 @@ function ruleTest(query: string, minute: number, changed: Series, cores: readonl
   return { interval: '1m', input_series, promql_expr_test: [check] };
 }
 
-async function promtool(tests: readonly object[]): Promise<void> {
+async function promtool(evaluation_interval: string, tests: readonly object[]): Promise<void> {
   const file = join(directory, 'tests.json');
-  writeFileSync(file, JSON.stringify({ rule_files: [RULES], tests }));
+  writeFileSync(file, JSON.stringify({ rule_files: [RULES], evaluation_interval, tests }));
   await succeed(['promtool', 'test', 'rules', file]);
 }
 
@@ -118,10 +116,11 @@ test.each([
   ['one core', ['']],
   ['two cores', ['core="a"', 'core="a.2"']],
 ])('with %s, each fault fires its alert, and a healthy node fires none', async (_, cores) => {
-  await promtool([
-    ruleTest('absent(ALERTS)', 90, {}, cores),
-    ...FAULTS.map(([name, minute, changed]) =>
+  const faults = (isLong: boolean) =>
+    FAULTS.filter(([, minute]) => minute > 120 === isLong).map(([name, minute, changed]) =>
       ruleTest(`ALERTS{alertname="${name}",alertstate="firing"}`, minute, changed, cores),
-    ),
-  ]);
+    );
+  await promtool('1m', [ruleTest('absent(ALERTS)', 90, {}, cores), ...faults(false)]);
+  // To evaluate the rules every minute for a day would take long.
+  await promtool('1h', [ruleTest('absent(ALERTS)', 27 * 60, {}, cores), ...faults(true)]);
 });
