@@ -26,7 +26,7 @@ import {
   prefixEnd,
   slotOfAddress,
 } from '@kvd/replication';
-import { isCurrent } from './known-address.ts';
+import { fitsEngine, isCurrent } from './known-address.ts';
 import { recentBytes } from './old-values.ts';
 import type { ShardParts } from './replica-contract.ts';
 
@@ -155,7 +155,7 @@ export class HintStore {
   records(address: Uint8Array): Buffer[] {
     const found: Buffer[] = [];
     // This runs for every record that this node does not own. Usually the slot has no hints, so skip the scan.
-    if (!this.#anyIn(slotOfAddress(address))) return found;
+    if (!this.#anyIn(slotOfAddress(address)) || !fitsEngine(address)) return found;
     this.#scan(hintPrefix(address), (_key, value) => {
       const record = value.length > ID_BYTES ? this.#recent(idOf(value), recordOfHint(value)) : undefined;
       if (record !== undefined) found.push(record);

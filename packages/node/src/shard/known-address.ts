@@ -7,10 +7,29 @@
  * that this node still considers current. Both are refused, and the two nodes compare their generations.
  */
 import { Buffer } from 'node:buffer';
-import { databaseOfAddress, DATABASES, FAMILY, generationOfAddress, isRecordAddress, localKey } from '@kvd/replication';
+import { KEY_BYTES_MAX } from '@kvd/lsm';
+import {
+  hintPrefix,
+  databaseOfAddress,
+  DATABASES,
+  FAMILY,
+  generationOfAddress,
+  isRecordAddress,
+  localKey,
+} from '@kvd/replication';
 
 /** Slot, database, generation: what an address begins with. In an engine key, the family byte follows. */
 export const PLACE_BYTES = 8;
+
+/** What the keys of hints and indexes add to an address at most: a member's name, a score or a time. */
+const SUFFIX_BYTES_MAX = 64;
+
+/** Whether the record, its hints and its index entries all get keys that the engine takes. Only a long element's do not. */
+export function fitsEngine(address: Uint8Array): boolean {
+  const bytesMax = KEY_BYTES_MAX - SUFFIX_BYTES_MAX;
+  // Escaping in a hint's key at most doubles the length.
+  return 2 * address.length < bytesMax || hintPrefix(address).length <= bytesMax;
+}
 
 /** In which generation each database is, as this node knows it. */
 export interface Generations {

@@ -6,7 +6,7 @@
  * longer hold all that it issued in that tenure.
  */
 import { Buffer } from 'node:buffer';
-import { WriteBatch } from '@kvd/lsm';
+import { KEY_BYTES_MAX, WriteBatch } from '@kvd/lsm';
 import {
   type CoordinateRequest,
   decodeTrustedRecord,
@@ -68,6 +68,8 @@ export class RecordStore {
 
   /** The record held here as an owner. Throws what the engine throws. */
   read(address: Uint8Array): Buffer | undefined {
+    // No record has so long an address. The engine's error would be taken for corruption.
+    if (address.length >= KEY_BYTES_MAX) return undefined;
     try {
       return this.#deps.engine.getSync(storageKey(address, FAMILY.records));
     } catch (error) {

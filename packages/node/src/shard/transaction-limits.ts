@@ -32,3 +32,5 @@ export const TOO_MANY_TO_PASS = `ERR kvd: the commands of a transaction can go t
 export const REMOVED = 2;
 /** A collection with more elements than this is not gone through element by element to learn its size. */
 export const LARGE = 1024;
+export const NAME_TOO_LONG =
+  'ERR kvd: a field or member is too long: with its key it may have 131 KiB, where a zero byte counts twice; nothing was done';

@@ -47,7 +47,8 @@ import { hasMark, isOfCounter, removedIn } from './part-ledger.ts';
 import type { KnownRecords } from './record-keeper.ts';
 import type { RequestBudget } from './request-budget.ts';
 import { subkeyOf, type Touched, TouchedKey } from './touched-record.ts';
-import { Refused } from './transaction-limits.ts';
+import { fitsEngine } from './known-address.ts';
+import { NAME_TOO_LONG, Refused, TooMuch } from './transaction-limits.ts';
 import type { TransactionDependencies } from './transaction.ts';
 
 const NAMED_AT_ONCE = 64;
@@ -169,6 +170,7 @@ export class WorkingSet {
 
   /** Throws Refused. */
   applyToElement(key: TouchedKey, element: Touched, operation: SingleOperation, bound?: Bound): OperationResult {
+    if (element.held === undefined && !fitsEngine(element.address)) throw new TooMuch(NAME_TOO_LONG);
     const base = element.record && baseOfElement(element.record, key.removed);
     const { result, record } = this.#apply(element.address, base, operation, true, bound);
     if (record !== undefined) this.#set(key, element, this.#deps.rules.reduce(element.address, record));

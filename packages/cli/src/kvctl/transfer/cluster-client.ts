@@ -18,8 +18,7 @@ const BACKOFF_MS_MAX = 1000;
 /** Whether the command that failed with this error may have taken effect, or may still do so. */
 export function isUncertain(error: unknown): boolean {
   if (!(error instanceof ErrorReply)) return isLostConnection(error);
-  // The engine refuses a field or member that is too long for its keys only once the write is under way.
-  return error.message.startsWith('UNCERTAIN') && !error.message.includes('is over the limit');
+  return error.message.startsWith('UNCERTAIN');
 }
 
 /** Failures of sockets are plain Errors. Subclasses come from the work itself. */
