@@ -25,9 +25,7 @@ const DATABASES = missing('Moving keys between databases: `MOVE`, `SWAPDB`, `COP
 const DEBUG = missing('`DEBUG`, `PFDEBUG`, and encoding settings.');
 const FILES = missing('RDB and AOF files: `SAVE`, `BGSAVE`, `BGREWRITEAOF`.');
 const MESSAGES = missing('Pub/sub.');
-const MONITOR = missing('`MONITOR`.');
 const TRACKING = missing('`CLIENT TRACKING`.');
-const USERS = missing('ACL users.');
 const MIGRATE = missing('`MIGRATE`.');
 const SETTINGS = missing('Settings that kvd lacks, or reads only at startup.');
 const FIGURES = missing('`INFO` fields that kvd does not measure.');
@@ -264,7 +262,11 @@ export const EXPECTED: readonly Difference[] = [
       'Test may-replicate commands are rejected in RO scripts',
     ],
   },
-  { unit: 'unit/introspection', reason: SCRIPTS, tests: ['MONITOR can log commands issued by functions'] },
+  {
+    unit: 'unit/introspection',
+    reason: SCRIPTS,
+    tests: ['MONITOR can log commands issued by the scripting engine', 'MONITOR can log commands issued by functions'],
+  },
   {
     unit: 'unit/introspection-2',
     reason: SCRIPTS,
@@ -428,19 +430,8 @@ export const EXPECTED: readonly Difference[] = [
   },
   { unit: 'unit/other', reason: MESSAGES, tests: ['RESET clears Pub/Sub state'] },
   { unit: 'unit/pause', reason: MESSAGES, tests: ['Test special commands are paused by RO'] },
-  { unit: 'unit/other', reason: MONITOR, tests: ['RESET clears MONITOR state'] },
-  {
-    unit: 'unit/introspection',
-    reason: MONITOR,
-    tests: [
-      'MONITOR can log executed commands',
-      'MONITOR can log commands issued by the scripting engine',
-      'MONITOR supports redacting command arguments',
-      'MONITOR correctly handles multi-exec cases',
-    ],
-  },
   { unit: 'unit/other', reason: TRACKING, tests: ['RESET clears client state'] },
-  { unit: 'unit/other', reason: USERS, tests: ['RESET clears authenticated state'] },
+  { unit: 'unit/introspection', reason: MIGRATE, tests: ['MONITOR supports redacting command arguments'] },
   { unit: 'unit/dump', reason: MIGRATE, tests: ['MIGRATE cached connections are released after some time'] },
   { unit: 'unit/slowlog', reason: MIGRATE, tests: ['SLOWLOG - Some commands can redact sensitive fields'] },
   { unit: 'unit/introspection-2', reason: MIGRATE, tests: ['MIGRATE command is marked with movablekeys'] },
