@@ -279,7 +279,7 @@ export class Clients {
         overrides: undefined,
         local: false,
       };
-      run(resolveFor(session, args, 0), { ...call, reply: (reply) => whole(reply, settle) });
+      run(resolveFor(call.services, session, args, 0), { ...call, reply: (reply) => whole(reply, settle) });
     });
   }
 

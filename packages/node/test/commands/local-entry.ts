@@ -87,7 +87,7 @@ export class LocalEntry {
     const services = this.#services();
     for (const line of lines) {
       const args = line.split(' ').map((word) => Buffer.from(word));
-      const command = new RunningCommand(owner, services, args, resolveFor(this.session, args, 0));
+      const command = new RunningCommand(owner, services, args, resolveFor(services, this.session, args, 0));
       commands.push(command);
       command.classify();
       if (command.entries.length > 0) owner.queues.enter(command);
