@@ -148,3 +148,8 @@ function reasonOf(error: unknown): string {
   if (error instanceof AggregateError && error.message === '') return error.errors.map(reasonOf).join(', ');
   return error instanceof Error ? error.message : String(error);
 }
+
+/** Whether a node has refused a command because the user lacks the right to it. */
+export function isForbidden(error: unknown): boolean {
+  return error instanceof CliError && error.message.startsWith('NOPERM');
+}

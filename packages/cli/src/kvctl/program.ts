@@ -38,7 +38,8 @@ export interface KvctlBuilder {
 
 const DESCRIPTION = 'Talks to a kvd cluster through one of its nodes.';
 const EXIT_HELP = `
-Exit codes: 0 done, 1 the cluster answered with an error or is not well, 2 wrong usage, 3 no such key, 4 no node answers.
+Exit codes: 0 done, 1 the cluster answered with an error or is not well, 2 wrong usage, 3 no such key, 4 no node answers,
+7 a backup is damaged.
 "kvctl <command> --help" shows the flags and examples of one command.`;
 
 export function createKvctlProgram(terminal: Terminal, environment: Environment = {}): Command {

@@ -8,7 +8,9 @@ import { EXIT_CODES } from '../../exit-codes.ts';
 import { printable } from '../../output.ts';
 import type { Connection, ConnectionTarget } from '../connection.ts';
 import { type CommandContext, print } from '../context.ts';
+import type { KeyName } from '../transfer/key-data.ts';
 import { Loader } from '../transfer/loader.ts';
+import { isMarker, MARKER_PREFIX } from '../transfer/loading-marker.ts';
 import { type BackupStore, bytesOf, filesOf, type Manifest } from './store.ts';
 import { fileProblems } from './verification.ts';
 import { Steps } from './work.ts';
@@ -35,7 +37,8 @@ export async function restore(
   await refuseUnfit(store, manifest, options, steps);
   using linked = store.link(manifest.checkpoints);
   await using reader = await BackupReader.open(linked.directories, manifest.timeMs);
-  const keys = tracked(reader.keys(options.selection), steps);
+  const incomplete: KeyName[] = [];
+  const keys = tracked(withoutMarkers(reader, options.selection, incomplete), steps);
   const { id } = manifest;
   if (options.isDryRun) {
     let count = 0;
@@ -45,17 +48,25 @@ export async function restore(
   }
   const settings = await restoreSettings(context.connection, reader, options);
   const { failures, uncertain, ...counts } = await load(keys, target, options);
-  const problems = [
+  const failed = [
     ...settings.problems,
     ...failures.map(({ database, key, reason }) => `key ${key} of database ${database}: ${reason}`),
+  ];
+  const doubts = [
+    ...incomplete.map(
+      ({ database, key }) =>
+        `key ${key} of database ${database}: an import or restore had not finished writing it when the backup was made, so it may be incomplete`,
+    ),
     ...uncertain.map(
       ({ database, key }) =>
         `list ${key} of database ${database}: a node failed while it was written, so it may have items twice; restore it again with --prefix and --replace when all nodes are up`,
     ),
   ];
+  const problems = [...failed, ...doubts];
   const skippedUsers = options.withUsers || !isWhole(options) ? 0 : reader.users().length;
   print(context, { id, ...counts, keyspaces: settings.keyspaces, users: settings.users, problems }, [
-    ...problems.map((problem) => printable(`not restored: ${problem}`)),
+    ...failed.map((problem) => printable(`not restored: ${problem}`)),
+    ...doubts.map((problem) => printable(`check ${problem}`)),
     `backup ${id}: ${counts.written} keys restored, ${counts.expired} had expired, ${counts.failed} failed`,
     ...(counts.kept === 0 ? [] : [`${counts.kept} keys exist and were left as they are; --replace overwrites them`]),
     ...(settings.keyspaces + settings.users === 0
@@ -86,6 +97,20 @@ async function refuseUnfit(
   const [first, ...more] = await fileProblems(store, manifest, steps.begin(bytesOf(filesOf(manifest)), 'MiB checked'));
   if (first !== undefined)
     refuse(`is damaged: ${first}${more.length === 0 ? '' : `, and ${more.length} more files are damaged`}`);
+}
+
+/** The selected keys. Those that the backup marks as partly loaded are also added to `incomplete`. */
+function* withoutMarkers(reader: BackupReader, selection: Selection, incomplete: KeyName[]): Generator<StoredKey> {
+  const { prefixes } = selection;
+  const isSelected = (key: Buffer): boolean =>
+    prefixes.length === 0 || prefixes.some((prefix) => prefix.equals(key.subarray(0, prefix.length)));
+  const withMarkers = prefixes.length === 0 ? [] : [...prefixes, Buffer.from(MARKER_PREFIX)];
+  for (const stored of reader.keys({ ...selection, prefixes: withMarkers })) {
+    const [marked] = isMarker(stored.key) ? stored.elements() : [];
+    if (!isSelected(marked?.value ?? stored.key)) continue;
+    if (marked === undefined) yield stored;
+    else incomplete.push({ database: stored.database, key: marked.value });
+  }
 }
 
 function* tracked(keys: Iterable<StoredKey>, steps: Steps): Generator<StoredKey> {

@@ -1,7 +1,7 @@
 /** `kvctl hot`: the keys and slots that clients ask for most, over all nodes that answer. */
 import { EXIT_CODES } from '../../exit-codes.ts';
 import { formatTable } from '../../output.ts';
-import { connect, type ConnectionTarget } from '../connection.ts';
+import { connect, type ConnectionTarget, isForbidden } from '../connection.ts';
 import { type CommandContext, numberFlag, print } from '../context.ts';
 import { parseJson } from '../replies.ts';
 
@@ -56,7 +56,8 @@ async function ask(target: ConnectionTarget): Promise<Hot | undefined> {
     } finally {
       connection.close();
     }
-  } catch {
+  } catch (error) {
+    if (isForbidden(error)) throw error;
     return undefined;
   }
 }

@@ -5,7 +5,7 @@ import { CliError } from '../../errors.ts';
 import { EXIT_CODES } from '../../exit-codes.ts';
 import { formatTable } from '../../output.ts';
 import { formatSize } from '../../size.ts';
-import { type ConnectionTarget, connect } from '../connection.ts';
+import { type ConnectionTarget, connect, isForbidden } from '../connection.ts';
 import { type CommandContext, durationFlag, numberFlag, print, targetOf } from '../context.ts';
 import { MemberConnections, membersOf } from '../member-connections.ts';
 import { answered, type MemberStats, statsOfAll, type StatsByMember } from '../member-stats.ts';
@@ -84,7 +84,9 @@ async function sample([target, ...fallbacks]: readonly ConnectionTarget[]): Prom
     const connection = await connect(target as ConnectionTarget);
     const members = await membersOf(connection).finally(() => connection.close());
     using connections = await MemberConnections.open(target as ConnectionTarget, members);
-    return { members, stats: await statsOfAll(connections, members) };
+    const stats = await statsOfAll(connections, members);
+    for (const answer of stats.values()) if (isForbidden(answer)) throw answer;
+    return { members, stats };
   } catch (error) {
     if (!(error instanceof CliError) || fallbacks.length === 0) throw error;
     return sample(fallbacks);

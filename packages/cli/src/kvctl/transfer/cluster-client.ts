@@ -42,7 +42,9 @@ export class ClusterClient {
   }
 
   /** Throws CliError at once if the given node does not answer, or is not kvd. */
-  static async open(target: ConnectionTarget): Promise<ClusterClient> {
+  static async open(given: ConnectionTarget): Promise<ClusterClient> {
+    // With a user name, AUTH also succeeds on a cluster without a password, as it does for the other commands.
+    const target = given.password === undefined ? given : { ...given, user: given.user ?? 'default' };
     const client = new ClusterClient(target);
     try {
       const channel = await client.#channel(0);

@@ -1,13 +1,14 @@
 /** `kvctl export`: the keys of a cluster as Redis commands, or as lines of JSON. */
 import { EXIT_CODES } from '../../exit-codes.ts';
-import { formatJson, jsonBytesAs } from '../../output.ts';
+import { formatJson, jsonBytesAs, printable } from '../../output.ts';
 import type { Terminal } from '../../terminal.ts';
 import type { ConnectionTarget } from '../connection.ts';
 import { encodeCommand } from './channel.ts';
 import { ALL_DATABASES, ClusterClient } from './cluster-client.ts';
 import { readKey, type StoredKey, scanCluster } from './cluster-reader.ts';
 import { Job } from './job.ts';
-import { batchesOf, commandsToAdd, type Element, textOfScore } from './key-data.ts';
+import { batchesOf, commandsToAdd, type Element, type KeyName, textOfScore } from './key-data.ts';
+import { isMarked, isMarker } from './loading-marker.ts';
 
 export interface ExportOptions {
   readonly target: ConnectionTarget;
@@ -20,18 +21,28 @@ export interface ExportOptions {
 
 /** Keys whose first pages are read side by side. */
 const READ_AHEAD_KEYS = 64;
+const PARTLY_LOADED = 'is incomplete: an import or restore has not finished writing it';
 
 export async function runExport(options: ExportOptions, terminal: Terminal): Promise<number> {
   const client = await ClusterClient.open(options.target);
   const job = new Job(terminal, 'the export is incomplete');
   const databases = options.database === undefined ? ALL_DATABASES : [options.database];
   const encode = options.format === 'resp' ? respEncoder() : encodeJson;
-  let exported = 0;
+  let [exported, incomplete] = [0, 0];
+  const read = async (name: KeyName): Promise<StoredKey | undefined> => {
+    const stored = isMarker(name.key) ? undefined : await readKey(client, name);
+    const isCollection = stored !== undefined && stored.type !== 'string';
+    if (isCollection && (await client.run(name.database, (channel) => isMarked(channel, name.key)))) {
+      incomplete++;
+      if (!options.json) terminal.err(printable(`key ${name.key} of database ${name.database} ${PARTLY_LOADED}`));
+    }
+    return stored;
+  };
   try {
     job.begin(terminal.isWatched ? await client.keyCount(databases) : 0, 'keys exported');
     for await (const page of scanCluster(client, databases, options.pattern)) {
       for (const names of batchesOf(page, READ_AHEAD_KEYS)) {
-        for (const stored of await Promise.all(names.map((name) => readKey(client, name)))) {
+        for (const stored of await Promise.all(names.map(read))) {
           for await (const bytes of stored === undefined ? [] : encode(stored)) {
             terminal.outRaw?.(bytes);
             await terminal.drained?.();
@@ -47,8 +58,10 @@ export async function runExport(options: ExportOptions, terminal: Terminal): Pro
     job.end();
     client.close();
   }
-  terminal.err(options.json ? formatJson({ exported }) : `exported ${exported} keys`);
-  return EXIT_CODES.ok;
+  terminal.err(
+    options.json ? formatJson({ exported, ...(incomplete > 0 && { incomplete }) }) : `exported ${exported} keys`,
+  );
+  return incomplete === 0 ? EXIT_CODES.ok : EXIT_CODES.failed;
 }
 
 /** The commands replace each key, so loading them twice does no harm. */

@@ -3,12 +3,14 @@
  * chunk by chunk, while a marker key says that it is incomplete. Every attempt starts from the beginning, so a retry
  * never appends twice.
  */
-import { createHash } from 'node:crypto';
 import { buildDumpPayload, StringTooLarge } from '@kvd/node/rdb';
 import { ErrorReply } from '../wire.ts';
 import type { Channel, Command } from './channel.ts';
 import { type ClusterClient, DATABASES, isUncertain } from './cluster-client.ts';
+import { readKey } from './cluster-reader.ts';
+import { Fingerprint } from './fingerprint.ts';
 import { cappedExpiry, chunksOf, commandsToAdd, type Element, type KeyData } from './key-data.ts';
+import { isMarked, markerOf, unlessForbidden } from './loading-marker.ts';
 
 export interface WriteOptions {
   readonly existing: 'replace' | 'keep';
@@ -22,12 +24,12 @@ export type WriteOutcome = 'written' | 'kept' | 'expired' | { readonly reason: s
 
 /** A node closes the connection on a longer argument. */
 export const VALUE_BYTES_MAX = 64 * 1024 * 1024;
-const MARKER_PREFIX = 'kvd:loading:';
+const NOTHING = Buffer.alloc(0);
 
 /** Throws CliError if the cluster stays unavailable. */
 export async function writeKey(client: ClusterClient, data: KeyData, options: WriteOptions): Promise<WriteOutcome> {
   if (data.database >= DATABASES) return { reason: `kvd has only the databases 0 to ${DATABASES - 1}` };
-  const writer = new KeyWriter(data, options);
+  const writer = new KeyWriter(client, data, options);
   try {
     return await client.run(data.database, (channel) => writer.attempt(channel));
   } catch (error) {
@@ -40,11 +42,13 @@ export async function writeKey(client: ClusterClient, data: KeyData, options: Wr
 class KeyWriter {
   /** The key is known to hold only some of its chunks. */
   isPartial = false;
+  readonly #client: ClusterClient;
   readonly #data: KeyData;
   readonly #options: WriteOptions;
   #mustKeep: boolean;
 
-  constructor(data: KeyData, options: WriteOptions) {
+  constructor(client: ClusterClient, data: KeyData, options: WriteOptions) {
+    this.#client = client;
     this.#data = data;
     this.#options = options;
     this.#mustKeep = options.existing === 'keep';
@@ -57,7 +61,8 @@ class KeyWriter {
     if (first === undefined || (this.#data.expiresAtMs ?? Infinity) <= Date.now()) return 'expired';
     // With several commands, a retry could not tell its own earlier write from an existing key.
     if (this.#mustKeep && (second !== undefined || after.length > 0)) {
-      if (await this.#isComplete(channel)) return 'kept';
+      const kept = await this.#whyKept(channel);
+      if (kept !== undefined) return kept;
       this.#mustKeep = false;
     }
     try {
@@ -71,13 +76,15 @@ class KeyWriter {
     return 'written';
   }
 
-  async #isComplete(channel: Channel): Promise<boolean> {
+  /** Undefined if the key is absent, or holds only what an interrupted run has written. */
+  async #whyKept(channel: Channel): Promise<WriteOutcome | undefined> {
     const { key } = this.#data;
-    const [exists, isLoading] = await channel.sendAll([
-      ['EXISTS', key],
-      ['EXISTS', markerOf(key)],
-    ]);
-    return exists === 1 && isLoading === 0;
+    const [exists, isLoading] = await Promise.all([channel.send(['EXISTS', key]), isMarked(channel, key)]);
+    if (exists === 0) return undefined;
+    if (!isLoading) return 'kept';
+    if (await holdsFirstElements(this.#client, this.#data)) return undefined;
+    const way = `delete it to load it again, or delete ${markerOf(key)} to accept it`;
+    return { reason: `an interrupted run left it incomplete, and it has changed since, so it was kept; ${way}` };
   }
 
   /** Returns false if the key exists and must be kept. */
@@ -102,16 +109,12 @@ class KeyWriter {
   async #writeChunks(channel: Channel, parts: readonly Iterable<Element[]>[]): Promise<void> {
     const { key, type, expiresAtMs } = this.#data;
     const marker = markerOf(key);
-    // A user who is confined to some keys may not write the marker, and does without it.
-    const isMarked = await channel.send(['SET', marker, key]).then(
-      () => true,
-      (error: Error) => (error.message.startsWith('NOPERM') ? false : Promise.reject(error)),
-    );
+    const hasMarker = (await channel.send(['SET', marker, key]).catch(unlessForbidden)) !== undefined;
     await channel.send(['DEL', key]);
     this.isPartial = true;
     for (const chunks of parts) for (const chunk of chunks) await channel.sendAll(commandsToAdd(key, type, chunk));
     if (expiresAtMs !== undefined) await channel.send(['PEXPIREAT', key, String(cappedExpiry(expiresAtMs))]);
-    if (isMarked) await channel.send(['DEL', marker]);
+    if (hasMarker) await channel.send(['DEL', marker]);
     this.isPartial = false;
   }
 }
@@ -128,6 +131,21 @@ function* storable(elements: Iterable<Element>): Generator<Element> {
   }
 }
 
-function markerOf(key: Buffer): string {
-  return MARKER_PREFIX + createHash('sha256').update(key).digest('hex');
+/** Whether the cluster's key is gone, or has the first elements of `data` and no others. Expiry times do not count. */
+async function holdsFirstElements(client: ClusterClient, data: KeyData): Promise<boolean> {
+  const stored = await readKey(client, data);
+  if (stored?.type !== data.type) return stored === undefined;
+  const { type } = data;
+  const contentOf = ({ name, value, score = 0 }: Element): Element => ({
+    name: type === 'list' ? NOTHING : name,
+    value: type === 'set' || type === 'zset' ? NOTHING : value,
+    score,
+  });
+  const [found, expected] = [new Fingerprint(stored, 0), new Fingerprint(data, 0)];
+  for await (const page of stored.pages()) found.add(page.map(contentOf));
+  for (const element of storable(data.elements())) {
+    if (expected.count === found.count) break;
+    expected.add([contentOf(element)]);
+  }
+  return expected.sum === found.sum;
 }

@@ -1,13 +1,10 @@
-/**
- * Compares a source with a kvd cluster in both directions. A key is reduced to a fingerprint, so a collection of any
- * size is compared in constant memory.
- */
-import { hash } from 'node:crypto';
+/** Compares a source with a kvd cluster in both directions. */
 import { StringTooLarge } from '@kvd/node/rdb';
 import { CliError } from '../../errors.ts';
 import { ALL_DATABASES, type ClusterClient, DATABASES } from './cluster-client.ts';
 import { readKey, scanCluster } from './cluster-reader.ts';
-import { cappedExpiry, type Element, type KeyData, type KeyProblem, PROBLEMS_NAMED_MAX } from './key-data.ts';
+import { Fingerprint } from './fingerprint.ts';
+import { type KeyData, type KeyProblem, PROBLEMS_NAMED_MAX } from './key-data.ts';
 import type { Source, SourceKey } from './source.ts';
 
 export interface Verification {
@@ -84,35 +81,4 @@ function describe(source: Fingerprint | undefined, kvd: Fingerprint | undefined,
     source.expiresAtMs === kvd.expiresAtMs || Math.abs(source.expiresAtMs - kvd.expiresAtMs) <= errorMs;
   const time = ({ expiresAtMs }: Fingerprint) => (expiresAtMs === Infinity ? 'never' : `at ${expiresAtMs}`);
   return isSameTime ? undefined : `expires ${time(source)} in the source, ${time(kvd)} in kvd`;
-}
-
-/** The sum of the elements' hashes, which does not depend on their order. A list item's hash includes its index. */
-class Fingerprint {
-  readonly type: KeyData['type'];
-  readonly expiresAtMs: number;
-  count = 0;
-  sum = 0n;
-  readonly #horizonMs: number;
-
-  constructor({ type, expiresAtMs }: Pick<KeyData, 'type' | 'expiresAtMs'>, horizonMs: number) {
-    this.type = type;
-    this.expiresAtMs = expiresAtMs === undefined ? Infinity : cappedExpiry(expiresAtMs);
-    this.#horizonMs = horizonMs;
-  }
-
-  add(elements: Iterable<Element>): this {
-    for (const { name, value, score = 0, expiresAtMs = Infinity } of elements) {
-      if (expiresAtMs <= this.#horizonMs) continue;
-      const index = this.type === 'list' ? this.count : 0;
-      const head = Buffer.from(`${index} ${score} ${cappedExpiry(expiresAtMs)} ${name.length} `, 'latin1');
-      this.sum += hash('sha256', Buffer.concat([head, name, value]), 'buffer').readBigUInt64BE();
-      this.count++;
-    }
-    return this;
-  }
-
-  /** Undefined if the key will be gone at the horizon. */
-  orGone(): this | undefined {
-    return this.count === 0 || this.expiresAtMs <= this.#horizonMs ? undefined : this;
-  }
 }

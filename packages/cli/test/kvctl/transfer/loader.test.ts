@@ -1,6 +1,9 @@
 /** The loader against a node, through a proxy that can cut the connection. */
+import { mkdtempSync, rmSync } from 'node:fs';
 import { connect, createServer } from 'node:net';
-import { afterAll, beforeAll, beforeEach, expect, it } from 'vitest';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterAll, beforeAll, beforeEach, expect, it, onTestFinished } from 'vitest';
 import { startSingleNode } from '../../../../../test/integration/support/single-node.ts';
 import { Channel } from '../../../src/kvctl/transfer/channel.ts';
 import { type KeyData, Loader } from '../../../src/kvctl/transfer/loader.ts';
@@ -52,6 +55,61 @@ it('a large key that an interrupted run left half written is not kept, and a com
   expect(await load([list(1600)], 'keep')).toMatchObject({ written: 1, kept: 0 });
   expect(await load([list(700)], 'keep')).toMatchObject({ written: 0, kept: 1 });
   expect(await channel.sendAll([['LLEN', 'list'], ['DBSIZE']])).toEqual([1600, 1]);
+});
+
+async function loadHalf(data: KeyData) {
+  const elements = function* () {
+    yield* [...data.elements()].slice(0, 1100);
+    throw new RangeError('interrupted');
+  };
+  await expect(load([{ ...data, elements }], 'replace')).rejects.toThrow('interrupted');
+}
+
+const kvctl = (...words: string[]) => runAlone({}, '-p', `${node.port}`, ...words);
+
+it.each(['hash', 'set', 'zset'] as const)('a half-written %s is finished', async (type) => {
+  const all = [...list(1600).elements()].map(({ value }, i) => ({
+    ...{ name: value, value: type === 'hash' ? value : Buffer.alloc(0) },
+    ...(type === 'zset' && { score: i / 3 }),
+  }));
+  const data = { ...list(0), type, elements: () => all };
+  await loadHalf(data);
+  expect(await load([data], 'keep')).toMatchObject({ written: 1, failed: 0 });
+});
+
+it.each(['SET list mine', 'RPUSH list mine', 'LSET list 7 mine'])(
+  'a half-written key is kept and reported after %s',
+  async (line) => {
+    await loadHalf(list(1600));
+    await channel.send(line.split(' '));
+    const before = await channel.send(['DUMP', 'list']);
+    expect(await load([list(1600)], 'keep')).toMatchObject({
+      failures: [{ reason: expect.stringContaining('has changed since') }],
+    });
+    expect(await channel.send(['DUMP', 'list'])).toEqual(before);
+  },
+);
+
+it('export and restore name a half-written key, and copy no marker', async () => {
+  const directory = mkdtempSync(join(tmpdir(), 'kvd-half-written-'));
+  onTestFinished(() => rmSync(directory, { recursive: true }));
+  await loadHalf(list(1600));
+  expect(await kvctl('export')).toMatchObject({
+    exitCode: 1,
+    errors: [expect.stringContaining('key list of database 0 is incomplete'), 'exported 1 keys'],
+  });
+  expect((await kvctl('backup', directory)).exitCode).toBe(0);
+  for (const flags of [[], ['--prefix', 'li']]) {
+    await channel.send(['FLUSHALL']);
+    const { exitCode, output } = await kvctl('restore', directory, ...flags);
+    expect([exitCode, String(output)]).toEqual([1, expect.stringMatching(/key list .* may be incomplete/)]);
+    expect(await channel.sendAll([['LLEN', 'list'], ['DBSIZE']])).toEqual([1000, 1]);
+  }
+  expect((await kvctl('restore', directory, '--prefix', 'other')).exitCode).toBe(0);
+});
+
+it('a password is accepted by a cluster that has none', async () => {
+  expect((await kvctl('--password', 'unused', 'export')).exitCode).toBe(0);
 });
 
 it('a key that is added twice is not written by both at once', async () => {
