@@ -1,20 +1,8 @@
 /** Units that are run, and the tests in them that do not pass, with the reason. A difference by design stands in docs/reference/commands.md too. */
 
-export interface Reason {
-  /** `missing`: the test is about something that kvd does not have. `different`: kvd has the command, and answers in another way. */
-  readonly kind: 'missing' | 'different';
-  /** A sentence for docs/reference/redis-suite.md. */
-  readonly why: string;
-}
-
-export interface Difference {
-  readonly unit: string;
-  readonly reason: Reason;
-  readonly tests: readonly string[];
-}
-
-const missing = (why: string): Reason => ({ kind: 'missing', why });
-const different = (why: string): Reason => ({ kind: 'different', why });
+import { SCRIPT_DIFFERENCES } from './expected-scripts.ts';
+import { STREAM_DIFFERENCES } from './expected-streams.ts';
+import { type Difference, different, missing } from './reasons.ts';
 
 const BLOCKING = missing('Blocking commands such as `BLPOP`.');
 const STREAMS = missing('Streams.');
@@ -49,6 +37,11 @@ export const UNITS: readonly string[] = [
   'unit/type/list',
   'unit/type/list-2',
   'unit/type/list-3',
+  'unit/type/stream',
+  'unit/type/stream-cgroups',
+  'unit/scripting',
+  'unit/pubsub',
+  'unit/pubsubshard',
   'unit/sort',
   'unit/expire',
   'unit/scan',
@@ -72,6 +65,8 @@ export const UNITS: readonly string[] = [
 ];
 
 export const EXPECTED: readonly Difference[] = [
+  ...SCRIPT_DIFFERENCES,
+  ...STREAM_DIFFERENCES,
   {
     unit: 'unit/type/zset',
     reason: BLOCKING,

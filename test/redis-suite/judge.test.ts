@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import type { Difference } from './expected.ts';
+import type { Difference } from './reasons.ts';
 import { judge } from './judge.ts';
 import { pageOf } from './page.ts';
 

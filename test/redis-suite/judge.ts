@@ -1,5 +1,5 @@
 /** What the outcome of a unit's tests means, beside what was expected of it. */
-import type { Difference, Reason } from './expected.ts';
+import type { Difference, Reason } from './reasons.ts';
 import type { TestOutcome } from './run-unit.ts';
 
 export interface Judged {

@@ -1,5 +1,5 @@
 /** docs/reference/redis-suite.md: the outcome by unit, and the reasons for which tests do not pass. */
-import type { Reason } from './expected.ts';
+import type { Reason } from './reasons.ts';
 import type { Judged } from './judge.ts';
 
 const HEAD = `# Redis test suite

@@ -31,6 +31,9 @@ export type CommandGroup =
   | 'list'
   | 'geo'
   | 'hyperloglog'
+  | 'stream'
+  | 'pubsub'
+  | 'scripting'
   | 'transactions';
 
 /** The type of collection whose elements the commands of a group name. */
@@ -47,11 +50,15 @@ export type CommandFlag =
   | 'write'
   | 'denyoom'
   | 'admin'
+  | 'pubsub'
   | 'noscript'
+  | 'blocking'
   | 'loading'
   | 'stale'
   | 'fast'
+  | 'skip_monitor'
   | 'no_auth'
+  | 'no_mandatory_keys'
   | 'allow_busy'
   | 'movablekeys';
 

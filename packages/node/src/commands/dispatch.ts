@@ -25,6 +25,8 @@ import { KVD_COMMANDS } from './cluster/kvd.ts';
 import { SET_COMMANDS } from './strings/string-writes.ts';
 import { SET_TYPE_COMMANDS } from './collections/sets.ts';
 import { EXPLAIN_COMMANDS } from './cluster/explain.ts';
+import { SCRIPT_COMMANDS } from './scripts/scripts.ts';
+import { STREAM_COMMANDS } from './streams/streams.ts';
 import { LCS_COMMAND } from './strings/lcs.ts';
 import { LIST_COMMANDS } from './collections/lists.ts';
 import { PLACE_COMMANDS } from './collections/geo.ts';
@@ -60,6 +62,8 @@ commandTable().add([
   ...SET_TYPE_COMMANDS,
   ...SORTED_SET_COMMANDS,
   ...LIST_COMMANDS,
+  ...STREAM_COMMANDS,
+  ...SCRIPT_COMMANDS,
   ...FIELD_EXPIRY_COMMANDS,
   ...PLACE_COMMANDS,
   ...HYPERLOGLOG_COMMANDS,

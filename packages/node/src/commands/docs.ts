@@ -3,6 +3,8 @@
  * a command does depends on it.
  */
 import docs from './docs.json' with { type: 'json' };
+import scriptDocs from './scripts/docs.json' with { type: 'json' };
+import streamDocs from './streams/docs.json' with { type: 'json' };
 
 export type ArgumentType =
   | 'key'
@@ -45,7 +47,7 @@ const HELP: CommandDocs = {
   since: '5.0.0',
   complexity: 'O(1)',
 };
-const DOCS = new Map(Object.entries(docs) as [string, CommandDocs][]);
+const DOCS = new Map(Object.entries({ ...docs, ...scriptDocs, ...streamDocs }) as [string, CommandDocs][]);
 
 /** Throws for a command that is not documented. */
 export function commandDocs(name: string): CommandDocs {

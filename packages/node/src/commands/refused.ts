@@ -18,10 +18,6 @@ function because(reason: string, names: string, parent?: string): readonly (read
 
 const COMMANDS: ReadonlyMap<string, string> = new Map([
   ...because(
-    'there are no streams yet; a list is a queue, and a hash or a string of JSON holds one entry',
-    'xack xadd xautoclaim xclaim xdel xgroup xinfo xlen xpending xrange xread xreadgroup xrevrange xsetid xtrim',
-  ),
-  ...because(
     'every node takes writes, and there is no primary to follow; CLUSTER NODES lists the members',
     'sync psync replicaof slaveof replconf failover sentinel',
   ),
@@ -29,10 +25,7 @@ const COMMANDS: ReadonlyMap<string, string> = new Map([
     'every write is on disk when it is answered; kvctl backup makes a backup of the running cluster',
     'save bgsave',
   ),
-  ...because(
-    'scripts cannot run on several replicas at once; use plain commands',
-    'eval evalsha eval_ro evalsha_ro script fcall fcall_ro function',
-  ),
+  ...because('there are no function libraries; send the code with EVAL or SCRIPT LOAD', 'fcall fcall_ro function'),
   ...because(
     'no command waits for a write of another client; send the same without the B, and again after a moment where it finds nothing',
     'blpop brpop blmove blmpop brpoplpush bzpopmin bzpopmax bzmpop',

@@ -30,7 +30,8 @@ export function categoriesOf(spec: CommandSpec): readonly string[] {
   const names = new Set(spec.categories);
   const namesSubject = [...names].some((name) => !['admin', 'dangerous', 'fast'].includes(name));
   if (spec.subcommands === undefined && !namesSubject) names.add(GROUP_CATEGORIES[group] ?? group);
-  if (flags.includes('readonly')) names.add('read');
+  if (flags.includes('readonly') && group !== 'scripting') names.add('read');
+  if (flags.includes('blocking')) names.add('blocking');
   if (flags.includes('write')) names.add('write');
   if (flags.includes('admin')) names.add('admin').add('dangerous');
   names.add(flags.includes('fast') || names.has('fast') ? 'fast' : 'slow');

@@ -44,6 +44,15 @@ function radius(startfrom: number): readonly KeySpec[] {
   return [range(READ, 1), after('STORE'), after('STOREDIST')];
 }
 
+/** The keys are the first half of what follows STREAMS. */
+function streams(startfrom: number): KeySpec {
+  return {
+    flags: READ,
+    begin: { type: 'keyword', spec: { keyword: 'STREAMS', startfrom } },
+    find: { type: 'range', spec: { lastkey: -1, keystep: 1, limit: 2 } },
+  };
+}
+
 function unknown(flags: readonly KeyFlag[]): KeySpec {
   return { flags, begin: UNKNOWN, find: UNKNOWN };
 }
@@ -51,10 +60,15 @@ function unknown(flags: readonly KeyFlag[]): KeySpec {
 const TABLE: readonly (readonly [names: string, specs: readonly KeySpec[]])[] = [
   ['zunion zinter zdiff zintercard sintercard', [counted(READ, 1)]],
   ['lmpop zmpop', [counted(TAKE, 1)]],
+  ['blmpop bzmpop', [counted(TAKE, 2)]],
+  ['eval evalsha', [counted(['RW', 'access', 'update'], 2)]],
+  ['eval_ro evalsha_ro', [counted(READ, 2)]],
+  ['xread', [streams(1)]],
+  ['xreadgroup', [streams(4)]],
   ['zunionstore zinterstore zdiffstore', [range(REPLACE, 1), counted(READ, 2)]],
   ['sunionstore sinterstore sdiffstore', [range(REPLACE, 1), range(READ, 2, -1)]],
   ['zrangestore geosearchstore', [range(REPLACE, 1), range(READ, 2)]],
-  ['smove lmove rpoplpush', [range(TAKE, 1), range(['RW', 'insert'], 2)]],
+  ['smove lmove rpoplpush blmove brpoplpush', [range(TAKE, 1), range(['RW', 'insert'], 2)]],
   ['rename', [range(TAKE, 1), range(REPLACE, 2)]],
   ['renamenx', [range(TAKE, 1), range(['OW', 'insert'], 2)]],
   ['copy', [range(READ, 1), range(REPLACE, 2)]],
