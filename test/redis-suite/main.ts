@@ -72,7 +72,18 @@ const members = `n1=127.0.0.1:${port}@${port + 1}`;
 const node = new Program([
   ...fromSources.kvd,
   ...['start', '--supervised', '--id', 'n1', '--port', `${port}`, '--peer-port', `${port + 1}`, '--admin-port', '0'],
-  ...['--initial-members', members, '--replicas', '1', '--data', data, '--log-level', 'error'],
+  ...[
+    '--initial-members',
+    members,
+    '--replicas',
+    '1',
+    '--single-slot-databases',
+    '0-15',
+    '--data',
+    data,
+    '--log-level',
+    'error',
+  ],
 ]);
 const judged: Judged[] = [];
 try {

@@ -135,6 +135,12 @@ const transactionsMeta: SettingMeta = {
   placeholder: 'one-slot|per-slot',
   form: 'choice',
 };
+const singleSlot = list(
+  /^(\d|1[0-5])([,-](\d|1[0-5]))*$/,
+  'numbers from 0 to 15, as in 1,2 or 1-15',
+  'numbers',
+  'in a new cluster: databases that keep all their keys in one slot, so that any keys work together',
+);
 const unsafe = yesOrNo('lets other machines in without a password or a peer secret');
 const passwordFile = secretFile('password of clients');
 const peerSecretFile = secretFile('secret of peers');
@@ -172,6 +178,7 @@ const sharedSettings = {
     .enum(transactionWords)
     .default('one-slot')
     .meta({ ...transactionsMeta }),
+  'single-slot-databases': singleSlot.schema.optional().meta({ ...singleSlot.meta }),
   'max-value-bytes': maxValueBytes.schema.default(8 * MEBIBYTE).meta({ ...maxValueBytes.meta }),
   'max-memory-bytes': maxMemoryBytes.schema.default(512 * MEBIBYTE).meta({ ...maxMemoryBytes.meta }),
   'gossip-interval-ms': gossip.schema.default(1000).meta({ ...gossip.meta }),

@@ -5,6 +5,7 @@
 import { Buffer } from 'node:buffer';
 import { Engine } from '@kvd/lsm';
 import {
+  DATABASES,
   deadlineMsOf,
   decodeAddress,
   type DottedRecord,
@@ -23,6 +24,7 @@ import {
   withoutFirstRuns,
 } from '@kvd/replication';
 import { rulesOf, type User } from './commands/access/user.ts';
+import { layoutOf } from './keyspaces/database-layout.ts';
 import { loadKeyspaces } from './keyspaces/registry.ts';
 import { MergedRecords } from './shard/merged-records.ts';
 import { elementValue, removedAt, scoreOf } from './shard/part-ledger.ts';
@@ -103,6 +105,11 @@ export class BackupReader implements AsyncDisposable {
     return this.#table.entries.flatMap(({ prefix, settings }) =>
       settings === undefined ? [] : [{ prefix: Buffer.from(prefix), commands: optionsOf(settings) }],
     );
+  }
+
+  singleSlotDatabases(): readonly number[] {
+    const all = Array.from({ length: DATABASES }, (_, database) => database);
+    return all.filter((database) => layoutOf(this.#table.generationOf(database)) === 'single-slot');
   }
 
   /** In the order of their slots. */

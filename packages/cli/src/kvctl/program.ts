@@ -11,6 +11,7 @@ import { runExplain } from './commands/explain.ts';
 import { runGet } from './commands/get.ts';
 import { runHints } from './commands/hints.ts';
 import { runHot } from './commands/hot.ts';
+import { addDatabase } from './commands/database.ts';
 import { addKeyspace } from './commands/keyspace.ts';
 import { runLocate } from './commands/locate.ts';
 import { runMembers } from './commands/members.ts';
@@ -61,6 +62,7 @@ export function createKvctlProgram(terminal: Terminal, environment: Environment 
   addClusterCommands(builder);
   addCluster(builder);
   addKeyspace(builder);
+  addDatabase(builder);
   addTop(builder);
   addBackup(builder);
   addTransfer(builder);

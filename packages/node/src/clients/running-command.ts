@@ -1,6 +1,7 @@
 /** One command of a connection, from its arguments to its reply. It is the call that its handler gets. */
 import { slotOf } from '@kvd/ring';
-import { commonSlot, isReadOnly, keysOf, takesKeys } from '../commands/command-spec.ts';
+import { commonSlot } from '../keyspaces/database-layout.ts';
+import { isReadOnly, keysOf, takesKeys } from '../commands/command-spec.ts';
 import { commandChain } from '../commands/command-table.ts';
 import { aloneOf, type Resolved } from '../commands/dispatch.ts';
 import { ORDERED_KEYS_MAX } from '../resp/limits.ts';
@@ -107,7 +108,7 @@ export class RunningCommand implements PipelinedCall, QueuedCommand<RunningComma
     const alone = this.hasKeys ? spec.alone : aloneOf(spec, this.args);
     this.alone = isLong || alone === true || (alone === 'behind-keys' && !this.#connection.queues.isEmpty);
     if (this.alone || !this.hasKeys) return;
-    this.slot = commonSlot(keys);
+    this.slot = commonSlot(this.services, keys);
     const queue = this.session.isOrdered ? ONLY_QUEUE : this.slot;
     if (queue !== undefined) this.entries = [this.#entryIn(queue)];
     else this.entries = Array.from(new Set(keys.map((key) => slotOf(key))), (slot) => this.#entryIn(slot));

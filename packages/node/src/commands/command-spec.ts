@@ -6,7 +6,6 @@
  * command travels when it is sent alone (execution/).
  */
 import type { KeyType, OperationResult, SingleOperation } from '@kvd/replication';
-import { slotOf } from '@kvd/ring';
 import type { KeyRequests, NodeServices } from '../requests/services.ts';
 import type { ConsistencyOverrides } from '../keyspaces/consistency.ts';
 import type { Read, Run, Transaction } from '../shard/transaction.ts';
@@ -174,13 +173,6 @@ export function keysOf(spec: CommandSpec, args: readonly Buffer[]): readonly Buf
   const keys: Buffer[] = [];
   for (let i = firstKey; i <= last; i += keyStep) keys.push(args[i] as Buffer);
   return keys;
-}
-
-/** The slot that all keys are in; undefined if they are in several. */
-export function commonSlot(keys: readonly Buffer[]): number | undefined {
-  const slot = slotOf(keys[0] as Buffer);
-  for (let i = 1; i < keys.length; i++) if (slotOf(keys[i] as Buffer) !== slot) return undefined;
-  return slot;
 }
 
 /** Commands of this spec may have keys. */

@@ -19,6 +19,7 @@ import { HYPERLOGLOG_COMMANDS } from './strings/hyperloglogs.ts';
 import { INFO_COMMANDS } from './server/info.ts';
 import { INTROSPECTION_COMMAND } from './server/introspection.ts';
 import { KEY_COMMANDS } from './keys/keys.ts';
+import { DATABASE_COMMAND } from './cluster/database.ts';
 import { KEYSPACE_COMMAND } from './cluster/keyspace.ts';
 import { KVD_CLUSTER_COMMAND } from './cluster/kvd-cluster.ts';
 import { KVD_COMMANDS } from './cluster/kvd.ts';
@@ -84,6 +85,7 @@ commandTable().add([
   CLUSTER_COMMAND,
   ...KVD_COMMANDS,
   KEYSPACE_COMMAND,
+  DATABASE_COMMAND,
   KVD_CLUSTER_COMMAND,
   BACKUP_COMMAND,
   ...VERSION_COMMANDS,

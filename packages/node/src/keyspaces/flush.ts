@@ -9,6 +9,7 @@
  * would then be dropped. They are asked first because a write acknowledged before this FLUSH may be in a generation
  * that this node has not heard of yet, and the new generation must be above that one.
  */
+import { type DatabaseLayout, nextGeneration } from './database-layout.ts';
 import type { KeyspaceSpread, SpreadResult } from './spread.ts';
 
 /** What became of a FLUSH. `failed`: nothing was dropped; `indeterminate`: it is on its way, and reaches all in the end. */
@@ -20,6 +21,8 @@ export interface FlushRequest {
   readonly databases: readonly number[];
   /** Milliseconds for each of the two steps. */
   readonly timeoutMs: number;
+  /** @default the layout that each database has */
+  readonly layout?: DatabaseLayout | undefined;
 }
 
 export function flush(spread: KeyspaceSpread, request: FlushRequest, done: (outcome: FlushOutcome) => void): void {
@@ -38,7 +41,10 @@ export function flush(spread: KeyspaceSpread, request: FlushRequest, done: (outc
 function raise(spread: KeyspaceSpread, request: FlushRequest, done: (outcome: FlushOutcome) => void): void {
   spread.change(
     (table) =>
-      request.databases.reduce((raised, each) => raised.withGeneration(each, raised.generationOf(each) + 1), table),
+      request.databases.reduce(
+        (raised, each) => raised.withGeneration(each, nextGeneration(raised.generationOf(each), request.layout)),
+        table,
+      ),
     request.timeoutMs,
     (error, result) => done(error === undefined ? raised(result) : notStored(error)),
   );

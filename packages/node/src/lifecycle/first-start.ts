@@ -1,7 +1,9 @@
 /** Decides which cluster a new data directory belongs to, and refuses a start that would disturb a member. */
-import { type Consistency, leafBytes, type MemberAddress, murmur3 } from '@kvd/replication';
+import { Buffer } from 'node:buffer';
+import { type Consistency, KeyspaceTable, leafBytes, type MemberAddress, murmur3 } from '@kvd/replication';
 import { parseInitialMembers, Ring } from '@kvd/ring';
-import { advertisedAddress, type NodeConfig, replicasOf } from '../settings/config.ts';
+import { nextGeneration } from '../keyspaces/database-layout.ts';
+import { advertisedAddress, databasesOf, type NodeConfig, replicasOf } from '../settings/config.ts';
 import { NodeError } from '../errors.ts';
 import type { FirstStart, Outgrown, StartOfNode } from '../shard/local-state.ts';
 import { parseClientAddress, ringWithMember, waitToJoin } from './join.ts';
@@ -73,12 +75,19 @@ export class FirstStarts {
     return Ring.initial(members, { replicas: (consistency as Consistency).n, ...replicasOf(replicas) });
   }
 
-  /** The cluster's id comes from its first ring: nodes that were started with other members do not join each other. */
+  /**
+   * The cluster's id comes from its first ring and its single-slot databases, so nodes that disagree on either do not
+   * join each other.
+   */
   #firstStart(ring: Ring): FirstStart {
-    const encoded = ring.encode();
+    const singleSlot = databasesOf(this.#config.singleSlotDatabases);
+    const generation = nextGeneration(0, 'single-slot');
+    const table = singleSlot.reduce((all, each) => all.withGeneration(each, generation), KeyspaceTable.EMPTY);
+    const keyspaces = singleSlot.length === 0 ? undefined : table;
+    const encoded = Buffer.concat([ring.encode(), Buffer.from(singleSlot)]);
     const clusterId = leafBytes(murmur3(encoded, encoded.length, 0));
     const awaitsCluster = this.#config.clusterState === 'existing';
-    return { identity: { nodeId: this.#config.id, clusterId, generation: 1 }, ring, awaitsCluster };
+    return { identity: { nodeId: this.#config.id, clusterId, generation: 1 }, ring, awaitsCluster, keyspaces };
   }
 
   /**

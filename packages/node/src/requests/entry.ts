@@ -19,7 +19,8 @@ import {
   type WriteOperation,
   type WriteOutcome,
 } from '@kvd/replication';
-import { preferenceList, type Ring, slotOf } from '@kvd/ring';
+import { preferenceList, type Ring } from '@kvd/ring';
+import { type DatabaseLayout, slotIn } from '../keyspaces/database-layout.ts';
 import {
   checkedTable,
   type ConsistencyLimits,
@@ -103,9 +104,9 @@ export class Entry implements NodeServices {
     return this.#parts.databases.list;
   }
 
-  flush(databases: readonly number[], done: (outcome: FlushOutcome) => void): void {
+  flush(databases: readonly number[], done: (outcome: FlushOutcome) => void, layout?: DatabaseLayout): void {
     const { timeoutMs } = this.config.consistency as Consistency;
-    flush(this.#driver.keyspaces, { databases, timeoutMs }, done);
+    flush(this.#driver.keyspaces, { databases, timeoutMs, layout }, done);
   }
 
   nowMs(): number {
@@ -219,7 +220,7 @@ export class Entry implements NodeServices {
     done: (outcome: ReadOutcome) => void,
     options?: RequestOptions,
   ): void {
-    const slot = slotOf(key);
+    const slot = slotIn(this, key);
     this.hot.note(this.database, slot, key);
     this.#read(key, new Read(this.#addressOf(slot, key), consistency, done), options, options?.includes);
   }
@@ -237,8 +238,8 @@ export class Entry implements NodeServices {
 
   readonly #retryRead = (failed: Read, failure: ReadOutcome): void =>
     retryOrEnd(this.runtime, failed, failure, (leftMs) => {
-      const { slot, key, generation } = decodeAddress(failed.address);
-      const read = new Read(this.#addressOf(slot, key), within(failed.consistency, leftMs), failed.done);
+      const { key, generation } = decodeAddress(failed.address);
+      const read = new Read(this.#addressOf(slotIn(this, key), key), within(failed.consistency, leftMs), failed.done);
       read.tries = failed.tries + 1;
       // What the connection has seen is gone if the database was emptied since.
       this.#read(key, read, failed.options, generation === this.generation() ? failed.includes : undefined);
@@ -262,7 +263,7 @@ export class Entry implements NodeServices {
     options: RequestOptions | undefined,
     tries = 1,
   ): void {
-    const slot = slotOf(key);
+    const slot = slotIn(this, key);
     const id = this.#driver.ids.next(requestsIn(operation));
     const write = new Write(this.#addressOf(slot, key), consistency, done, operation, id);
     if (tries === 1) this.hot.note(this.database, slot, key);
@@ -335,7 +336,7 @@ export class Entry implements NodeServices {
   countCopies(copies: CopiesRequest, done: (copies: Copies) => void): void {
     const { key, context, durability, isEnough, timeoutMs } = copies;
     const consistency = { ...copies.consistency, r: 1, pr: 0 };
-    const slot = slotOf(key);
+    const slot = slotIn(this, key);
     const owners = preferenceList(this.#parts.placement.near, slot, consistency.n).owners;
     const seen = (holders: ReadonlySet<string>): Copies => ({
       nodes: holders.size,
@@ -359,7 +360,7 @@ export class Entry implements NodeServices {
 
   readLocal(key: Uint8Array): Uint8Array | undefined | null {
     const { replica, copies } = this.#parts;
-    const slot = slotOf(key);
+    const slot = slotIn(this, key);
     return replica.read(this.#addressOf(slot, key)) ?? (copies.isMissing(slot) ? null : undefined);
   }
 

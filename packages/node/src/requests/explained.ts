@@ -1,7 +1,8 @@
 /** Traces the requests of a command behind KVD.EXPLAIN, and reports them (docs/reference/commands.md "KVD.EXPLAIN"). */
 import { Buffer } from 'node:buffer';
 import { type Consistency, type ReadOutcome, type TraceStep, VersionVector, type WriteOutcome } from '@kvd/replication';
-import { preferenceList, slotOf } from '@kvd/ring';
+import { preferenceList } from '@kvd/ring';
+import { slotIn } from '../keyspaces/database-layout.ts';
 import { mapOf, type RespValue } from '../resp/value.ts';
 import type { KeyRequests, NodeServices } from './services.ts';
 import { Trace } from './request-traces.ts';
@@ -63,7 +64,7 @@ interface ReplicaPart {
 
 export function explained(services: NodeServices, request: ExplainedRequest): RespValue {
   const { kind, key, consistency, trace } = request;
-  const slot = slotOf(key);
+  const slot = slotIn(services, key);
   const { owners, fallbacks } = preferenceList(services.ring().near(services.config.id), slot, consistency.n);
   const keyspace = services.keyspaceOf(key);
   const self = services.config.id;

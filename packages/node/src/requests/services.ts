@@ -15,6 +15,7 @@ import type {
   WriteOutcome,
 } from '@kvd/replication';
 import type { Ring } from '@kvd/ring';
+import type { DatabaseLayout } from '../keyspaces/database-layout.ts';
 import type { Access } from '../settings/access.ts';
 import type { NodeConfig } from '../settings/config.ts';
 import type { TableChange } from '../keyspaces/registry.ts';
@@ -191,12 +192,12 @@ export interface NodeServices {
   readLocal(key: Uint8Array): Uint8Array | undefined | null;
   /** The same node's services, for the keys of another database. */
   inDatabase(database: number): NodeServices;
-  /** How often the database had been emptied before, as this node knows it. */
+  /** The database's generation as this node knows it. It rises with each flush, and includes the layout. */
   generation(): number;
   /** Databases in which this node keeps, or has kept, anything. Ascending. */
   databases(): readonly number[];
-  /** Empties the databases, at all members or (as far as can be known) at none. */
-  flush(databases: readonly number[], done: (outcome: FlushOutcome) => void): void;
+  /** Empties the databases, at all members or (as far as can be known) at none. Without `layout`, each keeps its own. */
+  flush(databases: readonly number[], done: (outcome: FlushOutcome) => void, layout?: DatabaseLayout): void;
 }
 
 /** The requests on one key. */

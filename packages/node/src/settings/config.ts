@@ -3,7 +3,7 @@
  * defaults and checks every value.
  */
 import type { EngineOptions } from '@kvd/lsm';
-import { type Consistency, checkConsistency, type MemberAddress } from '@kvd/replication';
+import { type Consistency, checkConsistency, DATABASES, type MemberAddress } from '@kvd/replication';
 import { isDatacenterName, isZoneName, parseInitialMembers, parseReplicas, type Ring, RingError } from '@kvd/ring';
 import { NodeError } from '../errors.ts';
 import { isLoopback } from '../runtime/address.ts';
@@ -107,6 +107,12 @@ export interface NodeConfig {
    * @default 'one-slot'
    */
   readonly transactions?: 'one-slot' | 'per-slot';
+  /**
+   * The single-slot databases of a new cluster, such as `1,2` or `1-15`. The same at all initial members. Read at the
+   * first start only.
+   * @default ''
+   */
+  readonly singleSlotDatabases?: string;
   /**
    * PEM file with this node's certificate, followed by any intermediate ones; '' for no TLS. The three files are read
    * again when they change.
@@ -229,6 +235,7 @@ export const DEFAULTS = Object.freeze({
   adminHost: '127.0.0.1',
   flush: 'yes' as const,
   transactions: 'one-slot' as const,
+  singleSlotDatabases: '',
   maxValueBytes: 8 * 1024 * 1024,
   maxMemoryBytes: MAX_MEMORY_BYTES,
   gossipIntervalMs: 1000,
@@ -294,6 +301,17 @@ export function replicasOf(text: string): ReturnType<typeof parseReplicas> {
   }
 }
 
+/** The numbers in a list such as `1,4-6`, ascending. Throws NODE_BAD_CONFIG. */
+export function databasesOf(text: string): readonly number[] {
+  const ranges = (text === '' ? [] : text.split(',')).map((item) => {
+    const [, from, to = from] = /^\s*(\d+)(?:-(\d+))?\s*$/.exec(item) ?? [];
+    if (Number(from) <= Number(to) && Number(to) < DATABASES) return [Number(from), Number(to)] as const;
+    return bad('single-slot-databases', text, `numbers from 0 to ${DATABASES - 1}, as in 1,2 or 1-15`);
+  });
+  const all = Array.from({ length: DATABASES }, (_, database) => database);
+  return all.filter((database) => ranges.some(([from, to]) => from <= database && database <= to));
+}
+
 /** If only N is given, R and W are limited to N. */
 function resolveConsistency(given: Partial<Consistency> = {}): Consistency {
   const { n, r, w } = { ...DEFAULT_CONSISTENCY, ...given };
@@ -327,6 +345,7 @@ function check(config: Required<NodeConfig>): void {
   checkOneOf('log-format', config.logFormat, ['text', 'json']);
   if (config.flush !== 'yes' && config.flush !== 'no') bad('flush', String(config.flush), 'yes or no');
   checkOneOf('transactions', config.transactions, ['one-slot', 'per-slot']);
+  databasesOf(config.singleSlotDatabases);
   if (config.host === '') bad('host', '', 'a host name or an address');
   checkRange('max-value-bytes', config.maxValueBytes, 1, VALUE_BYTES_MAX);
   checkRange('max-memory-bytes', config.maxMemoryBytes, MAX_MEMORY_BYTES_LEAST, 2 ** 40);

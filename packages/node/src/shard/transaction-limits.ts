@@ -21,7 +21,7 @@ export const WRONG_TYPE = 'WRONGTYPE Operation against a key holding the wrong k
 export const UNSURE_OF_TYPE =
   'NOREPLICAS kvd: the key was a collection of another type, and its coordinator does not know yet whether that is empty; try again in a few seconds';
 export const CROSS_SLOT =
-  "CROSSSLOT Keys in request don't hash to the same slot; give them a common hash tag, as in {user:1}:name and {user:1}:mail";
+  "CROSSSLOT Keys in request don't hash to the same slot; give them a common hash tag, as in {user:1}:name and {user:1}:mail, or use a single-slot database (kvctl database set 1 --single-slot)";
 /** Elements that a command may have in memory. */
 export const GATHERED_MAX = 131_072;
 export const TOO_MANY_TO_GATHER = `ERR kvd: a command that sorts, or puts sets together, or reads inside MULTI, takes at most ${GATHERED_MAX} members, fields and elements; nothing was done`;

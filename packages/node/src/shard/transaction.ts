@@ -25,6 +25,7 @@ import {
   type WatchedState,
 } from '@kvd/replication';
 import { slotOf } from '@kvd/ring';
+import { onlySlotOf } from '../keyspaces/database-layout.ts';
 import type { RespValue } from '../resp/value.ts';
 import type { LongRead } from './long-read.ts';
 import { hasMark, type PartLedger } from './part-ledger.ts';
@@ -77,7 +78,8 @@ export interface ElementReader {
 /** A `Run` that only needs an `ElementReader`. */
 export type Lookup = (reader: ElementReader, args: readonly Buffer[]) => RespValue;
 
-export interface TransactionDependencies extends Pick<ShardParts, 'engine' | 'parts' | 'rules' | 'clock'> {
+export interface TransactionDependencies
+  extends Pick<ShardParts, 'engine' | 'parts' | 'rules' | 'clock' | 'placement'> {
   readonly own: Pick<RecordStore, 'held' | 'decode'>;
   /** The slot's next dot. */
   readonly stamp: (after: HybridTime) => Stamp;
@@ -130,6 +132,11 @@ export class Transaction implements KeyReader, ElementReader {
   /** The time from which a TTL counts. */
   livesFromMs(): number {
     return this.#deps.clock.livesFromMs(this.nowMs);
+  }
+
+  /** The node that runs the request, and whether it is the slot's in-sync first owner in its data centre. */
+  get coordinator(): { readonly id: string; readonly isFirst: boolean } {
+    return { id: this.#deps.placement.self, isFirst: this.#request.isApart !== true };
   }
 
   /** Whether the request is a single read-only command, whose reply may be built later. */
@@ -337,8 +344,8 @@ export class Transaction implements KeyReader, ElementReader {
   #touch(key: Uint8Array): TouchedKey {
     const { address } = this.#request;
     const slot = slotOfAddress(address);
-    if (slotOf(key) !== slot) throw new Refused(CROSS_SLOT);
     const [keyspace, generation] = [databaseOfAddress(address), generationOfAddress(address)];
+    if ((onlySlotOf(keyspace, generation) ?? slotOf(key)) !== slot) throw new Refused(CROSS_SLOT);
     return this.records.key(encodeAddress({ slot, keyspace, generation, key, subkey: NOTHING }));
   }
 }

@@ -193,7 +193,7 @@ export class WriteRunner {
   }
 
   #transactionOf(request: CoordinateRequest, batch: WriteBatch): Transaction {
-    const { dots, engine, parts, rules, clock, maxValueBytes: valueBytesMax, changesMax } = this.#deps;
+    const { dots, engine, parts, rules, clock, placement, maxValueBytes: valueBytesMax, changesMax } = this.#deps;
     const slot = slotOfAddress(request.address);
     const { operation } = request;
     const isJoined = operation.type === 'commands' && isOfPipeline(operation);
@@ -219,6 +219,7 @@ export class WriteRunner {
         own,
         stable,
         clock,
+        placement,
         nowMs,
         valueBytesMax,
         changesMax,

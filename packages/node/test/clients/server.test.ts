@@ -357,7 +357,7 @@ describe('MULTI', () => {
   });
 
   test('one command on several slots is refused without the advice of per-slot, which would not help', () => {
-    expect(lines('MULTI, MSET a 7 b 7, EXEC').at(-1)).toMatch(/^-CROSSSLOT (?!.*per-slot)/);
+    expect(lines('MULTI, RENAME a b, EXEC').at(-1)).toMatch(/^-CROSSSLOT (?!.*per-slot)/);
   });
 
   test('WATCH: a key that has changed since has nothing done', () => {

@@ -173,6 +173,11 @@ async function restoreSettings(
       return 0;
     }
   };
+  const { prefixes, database: chosen } = options.selection;
+  for (const database of prefixes.length === 0 ? reader.singleSlotDatabases() : []) {
+    if (database !== (chosen ?? database)) continue;
+    await succeeds(`the layout of database ${database}`, [['KVD.DATABASE', 'SET', String(database), 'SINGLE-SLOT']]);
+  }
   let [keyspaces, users] = [0, 0];
   const stored = isWhole(options) ? reader.keyspaces() : [];
   const present = stored.length === 0 || options.replaces ? [] : await connection.kvd.keyspaces();

@@ -1,6 +1,7 @@
 /** KVD.WITH KVD.LOCAL KVD.MEMBERS KVD.LOCATE KVD.STATS KVD.HELP: commands that Redis does not have. */
 import { Buffer } from 'node:buffer';
-import { preferenceList, slotOf } from '@kvd/ring';
+import { preferenceList } from '@kvd/ring';
+import { slotIn } from '../../keyspaces/database-layout.ts';
 import { readHealth, type ToldHealth } from '../../background/fill-watch.ts';
 import { failure, type RespValue, simple } from '../../resp/value.ts';
 import { type Call, type CommandSpec, derivedCall, keysOf } from '../command-spec.ts';
@@ -109,7 +110,7 @@ function locate(call: Call): void {
   const key = call.args[1] as Buffer;
   const consistency = session.consistency(services, key);
   if (typeof consistency === 'string') return call.reply(failure(`ERR ${consistency}`));
-  const slot = slotOf(key);
+  const slot = slotIn(services, key);
   const ring = services.ring();
   const { copiesIn, n = consistency.n } = services.keyspaceOf(key).settings;
   const { owners, fallbacks } = preferenceList(ring.near(services.config.id), slot, consistency.n);

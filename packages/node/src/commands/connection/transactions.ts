@@ -1,11 +1,12 @@
 /** MULTI EXEC DISCARD WATCH UNWATCH: commands on keys of one slot, run at its coordinator as one, and written as one. */
 import type { Buffer } from 'node:buffer';
 import { decodeRecord, encodeAddress, shownUntilMs, VersionVector } from '@kvd/replication';
-import { slotOf } from '@kvd/ring';
+import { type Parts, partsOf } from './per-slot-parts.ts';
+import { commonSlot, slotIn } from '../../keyspaces/database-layout.ts';
 import { failure, NO_ARRAY, NOTHING, OK, type RespValue } from '../../resp/value.ts';
 import { noteRead, type QueuedCommands, type WatchedKey } from '../../sessions/queued.ts';
 import { runThere } from '../execution/at-coordinator.ts';
-import { type Call, type CommandSpec, commonSlot, derivedCall, isReadOnly, keysOf, ONE_KEY } from '../command-spec.ts';
+import { type Call, type CommandSpec, derivedCall, isReadOnly, keysOf, ONE_KEY } from '../command-spec.ts';
 import { resolve, run } from '../command-table.ts';
 import { keyProblem, sendRead, withEach } from '../common/records.ts';
 import { CROSS_SLOT, notAvailable, readFailed } from '../common/reply-errors.ts';
@@ -87,13 +88,14 @@ interface Queued {
   readonly keys: readonly Buffer[];
 }
 
+function queuedOf(args: readonly Buffer[], spec = resolve(args).spec as CommandSpec): Queued {
+  return { args, spec, keys: keysOf(spec, args) };
+}
+
 /** The spec for an EXEC of these commands. Its keys are their keys and the watched keys. */
 export function execSpec(transaction: QueuedCommands, watched: readonly WatchedKey[]): CommandSpec {
   const { commands, isBroken, overrides } = transaction;
-  const queued = commands.map((args): Queued => {
-    const spec = resolve(args).spec as CommandSpec;
-    return { args, spec, keys: keysOf(spec, args) };
-  });
+  const queued = commands.map((args) => queuedOf(args));
   const keys = [...queued.flatMap((each) => each.keys), ...watched.map(({ key }) => key)];
   const isPlain = !isBroken && watched.length === 0 && overrides === undefined;
   const mayShare = isPlain && queued.every((each) => each.keys.length > 0);
@@ -110,26 +112,27 @@ function exec(call: Call, queued: readonly Queued[], asked: readonly WatchedKey[
   const watched = asked.filter(({ isSeen }) => isSeen);
   const there = queued.filter((each) => each.keys.length > 0);
   const keys = [...there.flatMap((each) => each.keys), ...watched.map(({ key }) => key)];
-  const { database } = call.services;
-  const generation = call.services.generation();
-  const nowMs = call.services.nowMs();
+  const { services } = call;
+  const { database } = services;
+  const generation = services.generation();
+  const nowMs = services.nowMs();
   const isGone = ({ untilMs, ...key }: WatchedKey) =>
     untilMs > 0 && (key.generation !== generation || untilMs <= nowMs);
   if (watched.some(isGone)) return call.reply(CHANGED);
   // The key may have been deleted since, with no tombstone left to show it.
-  if (watched.some(({ sinceMs }) => sinceMs < call.services.collectedUntilMs())) return call.reply(CHANGED);
+  if (watched.some(({ sinceMs }) => sinceMs < services.collectedUntilMs())) return call.reply(CHANGED);
   if (watched.some((key) => key.database !== database)) return call.reply(OTHER_DATABASE);
   if (keys.length === 0) return callHere(call, queued, new Map());
-  const slot = slotOf(keys[0] as Buffer);
-  if (keys.some((key) => slotOf(key) !== slot)) {
-    if (call.services.config.transactions === 'per-slot' && watched.length === 0)
-      return execPerSlot(call, queued, there);
-    const other = watched.find(({ key }) => slotOf(key) !== slot);
+  const slot = slotIn(services, keys[0] as Buffer);
+  if (keys.some((key) => slotIn(services, key) !== slot)) {
+    if (services.config.transactions === 'per-slot' && watched.length === 0) return execPerSlot(call, queued, there);
+    const other = watched.find(({ key }) => slotIn(services, key) !== slot);
     if (other !== undefined) return call.reply(watchedElsewhere(other.key));
-    return call.reply(watched.length === 0 && !there.some(spansSlots) ? SEVERAL_SLOTS : CROSS_SLOT);
+    const maySplit = watched.length === 0 && there.every((each) => partsIn(services, each) !== undefined);
+    return call.reply(maySplit ? SEVERAL_SLOTS : CROSS_SLOT);
   }
   const seen = watched.map(({ key, context }) => {
-    const place = { slot: slotOf(key), keyspace: database, generation, subkey: NOTHING };
+    const place = { slot, keyspace: database, generation, subkey: NOTHING };
     return { address: encodeAddress({ ...place, key }), context: context?.encode() };
   });
   const commands = there.map(({ args }) => args);
@@ -145,11 +148,16 @@ function exec(call: Call, queued: readonly Queued[], asked: readonly WatchedKey[
  * commands are answered with the reason; the other transactions stay in effect.
  */
 function execPerSlot(call: Call, queued: readonly Queued[], there: readonly Queued[]): void {
-  if (there.some(spansSlots)) return call.reply(CROSS_SLOT);
-  const transactions = [...Map.groupBy(there, ({ keys }) => slotOf(keys[0] as Buffer)).values()];
+  const { services } = call;
+  const splits = there.map((each) => partsIn(services, each));
+  if (!splits.every((each) => each !== undefined)) return call.reply(CROSS_SLOT);
+  const parts = splits.map(({ commands }, i) => commands.map((args) => queuedOf(args, there[i]?.spec)));
+  const transactions = [...Map.groupBy(parts.flat(), ({ keys }) => slotIn(services, keys[0] as Buffer)).values()];
   const replies = new Map<Queued, RespValue>();
+  const joined = (i: number): RespValue =>
+    (splits[i] as Parts).join((parts[i] as Queued[]).map((part) => replies.get(part) as RespValue));
   scatter<true>(
-    call.services.budget,
+    services.budget,
     transactions.length,
     (i, settled) => {
       const own = transactions[i] as Queued[];
@@ -166,17 +174,18 @@ function execPerSlot(call: Call, queued: readonly Queued[], there: readonly Queu
         answer((place) => told?.[place] as RespValue),
       );
     },
-    () => callHere(call, queued, replies),
+    () => callHere(call, queued, new Map(there.map((each, i) => [each, joined(i)]))),
   );
 }
 
-/** Such a command is refused in a transaction, even with `--transactions per-slot`. */
-function spansSlots({ keys }: Queued): boolean {
-  return commonSlot(keys) === undefined;
+/** The command in parts of one slot each. Undefined if its keys are in several slots and it cannot be split. */
+function partsIn(services: Call['services'], { args, spec, keys }: Queued): Parts | undefined {
+  if (commonSlot(services, keys) === undefined) return partsOf(spec.name, args);
+  return { commands: [args], join: ([reply]) => reply as RespValue };
 }
 
 const SEVERAL_SLOTS = failure(
-  "CROSSSLOT Keys in request don't hash to the same slot; give them a common hash tag, as in {user:1}:name, or send no MULTI (in redis-py: pipeline(transaction=False)); nodes started with --transactions per-slot make one transaction for each slot",
+  "CROSSSLOT Keys in request don't hash to the same slot; give them a common hash tag, as in {user:1}:name, use a single-slot database (kvctl database set 1 --single-slot), or send no MULTI (in redis-py: pipeline(transaction=False)); nodes started with --transactions per-slot make one transaction for each slot",
 );
 
 function watchedElsewhere(key: Buffer): RespValue {

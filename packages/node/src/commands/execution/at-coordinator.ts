@@ -12,12 +12,13 @@ import {
   VersionVector,
   type WriteOutcome,
 } from '@kvd/replication';
+import { commonSlot } from '../../keyspaces/database-layout.ts';
 import type { RespProtocol } from '../../resp/encoder.ts';
 import { failure, type RespValue } from '../../resp/value.ts';
 import { noteRead } from '../../sessions/queued.ts';
 import { PIPELINED } from '../../shard/replica-contract.ts';
 import type { Run, Transaction } from '../../shard/transaction.ts';
-import { type Call, type CommandSpec, commonSlot, derivedCall, isReadOnly, keysOf } from '../command-spec.ts';
+import { type Call, type CommandSpec, derivedCall, isReadOnly, keysOf } from '../command-spec.ts';
 import { spells } from '../command-table.ts';
 import { ARGUMENTS_AT_ONCE, isTooMuch, needsSteps, runInSteps, type RunStep } from './in-steps.ts';
 import { hasCount, popInSteps } from './large-pops.ts';
@@ -175,7 +176,7 @@ function problemOf(call: Call, { commands, keys }: CommandsThere): RespValue | u
     const problem = keyProblem(key);
     if (problem !== undefined) return problem;
   }
-  if (keys.length > 1 && commonSlot(keys) === undefined) return CROSS_SLOT;
+  if (keys.length > 1 && commonSlot(call.services, keys) === undefined) return CROSS_SLOT;
   for (const args of commands) {
     const problem = argumentProblem(call, args);
     if (problem !== undefined) return problem;

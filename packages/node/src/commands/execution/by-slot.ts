@@ -4,7 +4,7 @@
  */
 import type { Buffer } from 'node:buffer';
 import type { Keyspace } from '@kvd/replication';
-import { slotOf } from '@kvd/ring';
+import { slotIn } from '../../keyspaces/database-layout.ts';
 import { type Call, derivedCall } from '../command-spec.ts';
 import { scatter, type Settled } from '../common/scatter.ts';
 import type { NodeServices } from '../../requests/services.ts';
@@ -67,7 +67,7 @@ function groupKeys(
     for (let at = from; at < count; at++) {
       if (at > from && at % GROUP_KEYS_MAX === 0 && services.budget.isSpent)
         return services.budget.later(() => goOn(at));
-      const [keyspace, slot] = [services.keyspaceOf(keyAt(at)), slotOf(keyAt(at))];
+      const [keyspace, slot] = [services.keyspaceOf(keyAt(at)), slotIn(services, keyAt(at))];
       const bySlot = byKeyspace.get(keyspace) ?? new Map<number, number[]>();
       const group = bySlot.get(slot) ?? [];
       if (group.push(at) > 1) continue;

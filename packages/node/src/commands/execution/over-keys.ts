@@ -3,6 +3,7 @@
  * coordinator. Keys of different slots are each read at their own.
  */
 import { Buffer } from 'node:buffer';
+import { commonSlot } from '../../keyspaces/database-layout.ts';
 import { REPLY_BYTES_MAX } from '../../resp/limits.ts';
 import {
   collectPieces,
@@ -17,7 +18,7 @@ import { GATHERED_MAX, Refused, TOO_MANY_TO_GATHER } from '../../shard/transacti
 import type { Run } from '../../shard/transaction.ts';
 import { REST_LOST } from './reply-pieces.ts';
 import { orElse, runOneThere, runThere } from './at-coordinator.ts';
-import { type Call, type CommandSpec, commonSlot, type Handler } from '../command-spec.ts';
+import type { Call, CommandSpec, Handler } from '../command-spec.ts';
 import { resolve } from '../command-table.ts';
 import { bulkStrings, bytesOfReply, numberAt } from '../common/encoded-replies.ts';
 import { countOf, optionName, SYNTAX } from '../common/arguments.ts';
@@ -102,7 +103,7 @@ export function overKeys(
 export function inOneSlotOr(keysIn: (args: readonly Buffer[]) => readonly Buffer[], separately: Handler): Handler {
   return (call) => {
     const keys = keysIn(call.args);
-    if (keys.length < 2 || commonSlot(keys) === undefined) return separately(call);
+    if (keys.length < 2 || commonSlot(call.services, keys) === undefined) return separately(call);
     const recover = orElse(() => separately(call), false);
     const request = { commands: [call.args], keys, isReadOnly: true, isPipelined: true, recover };
     runThere(call, request, (replies) => call.reply(replies?.[0] as RespValue));

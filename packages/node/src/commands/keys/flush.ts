@@ -24,7 +24,7 @@ function flushDatabases(call: Call, name: string, databases: readonly number[]):
     const fields = { client: session.described, command: name, database, keys };
     const level = outcome.status === 'failed' ? 'info' : 'warn';
     services.runtime.log(level, 'flush', { ...fields, outcome: outcome.status, ...detail });
-    call.reply(told(call, outcome));
+    call.reply(flushReply(call, outcome));
   });
 }
 
@@ -34,7 +34,7 @@ function keysIn(services: NodeServices, databases: readonly number[]): number {
   return used.reduce((sum, database) => sum + keysOfCluster(services.inDatabase(database)).keys, 0);
 }
 
-function told({ session }: Call, outcome: FlushOutcome): RespValue {
+export function flushReply({ session }: Call, outcome: FlushOutcome): RespValue {
   switch (outcome.status) {
     case 'ok':
       session.writes.flushed = outcome.members;

@@ -71,3 +71,17 @@ it.each(['OFF', 'ON'])('UNWATCH does not forget a WATCH later in its pipeline, w
   }
   await say('KVD.SESSION ORDERED OFF');
 });
+
+it('MSET, MGET, DEL and their like are split by slot, and answer as one command', async () => {
+  const commands = ['MSET a 1 b 2 c 3', 'INCR b', 'MGET c nothing b', 'EXISTS a a b nothing', 'DEL a b nothing'];
+  expect(await say('MULTI', ...commands, 'EXEC')).toBe('*5 +OK :3 *3 $1 3 $-1 $1 3 :3 :2');
+  expect(await say('MULTI', 'MSET a 1 b 2 d', 'EXEC')).toMatch(/^\*1 -ERR wrong number of arguments/);
+  expect(await say('MGET a b c')).toBe('*3 $-1 $-1 $1 3');
+});
+
+it('in a single-slot database any keys work together', async () => {
+  await say('KVD.DATABASE SET 1 SINGLE-SLOT', 'SELECT 1');
+  const commands = ['SET a 1', 'RENAME a b', 'RPUSH list b', 'SORT list BY nosort GET *'];
+  expect(await say('WATCH c', 'MULTI', ...commands, 'EXEC')).toBe('*4 +OK +OK :1 *1 $1 1');
+  await say('SELECT 0');
+});

@@ -264,7 +264,7 @@ describe('small answers', () => {
     'ACL LOAD',
     'SUBSCRIBE news',
     'PUBLISH news today',
-    'EVAL 1 0',
+    'FCALL f 0',
     'BLPOP a 1',
   ])('%s is refused, with a reason and a way', (words) => {
     expect(wire(words)).toMatch(/^-ERR kvd: [A-Z ]+ is not available: ./);

@@ -1,0 +1,56 @@
+/**
+ * Where the keys of a database are: spread over all slots by their hash, or all in a single slot.
+ *
+ * The layout is part of the database's generation, which every address carries. So it changes only with a flush, and two
+ * nodes never disagree about the slot of an address. Odd generations above 2^30 are single-slot; all others are spread
+ * (docs/reference/formats.md "Single-slot databases").
+ */
+import { slotOf } from '@kvd/ring';
+
+export type DatabaseLayout = 'spread' | 'single-slot';
+
+/** On disk and on the wire. */
+const LAYOUTS_FROM = 2 ** 30;
+
+/**
+ * On disk and on the wire: the slot of each single-slot database. In the first ring of two, three or five nodes,
+ * consecutive databases have different first owners until every node has one.
+ */
+const SLOT_OF_DATABASE: readonly number[] = [
+  0, 200, 1120, 7104, 8479, 5760, 4672, 13494, 4214, 13216, 11050, 12219, 3612, 15068, 6688, 14224,
+];
+
+/** A database as a node knows it now. */
+export interface Database {
+  readonly database: number;
+  generation(): number;
+}
+
+export function layoutOf(generation: number): DatabaseLayout {
+  return generation > LAYOUTS_FROM && generation % 2 === 1 ? 'single-slot' : 'spread';
+}
+
+/** The lowest generation above this one that has the layout. */
+export function nextGeneration(generation: number, layout = layoutOf(generation)): number {
+  const next = layout === 'single-slot' ? Math.max(generation, LAYOUTS_FROM) + 1 : generation + 1;
+  return layoutOf(next) === layout ? next : next + 1;
+}
+
+/** The slot of all keys of the database; undefined if they are spread. */
+export function onlySlotOf(database: number, generation: number): number | undefined {
+  return layoutOf(generation) === 'single-slot' ? SLOT_OF_DATABASE[database] : undefined;
+}
+
+/** The slot of the key in the database. */
+export function slotIn(place: Database, key: Uint8Array): number {
+  return onlySlotOf(place.database, place.generation()) ?? slotOf(key);
+}
+
+/** The slot that all keys are in; undefined if they are in several. There must be a key. */
+export function commonSlot(place: Database, keys: readonly Uint8Array[]): number | undefined {
+  const only = onlySlotOf(place.database, place.generation());
+  if (only !== undefined) return only;
+  const slot = slotOf(keys[0] as Uint8Array);
+  for (let i = 1; i < keys.length; i++) if (slotOf(keys[i] as Uint8Array) !== slot) return undefined;
+  return slot;
+}
