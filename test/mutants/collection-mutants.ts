@@ -136,7 +136,7 @@ export const COLLECTION_MUTANTS: readonly TestMutant[] = [
     edits: [
       {
         file: 'packages/node/src/shard/working-set.ts',
-        find: 'rerun: this.#isRepeated && !namesLater ? this.#rerun(key, stamp) : undefined',
+        find: 'rerun: this.isRepeated && !namesLater ? this.#rerun(key, stamp) : undefined',
         replace: 'rerun: undefined',
       },
     ],

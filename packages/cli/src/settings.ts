@@ -102,6 +102,8 @@ const logLevelMeta: SettingMeta = {
 };
 const maxValueBytes = size(1, 64 * MEBIBYTE, 'largest value that a client may write');
 const maxMemoryBytes = size(384 * MEBIBYTE, 2 ** 40, 'memory that the process of a node is to stay below');
+const scriptSteps = wholeNumber(100_000, 2_000_000_000, 'steps', 'steps after which a Lua script is ended');
+const scriptMemory = size(MEBIBYTE, 512 * MEBIBYTE, 'memory that a running Lua script may take');
 const gossip = milliseconds(10, 60_000, 'time between two rounds of gossip');
 const antiEntropy = milliseconds(100, 86_400_000, 'time between two comparisons with another owner');
 const deleteGrace = milliseconds(60_000, 2_592_000_000, 'time for which deletes are remembered at least');
@@ -181,6 +183,8 @@ const sharedSettings = {
   'single-slot-databases': singleSlot.schema.optional().meta({ ...singleSlot.meta }),
   'max-value-bytes': maxValueBytes.schema.default(8 * MEBIBYTE).meta({ ...maxValueBytes.meta }),
   'max-memory-bytes': maxMemoryBytes.schema.default(512 * MEBIBYTE).meta({ ...maxMemoryBytes.meta }),
+  'script-max-steps': scriptSteps.schema.default(100_000_000).meta({ ...scriptSteps.meta }),
+  'script-max-memory-bytes': scriptMemory.schema.default(64 * MEBIBYTE).meta({ ...scriptMemory.meta }),
   'gossip-interval-ms': gossip.schema.default(1000).meta({ ...gossip.meta }),
   'anti-entropy-interval-ms': antiEntropy.schema.default(60_000).meta({ ...antiEntropy.meta }),
   'delete-grace-ms': deleteGrace.schema.default(600_000).meta({ ...deleteGrace.meta }),

@@ -25,6 +25,8 @@ test('a default that help shows is the default of the node', () => {
     'log-format': node.logFormat,
     'unsafe-no-auth': node.unsafeNoAuth,
     'max-value-bytes': node.maxValueBytes,
+    'script-max-steps': node.scriptStepsMax,
+    'script-max-memory-bytes': node.scriptMemoryBytes,
     'max-memory-bytes': node.maxMemoryBytes,
     'gossip-interval-ms': node.gossipIntervalMs,
     'anti-entropy-interval-ms': node.antiEntropyIntervalMs,

@@ -14,6 +14,7 @@ import {
   type WriteOutcome,
 } from '@kvd/replication';
 import { preferenceList, slotOf } from '@kvd/ring';
+import { interpreterFor } from '../src/commands/scripts/script-run.ts';
 import { DEFAULT_CONSISTENCY, resolveConfig } from '../src/settings/config.ts';
 import { Driver } from '../src/requests/driver.ts';
 import { Entry } from '../src/requests/entry.ts';
@@ -66,6 +67,7 @@ export class DriverNode {
       send: (to: string, message: Message) => cluster.post(self, to, message),
       flush: () => {},
       reachable: (node: string) => cluster.isUp(self, node),
+      can: (node: string) => cluster.isUp(self, node),
       counters: {},
       incarnation: () => undefined,
       roundTripMs: () => undefined,
@@ -98,7 +100,8 @@ export class DriverNode {
       applicants: new Applicants(cluster.time),
       leftSlots: local.leftSlots,
       replica: local.replica,
-      lookedAt: () => ({ records: [], collections: [], isTaking: false }),
+      lookedAt: () => ({ records: [], collections: [], isTaking: false, hasScripts: false }),
+      lua: interpreterFor(config),
       store: local.store,
       copies: local.copies,
       keyspaces: local.keyspaces,

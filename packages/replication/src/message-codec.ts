@@ -43,6 +43,7 @@ import type {
   RequestHeader,
   ScannedRecord,
   Sending,
+  SharedScript,
   SlotsOfRun,
   TraceStep,
 } from './messages.ts';
@@ -101,6 +102,8 @@ const consistency: Field<Consistency> = {
 const sending = structure<Sending>({ since: time, repeated: flag });
 
 const items = list(structure<ReplicaItem>({ address: bytes, record: bytes }));
+
+const scripts = list(structure<SharedScript>({ body: bytes, storedAt: time, isLoaded: flag }));
 
 const member = structure<MemberDigest>({
   id: nodeId,
@@ -289,12 +292,22 @@ const MESSAGES: Variants<Message, 'kind'> = {
     isLast: flag,
     trace: optional(list(step)),
   },
+  scripts: { stream: number, flushedAt: time, scripts, offered: list(text), wanted: list(text) },
+  'scripts-reply': { stream: number, flushedAt: time, scripts },
 };
 
 /** Types 1 to 15 are free. Types from 0xF0 on belong to the connection. */
 const FIRST_TYPE = 16;
 const KINDS = Object.keys(MESSAGES) as Message['kind'][];
-const TYPES = new Map(KINDS.map((kind, index) => [kind, FIRST_TYPE + index]));
+/** The other kinds are numbered in the order of MESSAGES. */
+const FIXED_TYPES: ReadonlyMap<Message['kind'], number> = new Map([
+  ['scripts', 50],
+  ['scripts-reply', 51],
+]);
+const TYPES = new Map([
+  ...KINDS.filter((kind) => !FIXED_TYPES.has(kind)).map((kind, index) => [kind, FIRST_TYPE + index] as const),
+  ...FIXED_TYPES,
+]);
 /** The codecs by message type. */
 const CODECS = new Map(
   KINDS.map((kind) => {

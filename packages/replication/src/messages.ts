@@ -312,6 +312,33 @@ export interface KeyspacesReplyMessage {
   readonly table: Uint8Array | undefined;
 }
 
+/** The body of a Lua script. */
+export interface SharedScript {
+  readonly body: Uint8Array;
+  readonly storedAt: HybridTime;
+  /** True if it came by SCRIPT LOAD. */
+  readonly isLoaded: boolean;
+}
+
+/** Gives, offers and asks for scripts. Only for peers with the capability for scripts. Digests are SHA-1 in hex. */
+export interface ScriptsMessage {
+  readonly kind: 'scripts';
+  readonly stream: number;
+  /** The scripts that were stored until this time are to be forgotten. */
+  readonly flushedAt: HybridTime;
+  readonly scripts: readonly SharedScript[];
+  readonly offered: readonly string[];
+  readonly wanted: readonly string[];
+}
+
+export interface ScriptsReplyMessage {
+  readonly kind: 'scripts-reply';
+  readonly stream: number;
+  readonly flushedAt: HybridTime;
+  /** Those of the wanted scripts that the sender has. */
+  readonly scripts: readonly SharedScript[];
+}
+
 /** 128 bits as four u32; see anti-entropy/record-hash.ts. */
 export type Hash128 = readonly [number, number, number, number];
 
@@ -566,6 +593,8 @@ export type Message =
   | GossipReplyMessage
   | KeyspacesMessage
   | KeyspacesReplyMessage
+  | ScriptsMessage
+  | ScriptsReplyMessage
   | ExchangeLeavesMessage
   | ExchangeLeavesReplyMessage
   | ExchangeKeysMessage

@@ -214,6 +214,16 @@ const FIELDS: { readonly [K in Message['kind']]: { readonly [field: string]: fc.
     status: fc.constantFrom('stored', 'refused'),
     table: fc.option(bytes, { nil: undefined }),
   },
+  scripts: {
+    flushedAt: count,
+    scripts: list(fc.record({ body: bytes, storedAt: count, isLoaded: fc.boolean() })),
+    offered: list(fc.string()),
+    wanted: list(fc.string()),
+  },
+  'scripts-reply': {
+    flushedAt: count,
+    scripts: list(fc.record({ body: bytes, storedAt: count, isLoaded: fc.boolean() })),
+  },
   'ring-vote': { epoch: count, ballot, value: fc.option(bytes, { nil: undefined }) },
   'ring-vote-reply': {
     status: fc.constantFrom('granted', 'refused'),
@@ -283,7 +293,8 @@ describe('the message codec', () => {
   it('has a type of its own for each kind, which never changes', () => {
     const types = KINDS.map((kind) => messageType({ ...SAMPLE, kind } as Message));
     expect(types).toEqual([
-      16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 31, 32, 33, 34, 35, 36, 37, 38, 39, 40, 41, 42,
+      16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 31, 50, 51, 32, 33, 34, 35, 36, 37, 38, 39, 40, 41,
+      42,
     ]);
   });
 

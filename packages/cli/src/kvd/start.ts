@@ -144,6 +144,8 @@ function toNodeConfig(settings: NodeSettings): Parameters<typeof startNode>[0] {
     singleSlotDatabases: settings['single-slot-databases'] ?? '',
     maxValueBytes: settings['max-value-bytes'],
     maxMemoryBytes: settings['max-memory-bytes'],
+    scriptStepsMax: settings['script-max-steps'],
+    scriptMemoryBytes: settings['script-max-memory-bytes'],
     gossipIntervalMs: settings['gossip-interval-ms'],
     antiEntropyIntervalMs: settings['anti-entropy-interval-ms'],
     deleteGraceMs: settings['delete-grace-ms'],

@@ -7,6 +7,7 @@ import { nameOf } from '../commands/common/arguments.ts';
 import { resolve, type Resolved } from '../commands/dispatch.ts';
 import { TOO_MANY_REQUESTS } from '../commands/common/reply-errors.ts';
 import { execSpec, watchSpec, whyNotInside } from '../commands/connection/transactions.ts';
+import { storeEarly } from '../commands/scripts/shipping.ts';
 import { showToMonitors } from '../commands/server/monitor.ts';
 import type { NodeServices } from '../requests/services.ts';
 import { whyNotPermitted } from './authorization.ts';
@@ -31,6 +32,7 @@ export function resolveFor(services: NodeServices, session: Session, args: Comma
   if (!session.authenticated) return resolved;
   if (session.user !== undefined) resolved = authorized(services, session, args, resolved);
   if (session.clients.monitors.size > 0 && resolved.spec !== undefined) showToMonitors(services, session, args);
+  if (resolved.spec?.group === 'scripting') storeEarly(services, session, resolved.name, args);
   const { queued, watched } = session;
   const isEnd = resolved.name === 'exec';
   if (isEnd && resolved.spec === undefined) {

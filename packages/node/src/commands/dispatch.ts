@@ -27,6 +27,7 @@ import { SET_COMMANDS } from './strings/string-writes.ts';
 import { SET_TYPE_COMMANDS } from './collections/sets.ts';
 import { EXPLAIN_COMMANDS } from './cluster/explain.ts';
 import { SCRIPT_COMMANDS } from './scripts/scripts.ts';
+import { isScript } from './scripts/shipping.ts';
 import { STREAM_COMMANDS } from './streams/streams.ts';
 import { LCS_COMMAND } from './strings/lcs.ts';
 import { LIST_COMMANDS } from './collections/lists.ts';
@@ -42,7 +43,7 @@ import { SLOW_LOG_COMMANDS } from './server/slow-log.ts';
 import { WAIT_COMMANDS } from './connection/wait.ts';
 import { WHOLE_KEY_COMMANDS } from './keys/whole-keys.ts';
 import type { PauseMode } from '../sessions/client-pause.ts';
-import type { CommandSpec } from './command-spec.ts';
+import { type CommandSpec, isReadOnly } from './command-spec.ts';
 import { commandChain, commandTable, resolve, type Resolved, run } from './command-table.ts';
 import { MEMORY_COMMAND } from './server/memory.ts';
 import { OBJECT_COMMAND } from './keys/object.ts';
@@ -104,12 +105,20 @@ export function isHeldBack(
 ): boolean {
   const { spec, name } = resolve(args);
   if (spec === undefined || name === 'client|unpause') return false;
-  if (mode === 'all' || commandChain(args).some(([each]) => each.spec.flags.includes('write'))) return true;
+  if (mode === 'all' || commandChain(args).some(([each, own]) => mayWrite(each.spec, own))) return true;
   return name === 'exec' && queued.some((each) => isHeldBack(mode, each));
 }
 
-/** How the command is ordered among those of its connection. KVD.WITH is ordered like the command that it runs. */
+function mayWrite(spec: CommandSpec, args: readonly Buffer[]): boolean {
+  return spec.flags.includes('write') || (isScript(args) && !isReadOnly(spec));
+}
+
+/**
+ * How a command without keys is ordered among those of its connection. KVD.WITH is ordered like the command that it runs.
+ * A script that declares no keys may use any.
+ */
 export function aloneOf(spec: CommandSpec, args: readonly Buffer[]): CommandSpec['alone'] {
   const behind = spec.behind?.(args) ?? [];
+  if (isScript(behind.length === 0 ? args : behind)) return true;
   return behind.length === 0 ? spec.alone : resolve(behind).spec?.alone;
 }

@@ -6,6 +6,7 @@ import { FillWatch } from '../background/fill-watch.ts';
 import { DamageRepair } from '../background/damage-repair.ts';
 import { configIn, type NodeConfig } from '../settings/config.ts';
 import { commandsAtCoordinator, lookedAt } from '../commands/execution/coordinator.ts';
+import { interpreterFor } from '../commands/scripts/script-run.ts';
 import type { Access } from '../settings/access.ts';
 import { KeyspaceRegistry } from '../keyspaces/registry.ts';
 import { memoryShares } from '../settings/memory-shares.ts';
@@ -231,6 +232,7 @@ export function buildParts(node: NodeContext, host: Host, engine: Engine, state:
     applicants: host.applicants,
     replica,
     lookedAt,
+    lua: interpreterFor(config),
     store,
     copies,
     clusterState,

@@ -31,8 +31,10 @@ import {
 export const CAPABILITY_TIME = 1;
 /** Messages may be compressed. */
 export const CAPABILITY_COMPRESSION = 2;
+/** The messages that share Lua scripts are understood. */
+export const CAPABILITY_SCRIPTS = 8;
 /** Bits of what this code can do. */
-export const CAPABILITIES = CAPABILITY_TIME | CAPABILITY_COMPRESSION;
+export const CAPABILITIES = CAPABILITY_SCRIPTS | CAPABILITY_TIME | CAPABILITY_COMPRESSION;
 
 /** What this node says of itself. */
 export interface Identity {

@@ -198,6 +198,11 @@ export class Transport implements ConnectionOwner {
     return false;
   }
 
+  /** Whether there is a connection to the node, and both ends have the capability. */
+  can(node: NodeId, capability: number): boolean {
+    return ((this.#links.get(node)?.open?.peer?.capabilities ?? 0) & capability) !== 0;
+  }
+
   /**
    * Sends a reply on the connection that the request came on, if that is still open and the request has no reply yet.
    */

@@ -28,6 +28,7 @@ import type { PreReads, ReadBatches, WriteBatches } from '@kvd/replication/inter
 import { Alarm } from '../background/alarm.ts';
 import { RingChanges } from '../background/ring-changes.ts';
 import { KeyspaceSpread } from '../keyspaces/spread.ts';
+import { CAPABILITY_SCRIPTS } from '../peers/handshake.ts';
 import type { PlacementChanged } from '../placement/placement.ts';
 import { AcrossDatacenters } from './across-datacenters.ts';
 import { backgroundMachines } from './background-machines.ts';
@@ -59,6 +60,7 @@ import type { Read, Write } from './request.ts';
 import { RingAdmin } from './ring-admin.ts';
 import { Routes } from './routes.ts';
 import { ScanReader } from './scan-reader.ts';
+import { SharedScripts } from './shared-scripts.ts';
 import {
   STREAM_BACKGROUND,
   STREAM_GROUP,
@@ -112,6 +114,7 @@ export class Driver {
   readonly scans: ScanReader;
   readonly copies: CopyCounter;
   readonly keys: KeyCounter;
+  readonly scripts: SharedScripts;
   readonly #local: LocalWrites;
   readonly #forwarded: ForwardedWrites;
   readonly #replicaRequests: ReplicaRequests;
@@ -197,6 +200,11 @@ export class Driver {
       registry: parts.keyspaces,
       hasLostData: () => parts.copies.hasLostData,
       others: () => placement.ring.members.map(({ id }) => id).filter((id) => id !== self),
+    });
+    this.scripts = new SharedScripts({
+      ...shared,
+      peers: () => placement.ring.members.map(({ id }) => id).filter((id) => transport.can(id, CAPABILITY_SCRIPTS)),
+      hybridNow: parts.hybridNow,
     });
     this.whole = new WholeCollections({
       ...shared,
@@ -353,6 +361,7 @@ export class Driver {
       const datacenter = this.#datacenterOf(node);
       if (datacenter !== undefined) this.handoff.reachable(hintTargetOf(datacenter), this.now());
       this.keyspaces.connected(node);
+      this.scripts.connected(node);
       this.changes.connected(node, this.now());
     });
   }
@@ -384,6 +393,7 @@ export class Driver {
       this.whole.unreachable(node);
       this.#watch.disconnected(node, now);
       this.keyspaces.unreachable(node);
+      this.scripts.unreachable(node);
       this.changes.unreachable(node, now);
     });
   }
@@ -425,6 +435,7 @@ export class Driver {
       this.keys.tick(now);
       this.copies.tick(now);
       this.keyspaces.tick(now);
+      this.scripts.tick(now);
       this.whole.tick(now);
       this.changes.tick(now);
       // Tick the router after it has received the local coordinator's latest outcomes: they say more than "no answer".
@@ -477,6 +488,7 @@ export class Driver {
     this.scans.stop();
     this.keys.stop();
     this.copies.stop();
+    this.scripts.stop();
   }
 
   send(to: string, message: Message): void {
@@ -579,6 +591,9 @@ export class Driver {
       case 'keyspaces':
       case 'keyspaces-reply':
         return this.keyspaces.receive(from, message);
+      case 'scripts':
+      case 'scripts-reply':
+        return this.scripts.receive(from, message);
       case 'force':
         return this.parts.forced.take(message);
       case 'ring':

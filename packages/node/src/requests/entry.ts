@@ -31,6 +31,8 @@ import {
 import { flush, type FlushOutcome } from '../keyspaces/flush.ts';
 import type { TableChange } from '../keyspaces/registry.ts';
 import type { SpreadDone } from '../keyspaces/spread.ts';
+import type { Interpreter } from '../lua/interpreter.ts';
+import type { SharedScripts } from './shared-scripts.ts';
 import type { Runtime } from '../runtime/runtime.ts';
 import type { TurnBudget } from '../runtime/turn-budget.ts';
 import type { Applicants } from '../placement/applicants.ts';
@@ -60,6 +62,8 @@ export class Entry implements NodeServices {
   readonly hot: HotKeys;
   readonly checkpoints: Checkpoints;
   readonly applicants: Applicants;
+  readonly scripts: SharedScripts;
+  readonly lua: Interpreter;
   readonly stats: () => NodeStats;
   readonly #parts: NodeParts;
   readonly #driver: Driver;
@@ -80,6 +84,8 @@ export class Entry implements NodeServices {
     this.budget = parts.budget;
     this.access = parts.access;
     this.applicants = parts.applicants;
+    this.scripts = driver.scripts;
+    this.lua = parts.lua;
     this.checkpoints =
       of?.first.checkpoints ?? new Checkpoints(parts.engine, parts.config.dataDirectory, parts.runtime);
     this.hot = of?.first.hot ?? new HotKeys(() => parts.runtime.clock.monotonicMs());

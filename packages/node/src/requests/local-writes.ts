@@ -29,11 +29,14 @@ import {
   NOT_WHOLE,
   OTHER_GENERATION,
   OTHER_RING,
+  SCRIPTS_WAITING,
   type Refusal,
 } from './refusals.ts';
 import type { RequestContext } from './driver.ts';
+import type { LookedAt } from './node-parts.ts';
 import type { Write, WriteOrigin } from './request.ts';
 import { STREAM_WRITE } from './streams.ts';
+import { UndeclaredKeys } from './undeclared-keys.ts';
 import { UnreadAnswers } from './unread-answers.ts';
 import type { WholeCollections } from './whole-collections.ts';
 
@@ -67,11 +70,16 @@ export class LocalWrites {
   readonly additions = new UnreadAnswers();
   readonly #context: RequestContext;
   readonly #deps: LocalWritesDependencies;
+  readonly #undeclared: UndeclaredKeys;
 
   constructor(context: RequestContext, dependencies: LocalWritesDependencies) {
     this.#context = context;
     this.#deps = dependencies;
     const { parts, traces } = context;
+    this.#undeclared = new UndeclaredKeys({
+      now: () => context.now(),
+      replan: (write, header, begunMs) => context.run(() => this.#replan(write, header, begunMs)),
+    });
     this.reads = new CoordinatedReads(context, (read, outcome) => this.#finish(read, outcome));
     this.batches = new WriteBatches<Write>({
       self: parts.self,
@@ -150,6 +158,21 @@ export class LocalWrites {
     );
   }
 
+  /** For scripts that need another round, or have waited for those that do. */
+  #replan(write: Write, header: RequestHeader, begunMs: number): void {
+    const context = this.#context;
+    const now = context.now();
+    const isLate = now - begunMs >= Math.min(COMPARE_WITHIN_MS, header.remainingMs);
+    const refusal = context.refusal() ?? (isLate ? SCRIPTS_WAITING : undefined);
+    if (refusal !== undefined) return this.#finish(write, refusal);
+    const left = afterWait(header, now - begunMs);
+    const planned: PlannedBatch[] = [];
+    context.noticePause(now);
+    write.seen = [];
+    this.#plan(write, left, planned);
+    for (const batch of planned) this.#start(batch, left, now);
+  }
+
   /** Adds the write to the batch with its replicas and plan, unless it is refused or has to wait. */
   #plan(write: Write, header: RequestHeader, planned: PlannedBatch[]): void {
     const { parts, routes } = this.#context;
@@ -182,11 +205,21 @@ export class LocalWrites {
     const { whole } = this.#deps;
     const { address } = write;
     if (!replicas.isOwner) return void this.#finish(write, NO_OWNER);
-    const others = whole.mayBeBehind(slotOfAddress(address)) ? parts.lookedAt(operation, address).records : undefined;
+    const slot = slotOfAddress(address);
+    const undeclared = this.#undeclared;
+    const look = (): LookedAt => undeclared.withFound(write, parts.lookedAt(operation, address));
+    if (undeclared.hasLine(slot) && look().hasScripts && undeclared.waits(write, header)) return undefined;
+    const suspect = whole.mayBeBehind(slot) ? look() : undefined;
     const behind =
-      others === undefined ? [] : [address, ...others].filter((each) => !isPart(each) && whole.isBehind(each));
+      suspect === undefined
+        ? []
+        : [address, ...suspect.records].filter((each) => !isPart(each) && whole.isBehind(each));
     const plan = planWrite(replicas, write, behind.length > 0);
-    const looked = plan === 'write' ? undefined : parts.lookedAt(operation, address);
+    const looked = plan === 'write' ? undefined : (suspect ?? look());
+    if ((looked ?? suspect)?.hasScripts) {
+      const mayBeStale = (key: Uint8Array): boolean => plan !== 'write' || whole.isBehind(key);
+      undeclared.guard(write, header, { fresh: looked?.collections ?? [], mayBeStale });
+    }
     const stale = looked?.collections.filter((each) => write.isPartial || whole.isBehind(each)) ?? [];
     // A node with a full disk could not even store what the others have. Another node will answer.
     const isFull = status.healthOf(parts.self) === 'READ_ONLY';
@@ -303,6 +336,7 @@ export class LocalWrites {
     const { state: first } = writes[0] as Write;
     if (!traces.isIdle && first !== undefined) traces.merged(stream, first);
     this.batches.merged(stream, now);
+    for (const write of writes) this.#undeclared.release(write);
     for (const { state, address, operation, remoteStream, hintFor } of writes) {
       if (state === undefined) continue;
       if (hasOthers && operation.type !== 'merge') across.spread(remoteStream, address, state, absent);
@@ -311,7 +345,9 @@ export class LocalWrites {
   }
 
   #finish(write: Write, outcome: WriteOutcome): void {
+    if (outcome.status === 'failed' && this.#undeclared.runsAgain(write)) return;
     const origin = write.origin as WriteOrigin;
+    this.#undeclared.release(write);
     this.inFlight--;
     this.additions.ends(write);
     if (write.remoteStream === 0) origin.coordinated(write, outcome);

@@ -15,6 +15,7 @@ import type { Replica } from '../shard/replica.ts';
 import type { ForcedRing } from '../placement/forced-ring.ts';
 import type { RingVotes } from '../placement/ring-votes.ts';
 import type { CurrentSlots } from '../placement/current-slots.ts';
+import type { Interpreter } from '../lua/interpreter.ts';
 import type { Runtime } from '../runtime/runtime.ts';
 import type { StableTime } from '../background/stable-time.ts';
 import type { Transport } from '../peers/transport.ts';
@@ -28,6 +29,8 @@ export interface LookedAt {
   readonly collections: readonly Uint8Array[];
   /** Whether any of the commands returns what it removes. */
   readonly isTaking: boolean;
+  /** Scripts may also read keys that they have not declared. */
+  readonly hasScripts: boolean;
 }
 
 type OfShard = 'engine' | 'budget' | 'clock' | 'placement' | 'copies' | 'databases' | 'hints' | 'keeper' | 'rules';
@@ -46,6 +49,7 @@ export interface NodeParts extends Pick<ShardParts, OfShard> {
   readonly leftSlots: LeftSlots;
   readonly replica: Replica;
   readonly lookedAt: (operation: CommandsOperation, address: Uint8Array) => LookedAt;
+  readonly lua: Interpreter;
   readonly store: ReplicaStore;
   readonly clusterState: ClusterState;
   readonly currentSlots: CurrentSlots;

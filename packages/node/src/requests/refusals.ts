@@ -36,6 +36,10 @@ export const NOT_WHOLE = failed(
   'filling',
   'the coordinator is still comparing its copy of the collection with those of other owners, or they do not answer; try again in a few seconds',
 );
+export const SCRIPTS_WAITING = failed(
+  'outdated',
+  'the coordinator is comparing the keys of scripts with other owners, and had no time for this one; try again',
+);
 export const NOT_UNDERSTOOD = failed(
   'refused',
   'the coordinator does not know the keyspace, or cannot meet the consistency',

@@ -88,6 +88,7 @@ export class Write extends Request<WriteOutcome> implements BatchedWrite, Coordi
   /** Not 0 if other data centres must hold the write too: its number in across-datacenters.ts. */
   remoteStream = 0;
   parts: readonly Uint8Array[] | undefined = undefined;
+  acceptsKeys: CoordinateRequest['acceptsKeys'] = undefined;
   seen: readonly Uint8Array[] = NONE;
   hintFor: readonly string[] = NONE;
   durability: Durability = 'sync';

@@ -29,6 +29,8 @@ import type { Applicants } from '../placement/applicants.ts';
 import type { FillProgress } from '../placement/copies.ts';
 import type { ForcedPlan } from '../placement/forced-ring.ts';
 import type { KeyCountOutcome } from './key-count.ts';
+import type { Interpreter } from '../lua/interpreter.ts';
+import type { SharedScripts } from './shared-scripts.ts';
 import type { Runtime } from '../runtime/runtime.ts';
 import type { TurnBudget } from '../runtime/turn-budget.ts';
 import type { Checkpoints } from '../shard/checkpoints.ts';
@@ -112,6 +114,9 @@ export interface NodeServices {
   readonly hot: HotKeys;
   /** The checkpoints that backups are reading. */
   readonly checkpoints: Checkpoints;
+  /** The bodies of the Lua scripts that the cluster knows. */
+  readonly scripts: SharedScripts;
+  readonly lua: Interpreter;
   /** The database in which all keys are: that of SELECT, 0 to 15. */
   readonly database: number;
   /** @deprecated Never set: causal guarantees belong to a connection. */

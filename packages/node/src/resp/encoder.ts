@@ -204,7 +204,7 @@ export class LongReply {
 }
 
 /** As Redis prints them: the shortest text that reads back as the same number. */
-function formatDouble(value: number): string {
+export function formatDouble(value: number): string {
   if (Number.isNaN(value)) return 'nan';
   if (value === Infinity) return 'inf';
   return value === -Infinity ? '-inf' : String(value);

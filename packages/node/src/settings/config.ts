@@ -153,6 +153,17 @@ export interface NodeConfig {
    */
   readonly maxValueBytes?: number;
   /**
+   * Steps after which a Lua script is ended; a simple Lua instruction takes one. Larger: longer scripts can finish. Costs:
+   * the node serves nobody while a script runs, and others give up on it after 1.5 s.
+   * @default 100000000
+   */
+  readonly scriptStepsMax?: number;
+  /**
+   * Memory that a running Lua script may take, garbage included, bytes. It comes on top of `maxMemoryBytes`.
+   * @default 64 MiB
+   */
+  readonly scriptMemoryBytes?: number;
+  /**
    * Memory that the node's process is to stay below, bytes, its heap included; at least 384 MiB. Smaller: more reads from disk, and
    * clients are held back sooner. The heap keeps to its share when Node was started with `heapFlags`, as `kvd` does.
    * @default 512 MiB
@@ -237,6 +248,8 @@ export const DEFAULTS = Object.freeze({
   transactions: 'one-slot' as const,
   singleSlotDatabases: '',
   maxValueBytes: 8 * 1024 * 1024,
+  scriptStepsMax: 100_000_000,
+  scriptMemoryBytes: 64 * 1024 * 1024,
   maxMemoryBytes: MAX_MEMORY_BYTES,
   gossipIntervalMs: 1000,
   antiEntropyIntervalMs: 60_000,
@@ -348,6 +361,8 @@ function check(config: Required<NodeConfig>): void {
   databasesOf(config.singleSlotDatabases);
   if (config.host === '') bad('host', '', 'a host name or an address');
   checkRange('max-value-bytes', config.maxValueBytes, 1, VALUE_BYTES_MAX);
+  checkRange('script-max-steps', config.scriptStepsMax, 100_000, 2_000_000_000);
+  checkRange('script-max-memory-bytes', config.scriptMemoryBytes, 1024 * 1024, 512 * 1024 * 1024);
   checkRange('max-memory-bytes', config.maxMemoryBytes, MAX_MEMORY_BYTES_LEAST, 2 ** 40);
   checkRange('gossip-interval-ms', config.gossipIntervalMs, 10, 60_000);
   checkRange('anti-entropy-interval-ms', config.antiEntropyIntervalMs, 100, 86_400_000);

@@ -139,15 +139,19 @@ export class Transaction implements KeyReader, ElementReader {
     return { id: this.#deps.placement.self, isFirst: this.#request.isApart !== true };
   }
 
+  get database(): number {
+    return databaseOfAddress(this.#request.address);
+  }
+
   /** Whether the request is a single read-only command, whose reply may be built later. */
   get isLoneRead(): boolean {
     const { operation } = this.#request;
-    return operation.type === 'commands' && operation.isReadOnly && operation.commands.length === 1;
+    return operation.type === 'commands' && operation.isReadOnly && !this.hasSeveralCommands;
   }
 
   get hasSeveralCommands(): boolean {
     const { operation } = this.#request;
-    return operation.type === 'commands' && operation.commands.length > 1;
+    return operation.type === 'commands' && (operation.commands.length > 1 || this.records.hasScripts);
   }
 
   /** Whether the commands can also run separately, if they are too much together. */

@@ -32,6 +32,7 @@ import {
   partShown,
   prefixEnd,
   type ReplicaItem,
+  type RequestId,
   type Rerun,
   type SingleOperation,
   type Stamp,
@@ -67,11 +68,13 @@ export interface Changed {
 export class WorkingSet {
   /** The number of commands that have ended. */
   commands = 0;
+  /** Set before the first command. The request then runs more commands than it lists. */
+  hasScripts = false;
   readonly #deps: TransactionDependencies;
   readonly #request: CoordinateRequest;
   readonly #budget: RequestBudget;
   /** Whether this is a repeated write. Read-only commands may safely run any number of times. */
-  readonly #isRepeated: boolean;
+  readonly isRepeated: boolean;
   /** What other nodes hold, by address. */
   readonly #seen: Map<string, ReplicaItem[]> | undefined;
   readonly #keys = new Map<string, TouchedKey>();
@@ -83,7 +86,7 @@ export class WorkingSet {
     this.#deps = dependencies;
     this.#request = request;
     this.#budget = budget;
-    this.#isRepeated = sending?.repeated === true && !(operation.type === 'commands' && operation.isReadOnly);
+    this.isRepeated = sending?.repeated === true && !(operation.type === 'commands' && operation.isReadOnly);
     if (seen.length === 0) return;
     const items = seen.flatMap((record) => itemsOf({ address, record }));
     this.#seen = Map.groupBy(items, (item) => textOf(item.address));
@@ -98,6 +101,10 @@ export class WorkingSet {
     });
   }
 
+  keyAddresses(): readonly Uint8Array[] {
+    return Array.from(this.#keys.values(), (key) => key.address);
+  }
+
   key(address: Uint8Array): TouchedKey {
     const name = textOf(address);
     const known = this.#keys.get(name);
@@ -105,7 +112,7 @@ export class WorkingSet {
     const key = new TouchedKey(this.#read(Buffer.isBuffer(address) ? address : Buffer.from(address)), this.#deps.nowMs);
     this.#keys.set(name, key);
     // Another coordinator may have run the commands, and others have written since.
-    if (this.#isRepeated && key.own.record && newestTimeOf(key.own.record) >= (this.#request.sending?.since ?? 0))
+    if (this.isRepeated && key.own.record && newestTimeOf(key.own.record) >= (this.#request.sending?.since ?? 0))
       throw new Refused((UNCLEAR as { readonly rejected: string }).rejected, true);
     return key;
   }
@@ -185,26 +192,33 @@ export class WorkingSet {
     bound?: Bound,
   ): { readonly record: DottedRecord | undefined; readonly result: OperationResult } {
     const { rules, stamp, stable, valueBytesMax, nowMs } = this.#deps;
-    const { requestId, sending, isApart, unanswered } = this.#request;
+    const { sending, isApart, unanswered } = this.#request;
     const isAddition = operation.type === 'add' || operation.type === 'add-float';
-    const applied = applyOperation(
-      base,
-      isAddition && this.#isRepeated ? { ...operation, repeated: true } : operation,
-      {
-        stamp: () => stamp(rules.timeBefore(address, base)),
-        nowMs,
-        requestId: this.commands === 0 ? requestId : { ...requestId, n: requestId.n + this.commands },
-        sending: sending?.repeated ? { since: sending.since, repeated: false } : sending,
-        isApart,
-        unanswered,
-        stable,
-        valueBytesMax,
-        isPart,
-        bound,
-      },
-    );
+    const applied = applyOperation(base, isAddition && this.isRepeated ? { ...operation, repeated: true } : operation, {
+      stamp: () => stamp(rules.timeBefore(address, base)),
+      nowMs,
+      requestId: this.#idOfCommand(),
+      sending: sending?.repeated ? { since: sending.since, repeated: false } : sending,
+      isApart,
+      unanswered,
+      stable,
+      valueBytesMax,
+      isPart,
+      bound,
+    });
     if ('rejected' in applied) throw new Refused(applied.rejected, applied.unclear);
     return applied;
+  }
+
+  /**
+   * Counters recognize an addition by it. The entry node has reserved one number for each command that it has sent. The
+   * numbers after those belong to other requests, so the commands of scripts are told apart by the name instead.
+   */
+  #idOfCommand(): RequestId {
+    const { requestId } = this.#request;
+    if (this.commands === 0) return requestId;
+    if (this.hasScripts) return { ...requestId, entry: `${requestId.entry} ${this.commands}` };
+    return { ...requestId, n: requestId.n + this.commands };
   }
 
   /**
@@ -248,7 +262,7 @@ export class WorkingSet {
     const { value: before, own } = key;
     const isNew = before?.collection !== 'mark';
     // Naming all changed elements after every command would take quadratic time.
-    const namesLater = this.#isRepeated && !isLast && key.elements.size > NAMED_AT_ONCE;
+    const namesLater = this.isRepeated && !isLast && key.elements.size > NAMED_AT_ONCE;
     key.hasUnnamedElements = namesLater;
     const deadlineMs = isNew || key.isFoundEmpty ? undefined : deadlineMsOf(before);
     key.isFoundEmpty = false;
@@ -262,7 +276,7 @@ export class WorkingSet {
       supersedes: 'held',
       deadlineMs,
       isNew,
-      rerun: this.#isRepeated && !namesLater ? this.#rerun(key, stamp) : undefined,
+      rerun: this.isRepeated && !namesLater ? this.#rerun(key, stamp) : undefined,
     });
     this.#set(key, own, header);
   }

@@ -83,6 +83,7 @@ const REBUILDING = refusal(
   'filling',
   'the coordinator is rebuilding its replica, and has not heard from an owner that is in sync',
 );
+const UNDECLARED = refusal('outdated', 'the script keeps using new keys that it has not declared; pass them in KEYS');
 const OUTRUN = refusal('outdated', 'others may have written to the key while the request waited here; try again');
 
 const NO_KEY: OperationResult = { applied: false, value: undefined };
@@ -250,6 +251,7 @@ export class WriteRunner {
       }
       for (const { address } of operation.watched) transaction.watch(address);
       if (transaction.areUnchanged(operation.watched)) results = commands(transaction, operation);
+      if (request.acceptsKeys?.(transaction.records.keyAddresses()) === false) return UNDECLARED;
       if (mayWrite && !(results !== undefined && 'goOn' in results)) items = transaction.records.changes();
     } catch (error) {
       if (error instanceof StillCounting) return { isToRunAgain: true };

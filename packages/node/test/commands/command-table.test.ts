@@ -10,6 +10,7 @@ import { encodeReply } from '../../src/resp/encoder.ts';
 import { Session } from '../../src/sessions/session.ts';
 import { MemoryServices } from '../fakes/memory-services.ts';
 import documented from '../../src/commands/docs.json' with { type: 'json' };
+import scriptDocs from '../../src/commands/scripts/docs.json' with { type: 'json' };
 
 const services = new MemoryServices();
 
@@ -45,7 +46,7 @@ describe('specs', () => {
       name,
       ...subcommands.filter((sub) => sub.name !== 'help').map((sub) => `${name}|${sub.name}`),
     ]);
-    expect(Object.keys(documented).toSorted()).toEqual(names.toSorted());
+    expect(Object.keys({ ...documented, ...scriptDocs }).toSorted()).toEqual(names.toSorted());
     expect(() => commandDocs('nosuch')).toThrow('docs.json');
   });
 

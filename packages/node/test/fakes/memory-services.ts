@@ -53,6 +53,9 @@ import { commandsAtCoordinator } from '../../src/commands/execution/coordinator.
 import { Refused } from '../../src/shard/transaction-limits.ts';
 import type { Transaction } from '../../src/shard/transaction.ts';
 import { DELETE_HELD } from '../../src/shard/touched-record.ts';
+import { interpreterFor } from '../../src/commands/scripts/script-run.ts';
+import type { Interpreter } from '../../src/lua/interpreter.ts';
+import { SharedScripts } from '../../src/requests/shared-scripts.ts';
 import { ManualTime } from './manual-time.ts';
 
 export const MEMBERS = 'n1=127.0.0.1:7379,n2=127.0.0.1:7380,n3=127.0.0.1:7381';
@@ -71,6 +74,15 @@ export class MemoryServices implements NodeServices {
   readonly budget: TurnBudget;
   readonly access: Access;
   readonly checkpoints = { end: async () => {} };
+  readonly scripts = new SharedScripts({
+    out: { send: () => {}, wakeAt: () => {} },
+    nextStream: () => 0,
+    now: () => 0,
+    run: (event) => event(),
+    peers: () => [],
+    hybridNow: () => 0,
+  });
+  readonly lua: Interpreter;
   readonly time: ManualTime;
   readonly requests: Request[] = [];
   /** Keep requests until `release`. */
@@ -125,6 +137,7 @@ export class MemoryServices implements NodeServices {
       ...options.runtime,
     };
     this.budget = of?.first.budget ?? new TurnBudget(this.runtime);
+    this.lua = of?.first.lua ?? interpreterFor(this.config);
     this.access = of?.first.access ?? new Access(this.config, this.runtime);
     this.#ring = Ring.initial(parseInitialMembers(this.config.initialMembers), { replicas: 2 });
   }

@@ -91,6 +91,8 @@ const MESSAGES: Samples<Message, 'kind'> = {
   },
   keyspaces: { table: record },
   'keyspaces-reply': { status: 'stored', table: record },
+  scripts: { flushedAt: 5, scripts: [{ body: record, storedAt: 6, isLoaded: true }], offered: ['a'], wanted: ['b'] },
+  'scripts-reply': { flushedAt: 5, scripts: [{ body: record, storedAt: 6, isLoaded: false }] },
   'ring-vote': { epoch: 2, ballot, value: record },
   'ring-vote-reply': { status: 'granted', epoch: 2, promised: ballot, accepted: { ballot, value: record } },
   ring: { epoch: 2, ring: record, waitsFor: ['w'] },

@@ -68,6 +68,8 @@ describe('resolveConfig', () => {
     ['--log-format', { logFormat: 'xml' as never }],
     ['--admin-port', { adminPort: 70_000 }],
     ['--admin-port', { adminPort: 17_379 }],
+    ['--script-max-steps', { scriptStepsMax: 2 ** 31 }],
+    ['--script-max-memory-bytes', { scriptMemoryBytes: 1024 }],
     ['--max-value-bytes', { maxValueBytes: 64 * 1024 * 1024 + 1 }],
     ['--gossip-interval-ms', { gossipIntervalMs: 1 }],
     ['--anti-entropy-interval-ms', { antiEntropyIntervalMs: Number.NaN }],

@@ -2,7 +2,7 @@
 import type { Buffer } from 'node:buffer';
 import { decodeRecord, encodeAddress, shownUntilMs, VersionVector } from '@kvd/replication';
 import { type Parts, partsOf } from './per-slot-parts.ts';
-import { commonSlot, slotIn } from '../../keyspaces/database-layout.ts';
+import { commonSlot, onlySlotOf, slotIn } from '../../keyspaces/database-layout.ts';
 import { failure, NO_ARRAY, NOTHING, OK, type RespValue } from '../../resp/value.ts';
 import { noteRead, type QueuedCommands, type WatchedKey } from '../../sessions/queued.ts';
 import { runThere } from '../execution/at-coordinator.ts';
@@ -11,6 +11,7 @@ import { resolve, run } from '../command-table.ts';
 import { keyProblem, sendRead, withEach } from '../common/records.ts';
 import { CROSS_SLOT, notAvailable, readFailed } from '../common/reply-errors.ts';
 import { scatter } from '../common/scatter.ts';
+import { isScript } from '../scripts/shipping.ts';
 import { family } from '../spec-builders.ts';
 
 const CHANGED = NO_ARRAY;
@@ -74,7 +75,7 @@ function unwatch({ session, reply }: Call): void {
  * refused SELECT, the other commands would write to the wrong database.
  */
 export function whyNotInside(spec: CommandSpec, args: readonly Buffer[]): RespValue | undefined {
-  const isElsewhere = keysOf(spec, args).length > 0 && spec.run === undefined;
+  const isElsewhere = keysOf(spec, args).length > 0 && spec.run === undefined && !isScript(args);
   if (!isElsewhere && !spec.outermost) return undefined;
   const name = String(args[0]).toUpperCase();
   const advice =
@@ -103,14 +104,16 @@ export function execSpec(transaction: QueuedCommands, watched: readonly WatchedK
     ...EXEC,
     ...(mayShare && queued.some(({ spec }) => !isReadOnly(spec)) && { queued: commands }),
     findKeys: () => keys,
-    alone: queued.some(({ spec }) => spec.alone !== undefined),
+    alone: queued.some(({ spec, args }) => spec.alone !== undefined || (keys.length === 0 && isScript(args))),
     handler: (call) => (isBroken ? call.reply(BROKEN) : exec(derivedCall(call, { overrides }), queued, watched)),
   };
 }
 
 function exec(call: Call, queued: readonly Queued[], asked: readonly WatchedKey[]): void {
   const watched = asked.filter(({ isSeen }) => isSeen);
-  const there = queued.filter((each) => each.keys.length > 0);
+  const keyed = queued.filter((each) => each.keys.length > 0);
+  // A script that declares no keys may use those of the transaction's slot.
+  const there = queued.filter((each) => each.keys.length > 0 || isScript(each.args));
   const keys = [...there.flatMap((each) => each.keys), ...watched.map(({ key }) => key)];
   const { services } = call;
   const { database } = services;
@@ -122,13 +125,15 @@ function exec(call: Call, queued: readonly Queued[], asked: readonly WatchedKey[
   // The key may have been deleted since, with no tombstone left to show it.
   if (watched.some(({ sinceMs }) => sinceMs < services.collectedUntilMs())) return call.reply(CHANGED);
   if (watched.some((key) => key.database !== database)) return call.reply(OTHER_DATABASE);
+  // In a single-slot database any key leads to the coordinator.
+  if (keys.length === 0 && there.length > 0 && onlySlotOf(database, generation) !== undefined) keys.push(NOTHING);
   if (keys.length === 0) return callHere(call, queued, new Map());
   const slot = slotIn(services, keys[0] as Buffer);
   if (keys.some((key) => slotIn(services, key) !== slot)) {
-    if (services.config.transactions === 'per-slot' && watched.length === 0) return execPerSlot(call, queued, there);
+    if (services.config.transactions === 'per-slot' && watched.length === 0) return execPerSlot(call, queued, keyed);
     const other = watched.find(({ key }) => slotIn(services, key) !== slot);
     if (other !== undefined) return call.reply(watchedElsewhere(other.key));
-    const maySplit = watched.length === 0 && there.every((each) => partsIn(services, each) !== undefined);
+    const maySplit = watched.length === 0 && keyed.every((each) => partsIn(services, each) !== undefined);
     return call.reply(maySplit ? SEVERAL_SLOTS : CROSS_SLOT);
   }
   const seen = watched.map(({ key, context }) => {

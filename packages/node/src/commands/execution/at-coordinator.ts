@@ -35,6 +35,7 @@ import {
 import { withSteps } from '../common/several-writes.ts';
 import { collect, replyInPieces, REST_LOST } from './reply-pieces.ts';
 import type { RequestOptions } from '../../requests/services.ts';
+import { BODY_NEEDED, isScript, ship } from '../scripts/shipping.ts';
 import { internalSpec, unwrapped } from './internal-commands.ts';
 
 const NOT_WATCHED: readonly SeenKey[] = [];
@@ -104,6 +105,8 @@ export interface CommandsThere {
   /** True if the commands can also run separately. The coordinator then refuses them if they are too much for one turn. */
   readonly isPipelined?: boolean;
   readonly options?: RequestOptions;
+  /** For `math.random` in scripts. Absent: each script gets a new one. */
+  readonly seed?: number;
   /** Called if the request does not succeed. Returns true if it takes over, so that the client gets no error. */
   readonly recover?: (failure: WriteFailure) => boolean;
 }
@@ -141,10 +144,22 @@ export function runThere(
   request: CommandsThere,
   done: (replies: readonly RespValue[] | undefined) => void,
 ): void {
-  const { keys, isReadOnly: isRead, watched = NOT_WATCHED, protocol = call.protocol } = request;
-  const key = keys[0] as Buffer;
   const problem = problemOf(call, request);
   if (problem !== undefined) return call.reply(problem);
+  if (!request.commands.some(isScript)) return send(call, request, done);
+  ship(call, request, (shipped) => {
+    const recover = (failure: WriteFailure): boolean => {
+      if (!isRejected(failure) || failure.detail !== BODY_NEEDED) return request.recover?.(failure) === true;
+      send(call, { ...request, commands: shipped(true) }, done);
+      return true;
+    };
+    send(call, { ...request, commands: shipped(false), recover }, done);
+  });
+}
+
+function send(call: Call, request: CommandsThere, done: (replies: readonly RespValue[] | undefined) => void): void {
+  const { keys, isReadOnly: isRead, watched = NOT_WATCHED, protocol = call.protocol } = request;
+  const key = keys[0] as Buffer;
   const consistency = consistencyOf(call, key);
   if ('refusal' in consistency) return call.reply(consistency.refusal);
   const commands = request.isPipelined ? [...request.commands, PIPELINE_END] : request.commands;
@@ -185,7 +200,10 @@ function problemOf(call: Call, { commands, keys }: CommandsThere): RespValue | u
 }
 
 /** The error for an argument that is longer than a value may be. */
-export function argumentProblem({ services }: Call, command: readonly Buffer[]): RespValue | undefined {
+export function argumentProblem(
+  { services }: Pick<Call, 'services'>,
+  command: readonly Buffer[],
+): RespValue | undefined {
   const { maxValueBytes } = services.config;
   const { args } = unwrapped(command);
   for (let i = 1; i < args.length; i++) {

@@ -24,6 +24,8 @@ import { resolve } from '../dispatch.ts';
 import { removeSome } from './large-removals.ts';
 import { internalSpec, NEXT_PIECE, unwrapped } from './internal-commands.ts';
 import { spells } from '../command-table.ts';
+import { runScript, type Surroundings } from '../scripts/script-run.ts';
+import { decodeShipped, isShipped } from '../scripts/shipping.ts';
 
 export function commandsAtCoordinator(
   services: () => NodeServices,
@@ -33,11 +35,12 @@ export function commandsAtCoordinator(
   return (transaction, operation) => {
     const protocol = operation.protocol === 3 ? 3 : 2;
     const replies: SequenceResult[] = [];
+    const replyToScript = operation.commands.some(isShipped) ? scriptsOn(transaction, services(), protocol) : undefined;
     for (const command of operation.commands) {
       const args = argumentsOf(command);
       if (spells(args[0] as Buffer, NEXT_PIECE)) return nextPiece(openReads, args);
       if (spells(args[0] as Buffer, PIPELINED)) break;
-      const reply = replyTo(transaction, args);
+      const reply = replyToScript !== undefined && isShipped(args) ? replyToScript(args) : replyTo(transaction, args);
       if (reply instanceof LongRead) {
         transaction.budget.lift();
         return inPieces(reply, protocol, (open) => `${services().config.id} ${openReads.put(open)}`);
@@ -48,6 +51,31 @@ export function commandsAtCoordinator(
       replies.push({ applied: true, value: writer.take() });
     }
     return replies;
+  };
+}
+
+/** A step of a script takes about as long as copying this many bytes. */
+const WORK_BYTES_PER_STEP = 4;
+
+/** Returns the function that runs a script of the request. Throws Refused. */
+function scriptsOn(
+  transaction: Transaction,
+  node: NodeServices,
+  protocol: RespProtocol,
+): (command: readonly Buffer[]) => RespValue {
+  // Other commands find out from their keys whether they have run before. A script may use other keys each time.
+  if (transaction.records.isRepeated) throw new Refused('another node may have run the script', true);
+  transaction.records.hasScripts = true;
+  const services = node.inDatabase(transaction.database);
+  const runOnKeys: Surroundings['runOnKeys'] = (run, args) =>
+    runCommand(transaction, () => run(transaction, args)) as RespValue;
+  const surroundings = { services, protocol, nowMs: transaction.nowMs, runOnKeys };
+  let countedSteps = services.lua.stepsTaken;
+  return (command) => {
+    // Each script has its own limit on steps. This limits how many long ones a request may have.
+    transaction.budget.work((services.lua.stepsTaken - countedSteps) * WORK_BYTES_PER_STEP);
+    countedSteps = services.lua.stepsTaken;
+    return runScript(decodeShipped(services, command), surroundings);
   };
 }
 
@@ -81,12 +109,17 @@ function replyTo(transaction: Transaction, command: readonly Buffer[]): ReturnTy
   const spec = internalSpec(args) ?? resolve(args).spec;
   if (spec?.run === undefined) return resolve(args).refusal ?? failure('ERR kvd: the command does not run on keys');
   const { run, removal } = spec;
+  return runCommand(transaction, () =>
+    progress !== undefined && removal !== undefined
+      ? removeSome(transaction, removal, args, progress)
+      : run(transaction, args),
+  );
+}
+
+/** An error of the command becomes its reply. One that ends the whole request is thrown. */
+function runCommand(transaction: Transaction, command: () => ReturnType<Run>): ReturnType<Run> {
   try {
-    return transaction.run(() =>
-      progress !== undefined && removal !== undefined
-        ? removeSome(transaction, removal, args, progress)
-        : run(transaction, args),
-    );
+    return transaction.run(command);
   } catch (error) {
     if (error instanceof TooMuch) throw error;
     if (error instanceof Refused && !error.isUnclear) return failure(error.message);
@@ -126,5 +159,6 @@ export function lookedAt({ commands }: CommandsOperation, address: Uint8Array): 
   }
   records.delete(Buffer.from(address).toString('latin1'));
   // A transaction that reads a whole collection runs only on a node that is not behind on any of its keys (write-runner.ts).
-  return { records: [...records.values()], collections: hasWhole ? [...keys.values()] : [], isTaking };
+  const collections = hasWhole ? [...keys.values()] : [];
+  return { records: [...records.values()], collections, isTaking, hasScripts: commands.some(isShipped) };
 }

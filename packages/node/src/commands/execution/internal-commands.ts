@@ -4,7 +4,8 @@ import { spells } from '../command-table.ts';
 import { bulkStrings, bytesOfReply } from '../common/encoded-replies.ts';
 import { type CommandSpec, noElements } from '../command-spec.ts';
 import { REMOVAL_STEP } from './large-removals.ts';
-import { NOTHING, type RespValue } from '../../resp/value.ts';
+import { failure, NOTHING, type RespValue } from '../../resp/value.ts';
+import { declaredKeys, REPLY_ERROR, RUN_SCRIPT, SHIPPED_COUNT_AT } from '../scripts/shipping.ts';
 
 /** Gives the next piece of a long reply, or drops the rest. */
 export const NEXT_PIECE = 'next-piece';
@@ -29,6 +30,23 @@ const SPECS: readonly CommandSpec[] = [
       for (let i = 1; i + 1 < args.length; i += 2) transaction.noteSeenLive(args[i] as Buffer, args[i + 1] as Buffer);
       return null;
     },
+  },
+  // It has no `run`: coordinator.ts runs each command of the script by itself. A script may do anything to its keys.
+  {
+    name: RUN_SCRIPT,
+    arity: -7,
+    flags: [],
+    group: 'scripting',
+    keyFlags: ['RW', 'access', 'delete'],
+    findKeys: (args) => declaredKeys(args, SHIPPED_COUNT_AT),
+  },
+  {
+    name: REPLY_ERROR,
+    arity: 2,
+    flags: [],
+    group: 'kvd',
+    elementsOf: noElements,
+    run: (_, args) => failure(String(args[1])),
   },
 ];
 

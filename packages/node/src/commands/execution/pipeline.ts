@@ -24,6 +24,7 @@ import type { Read } from '../../shard/transaction.ts';
 import { findLive } from './atomic-writes.ts';
 import { isPlainSession, readRecords, replyFrom } from './at-entry.ts';
 import { argumentProblem, isRejected, lacksOwner, runThere } from './at-coordinator.ts';
+import { isScript } from '../scripts/shipping.ts';
 import { bytesOfReply, isNull } from '../common/encoded-replies.ts';
 
 /** The most commands in one request. This many run within the 5 ms that a turn may take. */
@@ -80,7 +81,8 @@ export function runPipeline(first: PipelinedCall): void {
 
 function mayShare(call: PipelinedCall, first: PipelinedCall): boolean {
   const { spec } = call.resolved;
-  if (call.slot === undefined || call.failure !== undefined || (spec?.run ?? spec?.queued) === undefined) return false;
+  if (call.slot === undefined || call.failure !== undefined) return false;
+  if ((spec?.run ?? spec?.queued) === undefined && !isScript(call.args)) return false;
   if (call.slot !== first.slot || call.services !== first.services || call.protocol !== first.protocol) return false;
   // Large writes take turns among all clients, and only the first command has waited for one.
   if (isLarge(call.requestBytes) && !isLarge(first.requestBytes)) return false;

@@ -102,6 +102,8 @@ function memory({ services, session }: Call, { engine }: NodeStats): Fields {
         ] as const)),
     // Only replies are counted, not incomplete requests.
     ['mem_clients_normal', session.clients.output.bytes],
+    ['used_memory_lua', services.lua.usedBytes],
+    ['number_of_cached_scripts', services.scripts.size],
     ['kvd_memory_max', services.config.maxMemoryBytes],
     ['kvd_memory_heap', parts.heap],
     ['kvd_memory_memtables', parts.memtables],

@@ -8,8 +8,11 @@ const emptyList = (call: Call): void => call.reply([]);
 
 /** Uses the clock that decides expiry, which has millisecond resolution. */
 function time(call: Call): void {
-  const nowMs = call.services.nowMs();
-  call.reply([`${Math.floor(nowMs / 1000)}`, `${(nowMs % 1000) * 1000}`]);
+  call.reply(timeReply(call.services.nowMs()));
+}
+
+export function timeReply(nowMs: number): readonly string[] {
+  return [`${Math.floor(nowMs / 1000)}`, `${(nowMs % 1000) * 1000}`];
 }
 
 const FAST = ['loading', 'stale', 'fast'] as const;

@@ -1,0 +1,130 @@
+/** Runs a script on this node, and decides what becomes of each command that it calls. */
+import type { Buffer } from 'node:buffer';
+import { Interpreter } from '../../lua/interpreter.ts';
+import type { ScriptHost } from '../../lua/redis-library.ts';
+import type { NodeServices } from '../../requests/services.ts';
+import type { RespProtocol } from '../../resp/encoder.ts';
+import { readInt64 } from '../../resp/decimal.ts';
+import { failure, OK, type RespValue, simple } from '../../resp/value.ts';
+import type { LogLevel } from '../../runtime/runtime.ts';
+import type { Run } from '../../shard/transaction.ts';
+import { currentPermissions, type Denial } from '../access/permissions.ts';
+import { type CommandSpec, isReadOnly, keysOf } from '../command-spec.ts';
+import { commandTable, resolve } from '../command-table.ts';
+import { keyProblem } from '../common/records.ts';
+import { notAvailable, wrongArity } from '../common/reply-errors.ts';
+import { argumentProblem } from '../execution/at-coordinator.ts';
+import { refusedByDesign } from '../refused.ts';
+import { REDIS_VERSION } from '../server/info.ts';
+import { timeReply } from '../server/server.ts';
+import { flagsOf, withinLimits } from './bodies.ts';
+import type { ScriptCall } from './shipping.ts';
+
+/** Where a script runs. */
+export interface Surroundings {
+  /** Those of the script's database. */
+  readonly services: NodeServices;
+  readonly protocol: RespProtocol;
+  /** Time stands still during a script. */
+  readonly nowMs: number;
+  /** Runs a command on the keys of a slot. An exception ends the script. */
+  readonly runOnKeys: (run: Run, args: readonly Buffer[], keys: readonly Buffer[]) => RespValue;
+}
+
+const UNKNOWN = failure('ERR Unknown Redis command called from script');
+const WRONG_ARITY = failure('ERR Wrong number of args calling Redis command from script');
+const NOT_ALLOWED = failure('ERR This Redis command is not allowed from script');
+const NO_WRITES = failure('ERR Write commands are not allowed from read-only scripts.');
+const WRITE_FLAG = failure('ERR Can not execute a script with write flag using *_ro command.');
+const OTHER_DATABASE = failure('ERR kvd: a script stays in its database; send SELECT before the script');
+const DENIALS: Readonly<Record<string, string>> = {
+  command: "can't run this command or subcommand",
+  key: "can't access at least one of the keys mentioned in the command arguments",
+  channel: "can't publish to the channel mentioned in the command",
+};
+
+type Keyless = (args: readonly Buffer[], surroundings: Surroundings) => RespValue;
+
+/** The commands that scripts may call although they have no `run`. Their handlers need a connection. */
+const KEYLESS: ReadonlyMap<string, Keyless> = new Map<string, Keyless>([
+  ['time', (_, { nowMs }) => timeReply(nowMs)],
+  ['ping', (args) => (args.length > 2 ? wrongArity('ping') : (args[1] ?? simple('PONG')))],
+  ['echo', (args) => args[1] as Buffer],
+  [
+    'select',
+    (args, { services }) => (readInt64(args[1] as Buffer) === BigInt(services.database) ? OK : OTHER_DATABASE),
+  ],
+]);
+
+export function interpreterFor({ scriptStepsMax, scriptMemoryBytes }: NodeServices['config']): Interpreter {
+  return new Interpreter({ steps: scriptStepsMax, memoryBytes: scriptMemoryBytes, redisVersion: REDIS_VERSION });
+}
+
+/** Throws TooMuch if the script exceeds a limit, and what `runOnKeys` throws. */
+export function runScript(call: ScriptCall, surroundings: Surroundings): RespValue {
+  const { script, keys, args, seed } = call;
+  const { services, protocol } = surroundings;
+  const promisesNoWrites = flagsOf(script.body)?.includes('no-writes');
+  if (call.isReadOnly && promisesNoWrites === false) return WRITE_FLAG;
+  const host = new Host(call, surroundings, call.isReadOnly || promisesNoWrites === true);
+  const bytes = withinLimits(services, () => services.lua.run(script, { keys, args, protocol, seed, host }));
+  return { kind: 'encoded', bytes };
+}
+
+class Host implements ScriptHost {
+  readonly #call: ScriptCall;
+  readonly #surroundings: Surroundings;
+  readonly #isReadOnly: boolean;
+
+  constructor(call: ScriptCall, surroundings: Surroundings, isReadOnly: boolean) {
+    this.#call = call;
+    this.#surroundings = surroundings;
+    this.#isReadOnly = isReadOnly;
+  }
+
+  call(args: readonly Buffer[]): RespValue {
+    const { spec, name } = resolve(args);
+    if (spec === undefined) return whyNotFound(name, args);
+    if (spec.flags.includes('noscript') && !spec.flags.includes('blocking')) return NOT_ALLOWED;
+    const denial = this.#denialOf(args);
+    if (denial !== undefined) return failure(`ERR The user executing the script ${DENIALS[denial.reason]}`);
+    if (this.#isReadOnly && hasEffects(spec)) return NO_WRITES;
+    if (spec.run === undefined) return (KEYLESS.get(name) ?? unavailable(name))(args, this.#surroundings);
+    const keys = keysOf(spec, args);
+    let problem = argumentProblem(this.#surroundings, args);
+    for (const key of keys) problem ??= keyProblem(key);
+    return problem ?? this.#surroundings.runOnKeys(spec.run, args, keys);
+  }
+
+  isPermitted(args: readonly Buffer[]): boolean | undefined {
+    return resolve(args).spec === undefined ? undefined : this.#denialOf(args) === undefined;
+  }
+
+  log(level: LogLevel, message: string): void {
+    this.#surroundings.services.runtime.log(level, 'script-log', { script: this.#call.script.digest, text: message });
+  }
+
+  /** A user that was deleted meanwhile has no rights. */
+  #denialOf(args: readonly Buffer[]): Pick<Denial, 'reason'> | undefined {
+    const { user } = this.#call;
+    if (user === undefined) return undefined;
+    const permissions = currentPermissions(this.#surroundings.services.keyspaces(), user);
+    return permissions === undefined ? { reason: 'command' } : permissions.denialOf(args);
+  }
+}
+
+/** `name` is that of the command, if only its subcommand or its number of arguments is wrong. */
+function whyNotFound(name: string, args: readonly Buffer[]): RespValue {
+  if (refusedByDesign(args) !== undefined) return NOT_ALLOWED;
+  const spec = commandTable().find(name)?.spec;
+  return spec === undefined || (spec.subcommands !== undefined && args.length > 1) ? UNKNOWN : WRONG_ARITY;
+}
+
+function hasEffects(spec: CommandSpec): boolean {
+  return spec.run === undefined ? spec.flags.includes('write') : !isReadOnly(spec);
+}
+
+function unavailable(name: string): Keyless {
+  const advice = 'a script sees only the keys of its slot, by name; send the command before or after the script';
+  return () => notAvailable(name.replace('|', ' ').toUpperCase(), advice, 'in a script');
+}

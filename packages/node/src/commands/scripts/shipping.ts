@@ -1,0 +1,165 @@
+/**
+ * How a script travels to its coordinator: as an internal command that names it by its digest, and carries what only the
+ * entry node knows. The body goes along only after a coordinator has said that it lacks it.
+ *
+ *   EVAL body numkeys key… arg…  ─►  run-script digest body mode seed user numkeys key… arg…
+ */
+import { Buffer } from 'node:buffer';
+import type { Script } from '../../requests/script-cache.ts';
+import type { NodeServices } from '../../requests/services.ts';
+import { readInt64 } from '../../resp/decimal.ts';
+import { NOTHING } from '../../resp/value.ts';
+import type { Session } from '../../sessions/session.ts';
+import { Refused } from '../../shard/transaction-limits.ts';
+import type { Call } from '../command-spec.ts';
+import { spells } from '../command-table.ts';
+import { integerOf } from '../common/arguments.ts';
+import { scriptWithBody } from './bodies.ts';
+
+export const RUN_SCRIPT = 'run-script';
+/** `reply-error text` takes the place of a script that cannot run. */
+export const REPLY_ERROR = 'reply-error';
+/** A coordinator rejects a request with this text, before it runs any of it. */
+export const BODY_NEEDED = 'ERR kvd: the coordinator does not have the script';
+
+const NO_SCRIPT = 'NOSCRIPT No matching script. Please use EVAL.';
+const NAME = Buffer.from(RUN_SCRIPT);
+const READ_ONLY = Buffer.from('ro');
+const COUNT_AT = 2;
+export const SHIPPED_COUNT_AT = 6;
+
+type Command = readonly Buffer[];
+
+/** One EVAL or EVALSHA, ready to run on any node. */
+export interface ScriptCall {
+  readonly script: Script;
+  /** True for EVAL_RO and EVALSHA_RO. */
+  readonly isReadOnly: boolean;
+  readonly seed: number;
+  /** Undefined for the default user. */
+  readonly user: Session['user'];
+  readonly keys: readonly Buffer[];
+  readonly args: readonly Buffer[];
+}
+
+export function isScript(command: Command): boolean {
+  const name = command[0] as Buffer;
+  return spells(name, 'eval') || spells(name, 'eval_ro') || isByDigest(command);
+}
+
+function isByDigest([name]: Command): boolean {
+  return spells(name as Buffer, 'evalsha') || spells(name as Buffer, 'evalsha_ro');
+}
+
+/** The keys after their number. None if the number is invalid. */
+export function declaredKeys(command: Command, countAt = COUNT_AT): readonly Buffer[] {
+  const count = Number(readInt64(command[countAt] as Buffer) ?? 0);
+  return count < 0 || countAt + count >= command.length ? [] : command.slice(countAt + 1, countAt + 1 + count);
+}
+
+/** In lower case; '' if the argument cannot be a digest. */
+export function digestOf(argument: Buffer): string {
+  return argument.length === 40 ? argument.toString('latin1').toLowerCase() : '';
+}
+
+/** Calls back once this node has the scripts that the commands name by digest, if any member has them. */
+export function fetchScripts({ scripts }: NodeServices, commands: readonly Command[], done: () => void): void {
+  const digests = commands.filter(isByDigest).map((command) => digestOf(command[1] as Buffer));
+  scripts.fetch(digests.filter(Boolean), done);
+}
+
+/**
+ * Stores the body of an EVAL or a queued SCRIPT LOAD as soon as the connection has read it. The command may have to wait,
+ * while an EVALSHA behind it for another slot does not.
+ */
+export function storeEarly(services: NodeServices, session: Session, name: string, command: Command): void {
+  const isLoad = name === 'script|load' && session.queued !== undefined;
+  if (!isLoad && name !== 'eval' && name !== 'eval_ro') return;
+  try {
+    scriptWithBody(services, command[isLoad ? 2 : 1] as Buffer);
+  } catch (error) {
+    // The command reports it when it runs.
+    if (!(error instanceof Refused)) throw error;
+  }
+}
+
+/** Call `fetchScripts` first. Throws Refused. */
+export function scriptCallOf({ services, session }: Call, command: Command, seed: number): ScriptCall {
+  const [name, source] = command as [Buffer, Buffer];
+  if (isByDigest(command) && digestOf(source) === '') throw new Refused(NO_SCRIPT);
+  const count = integerOf(command[COUNT_AT]);
+  if (COUNT_AT + count >= command.length) throw new Refused("ERR Number of keys can't be greater than number of args");
+  if (count < 0) throw new Refused("ERR Number of keys can't be negative");
+  const script = isByDigest(command) ? services.scripts.get(digestOf(source)) : scriptWithBody(services, source);
+  if (script === undefined) throw new Refused(NO_SCRIPT);
+  const isReadOnly = spells(name, 'eval_ro') || spells(name, 'evalsha_ro');
+  const argsAt = COUNT_AT + 1 + count;
+  return {
+    script,
+    isReadOnly,
+    seed,
+    user: session.user,
+    keys: command.slice(COUNT_AT + 1, argsAt),
+    args: command.slice(argsAt),
+  };
+}
+
+/**
+ * Replaces the scripts among the commands with internal ones. `send` gets a function that lists the commands with or
+ * without the bodies. `seed`: that of an earlier run, if there was one.
+ */
+export function ship(
+  call: Call,
+  { commands, seed }: { readonly commands: readonly Command[]; readonly seed?: number },
+  send: (shipped: (hasBodies: boolean) => readonly Command[]) => void,
+): void {
+  const prepare = (command: Command): ScriptCall | Command => {
+    try {
+      return isScript(command) ? scriptCallOf(call, command, seed ?? call.services.runtime.random.uint32()) : command;
+    } catch (error) {
+      if (!(error instanceof Refused)) throw error;
+      return [Buffer.from(REPLY_ERROR), Buffer.from(error.message)];
+    }
+  };
+  fetchScripts(call.services, commands, () => {
+    const prepared = commands.map(prepare);
+    send((hasBodies) => prepared.map((each) => ('script' in each ? encode(each, hasBodies) : each)));
+  });
+}
+
+function encode({ script, isReadOnly, seed, user, keys, args }: ScriptCall, hasBody: boolean): Command {
+  return [
+    NAME,
+    Buffer.from(script.digest, 'latin1'),
+    hasBody ? script.body : NOTHING,
+    isReadOnly ? READ_ONLY : NOTHING,
+    Buffer.from(String(seed), 'latin1'),
+    user === undefined ? NOTHING : Buffer.from(`${user.createdAt} ${user.name}`),
+    Buffer.from(String(keys.length), 'latin1'),
+    ...keys,
+    ...args,
+  ];
+}
+
+export function isShipped(command: readonly Uint8Array[]): boolean {
+  return spells(command[0] as Uint8Array, RUN_SCRIPT);
+}
+
+const DIGEST_OF_NOTHING = 'da39a3ee5e6b4b0d3255bfef95601890afd80709';
+
+/** The coordinator's side. Throws Refused with BODY_NEEDED. */
+export function decodeShipped({ scripts }: NodeServices, command: Command): ScriptCall {
+  const [, name, body, mode, seed, login] = command as [Buffer, Buffer, Buffer, Buffer, Buffer, Buffer];
+  const digest = name.toString('latin1');
+  const hasBody = body.length > 0 || digest === DIGEST_OF_NOTHING;
+  const script = scripts.get(digest) ?? (hasBody ? scripts.keep(digest, body) : undefined);
+  if (script === undefined) throw new Refused(BODY_NEEDED);
+  const space = login.indexOf(' ');
+  const user =
+    space < 0
+      ? undefined
+      : { createdAt: Number(login.toString('latin1', 0, space)), name: login.toString('utf8', space + 1) };
+  const keys = declaredKeys(command, SHIPPED_COUNT_AT);
+  const args = command.slice(SHIPPED_COUNT_AT + 1 + keys.length);
+  return { script, isReadOnly: mode.length > 0, seed: Number(seed.toString('latin1')), user, keys, args };
+}

@@ -1,0 +1,183 @@
+/** The table `redis`, through which a script reaches its host. */
+import { Buffer } from 'node:buffer';
+import type { RespProtocol } from '../resp/encoder.ts';
+import { isFailure, type RespValue } from '../resp/value.ts';
+import { sha1Hex } from '../runtime/node-mac.ts';
+import type { LogLevel } from '../runtime/runtime.ts';
+import { NUMBER, STRING } from './c-api.ts';
+import { FORMAT_STEPS, formatGeneral } from './numbers.ts';
+import { pushReply, pushTagged, withoutOuterBreaks } from './replies.ts';
+import { type Stack, VALUE_STEPS } from './stack.ts';
+
+/** What a script runs against. */
+export interface ScriptHost {
+  /** Runs a command. An exception ends the script, which cannot catch it. */
+  call(args: readonly Buffer[]): RespValue;
+  /** Whether the user may run the command. Undefined if there is no such command. */
+  isPermitted(args: readonly Buffer[]): boolean | undefined;
+  log(level: LogLevel, message: string): void;
+}
+
+/** The state of one run of a script. */
+export interface ScriptRun {
+  readonly host: ScriptHost;
+  protocol: RespProtocol;
+  /** What the host has thrown. */
+  failure: { readonly error: unknown } | undefined;
+}
+
+/** A command takes some microseconds, and a line in the log more. */
+const COMMAND_STEPS = 1000;
+const LOG_STEPS = 10_000;
+const LOG_BYTES_MAX = 1024;
+const LOG_LEVELS: readonly LogLevel[] = ['debug', 'debug', 'info', 'warn'];
+const REPLICATE_ALL = 3;
+
+const CONSTANTS = {
+  ...{ LOG_DEBUG: 0, LOG_VERBOSE: 1, LOG_NOTICE: 2, LOG_WARNING: 3 },
+  ...{ REPL_NONE: 0, REPL_AOF: 1, REPL_SLAVE: 2, REPL_REPLICA: 2, REPL_ALL: REPLICATE_ALL },
+};
+
+/** `version`: that of Redis, as INFO gives it. */
+export function pushRedisLibrary(stack: Stack, version: string, current: () => ScriptRun): void {
+  stack.pushTable();
+  stack.setFunctions({
+    call: () => (call(stack, current()) ? 1 : stack.raise()),
+    pcall: () => {
+      call(stack, current());
+      return 1;
+    },
+    acl_check_cmd: () => aclCheck(stack, current()),
+    setresp: () => setProtocol(stack, current()),
+    log: () => log(stack, current()),
+    error_reply: errorReply,
+    status_reply: () => (hasOneString(stack) ? pushTagged(stack, 'ok', stack.text(1)) : pushBadArguments(stack)),
+    sha1hex,
+    set_repl: setReplication,
+    replicate_commands: () => stack.pushBoolean(true),
+    breakpoint: () => stack.pushBoolean(false),
+    debug: () => 0,
+  });
+  const versionNumber = version.split('.').reduce((sum, part) => sum * 256 + Number(part), 0);
+  for (const [name, value] of Object.entries({ ...CONSTANTS, REDIS_VERSION_NUM: versionNumber })) {
+    stack.pushNumber(value);
+    stack.setField(-2, name);
+  }
+  stack.pushString(version);
+  stack.setField(-2, 'REDIS_VERSION');
+}
+
+/** Pushes the reply, and returns false if it is an error. */
+function call(stack: Stack, run: ScriptRun): boolean {
+  // The first failure is raised as a Lua error, which keeps the machine usable. This script has caught it.
+  if (run.failure !== undefined) throw run.failure.error;
+  const args = takeCommand(stack);
+  if (args === undefined) return false;
+  stack.machine.spend(COMMAND_STEPS);
+  let reply: RespValue;
+  try {
+    reply = run.host.call(args);
+  } catch (error) {
+    run.failure = { error };
+    return raise(stack, 'the script was aborted');
+  }
+  pushReply(stack, reply, run.protocol);
+  return !isFailure(reply);
+}
+
+/** Pops all arguments. Undefined if they are not a command; an error is then on the stack. */
+function takeCommand(stack: Stack): readonly Buffer[] | undefined {
+  const { top, machine } = stack;
+  const args: Buffer[] = [];
+  let sizeBytes = 0;
+  for (let index = 1; index <= top; index++) {
+    const type = stack.type(index);
+    if (type !== STRING && type !== NUMBER) break;
+    const argument = type === STRING ? stack.bytes(index) : numberArgument(stack, stack.number(index));
+    sizeBytes += argument.length;
+    machine.mayHold(sizeBytes);
+    args.push(argument);
+  }
+  machine.spend(top * VALUE_STEPS);
+  stack.top = 0;
+  if (top === 0) pushError(stack, 'Please specify at least one argument for this redis lib call');
+  else if (args.length < top) pushError(stack, 'Lua redis lib command arguments must be strings or integers');
+  else return args;
+  return undefined;
+}
+
+/** Lua's own conversion keeps only 14 digits. */
+function numberArgument(stack: Stack, value: number): Buffer {
+  if (!Number.isSafeInteger(value)) stack.machine.spend(FORMAT_STEPS);
+  return Buffer.from(formatGeneral(value, 17), 'latin1');
+}
+
+function aclCheck(stack: Stack, { host }: ScriptRun): number {
+  stack.machine.spend(COMMAND_STEPS);
+  const isPermitted = host.isPermitted(takeCommand(stack) ?? stack.raise());
+  return stack.pushBoolean(isPermitted ?? raise(stack, 'Invalid command passed to redis.acl_check_cmd()'));
+}
+
+function setProtocol(stack: Stack, run: ScriptRun): number {
+  if (stack.top !== 1) raise(stack, 'redis.setresp() requires one argument.');
+  const protocol = Math.trunc(stack.number(1));
+  run.protocol = protocol === 2 || protocol === 3 ? protocol : raise(stack, 'RESP version must be 2 or 3.');
+  return 0;
+}
+
+function log(stack: Stack, { host }: ScriptRun): number {
+  if (stack.top < 2) raise(stack, 'redis.log() requires two arguments or more.');
+  if (!stack.isNumeric(1)) raise(stack, 'First argument must be a number (log level).');
+  const level = LOG_LEVELS[Math.trunc(stack.number(1))] ?? raise(stack, 'Invalid debug level.');
+  const words: string[] = [];
+  for (let index = 2; index <= stack.top; index++)
+    if (stack.isText(index)) words.push(stack.bytes(index).toString('utf8', 0, LOG_BYTES_MAX));
+  stack.machine.spend(LOG_STEPS + words.length * VALUE_STEPS);
+  host.log(level, words.join(' ').slice(0, LOG_BYTES_MAX));
+  return 0;
+}
+
+/** The first word is the error's code. A single word gets the code ERR. */
+function errorReply(stack: Stack): number {
+  if (!hasOneString(stack)) return pushBadArguments(stack);
+  const [text = ''] = stack.text(1).replace(/^-/, '').split('\0', 1);
+  stack.machine.spend(text.length);
+  const space = text.indexOf(' ');
+  return pushTagged(
+    stack,
+    'err',
+    `${space < 0 ? 'ERR' : text.slice(0, space)} ${withoutOuterBreaks(text.slice(space + 1))}`,
+  );
+}
+
+function sha1hex(stack: Stack): number {
+  if (stack.top !== 1) raise(stack, 'wrong number of arguments');
+  const bytes = stack.bytes(1);
+  stack.machine.spend(FORMAT_STEPS + (bytes.length >> 1));
+  return stack.pushString(sha1Hex(bytes));
+}
+
+/** The flags have no effect: a write that only one replica had would be spread by repair anyway. */
+function setReplication(stack: Stack): number {
+  if (stack.top !== 1) raise(stack, 'redis.set_repl() requires two arguments.');
+  if ((stack.number(1) & ~REPLICATE_ALL) !== 0)
+    raise(stack, 'Invalid replication flags. Use REPL_AOF, REPL_REPLICA, REPL_ALL or REPL_NONE.');
+  return 0;
+}
+
+function hasOneString(stack: Stack): boolean {
+  return stack.top === 1 && stack.type(1) === STRING;
+}
+
+function pushBadArguments(stack: Stack): number {
+  return pushError(stack, 'wrong number or type of arguments');
+}
+
+function pushError(stack: Stack, message: string): number {
+  return pushTagged(stack, 'err', `ERR ${message}`);
+}
+
+function raise(stack: Stack, message: string): never {
+  pushError(stack, message);
+  return stack.raise();
+}
