@@ -73,6 +73,7 @@ const ROOMS = [
   'stats',
   'placement',
   'keyspaces',
+  'messaging',
   'shard',
   'background',
   'requests',

@@ -40,6 +40,7 @@ export function nodeStats(driver: Driver, running: Running, startedMs: number): 
       ...prefixed('handoff', driver.handoff.counters),
       ...prefixed('exchange', driver.antiEntropy.counters),
       ...prefixed('gossip', driver.membership.counters),
+      ...prefixed('notices', driver.messaging.broker.counters),
       ...prefixed('transport', parts.transport.counters),
     },
     hintsPending,

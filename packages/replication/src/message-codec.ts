@@ -38,6 +38,7 @@ import type {
   ForwardedWrite,
   MemberDigest,
   Message,
+  Notice,
   RefusedItem,
   ReplicaItem,
   RequestHeader,
@@ -292,6 +293,13 @@ const MESSAGES: Variants<Message, 'kind'> = {
     isLast: flag,
     trace: optional(list(step)),
   },
+  notify: {
+    stream: number,
+    isFirst: flag,
+    interests: list(structure({ topic: bytes, value: time })),
+    notices: list(structure<Notice>({ topics: list(bytes), args: list(bytes) })),
+  },
+  'notify-reply': { stream: number },
   scripts: { stream: number, flushedAt: time, scripts, offered: list(text), wanted: list(text) },
   'scripts-reply': { stream: number, flushedAt: time, scripts },
 };

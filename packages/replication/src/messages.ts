@@ -496,6 +496,28 @@ export interface ScanReplyMessage {
   readonly count?: number;
 }
 
+/** A published message or a wake-up, for the receiver's clients that are interested in one of the topics. */
+export interface Notice {
+  readonly topics: readonly Uint8Array[];
+  readonly args: readonly Uint8Array[];
+}
+
+/** Changes of the sender's interests, and notices for the receiver. None of it is stored. */
+export interface NotifyMessage {
+  readonly kind: 'notify';
+  readonly stream: number;
+  /** The receiver first forgets all earlier interests of the sender. */
+  readonly isFirst: boolean;
+  /** A value of 0 withdraws the interest. */
+  readonly interests: readonly { readonly topic: Uint8Array; readonly value: number }[];
+  readonly notices: readonly Notice[];
+}
+
+export interface NotifyReplyMessage {
+  readonly kind: 'notify-reply';
+  readonly stream: number;
+}
+
 /** Tells which ring the sender uses, and asks how far the receiver is. */
 export interface RingMessage {
   readonly kind: 'ring';
@@ -607,6 +629,8 @@ export type Message =
   | RingReplyMessage
   | ConsultMessage
   | ConsultReplyMessage
+  | NotifyMessage
+  | NotifyReplyMessage
   | ForceMessage;
 
 /**

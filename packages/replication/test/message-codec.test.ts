@@ -269,6 +269,12 @@ const FIELDS: { readonly [K in Message['kind']]: { readonly [field: string]: fc.
     isLast: fc.boolean(),
     trace: fc.option(list(step), { nil: undefined }),
   },
+  notify: {
+    isFirst: fc.boolean(),
+    interests: list(fc.record({ topic: bytes, value: count })),
+    notices: list(fc.record({ topics: list(bytes), args: list(bytes) })),
+  },
+  'notify-reply': {},
 };
 const KINDS = Object.keys(FIELDS) as Message['kind'][];
 
@@ -294,7 +300,7 @@ describe('the message codec', () => {
     const types = KINDS.map((kind) => messageType({ ...SAMPLE, kind } as Message));
     expect(types).toEqual([
       16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 31, 50, 51, 32, 33, 34, 35, 36, 37, 38, 39, 40, 41,
-      42,
+      42, 43, 44,
     ]);
   });
 

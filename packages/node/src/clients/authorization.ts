@@ -1,11 +1,13 @@
 /** Applies a user's permissions to a connection. A change of the user applies from its next command on. */
 import { Buffer } from 'node:buffer';
-import { currentPermissions, describeDenial } from '../commands/access/permissions.ts';
+import { currentPermissions, describeDenial, type Permissions } from '../commands/access/permissions.ts';
 import type { NodeServices } from '../requests/services.ts';
 import { failure, type RespValue } from '../resp/value.ts';
 import type { Session } from '../sessions/session.ts';
 
 const MONITOR = [Buffer.from('monitor')];
+/** The permissions under which each connection was last looked at. Its later commands were checked one by one. */
+const CHECKED = new WeakMap<Session, Permissions>();
 
 /** The error to reply with if the connection's user may not run the command. */
 export function whyNotPermitted(
@@ -32,11 +34,21 @@ export function whyNotPermitted(
   return failure(`NOPERM ${describeDenial(user.name, denial)}`);
 }
 
-/** True if the connection must end although it sends nothing: its user is gone, or may no longer monitor. */
+/** True if the connection must end although it sends nothing: its user is gone, or may no longer listen to what it does. */
 export function hasLostAccess(services: NodeServices, session: Session): boolean {
   if (session.user === undefined) return false;
   const permissions = currentPermissions(services.keyspaces(), session.user);
-  return (
-    permissions === undefined || (session.clients.monitors.has(session) && permissions.denialOf(MONITOR) !== undefined)
+  if (permissions === undefined) return true;
+  if (CHECKED.get(session) === permissions) return false;
+  CHECKED.set(session, permissions);
+  return listeningCommands(session).some((args) => permissions.denialOf(args) !== undefined);
+}
+
+/** The commands that would make a new connection receive what this one does. */
+function listeningCommands(session: Session): readonly (readonly Buffer[])[] {
+  const { c = [], p = [], s = [] } = session.subscriber?.names ?? {};
+  const subscriptions = Object.entries({ subscribe: c, psubscribe: p, ssubscribe: s }).flatMap(([command, names]) =>
+    Array.from(names, (name) => [Buffer.from(command), Buffer.from(name, 'latin1')]),
   );
+  return session.clients.monitors.has(session) ? [MONITOR, ...subscriptions] : subscriptions;
 }

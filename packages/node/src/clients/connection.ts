@@ -62,7 +62,7 @@ import { Fifo } from './fifo.ts';
 import { ReplyInPieces } from './reply-in-pieces.ts';
 import { guardAgainstResend } from './resends.ts';
 import { RequestStall } from './request-stall.ts';
-import { LongReply, type RespWriter } from '../resp/encoder.ts';
+import { LongReply, type RespProtocol, type RespWriter } from '../resp/encoder.ts';
 import { isHttp } from '../resp/http.ts';
 import {
   errorOf,
@@ -70,6 +70,7 @@ import {
   isArray,
   isFailure,
   isInPieces,
+  NO_ARRAY,
   type RespValue,
   type ValueInPieces,
   weightOf,
@@ -99,6 +100,14 @@ const LINGER_LOOKS = 40;
 const GIVEN_UP_MS = 100;
 
 const HTTP_REFUSAL = failure('ERR kvd: this port speaks the Redis protocol (RESP), not HTTP; try redis-cli or kvctl');
+
+/** A value that answers no command. It leaves after the replies to the commands that were taken before it. */
+interface Push {
+  readonly value: RespValue;
+  readonly protocol: RespProtocol;
+  /** The number of those commands. A blocked command is not among them. */
+  readonly after: number;
+}
 
 export interface ConnectionOwner {
   readonly services: NodeServices;
@@ -172,8 +181,9 @@ export class Connection {
   #lastWords: RespValue | undefined;
   /** A push that waits for the gap between two replies. */
   #notice: RespValue | undefined;
-  /** Values that answer no command. They leave once all replies have. */
-  readonly #pushes = new Fifo<RespValue>();
+  readonly #pushes = new Fifo<Push>();
+  /** The number of commands whose replies have been sent. */
+  #repliesSent = 0;
   /** Whether the owner counts this client as one that has given its password. */
   #isAuthenticated: boolean;
 
@@ -185,6 +195,7 @@ export class Connection {
     this.#isAuthenticated = session.authenticated;
     session.kill = () => this.destroy();
     session.push = (value) => this.#push(value);
+    session.mayWait = () => this.#mayWait();
     if (!session.authenticated) this.#decoder.limits = UNAUTHENTICATED_LIMITS;
     socket.handle({
       data: (chunk) => this.#received(chunk),
@@ -208,13 +219,26 @@ export class Connection {
 
   #push(value: RespValue): void {
     if (this.session.closing) return;
-    if (this.#output.bytes > PUSHED_BYTES_MAX) {
+    const isCrowdingOut = this.#owner.output.isFull && this.#output.isTooLarge && this.#output.isHeldUp;
+    if (this.#output.bytes > PUSHED_BYTES_MAX || isCrowdingOut) {
       this.session.closing = true;
       return this.#cutOff('client-output-overflow', { bytes: this.#output.bytes, limit: PUSHED_BYTES_MAX });
     }
-    this.#pushes.push(value);
+    const after = this.#repliesSent + this.inFlight - Number(this.#alone?.mayBlock === true);
+    this.#pushes.push({ value, protocol: this.session.protocol, after });
     this.#output.addAnswered(weightOf(value));
     this.#owner.flushLater(this);
+  }
+
+  /** A blocked command puts no load on the node. */
+  #mayWait(): boolean {
+    const entry = this.#alone;
+    if (entry === undefined || this.#closed || this.#inputEnded || this.#isStopping || this.session.closing)
+      return false;
+    this.#countLoad(this.#load - entry.load);
+    entry.load = 0;
+    entry.hasBlocked = true;
+    return true;
   }
 
   /**
@@ -222,6 +246,7 @@ export class Connection {
    * answers its commands, and closes.
    */
   finishIfCaughtUp(): void {
+    this.session.blocked?.unblock(NO_ARRAY);
     const mayHaveInput = this.#wasPaused || this.#hasUntakenInput;
     this.#wasPaused = this.#paused;
     if (mayHaveInput && !this.#inputEnded) return;
@@ -335,6 +360,8 @@ export class Connection {
     const quietMs = this.#owner.services.runtime.clock.monotonicMs() - this.#receivedMs;
     // Commands that have not started are refused: the client may have written their keys over another connection since.
     if (this.#unanswered > 0 && quietMs >= GIVEN_UP_MS) this.session.isClientGone = true;
+    if (this.session.blocked !== undefined) this.session.isClientGone = true;
+    this.session.blocked?.unblock(NO_ARRAY);
     // Hundreds of clients may leave at once.
     if (!this.#awaitsTurn && this.#owner.services.budget.isSpent) this.#awaitTurn();
     else this.#pump();
@@ -356,6 +383,8 @@ export class Connection {
     this.#forgetInput();
     this.#held = undefined;
     this.session.isClientGone = true;
+    this.session.blocked?.unblock(NO_ARRAY);
+    this.session.subscriber?.removeAll();
     this.#measure();
     this.session.clients.pause.forget(this.#goOn);
     this.#owner.closed(this);
@@ -472,7 +501,8 @@ export class Connection {
     if (queued !== undefined && session.queued === undefined) entry.requestBytes += queued.bytes;
     if (entry.resolved.name !== '') session.lastCommand = entry.resolved.name;
     const { replies } = session;
-    entry.silent = replies !== 'on';
+    // As in Redis, a subscription is always confirmed.
+    entry.silent = replies !== 'on' && !resolved.name.endsWith('subscribe');
     if (replies === 'skip') session.replies = 'on';
     this.#entries.push(entry);
     this.#requestBytes += entry.requestBytes;
@@ -601,6 +631,7 @@ export class Connection {
     if (this.#notice !== undefined) this.#writeNotice(this.#notice);
     while (this.#entries.length > 0 && bytes + writer.lengthBytes < OUTPUT_PAUSE_BYTES) {
       const entry = this.#entries.first as RunningCommand;
+      if (this.#writePush(entry)) continue;
       if (entry.mayHoldError) entry.value = this.#guarded(entry.value as RespValue, entry);
       entry.mayHoldError = false;
       const { value } = entry;
@@ -620,14 +651,11 @@ export class Connection {
         writer.endBulk();
       } else if (!this.#write(entry, value)) break;
       this.#entries.shift();
+      this.#repliesSent++;
       this.#output.addAnswered(-entry.weight);
       this.#requestBytes -= entry.requestBytes;
     }
-    while (this.#pushes.length > 0 && this.inFlight === 0 && bytes + writer.lengthBytes < OUTPUT_PAUSE_BYTES) {
-      const value = this.#pushes.shift() as RespValue;
-      writer.write(value, this.session.protocol);
-      this.#output.addAnswered(-weightOf(value));
-    }
+    while (this.inFlight === 0 && bytes + writer.lengthBytes < OUTPUT_PAUSE_BYTES && this.#writePush(undefined));
     if (this.#lastWords !== undefined && this.inFlight === 0) {
       writer.write(this.#guarded(this.#lastWords), this.session.protocol);
       this.#lastWords = undefined;
@@ -636,6 +664,16 @@ export class Connection {
     if (bytes === 0) return false;
     this.session.clients.bytesSent += bytes;
     this.#output.send(writer.take());
+    return true;
+  }
+
+  /** Writes the next push, if it is due before the reply to `next`. */
+  #writePush(next: RunningCommand | undefined): boolean {
+    const push = this.#pushes.first;
+    if (push === undefined || push.after > this.#repliesSent || next?.isHalfSent === true) return false;
+    this.#pushes.shift();
+    this.#owner.writer.write(push.value, push.protocol);
+    this.#output.addAnswered(-weightOf(push.value));
     return true;
   }
 
@@ -651,8 +689,7 @@ export class Connection {
 
   /** Does nothing while a long reply may be half sent. */
   #writeNotice(notice: RespValue): void {
-    const next = this.#entries.first;
-    if (next?.pieces !== undefined || next?.rest !== undefined) return;
+    if (this.#entries.first?.isHalfSent === true) return;
     if (this.session.protocol === 3) this.#owner.writer.write(notice, 3);
     this.#notice = undefined;
   }
@@ -694,9 +731,12 @@ export class Connection {
     }
   }
 
-  /** True while the client reads nothing, perhaps because it has not finished sending. */
+  /**
+   * True while the client reads nothing, perhaps because it has not finished sending. Also while it may be blocked: only
+   * reading shows that it has left.
+   */
   get #readsAhead(): boolean {
-    return this.#isAuthenticated && this.#output.isHeldUp && !this.#isAheadFull;
+    return this.#isAuthenticated && (this.#output.isHeldUp || this.#alone?.mayBlock === true) && !this.#isAheadFull;
   }
 
   /** One client may use its whole read-ahead buffer, although that is more than the node's share for requests. */

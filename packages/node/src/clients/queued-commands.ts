@@ -8,6 +8,7 @@ import { resolve, type Resolved } from '../commands/dispatch.ts';
 import { TOO_MANY_REQUESTS } from '../commands/common/reply-errors.ts';
 import { execSpec, watchSpec, whyNotInside } from '../commands/connection/transactions.ts';
 import { storeEarly } from '../commands/scripts/shipping.ts';
+import { whyNotWhileSubscribed } from '../commands/pubsub/pubsub.ts';
 import { showToMonitors } from '../commands/server/monitor.ts';
 import type { NodeServices } from '../requests/services.ts';
 import { whyNotPermitted } from './authorization.ts';
@@ -31,6 +32,8 @@ export function resolveFor(services: NodeServices, session: Session, args: Comma
   // The client will get NOAUTH, and nothing may be queued for it.
   if (!session.authenticated) return resolved;
   if (session.user !== undefined) resolved = authorized(services, session, args, resolved);
+  const refusal = resolved.spec && whyNotWhileSubscribed(session, resolved.name);
+  if (refusal !== undefined) return { spec: undefined, name: resolved.name, refusal };
   if (session.clients.monitors.size > 0 && resolved.spec !== undefined) showToMonitors(services, session, args);
   if (resolved.spec?.group === 'scripting') storeEarly(services, session, resolved.name, args);
   const { queued, watched } = session;

@@ -3,7 +3,7 @@ import { slotOf } from '@kvd/ring';
 import { commonSlot } from '../keyspaces/database-layout.ts';
 import { isReadOnly, keysOf, takesKeys } from '../commands/command-spec.ts';
 import { commandChain } from '../commands/command-table.ts';
-import { aloneOf, type Resolved } from '../commands/dispatch.ts';
+import { aloneOf, mayBlock, type Resolved } from '../commands/dispatch.ts';
 import { ORDERED_KEYS_MAX } from '../resp/limits.ts';
 import type { Command } from '../resp/decoder.ts';
 import type { LongReply, RespProtocol } from '../resp/encoder.ts';
@@ -64,6 +64,9 @@ export class RunningCommand implements PipelinedCall, QueuedCommand<RunningComma
   place: Place | undefined = undefined;
   /** When the command arrived, or for a large one when it started; monotonic ms. */
   startedMs = 0;
+  mayBlock = false;
+  /** True if the command has waited for another client. Its time is then not counted. */
+  hasBlocked = false;
   protocol: RespProtocol;
   /** True when CLIENT REPLY has switched the reply off. */
   silent = false;
@@ -87,6 +90,11 @@ export class RunningCommand implements PipelinedCall, QueuedCommand<RunningComma
     return this.writes || (!this.hasKeys && this.resolved.spec?.flags.includes('write') === true);
   }
 
+  /** Whether a part of its reply may have been sent. */
+  get isHalfSent(): boolean {
+    return this.pieces !== undefined || this.rest !== undefined;
+  }
+
   get next(): RunningCommand | undefined {
     return this.entries[0]?.behind?.command;
   }
@@ -107,6 +115,8 @@ export class RunningCommand implements PipelinedCall, QueuedCommand<RunningComma
     this.writes = this.hasKeys && !isReadOnly(spec);
     const alone = this.hasKeys ? spec.alone : aloneOf(spec, this.args);
     this.alone = isLong || alone === true || (alone === 'behind-keys' && !this.#connection.queues.isEmpty);
+    this.mayBlock = mayBlock(spec, this.args);
+    this.alone ||= this.mayBlock;
     if (this.alone || !this.hasKeys) return;
     this.slot = commonSlot(this.services, keys);
     const queue = this.session.isOrdered ? ONLY_QUEUE : this.slot;
@@ -124,7 +134,7 @@ const SECRET_COMMANDS = new Set(['auth', 'hello', 'config|set', 'acl|setuser', '
 /** Records the statistics of an answered command: its duration, whether it failed, and the slow log. */
 export function measure(entry: RunningCommand, nowMs: number): void {
   const { session, services } = entry;
-  const elapsedMs = nowMs - entry.startedMs;
+  const elapsedMs = entry.hasBlocked ? 0 : nowMs - entry.startedMs;
   const { times, slowLog, commandStats, commands } = session.clients;
   if (entry.hasKeys) commands.answered(elapsedMs, nowMs);
   const { name } = entry.resolved;

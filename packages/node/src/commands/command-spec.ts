@@ -127,6 +127,10 @@ export interface CommandSpec {
   readonly handler?: Handler;
   /** What the command does to the keys of one slot. A command needs it to run inside MULTI, or together with others. */
   readonly run?: Run;
+  /** Whether the command may wait for a write of another client. Its `run` never does. */
+  readonly mayBlock?: (args: readonly Buffer[]) => boolean;
+  /** With `mayBlock`: runs in place of `run` once the client waits. It writes nothing when it finds nothing. */
+  readonly runAgain?: Run;
   /** The same as `run`, for a command that can be answered from records that the entry node has read. */
   readonly read?: Read;
   /** The source of `run`, for a command that can travel as one operation. */

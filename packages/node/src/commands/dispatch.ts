@@ -5,6 +5,9 @@
 import { ACL_COMMAND } from './access/acl.ts';
 import { MONITOR_COMMAND } from './server/monitor.ts';
 import { BACKUP_COMMAND } from './cluster/backup.ts';
+import { BLOCKING_POPS } from './blocking/blocking-pops.ts';
+import { isPublish } from './pubsub/publish.ts';
+import { PUBSUB_COMMANDS } from './pubsub/pubsub.ts';
 import { BIT_COMMANDS } from './strings/bits.ts';
 import { CHANGE_COMMANDS } from './strings/changes.ts';
 import { CLUSTER_COMMAND } from './cluster/cluster.ts';
@@ -64,6 +67,8 @@ commandTable().add([
   ...SET_TYPE_COMMANDS,
   ...SORTED_SET_COMMANDS,
   ...LIST_COMMANDS,
+  ...BLOCKING_POPS,
+  ...PUBSUB_COMMANDS,
   ...STREAM_COMMANDS,
   ...SCRIPT_COMMANDS,
   ...FIELD_EXPIRY_COMMANDS,
@@ -110,7 +115,13 @@ export function isHeldBack(
 }
 
 function mayWrite(spec: CommandSpec, args: readonly Buffer[]): boolean {
-  return spec.flags.includes('write') || (isScript(args) && !isReadOnly(spec));
+  return spec.flags.includes('write') || isPublish(spec) || (isScript(args) && !isReadOnly(spec));
+}
+
+/** Whether the command, or the one behind its prefix, may wait for a write of another client. */
+export function mayBlock(spec: CommandSpec, args: readonly Buffer[]): boolean {
+  if (spec.behind === undefined) return spec.mayBlock?.(args) === true;
+  return commandChain(args).some(([each, own]) => each.spec.mayBlock?.(own) === true);
 }
 
 /**

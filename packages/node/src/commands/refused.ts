@@ -26,14 +26,6 @@ const COMMANDS: ReadonlyMap<string, string> = new Map([
     'save bgsave',
   ),
   ...because('there are no function libraries; send the code with EVAL or SCRIPT LOAD', 'fcall fcall_ro function'),
-  ...because(
-    'no command waits for a write of another client; send the same without the B, and again after a moment where it finds nothing',
-    'blpop brpop blmove blmpop brpoplpush bzpopmin bzpopmax bzmpop',
-  ),
-  ...because(
-    'nodes do not pass messages between clients; use a message broker beside kvd',
-    'subscribe unsubscribe psubscribe punsubscribe ssubscribe sunsubscribe publish spublish pubsub',
-  ),
   ['shutdown', 'a client does not stop a node; send SIGTERM to kvd, which answers what it has begun and then ends'],
   ['debug', 'it would show or harm the inside of one node; KVD.EXPLAIN, KVD.LOCATE and KVD.STATS show what happens'],
   [

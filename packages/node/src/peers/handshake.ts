@@ -31,10 +31,12 @@ import {
 export const CAPABILITY_TIME = 1;
 /** Messages may be compressed. */
 export const CAPABILITY_COMPRESSION = 2;
+/** The node takes `notify` messages. */
+export const CAPABILITY_NOTICES = 4;
 /** The messages that share Lua scripts are understood. */
 export const CAPABILITY_SCRIPTS = 8;
 /** Bits of what this code can do. */
-export const CAPABILITIES = CAPABILITY_SCRIPTS | CAPABILITY_TIME | CAPABILITY_COMPRESSION;
+export const CAPABILITIES = CAPABILITY_SCRIPTS | CAPABILITY_TIME | CAPABILITY_COMPRESSION | CAPABILITY_NOTICES;
 
 /** What this node says of itself. */
 export interface Identity {

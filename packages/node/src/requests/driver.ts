@@ -29,6 +29,7 @@ import { Alarm } from '../background/alarm.ts';
 import { RingChanges } from '../background/ring-changes.ts';
 import { KeyspaceSpread } from '../keyspaces/spread.ts';
 import { CAPABILITY_SCRIPTS } from '../peers/handshake.ts';
+import { CAPABILITY_NOTICES } from '../peers/handshake.ts';
 import type { PlacementChanged } from '../placement/placement.ts';
 import { AcrossDatacenters } from './across-datacenters.ts';
 import { backgroundMachines } from './background-machines.ts';
@@ -39,6 +40,7 @@ import { ForwardedWrites } from './forwarded-writes.ts';
 import { KeyCounter } from './key-count.ts';
 import { LocalWrites } from './local-writes.ts';
 import { MemberStatus } from './member-status.ts';
+import { type Messaging, nodeMessaging } from './node-messaging.ts';
 import type { NodeParts } from './node-parts.ts';
 import { refusalOfOutdated, withoutOutdatedData } from './outdated-peers.ts';
 import { PeerWatch } from './peer-watch.ts';
@@ -114,6 +116,7 @@ export class Driver {
   readonly scans: ScanReader;
   readonly copies: CopyCounter;
   readonly keys: KeyCounter;
+  readonly messaging: Messaging;
   readonly scripts: SharedScripts;
   readonly #local: LocalWrites;
   readonly #forwarded: ForwardedWrites;
@@ -242,6 +245,7 @@ export class Driver {
     this.#replicaRequests = new ReplicaRequests(this, this.#watch);
     this.#gateway = new DatacenterGateway(this, this.router, this.readRouter);
     this.ringAdmin = new RingAdmin(this, this.membership);
+    this.messaging = nodeMessaging(this);
   }
 
   /** Monotonic ms. */
@@ -345,6 +349,7 @@ export class Driver {
       this.writes.ringChanged(now);
       this.whole.forget();
       this.antiEntropy.fill(now);
+      this.messaging.waitingClients.wakeAll();
       const ahead = this.#ahead;
       this.#ahead = [];
       for (const { epoch, run } of ahead) {
@@ -363,13 +368,17 @@ export class Driver {
       this.keyspaces.connected(node);
       this.scripts.connected(node);
       this.changes.connected(node, this.now());
+      if (this.parts.transport.can(node, CAPABILITY_NOTICES)) this.messaging.broker.connected(node);
     });
   }
 
   /** Called when the connection that carries the node's requests opens or closes. */
   calledBy(node: string, isThere: boolean): void {
     this.status.calledBy(node, isThere ? this.now() : undefined);
-    this.#events.run(() => this.#watch.calledBy(node, isThere, this.now()));
+    this.#events.run(() => {
+      this.#watch.calledBy(node, isThere, this.now());
+      this.messaging.broker.forget(node);
+    });
   }
 
   disconnected(node: string): void {
@@ -395,6 +404,7 @@ export class Driver {
       this.keyspaces.unreachable(node);
       this.scripts.unreachable(node);
       this.changes.unreachable(node, now);
+      this.messaging.broker.disconnected(node);
     });
   }
 
@@ -438,6 +448,7 @@ export class Driver {
       this.scripts.tick(now);
       this.whole.tick(now);
       this.changes.tick(now);
+      this.messaging.broker.tick(now);
       // Tick the router after it has received the local coordinator's latest outcomes: they say more than "no answer".
       this.#events.run(() => this.router.tick(now));
     });
@@ -466,6 +477,7 @@ export class Driver {
       this.#stopRequests();
       this.keyspaces.stop();
       this.changes.stop();
+      this.messaging.broker.stop();
     });
     this.#watch.stop();
     this.ringAdmin.stop();
@@ -538,6 +550,7 @@ export class Driver {
       this.#forwarded.flush();
       this.groups.flush(now);
       this.across.writes.flush(now);
+      this.messaging.broker.flush();
     });
     this.#doing('');
   }
@@ -594,6 +607,9 @@ export class Driver {
       case 'scripts':
       case 'scripts-reply':
         return this.scripts.receive(from, message);
+      case 'notify':
+      case 'notify-reply':
+        return this.messaging.broker.receive(from, message);
       case 'force':
         return this.parts.forced.take(message);
       case 'ring':

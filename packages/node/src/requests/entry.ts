@@ -60,6 +60,8 @@ export class Entry implements NodeServices {
   readonly budget: TurnBudget;
   readonly access: Access;
   readonly hot: HotKeys;
+  readonly subscriptions: NodeServices['subscriptions'];
+  readonly waitingClients: NodeServices['waitingClients'];
   readonly checkpoints: Checkpoints;
   readonly applicants: Applicants;
   readonly scripts: SharedScripts;
@@ -84,6 +86,8 @@ export class Entry implements NodeServices {
     this.budget = parts.budget;
     this.access = parts.access;
     this.applicants = parts.applicants;
+    this.subscriptions = driver.messaging.subscriptions;
+    this.waitingClients = driver.messaging.waitingClients;
     this.scripts = driver.scripts;
     this.lua = parts.lua;
     this.checkpoints =

@@ -22,6 +22,8 @@ import type { TableChange } from '../keyspaces/registry.ts';
 import type { ConsistencyOverrides } from '../keyspaces/consistency.ts';
 import type { FlushOutcome } from '../keyspaces/flush.ts';
 import type { SpreadDone } from '../keyspaces/spread.ts';
+import type { Subscriptions } from '../messaging/subscriptions.ts';
+import type { WaitingClients } from '../messaging/waiting-clients.ts';
 import type { HotKeys } from '../stats/hot-keys.ts';
 import type { RemoteDatacenter } from './across-datacenters.ts';
 import type { Trace } from './request-traces.ts';
@@ -112,6 +114,9 @@ export interface NodeServices {
   readonly access: Access;
   /** What the clients of this node ask for most. */
   readonly hot: HotKeys;
+  readonly subscriptions: Subscriptions;
+  /** The clients of this node that are blocked. */
+  readonly waitingClients: WaitingClients;
   /** The checkpoints that backups are reading. */
   readonly checkpoints: Checkpoints;
   /** The bodies of the Lua scripts that the cluster knows. */

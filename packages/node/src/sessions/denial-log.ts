@@ -3,7 +3,7 @@ const ENTRIES_MAX = 128;
 const GROUPED_MS = 60_000;
 
 export interface Denied {
-  readonly reason: 'auth' | 'command' | 'key';
+  readonly reason: 'auth' | 'command' | 'key' | 'channel';
   readonly context: 'toplevel' | 'multi';
   readonly object: string;
   readonly user: string;

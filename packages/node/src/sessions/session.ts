@@ -1,6 +1,7 @@
 /** What the node knows of one client between its commands. */
 import type { Consistency, Keyspace } from '@kvd/replication';
 import type { CausalSession } from './causal-session.ts';
+import type { Subscriber } from '../messaging/subscriptions.ts';
 import type { RespProtocol } from '../resp/encoder.ts';
 import type { RespValue } from '../resp/value.ts';
 import type { NodeServices } from '../requests/services.ts';
@@ -26,6 +27,12 @@ export interface SessionOptions {
    * @default true
    */
   readonly authenticated?: boolean;
+}
+
+/** A command that waits for a write of another client. */
+export interface Blocked {
+  /** Ends the wait with this reply, unless an attempt that is under way finds something. */
+  unblock(reply: RespValue): void;
 }
 
 /** The state that a client can set for itself. RESET restores the defaults. */
@@ -70,8 +77,14 @@ export class Session {
   replies: 'on' | 'off' | 'skip' = 'on';
   /** Closes the connection synchronously. The connection sets this function. */
   kill: () => void = () => {};
-  /** Sends a value that answers no command, once no reply is due. The connection sets this function. */
+  /** Sends a value that answers no command, after the replies to earlier commands. The connection sets this function. */
   push: (value: RespValue) => void = () => {};
+  /** The command that the client is blocked in. */
+  blocked: Blocked | undefined;
+  /** Called when a command is about to wait. Returns false if it must not. The connection sets this function. */
+  mayWait: () => boolean = () => true;
+  /** Set by the first subscription. */
+  subscriber: Subscriber | undefined;
   /** No command is taken after this one; its reply is sent, then the connection ends. */
   closing = false;
   /**
@@ -111,6 +124,11 @@ export class Session {
     return made;
   }
 
+  /** True while a RESP2 client has subscriptions. It then cannot send ordinary commands. */
+  get isOnlyListening(): boolean {
+    return this.protocol === 2 && this.subscriber?.isSubscribed === true;
+  }
+
   get userName(): string {
     return this.user?.name ?? 'default';
   }
@@ -125,6 +143,7 @@ export class Session {
   reset(): void {
     this.user = undefined;
     this.clients.monitors.delete(this);
+    this.subscriber?.removeAll();
     this.protocol = 2;
     this.replies = 'on';
     this.name = '';

@@ -82,6 +82,8 @@ export interface RecordKeeperDependencies extends EngineWith<'sums' | 'parts' | 
 export class RecordKeeper {
   /** Keys whose last value `expire` has found expired. */
   expiredKeys = 0;
+  /** Called with the address of each record that is put into a batch. */
+  onPut: (address: Uint8Array) => void = () => {};
   /** The storage key up to which records are counted, itself included; undefined: all are. */
   frontier: Buffer | undefined;
   /**
@@ -112,6 +114,7 @@ export class RecordKeeper {
     const key = storageKey(address, FAMILY.records);
     databases.use(databaseOfAddress(address), batch);
     batch.put(key, state);
+    this.onPut(address);
     const isPlain = this.#new.read(state) && (before === undefined || this.#old.read(before));
     if (isPlain && this.#isCounted(key)) return this.#movePlain(batch, address, before && this.#old, known);
     const old = before === undefined ? undefined : hashedRecord(seed, address, before, known.before);

@@ -359,10 +359,6 @@ describe('connection', () => {
     ['CONFIG SET a b', "-ERR Unknown option or number of arguments for CONFIG SET - 'a'"],
     ['HAST k f v', "-ERR unknown command 'HAST', with args beginning with: 'k' 'f' 'v'"],
     [
-      'BLPOP k 0',
-      '-ERR kvd: BLPOP is not available: no command waits for a write of another client; send the same without the B, and again after a moment where it finds nothing',
-    ],
-    [
       'SAVE',
       '-ERR kvd: SAVE is not available: every write is on disk when it is answered; kvctl backup makes a backup of the running cluster',
     ],

@@ -28,6 +28,8 @@ import {
   type WriteOutcome,
 } from '@kvd/replication';
 import { parseInitialMembers, Ring, slotOf } from '@kvd/ring';
+import { Broker } from '../../src/messaging/broker.ts';
+import { Subscriptions } from '../../src/messaging/subscriptions.ts';
 import { HotKeys } from '../../src/stats/hot-keys.ts';
 import { Applicants } from '../../src/placement/applicants.ts';
 import { Access } from '../../src/settings/access.ts';
@@ -82,6 +84,8 @@ export class MemoryServices implements NodeServices {
     peers: () => [],
     hybridNow: () => 0,
   });
+  readonly subscriptions: Subscriptions;
+  readonly waitingClients = { size: 0 };
   readonly lua: Interpreter;
   readonly time: ManualTime;
   readonly requests: Request[] = [];
@@ -137,6 +141,8 @@ export class MemoryServices implements NodeServices {
       ...options.runtime,
     };
     this.budget = of?.first.budget ?? new TurnBudget(this.runtime);
+    this.subscriptions =
+      of?.first.subscriptions ?? new Subscriptions(new Broker({ self: 'n1', timers: this.time, flushSoon: () => {} }));
     this.lua = of?.first.lua ?? interpreterFor(this.config);
     this.access = of?.first.access ?? new Access(this.config, this.runtime);
     this.#ring = Ring.initial(parseInitialMembers(this.config.initialMembers), { replicas: 2 });

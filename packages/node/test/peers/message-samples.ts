@@ -113,6 +113,8 @@ const MESSAGES: Samples<Message, 'kind'> = {
     ranges: [{ shared: 5, rest: token, sum: hash }],
   },
   'exchange-ranges-reply': { status: 'ok', differing: [1] },
+  notify: { isFirst: true, interests: [{ topic: token, value: 3 }], notices: [{ topics: [token], args: [record] }] },
+  'notify-reply': {},
 };
 
 function sample(name: string, kind: string, fields: object): readonly [string, Message] {

@@ -11,8 +11,8 @@ import { keyFlagsAt } from '../server/key-specs.ts';
 import type { KeyPattern, Selector, User } from './user.ts';
 
 export interface Denial {
-  readonly reason: 'command' | 'key';
-  /** The name of the command, or the key. */
+  readonly reason: 'command' | 'key' | 'channel';
+  /** The name of the command, the key or the channel. */
   readonly object: string;
 }
 
@@ -33,7 +33,7 @@ export class Permissions {
     for (const [command, own] of commandChain(args)) {
       if (command.spec.flags.includes('no_auth')) continue;
       const denials = this.#selectors.map((selector) => selector.denialOf(command, own));
-      if (!denials.includes(undefined)) return denials.find((denial) => denial?.reason === 'key') ?? denials[0];
+      if (!denials.includes(undefined)) return denials.find((denial) => denial?.reason !== 'command') ?? denials[0];
     }
     return undefined;
   }
@@ -42,10 +42,12 @@ export class Permissions {
 class CompiledSelector {
   readonly #commands: readonly string[];
   readonly #keys: readonly (KeyPattern & { readonly glob: Glob })[];
+  readonly #channels: readonly (readonly [pattern: string, glob: Glob])[];
   /** By the full name of each command so far: the rules that can apply to it, the last one first. */
   readonly #relevant = new Map<string, readonly string[]>();
 
-  constructor({ commands, keys }: Selector) {
+  constructor({ commands, keys, channels }: Selector) {
+    this.#channels = channels.map((pattern) => [pattern, new Glob(Buffer.from(pattern, 'latin1'))]);
     this.#commands = commands;
     this.#keys = keys.map((each) => ({ ...each, glob: new Glob(Buffer.from(each.pattern, 'latin1')) }));
   }
@@ -54,6 +56,8 @@ class CompiledSelector {
     const { spec, name } = command;
     if (!this.#allows(command, args)) return { reason: 'command', object: name };
     if (spec.behind !== undefined) return undefined;
+    const channel = channelsOf(name, args).find((each) => !this.#mayUse(each, name === 'psubscribe'));
+    if (channel !== undefined) return { reason: 'channel', object: channel.toString('utf8', 0, OBJECT_BYTES_MAX) };
     const keys = keysOf(spec, args);
     const denied = keys.find((key, i) => !this.#mayAccess(key, keyFlagsAt(spec, args, i)));
     if (denied !== undefined) return { reason: 'key', object: denied.toString('utf8', 0, OBJECT_BYTES_MAX) };
@@ -74,6 +78,13 @@ class CompiledSelector {
     return rules.find((rule) => !rule.startsWith(`+${name}|`) || rule === withArgument())?.startsWith('+') === true;
   }
 
+  /** As in Redis, a pattern must be one of the user's own, letter for letter. */
+  #mayUse(channel: Buffer, isPattern: boolean): boolean {
+    return this.#channels.some(([pattern, glob]) =>
+      isPattern ? pattern === '*' || pattern === channel.toString('latin1') : glob.matches(channel),
+    );
+  }
+
   /** As in Redis, a command that neither reads nor writes a key's content, such as EXISTS, needs either right. */
   #mayAccess(key: Buffer, flags: readonly string[]): boolean {
     const [reads, writes] = [flags.includes('access'), flags.some((flag) => WRITING_FLAGS.includes(flag))];
@@ -81,6 +92,11 @@ class CompiledSelector {
       ({ access, glob }) => !(reads && access === 'W') && !(writes && access === 'R') && glob.matches(key),
     );
   }
+}
+
+function channelsOf(name: string, args: readonly Buffer[]): readonly Buffer[] {
+  if (name === 'publish' || name === 'spublish') return args.slice(1, 2);
+  return name === 'subscribe' || name === 'psubscribe' || name === 'ssubscribe' ? args.slice(1) : [];
 }
 
 const COMPILED = new WeakMap<UserEntry, Permissions>();
@@ -105,6 +121,6 @@ export function currentPermissions(table: KeyspaceTable, login: NonNullable<Sess
 
 /** The words of Redis, without the prefix NOPERM. */
 export function describeDenial(user: string, { reason, object }: Denial): string {
-  const what = reason === 'key' ? `access the '${object}' key` : `run the '${object}' command`;
+  const what = reason === 'command' ? `run the '${object}' command` : `access the '${object}' ${reason}`;
   return `User ${user} has no permissions to ${what}`;
 }

@@ -4,6 +4,7 @@ import type { RespValue } from '../../resp/value.ts';
 
 const LF = 0x0a;
 const BULK = 0x24;
+const DOUBLE = 0x2c;
 
 /** The bytes of a reply that is `encoded`, or the first of its `pieces`. */
 export function bytesOfReply(reply: RespValue): Buffer {
@@ -22,14 +23,20 @@ export function isNull(source: Buffer): boolean {
   return source[0] !== BULK || numberAt(source).value < 0;
 }
 
-/** The bulk strings of a reply in order, at any depth. It must contain only arrays and bulk strings. */
+/** Whether an encoded reply is null or the null array, in either protocol. */
+export function isNothing(reply: RespValue): boolean {
+  if (typeof reply !== 'object' || reply === null || !('kind' in reply) || reply.kind !== 'encoded') return false;
+  return /^(_|[$*]-1)\r\n/.test(bytesOfReply(reply).toString('latin1', 0, 5));
+}
+
+/** The bulk strings of a reply in order, at any depth, with doubles as their text. It must have nothing else but arrays. */
 export function bulkStrings(source: Buffer): readonly Buffer[] {
   const items: Buffer[] = [];
   for (let at = 0; at < source.length; ) {
     const { value: length, end } = numberAt(source, at);
-    const isBulk = source[at] === BULK;
-    if (isBulk) items.push(source.subarray(end, end + length));
-    at = isBulk ? end + length + 2 : end;
+    if (source[at] === BULK) items.push(source.subarray(end, end + length));
+    else if (source[at] === DOUBLE) items.push(source.subarray(at + 1, end - 2));
+    at = source[at] === BULK ? end + length + 2 : end;
   }
   return items;
 }

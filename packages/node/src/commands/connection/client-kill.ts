@@ -11,12 +11,12 @@ import { int64Of, optionName, SYNTAX } from '../common/arguments.ts';
 
 type Filter = (other: Session) => boolean;
 
-/** Whether the client type of Redis is `normal`, the only one that kvd has. Throws Refused for an unknown type. */
-export function isNormalType(type: string): boolean {
+/** The filter for a client type of Redis. Throws Refused for an unknown type. */
+export function hasType(type: string): Filter {
   const name = type.toLowerCase();
-  if (['master', 'replica', 'slave', 'pubsub'].includes(name)) return false;
-  if (name !== 'normal') throw new Refused(`ERR Unknown client type '${type}'`);
-  return true;
+  if (!['normal', 'master', 'replica', 'slave', 'pubsub'].includes(name))
+    throw new Refused(`ERR Unknown client type '${type}'`);
+  return ({ subscriber }) => name === (subscriber?.isSubscribed ? 'pubsub' : 'normal');
 }
 
 /** `CLIENT KILL address`, or filters that must all match. Answers how many connections were ended. */
@@ -50,10 +50,8 @@ function filterOf({ services }: Call, name: string, value: string): Filter {
       const createdMsMax = services.runtime.clock.monotonicMs() - Number(seconds) * 1000;
       return (other) => other.createdMs <= createdMsMax;
     }
-    case 'TYPE': {
-      const isNormal = isNormalType(value);
-      return () => isNormal;
-    }
+    case 'TYPE':
+      return hasType(value);
     case 'ADDR':
       return (other) => other.address === value;
     case 'LADDR':

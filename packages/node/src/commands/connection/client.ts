@@ -1,9 +1,9 @@
 /** CLIENT: names and configures the connection, and lists and pauses the other clients. */
 import { addressText } from '../../runtime/address.ts';
-import { failure, mapOf, OK, setOf, verbatim } from '../../resp/value.ts';
+import { failure, mapOf, NO_ARRAY, OK, setOf, verbatim } from '../../resp/value.ts';
 import { readDecimal } from '../../resp/decimal.ts';
 import type { Session } from '../../sessions/session.ts';
-import { isNormalType, kill } from './client-kill.ts';
+import { hasType, kill } from './client-kill.ts';
 import type { Call, CommandSpec, Handler } from '../command-spec.ts';
 import { NOT_AN_INTEGER, notAvailable, SYNTAX_ERROR, wrongUse } from '../common/reply-errors.ts';
 import { container, family } from '../spec-builders.ts';
@@ -37,7 +37,7 @@ function listed({ args, session: { clients } }: Call): Iterable<Session> {
   if (args.length === 2) return clients.sessions();
   const option = optionName(args[2]);
   if (option === 'TYPE' && args.length === 4) {
-    return isNormalType((args[3] as Buffer).toString('latin1', 0, 128)) ? clients.sessions() : [];
+    return [...clients.sessions()].filter(hasType((args[3] as Buffer).toString('latin1', 0, 128)));
   }
   if (option !== 'ID' || args.length === 3) throw new Refused(SYNTAX);
   const ids = args.slice(3).map((word) => readDecimal(word));
@@ -53,7 +53,7 @@ function reply(call: Call): void {
   call.reply(OK);
 }
 
-/** No command of kvd blocks, so nobody is ever unblocked. */
+/** `CLIENT UNBLOCK id [TIMEOUT | ERROR]`, for a client of this node. */
 function unblock(call: Call): void {
   const [, , id, how] = call.args as readonly [Buffer, Buffer, Buffer, Buffer?];
   if (call.args.length > 4) return call.reply(wrongUse('client', call.args[1] as Buffer));
@@ -61,7 +61,10 @@ function unblock(call: Call): void {
   if (word !== undefined && word !== 'TIMEOUT' && word !== 'ERROR') {
     return call.reply(failure('ERR CLIENT UNBLOCK reason should be TIMEOUT or ERROR'));
   }
-  call.reply(Number.isSafeInteger(readDecimal(id)) ? 0 : NOT_AN_INTEGER);
+  if (!Number.isSafeInteger(readDecimal(id))) return call.reply(NOT_AN_INTEGER);
+  const blocked = call.session.clients.get(readDecimal(id))?.blocked;
+  blocked?.unblock(word === 'ERROR' ? failure('UNBLOCKED client unblocked via CLIENT UNBLOCK') : NO_ARRAY);
+  call.reply(blocked === undefined ? 0 : 1);
 }
 
 /** One line, with the fields and the order of Redis 7.4; what kvd does not have is 0. */
@@ -69,8 +72,19 @@ function describe(call: Call, session: Session): string {
   const { clock } = call.services.runtime;
   const { host, port } = call.services.config;
   const seconds = (sinceMs: number): number => Math.floor((clock.monotonicMs() - sinceMs) / 1000);
-  const { queued, noEvict, noTouch } = session;
-  const flags = `${session.clients.monitors.has(session) ? 'O' : ''}${queued === undefined ? '' : 'x'}${noEvict ? 'e' : ''}${noTouch ? 'T' : ''}`;
+  const { queued, noEvict, noTouch, subscriber, blocked } = session;
+  const isMonitor = session.clients.monitors.has(session);
+  const flags = [
+    isMonitor && 'O',
+    subscriber?.isSubscribed && 'P',
+    queued && 'x',
+    blocked && 'b',
+    noEvict && 'e',
+    noTouch && 'T',
+  ]
+    .filter(Boolean)
+    .join('');
+  const { c, p, s } = subscriber?.names ?? {};
   const fields = [
     `id=${session.id}`,
     `addr=${session.address}`,
@@ -80,7 +94,7 @@ function describe(call: Call, session: Session): string {
     `age=${seconds(session.createdMs)}`,
     `idle=${seconds(session.lastActiveMs)}`,
     `flags=${flags === '' ? 'N' : flags}`,
-    `db=${session.database} sub=0 psub=0 ssub=0`,
+    `db=${session.database} sub=${c?.size ?? 0} psub=${p?.size ?? 0} ssub=${s?.size ?? 0}`,
     `multi=${queued?.commands.length ?? -1} watch=${session.watched.size}`,
     `qbuf=0 qbuf-free=0 argv-mem=0 multi-mem=${queued?.bytes ?? 0}`,
     'rbs=0 rbp=0 obl=0 oll=0 omem=0 tot-mem=0 events=r',

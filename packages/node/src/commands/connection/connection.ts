@@ -25,7 +25,7 @@ const NAME_BYTES_MAX = 1024;
 
 function ping(call: Call): void {
   if (call.args.length > 2) return call.reply(wrongArity('ping'));
-  call.reply(call.args[1] ?? PONG);
+  call.reply(call.session.isOnlyListening ? ['pong', call.args[1] ?? ''] : (call.args[1] ?? PONG));
 }
 
 function echo(call: Call): void {

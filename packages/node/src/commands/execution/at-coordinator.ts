@@ -32,6 +32,8 @@ import {
   writeFailed,
   type WriteFailure,
 } from '../common/reply-errors.ts';
+import { bulkStrings, bytesOfReply } from '../common/encoded-replies.ts';
+import { publish } from '../pubsub/publish.ts';
 import { withSteps } from '../common/several-writes.ts';
 import { collect, replyInPieces, REST_LOST } from './reply-pieces.ts';
 import type { RequestOptions } from '../../requests/services.ts';
@@ -173,13 +175,25 @@ function send(call: Call, request: CommandsThere, done: (replies: readonly RespV
     if (outcome.result.value === undefined) return done(undefined);
     const read = isRead ? watchOf(call, key) : undefined;
     if (read !== undefined) noteRead(read, VersionVector.decode(outcome.context));
-    const results = sequenceResults(outcome.result);
+    const results = afterPublishing(call, sequenceResults(outcome.result));
     if (results.length === request.commands.length) return done(results.map(replyOf));
     const reply = replyInPieces(call, key, consistency, results);
     if (request.takesPieces) done([reply]);
     else collect(call, reply, (whole) => (whole === undefined ? call.reply(REST_LOST) : done([whole])));
   };
   sendWrite(call, key, operation, isRead ? ofReads(consistency) : consistency, settled, request.options);
+}
+
+/**
+ * Runs each PUBLISH that scripts have left to this node, and returns the other results. So a message is sent at most
+ * once, after the script's writes, and in order with the client's other messages.
+ */
+function afterPublishing({ services }: Call, results: readonly SequenceResult[]): readonly SequenceResult[] {
+  const isPublish = (result: SequenceResult | undefined): boolean =>
+    result !== undefined && 'applied' in result && !result.applied;
+  if (!isPublish(results.at(-1))) return results;
+  for (const result of results.filter(isPublish)) publish(services, bulkStrings(bytesOfReply(replyOf(result))));
+  return results.filter((result) => !isPublish(result));
 }
 
 function replyOf(result: SequenceResult): RespValue {

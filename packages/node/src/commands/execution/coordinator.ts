@@ -11,7 +11,7 @@ import {
 } from '@kvd/replication';
 import type { LookedAt } from '../../requests/node-parts.ts';
 import type { NodeServices } from '../../requests/services.ts';
-import { type RespProtocol, RespWriter } from '../../resp/encoder.ts';
+import { encodeReply, type RespProtocol, RespWriter } from '../../resp/encoder.ts';
 import { failure, NOTHING, type RespValue } from '../../resp/value.ts';
 import { LongRead } from '../../shard/long-read.ts';
 import type { OpenRead, OpenReads } from '../../shard/open-reads.ts';
@@ -20,6 +20,7 @@ import { bytesIn } from '../../shard/request-budget.ts';
 import { Refused, TooMuch } from '../../shard/transaction-limits.ts';
 import type { Run, Transaction } from '../../shard/transaction.ts';
 import { keysOf, TYPE_OF_GROUP } from '../command-spec.ts';
+import { isNothing } from '../common/encoded-replies.ts';
 import { resolve } from '../dispatch.ts';
 import { removeSome } from './large-removals.ts';
 import { internalSpec, NEXT_PIECE, unwrapped } from './internal-commands.ts';
@@ -35,7 +36,10 @@ export function commandsAtCoordinator(
   return (transaction, operation) => {
     const protocol = operation.protocol === 3 ? 3 : 2;
     const replies: SequenceResult[] = [];
-    const replyToScript = operation.commands.some(isShipped) ? scriptsOn(transaction, services(), protocol) : undefined;
+    const published: SequenceResult[] = [];
+    const replyToScript = operation.commands.some(isShipped)
+      ? scriptsOn(transaction, services(), protocol, published)
+      : undefined;
     for (const command of operation.commands) {
       const args = argumentsOf(command);
       if (spells(args[0] as Buffer, NEXT_PIECE)) return nextPiece(openReads, args);
@@ -48,20 +52,28 @@ export function commandsAtCoordinator(
       // A reply is in memory twice: encoded here, and in the message that carries it.
       transaction.budget.keep(2 * bytesIn(reply));
       writer.write(reply as RespValue, protocol);
-      replies.push({ applied: true, value: writer.take() });
+      const value = writer.take();
+      replies.push({ applied: true, value });
+      const reportTo = unwrapped(args).attempt?.reportTo;
+      if (reportTo !== undefined && !isNothing({ kind: 'encoded', bytes: value }))
+        services().waitingClients.reportReply(reportTo, value);
     }
-    return replies;
+    return published.length === 0 ? replies : replies.concat(published);
   };
 }
 
 /** A step of a script takes about as long as copying this many bytes. */
 const WORK_BYTES_PER_STEP = 4;
 
-/** Returns the function that runs a script of the request. Throws Refused. */
+/**
+ * Returns the function that runs a script of the request. Each PUBLISH of a script is added to `published`, as a result
+ * that is not `applied`. Throws Refused.
+ */
 function scriptsOn(
   transaction: Transaction,
   node: NodeServices,
   protocol: RespProtocol,
+  published: SequenceResult[],
 ): (command: readonly Buffer[]) => RespValue {
   // Other commands find out from their keys whether they have run before. A script may use other keys each time.
   if (transaction.records.isRepeated) throw new Refused('another node may have run the script', true);
@@ -69,7 +81,11 @@ function scriptsOn(
   const services = node.inDatabase(transaction.database);
   const runOnKeys: Surroundings['runOnKeys'] = (run, args) =>
     runCommand(transaction, () => run(transaction, args)) as RespValue;
-  const surroundings = { services, protocol, nowMs: transaction.nowMs, runOnKeys };
+  const publishLater = (args: readonly Buffer[]): void => {
+    transaction.budget.keep(2 * bytesIn(args));
+    published.push({ applied: false, value: encodeReply(args, 2) });
+  };
+  const surroundings = { services, protocol, nowMs: transaction.nowMs, runOnKeys, publishLater };
   let countedSteps = services.lua.stepsTaken;
   return (command) => {
     // Each script has its own limit on steps. This limits how many long ones a request may have.
@@ -105,10 +121,11 @@ function argumentsOf(command: readonly Uint8Array[]): readonly Buffer[] {
 }
 
 function replyTo(transaction: Transaction, command: readonly Buffer[]): ReturnType<Run> {
-  const { args, progress } = unwrapped(command);
+  const { args, progress, attempt } = unwrapped(command);
   const spec = internalSpec(args) ?? resolve(args).spec;
   if (spec?.run === undefined) return resolve(args).refusal ?? failure('ERR kvd: the command does not run on keys');
-  const { run, removal } = spec;
+  const { removal } = spec;
+  const run = (attempt?.isFirst === false && spec.runAgain) || spec.run;
   return runCommand(transaction, () =>
     progress !== undefined && removal !== undefined
       ? removeSome(transaction, removal, args, progress)

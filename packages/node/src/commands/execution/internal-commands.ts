@@ -60,11 +60,30 @@ export function recordsIn(reply: RespValue): readonly (Buffer | undefined)[] {
   return bulkStrings(bytesOfReply(reply)).map((record) => (record.length === 0 ? undefined : record));
 }
 
-/** The client's command, and its progress if this is a step of a large removal. */
+/** What a coordinator must know of an attempt of a blocking command (blocking/blocked-command.ts). */
+export interface AttemptOptions {
+  /** False once the client waits. */
+  readonly isFirst: boolean;
+  /** Where to report the reply before the write is replicated. */
+  readonly reportTo: Buffer | undefined;
+}
+
+const FIRST_ATTEMPT = 'first-attempt';
+const NEXT_ATTEMPT = 'next-attempt';
+
+export function attemptOf(args: readonly Buffer[], { isFirst, reportTo }: AttemptOptions): readonly Buffer[] {
+  return [Buffer.from(isFirst ? FIRST_ATTEMPT : NEXT_ATTEMPT), reportTo ?? NOTHING, ...args];
+}
+
+/** The client's command. With its progress if this is a step of a large removal, or its options if it is an attempt. */
 export function unwrapped(command: readonly Buffer[]): {
   readonly args: readonly Buffer[];
   readonly progress?: Buffer;
+  readonly attempt?: AttemptOptions;
 } {
-  const isStep = spells(command[0] as Buffer, REMOVAL_STEP);
-  return isStep ? { args: command.slice(2), progress: command[1] as Buffer } : { args: command };
+  const [name, detail] = command as readonly [Buffer, Buffer];
+  if (spells(name, REMOVAL_STEP)) return { args: command.slice(2), progress: detail };
+  const isFirst = spells(name, FIRST_ATTEMPT);
+  if (!isFirst && !spells(name, NEXT_ATTEMPT)) return { args: command };
+  return { args: command.slice(2), attempt: { isFirst, reportTo: detail.length === 0 ? undefined : detail } };
 }

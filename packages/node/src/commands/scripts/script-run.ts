@@ -1,5 +1,5 @@
 /** Runs a script on this node, and decides what becomes of each command that it calls. */
-import type { Buffer } from 'node:buffer';
+import { Buffer } from 'node:buffer';
 import { Interpreter } from '../../lua/interpreter.ts';
 import type { ScriptHost } from '../../lua/redis-library.ts';
 import type { NodeServices } from '../../requests/services.ts';
@@ -12,8 +12,9 @@ import { currentPermissions, type Denial } from '../access/permissions.ts';
 import { type CommandSpec, isReadOnly, keysOf } from '../command-spec.ts';
 import { commandTable, resolve } from '../command-table.ts';
 import { keyProblem } from '../common/records.ts';
-import { notAvailable, wrongArity } from '../common/reply-errors.ts';
+import { notAvailable, replyOfError, wrongArity } from '../common/reply-errors.ts';
 import { argumentProblem } from '../execution/at-coordinator.ts';
+import { checkedPublish, isPublish, receiversOf } from '../pubsub/publish.ts';
 import { refusedByDesign } from '../refused.ts';
 import { REDIS_VERSION } from '../server/info.ts';
 import { timeReply } from '../server/server.ts';
@@ -29,6 +30,8 @@ export interface Surroundings {
   readonly nowMs: number;
   /** Runs a command on the keys of a slot. An exception ends the script. */
   readonly runOnKeys: (run: Run, args: readonly Buffer[], keys: readonly Buffer[]) => RespValue;
+  /** Keeps a PUBLISH until the script has taken effect. The entry node then runs it. */
+  readonly publishLater: (args: readonly Buffer[]) => void;
 }
 
 const UNKNOWN = failure('ERR Unknown Redis command called from script');
@@ -49,12 +52,24 @@ type Keyless = (args: readonly Buffer[], surroundings: Surroundings) => RespValu
 const KEYLESS: ReadonlyMap<string, Keyless> = new Map<string, Keyless>([
   ['time', (_, { nowMs }) => timeReply(nowMs)],
   ['ping', (args) => (args.length > 2 ? wrongArity('ping') : (args[1] ?? simple('PONG')))],
+  ['publish', publishLater],
+  ['spublish', publishLater],
   ['echo', (args) => args[1] as Buffer],
   [
     'select',
     (args, { services }) => (readInt64(args[1] as Buffer) === BigInt(services.database) ? OK : OTHER_DATABASE),
   ],
 ]);
+
+function publishLater(args: readonly Buffer[], surroundings: Surroundings): RespValue {
+  try {
+    checkedPublish(surroundings.services, args);
+  } catch (error) {
+    return replyOfError(error);
+  }
+  surroundings.publishLater(args.map((each) => Buffer.from(each)));
+  return receiversOf(surroundings.services, args);
+}
 
 export function interpreterFor({ scriptStepsMax, scriptMemoryBytes }: NodeServices['config']): Interpreter {
   return new Interpreter({ steps: scriptStepsMax, memoryBytes: scriptMemoryBytes, redisVersion: REDIS_VERSION });
@@ -121,7 +136,7 @@ function whyNotFound(name: string, args: readonly Buffer[]): RespValue {
 }
 
 function hasEffects(spec: CommandSpec): boolean {
-  return spec.run === undefined ? spec.flags.includes('write') : !isReadOnly(spec);
+  return spec.run === undefined ? spec.flags.includes('write') || isPublish(spec) : !isReadOnly(spec);
 }
 
 function unavailable(name: string): Keyless {

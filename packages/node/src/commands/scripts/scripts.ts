@@ -6,6 +6,10 @@ import { optionName } from '../common/arguments.ts';
 import { notAvailable, replyOfError } from '../common/reply-errors.ts';
 import { runOneThere } from '../execution/at-coordinator.ts';
 import { container, family } from '../spec-builders.ts';
+import { REPLY_BYTES_MAX } from '../../resp/limits.ts';
+import { bytesIn } from '../../shard/request-budget.ts';
+import { TooMuch } from '../../shard/transaction-limits.ts';
+import { publish } from '../pubsub/publish.ts';
 import { checkedDigest } from './bodies.ts';
 import { runScript } from './script-run.ts';
 import { declaredKeys, digestOf, fetchScripts, scriptCallOf } from './shipping.ts';
@@ -18,6 +22,8 @@ class NeedsSlot {
     this.key = key;
   }
 }
+
+const TOO_MUCH_PUBLISHED = `ERR kvd: a script may publish at most ${REPLY_BYTES_MAX / 2 ** 20} MB; nothing was done`;
 
 function evaluating(isReadOnly: boolean): Handler {
   return (call) => {
@@ -40,8 +46,18 @@ function runWithoutKeys(call: Call, seed: number): RespValue | NeedsSlot {
   const runOnKeys = (_run: unknown, _args: unknown, [key = NOTHING]: readonly Buffer[]): never => {
     throw new NeedsSlot(key);
   };
+  const published: (readonly Buffer[])[] = [];
+  let bytes = 0;
+  const publishLater = (args: readonly Buffer[]): void => {
+    bytes += bytesIn(args);
+    if (bytes > REPLY_BYTES_MAX) throw new TooMuch(TOO_MUCH_PUBLISHED);
+    published.push(args);
+  };
   try {
-    return runScript(scriptCallOf(call, call.args, seed), { services, protocol, nowMs: services.nowMs(), runOnKeys });
+    const surroundings = { services, protocol, nowMs: services.nowMs(), runOnKeys, publishLater };
+    const reply = runScript(scriptCallOf(call, call.args, seed), surroundings);
+    for (const args of published) publish(services, args);
+    return reply;
   } catch (error) {
     return error instanceof NeedsSlot ? error : replyOfError(error);
   }

@@ -1,6 +1,7 @@
 /** INFO: the sections of Redis that tools read, and one of kvd's own. Numbers that a node does not have are left out. */
 import { SLOT_COUNT } from '@kvd/ring';
 import { readHealth } from '../../background/fill-watch.ts';
+import { layoutOf } from '../../keyspaces/database-layout.ts';
 import { verbatim } from '../../resp/value.ts';
 import type { NodeServices, NodeStats } from '../../requests/services.ts';
 import { allocatedBytes, memoryParts } from '../../stats/memory-parts.ts';
@@ -76,12 +77,12 @@ function server({ services }: Call, stats: NodeStats): Fields {
   ];
 }
 
-function clients({ session }: Call): Fields {
+function clients({ session, services }: Call): Fields {
   return [
     ['connected_clients', session.clients.size],
     ['maxclients', session.clients.most],
-    // Clients held back by CLIENT PAUSE. Redis counts them here too.
-    ['blocked_clients', session.clients.pause.heldCount],
+    // As in Redis, clients held back by CLIENT PAUSE count too.
+    ['blocked_clients', services.waitingClients.size + session.clients.pause.heldCount],
   ];
 }
 
@@ -129,7 +130,8 @@ function persistence(): Fields {
   ];
 }
 
-function statistics({ session }: Call, stats: NodeStats): Fields {
+function statistics({ session, services }: Call, stats: NodeStats): Fields {
+  const { c: channels, p: patterns, s: shardChannels } = services.subscriptions.topicsHere;
   const { clients } = session;
   return [
     ['total_connections_received', clients.connectionsReceived],
@@ -145,6 +147,9 @@ function statistics({ session }: Call, stats: NodeStats): Fields {
     ['evicted_keys', 0],
     ['keyspace_hits', clients.keyHits],
     ['keyspace_misses', clients.keyMisses],
+    ['pubsub_channels', channels],
+    ['pubsub_patterns', patterns],
+    ['pubsubshard_channels', shardChannels],
     ['total_error_replies', clients.errorReplies],
   ];
 }
@@ -199,9 +204,13 @@ function commandStats({ session }: Call): Fields {
   });
 }
 
-/** Estimated from the keys that this node holds. Exact if it owns every slot, as each node of three does. */
+/**
+ * Estimated from the keys that this node holds. Exact if it owns every slot, as each node of three does. Only its owners
+ * know the keys of a single-slot database.
+ */
 export function keysOfCluster(services: NodeServices): { readonly keys: number; readonly expiring: number } {
   const { keys, expiring, slots } = services.keysHeld();
+  if (layoutOf(services.generation()) === 'single-slot') return { keys, expiring };
   const ofAll = (count: number): number => (slots === 0 ? 0 : Math.round((count * SLOT_COUNT) / slots));
   return { keys: ofAll(keys), expiring: ofAll(expiring) };
 }

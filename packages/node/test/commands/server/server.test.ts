@@ -262,10 +262,7 @@ describe('small answers', () => {
     'CLIENT TRACKING on',
     'CLIENT TRACKING on REDIRECT 7 PREFIX a BCAST NOLOOP',
     'ACL LOAD',
-    'SUBSCRIBE news',
-    'PUBLISH news today',
     'FCALL f 0',
-    'BLPOP a 1',
   ])('%s is refused, with a reason and a way', (words) => {
     expect(wire(words)).toMatch(/^-ERR kvd: [A-Z ]+ is not available: ./);
   });

@@ -1,0 +1,170 @@
+/**
+ * BLPOP and its family. Each is a pop that does not block, with a timeout. The `run` of its spec is that pop, so inside
+ * MULTI or a script it never waits.
+ */
+import { Buffer } from 'node:buffer';
+import type { KeyType } from '@kvd/replication';
+import { slotIn } from '../../keyspaces/database-layout.ts';
+import { NO_ARRAY, type RespValue } from '../../resp/value.ts';
+import { Refused } from '../../shard/transaction-limits.ts';
+import type { Run, Transaction } from '../../shard/transaction.ts';
+import { type Call, type CommandSpec, keysOf } from '../command-spec.ts';
+import { resolve } from '../command-table.ts';
+import { isFloat, lastCount, optionName, SYNTAX } from '../common/arguments.ts';
+import { bulkStrings } from '../common/encoded-replies.ts';
+import { checkedKeys, numberedKeys } from '../execution/over-keys.ts';
+import { type Attempt, BlockedCommand, type Wait } from './blocked-command.ts';
+
+type Args = readonly Buffer[];
+
+const word = (text: string): Buffer => Buffer.from(text);
+const [LPUSH, RPUSH, ZADD, NX] = ['lpush', 'rpush', 'zadd', 'nx'].map(word) as [Buffer, Buffer, Buffer, Buffer];
+
+interface Pop {
+  readonly type: KeyType;
+  /** Checks the arguments, and returns the timeout in milliseconds. Throws Refused. */
+  readonly timeoutOf: (args: Args) => number;
+  /** The keys that it pops from. */
+  readonly sources: (args: Args) => Args;
+  /** The same command for only these of its sources. */
+  readonly narrowed: (args: Args, sources: Args) => Args;
+  readonly run: Run;
+  /** Whether a list is popped from its left end. Absent where the element goes to another key. */
+  readonly isLeft?: (args: Args) => boolean;
+}
+
+/** Seconds with a fraction, in whole milliseconds. Throws Refused. */
+function timeoutMsOf(argument: Buffer | undefined): number {
+  const text = argument?.toString('latin1') ?? '';
+  if (!isFloat(text) && !/^0x[\da-f]+$/i.test(text)) throw new Refused('ERR timeout is not a float or out of range');
+  const ms = Math.ceil(Number(text.replace(/inf(inity)?$/i, 'Infinity')) * 1000);
+  if (ms < 0) throw new Refused('ERR timeout is negative');
+  if (ms >= 2 ** 63 - 2 ** 41) throw new Refused('ERR timeout is out of range');
+  return ms;
+}
+
+function runPlain(transaction: Transaction, args: Args): RespValue {
+  const { run } = resolve(args).spec as Required<Pick<CommandSpec, 'run'>>;
+  return run(transaction, args) as RespValue;
+}
+
+/** `key … timeout`: the reply is the first key that has an element, and what `plain` takes from it. */
+function firstOf(type: KeyType, plain: string): Pop {
+  const [name, sources] = [word(plain), (args: Args): Args => args.slice(1, -1)];
+  return {
+    type,
+    timeoutOf: (args) => timeoutMsOf(args.at(-1)),
+    sources,
+    narrowed: (args, keys) => [args[0] as Buffer, ...keys, args.at(-1) as Buffer],
+    run: (transaction, args) => {
+      const key = sources(args).find((each) => transaction.collection(each, type).size > 0);
+      return key === undefined ? NO_ARRAY : ([key, runPlain(transaction, [name, key])].flat() as RespValue);
+    },
+    isLeft: () => plain === 'lpop',
+  };
+}
+
+/** `timeout numkeys key … end [COUNT count]`. */
+function several(type: KeyType, plain: string, ends: readonly string[]): Pop {
+  const name = word(plain);
+  const sources = (args: Args): Args => numberedKeys(args, 2);
+  const endOf = (args: Args): string => optionName(args[3 + sources(args).length]);
+  return {
+    type,
+    timeoutOf: (args) => {
+      const { length } = checkedKeys(args.slice(1));
+      if (!ends.includes(endOf(args))) throw new Refused(SYNTAX);
+      lastCount(args, 4 + length, 'COUNT');
+      return timeoutMsOf(args[1]);
+    },
+    sources,
+    narrowed: (args, keys) => [
+      ...args.slice(0, 2),
+      word(String(keys.length)),
+      ...keys,
+      ...args.slice(3 + sources(args).length),
+    ],
+    run: (transaction, args) => runPlain(transaction, [name, ...args.slice(2)]),
+    isLeft: (args) => endOf(args) === 'LEFT',
+  };
+}
+
+/** `source destination … timeout`. */
+function move(plain: string): Pop {
+  const name = word(plain);
+  return {
+    type: 'list',
+    timeoutOf: (args) => {
+      if (!args.slice(3, -1).every((side) => ['LEFT', 'RIGHT'].includes(optionName(side)))) throw new Refused(SYNTAX);
+      return timeoutMsOf(args.at(-1));
+    },
+    sources: (args) => args.slice(1, 2),
+    narrowed: (args) => args,
+    run: (transaction, args) => runPlain(transaction, [name, ...args.slice(1, -1)]),
+  };
+}
+
+function undoOf({ type }: Pop, isLeft: boolean, reply: Buffer): Args {
+  const [key, ...taken] = bulkStrings(reply) as [Buffer, ...Buffer[]];
+  // Reversed, a list's elements are in the order to push them, and a set's scores come before their members.
+  return [...(type === 'list' ? [isLeft ? LPUSH : RPUSH, key] : [ZADD, key, NX]), ...taken.reverse()];
+}
+
+function waitOf(pop: Pop, spec: CommandSpec, { args, services }: Call): Wait {
+  const timeoutMs = pop.timeoutOf(args);
+  const keys = pop.sources(args);
+  const attempt = (sources: Args): Attempt => {
+    const narrowed = pop.narrowed(args, sources);
+    return { args: narrowed, keys: keysOf(spec, narrowed) };
+  };
+  const runs: Buffer[][] = [];
+  for (const key of keys) {
+    const run = runs.at(-1);
+    if (run !== undefined && slotIn(services, run[0] as Buffer) === slotIn(services, key)) run.push(key);
+    else runs.push([key]);
+  }
+  const isLeft = pop.isLeft?.(args);
+  return {
+    ...{ timeoutMs, keys, queue: pop.type, isReadOnly: false },
+    first: runs.map(attempt),
+    again: (key) => attempt([key]),
+    ...(isLeft !== undefined && { undo: (reply: Buffer) => undoOf(pop, isLeft, reply) }),
+  };
+}
+
+function blocking(name: string, arity: number, pop: Pop, own: Partial<CommandSpec>): CommandSpec {
+  const spec: CommandSpec = {
+    ...{ name, arity, group: pop.type === 'list' ? 'list' : 'sorted-set' },
+    ...{ flags: ['write', 'blocking'], keyFlags: ['RW', 'access', 'delete'] },
+    ...own,
+    run: (transaction, args) => {
+      pop.timeoutOf(args);
+      return pop.run(transaction, args);
+    },
+    // As in Redis, a waiting client ignores a value of another type.
+    runAgain: (transaction, args) =>
+      transaction.typeOf(pop.sources(args)[0] as Buffer) === pop.type ? pop.run(transaction, args) : NO_ARRAY,
+    mayBlock: () => true,
+    handler: (call) => new BlockedCommand(call, waitOf(pop, spec, call)).start(),
+  };
+  return spec;
+}
+
+const LISTED = { firstKey: 1, lastKey: -2, keyStep: 1, flags: ['write', 'noscript', 'blocking'] } as const;
+const FAST = { ...LISTED, flags: ['write', 'noscript', 'blocking', 'fast'] } as const;
+const MOVES = { ...LISTED, lastKey: 2, flags: ['write', 'denyoom', 'noscript', 'blocking'] } as const;
+const COUNTED = {
+  findKeys: (args: Args) => numberedKeys(args, 2),
+  flags: ['write', 'blocking', 'movablekeys'],
+} as const;
+
+export const BLOCKING_POPS: readonly CommandSpec[] = [
+  blocking('blpop', -3, firstOf('list', 'lpop'), LISTED),
+  blocking('brpop', -3, firstOf('list', 'rpop'), LISTED),
+  blocking('bzpopmin', -3, firstOf('zset', 'zpopmin'), FAST),
+  blocking('bzpopmax', -3, firstOf('zset', 'zpopmax'), FAST),
+  blocking('blmpop', -5, several('list', 'lmpop', ['LEFT', 'RIGHT']), COUNTED),
+  blocking('bzmpop', -5, several('zset', 'zmpop', ['MIN', 'MAX']), COUNTED),
+  blocking('blmove', 6, move('lmove'), MOVES),
+  blocking('brpoplpush', 4, move('rpoplpush'), MOVES),
+];

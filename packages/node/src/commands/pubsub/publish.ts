@@ -1,0 +1,53 @@
+/** PUBLISH and SPUBLISH: finds the topics that a channel's message goes to. */
+import { Buffer } from 'node:buffer';
+import type { Interested } from '../../messaging/broker.ts';
+import { CHANNEL, PATTERN, SHARD_CHANNEL } from '../../messaging/subscriptions.ts';
+import type { NodeServices } from '../../requests/services.ts';
+import { KEY_BYTES_MAX } from '../../settings/config.ts';
+import { Refused } from '../../shard/transaction-limits.ts';
+import type { CommandSpec } from '../command-spec.ts';
+import { spells } from '../command-table.ts';
+import { Glob } from '../common/glob.ts';
+import { refuse, valueTooLarge } from '../common/reply-errors.ts';
+
+/** The compiled patterns. Each lives as long as its pattern has a subscriber. */
+const GLOBS = new WeakMap<Interested, Glob>();
+
+/** Returns the name in latin1. Throws Refused if it is too long. */
+export function channelName(channel: Buffer): string {
+  if (channel.length <= KEY_BYTES_MAX) return channel.toString('latin1');
+  throw new Refused(`ERR kvd: a channel name has at most ${KEY_BYTES_MAX} bytes`);
+}
+
+export function isPublish({ name }: CommandSpec): boolean {
+  return name === 'publish' || name === 'spublish';
+}
+
+/** Returns the arguments of the command. Throws Refused if one is too long. */
+export function checkedPublish({ config }: NodeServices, args: readonly Buffer[]): readonly Buffer[] {
+  const { length } = args[2] as Buffer;
+  channelName(args[1] as Buffer);
+  return length > config.maxValueBytes ? refuse(valueTooLarge(length, config.maxValueBytes)) : args;
+}
+
+/** Runs the command, and returns the number of receivers. */
+export function publish(services: NodeServices, args: readonly Buffer[]): number {
+  return services.subscriptions.publish(topicsOf(services, args), args[1] as Buffer, args[2] as Buffer);
+}
+
+/** The number of receivers that the command would have now. */
+export function receiversOf(services: NodeServices, args: readonly Buffer[]): number {
+  return topicsOf(services, args).reduce((sum, topic) => sum + services.subscriptions.count(topic), 0);
+}
+
+function topicsOf({ subscriptions }: NodeServices, args: readonly Buffer[]): readonly string[] {
+  const [command, channel] = args as readonly [Buffer, Buffer];
+  if (spells(command, 'spublish')) return [SHARD_CHANNEL + channel.toString('latin1')];
+  const topics = [CHANNEL + channel.toString('latin1')];
+  for (const [topic, interested] of subscriptions.topics(PATTERN)) {
+    const glob = GLOBS.get(interested) ?? new Glob(Buffer.from(topic.slice(1), 'latin1'));
+    GLOBS.set(interested, glob);
+    if (glob.matches(channel)) topics.push(topic);
+  }
+  return topics;
+}

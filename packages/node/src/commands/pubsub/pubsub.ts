@@ -1,0 +1,116 @@
+/** The commands of pub/sub. They work through any node, and see the subscribers of the whole cluster (messaging/). */
+import { Buffer } from 'node:buffer';
+import {
+  bytesOfTopic,
+  CHANNEL,
+  PATTERN,
+  SHARD_CHANNEL,
+  Subscriber,
+  type SubscriptionKind,
+} from '../../messaging/subscriptions.ts';
+import { encodeReply } from '../../resp/encoder.ts';
+import { failure, type RespValue } from '../../resp/value.ts';
+import type { Session } from '../../sessions/session.ts';
+import type { Call, CommandSpec, Handler } from '../command-spec.ts';
+import { nameOf } from '../common/arguments.ts';
+import { checkedPattern, Glob } from '../common/glob.ts';
+import { wrongUse } from '../common/reply-errors.ts';
+import { container, family } from '../spec-builders.ts';
+import { channelName, checkedPublish, publish } from './publish.ts';
+
+/** The share of `maxMemoryBytes` that the subscriptions of one node may take. */
+const MEMORY_SHARE = 1 / 8;
+const TOO_MANY = failure(
+  'ERR kvd: the subscriptions of this node take an eighth of --max-memory-bytes; unsubscribe, or use another node',
+);
+const ALLOWED_WHILE_SUBSCRIBED = /^([ps]?(un)?subscribe|ping|quit|reset)$/;
+
+/** In RESP2, messages cannot be told from replies, so a subscriber may send only a few commands. */
+export function whyNotWhileSubscribed(session: Session, name: string): RespValue | undefined {
+  if (!session.isOnlyListening || ALLOWED_WHILE_SUBSCRIBED.test(name)) return undefined;
+  return failure(
+    `ERR Can't execute '${name}': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this context`,
+  );
+}
+
+function subscribe(kind: SubscriptionKind): Handler {
+  return (call) => {
+    const { session, services } = call;
+    const { subscriptions, config } = services;
+    const names = call.args.slice(1).map((name) => channelName(kind === PATTERN ? checkedPattern(name) : name));
+    const bytes = names.reduce((sum, name) => sum + bytesOfTopic(kind + name), subscriptions.bytes);
+    if (bytes > config.maxMemoryBytes * MEMORY_SHARE) return call.reply(TOO_MANY);
+    if (session.isClientGone) return call.reply(null);
+    const subscriber = (session.subscriber ??= new Subscriber(subscriptions, (message) => session.push(message)));
+    confirm(call, kind, names, (name) => subscriber.add(kind, name));
+  };
+}
+
+function unsubscribe(kind: SubscriptionKind): Handler {
+  return (call) => {
+    const { subscriber } = call.session;
+    const given = call.args.slice(1).map(channelName);
+    const names = given.length > 0 ? given : [...(subscriber?.names[kind] ?? [])];
+    confirm(call, kind, names.length > 0 ? names : [undefined], (name) => subscriber?.remove(kind, name));
+  };
+}
+
+/**
+ * Applies the change to each name, and sends one confirmation for each. They wait until the other nodes know the change,
+ * so that a later PUBLISH through any node reaches the subscriber.
+ */
+function confirm(
+  { args, session, services, protocol, reply }: Call,
+  kind: SubscriptionKind,
+  names: readonly (string | undefined)[],
+  change: (name: string) => void,
+): void {
+  const counted: readonly SubscriptionKind[] = kind === SHARD_CHANNEL ? [kind] : [CHANNEL, PATTERN];
+  const confirmations = names.map((name) => {
+    if (name !== undefined) change(name);
+    const count = counted.reduce((sum, each) => sum + (session.subscriber?.names[each].size ?? 0), 0);
+    const items = [nameOf(args[0]), name === undefined ? null : Buffer.from(name, 'latin1'), count];
+    return encodeReply({ kind: 'push', items }, protocol);
+  });
+  services.subscriptions.whenKnown(() => reply({ kind: 'encoded', bytes: Buffer.concat(confirmations) }));
+}
+
+function channels(kind: SubscriptionKind): Handler {
+  return ({ args, services, reply }) => {
+    if (args.length > 3) return reply(wrongUse('pubsub', args[1] as Buffer));
+    const glob = args[2] && new Glob(checkedPattern(args[2]));
+    const all = Array.from(services.subscriptions.topics(kind).keys(), (topic) =>
+      Buffer.from(topic.slice(1), 'latin1'),
+    );
+    reply(glob === undefined ? all : all.filter((name) => glob.matches(name)));
+  };
+}
+
+function subscriberCounts(kind: SubscriptionKind): Handler {
+  return ({ args, services, reply }) =>
+    reply(args.slice(2).flatMap((name) => [name, services.subscriptions.count(kind + channelName(name))]));
+}
+
+const subscribes = family({ group: 'pubsub', flags: ['pubsub', 'noscript', 'loading', 'stale'], alone: true });
+const inspects = family({ group: 'pubsub', flags: ['pubsub', 'loading', 'stale'] });
+// A subscriber expects to see what the publisher has written before.
+const publishes = family({ group: 'pubsub', flags: ['pubsub', 'loading', 'stale', 'fast'], alone: 'behind-keys' });
+const publishNow: Handler = ({ services, args, reply }) => reply(publish(services, checkedPublish(services, args)));
+
+export const PUBSUB_COMMANDS: readonly CommandSpec[] = [
+  subscribes('subscribe', -2, subscribe(CHANNEL)),
+  subscribes('psubscribe', -2, subscribe(PATTERN)),
+  subscribes('ssubscribe', -2, subscribe(SHARD_CHANNEL)),
+  subscribes('unsubscribe', -1, unsubscribe(CHANNEL)),
+  subscribes('punsubscribe', -1, unsubscribe(PATTERN)),
+  subscribes('sunsubscribe', -1, unsubscribe(SHARD_CHANNEL)),
+  publishes('publish', 3, publishNow),
+  publishes('spublish', 3, publishNow),
+  container('pubsub', [
+    inspects('channels', -2, channels(CHANNEL)),
+    inspects('shardchannels', -2, channels(SHARD_CHANNEL)),
+    inspects('numsub', -2, subscriberCounts(CHANNEL)),
+    inspects('shardnumsub', -2, subscriberCounts(SHARD_CHANNEL)),
+    inspects('numpat', 2, ({ services, reply }) => reply(services.subscriptions.topics(PATTERN).size)),
+  ]),
+];
