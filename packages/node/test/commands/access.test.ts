@@ -63,7 +63,7 @@ describe('permissions', () => {
   test.each(CATEGORIES.filter((category) => specs.some(([, spec]) => categoriesOf(spec).includes(category))))(
     'a user without @%s is refused each of its commands, and no other',
     (category) => {
-      const client = userWith(`~* +@all -@${category}`);
+      const client = userWith(`~* &* +@all -@${category}`);
       for (const [name, spec] of specs.filter(([, { flags }]) => !flags.includes('no_auth'))) {
         const words = name.split('|');
         const line = [...words, ...Array(Math.max(0, Math.abs(spec.arity) - words.length)).fill('1')].join(' ');
