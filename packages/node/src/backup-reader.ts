@@ -23,6 +23,7 @@ import {
   winner,
   withoutFirstRuns,
 } from '@kvd/replication';
+import { elementsOfStored } from './commands/streams/conversion.ts';
 import { rulesOf, type User } from './commands/access/user.ts';
 import { layoutOf } from './keyspaces/database-layout.ts';
 import { loadKeyspaces } from './keyspaces/registry.ts';
@@ -154,15 +155,17 @@ export class BackupReader implements AsyncDisposable {
       };
     }
     const collection = { type, expiresAtMs: deadlineMsOf(value), laterSiblings: [] };
+    const portable = (stored: () => Iterable<StoredElement>) =>
+      type === 'stream' ? () => elementsOfStored(stored) : stored;
     const kept: StoredElement[] = [];
     let bytes = 0;
     for (const element of this.#elements(records, address, header, type)) {
       bytes += element.name.length + element.value.length;
       if (kept.push(element) > KEPT.elements || bytes > KEPT.bytes) {
-        return { ...collection, elements: () => this.#elementsAgain(address, header, type) };
+        return { ...collection, elements: portable(() => this.#elementsAgain(address, header, type)) };
       }
     }
-    return kept.length === 0 ? undefined : { ...collection, elements: () => kept };
+    return kept.length === 0 ? undefined : { ...collection, elements: portable(() => kept) };
   }
 
   *#elementsAgain(address: Buffer, header: DottedRecord, type: KeyType): Generator<StoredElement> {

@@ -29,6 +29,7 @@ export {
   slotStateKey,
   storageKey,
   KEY_TYPES,
+  STREAM_ENTRY,
   type KeyType,
 } from './address.ts';
 export type {

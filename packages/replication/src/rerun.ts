@@ -8,7 +8,7 @@
  * in its own time. Later marks repeat this until everybody has heard of it.
  */
 import { Buffer } from 'node:buffer';
-import { KEY_TYPES } from './address.ts';
+import { KEY_TYPES, STREAM_ENTRY } from './address.ts';
 import { bagOf } from './crdt/counter-absorption.ts';
 import { ACTOR_BYTES, type Actor } from './dot.ts';
 import { asBuffer, ByteReader, ByteWriter } from './encoding.ts';
@@ -30,6 +30,7 @@ const TAKEN_AWAY = hybridTimeOf(60_000);
 /** The size of the mark at the end of an element's position. It identifies the write that pushed the element. */
 const MARK_BYTES = 8;
 const LIST = KEY_TYPES.indexOf('list');
+const STREAM = KEY_TYPES.indexOf('stream');
 
 export interface Rerun {
   /** When the write was first sent. */
@@ -55,9 +56,10 @@ export function markBytes(type: number, request: number): Buffer {
   return bytes;
 }
 
-/** Hashes a part's subkey. An element's place is left out: two runs may have found different ends of the list. */
+/** Hashes a part's subkey. A list position or a stream ID is left out, because two runs may have chosen different ones. */
 export function hashOfPart(subkey: Uint8Array): number {
-  const name = subkey[0] === LIST ? subkey.subarray(-MARK_BYTES) : subkey;
+  const isMarked = subkey[0] === LIST || (subkey[0] === STREAM && subkey[1] === STREAM_ENTRY);
+  const name = isMarked ? subkey.subarray(-MARK_BYTES) : subkey;
   return murmur3(name, name.length, 0)[0] >>> 0;
 }
 

@@ -42,6 +42,7 @@ export const TYPE_OF_GROUP: Readonly<Partial<Record<CommandGroup, KeyType>>> = {
   'sorted-set': 'zset',
   list: 'list',
   geo: 'zset',
+  stream: 'stream',
 };
 
 export type CommandFlag =

@@ -27,7 +27,7 @@ import { LocalReplicaStore } from '../shard/local-replica-store.ts';
 import { hasWrittenNothing, type LocalState, saveLocalState } from '../shard/local-state.ts';
 import { RecordKeeper } from '../shard/record-keeper.ts';
 import { RecordRules } from '../shard/record-rules.ts';
-import { PartLedger } from '../shard/part-ledger.ts';
+import { type ClusterFacts, PartLedger } from '../shard/part-ledger.ts';
 import { OpenReads } from '../shard/open-reads.ts';
 import { Replica } from '../shard/replica.ts';
 import type { Applicants } from '../placement/applicants.ts';
@@ -114,7 +114,12 @@ export function buildParts(node: NodeContext, host: Host, engine: Engine, state:
   const over = new ExpiryIndex({ ...known, name: 'over/' });
   const gone = new ExpiryIndex({ ...known, name: 'gone/' });
   const emptied = new ExpiryIndex({ ...known, name: 'emptied/' });
-  const parts = new PartLedger({ engine, gone, emptied });
+  const cluster: ClusterFacts = {
+    stableMs: () => wallMsOf(stable.known),
+    isOnlyFirst: (slot) =>
+      placement.isFirst(slot) && placement.ring.datacenters.size <= 1 && placement.near.run(slot).move === undefined,
+  };
+  const parts = new PartLedger({ engine, gone, emptied, cluster });
   const keeper = new RecordKeeper({ ...known, sums, expiry: index, over, parts, seed });
   // Use the ring's value, not this node's configuration: all owners must compute the same sums.
   const group = ring.replicas;

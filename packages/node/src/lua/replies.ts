@@ -44,7 +44,9 @@ export function pushReply(stack: Stack, reply: RespValue, protocol: RespProtocol
       stack.pushNumber(reply.value);
       return tag(stack, 'double');
     case 'map':
-      return is3 ? pushEntries(stack, 'map', reply.entries) : pushReply(stack, reply.entries.flat(), protocol);
+      return is3
+        ? pushEntries(stack, 'map', reply.entries)
+        : pushReply(stack, reply.isNested ? reply.entries : reply.entries.flat(), protocol);
     case 'set':
       return is3
         ? pushEntries(

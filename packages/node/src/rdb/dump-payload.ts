@@ -37,7 +37,7 @@ function versionOf(payload: Buffer): number {
 }
 
 /** Uses the plain layout of each type, without compression. */
-export function buildDumpPayload(type: ValueType, elements: readonly RdbElement[]): Buffer {
+export function buildDumpPayload(type: Exclude<ValueType, 'stream'>, elements: readonly RdbElement[]): Buffer {
   const hasExpiry = elements.some(({ expiresAtMs }) => expiresAtMs !== undefined);
   const parts: Buffer[] = [Buffer.of(hasExpiry ? TYPE.hashWithExpiry : TYPE[type])];
   // Expiry times are stored relative to this time less 1, so with 1 they are stored as they are.

@@ -4,3 +4,13 @@ export { buildDumpPayload, readDumpPayload } from './dump-payload.ts';
 export type { ByteSource } from './rdb-cursor.ts';
 export { type RdbElement, type RdbValue, StringTooLarge, type ValueType } from './rdb-format.ts';
 export { checkRdb, type RdbEntry, type RdbSummary, readRdb } from './rdb-reader.ts';
+export {
+  elementOfItem,
+  itemOfElement,
+  replayable,
+  type StreamId,
+  type StreamItem,
+  streamId,
+  textOfId,
+  UNKNOWN_COUNT,
+} from './stream-elements.ts';

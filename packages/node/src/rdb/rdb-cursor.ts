@@ -91,6 +91,12 @@ export class RdbCursor {
     return this.#lengthAfter(this.byte());
   }
 
+  /** Like `length`, with all 64 bits. */
+  bigLength(): bigint {
+    const first = this.byte();
+    return first === LENGTH_64 ? this.bytes(8).readBigUInt64BE() : BigInt(this.#lengthAfter(first));
+  }
+
   #lengthAfter(first: number): number {
     if (first < 0x40) return first;
     if (first < LENGTH_32) return (first - 0x40) * 256 + this.byte();

@@ -59,9 +59,12 @@ export const OPCODE = {
 
 export const CHECKSUM_BYTES = 8;
 
-export type ValueType = 'string' | 'hash' | 'set' | 'zset' | 'list';
+export type ValueType = 'string' | 'hash' | 'set' | 'zset' | 'list' | 'stream';
 
-/** A string and a list use `value`, a set `name`, a sorted set `name` and `score`, and a hash `name` and `value`. */
+/**
+ * A string and a list use `value`, a set `name`, a sorted set `name` and `score`, and a hash `name` and `value`. For a
+ * stream, see stream-elements.ts.
+ */
 export interface RdbElement {
   readonly name: Buffer;
   readonly value: Buffer;
@@ -76,7 +79,7 @@ export type RdbValue =
       /** Decodes the value, anew on each call. Throws NodeError NODE_BAD_RDB, or StringTooLarge. */
       elements(): Iterable<RdbElement>;
     }
-  | { readonly type: 'unsupported' /** Such as `a stream`. */; readonly what: string };
+  | { readonly type: 'unsupported' /** Such as `a value of the module ReJSON-RL`. */; readonly what: string };
 
 /** A string is well formed, but longer than the reader may hold in memory. */
 export class StringTooLarge extends RangeError {

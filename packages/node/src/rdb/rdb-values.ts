@@ -3,7 +3,8 @@ import { Buffer } from 'node:buffer';
 import { intsetEntries, listpackEntries, ziplistEntries, zipmapEntries } from './packed-encodings.ts';
 import type { RdbCursor } from './rdb-cursor.ts';
 import { badRdb, type RdbElement, type RdbValue, TYPE, VALKEY_VERSION, type ValueType } from './rdb-format.ts';
-import { skipModuleValue, skipStream } from './unsupported-values.ts';
+import { decodeStream, skipStream } from './rdb-streams.ts';
+import { skipModuleValue } from './unsupported-values.ts';
 
 interface Layout {
   readonly type: ValueType;
@@ -24,10 +25,6 @@ const SPECIAL_SCORES: Readonly<Record<number, number>> = { 253: Number.NaN, 254:
 /** Passes the value at the cursor, and returns it undecoded. Throws NodeError NODE_BAD_RDB. */
 export function readValue(cursor: RdbCursor, type: number, version: number): RdbValue {
   if (type === TYPE.module) return { type: 'unsupported', what: `a value of the module ${skipModuleValue(cursor)}` };
-  if (type === TYPE.stream || type === TYPE.stream2 || type === TYPE.stream3) {
-    skipStream(cursor, type);
-    return { type: 'unsupported', what: 'a stream' };
-  }
   const layout = version === VALKEY_VERSION && type >= TYPE.hashWithExpiryEarly ? VALKEY_LAYOUTS[type] : LAYOUTS[type];
   if (layout === undefined) throw badRdb(`the value type ${type} is unknown`);
   const start = cursor.fork();
@@ -145,6 +142,10 @@ const QUICKLIST_2: Layout = {
   skip: (cursor) => skipParts(cursor, ['length', 'string']),
 };
 
+function stream(type: number): Layout {
+  return { type: 'stream', decode: (cursor) => decodeStream(cursor, type), skip: (cursor) => skipStream(cursor, type) };
+}
+
 const LAYOUTS: Readonly<Record<number, Layout>> = {
   [TYPE.string]: { type: 'string', decode: (cursor) => [item(cursor.string())], skip: (cursor) => cursor.skipString() },
   [TYPE.list]: plain('list', ['string'], (cursor) => item(cursor.string())),
@@ -166,6 +167,9 @@ const LAYOUTS: Readonly<Record<number, Layout>> = {
   [TYPE.hashZipmap]: packed('hash', zipmapEntries, packedField),
   [TYPE.hashZiplist]: packed('hash', ziplistEntries, packedField),
   [TYPE.hashListpack]: packed('hash', listpackEntries, packedField),
+  [TYPE.stream]: stream(TYPE.stream),
+  [TYPE.stream2]: stream(TYPE.stream2),
+  [TYPE.stream3]: stream(TYPE.stream3),
   [TYPE.hashWithExpiryEarly]: expiringFields(0),
   [TYPE.hashWithExpiry]: afterEarliestExpiry((earliestMs) => expiringFields(earliestMs - 1)),
   [TYPE.hashListpackWithExpiryEarly]: packed('hash', listpackEntries, packedExpiringField),

@@ -1,38 +1,9 @@
 /** Passes over the RDB values that kvd has no type for, so that the keys after them can be read. */
 import type { RdbCursor } from './rdb-cursor.ts';
-import { badRdb, TYPE } from './rdb-format.ts';
+import { badRdb } from './rdb-format.ts';
 
-const STREAM_ID_BYTES = 16;
-const TIME_BYTES = 8;
 const MODULE_NAME_ALPHABET = 'ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_';
 const MODULE_OPCODE = { end: 0, signed: 1, unsigned: 2, float: 3, double: 4, string: 5 } as const;
-
-export function skipStream(cursor: RdbCursor, type: number): void {
-  // The nodes, each an id and a listpack.
-  cursor.repeat(() => {
-    cursor.skipString();
-    cursor.skipString();
-  });
-  // The length and the last id; later also the first id, the greatest deleted id and the count of all entries.
-  cursor.skipLengths(type === TYPE.stream ? 3 : 8);
-  cursor.repeat(() => skipConsumerGroup(cursor, type));
-}
-
-function skipConsumerGroup(cursor: RdbCursor, type: number): void {
-  cursor.skipString();
-  cursor.skipLengths(type === TYPE.stream ? 2 : 3);
-  // The pending entries.
-  cursor.repeat(() => {
-    cursor.skip(STREAM_ID_BYTES + TIME_BYTES);
-    cursor.length();
-  });
-  // The consumers, with the ids of their pending entries.
-  cursor.repeat(() => {
-    cursor.skipString();
-    cursor.skip(type === TYPE.stream3 ? 2 * TIME_BYTES : TIME_BYTES);
-    cursor.skip(cursor.length() * STREAM_ID_BYTES);
-  });
-}
 
 /** Returns the name of the module's type: nine characters of six bits, at the top of its 64-bit id. */
 export function skipModuleValue(cursor: RdbCursor): string {

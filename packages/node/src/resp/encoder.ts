@@ -76,7 +76,7 @@ export class RespWriter {
       case 'verbatim':
         return is3 ? this.#text('=', `${value.format}:${value.text}`) : this.#text('$', value.text);
       case 'map':
-        return this.#map(value.entries, protocol);
+        return value.isNested && !is3 ? this.#items('*', value.entries, protocol) : this.#map(value.entries, protocol);
       case 'set':
         return this.#items(is3 ? '~' : '*', value.items, protocol);
       case 'push':

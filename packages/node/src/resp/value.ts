@@ -21,7 +21,8 @@ export type RespValue =
   /** `text`: how it is written, where that is not the shortest way. */
   | { readonly kind: 'double'; readonly value: number; readonly text?: string }
   | { readonly kind: 'verbatim'; readonly format: 'txt' | 'mkd'; readonly text: string }
-  | { readonly kind: 'map'; readonly entries: readonly (readonly [RespValue, RespValue])[] }
+  /** `isNested`: in RESP2, each entry is an array of two. Otherwise the map is one flat array there. */
+  | { readonly kind: 'map'; readonly entries: readonly (readonly [RespValue, RespValue])[]; readonly isNested?: true }
   | { readonly kind: 'set'; readonly items: readonly RespValue[] }
   | { readonly kind: 'push'; readonly items: readonly RespValue[] }
   /** An array of two-element arrays in RESP3; one flat array in RESP2. */

@@ -1,4 +1,4 @@
-/** A hash, set, sorted set or list as a command sees it: the stored elements, with the transaction's changes on top. */
+/** A hash, set, sorted set, list or stream as a command sees it: the stored elements, with the transaction's changes on top. */
 import { Buffer } from 'node:buffer';
 import {
   type Bound,
@@ -7,7 +7,10 @@ import {
   type KeyType,
   type LiveValue,
   type OperationResult,
+  partShown,
+  siblings,
   type SingleOperation,
+  STREAM_ENTRY,
 } from '@kvd/replication';
 import { BY_SCORE } from './order-cache.ts';
 import { memberAt, type OrderKind, orderOfScore, type ScoredMember, scoreOf } from './part-ledger.ts';
@@ -79,7 +82,36 @@ export class Collection {
 
   /** How many elements there are. */
   get size(): number {
-    return (this.key.size ??= this.#wasThere ? this.#count() : 0);
+    const { key } = this;
+    if (!key.size) key.entries = undefined;
+    return (key.size ??= this.#wasThere ? this.#count() : 0);
+  }
+
+  /** How many entries a stream has. */
+  get entryCount(): number {
+    const { key, size } = this;
+    if (size === 0) return 0;
+    if (key.entries !== undefined) return key.entries;
+    const { ledger } = this.transaction;
+    const known = ledger.of(this.keyAddress);
+    const isKnown = key.countsHidden && key.removed.equals(known.removed);
+    let entries = 0;
+    if (isKnown) {
+      entries = ledger.entriesOf(this.keyAddress);
+      for (const element of key.elements.values()) if (this.#isEntry(element)) entries += this.#newIn(element);
+    } else for (const _ of this.elements({ until: Buffer.of(STREAM_ENTRY + 1) })) entries++;
+    return (key.entries = entries);
+  }
+
+  #isEntry(element: Touched): boolean {
+    return this.#isOwn(element) && element.address[this.keyAddress.length + 1] === STREAM_ENTRY;
+  }
+
+  #resize(element: Touched, by: number): void {
+    const { key } = this;
+    if (key.size === 0) key.entries = this.type === 'stream' ? 0 : undefined;
+    key.size = (key.size as number) + by;
+    if (key.entries !== undefined && this.#isEntry(element)) key.entries += by;
   }
 
   /**
@@ -132,12 +164,19 @@ export class Collection {
     return this.#isAbsent ? undefined : this.key.valueIn(this.#touch(name).record);
   }
 
+  /** Like `get`, with the values of all concurrent writes. */
+  siblingsOf(name: Uint8Array): readonly LiveValue[] {
+    const record = this.#isAbsent ? undefined : this.#touch(name).record;
+    const shown = record && partShown(record, this.key.removed);
+    return shown === undefined ? [] : siblings(shown, this.transaction.nowMs);
+  }
+
   #touch(name: Uint8Array): Touched {
     const { key } = this;
     const known = key.elements.size;
     const element = this.transaction.records.element(key, this.code, name);
     // Others may have the element, and this node may not.
-    if (key.size !== undefined && element.index === known) key.size += this.#newIn(element);
+    if (key.size !== undefined && element.index === known) this.#resize(element, this.#newIn(element));
     return element;
   }
 
@@ -149,9 +188,10 @@ export class Collection {
   change(name: Uint8Array, operation: SingleOperation, bound?: Bound): OperationResult {
     const { key, size } = this;
     const element = this.#touch(name);
-    const others = (key.size ?? size) - Number(key.valueIn(element.record) !== undefined);
+    key.size ??= size;
+    const before = Number(key.valueIn(element.record) !== undefined);
     const result = this.transaction.records.applyToElement(key, element, operation, bound);
-    key.size = others + Number(key.valueIn(element.record) !== undefined);
+    this.#resize(element, Number(key.valueIn(element.record) !== undefined) - before);
     if (result.applied) this.touch();
     return result;
   }

@@ -3,6 +3,7 @@
  * local to this node: replicas agree only on records, and each computes the same numbers by itself.
  *
  *   family `parts`, address of the key   → live + 1 u32 (0: to be counted) | stored u32 | flags u8 | length of seen u32 | seen | removed
+ *                                          | with stream elements: entries + 1 u32 (0: to be counted)
  *   family `scores`, address of the key, score u64, member   → dot of the value: the members of a sorted set in their order
  *
  * Deleting a collection changes only its mark, however many parts it has. From then on `removed` covers the parts, and
@@ -28,6 +29,7 @@ import {
   rerunsIn,
   shownUntilMs,
   storageKey,
+  STREAM_ENTRY,
   stripExpired,
   tellOfAdditions,
   VersionVector,
@@ -39,7 +41,7 @@ import type { ExpiryIndex } from './expiry-index.ts';
 import { BY_SCORE, indexIn, OrderCache, textOf } from './order-cache.ts';
 import { after as nameAfter } from './part-order.ts';
 import { PartSearch } from './part-search.ts';
-import { ALL_TYPES, countOfType, storedTypes } from './part-types.ts';
+import { ALL_TYPES, countOfType, isShown, storedTypes } from './part-types.ts';
 
 /** How long an unused search is kept. Its command continues in every turn, or is soon sent again. */
 const SEARCH_MS = 10_000;
@@ -65,6 +67,7 @@ const NAMES_MAX = 16_384;
 const LOOKED_AT_ONCE = 1024;
 export const SCORED = KEY_TYPES.indexOf('zset');
 const LISTED = KEY_TYPES.indexOf('list');
+const STREAM = KEY_TYPES.indexOf('stream');
 const SCORE_BYTES = 8;
 /** The length of an actor, in characters. */
 const ACTOR_LENGTH = 10;
@@ -72,7 +75,10 @@ const HEAD_BYTES = 13;
 const MAY_EXPIRE = 1;
 const MAY_COUNT = 2;
 const IS_VOLATILE = 64;
-/** The mask of types is stored in the flags, shifted left by this many bits. */
+const HAS_STREAM = 128;
+const ENTRIES_BYTES = 4;
+const STREAM_BIT = 1 << STREAM;
+/** The mask of the other types is stored in the flags, shifted left by this many bits. */
 const TYPES_SHIFT = 1;
 /** The due time of entries in the `gone` index: they are due at once, whatever the clock says. */
 export const AT_ONCE = 1;
@@ -84,6 +90,12 @@ export interface KnownParts {
   types: number;
   /** If there are several types: the live parts of the one that was last asked for. Not stored. */
   ofType?: { readonly code: number; live: number } | undefined;
+  /** The live entries of a stream; undefined: they are to be counted. Readers ask `entriesOf`. */
+  entries: number | undefined;
+  /** See stream-gaps.ts. Ascending and disjoint. Not stored. */
+  gaps?: readonly Gap[] | undefined;
+  /** Changes with every write that may affect `gaps`. Not stored. */
+  writes?: number;
   /** The number of part records, including deleted parts. */
   stored: number;
   /** Dots under which their values were written. */
@@ -130,6 +142,22 @@ interface PartNames {
   lookedUpTo: Buffer | undefined;
 }
 
+/** The names in [from, until), one character per byte. */
+export interface Gap {
+  readonly from: string;
+  readonly until: string;
+  /** About how many records a scan would have to pass. */
+  readonly records: number;
+}
+
+/** What the commands on streams need to know of the cluster. */
+export interface ClusterFacts {
+  /** Every owner holds all that was written before this time. */
+  stableMs(): number;
+  /** Whether this node is the slot's first owner, and no other node can believe that of itself. */
+  isOnlyFirst(slot: number): boolean;
+}
+
 /** The elements that the next pops from one end of a list will take, so that each pop needs no scan. */
 export interface Upcoming {
   readonly isRight: boolean;
@@ -154,6 +182,7 @@ export interface PartLedgerDependencies {
   readonly gone: ExpiryIndex;
   /** Keys whose header may have outlived their last part (background/emptied-collections.ts). */
   readonly emptied: ExpiryIndex;
+  readonly cluster: ClusterFacts;
 }
 
 /** How parts may be ordered: by their names, or the members of a sorted set by score and name. */
@@ -178,6 +207,10 @@ export class PartLedger {
     this.#deps = dependencies;
   }
 
+  get cluster(): ClusterFacts {
+    return this.#deps.cluster;
+  }
+
   /** The summary of the collection under the key. Throws what the engine throws. */
   of(keyAddress: Uint8Array): Readonly<KnownParts> {
     return this.#of(keyAddress);
@@ -194,6 +227,21 @@ export class PartLedger {
     if (known.types === 1 << code) return live;
     known.ofType = { code, live: countOfType(engine, keyAddress, code, { live, removed }) };
     return known.ofType.live;
+  }
+
+  /** The number of live entries of a stream. Throws what the engine throws. */
+  entriesOf(keyAddress: Uint8Array): number {
+    const known = this.#of(keyAddress);
+    if (known.entries !== undefined) return known.entries;
+    const prefix = storageKey(keyAddress, FAMILY.records, Buffer.from([STREAM, STREAM_ENTRY]));
+    using cursor = this.#deps.engine.cursor({ gte: prefix, lt: prefixEnd(prefix) });
+    let entries = 0;
+    while (cursor.next()) entries += Number(isShown(decodeTrustedRecord(cursor.valueView), known.removed));
+    return (known.entries = entries);
+  }
+
+  setGaps(known: KnownParts, gaps: readonly Gap[]): void {
+    known.gaps = gaps;
   }
 
   /** Whether the collection certainly has no part of this type that a reader sees now. Throws what the engine throws. */
@@ -253,7 +301,7 @@ export class PartLedger {
     const reruns = rerunsIn(record?.values ?? []);
     const seen = VersionVector.EMPTY;
     const flags = { types: 0, mayExpire: false, mayCount: false, isVolatile: false };
-    return { live: 0, stored: 0, seen, removed, reruns, ...flags };
+    return { live: 0, entries: 0, stored: 0, seen, removed, reruns, ...flags };
   }
 
   /** Notes the first or last live part, found by skipping removed parts. The next reader starts there. */
@@ -366,10 +414,13 @@ export class PartLedger {
     known.upcoming = undefined;
     known.names = undefined;
     known.ofType = undefined;
+    known.gaps = undefined;
+    known.writes = (known.writes ?? 0) + 1;
     this.orders.forget(keyAddress);
     this.#endSearches(keyAddress);
     if (known.stored > 0) {
       known.live = removed.includes(known.seen) ? 0 : undefined;
+      known.entries = known.live;
       known.types = ALL_TYPES;
       // A concurrent delete may have removed all parts, but not the header.
       if (winner(after)?.collection === 'mark') this.#mayBeEmptied(batch, keyAddress);
@@ -415,6 +466,11 @@ export class PartLedger {
     if (this.#searches.size > 0 && code === LISTED)
       this.#tellSearches(keyAddress, address.subarray(keyAddress.length), shown, known.reruns);
     if (code === LISTED) moveEnds(known, name, isLive);
+    if (code === STREAM) {
+      if (name[0] === STREAM_ENTRY && known.entries !== undefined) known.entries += Number(isLive) - Number(wasLive);
+      // Both records are undefined if the part is not counted yet; it may still exist.
+      if (mayBeShown(after.record, known.removed) || (held ?? after.record) === undefined) splitGap(known, name);
+    }
     known.stored += Number(after.record !== undefined) - Number(held !== undefined);
     for (const value of after.record?.values ?? []) {
       if (!value.tombstone) known.seen = known.seen.with(value.dot);
@@ -464,6 +520,7 @@ export class PartLedger {
     if (known.stored === 0) {
       known.seen = VersionVector.EMPTY;
       known.live = 0;
+      known.entries = 0;
       known.mayExpire = false;
       known.mayCount = false;
       known.isVolatile = false;
@@ -537,9 +594,23 @@ function moveEnds(known: KnownParts, name: Uint8Array, isLive: boolean): void {
   if (!isLive && until !== undefined && nameAfter(name).equals(until)) known.until = Buffer.from(name);
 }
 
+/** Takes the name of a live element out of the stream's gaps. */
+function splitGap(known: KnownParts, name: Uint8Array): void {
+  const text = textOf(name);
+  const holds = ({ from, until }: Gap): boolean => from <= text && text < until;
+  const halves = ({ from, until, records }: Gap): Gap[] => [
+    { from, until: text, records: records / 2 },
+    { from: `${text}\0`, until, records: records / 2 },
+  ];
+  known.writes = (known.writes ?? 0) + 1;
+  if (!known.gaps?.some(holds)) return;
+  const isWorthIt = ({ from, until, records }: Gap): boolean => from < until && records >= 1;
+  known.gaps = known.gaps.flatMap((gap) => (holds(gap) ? halves(gap).filter(isWorthIt) : [gap]));
+}
+
 /** Whether the summary holds something that is not stored, and that took a scan to find. */
-function isCostly({ stored, live = 0, from, until, names, ofType }: KnownParts): boolean {
-  const hasEnds = (from ?? until) !== undefined && stored - live > SKIPPED_MAX;
+function isCostly({ stored, live = 0, from, until, names, ofType, gaps }: KnownParts): boolean {
+  const hasEnds = (from ?? until ?? gaps) !== undefined && stored - live > SKIPPED_MAX;
   return hasEnds || names !== undefined || ofType !== undefined;
 }
 
@@ -600,7 +671,7 @@ export function namesWithin(
 }
 
 /** Whether a reader could ever see any of this record, whatever its clock says and whoever ran its write again. */
-function mayBeShown(record: DottedRecord | undefined, removed: VersionVector): boolean {
+export function mayBeShown(record: DottedRecord | undefined, removed: VersionVector): boolean {
   const left = record && partShown(record, removed);
   return left?.values.some(({ bytes }) => bytes !== undefined) === true;
 }
@@ -672,13 +743,16 @@ export function dotOf(value: Uint8Array): Dot {
   return { actor: text.slice(0, ACTOR_LENGTH) as Actor, counter: Number(text.slice(ACTOR_LENGTH)) };
 }
 
-function encodeParts({ live, types, stored, mayExpire, mayCount, isVolatile, seen, removed }: KnownParts): Buffer {
+function encodeParts(known: KnownParts): Buffer {
+  const { live, entries, types, stored, mayExpire, mayCount, isVolatile, seen, removed } = known;
+  const hasStream = (types & STREAM_BIT) !== 0;
   const seenBytes = seen.encodedLength;
-  const bytes = Buffer.allocUnsafe(HEAD_BYTES + seenBytes + removed.encodedLength);
+  const bytes = Buffer.allocUnsafe(HEAD_BYTES + seenBytes + removed.encodedLength + (hasStream ? ENTRIES_BYTES : 0));
   bytes.writeUInt32BE(live === undefined ? 0 : live + 1, 0);
   bytes.writeUInt32BE(stored, 4);
   const flags = (mayExpire ? MAY_EXPIRE : 0) | (mayCount ? MAY_COUNT : 0) | (isVolatile ? IS_VOLATILE : 0);
-  bytes.writeUInt8(flags | (types << TYPES_SHIFT), 8);
+  bytes.writeUInt8(flags | ((types & ~STREAM_BIT) << TYPES_SHIFT) | (hasStream ? HAS_STREAM : 0), 8);
+  if (hasStream) bytes.writeUInt32BE(entries === undefined ? 0 : entries + 1, bytes.length - ENTRIES_BYTES);
   bytes.writeUInt32BE(seenBytes, 9);
   removed.writeTo(bytes, seen.writeTo(bytes, HEAD_BYTES));
   return bytes;
@@ -688,16 +762,20 @@ function decodeParts(bytes: Buffer): Omit<KnownParts, 'reruns'> {
   const live = bytes.readUInt32BE(0);
   const flags = bytes.readUInt8(8);
   const removedAt = HEAD_BYTES + bytes.readUInt32BE(9);
+  const hasStream = (flags & HAS_STREAM) !== 0;
+  const end = bytes.length - (hasStream ? ENTRIES_BYTES : 0);
+  const entries = hasStream ? bytes.readUInt32BE(end) : 1;
   return {
     live: live === 0 ? undefined : live - 1,
+    entries: entries === 0 ? undefined : entries - 1,
     // Earlier releases did not store the types.
-    types: (flags >> TYPES_SHIFT) & ALL_TYPES || ALL_TYPES,
+    types: ((flags >> TYPES_SHIFT) & ALL_TYPES & ~STREAM_BIT) | (hasStream ? STREAM_BIT : 0) || ALL_TYPES,
     stored: bytes.readUInt32BE(4),
     mayExpire: (flags & MAY_EXPIRE) !== 0,
     mayCount: (flags & MAY_COUNT) !== 0,
     isVolatile: (flags & IS_VOLATILE) !== 0,
     seen: VersionVector.decode(bytes.subarray(HEAD_BYTES, removedAt)),
-    removed: VersionVector.decode(bytes.subarray(removedAt)),
+    removed: VersionVector.decode(bytes.subarray(removedAt, end)),
   };
 }
 

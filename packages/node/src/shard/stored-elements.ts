@@ -24,6 +24,7 @@ import {
   scoreKey,
   scoreOf,
 } from './part-ledger.ts';
+import { storedOfStream } from './stream-gaps.ts';
 import { LARGE, StillCounting } from './transaction-limits.ts';
 
 const NOTHING = Buffer.alloc(0);
@@ -41,6 +42,7 @@ export function* storedByName(
   const known = ledger.of(keyAddress);
   // All that is still there was deleted, and is yet to be taken away.
   if (!removed.isEmpty && !isUncounted && removed.includes(known.seen)) return;
+  if (collection.type === 'stream') return yield* storedOfStream(collection, { from, until, reverse });
   const keyOf = (name: Uint8Array): Buffer => storageKey(partAddress(keyAddress, code, name), FAMILY.records);
   // Elements popped from a list stay as tombstones for a while. Start past them.
   let isAtEnd = collection.type === 'list' && (reverse ? until : from) === undefined;

@@ -44,6 +44,8 @@ export class TouchedKey {
   /** Set on first use, like `size`. */
   orders: Map<OrderId, TouchedOrder> | undefined;
   size: number | undefined;
+  /** How many of these are entries of a stream. Valid only while `size` is set and above 0. */
+  entries: number | undefined;
   /**
    * `size` started from a count that may include hidden elements that are not swept yet. They have expired, or a lost
    * coordinator added them.

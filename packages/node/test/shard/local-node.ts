@@ -224,7 +224,12 @@ export class LocalNode {
     const index = new ExpiryIndex({ ...known, name: 'due/' });
     const over = new ExpiryIndex({ ...known, name: 'over/' });
     const gone = new ExpiryIndex({ ...known, name: 'gone/' });
-    this.parts = new PartLedger({ engine, gone, emptied: new ExpiryIndex({ ...known, name: 'emptied/' }) });
+    this.parts = new PartLedger({
+      engine,
+      gone,
+      emptied: new ExpiryIndex({ ...known, name: 'emptied/' }),
+      cluster: { stableMs: () => 0, isOnlyFirst: () => true },
+    });
     const keeper = new RecordKeeper({ ...known, sums, expiry: index, over, parts: this.parts, seed: SEED });
     Object.assign(this, { sums, index, keeper });
     const timers = {

@@ -3,6 +3,7 @@ import { CliError } from '../../errors.ts';
 import type { Command } from './channel.ts';
 import type { ClusterClient } from './cluster-client.ts';
 import type { Element, KeyData, KeyName } from './key-data.ts';
+import { streamPages } from './streams.ts';
 
 export interface StoredKey extends Omit<KeyData, 'elements'> {
   /** Never yields an empty page. Ends early if the key is deleted or changes its type meanwhile. */
@@ -51,6 +52,8 @@ export async function readKey(client: ClusterClient, { database, key }: KeyName)
       number,
     ];
     if (type === 'none') return undefined;
+    const expiresAtMs = atMs < 0 ? undefined : atMs;
+    if (type === 'stream') return { database, key, type, expiresAtMs, pages: () => untilGone(streamPages(ask, key)) };
     const first = await readPage(ask, key, type, '0');
     if (first === undefined) continue;
     if (first.elements.length === 0 && first.cursor === '0') return undefined;
@@ -60,12 +63,26 @@ export async function readKey(client: ClusterClient, { database, key }: KeyName)
         if (page.cursor === '0') return;
       }
     };
-    return { database, key, type, expiresAtMs: atMs < 0 ? undefined : atMs, pages };
+    return { database, key, type, expiresAtMs, pages };
+  }
+}
+
+async function* untilGone(pages: ReturnType<StoredKey['pages']>): ReturnType<StoredKey['pages']> {
+  try {
+    yield* pages;
+  } catch (error) {
+    if (!(error instanceof CliError && /^(WRONGTYPE|ERR no such key|NOGROUP No such key)/.test(error.message)))
+      throw error;
   }
 }
 
 /** Resolves with undefined if the key has another type by now. */
-async function readPage(ask: Ask, key: Buffer, type: KeyData['type'], cursor: string): Promise<Page | undefined> {
+async function readPage(
+  ask: Ask,
+  key: Buffer,
+  type: Exclude<KeyData['type'], 'stream'>,
+  cursor: string,
+): Promise<Page | undefined> {
   try {
     if (type === 'list') return await listPage(ask, key, cursor);
     if (type !== 'string') return await scanPage(ask, key, type, cursor);

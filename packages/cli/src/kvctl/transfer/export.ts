@@ -9,6 +9,7 @@ import { readKey, type StoredKey, scanCluster } from './cluster-reader.ts';
 import { Job } from './job.ts';
 import { batchesOf, commandsToAdd, type Element, type KeyName, textOfScore } from './key-data.ts';
 import { isMarked, isMarker } from './loading-marker.ts';
+import { jsonOfStream } from './streams.ts';
 
 export interface ExportOptions {
   readonly target: ConnectionTarget;
@@ -89,6 +90,7 @@ async function* encodeJson({ database, key, type, expiresAtMs, pages }: StoredKe
 
 function jsonOfElement(type: StoredKey['type'], { name, value, score = 0, expiresAtMs }: Element): object {
   if (type === 'hash') return { ...jsonBytesAs('field', name), ...jsonBytesAs('value', value), expiresAtMs };
+  if (type === 'stream') return jsonOfStream({ name, value });
   if (type === 'set') return jsonBytesAs('member', name);
   if (type === 'zset')
     return { ...jsonBytesAs('member', name), score: Number.isFinite(score) ? score : textOfScore(score) };

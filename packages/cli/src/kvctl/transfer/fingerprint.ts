@@ -1,6 +1,7 @@
 /** Reduces a key to a few numbers, so that collections of any size are compared in constant memory. */
 import { hash } from 'node:crypto';
 import { cappedExpiry, type Element, type KeyData } from './key-data.ts';
+import { comparableOf } from './streams.ts';
 
 /** The sum of the elements' hashes, which does not depend on their order. A list item's hash includes its index. */
 export class Fingerprint {
@@ -17,7 +18,13 @@ export class Fingerprint {
   }
 
   add(elements: Iterable<Element>): this {
-    for (const { name, value, score = 0, expiresAtMs = Infinity } of elements) {
+    for (const element of elements) {
+      const {
+        name,
+        value,
+        score = 0,
+        expiresAtMs = Infinity,
+      } = this.type === 'stream' ? comparableOf(element) : element;
       if (expiresAtMs <= this.#horizonMs) continue;
       const index = this.type === 'list' ? this.count : 0;
       const head = Buffer.from(`${index} ${score} ${cappedExpiry(expiresAtMs)} ${name.length} `, 'latin1');

@@ -1,6 +1,7 @@
 /** A key with its contents, on its way between stores, and the Redis commands that write it. */
 import { type RdbElement, StringTooLarge, type ValueType } from '@kvd/node/rdb';
 import type { Command } from './channel.ts';
+import { commandsOfStream } from './streams.ts';
 
 export type Element = RdbElement;
 
@@ -86,6 +87,8 @@ export function commandsToAdd(key: Buffer, type: ValueType, chunk: readonly Elem
       return [['SADD', key, ...chunk.map(({ name }) => name)]];
     case 'zset':
       return [['ZADD', key, ...chunk.flatMap(({ name, score = 0 }) => [textOfScore(score), name])]];
+    case 'stream':
+      return chunk.flatMap((element) => commandsOfStream(key, element));
     case 'hash':
       return [['HSET', key, ...chunk.flatMap(({ name, value }) => [name, value])], ...fieldExpiries(key, chunk)];
   }

@@ -11,6 +11,7 @@ import { readKey } from './cluster-reader.ts';
 import { Fingerprint } from './fingerprint.ts';
 import { cappedExpiry, chunksOf, commandsToAdd, type Element, type KeyData } from './key-data.ts';
 import { isMarked, markerOf, unlessForbidden } from './loading-marker.ts';
+import { isCounters } from './streams.ts';
 
 export interface WriteOptions {
   readonly existing: 'replace' | 'keep';
@@ -60,7 +61,7 @@ class KeyWriter {
     const [first, second] = [chunks.next().value, chunks.next().value] as (Element[] | undefined)[];
     if (first === undefined || (this.#data.expiresAtMs ?? Infinity) <= Date.now()) return 'expired';
     // With several commands, a retry could not tell its own earlier write from an existing key.
-    if (this.#mustKeep && (second !== undefined || after.length > 0)) {
+    if (this.#mustKeep && (second !== undefined || after.length > 0 || this.#data.type === 'stream')) {
       const kept = await this.#whyKept(channel);
       if (kept !== undefined) return kept;
       this.#mustKeep = false;
@@ -94,6 +95,11 @@ class KeyWriter {
     if (type === 'string') {
       const options = [...(this.#mustKeep ? ['NX'] : []), ...(expiresAtMs === undefined ? [] : ['PXAT', atMs])];
       return (await channel.send(['SET', key, (elements[0] as Element).value, ...options])) !== null;
+    }
+    if (type === 'stream') {
+      const expiry = expiresAtMs === undefined ? [] : [['PEXPIREAT', key, atMs]];
+      await channel.transaction([['DEL', key], ...commandsToAdd(key, type, elements), ...expiry]);
+      return true;
     }
     const payload = buildDumpPayload(type, elements);
     if (payload.length > VALUE_BYTES_MAX) throw new StringTooLarge(payload.length, VALUE_BYTES_MAX);
@@ -142,7 +148,8 @@ async function holdsFirstElements(client: ClusterClient, data: KeyData): Promise
     score,
   });
   const [found, expected] = [new Fingerprint(stored, 0), new Fingerprint(data, 0)];
-  for await (const page of stored.pages()) found.add(page.map(contentOf));
+  for await (const page of stored.pages())
+    found.add(page.filter((element) => type !== 'stream' || !isCounters(element)).map(contentOf));
   for (const element of storable(data.elements())) {
     if (expected.count === found.count) break;
     expected.add([contentOf(element)]);

@@ -25,7 +25,7 @@ export interface CommandInfo {
 }
 
 const BATCH_KEYS = 500;
-const TYPES = ['string', 'hash', 'set', 'zset', 'list'];
+const TYPES = ['string', 'hash', 'set', 'zset', 'list', 'stream'];
 
 export class RedisSource implements Source {
   readonly servers: RedisServers;
@@ -175,7 +175,7 @@ export class RedisSource implements Source {
     const name = { database, key };
     if (type === 'none') return { ...name, found: undefined };
     if (!TYPES.includes(type)) {
-      return { ...name, found: unsupported(name, type === 'stream' ? 'a stream' : `a value of the module ${type}`) };
+      return { ...name, found: unsupported(name, `a value of the module ${type}`) };
     }
     const expiry: Command[] = this.#hasExpireTime ? [['PEXPIRETIME', key]] : [['PTTL', key], ['TIME']];
     const commands = [['DUMP', key], ...expiry, ...(withOffset ? [['ROLE']] : [])];

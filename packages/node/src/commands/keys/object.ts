@@ -33,6 +33,7 @@ function encodingOf(transaction: Transaction, key: Buffer): RespValue {
   const type = transaction.typeOf(key) ?? 'string';
   if (type === 'string') return encodingOfString(transaction.valueOf(key)?.bytes ?? NOTHING);
   if (type === 'list') return 'quicklist';
+  if (type === 'stream') return 'stream';
   const collection = transaction.collection(key, type);
   if (type === 'set') return isOfIntegers(collection) ? 'intset' : 'hashtable';
   if (isCompact(collection, COMPACT_PARTS_MAX[type])) return 'listpack';

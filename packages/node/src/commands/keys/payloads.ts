@@ -15,6 +15,7 @@ import type { Transaction } from '../../shard/transaction.ts';
 import { isPosition, positionBetween } from '../collections/list-positions.ts';
 import { readScore, textOfScore } from '../collections/scores.ts';
 import { refuse, valueTooLarge } from '../common/reply-errors.ts';
+import { checkStored, storedOfElement } from '../streams/conversion.ts';
 import { type Content, mayCopy } from './contents.ts';
 
 type Element = Content['elements'][number];
@@ -80,6 +81,7 @@ export function contentOfPayload(transaction: Transaction, payload: Buffer): Con
 function checkElement(type: KeyType, { name, value, deadlineMs }: Element): void {
   if (type === 'zset') readScore(value, BAD_DATA);
   if (type === 'list' && !isPosition(name)) throw new Refused(BAD_DATA);
+  if (type === 'stream') checkStored({ name, value });
   if (deadlineMs === undefined) return;
   const isValid = type === 'hash' && Number.isInteger(deadlineMs) && deadlineMs > 0 && deadlineMs <= DEADLINE_MS_MAX;
   if (!isValid) throw new Refused(BAD_DATA);
@@ -113,7 +115,9 @@ function decodeRedis(transaction: Transaction, payload: Buffer): Decoded {
 
 function* redisElements(transaction: Transaction, type: KeyType, elements: Iterable<RdbElement>): Generator<Element> {
   let position: Buffer | undefined;
-  for (const { name, value, score, expiresAtMs } of elements) {
+  for (const element of elements) {
+    const { score, expiresAtMs } = element;
+    const { name, value } = type === 'stream' ? storedOfElement(element, () => transaction.mark()) : element;
     if (type === 'list') position = positionBetween(position, undefined, transaction.mark());
     const stored = score === undefined ? value : Buffer.from(textOfScore(score));
     yield { name: position ?? name, value: stored, deadlineMs: expiresAtMs };

@@ -140,7 +140,7 @@ const sort: Run = (transaction, args) => {
   const wanted = readSort(args);
   const key = args[1] as Buffer;
   const type = transaction.typeOf(key);
-  if (type === 'string' || type === 'hash') throw new Refused(WRONG_TYPE);
+  if (type === 'string' || type === 'hash' || type === 'stream') throw new Refused(WRONG_TYPE);
   const sorted = order(transaction, type === undefined ? [] : elementsOf(transaction, key, type), wanted);
   const { offset = 0, count = -1 } = wanted.limit ?? {};
   const first = Math.max(0, offset);

@@ -22,8 +22,10 @@ const IGNORED = names('ping select multi exec replconf publish spublish script f
 const REPLAYED = names(
   'hset hmset hdel hincrby hpexpireat hpersist sadd srem pexpireat persist ' +
     'zadd zincrby zrem zpopmin zpopmax zremrangebyrank zremrangebyscore zremrangebylex ' +
-    'lpush rpush lpushx rpushx lpop rpop lset linsert lrem ltrim',
+    'lpush rpush lpushx rpushx lpop rpop lset linsert lrem ltrim xadd xtrim xdel xack xsetid',
 );
+
+const REPLAYED_OF_XGROUP = names('setid createconsumer delconsumer');
 
 /** They only read their other keys. */
 const WRITE_FIRST_KEY = names('sinterstore sunionstore sdiffstore zinterstore zunionstore zdiffstore zrangestore');
@@ -43,6 +45,11 @@ export function effectsOf(
     kind: 'replay',
     name: at(index),
     command: [name, args[index] as Buffer, ...rest],
+  });
+  const ofGroup = (index: number, rest: Command): Effect => ({
+    kind: 'replay',
+    name: at(index),
+    command: ['xgroup', ...rest],
   });
   /** The positions after each of these options. */
   const after = (from: number, ...options: readonly string[]): number[] =>
@@ -73,7 +80,14 @@ export function effectsOf(
       return after(2, 'store', 'storedist').map((index) => copy(at(index)));
     // Their key follows a subcommand or an option.
     case 'xgroup':
-      return [copy(at(2))];
+      return REPLAYED_OF_XGROUP.has(lowerCase(args[1])) ? [ofGroup(2, args.slice(1))] : [copy(at(2))];
+    // Each delivery is in the stream as an XCLAIM with the group's position, but without its count of read entries.
+    case 'xclaim': {
+      const moves = after(6, 'lastid').map((index) =>
+        ofGroup(1, ['setid', ...args.slice(1, 3), args[index] as Buffer]),
+      );
+      return [...moves, replay(1, command, ...args.slice(2))];
+    }
     case 'flushdb':
       return [{ kind: 'sweep', databases: [database] }];
     case 'swapdb':
