@@ -2,7 +2,10 @@
  * An operator who replaces the disks of a cluster, one after the other, each as soon as `kvctl status` of every node says that nothing is
  * wrong, while clients go on. What was acknowledged may not depend on a disk that is taken away then (I30).
  */
-import { runStatus } from '../../packages/cli/src/kvctl/commands/status.ts';
+import type { ClusterState } from '../../packages/cli/src/kvctl/commands/cluster.ts';
+import { membersOf } from '../../packages/cli/src/kvctl/member-connections.ts';
+import { findProblems } from '../../packages/cli/src/kvctl/problems.ts';
+import { datacentersOf, hintsOf, parseInfo, parseJson } from '../../packages/cli/src/kvctl/replies.ts';
 import type { CommandContext } from '../../packages/cli/src/kvctl/context.ts';
 import type { Acknowledgements } from './acknowledgements.ts';
 import type { Clients } from './clients.ts';
@@ -15,7 +18,7 @@ import { LOST, textOf } from './workloads/kind.ts';
 type Connection = CommandContext['connection'];
 type Answer = Awaited<ReturnType<Connection['command']>>;
 
-/** Runs `kvctl status` against the machine: whether its exit code is 0. */
+/** Whether `kvctl status` would find no problem. The command itself cannot run here: it dials each member for its version. */
 async function isWellAt(machine: Machine, clients: Clients): Promise<boolean> {
   const command = (...words: readonly string[]): Promise<Answer> =>
     new Promise((resolve, reject) => {
@@ -26,11 +29,17 @@ async function isWellAt(machine: Machine, clients: Clients): Promise<boolean> {
         else resolve(textOf(reply));
       });
     });
-  const terminal = { out: () => {} } as unknown as CommandContext['terminal'];
   const connection = { command } as unknown as Connection;
   try {
-    return (await runStatus({ connection, json: true, terminal })) === 0;
-  } catch {
+    const cluster = parseInfo(String(await command('CLUSTER', 'INFO')));
+    const members = await membersOf(connection);
+    const stats = parseJson(await command('KVD.STATS'));
+    const { change } = parseJson(await command('KVD.CLUSTER', 'STATUS')) as ClusterState;
+    const isChanging = change !== undefined && change.state !== 'staged';
+    const view = { cluster, members, hints: hintsOf(stats), datacenters: datacentersOf(stats), isChanging };
+    return findProblems(view).length === 0;
+  } catch (error) {
+    if (error instanceof TypeError) throw error;
     return false;
   }
 }
