@@ -44,7 +44,7 @@ async function checkAll(chosen: readonly PlantedBug[]): Promise<boolean> {
 }
 
 async function pinSeeds(): Promise<boolean> {
-  const files = ['mutants.ts', 'collection-mutants.ts', 'recovery-mutants.ts'].map(
+  const files = ['mutants.ts', 'collection-mutants.ts', 'recovery-mutants.ts', 'script-mutants.ts'].map(
     (name) => new URL(name, import.meta.url),
   );
   let isAllFound = true;

@@ -2,6 +2,7 @@
  * Bugs that a first implementation is likely to have, as changes to the source. The simulator must find each of them; one that it
  * does not find means that it is weaker than it claims. They are applied to copies only (run-mutant.ts).
  */
+import { SCRIPT_MUTANTS } from './script-mutants.ts';
 import { SEEDED_COLLECTION_MUTANTS } from './collection-mutants.ts';
 import type { Edit } from './edit.ts';
 import { RECOVERY_MUTANTS } from './recovery-mutants.ts';
@@ -24,6 +25,7 @@ export interface Mutant {
 export const MUTANTS: readonly Mutant[] = [
   ...SEEDED_COLLECTION_MUTANTS,
   ...RECOVERY_MUTANTS,
+  ...SCRIPT_MUTANTS,
   {
     name: 'fsync-error-ignored',
     bug: 'B5: a sync that failed is taken for one that succeeded, and the write is acknowledged',

@@ -19,6 +19,7 @@ import { theLatestIsKept, whatFollowsIsLater } from './final/latest.ts';
 import { nothingPilesUp, ringsAreEqual, unheard } from './final/members.ts';
 import { ownersAreAnsweredRightly, registersReadTheirLastWrite } from './final/registers.ts';
 import { leavesAreSums, noHintsLeft, replicasAreEqual } from './final/replicas.ts';
+import { scriptsRanOnce } from './final/scripts.ts';
 import { type FinalState, finalState } from './final/state.ts';
 import { noAcknowledgedWriteLost, noFalseSiblings, nothingInvented, nothingReplacedReturns } from './final/writes.ts';
 import type { History } from './history.ts';
@@ -57,6 +58,7 @@ export function checkFinal(
   registersReadTheirLastWrite(history, state, acknowledgements);
   ownersAreAnsweredRightly(history, acknowledgements);
   collectionsAreWhole(history, state, acknowledgements);
+  scriptsRanOnce(history, state, acknowledgements);
   appendsAreKept(state, faults);
   claimsAreUnique(history, state, faults);
   pipelinesAreSeenInOrder(history, state, faults);

@@ -17,6 +17,7 @@ import { cellsOf } from './cells.ts';
 import { Flushes } from './flushes.ts';
 import { Forgotten } from './forgotten.ts';
 import { InvariantViolation } from './invariant.ts';
+import type { ScriptCall } from './final/scripts.ts';
 import type { CollectionCall } from './final/collections.ts';
 import { isLookedAtApart, isOfKind, keyOfName } from './key-names.ts';
 import type { RegisterCall } from './linearizability.ts';
@@ -102,6 +103,7 @@ export class History {
   }[] = [];
   /** What clients did to collections that others use, too. */
   readonly collections: CollectionCall[] = [];
+  readonly scripts: ScriptCall[] = [];
   /** What was acknowledged to keys that only grow. */
   readonly appended: { readonly key: string; readonly cell: string }[] = [];
   /** Jobs and values that workers have won. */

@@ -26,6 +26,13 @@ export const SIMULATIONS: readonly SeedRange[] = [
     flags: '--workloads pipelines --faults pause,standstill,slow-host --same-members --operations 100'.split(' '),
     seeds: 20,
   },
+  // Scripts run once and see their undeclared keys, whatever goes wrong; their queues hand out no job twice.
+  { script: 'sim', flags: '--workloads scripts --operations 200'.split(' '), seeds: 40 },
+  {
+    script: 'sim',
+    flags: '--workloads script-queues --faults pause,standstill,slow-host --operations 200'.split(' '),
+    seeds: 10,
+  },
   // Each client has keys of its own, and gets the same replies as from Redis.
   { script: 'sim', flags: ['--same-members', '--nodes', '3', '--workloads', 'owned,registers'], seeds: 40 },
 ];

@@ -107,3 +107,27 @@ export const NUMBER_KINDS: readonly WorkloadKind[] = [
     numbering((unique) => ['RPUSH', 'uq4', unique]),
   ),
 ];
+
+/** A queue as job libraries make it: each job has a key that is named after a counter, and so cannot be declared. */
+const ADD_JOB = `local id = redis.call('incr', KEYS[1])
+redis.call('hset', 'uq{s}job' .. id, 'data', ARGV[1])
+redis.call('rpush', 'uq{s}waiting', id)
+return id`;
+const TAKE_JOB = `local id = redis.call('lpop', KEYS[1])
+if not id then return false end
+local data = redis.call('hget', 'uq{s}job' .. id, 'data')
+redis.call('del', 'uq{s}job' .. id)
+return data`;
+
+export const SCRIPT_QUEUE_KINDS: readonly WorkloadKind[] = [
+  worker(
+    'script-add-job',
+    'oq{s}id',
+    numbering((unique) => ['EVAL', ADD_JOB, '1', 'oq{s}id', unique]),
+  ),
+  worker(
+    'script-take-job',
+    'uq{s}waiting',
+    popping((job) => ['EVAL', ADD_JOB, '1', 'oq{s}id', job], ['EVAL', TAKE_JOB, '1', 'uq{s}waiting']),
+  ),
+];

@@ -9,7 +9,7 @@ import type { Settings } from '../swarm.ts';
 import { APPEND_KINDS } from './appends.ts';
 import { CAUSAL_KINDS } from './causal.ts';
 import { CELL_KINDS } from './cells.ts';
-import { NUMBER_KINDS, POP_KINDS, SWAP_KINDS } from './claims.ts';
+import { NUMBER_KINDS, POP_KINDS, SCRIPT_QUEUE_KINDS, SWAP_KINDS } from './claims.ts';
 import { COLLECTION_KINDS, MIXED_COLLECTION_KINDS } from './collections.ts';
 import { CONDITION_KINDS } from './conditions.ts';
 import { COUNTER_KINDS } from './counters.ts';
@@ -26,6 +26,7 @@ import { PIPELINE_KINDS } from './pipelines.ts';
 import { QUESTION_KINDS } from './questions.ts';
 import { REGISTER_KINDS } from './registers.ts';
 import { SCAN_KINDS } from './scan.ts';
+import { SCRIPT_KINDS } from './scripts.ts';
 import { STRICT_KINDS } from './strict.ts';
 import { VERSION_KINDS } from './versions.ts';
 
@@ -52,6 +53,8 @@ export const WORKLOADS: Readonly<Record<string, readonly WorkloadKind[]>> = {
   pops: POP_KINDS,
   swaps: SWAP_KINDS,
   numbers: NUMBER_KINDS,
+  scripts: SCRIPT_KINDS,
+  'script-queues': SCRIPT_QUEUE_KINDS,
   pipelines: PIPELINE_KINDS,
   'owned-collections': OWNED_COLLECTION_KINDS,
   'mixed-collections': MIXED_COLLECTION_KINDS,
