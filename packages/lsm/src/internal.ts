@@ -1,3 +1,3 @@
 /** What other kvd packages need from the engine. Any release may change or remove these exports. */
-export { FEATURE_NODE_FORMAT_3, withFeatures } from './version/features.ts';
+export { FEATURE_NODE_FORMAT_3, FEATURE_NODE_FORMAT_4, withFeatures } from './version/features.ts';
 export { addLanes } from './writes/write-batch.ts';

@@ -6,7 +6,9 @@ import type { EngineOptions } from '../options.ts';
 
 /** The entries belong to a kvd node with directory format 3. Releases before 0.2.0 have no other format check. */
 export const FEATURE_NODE_FORMAT_3 = 1;
-export const MANIFEST_FEATURES_KNOWN = FEATURE_NODE_FORMAT_3;
+/** The same for directory format 4, which adds streams. */
+export const FEATURE_NODE_FORMAT_4 = 2;
+export const MANIFEST_FEATURES_KNOWN = FEATURE_NODE_FORMAT_3 | FEATURE_NODE_FORMAT_4;
 
 /** A symbol keeps this option out of the public ones. */
 const FEATURES = Symbol('features');

@@ -10,7 +10,7 @@ import type { FileSystem } from '@kvd/lsm';
 import { NodeError } from '../errors.ts';
 
 /** The format that this release writes. It also opens all earlier ones. */
-export const DIRECTORY_FORMAT = 3;
+export const DIRECTORY_FORMAT = 4;
 export const FORMAT_FILE = 'FORMAT';
 const READ_BYTES_MAX = 64;
 
