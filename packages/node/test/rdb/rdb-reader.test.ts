@@ -8,6 +8,7 @@ import {
   readRdb,
   StringTooLarge,
 } from '../../src/rdb/index.ts';
+import { itemOfElement } from '../../src/rdb/stream-elements.ts';
 import { sourceOfBuffer } from '../../src/rdb/rdb-cursor.ts';
 import {
   bytes,
@@ -31,6 +32,7 @@ const CONTENT = bytes(
 const FILE = withChecksum(CONTENT);
 
 function elementsOf(value: RdbValue): string[] {
+  if (value.type === 'stream') return [...value.elements()].map((element) => itemOfElement(element).kind);
   if (value.type === 'unsupported') return [];
   return Array.from(value.elements(), ({ name, value, score, expiresAtMs }) => {
     return `${name}=${score ?? value}${expiresAtMs === undefined ? '' : `@${expiresAtMs}`}`;
@@ -60,7 +62,7 @@ describe('a value', () => {
   it.each(SAMPLES)('%s is decoded, as often as asked, and survives a rebuild', (_, encoded, type, elements) => {
     const value = readDumpPayload(payloadOf(encoded), STRING_BYTES_MAX);
     expect([value.type, elementsOf(value), elementsOf(value)]).toEqual([type, elements, elements]);
-    if (value.type === 'unsupported') return;
+    if (value.type === 'unsupported' || value.type === 'stream') return;
     expect(elementsOf(readDumpPayload(buildDumpPayload(value.type, [...value.elements()]), 100))).toEqual(elements);
   });
 

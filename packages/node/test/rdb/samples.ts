@@ -98,7 +98,12 @@ export const SAMPLES: readonly (readonly [name: string, value: Buffer, type: str
     EXPIRING,
   ],
   ['module', bytes(7, MODULE_ID, 2, 9, 4, HALF, 5, string('x'), 0), 'unsupported', []],
-  ['stream', bytes(15, 0, 0, 0, 0, 1, string('g'), 0, 0, 0, 1, string('c'), little(0, 8), 0), 'unsupported', []],
+  [
+    'stream',
+    bytes(15, 0, 0, 0, 0, 1, string('g'), 0, 0, 0, 1, string('c'), little(0, 8), 0),
+    'stream',
+    ['group', 'consumer', 'counters'],
+  ],
 ];
 
 export function withChecksum(content: Buffer): Buffer {

@@ -52,7 +52,12 @@ it.each([
   ['a newer version', payloadOf(bytes(0, string('a')), 13), 'version or checksum are wrong'],
   ['an empty set', payloadOf(bytes(2, 0)), 'Bad data format'],
   ['a score that is no number', payloadOf(bytes(3, 1, string('a'), 253)), 'Bad data format'],
-  ['a stream', sampleOf('stream'), 'holds a stream'],
+  ['a stream with a false length', payloadOf(bytes(15, 0, 1, 0, 0, 0)), 'Bad data format'],
+  [
+    "kvd's format with a malformed stream entry",
+    withOwnCheck(bytes('KVD', 1, 5, 0, 0, 0, 1, 0, 0, 0, 1, 0, Buffer.alloc(12))),
+    'Bad data format',
+  ],
   [
     'a string that expands to 80 MB',
     payloadOf(bytes(0, 0xc3, length(1e6), length(8e7), Buffer.alloc(1e6))),
