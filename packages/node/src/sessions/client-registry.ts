@@ -38,6 +38,8 @@ export class ClientRegistry {
   keyMisses = 0;
   /** The node's count of expired keys at the last CONFIG RESETSTAT. */
   expiredKeysAtReset = 0;
+  /** The highest `used_memory` that INFO has reported. */
+  usedMemoryPeak = 0;
   readonly rates = new TrafficRates();
   /** Bytes of replies that wait to be read. */
   readonly output: ByteGauge;

@@ -92,14 +92,18 @@ function memory({ services, session }: Call, { engine }: NodeStats): Fields {
   const resident = usage?.residentBytes;
   const parts = memoryParts(usage, engine);
   const bytes = allocatedBytes(parts);
+  const peak = (session.clients.usedMemoryPeak = Math.max(session.clients.usedMemoryPeak, bytes));
   return [
     ['used_memory', bytes],
     ['used_memory_human', inMegabytes(bytes)],
+    ['used_memory_peak', peak],
+    ['used_memory_peak_human', inMegabytes(peak)],
     ...(resident === undefined
       ? []
       : ([
           ['used_memory_rss', resident],
           ['used_memory_rss_human', inMegabytes(resident)],
+          ['mem_fragmentation_ratio', (resident / Math.max(1, bytes)).toFixed(2)],
         ] as const)),
     // Only replies are counted, not incomplete requests.
     ['mem_clients_normal', session.clients.output.bytes],
@@ -121,11 +125,14 @@ function inMegabytes(bytes: number): string {
   return `${(bytes / (1024 * 1024)).toFixed(2)}M`;
 }
 
-function persistence(): Fields {
+/** There are no snapshots: the log has every write, so no change is ever unsaved. */
+function persistence({ services }: Call): Fields {
   return [
     ['loading', 0],
     ['async_loading', 0],
+    ['rdb_changes_since_last_save', 0],
     ['rdb_bgsave_in_progress', 0],
+    ['rdb_last_save_time', Math.floor(services.nowMs() / 1000)],
     ['aof_enabled', 1],
   ];
 }

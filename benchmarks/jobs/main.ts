@@ -1,0 +1,117 @@
+/** npm run bench:jobs: BullMQ and Celery on three kvd nodes, beside Redis, or under faults. */
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { parseArgs } from 'node:util';
+import { isInstalled, Programs } from '../../test/integration/applications/application.ts';
+import { BULLMQ, CELERY, type LedgerQueue } from '../../test/integration/applications/job-queues.ts';
+import { ElasticCluster, nameOf } from '../../test/integration/support/elastic-cluster.ts';
+import { RedisServer } from '../../test/integration/support/redis-server.ts';
+
+const HELP = `npm run bench:jobs -- [--jobs N] [--rounds N] [--only bullmq|celery] [--faults]
+
+One producer and two workers run jobs that do nothing but record themselves. The figure is the jobs a second from the
+first finished job to the last, as the median of the rounds. Redis runs with appendfsync always.
+
+  --faults   kvd only: kills the coordinator of the database after a quarter of the jobs, starts it again, and then
+             adds a fourth node. Ends with 1 if a job is lost.
+
+It needs redis-server and Debian's python3-celery.`;
+
+const { values } = parseArgs({
+  options: {
+    jobs: { type: 'string', default: '5000' },
+    rounds: { type: 'string', default: '3' },
+    only: { type: 'string' },
+    faults: { type: 'boolean', default: false },
+    help: { type: 'boolean', default: false },
+  },
+});
+const [JOBS, ROUNDS] = [Number(values.jobs), Number(values.rounds)];
+const queues = [BULLMQ, CELERY].filter(({ name }) => (values.only ?? name).toLowerCase() === name.toLowerCase());
+const isUsable = Number.isInteger(JOBS) && JOBS > 1 && Number.isInteger(ROUNDS) && ROUNDS > 0;
+if (values.help || !isUsable || queues.length === 0 || !queues.every(isInstalled)) {
+  console.log(HELP);
+  process.exit(values.help ? 0 : 2);
+}
+
+/** Celery looks for unacknowledged jobs every 100 seconds. */
+const PATIENCE_MS = 240_000;
+
+interface Run {
+  readonly jobsPerSecond: number;
+  readonly lost: number;
+  readonly repeated: number;
+  /** The error replies that the programs have printed. */
+  readonly errors: readonly string[];
+}
+
+/** `urls`: those of the producer and of the two workers. `disturb` runs once a quarter of the jobs have finished. */
+async function runJobs(queue: LedgerQueue, urls: readonly string[], disturb = async () => {}): Promise<Run> {
+  await using programs = new Programs();
+  const [producer = '', ...workers] = urls;
+  await Promise.all(workers.map((url, i) => queue.startWorker(programs, url, `worker-${i}`)));
+  const distinct = (): number => new Set(programs.finished).size;
+  const watch = async (): Promise<number> => {
+    await programs.until('a job has run', () => distinct() > 0);
+    const startMs = performance.now();
+    await programs.until('a quarter has run', () => distinct() >= JOBS / 4, PATIENCE_MS);
+    await disturb();
+    await programs.until('all jobs have run', () => distinct() === JOBS, PATIENCE_MS).catch(() => {});
+    return (performance.now() - startMs) / 1000;
+  };
+  const [seconds] = await Promise.all([watch(), queue.submit(programs, producer, JOBS)]);
+  const errors = [...new Set(programs.output.match(/^.*[A-Z]{3,} kvd: .*$/gm))];
+  const repeated = programs.finished.length - distinct();
+  return { jobsPerSecond: JOBS / seconds, lost: JOBS - distinct(), repeated, errors };
+}
+
+async function onKvd(queue: LedgerQueue, withFaults: boolean): Promise<Run> {
+  const cluster = await ElasticCluster.start(3, { flags: ['--single-slot-databases', '1'] });
+  try {
+    const [, { owners }] = JSON.parse(await cluster.until(1, 'database', 'list', '--json'));
+    const [first = 0, second = 0, third = 0] = (owners as string[]).map((id) => [1, 2, 3].find((n) => nameOf(n) === id));
+    const urls = [second, third, second].map((node) => `redis://127.0.0.1:${cluster.portOf(node)}/1`);
+    const disturb = async (): Promise<void> => {
+      await Promise.all([cluster.kill(first), cluster.apply(second, 4)]);
+      await cluster.startNode(first);
+      await cluster.until(second, 'cluster', 'join', nameOf(4));
+    };
+    return await runJobs(queue, urls, withFaults ? disturb : undefined);
+  } finally {
+    await cluster.stop();
+  }
+}
+
+async function onRedis(queue: LedgerQueue): Promise<Run> {
+  const directory = mkdtempSync(join(tmpdir(), 'kvd-jobs-'));
+  const redis = await RedisServer.start(['--dir', directory, '--appendonly', 'yes', '--appendfsync', 'always']);
+  try {
+    return await runJobs(queue, Array(3).fill(`redis://127.0.0.1:${redis.port}/1`));
+  } finally {
+    await redis.stop();
+    rmSync(directory, { recursive: true, force: true });
+  }
+}
+
+function median(runs: readonly Run[]): number {
+  return runs.map(({ jobsPerSecond }) => jobsPerSecond).sort((a, b) => a - b)[runs.length >> 1] as number;
+}
+
+for (const queue of queues) {
+  if (values.faults) {
+    const { lost, repeated, errors } = await onKvd(queue, true);
+    for (const error of errors) console.log(`  ${error}`);
+    console.log(`${queue.name}: ${JOBS - lost} of ${JOBS} jobs ran, ${lost} were lost, ${repeated} ran again`);
+    if (lost > 0) process.exitCode = 1;
+    continue;
+  }
+  const [kvd, redis]: [Run[], Run[]] = [[], []];
+  for (let round = 0; round < ROUNDS; round++) {
+    kvd.push(await onKvd(queue, false));
+    redis.push(await onRedis(queue));
+  }
+  const [ours, theirs] = [median(kvd), median(redis)];
+  console.log(`${queue.name}: kvd ${ours.toFixed(0)}, Redis ${theirs.toFixed(0)} jobs/s, ratio ${(ours / theirs).toFixed(2)}`);
+  if ([...kvd, ...redis].some(({ lost }) => lost > 0)) process.exitCode = 1;
+}

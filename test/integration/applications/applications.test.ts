@@ -1,0 +1,44 @@
+/**
+ * Applications that people run on Redis, unmodified, against three real nodes. docs/reference/clients.md has their table;
+ * `UPDATE_GOLDEN=1 npm test -- test/integration/applications` writes it anew.
+ */
+import { readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { afterAll, beforeAll, expect, test } from 'vitest';
+import { rootDirectory } from '../../tidy/sources.ts';
+import { DevCluster } from '../support/dev-cluster.ts';
+import { isInstalled, Programs, withTable } from './application.ts';
+import { jobQueues } from './job-queues.ts';
+import { webApplications } from './web.ts';
+
+const applications = [...webApplications, ...jobQueues];
+let cluster: DevCluster;
+
+beforeAll(async () => {
+  cluster = await DevCluster.start(3, ['--single-slot-databases', '1-5']);
+  const { code, output } = await cluster.kvctl(2, 'database', 'set', '6', '--single-slot');
+  expect([code, output]).toEqual([0, expect.stringMatching(/database 6 are in slot \d+, on node-\d, node-\d, node-\d/)]);
+});
+afterAll(() => cluster?.stop());
+
+test('docs/reference/clients.md has the table of these applications', () => {
+  const path = join(rootDirectory, 'docs/reference/clients.md');
+  const page = readFileSync(path, 'utf8');
+  if (process.env['UPDATE_GOLDEN'] === '1') writeFileSync(path, withTable(page, applications));
+  else expect(page).toBe(withTable(page, applications));
+});
+
+test('kvctl lists the layouts', async () => {
+  const layouts = JSON.parse((await cluster.kvctl(3, 'database', 'list', '--json')).output).map(({ layout }) => layout);
+  expect(layouts.slice(0, 8)).toEqual(['spread', ...Array(6).fill('single-slot'), 'spread']);
+});
+
+for (const application of applications) {
+  const { name, does, database = 0, needs, run } = application;
+  test(`${name}: ${does}`, async ({ skip }) => {
+    if (!isInstalled(application)) skip(`install Debian's ${needs.debian}`);
+    const [url, otherUrl] = [0, 1].map((node) => `redis://127.0.0.1:${cluster.port + node}/${database}`);
+    await using programs = new Programs();
+    await run({ url, otherUrl }, programs);
+  });
+}
