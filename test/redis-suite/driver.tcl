@@ -74,6 +74,12 @@ replace tags {tags code} {
 }
 
 replace start_server {options {code undefined}} {
+    # unit/scripting runs its tests twice, first as functions. Some would wait for ever for the name of their library.
+    if {[info exists ::is_eval] && !$::is_eval} {
+        set name {The same tests through FUNCTION LOAD and FCALL}
+        if {![info exists ::told($name)]} { say left-out $name {there are no functions} }
+        return
+    }
     set outer $::tags
     if {[dict exists $options tags]} { lappend ::tags {*}[string map {\" ""} [dict get $options tags]] }
     if {[tags_acceptable $::tags why]} {

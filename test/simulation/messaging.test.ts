@@ -52,7 +52,11 @@ describe('pub/sub', () => {
   it('confirms a subscription only when every node knows it, also in another data centre', async () => {
     const machines = await start({ nodes: 4, datacenters: 2, n: 2, r: 1, w: 1 });
     for (const [i, machine] of machines.entries()) {
-      const socket = new ClientSocket({ ...machines[0], services: machines[0].node.services, clients: new ClientRegistry() });
+      const socket = new ClientSocket({
+        ...machines[0],
+        services: machines[0].node.services,
+        clients: new ClientRegistry(),
+      });
       socket.send(['SUBSCRIBE', `c${i}`]);
       await scenario.until(() => socket.received.length === 1);
       expect(await say(machine, `PUBLISH c${i} hello`)).toBe('1');
@@ -100,7 +104,10 @@ describe('blocked clients', () => {
     const [, , , entry] = await around('ujobs');
     await open(entry, 'BLPOP ujobs 0');
     const before = counter(entry, 'router_forwarded');
-    await say(machines.find((each) => each !== entry), 'RPUSH uother x');
+    await say(
+      machines.find((each) => each !== entry),
+      'RPUSH uother x',
+    );
     await scenario.wait(60_000);
     expect([before > 0, counter(entry, 'router_forwarded')]).toEqual([true, before]);
   });
@@ -176,6 +183,20 @@ describe('blocked clients', () => {
     socket.close();
     await scenario.wait(2000);
     expect([await say(first, read), counter(entry, 'router_forwarded') - before]).toEqual([all, 2]);
+  });
+
+  it('read streams: every reader gets an entry, and one consumer of a group', async () => {
+    const [a, b, c, d] = await start();
+    await say(a, 'XADD ulog 1-0 old x');
+    await say(a, 'XGROUP CREATE ulog g $');
+    const [read, consume] = ['XREAD BLOCK 0 STREAMS ulog $', 'XREADGROUP GROUP g me BLOCK 0 STREAMS ulog >'];
+    const sockets = [await open(a, read), await open(b, read), await open(c, consume), await open(a, consume)];
+    await say(d, 'XADD ulog 2-0 new y');
+    await scenario.wait(2000);
+    expect(sockets.map(textsOf)).toEqual([...Array(3).fill(['ulog,2-0,new,y']), []]);
+    await say(d, 'DEL ulog');
+    await scenario.wait(2000);
+    expect(textsOf(sockets[3])).toEqual([expect.stringContaining('UNBLOCKED')]);
   });
 
   it('take nothing on the minority side with STRICT', async () => {

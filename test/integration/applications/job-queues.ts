@@ -1,6 +1,6 @@
 /** Job queues. The worker always uses another node than the producer. */
 import assert from 'node:assert/strict';
-import { FlowProducer, Queue, QueueEvents, Worker } from 'bullmq';
+import { FlowProducer, type Job, Queue, QueueEvents, Worker } from 'bullmq';
 import { type Application, npmName, type Programs, PYTHON } from './application.ts';
 
 const pythonModule = (name: string, debian: string) => ({ debian, probe: [PYTHON, '-c', `import ${name}`] });
@@ -42,8 +42,8 @@ async function bullmqFeatures(url: string, otherUrl: string): Promise<void> {
     new QueueEvents('features', { connection, lastEventId: '0' }),
     new FlowProducer({ connection }),
   ];
-  const order = [];
-  const work = async (job) => {
+  const order: string[] = [];
+  const work = async (job: Job) => {
     order.push(job.name);
     if (job.name === 'flaky' && job.attemptsMade === 0) throw new Error('the first attempt fails');
     return job.name === 'parent' ? Object.values(await job.getChildrenValues()).sort() : job.data;
@@ -87,7 +87,7 @@ export const jobQueues: readonly Application[] = [
     name: 'Celery 5.2',
     does: 'Broker and result backend: results, a countdown, priorities, a chord and `control.ping`',
     database: 2,
-    needs: CELERY.needs,
+    needs: pythonModule('celery', 'python3-celery'),
     run: async ({ url, otherUrl }, programs) => {
       await CELERY.startWorker(programs, otherUrl, 'worker');
       await programs.run([PYTHON, 'celery_jobs.py', 'features'], url);

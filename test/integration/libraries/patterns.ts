@@ -44,7 +44,7 @@ export const patterns: readonly Example[] = [
   {
     library: 'ioredis',
     does: 'the same with `{jobs}:waiting`, `{jobs}:worker:1`, and `LREM` when a job is done. Another worker takes over the job of a killed one',
-    note: '`BLMOVE` is not available, so poll instead',
+    note: '`BLMOVE` waits for a job',
     run: ({ port }) =>
       withRedis(port, async (redis) => {
         const jobs = Array.from({ length: 40 }, (_, i) => `job ${i}`);

@@ -3,6 +3,7 @@ import { Buffer } from 'node:buffer';
 import { spells } from '../command-table.ts';
 import { bulkStrings, bytesOfReply } from '../common/encoded-replies.ts';
 import { type CommandSpec, noElements } from '../command-spec.ts';
+import { lastIdOf } from '../streams/stream.ts';
 import { REMOVAL_STEP } from './large-removals.ts';
 import { failure, NOTHING, type RespValue } from '../../resp/value.ts';
 import { declaredKeys, REPLY_ERROR, RUN_SCRIPT, SHIPPED_COUNT_AT } from '../scripts/shipping.ts';
@@ -14,9 +15,17 @@ export const READ_RECORDS: Buffer = Buffer.from('read-records');
 /** `seen-live key context …` names values that other replicas hold, so that a later DEL removes them too. */
 export const SEEN_LIVE: Buffer = Buffer.from('seen-live');
 
+/** `last-ids key …` replies with the last ID of each stream. */
+export const LAST_IDS: Buffer = Buffer.from('last-ids');
+
 const INTERNAL = { arity: -2, flags: [], group: 'kvd', firstKey: 1, lastKey: -1, elementsOf: noElements } as const;
 
 const SPECS: readonly CommandSpec[] = [
+  {
+    ...INTERNAL,
+    name: String(LAST_IDS),
+    run: (transaction, args) => args.slice(1).map((key) => lastIdOf(transaction, key)),
+  },
   {
     ...INTERNAL,
     name: String(READ_RECORDS),

@@ -1,4 +1,4 @@
-/** XREAD and XREADGROUP. They never wait here: without entries the reply is the null array. */
+/** XREAD and XREADGROUP. Without entries the reply is the null array; blocking/blocking-reads.ts does the waiting. */
 import type { Buffer } from 'node:buffer';
 import { ID_MAX, type StreamId, textOfId } from '../../rdb/stream-elements.ts';
 import { NO_ARRAY, type RespValue } from '../../resp/value.ts';

@@ -1,4 +1,5 @@
 /** Streams with consumer groups: the command table. docs/consistency.md says what two sides of a partition get. */
+import { blockingRead } from '../blocking/blocking-reads.ts';
 import type { CommandSpec } from '../command-spec.ts';
 import type { Steps } from '../execution/in-steps.ts';
 import { container, coordinatedFamily } from '../spec-builders.ts';
@@ -8,9 +9,6 @@ import { xack, xautoclaim, xclaim, xpending } from './pending.ts';
 import { keysOfStreamRead, xread } from './reads.ts';
 import { create, createConsumer, deleteConsumer, destroy, setId } from './xgroup.ts';
 import { consumers, groups, streamInfo } from './xinfo.ts';
-
-export { parseStreamRead, type StreamRead } from './reads.ts';
-export { lastIdOf } from './stream.ts';
 
 const reads = coordinatedFamily({ group: 'stream', flags: ['readonly'], keyFlags: ['RO', 'access'] });
 const writes = coordinatedFamily({ group: 'stream', flags: ['write', 'fast'], keyFlags: ['RW', 'update'] });
@@ -29,8 +27,8 @@ export const STREAM_COMMANDS: readonly CommandSpec[] = [
   reads('xlen', 2, xlen, { flags: ['readonly', 'fast'], keyFlags: ['RO'] }),
   reads('xrange', -4, ranges(false)),
   reads('xrevrange', -4, ranges(true)),
-  reads('xread', -4, xread, { ...AFTER_STREAMS, flags: ['readonly', 'blocking', 'movablekeys'] }),
-  reads('xreadgroup', -7, xread, { ...AFTER_STREAMS, flags: ['write', 'blocking', 'movablekeys'] }),
+  blockingRead(reads('xread', -4, xread, { ...AFTER_STREAMS, flags: ['readonly', 'blocking', 'movablekeys'] })),
+  blockingRead(reads('xreadgroup', -7, xread, { ...AFTER_STREAMS, flags: ['write', 'blocking', 'movablekeys'] })),
   writes('xack', -4, xack, { steps: idsFrom(3) }),
   reads('xpending', -3, xpending),
   writes('xclaim', -6, xclaim),
