@@ -70,7 +70,9 @@ async function onKvd(queue: LedgerQueue, withFaults: boolean): Promise<Run> {
   const cluster = await ElasticCluster.start(3, { flags: ['--single-slot-databases', '1'] });
   try {
     const [, { owners }] = JSON.parse(await cluster.until(1, 'database', 'list', '--json'));
-    const [first = 0, second = 0, third = 0] = (owners as string[]).map((id) => [1, 2, 3].find((n) => nameOf(n) === id));
+    const [first = 0, second = 0, third = 0] = (owners as string[]).map((id) =>
+      [1, 2, 3].find((n) => nameOf(n) === id),
+    );
     const urls = [second, third, second].map((node) => `redis://127.0.0.1:${cluster.portOf(node)}/1`);
     const disturb = async (): Promise<void> => {
       await Promise.all([cluster.kill(first), cluster.apply(second, 4)]);
@@ -112,6 +114,8 @@ for (const queue of queues) {
     redis.push(await onRedis(queue));
   }
   const [ours, theirs] = [median(kvd), median(redis)];
-  console.log(`${queue.name}: kvd ${ours.toFixed(0)}, Redis ${theirs.toFixed(0)} jobs/s, ratio ${(ours / theirs).toFixed(2)}`);
+  console.log(
+    `${queue.name}: kvd ${ours.toFixed(0)}, Redis ${theirs.toFixed(0)} jobs/s, ratio ${(ours / theirs).toFixed(2)}`,
+  );
   if ([...kvd, ...redis].some(({ lost }) => lost > 0)) process.exitCode = 1;
 }

@@ -17,7 +17,10 @@ let cluster: DevCluster;
 beforeAll(async () => {
   cluster = await DevCluster.start(3, ['--single-slot-databases', '1-5']);
   const { code, output } = await cluster.kvctl(2, 'database', 'set', '6', '--single-slot');
-  expect([code, output]).toEqual([0, expect.stringMatching(/database 6 are in slot \d+, on node-\d, node-\d, node-\d/)]);
+  expect([code, output]).toEqual([
+    0,
+    expect.stringMatching(/database 6 are in slot \d+, on node-\d, node-\d, node-\d/),
+  ]);
 });
 afterAll(() => cluster?.stop());
 

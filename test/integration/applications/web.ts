@@ -48,7 +48,9 @@ export const webApplications: readonly Application[] = [
     run: async ({ url, otherUrl }, programs) => {
       const request = (at: string) => {
         const settings = ['save_handler=redis', `save_path=tcp://${new URL(at).host}`].map((each) => `session.${each}`);
-        const locking = ['locking_enabled=1', 'lock_retries=-1', 'lock_expire=60'].map((each) => `redis.session.${each}`);
+        const locking = ['locking_enabled=1', 'lock_retries=-1', 'lock_expire=60'].map(
+          (each) => `redis.session.${each}`,
+        );
         return programs.run(['php', ...[...settings, ...locking].flatMap((each) => ['-d', each]), 'session.php'], at);
       };
       const visits = await Promise.all([url, otherUrl, url, otherUrl, url, otherUrl].map(request));
@@ -68,10 +70,16 @@ export const webApplications: readonly Application[] = [
       await programs.start(exporter, urls.url, 'Providing metrics');
       let text = '';
       for (let tries = 0; text === '' && tries < 1000; tries++)
-        text = await fetch(`http://${address}/metrics`).then((response) => response.text(), () => '');
+        text = await fetch(`http://${address}/metrics`).then(
+          (response) => response.text(),
+          () => '',
+        );
       assert.match(text, /^redis_up 1$/m);
       assert.match(text, /^redis_exporter_last_scrape_error\{err=""\} 0$/m);
-      assert.deepEqual(DASHBOARD_METRICS.filter((name) => !new RegExp(`^redis_${name}[ {]`, 'm').test(text)), []);
+      assert.deepEqual(
+        DASHBOARD_METRICS.filter((name) => !new RegExp(`^redis_${name}[ {]`, 'm').test(text)),
+        [],
+      );
       assert.doesNotMatch(programs.output, /level=error/);
     },
   },

@@ -16,6 +16,8 @@ const GROUP_CATEGORIES: Readonly<Partial<Record<CommandSpec['group'], string>>> 
   generic: 'keyspace',
   'sorted-set': 'sortedset',
   transactions: 'transaction',
+  // The flag decides, so that PUBSUB HELP is not in the category.
+  pubsub: '',
 };
 
 /** The ACL categories of Redis in its order, then kvd's own. Some have no commands, but rules may name them. */
@@ -31,6 +33,7 @@ export function categoriesOf(spec: CommandSpec): readonly string[] {
   const namesSubject = [...names].some((name) => !['admin', 'dangerous', 'fast'].includes(name));
   if (spec.subcommands === undefined && !namesSubject) names.add(GROUP_CATEGORIES[group] ?? group);
   if (flags.includes('readonly') && group !== 'scripting') names.add('read');
+  if (flags.includes('pubsub')) names.add('pubsub');
   if (flags.includes('blocking')) names.add('blocking');
   if (flags.includes('write')) names.add('write');
   if (flags.includes('admin')) names.add('admin').add('dangerous');
