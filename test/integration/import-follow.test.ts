@@ -117,9 +117,9 @@ test('a key that expires in kvd before its extension arrives is copied again', a
 
 test('a key that cannot be imported stops counting once the source deletes it', async () => {
   const redis = await startRedis(FROM_DISK);
-  await redis.say('XADD old * a 1; SET turns 1');
+  await redis.say('SETRANGE old 9000000 x; SET turns 1');
   const following = await follow(redis);
-  await redis.say('DEL old turns; XADD turns * a 1');
+  await redis.say('DEL old turns; SETRANGE turns 9000000 x');
   expect(await following.cutOver()).toMatchObject({ code: 1, failed: 1, failures: [{ key: 'turns' }], different: 1 });
   expect(await contentsOf(cluster.port)).toEqual({});
 });
