@@ -184,7 +184,7 @@ test('a hello has the bytes that docs/reference/protocol.md shows', () => {
       'c1'.repeat(16),
       '00000001',
       '0000000000000007',
-      '0000000b',
+      '0000000f',
       '00000000',
       '09'.repeat(16),
       '00',

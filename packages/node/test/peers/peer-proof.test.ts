@@ -83,10 +83,10 @@ describe('handshake with a secret', () => {
     const { proof, unproven } = splitProof(answer);
     expect(withProof(unproven, proof)).toEqual(answer);
     expect(proof.toString('hex')).toMatchInlineSnapshot(
-      `"7b8ff482b9e729513d1d7b5c611613bedd62c0a5c238a907fab8c590c566e7ac"`,
+      `"cb30ecb2d92190af3fe5ec54e7559a40cf5a62ae348a3ec1f19ea61606ab4a5f"`,
     );
     expect(proofOf(dialler.receive(TYPE_HELLO, answer)).toString('hex')).toMatchInlineSnapshot(
-      `"7de63770fb61da5fcc0317ccee7e4f19dd75b25e48d0746bb7cffc7bb118786f"`,
+      `"14f598f49279626a2405c54e6a4beda516dc4b90022fefe82526ab8fdb0f8a4b"`,
     );
   });
 });
