@@ -258,7 +258,7 @@ describe('MONITOR', () => {
     ).toBe(
       `+[0 A] "SELECT" "2" +[2 A] "SET" "k" "a\\r\\n\\xff\\"" +[2 A] "SET" "k" "${'x'.repeat(1024)}... (6 more bytes)"`,
     );
-    expect(monitor.ask('RESET')).toContain('+RESET');
+    expect(monitor.ask('RESET')).toBe('+RESET');
     admin.ask('PING');
     expect(monitor.ask()).toBe('');
   });

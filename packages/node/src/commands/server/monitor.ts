@@ -36,7 +36,10 @@ export function showToMonitors(services: NodeServices, session: Session, args: r
   const line = simple(
     `${(services.nowMs() / 1000).toFixed(6)} [${session.database} ${session.address}] ${shown.join(' ')}`,
   );
-  for (const monitor of session.clients.monitors) monitor.push(line);
+  for (const monitor of session.clients.monitors) {
+    // Redis shows a command after it has run, and by then RESET has ended the client's own monitoring.
+    if (monitor !== session || last.name !== 'reset') monitor.push(line);
+  }
 }
 
 function quoted(bytes: Buffer): string {
