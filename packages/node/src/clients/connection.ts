@@ -462,7 +462,9 @@ export class Connection {
   #isHeldBack(args: Command): boolean {
     const { pause } = this.session.clients;
     const isHeld =
-      pause.isOn && this.#isAuthenticated && isHeldBack(pause.mode, args, this.session.queued?.commands ?? []);
+      pause.isOn &&
+      this.#isAuthenticated &&
+      isHeldBack(pause.mode, args, this.session.queued?.commands ?? [], this.#owner.services.scripts);
     this.#held = isHeld ? args : undefined;
     if (isHeld) pause.hold(this.#goOn);
     return isHeld;

@@ -30,7 +30,8 @@ import { SET_COMMANDS } from './strings/string-writes.ts';
 import { SET_TYPE_COMMANDS } from './collections/sets.ts';
 import { EXPLAIN_COMMANDS } from './cluster/explain.ts';
 import { SCRIPT_COMMANDS } from './scripts/scripts.ts';
-import { isScript } from './scripts/shipping.ts';
+import { flagsOf } from './scripts/bodies.ts';
+import { digestOf, isScript } from './scripts/shipping.ts';
 import { STREAM_COMMANDS } from './streams/streams.ts';
 import { LCS_COMMAND } from './strings/lcs.ts';
 import { LIST_COMMANDS } from './collections/lists.ts';
@@ -45,6 +46,8 @@ import { SERVER_COMMANDS } from './server/server.ts';
 import { SLOW_LOG_COMMANDS } from './server/slow-log.ts';
 import { WAIT_COMMANDS } from './connection/wait.ts';
 import { WHOLE_KEY_COMMANDS } from './keys/whole-keys.ts';
+import type { SharedScripts } from '../requests/shared-scripts.ts';
+import { Refused } from '../shard/transaction-limits.ts';
 import type { PauseMode } from '../sessions/client-pause.ts';
 import { type CommandSpec, isReadOnly } from './command-spec.ts';
 import { commandChain, commandTable, resolve, type Resolved, run } from './command-table.ts';
@@ -99,6 +102,8 @@ commandTable().add([
   ...EXPLAIN_COMMANDS,
 ]);
 
+type KnownScripts = Pick<SharedScripts, 'get'>;
+
 /**
  * Which commands CLIENT PAUSE holds back, as in Redis, with one difference: CLIENT UNPAUSE never waits, or nobody could
  * end a pause of all commands. A command that would be refused anyway is refused at once.
@@ -107,15 +112,26 @@ export function isHeldBack(
   mode: PauseMode,
   args: readonly Buffer[],
   queued: readonly (readonly Buffer[])[] = [],
+  scripts?: KnownScripts,
 ): boolean {
   const { spec, name } = resolve(args);
   if (spec === undefined || name === 'client|unpause') return false;
-  if (mode === 'all' || commandChain(args).some(([each, own]) => mayWrite(each.spec, own))) return true;
-  return name === 'exec' && queued.some((each) => isHeldBack(mode, each));
+  if (mode === 'all' || commandChain(args).some(([each, own]) => mayWrite(each.spec, own, scripts))) return true;
+  return name === 'exec' && queued.some((each) => isHeldBack(mode, each, [], scripts));
 }
 
-function mayWrite(spec: CommandSpec, args: readonly Buffer[]): boolean {
-  return spec.flags.includes('write') || isPublish(spec) || (isScript(args) && !isReadOnly(spec));
+function mayWrite(spec: CommandSpec, args: readonly Buffer[], scripts: KnownScripts | undefined): boolean {
+  if (!isScript(args)) return spec.flags.includes('write') || isPublish(spec);
+  if (isReadOnly(spec)) return false;
+  const given = args[1] as Buffer;
+  // A script that this node has yet to fetch may write.
+  const body = spec.name === 'eval' ? given : scripts?.get(digestOf(given))?.body;
+  try {
+    return body === undefined || flagsOf(body)?.includes('no-writes') !== true;
+  } catch (error) {
+    if (error instanceof Refused) return false;
+    throw error;
+  }
 }
 
 /** Whether the command, or the one behind its prefix, may wait for a write of another client. */

@@ -807,6 +807,24 @@ test('a pause of writes holds back EXEC of a write that was queued before it', (
   expect(writer.take()).toBe('*1\r\n+OK\r\n');
 });
 
+test('a pause of writes lets a script with the flag no-writes run, and holds back any other', () => {
+  const wire = (...words: string[]) =>
+    `*${words.length}\r\n${words.map((word) => `$${word.length}\r\n${word}\r\n`).join('')}`;
+  const body = '#!lua flags=no-writes\nreturn 7';
+  const [reader, writer] = [new Client(), new Client()];
+  const digest = reader
+    .send(wire('SCRIPT', 'LOAD', body))
+    .take()
+    .split('\r\n')[1] as string;
+  const other = new Client().send('CLIENT PAUSE 60000 WRITE\r\n');
+  expect(reader.send(wire('EVAL', body, '0')).take()).toBe(':7\r\n');
+  expect(reader.send(wire('EVALSHA', digest, '0')).take()).toBe(':7\r\n');
+  expect(reader.send(wire('EVAL', '#!other\nreturn 7', '0')).take()).toMatch(/^-ERR Unexpected engine/);
+  expect(writer.send(wire('EVAL', '#!lua\nreturn 8', '0')).take()).toBe('');
+  other.send('CLIENT UNPAUSE\r\n');
+  expect(writer.take()).toBe(':8\r\n');
+});
+
 test('without connections there is no timer', () => {
   const clients = [new Client(), new Client()];
   services.time.advance(10);
