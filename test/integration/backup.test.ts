@@ -279,3 +279,34 @@ test('every core of a node is backed up', async () => {
     await cores.stop();
   }
 });
+
+test('a restore into a new cluster brings back the layout of a single-slot database', async () => {
+  const directory = join(root, 'single-slot');
+  const onNewNode = async (flags, body) => {
+    const single = await ElasticCluster.start(1, { flags: ['--replicas', '1', ...flags] });
+    const own = await connect(single.portOf(1));
+    try {
+      await single.until(1, 'status');
+      await own('SELECT', 1);
+      await body(single, own);
+    } finally {
+      own.close();
+      await single.stop();
+    }
+  };
+  await onNewNode(['--single-slot-databases', '1'], async (single, own) => {
+    await own('RPUSH', 'waiting', 'a', 'b');
+    await own('SET', 'count', 1);
+    expect(await single.kvctl(1, 'backup', directory)).toMatchObject({ code: 0 });
+  });
+  await onNewNode([], async (single, own) => {
+    const transaction = async () => {
+      for (const words of ['MULTI', 'LPOP waiting', 'INCR count']) await own(...words.split(' '));
+      return own('EXEC');
+    };
+    expect(await single.kvctl(1, 'restore', directory)).toMatchObject({ code: 0 });
+    expect(await transaction()).toEqual(['a', 2]);
+    await own('SELECT', 0);
+    await expect(transaction()).rejects.toThrow(/CROSSSLOT/);
+  });
+});
