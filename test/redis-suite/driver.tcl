@@ -2,7 +2,7 @@
 #
 #     STATUS NAME DETAIL      both in hexadecimal UTF-8; detail: why it failed or was left out, or what went wrong
 #
-# Called by run-unit.ts as `tclsh driver.tcl PORT UNIT`, in a directory with the suite's `tests` in it.
+# Called by run-unit.ts as `tclsh driver.tcl PORT UNIT SKIPPED_TEST...`, in a directory with the suite's `tests` in it.
 # The suite's files are sourced as they are. What is defined below under the same names as there takes their place.
 
 set ::ours {}
@@ -47,9 +47,10 @@ replace send_data_packet {fd status data {elapsed 0}} {
             set mark " in $::curfile\n"
             set at [string first $mark $data]
             say failed [string range $data 0 $at-1] [string range $data $at+[string length $mark] end]
-            # The test may have left a transaction open, or a reply unread.
+            # The test may have left a transaction open, a reply unread, or the clients paused.
             lassign $::before protocol raw deferred
             reconnect
+            r client unpause
             set ::protocol 2
             if {$protocol ne {2}} { r hello $protocol }
             r readraw $raw
@@ -82,6 +83,8 @@ replace start_server {options {code undefined}} {
     }
     set outer $::tags
     if {[dict exists $options tags]} { lappend ::tags {*}[string map {\" ""} [dict get $options tags]] }
+    # The suite skips this unit on an external server, but only its tests of replication need another one.
+    if {$::unit eq {unit/pubsubshard} && ![string match *replicaof* $code]} { set ::tags $outer }
     if {[tags_acceptable $::tags why]} {
         set ::protocol 2
         lappend ::servers [dict create host $::host port $::port config [dict create port $::port] client [redis $::host $::port]]
@@ -114,7 +117,7 @@ define is_harmless {words} {
     switch -nocase -glob -- $words {
         {config set save *} - {config set appendonly *} -
         {debug set-active-expire *} - {debug quicklist-packed-threshold *} - {debug log *} - {debug reload*} -
-        {debug loadaof} { return 1 }
+        {debug loadaof} - {debug set-disable-deny-scripts *} { return 1 }
     }
     return 0
 }
@@ -127,5 +130,7 @@ replace ::redis::__dispatch__ {id method args} {
 }
 
 set ::unit [lindex $argv 1]
+set ::skipped [lrange $argv 2 end]
 set argv [list --client 0 --host 127.0.0.1 --port [lindex $argv 0] --durable --ignore-encoding --ignore-digest]
+foreach name $::skipped { lappend argv --skiptest $name }
 source tests/test_helper.tcl

@@ -1,18 +1,14 @@
 /** Units that are run, and the tests in them that do not pass, with the reason. A difference by design stands in docs/reference/commands.md too. */
 
-import { SCRIPT_DIFFERENCES } from './expected-scripts.ts';
+import { FUNCTIONS, SCRIPT_DIFFERENCES, STEP_LIMIT } from './expected-scripts.ts';
 import { STREAM_DIFFERENCES } from './expected-streams.ts';
 import { type Difference, different, missing } from './reasons.ts';
 
-const BLOCKING = missing('Blocking commands such as `BLPOP`.');
-const STREAMS = missing('Streams.');
-const SCRIPTS = missing('Scripts.');
 const REPLICA = missing('Redis replication.');
 const MEMORY_LIMIT = missing('`maxmemory`, eviction and access times.');
 const DATABASES = missing('Moving keys between databases: `MOVE`, `SWAPDB`, `COPY` with `DB`.');
 const DEBUG = missing('`DEBUG`, `PFDEBUG`, and encoding settings.');
 const FILES = missing('RDB and AOF files: `SAVE`, `BGSAVE`, `BGREWRITEAOF`.');
-const MESSAGES = missing('Pub/sub.');
 const NOTIFICATIONS = missing('Keyspace notifications.');
 const TRACKING = missing('`CLIENT TRACKING`.');
 const MIGRATE = missing('`MIGRATE`.');
@@ -28,6 +24,12 @@ const SKETCH = different('HyperLogLogs are always dense and cache no count.');
 const NAMES = different('Lexical ranges over different scores, which Redis leaves unspecified.');
 const CLIENT_FIELDS = different('`CLIENT LIST` and `CLIENT INFO` have the fields of Redis 7.4.');
 const REFUSED_ANYWAY = different('Unsupported commands fail with another error inside `MULTI`.');
+const INNER_COMMANDS = different(
+  '`MONITOR` and the command statistics show a script, but not the commands that it calls.',
+);
+const PFCOUNT_READS = different('`CLIENT PAUSE … WRITE` does not hold back `PFCOUNT`.');
+const RECORDS_LIMIT = different('One script can write only as many records as one transaction.');
+const HEAP = different('`used_memory` follows the garbage collector, not the size of the data.');
 
 export const UNITS: readonly string[] = [
   'unit/type/string',
@@ -94,71 +96,37 @@ export const EXPECTED: readonly Difference[] = [
     reason: SERVED_AFTER,
     tests: ['Circular BRPOPLPUSH'],
   },
-  {
-    unit: 'unit/type/list',
-    reason: DATABASES,
-    // The second finds the client that the first has left blocked.
-    tests: ['SWAPDB awakes blocked client', 'BLPOP: with 0.001 timeout should not block indefinitely'],
-  },
-  {
-    unit: 'unit/slowlog',
-    reason: BLOCKING,
-    tests: ['SLOWLOG - Rewritten commands are logged as their original command'],
-  },
-  { unit: 'unit/introspection-2', reason: BLOCKING, tests: ['command stats for BRPOP'] },
-  {
-    unit: 'unit/keyspace',
-    reason: STREAMS,
-    tests: ['COPY basic usage for stream', 'COPY basic usage for stream-cgroups'],
-  },
-  { unit: 'unit/multi', reason: REPLICA, tests: ['MULTI propagation of XREADGROUP'] },
-  {
-    unit: 'unit/lazyfree',
-    reason: STREAMS,
-    tests: ['lazy free a stream with all types of metadata', 'lazy free a stream with deleted cgroup'],
-  },
-  {
-    unit: 'unit/introspection-2',
-    reason: STREAMS,
-    tests: ['COMMAND GETKEYS XGROUP', 'XREAD command is marked with movablekeys'],
-  },
+  // It would leave a client blocked.
+  { unit: 'unit/type/list', reason: DATABASES, tests: ['SWAPDB awakes blocked client'], isSkipped: true },
   {
     unit: 'unit/multi',
-    reason: SETTINGS,
+    reason: STEP_LIMIT,
     tests: [
       'MULTI and script timeout',
       'EXEC and script timeout',
       'MULTI-EXEC body and script timeout',
       'just EXEC and script timeout',
-      'MULTI propagation of EVAL',
     ],
   },
-  { unit: 'unit/latency-monitor', reason: SCRIPTS, tests: ['LATENCY of expire events are correctly collected'] },
-  {
-    unit: 'unit/pause',
-    reason: SCRIPTS,
-    tests: [
-      'Test scripts are blocked by pause RO',
-      'Test RO scripts are not blocked by pause RO',
-      'Test read-only scripts in mutli-exec are not blocked by pause RO',
-      'Test write scripts in mutli-exec are blocked by pause RO',
-      'Test may-replicate commands are rejected in RO scripts',
-    ],
-  },
+  { unit: 'unit/latency-monitor', reason: RECORDS_LIMIT, tests: ['LATENCY of expire events are correctly collected'] },
+  { unit: 'unit/pause', reason: FUNCTIONS, tests: ['Test RO scripts are not blocked by pause RO'] },
+  { unit: 'unit/pause', reason: PFCOUNT_READS, tests: ['Test special commands are paused by RO'] },
+  { unit: 'unit/introspection', reason: FUNCTIONS, tests: ['MONITOR can log commands issued by functions'] },
   {
     unit: 'unit/introspection',
-    reason: SCRIPTS,
-    tests: ['MONITOR can log commands issued by the scripting engine', 'MONITOR can log commands issued by functions'],
+    reason: INNER_COMMANDS,
+    tests: ['MONITOR can log commands issued by the scripting engine'],
+    isSkipped: true,
   },
+  { unit: 'unit/introspection-2', reason: INNER_COMMANDS, tests: ['command stats for scripts'] },
+  { unit: 'unit/lazyfree', reason: HEAP, tests: ['UNLINK can reclaim memory in background'], isSkipped: true },
   {
-    unit: 'unit/introspection-2',
-    reason: SCRIPTS,
+    unit: 'unit/lazyfree',
+    reason: FIGURES,
     tests: [
-      'command stats for scripts',
-      'COMMAND GETKEYS EVAL with keys',
-      'COMMAND GETKEYS EVAL without keys',
-      'COMMAND LIST FILTERBY ACLCAT - list all commands/subcommands',
-      'EVAL command is marked with movablekeys',
+      'FLUSHDB ASYNC can reclaim memory in background',
+      'lazy free a stream with all types of metadata',
+      'lazy free a stream with deleted cgroup',
     ],
   },
   {
@@ -210,6 +178,8 @@ export const EXPECTED: readonly Difference[] = [
       'MULTI propagation of PUBLISH',
       'MULTI propagation of SCRIPT LOAD',
       'MULTI propagation of SCRIPT FLUSH',
+      'MULTI propagation of EVAL',
+      'MULTI propagation of XREADGROUP',
     ],
   },
   { unit: 'unit/dump', reason: MEMORY_LIMIT, tests: ['RESTORE can set LRU', 'RESTORE can set LFU'] },
@@ -298,7 +268,7 @@ export const EXPECTED: readonly Difference[] = [
   {
     unit: 'unit/latency-monitor',
     reason: DEBUG,
-    tests: ['Test latency events logging', 'LATENCY RESET is able to reset events'],
+    tests: ['Test latency events logging'],
   },
   {
     unit: 'unit/other',
@@ -311,8 +281,6 @@ export const EXPECTED: readonly Difference[] = [
       'Perform a final SAVE to leave a clean DB on disk',
     ],
   },
-  { unit: 'unit/other', reason: MESSAGES, tests: ['RESET clears Pub/Sub state'] },
-  { unit: 'unit/pause', reason: MESSAGES, tests: ['Test special commands are paused by RO'] },
   { unit: 'unit/other', reason: TRACKING, tests: ['RESET clears client state'] },
   { unit: 'unit/introspection', reason: MIGRATE, tests: ['MONITOR supports redacting command arguments'] },
   { unit: 'unit/dump', reason: MIGRATE, tests: ['MIGRATE cached connections are released after some time'] },
@@ -342,11 +310,6 @@ export const EXPECTED: readonly Difference[] = [
     unit: 'unit/pause',
     reason: FIGURES,
     tests: ['Test both active and passive expires are skipped during client pause'],
-  },
-  {
-    unit: 'unit/lazyfree',
-    reason: FIGURES,
-    tests: ['UNLINK can reclaim memory in background', 'FLUSHDB ASYNC can reclaim memory in background'],
   },
   {
     unit: 'unit/type/hash',

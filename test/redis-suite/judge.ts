@@ -13,7 +13,7 @@ export interface Judged {
 
 /** In the words of the suite: why it leaves tests out itself. */
 const LEFT_OUT: readonly (readonly [pattern: RegExp, reason: Reason])[] = [
-  [/external server/, { kind: 'missing', why: 'The test starts its own Redis servers.' }],
+  [/external server/, { kind: 'missing', why: 'The suite runs the test only on a server that it has started itself.' }],
   [/large memory/, { kind: 'missing', why: 'The test writes values of gigabytes.' }],
 ];
 

@@ -9,9 +9,9 @@ import { fromSources, Program } from '../integration/support/program.ts';
 import { EXPECTED, UNITS } from './expected.ts';
 import { type Judged, judge } from './judge.ts';
 import { pageOf } from './page.ts';
-import { runUnit, Workplace } from './run-unit.ts';
+import { loadOutcomes, runUnit, saveOutcomes, Workplace } from './run-unit.ts';
 
-const HELP = `npm run test:redis-suite -- --suite PATH [--only UNIT] [--port N]
+const HELP = `npm run test:redis-suite -- --suite PATH [--only UNIT] [--results DIR] [--port N]
 
 Runs Redis's own test suite against one kvd node. It needs tclsh (apt-get install tcl) and the sources of Redis 7.0:
 
@@ -21,6 +21,8 @@ Runs Redis's own test suite against one kvd node. It needs tclsh (apt-get instal
   --suite PATH   the unpacked sources; they are not changed
   --only UNIT    one unit, such as unit/type/hash; may be given again. Without it all units are run, which takes
                  half an hour, and docs/reference/redis-suite.md is written
+  --results DIR  saves the outcomes of each unit there, and replaces those of a unit that runs again. When DIR has
+                 all units, the page is written from it, also after a run with --only
   --port N       port of the node, and the next one for its peers (default: free ones)
   --verbose      tells of each test that does not pass, also where a reason is known
 
@@ -39,6 +41,7 @@ function readFlags() {
       options: {
         suite: { type: 'string' },
         only: { type: 'string', multiple: true, default: [] },
+        results: { type: 'string' },
         port: { type: 'string' },
         verbose: { type: 'boolean', default: false },
         help: { type: 'boolean', default: false },
@@ -49,7 +52,7 @@ function readFlags() {
   }
 }
 
-const { suite, only, port: givenPort, verbose, help } = readFlags();
+const { suite, only, results, port: givenPort, verbose, help } = readFlags();
 if (help) {
   console.log(HELP);
   process.exit(0);
@@ -58,7 +61,8 @@ if (suite === undefined) stop('--suite is missing: where are the sources of Redi
 if (!existsSync(join(suite, 'runtest')) || !existsSync(join(suite, 'tests/test_helper.tcl')))
   stop(`${suite} has no runtest and no tests: it is not the source tree of Redis`);
 if (spawnSync('tclsh', [], { input: 'exit' }).status !== 0) stop('tclsh cannot be run: apt-get install tcl');
-const units = only.length === 0 ? UNITS : only.map((name) => (name.startsWith('unit/') ? name : `unit/${name}`));
+const named = new Set(only.map((name) => (name.startsWith('unit/') ? name : `unit/${name}`)));
+const units = named.size === 0 ? UNITS : [...named];
 for (const unit of units) {
   if (!UNITS.includes(unit)) stop(`${unit} is none of the units that are run:\n  ${UNITS.join('\n  ')}`);
 }
@@ -90,7 +94,9 @@ try {
   await node.line('n1 ready');
   for (const unit of units) {
     const begun = Date.now();
-    const outcomes = await runUnit({ workplace, port, unit });
+    const skipped = EXPECTED.flatMap((each) => (each.unit === unit && each.isSkipped ? each.tests : []));
+    const outcomes = await runUnit({ workplace, port, unit, skipped });
+    if (results !== undefined) saveOutcomes(results, unit, outcomes);
     const result = judge(unit, outcomes, EXPECTED);
     judged.push(result);
     const seconds = Math.round((Date.now() - begun) / 1000);
@@ -105,8 +111,16 @@ try {
   workplace.remove();
   rmSync(data, { recursive: true, force: true });
 }
+for (const unit of UNITS) {
+  const outcomes = results === undefined || units.includes(unit) ? undefined : loadOutcomes(results, unit);
+  if (outcomes === undefined) continue;
+  const result = judge(unit, outcomes, EXPECTED);
+  judged.push(result);
+  for (const line of result.surprises) console.log(`UNEXPECTED in the saved results: ${line}`);
+}
+judged.sort((a, b) => UNITS.indexOf(a.unit) - UNITS.indexOf(b.unit));
 const surprises = judged.flatMap((each) => each.surprises);
 const passed = judged.reduce((sum, each) => sum + each.passed, 0);
-if (only.length === 0 && surprises.length === 0) writeFileSync(PAGE, pageOf(version, judged));
+if (judged.length === UNITS.length && surprises.length === 0) writeFileSync(PAGE, pageOf(version, judged));
 console.log(`${passed} passed, ${surprises.length} unexpected`);
 process.exit(surprises.length === 0 ? 0 : 1);

@@ -8,16 +8,14 @@ Results of the Redis %VERSION% test suite against one kvd node. \`npm run test:r
 checkout and generates this page. \`test/redis-suite/expected.ts\` names the tests that do not pass, and
 [Commands](commands.md#differences-from-redis) lists the differences.
 
-The test files are unmodified. The node runs with \`DURABILITY os\`. The runner ignores encodings and digests, answers \`DEBUG RELOAD\`,
-\`DEBUG SET-ACTIVE-EXPIRE\` and the like with \`OK\`, and reconnects after a failed test. It skips the units on scripts, functions, streams,
-pub/sub, replication, persistence, ACLs and \`maxmemory\`.
+The test files are unmodified. The node runs with \`DURABILITY os\`, and all its databases are
+[single-slot](../guide.md#single-slot-databases). The runner ignores encodings and digests, answers \`DEBUG RELOAD\`,
+\`DEBUG SET-ACTIVE-EXPIRE\` and the like with \`OK\`, and reconnects after a failed test. It runs only the units in the table, so none on
+functions, replication, persistence, ACLs, client tracking or \`maxmemory\`. It skips a few tests that may wait for ever, pass only by
+chance or make later tests fail, and counts them as not passed. The scripting tests that the suite repeats through \`FCALL\` count as one.
 
-Redis's own runner also takes the hash, set and sorted-set units to their end, against a single node:
-
-    ./runtest --host 127.0.0.1 --port 7379 --single unit/type/zset --durable --ignore-encoding --ignore-digest --tags "-needs:debug -needs:repl"
-
-It passes 70 of 72, 95 of 95 and 235 of 308 tests. A failed test of a blocking command leaves its connection in RESP3, so some later
-sorted-set tests fail there that pass below.
+With \`--results DIR\` the runner saves each unit's outcomes. After a rerun of some units with \`--only\`, it generates this page from
+that directory.
 `;
 
 const KINDS: Readonly<Record<Reason['kind'], string>> = {

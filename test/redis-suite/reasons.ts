@@ -11,6 +11,8 @@ export interface Difference {
   readonly unit: string;
   readonly reason: Reason;
   readonly tests: readonly string[];
+  /** The tests are not run: they may wait for ever, pass only by chance, or make later tests fail. */
+  readonly isSkipped?: boolean;
 }
 
 export const missing = (why: string): Reason => ({ kind: 'missing', why });

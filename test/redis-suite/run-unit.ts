@@ -1,6 +1,15 @@
 /** One unit of Redis's suite against a node: driver.tcl in a process of its own, and what it tells of each test. */
 import { spawn } from 'node:child_process';
-import { mkdirSync, mkdtempSync, readdirSync, rmSync, symlinkSync } from 'node:fs';
+import {
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { createInterface } from 'node:readline';
@@ -39,11 +48,13 @@ export interface UnitRun {
   readonly port: number;
   /** As the suite calls it: `unit/type/hash`. */
   readonly unit: string;
+  /** The names of the tests to leave out. */
+  readonly skipped: readonly string[];
 }
 
 /** All tests of the unit, those that were left out among them. What went wrong outside of any test is a failed one. */
-export async function runUnit({ workplace, port, unit }: UnitRun): Promise<readonly TestOutcome[]> {
-  const driver = spawn('tclsh', [DRIVER, `${port}`, unit], {
+export async function runUnit({ workplace, port, unit, skipped }: UnitRun): Promise<readonly TestOutcome[]> {
+  const driver = spawn('tclsh', [DRIVER, `${port}`, unit, ...skipped], {
     cwd: workplace.path,
     stdio: ['ignore', 'pipe', 'pipe'],
   });
@@ -70,9 +81,27 @@ export async function runUnit({ workplace, port, unit }: UnitRun): Promise<reado
   }
   const code = await ended;
   clearTimeout(watchdog);
-  if (isSilent) outcomes.push({ status: 'failed', name: underWay, detail: `no reply in ${SILENCE_MS / 1000} s` });
-  else if (code !== 0) outcomes.push({ status: 'failed', name: underWay, detail: `the driver ended: ${complaints}` });
+  // Under the test's own name, a reason for that test would hide that the rest of the unit has not run.
+  const name = `The unit ended early (${underWay})`;
+  if (isSilent) outcomes.push({ status: 'failed', name, detail: `no reply in ${SILENCE_MS / 1000} s` });
+  else if (code !== 0) outcomes.push({ status: 'failed', name, detail: `the driver ended: ${complaints}` });
   return outcomes;
+}
+
+/** Saves what the suite reported, not the verdict, so that a later run judges it by the expectations of that day. */
+export function saveOutcomes(directory: string, unit: string, outcomes: readonly TestOutcome[]): void {
+  mkdirSync(directory, { recursive: true });
+  writeFileSync(outcomesPath(directory, unit), JSON.stringify(outcomes, undefined, 1));
+}
+
+/** `undefined` if the unit has not been saved. */
+export function loadOutcomes(directory: string, unit: string): readonly TestOutcome[] | undefined {
+  const path = outcomesPath(directory, unit);
+  return existsSync(path) ? JSON.parse(readFileSync(path, 'utf8')) : undefined;
+}
+
+function outcomesPath(directory: string, unit: string): string {
+  return join(directory, `${unit.replaceAll('/', '-')}.json`);
 }
 
 /** Of an error that no assertion has made, the suite cuts off the beginning, and tells it whole above the lines that led to it. */
