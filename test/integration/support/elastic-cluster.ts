@@ -68,6 +68,12 @@ export class ElasticCluster {
     return this.#port + number - 1;
   }
 
+  /** `undefined` unless the node runs. */
+  pidOf(number: number): number | undefined {
+    const child = this.#programs.get(number)?.child;
+    return child?.exitCode === null && child.signalCode === null ? child.pid : undefined;
+  }
+
   /** `kill -9` unless another signal is named. Over when the process is gone. */
   async kill(number: number, signal: NodeJS.Signals = 'SIGKILL'): Promise<void> {
     const program = this.#program(number);
