@@ -44,9 +44,13 @@ async function checkAll(chosen: readonly PlantedBug[]): Promise<boolean> {
 }
 
 async function pinSeeds(): Promise<boolean> {
-  const files = ['mutants.ts', 'collection-mutants.ts', 'recovery-mutants.ts', 'script-mutants.ts'].map(
-    (name) => new URL(name, import.meta.url),
-  );
+  const files = [
+    'mutants.ts',
+    'collection-mutants.ts',
+    'queue-mutants.ts',
+    'recovery-mutants.ts',
+    'script-mutants.ts',
+  ].map((name) => new URL(name, import.meta.url));
   let isAllFound = true;
   for (const mutant of MUTANTS.filter(({ name }) => wanted.includes(name))) {
     console.log(`${mutant.name}: searching seeds 1 to ${SEEDS_SEARCHED}`);

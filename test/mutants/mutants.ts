@@ -5,6 +5,7 @@
 import { SCRIPT_MUTANTS } from './script-mutants.ts';
 import { SEEDED_COLLECTION_MUTANTS } from './collection-mutants.ts';
 import type { Edit } from './edit.ts';
+import { QUEUE_MUTANTS } from './queue-mutants.ts';
 import { RECOVERY_MUTANTS } from './recovery-mutants.ts';
 
 export interface Mutant {
@@ -26,6 +27,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...SEEDED_COLLECTION_MUTANTS,
   ...RECOVERY_MUTANTS,
   ...SCRIPT_MUTANTS,
+  ...QUEUE_MUTANTS,
   {
     name: 'fsync-error-ignored',
     bug: 'B5: a sync that failed is taken for one that succeeded, and the write is acknowledged',

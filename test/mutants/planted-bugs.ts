@@ -1,5 +1,4 @@
 /** All planted bugs in one form, whatever finds them: a seed of the simulator, a test, or a campaign of the engine. */
-import { BLOCKING_MUTANTS } from './blocking-mutants.ts';
 import { COLLECTION_MUTANTS } from './collection-mutants.ts';
 import { DATACENTER_MUTANTS } from './datacenter-mutants.ts';
 import { ENGINE_MUTANTS, type EngineMutant } from './engine/engine-mutants.ts';
@@ -24,7 +23,7 @@ export interface PlantedBug {
 
 export const CLUSTER_BUGS: readonly PlantedBug[] = [
   ...MUTANTS.map(foundBySeed),
-  ...[...RING_MUTANTS, ...DATACENTER_MUTANTS, ...COLLECTION_MUTANTS, ...BLOCKING_MUTANTS].map(foundByTest),
+  ...[...RING_MUTANTS, ...DATACENTER_MUTANTS, ...COLLECTION_MUTANTS].map(foundByTest),
 ];
 export const ENGINE_BUGS: readonly PlantedBug[] = ENGINE_MUTANTS.map(foundByCampaign);
 export const PLANTED_BUGS: readonly PlantedBug[] = [...CLUSTER_BUGS, ...ENGINE_BUGS];

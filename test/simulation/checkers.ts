@@ -9,6 +9,7 @@ import { LsmError } from '@kvd/lsm';
 import type { Acknowledgements } from './acknowledgements.ts';
 import type { Cluster } from './cluster.ts';
 import { appendsAreKept } from './final/appends.ts';
+import { popsAreUnique, pushesAreDelivered } from './final/blocked-clients.ts';
 import { claimsAreUnique } from './final/claims.ts';
 import { pipelinesAreSeenInOrder } from './final/pipelines.ts';
 import { collectionsAreWhole } from './final/collections.ts';
@@ -21,6 +22,7 @@ import { ownersAreAnsweredRightly, registersReadTheirLastWrite } from './final/r
 import { leavesAreSums, noHintsLeft, replicasAreEqual } from './final/replicas.ts';
 import { scriptsRanOnce } from './final/scripts.ts';
 import { type FinalState, finalState } from './final/state.ts';
+import { entriesAreDelivered } from './final/streams.ts';
 import { noAcknowledgedWriteLost, noFalseSiblings, nothingInvented, nothingReplacedReturns } from './final/writes.ts';
 import type { History } from './history.ts';
 import { InvariantViolation } from './invariant.ts';
@@ -59,6 +61,9 @@ export function checkFinal(
   ownersAreAnsweredRightly(history, acknowledgements);
   collectionsAreWhole(history, state, acknowledgements);
   scriptsRanOnce(history, state, acknowledgements);
+  pushesAreDelivered(history, state, acknowledgements);
+  entriesAreDelivered(history, state, acknowledgements);
+  popsAreUnique(history, state, faults);
   appendsAreKept(state, faults);
   claimsAreUnique(history, state, faults);
   pipelinesAreSeenInOrder(history, state, faults);

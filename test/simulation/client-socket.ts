@@ -49,11 +49,8 @@ export class ClientSocket {
         this.#isPaused = false;
         if (this.#unread.length > 0) timers.defer(() => this.#deliver());
       },
-      end: () => socket.destroy(),
-      destroy: () => {
-        if (!this.#isClosed) timers.defer(() => this.#handlers?.closed?.(undefined));
-        this.#isClosed = true;
-      },
+      end: () => this.destroy(),
+      destroy: () => this.destroy(),
     };
     const owner: ConnectionOwner = {
       services,
@@ -76,12 +73,18 @@ export class ClientSocket {
     this.#arrive((handlers) => handlers.data?.(bytes));
   }
 
-  /** The client leaves. `seen` is called when the node has read that. */
-  close(seen = (): void => {}): void {
+  /** The client leaves. `seen` is called just before the node reads that. */
+  close(seen = (): unknown => undefined): void {
     this.#arrive((handlers) => {
-      handlers.ended?.();
       seen();
+      handlers.ended?.();
     });
+  }
+
+  /** Breaks the connection in both directions. */
+  destroy(): void {
+    if (!this.#isClosed) this.#place.services.runtime.timers.defer(() => this.#handlers?.closed?.(undefined));
+    this.#isClosed = true;
   }
 
   #arrive(event: (handlers: SocketHandlers) => void): void {

@@ -8,11 +8,11 @@ import { ClientRegistry } from '../../packages/node/src/sessions/client-registry
 import { Session } from '../../packages/node/src/sessions/session.ts';
 import type { NodeServices } from '../../packages/node/src/requests/services.ts';
 import type { Acknowledgements } from './acknowledgements.ts';
+import { ClientSocket } from './client-socket.ts';
 import type { Cluster, Machine } from './cluster.ts';
 import { whole } from './encoded-reply.ts';
 import type { History } from './history.ts';
 import type { HostProcess } from './host-process.ts';
-import { sendPipeline } from './piped-connection.ts';
 import { EVENT, type Scheduler } from './scheduler.ts';
 import type { Operation, Schedule } from './schedule.ts';
 import { ServiceTap } from './service-tap.ts';
@@ -210,6 +210,10 @@ export class Clients {
       nowMs: () => scheduler.nowMs,
       call: (words, done) => this.#call(client, words, done),
       pipeline: (place, commands, done) => this.#pipeline(client.number, place, commands, done),
+      open: (place) => {
+        const connection = this.#another(client.number, place)?.connection;
+        return connection && { socket: socketOf(connection), machine: connection.machine };
+      },
       move: (place) => {
         client.connection = undefined;
         const { up } = cluster;
@@ -259,13 +263,25 @@ export class Clients {
     commands: readonly (readonly string[])[],
     done: (reply: Reply) => void,
   ): void {
+    const client = this.#another(number, place);
+    if (client === undefined) return done(LOST);
+    this.#request(client, done, (connection, settle) => {
+      const socket = socketOf(connection);
+      socket.onValue = () => {
+        if (socket.received.length < commands.length) return;
+        socket.destroy();
+        settle(socket.received);
+      };
+      socket.send(...commands);
+    });
+  }
+
+  /** A new connection of the same program, to a node by `place` in [0, 1). */
+  #another(number: number, place: number): Client | undefined {
     const { up } = this.#world.cluster;
     const machine = up[Math.floor(place * up.length)];
     const client = new Client(number, false);
-    if (machine === undefined || !this.#connectTo(client, machine)) return done(LOST);
-    this.#request(client, done, ({ services, session }, settle) =>
-      sendPipeline(services, session.clients, commands, settle),
-    );
+    return machine !== undefined && this.#connectTo(client, machine) ? client : undefined;
   }
 
   #call(client: Client, words: readonly string[], done: (reply: Reply) => void): void {
@@ -317,4 +333,8 @@ export class Clients {
       for (const call of lost) call.lost();
     });
   }
+}
+
+function socketOf({ process, services, session }: Connection): ClientSocket {
+  return new ClientSocket({ process, services, clients: session.clients });
 }

@@ -17,6 +17,8 @@ import { cellsOf } from './cells.ts';
 import { Flushes } from './flushes.ts';
 import { Forgotten } from './forgotten.ts';
 import { InvariantViolation } from './invariant.ts';
+import type { BlockedPop, PushedElement } from './final/blocked-clients.ts';
+import type { AddedEntry } from './final/streams.ts';
 import type { ScriptCall } from './final/scripts.ts';
 import type { CollectionCall } from './final/collections.ts';
 import { isLookedAtApart, isOfKind, keyOfName } from './key-names.ts';
@@ -104,6 +106,9 @@ export class History {
   /** What clients did to collections that others use, too. */
   readonly collections: CollectionCall[] = [];
   readonly scripts: ScriptCall[] = [];
+  readonly blocked = { pops: [] as BlockedPop[], pushes: [] as PushedElement[] };
+  /** The entries that producers have added, and the jobs that consumers have got and have tried to delete. */
+  readonly streams = { added: [] as AddedEntry[], delivered: new Set<string>(), deleted: new Set<string>() };
   /** What was acknowledged to keys that only grow. */
   readonly appended: { readonly key: string; readonly cell: string }[] = [];
   /** Jobs and values that workers have won. */

@@ -10,10 +10,14 @@ import { DRILLS } from './drills/index.ts';
 import { installEngineTap } from './engine-tap.ts';
 import { FaultPlan } from './fault-plan.ts';
 import type { FaultCounters } from './faults/kind.ts';
+import { areHarmless } from './final/appends.ts';
+import { lostWakeUp } from './final/blocked-clients.ts';
 import { unequalTables } from './final/databases.ts';
 import { overSince } from './final/deletes.ts';
 import { checkCollectionSizes } from './final/collection-sizes.ts';
-import { checkReads, checkSilence, workOfExchange } from './final/silence.ts';
+import { checkReads, checkSilence, type Reads, type ReadsOptions, workOfExchange } from './final/silence.ts';
+import { finalState } from './final/state.ts';
+import { drainStreams } from './final/streams.ts';
 import { allowGlobals, forbidGlobals } from './forbidden-globals.ts';
 import { History } from './history.ts';
 import { InvariantViolation } from './invariant.ts';
@@ -76,6 +80,8 @@ const BOOT_LIMIT_MS = 60_000;
 const QUIESCE_LIMIT_MS = 600_000;
 const LOOK_EVERY_MS = 500;
 const LIVENESS_LIMIT_MS = 60_000;
+/** I41: longer than the broker takes to notice a lost message. */
+const WAKE_LIMIT_MS = 30_000;
 
 /** Runs a seed. Resolves also when an invariant is broken: see `violation`. */
 export function simulate(options: SimulationOptions): Promise<SimulationReport> {
@@ -156,12 +162,16 @@ class Simulation {
     const endMs = this.#scheduler.nowMs + chaosEndMs;
     await this.#until('chaos', () => this.#scheduler.nowMs >= endMs, chaosEndMs + LIVENESS_LIMIT_MS);
     this.#clients.stop();
+    // Cutting off the core wakes every blocked client, which would hide a wake-up that was lost before.
+    if (areHarmless(this.#schedule.settings.faults)) await this.#serveBlockedClients();
     await this.#serveAsCore();
     this.#phase('all healed');
     this.#faults.heal();
     await this.#until('last replies', () => this.#clients.isQuiet, LIVENESS_LIMIT_MS);
     await this.#settleMembers();
     await this.#quiesce('after the faults');
+    await this.#serveBlockedClients();
+    await this.#drainStreams();
     checkFinal(this.#cluster, this.#history, this.#acknowledgements, this.#schedule.settings.faults);
     await this.#forgetDeletes();
     await this.#replaceDisks();
@@ -271,6 +281,26 @@ class Simulation {
     throw new InvariantViolation('I11 convergence', message, keyIn(reason));
   }
 
+  /** I41. A client may still be on its way to an element, so only a lasting violation counts. */
+  async #serveBlockedClients(): Promise<void> {
+    if (this.#history.blocked.pops.length === 0) return;
+    await this.#until('last pushes', () => this.#clients.isQuiet, LIVENESS_LIMIT_MS);
+    let sinceMs: number | undefined;
+    for (;;) {
+      await this.#quiesce('for the blocked clients');
+      const violation = lostWakeUp(this.#history, finalState(this.#cluster, this.#history));
+      if (violation === undefined) return;
+      sinceMs ??= this.#scheduler.nowMs;
+      if (this.#scheduler.nowMs - sinceMs > WAKE_LIMIT_MS) throw violation;
+    }
+  }
+
+  async #drainStreams(): Promise<void> {
+    if (this.#history.streams.added.length === 0) return;
+    await this.#read('the last consumer', drainStreams);
+    await this.#quiesce('after the last consumer');
+  }
+
   /** I32: nobody keeps what was over before; waited for in some of the seeds. */
   async #forgetDeletes(): Promise<void> {
     if (this.#schedule.settings.deleteGraceMs === undefined || !this.#random.chance(0.5)) return;
@@ -348,22 +378,23 @@ class Simulation {
   /** I19: every key can be read through every node, and is as the stores have it. */
   async #readAll(): Promise<void> {
     this.#phase('reads');
-    const options = {
+    for (const check of [checkReads, checkCollectionSizes]) await this.#read('reads at the end', check);
+  }
+
+  #read(phase: string, begin: (options: ReadsOptions) => Reads): Promise<void> {
+    const reads = begin({
       cluster: this.#cluster,
       history: this.#history,
       clients: this.#clients,
       random: this.#random,
       scheduler: this.#scheduler,
-    };
-    for (const check of [checkReads, checkCollectionSizes]) {
-      const reads = check(options);
-      await this.#until(
-        'reads at the end',
-        () => reads.isDone,
-        LIVENESS_LIMIT_MS,
-        () => reads.failure,
-      );
-    }
+    });
+    return this.#until(
+      phase,
+      () => reads.isDone,
+      LIVENESS_LIMIT_MS,
+      () => reads.failure,
+    );
   }
 
   /** I12, in some of the seeds: the comparisons that follow find nothing to do. */

@@ -7,9 +7,14 @@ import { InvariantViolation } from '../invariant.ts';
 import { areHarmless } from './appends.ts';
 import type { FinalState } from './state.ts';
 
-export function claimsAreUnique({ claims, cutAtMs }: History, state: FinalState, faults: readonly string[]): void {
+/** Whether, of two conflicting writes in this run, at most one may succeed. */
+export function hasOneWinner(state: FinalState, faults: readonly string[]): boolean {
   const { n, w, datacenters } = state.cluster.settings;
-  if (!areHarmless(faults) || 2 * w <= n || datacenters !== undefined || state.generationOf(0) > 0) return;
+  return areHarmless(faults) && 2 * w > n && datacenters === undefined && state.generationOf(0) === 0;
+}
+
+export function claimsAreUnique({ claims, cutAtMs }: History, state: FinalState, faults: readonly string[]): void {
+  if (!hasOneWinner(state, faults)) return;
   const firstAtMs = new Map<string, number>();
   for (const { key, what, atMs } of claims.filter((claim) => claim.atMs < cutAtMs)) {
     const name = `${key} ${what}`;

@@ -19,6 +19,7 @@ const QUESTIONS: Readonly<Record<string, readonly string[]>> = {
   zset: ['ZCARD KEY', 'ZRANGE KEY 0 -1', 'ZRANGE KEY -1 -1'],
   list: ['LLEN KEY', 'LRANGE KEY 0 -1', 'LINDEX KEY -1'],
 };
+const STREAM_QUESTIONS = ['XLEN KEY', 'XRANGE KEY - +'];
 
 export function checkCollectionSizes({ cluster, history, clients, scheduler }: ReadsOptions): Reads {
   const stored = finalState(cluster, history).machines.flatMap(({ records }) => records.map(({ key }) => key));
@@ -47,10 +48,12 @@ export function checkCollectionSizes({ cluster, history, clients, scheduler }: R
     ask(machine, name, ['TYPE KEY'], ([reply]) => {
       const type = (reply as { readonly text: string }).text;
       // Without a type, no command may find an element.
-      const questions = QUESTIONS[type] ?? Object.values(QUESTIONS).flatMap((each) => each.slice(0, 2));
+      const questions =
+        (type === 'stream' ? STREAM_QUESTIONS : QUESTIONS[type]) ??
+        Object.values(QUESTIONS).flatMap((each) => each.slice(0, 2));
       ask(machine, name, questions, (replies) => {
         const texts = replies.map(textOf);
-        const isRight = type === 'none' ? texts.every((text) => text === '0' || text === '') : agree(texts);
+        const isRight = agree(type, replies);
         const found = questions.map((question, i) => `${question} is [${texts[i]}]`).join(', ');
         if (!isRight) throw new InvariantViolation('I33 collections', `the type is ${type}, ${found}`, name);
         reads.isDone = --waiting === 0;
@@ -62,7 +65,11 @@ export function checkCollectionSizes({ cluster, history, clients, scheduler }: R
   return reads;
 }
 
-function agree([count, all = '', last]: readonly string[]): boolean {
+function agree(type: string, replies: readonly Reply[]): boolean {
+  if (type === 'stream') return Array.isArray(replies[1]) && replies[1].length === replies[0];
+  const texts = replies.map(textOf);
+  if (type === 'none') return texts.every((text) => text === '0' || text === '');
+  const [count, all = '', last] = texts;
   const elements = all.split(',');
   return all !== '' && Number(count) === elements.length && (last === undefined || last === elements.at(-1));
 }

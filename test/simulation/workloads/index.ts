@@ -7,6 +7,7 @@ import type { RandomStream } from '../random.ts';
 import type { Operation } from '../schedule.ts';
 import type { Settings } from '../swarm.ts';
 import { APPEND_KINDS } from './appends.ts';
+import { BLOCKED_CLIENT_KINDS } from './blocked-clients.ts';
 import { CAUSAL_KINDS } from './causal.ts';
 import { CELL_KINDS } from './cells.ts';
 import { NUMBER_KINDS, POP_KINDS, SCRIPT_QUEUE_KINDS, SWAP_KINDS } from './claims.ts';
@@ -27,6 +28,7 @@ import { QUESTION_KINDS } from './questions.ts';
 import { REGISTER_KINDS } from './registers.ts';
 import { SCAN_KINDS } from './scan.ts';
 import { SCRIPT_KINDS } from './scripts.ts';
+import { STREAM_KINDS } from './streams.ts';
 import { STRICT_KINDS } from './strict.ts';
 import { VERSION_KINDS } from './versions.ts';
 
@@ -55,6 +57,8 @@ export const WORKLOADS: Readonly<Record<string, readonly WorkloadKind[]>> = {
   numbers: NUMBER_KINDS,
   scripts: SCRIPT_KINDS,
   'script-queues': SCRIPT_QUEUE_KINDS,
+  'blocked-clients': BLOCKED_CLIENT_KINDS,
+  streams: STREAM_KINDS,
   pipelines: PIPELINE_KINDS,
   'owned-collections': OWNED_COLLECTION_KINDS,
   'mixed-collections': MIXED_COLLECTION_KINDS,

@@ -1,12 +1,13 @@
 /** What a kind of work is: it draws what it will do, and does it as a client would. */
 import type { RespValue } from '../../../packages/node/src/resp/value.ts';
+import type { ClientSocket } from '../client-socket.ts';
 import type { Client } from '../clients.ts';
 import type { History } from '../history.ts';
 import type { RandomStream } from '../random.ts';
 import type { Operation, Parameters } from '../schedule.ts';
 import type { Settings } from '../swarm.ts';
 import type { StoreTap } from '../store-tap.ts';
-import type { Cluster } from '../cluster.ts';
+import type { Cluster, Machine } from '../cluster.ts';
 import type { DrawnNames } from './names.ts';
 
 /** No answer came: the node died, or the client gave up. */
@@ -33,6 +34,8 @@ export interface Step {
   call(words: readonly string[], done: (reply: Reply) => void): void;
   /** Sends the commands at once over a new connection, to a node by `place` in [0, 1). Answers with all replies. */
   pipeline(place: number, commands: readonly (readonly string[])[], done: (replies: Reply) => void): void;
+  /** A new connection that stays open, to a node by `place` in [0, 1). Undefined: none is up. */
+  open(place: number): { readonly socket: ClientSocket; readonly machine: Machine } | undefined;
   /** Connects to another node, by `place` in [0, 1). False: none is up. */
   move(place: number): boolean;
   /** Another connection, to another node than the client's, by `place` in [0, 1); undefined: no other is up. */
@@ -61,6 +64,12 @@ export function isUnknown(reply: Reply): boolean {
 
 export function isOk(reply: Reply): boolean {
   return reply !== LOST && !isError(reply);
+}
+
+export type Result = 'ok' | 'failed' | 'unknown';
+
+export function resultOf(reply: Reply): Result {
+  return isOk(reply) ? 'ok' : isUnknown(reply) ? 'unknown' : 'failed';
 }
 
 export function textOf(reply: Reply): string {

@@ -11,6 +11,7 @@
  *   us1       set, hash (uh), list (ul), sorted set (uz) that all use; ut0{t}a and ut0{t}b: sets that are changed as one;
  *             ud2: set that is deleted as a whole; uo14: collection that one client uses;
  *             uq1, oq1: what workers compete for (claims.ts);
+ *             ubl{7}, ubz{7}: list and sorted set that clients block on; ux1: stream;
  *             um3: key that clients create with different types
  */
 import type { RandomStream } from '../random.ts';

@@ -1,0 +1,49 @@
+/** Bugs of blocked clients and of consumer groups. */
+import type { Mutant } from './mutants.ts';
+
+const BLOCKED = '--workloads blocked-clients --faults slow-host --nodes 3 --operations 60'.split(' ');
+
+export const QUEUE_MUTANTS: readonly Mutant[] = [
+  {
+    name: 'wake-up-is-lost',
+    bug: 'BLPOP: when a client has been served, the first client of another node is not woken',
+    edits: [
+      {
+        file: 'packages/node/src/messaging/waiting-clients.ts',
+        find: 'if (queue !== undefined && this.#behind.has(queue)) this.#wakeSoon([queue]);',
+        replace: '',
+      },
+    ],
+    foundBy: ['I41'],
+    seed: 1,
+    flags: BLOCKED,
+  },
+  {
+    name: 'element-for-a-client-that-left',
+    bug: 'BLPOP: an element that was taken while the client left is not put back',
+    edits: [
+      {
+        file: 'packages/node/src/commands/blocking/blocked-command.ts',
+        find: 'if (!undo) return this.#end(reply);',
+        replace: 'if (reply !== null) return this.#end(reply);',
+      },
+    ],
+    foundBy: ['I42'],
+    seed: 1,
+    flags: BLOCKED,
+  },
+  {
+    name: 'late-entry-is-skipped',
+    bug: 'XREADGROUP: an entry that arrives with an ID below the position of the group is never delivered',
+    edits: [
+      {
+        file: 'packages/node/src/commands/streams/deliveries.ts',
+        find: 'if (last > after) holes.push({ writer, after, last, beforeMs });',
+        replace: '',
+      },
+    ],
+    foundBy: ['I45'],
+    seed: 1,
+    flags: '--workloads streams --faults partition --nodes 3 --operations 300'.split(' '),
+  },
+];
