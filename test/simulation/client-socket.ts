@@ -15,7 +15,7 @@ export interface SocketPlace {
   readonly clients: ClientRegistry;
 }
 
-/** It speaks RESP2. The replies must be short, so that none is written in pieces. */
+/** It speaks RESP2. */
 export class ClientSocket {
   readonly session: Session;
   /** All replies and messages so far. */
@@ -25,6 +25,8 @@ export class ClientSocket {
   /** What the node has not read because it has paused the socket. */
   readonly #unread: ((handlers: SocketHandlers) => void)[] = [];
   #handlers: SocketHandlers | undefined;
+  /** The start of a reply that is written in pieces. */
+  #partial: Buffer = Buffer.alloc(0);
   #isPaused = false;
   #isClosed = false;
 
@@ -38,7 +40,9 @@ export class ClientSocket {
       bufferedBytes: 0,
       handle: (handlers) => void (this.#handlers = handlers),
       write: (bytes) => {
-        for (const value of repliesIn(Buffer.from(bytes))) {
+        const { replies, rest } = repliesIn(Buffer.concat([this.#partial, bytes]));
+        this.#partial = rest;
+        for (const value of replies) {
           this.received.push(value);
           this.onValue(value);
         }

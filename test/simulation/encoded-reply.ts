@@ -12,14 +12,22 @@ export function whole(reply: RespValue, done: (reply: RespValue) => void): void 
 function plain(reply: RespValue): RespValue {
   if (Array.isArray(reply)) return reply.map((each) => plain(each as RespValue));
   const isEncoded = typeof reply === 'object' && reply !== null && 'kind' in reply && reply.kind === 'encoded';
-  return isEncoded ? new Reader(Buffer.from(reply.bytes)).next() : reply;
+  if (!isEncoded) return reply;
+  const [value] = repliesIn(Buffer.from(reply.bytes)).replies;
+  if (value === undefined) throw new Error('the reply is incomplete');
+  return value;
 }
 
-/** The replies in the bytes, which must end with a whole one. */
-export function repliesIn(bytes: Buffer): readonly RespValue[] {
-  const [reader, replies] = [new Reader(bytes), [] as RespValue[]];
-  while (!reader.isAtEnd) replies.push(reader.next());
-  return replies;
+/** The whole replies at the start of the bytes, and the bytes after them. */
+export function repliesIn(bytes: Buffer): { readonly replies: readonly RespValue[]; readonly rest: Buffer } {
+  const replies: RespValue[] = [];
+  for (let rest = bytes; ; ) {
+    const reader = new Reader(rest);
+    const reply = reader.next();
+    if (reader.rest === undefined) return { replies, rest };
+    replies.push(reply);
+    rest = reader.rest;
+  }
 }
 
 class Reader {
@@ -30,12 +38,17 @@ class Reader {
     this.#bytes = bytes;
   }
 
-  get isAtEnd(): boolean {
-    return this.#at === this.#bytes.length;
+  /** The unread bytes. Undefined if the bytes ended within a reply. */
+  get rest(): Buffer | undefined {
+    return this.#at > this.#bytes.length ? undefined : this.#bytes.subarray(this.#at);
   }
 
   next(): RespValue {
     const end = this.#bytes.indexOf('\r\n', this.#at);
+    if (end === -1) {
+      this.#at = this.#bytes.length + 1;
+      return null;
+    }
     const line = this.#bytes.toString('latin1', this.#at, end);
     this.#at = end + 2;
     const text = line.slice(1);

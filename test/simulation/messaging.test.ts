@@ -49,6 +49,19 @@ describe('pub/sub', () => {
     expect([await say(c, 'PUBSUB NUMSUB news other'), await say(c, 'PUBSUB NUMPAT')]).toEqual(['news,2,other,0', '1']);
   });
 
+  it('keeps the order of long and short messages, which the transport does not', async () => {
+    const [a, b] = await start();
+    const [socket, publisher] = [await open(b, 'SUBSCRIBE news'), await open(a)];
+    const messages = Array.from({ length: 12 }, (_, i) => `${i}`.padEnd(i % 3 === 0 ? 600_000 : 2, '.'));
+    for (const [i, message] of messages.entries()) {
+      publisher.send(['PUBLISH', 'news', message]);
+      await scenario.until(() => publisher.received.length > i);
+    }
+    await scenario.wait(5000);
+    const outline = (message) => `${message.slice(0, 2)} ${message.length}`;
+    expect(socket.received.slice(1).map((each) => outline(textOf(each[2])))).toEqual(messages.map(outline));
+  });
+
   it('confirms a subscription only when every node knows it, also in another data centre', async () => {
     const machines = await start({ nodes: 4, datacenters: 2, n: 2, r: 1, w: 1 });
     for (const [i, machine] of machines.entries()) {
@@ -168,6 +181,21 @@ describe('blocked clients', () => {
     scenario.cluster.crash(first, 'keep-all', false);
     await scenario.wait(10_000);
     expect(textsOf(socket)).toEqual(['ujobs,job']);
+  });
+
+  // Found by seed 49 of blocked-clients and streams.
+  it('do not get an element that the pop of another coordinator has won', async () => {
+    await start();
+    const [first, second] = await around('ujobs');
+    await say(first, 'RPUSH ujobs job');
+    // Each of the two coordinates its own pop, and the third owner sees both.
+    scenario.cut([first], [second]);
+    await scenario.wait(15_000);
+    const sockets = [await open(first), await open(second)];
+    for (const socket of sockets) socket.send(['BLPOP', 'ujobs', '1']);
+    await scenario.wait(5000);
+    const replies = sockets.flatMap(textsOf).sort();
+    expect(replies).toEqual([expect.stringMatching(/^ujobs,job$|UNCERTAIN/), expect.stringContaining('UNCERTAIN')]);
   });
 
   it.each([

@@ -4,7 +4,8 @@
  *   I41  in a cluster at rest, no client stays blocked on a key that has an element
  *   I42  an acknowledged element was delivered or is still stored, unless a pop with an unknown outcome may have taken
  *        it; a client that has left gets none
- *   I43  while all nodes can reach each other, no element is delivered twice
+ *   I43  while all nodes can reach each other, no element is delivered twice, unless a pop was so slow that its
+ *        coordinator counted as lost
  */
 import type { Acknowledgements } from '../acknowledgements.ts';
 import type { ClientSocket } from '../client-socket.ts';
@@ -24,6 +25,7 @@ export interface BlockedPop {
   readonly most: number;
   /** It stays `waiting` if its node dies. `uncertain`: it may have taken elements that nobody got. */
   state: 'waiting' | 'ended' | 'uncertain';
+  readonly sentMs: number;
   endMs?: number;
   /** The node saw the client leave while it was blocked. */
   hasLeft: boolean;
@@ -82,7 +84,9 @@ export function pushesAreDelivered({ blocked }: History, state: FinalState, ackn
 /** I43. */
 export function popsAreUnique({ blocked, cutAtMs }: History, state: FinalState, faults: readonly string[]): void {
   if (!hasOneWinner(state, faults)) return;
-  const early = blocked.pops.filter(({ endMs = Infinity }) => endMs < cutAtMs);
+  // A coordinator is given up after half of the timeout, or after 1.5 s.
+  const patienceMs = Math.min(state.cluster.settings.timeoutMs / 2, 1500);
+  const early = blocked.pops.filter(({ sentMs, endMs = Infinity }) => endMs < Math.min(cutAtMs, sentMs + patienceMs));
   for (const [key, pops] of Map.groupBy(early, ({ key }) => key)) {
     const all = pops.flatMap(({ got }) => got);
     if (new Set(all).size < all.length)

@@ -45,9 +45,9 @@ function block(step: Step, key: string, { command, place, startMs, leaveMs }: Wa
   if (opened === undefined) return;
   const { socket, machine } = opened;
   const most = command.startsWith('BLMOVE') ? 0 : command.endsWith('COUNT 2') ? 2 : 1;
-  const pop: BlockedPop = { key, command, socket, node: machine.id, most, state: 'waiting', hasLeft: false, got: [] };
+  const [node, sentMs] = [machine.id, step.nowMs()];
+  const pop: BlockedPop = { key, command, socket, node, most, sentMs, state: 'waiting', hasLeft: false, got: [] };
   step.history.blocked.pops.push(pop);
-  const sentMs = step.nowMs();
   const isWarning = (line: string): boolean =>
     line.includes('element-not-returned') && Number.parseFloat(line) >= sentMs;
   socket.onValue = (reply) => {

@@ -24,6 +24,8 @@ import { attemptOf } from '../execution/internal-commands.ts';
 const RETRY_MS = 100;
 /** No timer may be longer. */
 const TIMER_MS_MAX = 2 ** 30;
+/** How a coordinator reports that another one has, or may have, written the same element (replication write-failure.ts). */
+const CONFLICT = /^(?:another node has coordinated|the coordinator was paused)/;
 
 /** One request to a coordinator. */
 export interface Attempt {
@@ -149,8 +151,10 @@ export class BlockedCommand implements Waiter, Blocked {
     const { clock, timers } = services.runtime;
     const consistency = consistencyOf(this.#call, this.keys[0]);
     if ('refusal' in consistency) return this.#end(consistency.refusal);
-    // The coordinator took an element and was lost. Unless the client gets it, nobody may ever. It may also come twice.
-    if (failure.status === 'indeterminate' && earlyReply !== undefined && consistency.mode === 'sloppy')
+    // The coordinator took an element and could not confirm it. Unless the client gets it, nobody may ever. It may also
+    // come twice. After a conflict, the client of the other coordinator has probably got it.
+    const isUnconfirmed = failure.status === 'indeterminate' && !CONFLICT.test(failure.detail);
+    if (isUnconfirmed && earlyReply !== undefined && consistency.mode === 'sloppy')
       return this.#found({ kind: 'encoded', bytes: earlyReply });
     const error = writeFailed(failure, services);
     const sinceMs = this.#failing?.sinceMs ?? clock.monotonicMs();
