@@ -71,6 +71,25 @@ test('every command needs the same rights on each of its keys', async () => {
   );
 });
 
+test('the commands of pub/sub need the same rights on their channels', async () => {
+  const users = { all: ['allchannels'], none: [], some: ['&news:*', '&one'], selected: ['&one', '(+publish &two)'] };
+  const commands = ['subscribe', 'ssubscribe', 'psubscribe', 'unsubscribe', 'publish', 'spublish', 'pubsub numsub'];
+  const [ours, theirs] = [[], []];
+  for (const [user, rules] of Object.entries(users)) {
+    await askBoth('ACL', 'SETUSER', user, '+@all', ...rules);
+    for (const command of commands) {
+      for (const channels of ['one one', 'one two', 'two one', 'news:a one', 'news:* one', 'news:a* one', '* one']) {
+        const replies = await askBoth('ACL', 'DRYRUN', user, ...`${command} ${channels}`.split(' '));
+        for (const [i, allowed] of [ours, theirs].entries())
+          if (replies[i] === 'OK') allowed.push(`${user}: ${command} ${channels}`);
+      }
+    }
+  }
+  expect(ours).toEqual(theirs);
+  expect(ours).toContain('some: psubscribe news:* one');
+  expect(ours).not.toContain('some: psubscribe news:a* one');
+});
+
 test('the lines of ACL LIST, sent to the other server, make users with the same passwords and rights', async () => {
   const rules = ['on', '>secret', '~a:*', '%R~b:*', '&news', '+@read', '-keys', '+config|get', '(%W~c:* +set)'];
   await askBoth('ACL', 'SETUSER', 'app', ...rules);

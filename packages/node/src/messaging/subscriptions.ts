@@ -14,10 +14,10 @@ const KINDS: readonly SubscriptionKind[] = [CHANNEL, PATTERN, SHARD_CHANNEL];
 /** The subscriptions of one connection. Names are latin1. */
 export class Subscriber {
   readonly names: Readonly<Record<SubscriptionKind, Set<string>>> = { c: new Set(), p: new Set(), s: new Set() };
-  readonly push: (message: RespValue) => void;
+  readonly push: (message: RespValue, topic: string) => void;
   readonly #all: Subscriptions;
 
-  constructor(all: Subscriptions, push: (message: RespValue) => void) {
+  constructor(all: Subscriptions, push: (message: RespValue, topic: string) => void) {
     this.#all = all;
     this.push = push;
   }
@@ -108,7 +108,7 @@ export class Subscriptions {
       ? ['pmessage', Buffer.from(topic.slice(1), 'latin1')]
       : [topic.startsWith(CHANNEL) ? 'message' : 'smessage'];
     const message: RespValue = { kind: 'push', items: [...head, ...args] };
-    for (const subscriber of subscribers) subscriber.push(message);
+    for (const subscriber of subscribers) subscriber.push(message, topic);
   }
 }
 

@@ -8,9 +8,11 @@ import {
   Subscriber,
   type SubscriptionKind,
 } from '../../messaging/subscriptions.ts';
+import type { NodeServices } from '../../requests/services.ts';
 import { encodeReply } from '../../resp/encoder.ts';
 import { failure, type RespValue } from '../../resp/value.ts';
 import type { Session } from '../../sessions/session.ts';
+import { currentPermissions } from '../access/permissions.ts';
 import type { Call, CommandSpec, Handler } from '../command-spec.ts';
 import { nameOf } from '../common/arguments.ts';
 import { checkedPattern, Glob } from '../common/glob.ts';
@@ -23,6 +25,11 @@ const MEMORY_SHARE = 1 / 8;
 const TOO_MANY = failure(
   'ERR kvd: the subscriptions of this node take an eighth of --max-memory-bytes; unsubscribe, or use another node',
 );
+const SUBSCRIBE_TO: Readonly<Record<SubscriptionKind, Buffer>> = {
+  [CHANNEL]: Buffer.from('subscribe'),
+  [PATTERN]: Buffer.from('psubscribe'),
+  [SHARD_CHANNEL]: Buffer.from('ssubscribe'),
+};
 const ALLOWED_WHILE_SUBSCRIBED = /^([ps]?(un)?subscribe|ping|quit|reset)$/;
 
 /** In RESP2, messages cannot be told from replies, so a subscriber may send only a few commands. */
@@ -41,9 +48,19 @@ function subscribe(kind: SubscriptionKind): Handler {
     const bytes = names.reduce((sum, name) => sum + bytesOfTopic(kind + name), subscriptions.bytes);
     if (bytes > config.maxMemoryBytes * MEMORY_SHARE) return call.reply(TOO_MANY);
     if (session.isClientGone) return call.reply(null);
-    const subscriber = (session.subscriber ??= new Subscriber(subscriptions, (message) => session.push(message)));
+    const subscriber = (session.subscriber ??= new Subscriber(subscriptions, (message, topic) => {
+      if (mayReceive(services, session, topic)) session.push(message);
+    }));
     confirm(call, kind, names, (name) => subscriber.add(kind, name));
   };
+}
+
+/** A subscriber that loses a right is disconnected only within seconds. No message may reach it meanwhile. */
+function mayReceive(services: NodeServices, { user }: Session, topic: string): boolean {
+  if (user === undefined) return true;
+  const permissions = currentPermissions(services.keyspaces(), user);
+  const args = [SUBSCRIBE_TO[topic[0] as SubscriptionKind], Buffer.from(topic.slice(1), 'latin1')];
+  return permissions !== undefined && permissions.denialOf(args) === undefined;
 }
 
 function unsubscribe(kind: SubscriptionKind): Handler {
