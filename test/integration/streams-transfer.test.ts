@@ -85,3 +85,34 @@ test.runIf(isRedis7)('import --follow carries later entries, deliveries and ackn
   for (const line of ['XRANGE s - +', 'XPENDING s g', 'XREADGROUP GROUP g worker STREAMS s >'])
     expect(await kvd.send(line.split(' '))).toEqual(await redis.channel.send(line.split(' ')));
 });
+
+test('export --format ndjson has every entry once, with the counters, groups, consumers and pending entries', async () => {
+  await expect.poll(() => kvd.send(['FLUSHALL'])).toBe('OK');
+  const lines = ['XADD s 1-1 a 1 a 2', 'XADD s 2-1 b 3', 'XGROUP CREATE s g 0', 'XGROUP CREATECONSUMER s g idle'];
+  lines.push('XREADGROUP GROUP g worker COUNT 1 STREAMS s >', 'XDEL s 2-1');
+  for (const line of lines) await kvd.send(line.split(' '));
+  await kvd.send(['XADD', 's', '3-1', 'bytes', Buffer.of(0xff)]);
+  const ids = range(2500).map((i) => `${i + 1}-1`);
+  await kvd.sendAll(ids.map((id) => ['XADD', 'large', id, 'f', 'v']));
+  const args = [...fromSources.kvctl, '-p', `${cluster.port}`, 'export', '--format', 'ndjson'];
+  const { stdout } = spawnSync(process.execPath, args, { encoding: 'utf8' });
+  const exported = Map.groupBy(
+    stdout
+      .trim()
+      .split('\n')
+      .map((line) => JSON.parse(line)),
+    ({ key, type }) => `${type} ${key}`,
+  );
+  expect(exported.get('stream s')?.flatMap(({ elements }) => elements)).toEqual([
+    { kind: 'group', group: 'g', lastId: '1-1', entriesRead: 1 },
+    { kind: 'consumer', group: 'g', consumer: 'idle' },
+    { kind: 'consumer', group: 'g', consumer: 'worker' },
+    { kind: 'pending', group: 'g', consumer: 'worker', id: '1-1', deliveredAtMs: expect.any(Number), deliveries: 1 },
+    { kind: 'entry', id: '1-1', fields: ['1', '2'].map((value) => ({ field: 'a', value })) },
+    { kind: 'entry', id: '3-1', fields: [{ field: 'bytes', valueBase64: '/w==' }] },
+    { kind: 'counters', lastId: '3-1', entriesAdded: 3, maxDeletedId: '2-1' },
+  ]);
+  const large = exported.get('stream large') ?? [];
+  expect(large.slice(0, 2).map(({ continued }) => continued)).toEqual([undefined, true]);
+  expect(large.flatMap(({ elements }) => elements).flatMap(({ id }) => id ?? [])).toEqual(ids);
+});
