@@ -43,7 +43,7 @@ export const QUEUE_MUTANTS: readonly Mutant[] = [
       },
     ],
     foundBy: ['I45'],
-    seed: 1,
+    seed: 12,
     flags: '--workloads streams --faults partition --nodes 3 --operations 300'.split(' '),
   },
 ];

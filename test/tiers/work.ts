@@ -33,6 +33,15 @@ export const SIMULATIONS: readonly SeedRange[] = [
     flags: '--workloads script-queues --faults pause,standstill,slow-host --operations 200'.split(' '),
     seeds: 10,
   },
+  // Blocked clients are woken and lose no element, whatever goes wrong; under pauses they get none twice.
+  { script: 'sim', flags: '--workloads blocked-clients --operations 100'.split(' '), seeds: 20 },
+  {
+    script: 'sim',
+    flags: '--workloads blocked-clients --faults pause,standstill,slow-host --same-members --operations 100'.split(' '),
+    seeds: 10,
+  },
+  // A consumer group gets every entry of a stream.
+  { script: 'sim', flags: '--workloads streams --operations 200'.split(' '), seeds: 20 },
   // Each client has keys of its own, and gets the same replies as from Redis.
   { script: 'sim', flags: ['--same-members', '--nodes', '3', '--workloads', 'owned,registers'], seeds: 40 },
 ];
