@@ -10,6 +10,7 @@ export type Probes = Map<string, number>;
 export const PROBES: readonly string[] = [
   'coordinate-as-fallback',
   'request-found-by-id',
+  'request-found-by-receipt',
   'read-from-hints',
   'causal-read-again',
   'stale-forward',

@@ -64,7 +64,7 @@ export {
   encodeLease,
   type LeaseState,
 } from './counter-lease.ts';
-export { decodeBundle, encodeBundle, isBundle, itemsOf, type WatchedState } from './bundle.ts';
+export { decodeBundle, encodeBundle, isBundle, itemsOf, type Receipt, type WatchedState } from './bundle.ts';
 export type { Bound } from './crdt/bound.ts';
 export { isCounter } from './crdt/counter.ts';
 export { tellOfAdditions } from './crdt/counter-absorption.ts';

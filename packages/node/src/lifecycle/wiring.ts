@@ -5,7 +5,7 @@ import type { Ring } from '@kvd/ring';
 import { FillWatch } from '../background/fill-watch.ts';
 import { DamageRepair } from '../background/damage-repair.ts';
 import { configIn, type NodeConfig } from '../settings/config.ts';
-import { commandsAtCoordinator, lookedAt } from '../commands/execution/coordinator.ts';
+import { areRepeatable, commandsAtCoordinator, lookedAt } from '../commands/execution/coordinator.ts';
 import { interpreterFor } from '../commands/scripts/script-run.ts';
 import type { Access } from '../settings/access.ts';
 import { KeyspaceRegistry } from '../keyspaces/registry.ts';
@@ -189,6 +189,7 @@ export function buildParts(node: NodeContext, host: Host, engine: Engine, state:
     isRebuildingCounts: () => counting.isRebuilding,
     countNow: (slot) => counting.countNow(slot),
     commands: commandsAtCoordinator(() => host.services(), openReads),
+    areRepeatable,
     stable: () => stable.now,
     settled: () => stable.said,
     probe: (name) => runtime.probe?.(name),

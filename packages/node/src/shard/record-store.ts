@@ -25,6 +25,7 @@ import {
   withoutFirstRuns,
   withoutRemoved,
 } from '@kvd/replication';
+import { Receipts } from './receipts.ts';
 import type { ReplicaDependencies } from './replica-contract.ts';
 
 const NOTHING = Buffer.alloc(0);
@@ -58,6 +59,7 @@ export class RecordStore {
     siblingsRefused: 0,
   };
   events: ReplicaEvents = { onForeign() {}, onBehind() {}, onMisplacedHint() {}, isApart: () => false };
+  readonly receipts = new Receipts(() => this.#deps.dots.hybrid.highWater);
   readonly #deps: ReplicaDependencies;
   /** For each slot, the latest time of any value received here that another node coordinated. */
   readonly #othersWroteAt = new Float64Array(SLOT_MAX + 1);

@@ -72,6 +72,8 @@ export interface ReplicaDependencies extends Omit<ShardParts, 'timers'> {
     transaction: Transaction,
     operation: CommandsOperation,
   ) => readonly SequenceResult[] | UnfinishedCommands;
+  /** Whether a second coordinator may run the commands on collections that have changed since they were sent. */
+  readonly areRepeatable: (operation: CommandsOperation) => boolean;
   /** No member's stable time is later than this. */
   readonly settled: () => HybridTime;
   readonly probe: (name: string) => void;

@@ -43,7 +43,7 @@ export class ReplicaMerge {
   /** Whether the item that was merged last conflicts with what was held: see conflicts.ts. */
   #isOvertaken = false;
   /** The coordinator of the incoming item. Undefined for an earlier write: a hint or a repair. */
-  #writer: Writer | undefined;
+  #writer: (Writer & { readonly id: string }) | undefined;
 
   constructor(dependencies: ReplicaDependencies, store: RecordStore) {
     this.#deps = dependencies;
@@ -63,7 +63,7 @@ export class ReplicaMerge {
     const memberNumber = this.#deps.placement.ring.member(from)?.number;
     const competesWith = (number: number): boolean =>
       number !== memberNumber && !this.#deps.placement.isElsewhere(number);
-    const writer = purpose === 'write' ? { competesWith, settled: this.#deps.settled() } : undefined;
+    const writer = purpose === 'write' ? { id: from, competesWith, settled: this.#deps.settled() } : undefined;
     const put = (batch: WriteBatch, { address, record }: ReplicaItem): string => {
       const problem = addressProblem(address, this.#deps.generations);
       if (problem !== '') return problem;
@@ -93,7 +93,7 @@ export class ReplicaMerge {
     const put = (batch: WriteBatch, { address, record }: ReplicaItem): string => {
       const problem = addressProblem(address, this.#deps.generations);
       this.#writer = undefined;
-      if (problem === '') this.#mergeInto(batch, address, record);
+      if (problem === '') this.#mergeWithoutReceipt(batch, address, record);
       return problem;
     };
     this.#mergeAll(items, 'sync', put, ([refused]) => {
@@ -107,7 +107,10 @@ export class ReplicaMerge {
     put: (batch: WriteBatch, item: ReplicaItem) => string,
     done: (refused: readonly RefusedItem[]) => void,
   ): void {
-    const undo = (slot: number): void => this.#store.undo(slot);
+    const undo = (slot: number): void => {
+      this.#store.undo(slot);
+      this.#store.receipts.clear();
+    };
     const { engine, budget } = this.#deps;
     new GroupedMerge({ engine, batch: this.#batch, budget, put, undo, durability, done }, items).run();
   }
@@ -133,31 +136,51 @@ export class ReplicaMerge {
    * Puts an incoming record into the batch: as an owner's record, as a hint for an owner, or both. Returns the reason
    * for a refusal, or ''.
    */
-  #putItem(batch: WriteBatch, address: Uint8Array, record: Uint8Array, hintFor: string | undefined): string {
+  #putItem(
+    batch: WriteBatch,
+    address: Uint8Array,
+    record: Uint8Array,
+    hintFor: string | undefined,
+    hasReceipt = false,
+  ): string {
     if (isBundle(record)) return this.#putBundle(batch, { address, record }, hintFor);
     const slot = slotOfAddress(address);
     const { placement } = this.#deps;
     const isHolder = placement.holds(slot);
     if (hintFor === undefined ? !isHolder : !placement.isHolder(slot, hintFor)) return 'not-owner';
-    if (isHolder) this.#mergeInto(batch, address, record);
-    else this.#checkHint(batch, address, record);
+    if (!isHolder) this.#checkHint(batch, address, record);
+    else if (hasReceipt) this.#mergeInto(batch, address, record);
+    else this.#mergeWithoutReceipt(batch, address, record);
     if (hintFor !== undefined) this.#store.putHint(batch, hintFor, address, record);
     return '';
   }
 
   /** Puts all records of the bundle or none: the batch is rolled back if one is refused. */
   #putBundle(batch: WriteBatch, bundle: ReplicaItem, hintFor: string | undefined): string {
-    const { items, watched } = decodeBundle(bundle.record);
+    const { receipts } = this.#store;
+    const slot = slotOfAddress(bundle.address);
+    const { items, watched, receipt: carried } = decodeBundle(bundle.record);
+    const coordinator = hintFor === undefined && this.#deps.placement.holds(slot) ? this.#writer?.id : undefined;
+    const receipt = coordinator === undefined ? undefined : carried;
+    const known = receipt && receipts.find(receipt);
+    // It comes again from the next coordinator. The writes that have followed it here are no conflict.
+    if (known?.bundle.equals(bundle.record)) {
+      this.#isOvertaken = known.isOvertaken;
+      return '';
+    }
     if (watched.some((key) => this.#hasChanged(key))) this.#isOvertaken = true;
-    return this.#deps.keeper.together(batch, () => {
+    const refusal = this.#deps.keeper.together(batch, () => {
       for (const { address, record } of items) {
-        const isSound = !isBundle(record) && slotOfAddress(address) === slotOfAddress(bundle.address);
+        const isSound = !isBundle(record) && slotOfAddress(address) === slot;
         const problem = isSound ? addressProblem(address, this.#deps.generations) : 'corrupt';
-        const refusal = problem === '' ? this.#putItem(batch, address, record, hintFor) : problem;
-        if (refusal !== '') return refusal;
+        const refused = problem || this.#putItem(batch, address, record, hintFor, receipt !== undefined);
+        if (refused !== '') return refused;
       }
       return '';
     });
+    if (refusal === '' && coordinator !== undefined && receipt !== undefined)
+      receipts.received(coordinator, slot, receipt, bundle.record, this.#isOvertaken);
+    return refusal;
   }
 
   /** Whether another coordinator has changed a key that the incoming transaction has watched. */
@@ -175,6 +198,12 @@ export class ReplicaMerge {
     const held = this.#store.held(address, false);
     const mine = held === undefined ? undefined : this.#store.decode(address, held);
     this.#store.checkTenure(batch, slotOfAddress(address), mine, theirs);
+  }
+
+  #mergeWithoutReceipt(batch: WriteBatch, address: Uint8Array, incoming: Uint8Array): void {
+    const { count } = batch;
+    this.#mergeInto(batch, address, incoming);
+    if (batch.count > count) this.#store.receipts.changed(address);
   }
 
   /** Puts the merge of what is held and what came into the batch; leaves it empty when nothing changes. */

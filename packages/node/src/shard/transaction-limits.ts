@@ -1,4 +1,5 @@
 /** The errors that end a command in a transaction, and the limits on what one transaction may do. */
+import { UNCLEAR } from '@kvd/replication';
 
 /** Why a command was not run: the error for its client. */
 export class Refused extends Error {
@@ -34,3 +35,8 @@ export const REMOVED = 2;
 export const LARGE = 1024;
 export const NAME_TOO_LONG =
   'ERR kvd: a field or member is too long: with its key it may have 131 KiB, where a zero byte counts twice; nothing was done';
+
+/** For a write that another coordinator may have run. */
+export function changedSince(): Refused {
+  return new Refused((UNCLEAR as { readonly rejected: string }).rejected, true);
+}

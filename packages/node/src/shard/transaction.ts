@@ -93,6 +93,8 @@ export interface TransactionDependencies
   readonly limits: BudgetLimits;
   /** The slot's collection summaries may include elements lost to damage, or miss elements that have arrived since. */
   readonly isUncounted: boolean;
+  /** For a repeated write: whether it may run although the key has changed since it was first sent. */
+  readonly mayRepeatOn?: ((keyAddress: Uint8Array) => boolean) | undefined;
 }
 
 export class Transaction implements KeyReader, ElementReader {

@@ -19,12 +19,14 @@ import {
   FAMILY,
   type Hash128,
   hashOfPart,
+  type HybridTime,
   isForgotten,
   isPart,
   itemsOf,
   KEY_TYPES,
   type KeyType,
   markBytes,
+  memberNumberOf,
   murmur3,
   newestTimeOf,
   type OperationResult,
@@ -38,7 +40,6 @@ import {
   type Stamp,
   storageKey,
   stripExpired,
-  UNCLEAR,
   type VersionVector,
   withoutFormerActors,
   withoutRemoved,
@@ -49,7 +50,7 @@ import type { KnownRecords } from './record-keeper.ts';
 import type { RequestBudget } from './request-budget.ts';
 import { subkeyOf, type Touched, TouchedKey } from './touched-record.ts';
 import { fitsEngine } from './known-address.ts';
-import { NAME_TOO_LONG, Refused, TooMuch } from './transaction-limits.ts';
+import { changedSince, NAME_TOO_LONG, Refused, TooMuch } from './transaction-limits.ts';
 import type { TransactionDependencies } from './transaction.ts';
 
 const NAMED_AT_ONCE = 64;
@@ -70,6 +71,8 @@ export class WorkingSet {
   commands = 0;
   /** Set before the first command. The request then runs more commands than it lists. */
   hasScripts = false;
+  /** A repeated write goes on although one of its keys has changed since it was first sent. */
+  hasChangedKeys = false;
   readonly #deps: TransactionDependencies;
   readonly #request: CoordinateRequest;
   readonly #budget: RequestBudget;
@@ -111,10 +114,28 @@ export class WorkingSet {
     if (known !== undefined) return known;
     const key = new TouchedKey(this.#read(Buffer.isBuffer(address) ? address : Buffer.from(address)), this.#deps.nowMs);
     this.#keys.set(name, key);
-    // Another coordinator may have run the commands, and others have written since.
-    if (this.isRepeated && key.own.record && newestTimeOf(key.own.record) >= (this.#request.sending?.since ?? 0))
-      throw new Refused((UNCLEAR as { readonly rejected: string }).rejected, true);
+    if (this.isRepeated) this.#checkKey(key.own);
     return key;
+  }
+
+  /** Another coordinator may have run the commands, and the key's later writes may rest on that run. Throws Refused. */
+  #checkKey({ address, before, record }: Touched): void {
+    if (record === undefined || newestTimeOf(record) < this.#since) return;
+    const knowsAll = record.context === before?.context;
+    if (!knowsAll || this.#deps.mayRepeatOn?.(address) !== true) throw changedSince();
+    this.hasChangedKeys = true;
+  }
+
+  /** A first run has not seen an element that was written later, or here, and would have acted otherwise. Throws Refused. */
+  #checkElement(key: TouchedKey, { record }: Touched): void {
+    if (record === undefined || key.valueIn(record) === undefined) return;
+    const { ring, self } = this.#deps.placement;
+    const isFromHere = record.values.some(({ dot }) => memberNumberOf(dot.actor) === ring.member(self)?.number);
+    if (isFromHere || newestTimeOf(record) >= this.#since) throw changedSince();
+  }
+
+  get #since(): HybridTime {
+    return this.#request.sending?.since ?? 0;
   }
 
   element(key: TouchedKey, code: number, name: Uint8Array): Touched {
@@ -122,6 +143,7 @@ export class WorkingSet {
     const known = key.elements.get(subkey);
     if (known !== undefined) return known;
     const element = this.#read(partAddress(key.address, code, name), key);
+    if (this.hasChangedKeys) this.#checkElement(key, element);
     key.elements.set(subkey, element);
     key.log.push(element);
     return element;
@@ -284,8 +306,7 @@ export class WorkingSet {
   #rerun(key: TouchedKey, { dot, hybridTime: ranAt }: Stamp): Rerun {
     const changed = [...key.elements.values()].filter(({ record, before }) => record !== before);
     const parts = new Set(changed.map(({ address }) => hashOfPart(address.subarray(key.address.length))));
-    const sentAt = this.#request.sending?.since ?? 0;
-    return { sentAt, ranAt, actor: dot.actor, request: this.hashOfRequest()[0], parts };
+    return { sentAt: this.#since, ranAt, actor: dot.actor, request: this.hashOfRequest()[0], parts };
   }
 
   /** Any node that runs the request again gets the same hash. */

@@ -11,7 +11,9 @@ import {
   type CommandsOperation,
   type CoordinateRequest,
   datacenterOf,
+  decodeBundle,
   decodeRecord,
+  decodeRecordContext,
   type DottedRecord,
   encodeBundle,
   encodeRecord,
@@ -23,6 +25,7 @@ import {
   type Stamp,
   type FailureReason,
   type OperationResult,
+  type Receipt,
   restsOnHeld,
   seenByClient,
   seenByWriter,
@@ -37,7 +40,8 @@ import type { KnownRecords } from './record-keeper.ts';
 import { hasMark } from './part-ledger.ts';
 import { UNLIMITED, WORK_BYTES_MAX } from './request-budget.ts';
 import { DELETE_HELD } from './touched-record.ts';
-import { Transaction } from './transaction.ts';
+import type { ReceivedRun } from './receipts.ts';
+import { Transaction, type TransactionDependencies } from './transaction.ts';
 import type { Changed } from './working-set.ts';
 import { Refused, StillCounting } from './transaction-limits.ts';
 import { isOfPipeline, type ReplicaDependencies, type UnfinishedCommands } from './replica-contract.ts';
@@ -85,6 +89,11 @@ const REBUILDING = refusal(
 );
 const UNDECLARED = refusal('outdated', 'the script keeps using new keys that it has not declared; pass them in KEYS');
 const OUTRUN = refusal('outdated', 'others may have written to the key while the request waited here; try again');
+
+const CONFLICTED = refusal(
+  'unclear',
+  'the coordinator that ran the write is lost, and another one has changed its keys',
+);
 
 const NO_KEY: OperationResult = { applied: false, value: undefined };
 /** DEL checks whether a collection is empty only if it has at most this many stored parts. */
@@ -227,15 +236,36 @@ export class WriteRunner {
         passedMax,
         limits,
         isUncounted,
+        mayRepeatOn: this.#mayRepeatOn(request),
       },
       request,
     );
     return transaction;
   }
 
+  #mayRepeatOn({ operation, sending }: CoordinateRequest): TransactionDependencies['mayRepeatOn'] {
+    if (sending?.repeated !== true || operation.type !== 'commands' || !this.#deps.areRepeatable(operation))
+      return undefined;
+    return (keyAddress) => this.#store.receipts.isUnseen(keyAddress, sending.since);
+  }
+
+  /** Another coordinator has run the request, and this copy has its records. They are replicated again. */
+  #resumeRun({ address, hintFor }: CoordinateRequest, { bundle, isOvertaken }: ReceivedRun, batch: WriteBatch): Ran {
+    if (isOvertaken) return CONFLICTED;
+    const { items, receipt } = decodeBundle(bundle);
+    for (const item of items)
+      for (const target of hintFor) this.#store.putHint(batch, target, item.address, item.record);
+    this.#deps.probe('request-found-by-receipt');
+    const own = items.find((item) => Buffer.compare(item.address, address) === 0);
+    const context = (own === undefined ? VersionVector.EMPTY : decodeRecordContext(own.record)).encode();
+    return { state: bundle, context, result: { applied: true, value: receipt?.reply } };
+  }
+
   /** Commands on keys that this node owns, and on the parts of their collections. */
   #runCommands(request: CoordinateRequest, operation: CommandsOperation, batch: WriteBatch): Ran {
     this.#observeSeen(request, batch);
+    const firstRun = request.sending?.repeated ? this.#store.receipts.find(request.requestId) : undefined;
+    if (firstRun !== undefined) return this.#resumeRun(request, firstRun, batch);
     if (!operation.isReadOnly && this.#store.isLate(request)) return LATE;
     const { commands } = this.#deps;
     const transaction = this.#transactionOf(request, batch);
@@ -261,7 +291,8 @@ export class WriteRunner {
     const context = transaction.contextOf(request.address);
     if (results !== undefined && 'goOn' in results) return { unfinished: results, context };
     const result = { applied: items.length > 0, value: results && encodeResults(results) };
-    return { state: this.#putChanges(batch, request, items, transaction.watched), context, result };
+    const receipt = result.applied && result.value ? this.#store.receipts.issue(request, result.value) : undefined;
+    return { state: this.#putChanges(batch, request, items, transaction.watched, receipt), context, result };
   }
 
   /** Returns the state to send to the other owners; undefined if nothing changed. */
@@ -270,6 +301,7 @@ export class WriteRunner {
     request: CoordinateRequest,
     items: readonly Changed[],
     watched: readonly WatchedState[] = [],
+    receipt?: Receipt,
   ): Buffer | undefined {
     const { keeper } = this.#deps;
     const putAll = (): void => {
@@ -284,7 +316,7 @@ export class WriteRunner {
     const [first] = items;
     if (first === undefined) return undefined;
     const isAlone = items.length === 1 && watched.length === 0 && first.address.equals(request.address);
-    return isAlone ? first.record : encodeBundle(items, watched);
+    return isAlone && receipt === undefined ? first.record : encodeBundle(items, watched, receipt);
   }
 
   /** Whether the change deletes a collection that may contain counters. */

@@ -282,6 +282,7 @@ export class LocalNode {
       settled: stable,
       maxValueBytes,
       changesMax,
+      areRepeatable: () => false,
     });
     this.store = new LocalReplicaStore({ ...parts, copies, replica: this.replica, old: () => 0 });
     const { store, replica } = this;

@@ -15,6 +15,7 @@
  * the timeouts of its writes. A group that is silently lost frees its place when they expire.
  */
 import { Alarm } from '../alarm.ts';
+import { hasReceipt } from '../bundle.ts';
 import { remainingMs } from '../deadline-queue.ts';
 import type { Millis, Wakeups } from '../effects.ts';
 import {
@@ -48,6 +49,11 @@ const WITHIN_A_DATACENTER: GroupLimits = { groups: 2, writes: 256, bytes: 128 * 
  * may exceed the limit.
  */
 const WAITING_BYTES_MAX = 32 * 1024 * 1024;
+/**
+ * The most messages with receipts in flight. What waits here when this node dies is on its disk and nowhere else, so no
+ * other owner can tell its client what happened.
+ */
+const GROUPS_WITH_RECEIPTS = 64;
 /** The smallest messages for a slow link, as a share of the largest. */
 const LEAST_SHARE = 1 / 64;
 
@@ -86,6 +92,8 @@ interface Group {
 
 /** Writes for one node that may share a message. */
 interface Lane extends Pick<ReplicateMessage, 'purpose' | 'hintFor' | 'durability'> {
+  /** The most messages in flight. */
+  readonly groupsMax: number;
   waiting: Waiting[];
   /** The groups in flight, by stream. */
   readonly groups: Map<number, Group>;
@@ -121,11 +129,12 @@ export class WriteGroups {
   add(to: NodeId, message: ReplicateMessage, now: Millis): boolean {
     const receiver = this.#receiver(to);
     if (receiver.waitingBytes >= WAITING_BYTES_MAX) return false;
-    const lane = laneOf(receiver, message);
+    const isUrgent = message.purpose === 'write' && message.items.some(({ record }) => hasReceipt(record));
+    const lane = laneOf(receiver, message, isUrgent ? GROUPS_WITH_RECEIPTS : this.#limits.groups);
     const bytes = bytesOf(message.items);
     lane.waiting.push({ message, deadline: now + message.header.remainingMs, bytes });
     receiver.waitingBytes += bytes;
-    if (lane.groups.size < this.#limits.groups) this.#deps.out.flushSoon();
+    if (lane.groups.size < lane.groupsMax) this.#deps.out.flushSoon();
     return true;
   }
 
@@ -133,7 +142,7 @@ export class WriteGroups {
   flush(now: Millis): void {
     for (const [node, receiver] of this.#receivers) {
       for (const lane of receiver.lanes) {
-        while (lane.waiting.length > 0 && lane.groups.size < this.#limits.groups) {
+        while (lane.waiting.length > 0 && lane.groups.size < lane.groupsMax) {
           this.#sendNext(node, receiver, lane, now);
         }
         if (lane.waiting.length > 0) this.#alarm.set(firstDeadline(lane));
@@ -172,7 +181,7 @@ export class WriteGroups {
           this.#resize(receiver, 0);
         }
         if (waiting.length === 0) continue;
-        if (groups.size < this.#limits.groups) this.#deps.out.flushSoon();
+        if (groups.size < lane.groupsMax) this.#deps.out.flushSoon();
         else this.#alarm.set(firstDeadline(lane));
       }
       receiver.lanes = receiver.lanes.filter(({ groups, waiting }) => groups.size + waiting.length > 0);
@@ -253,11 +262,12 @@ export class WriteGroups {
 }
 
 /** There are few lanes, so a search is cheaper than building a key of the three fields for each write. */
-function laneOf({ lanes }: Receiver, { purpose, hintFor, durability }: ReplicateMessage): Lane {
+function laneOf({ lanes }: Receiver, { purpose, hintFor, durability }: ReplicateMessage, groupsMax: number): Lane {
   for (const lane of lanes) {
-    if (lane.hintFor === hintFor && lane.durability === durability && lane.purpose === purpose) return lane;
+    const isAlike = lane.hintFor === hintFor && lane.durability === durability && lane.purpose === purpose;
+    if (isAlike && lane.groupsMax === groupsMax) return lane;
   }
-  const lane: Lane = { purpose, hintFor, durability, waiting: [], groups: new Map() };
+  const lane: Lane = { purpose, hintFor, durability, groupsMax, waiting: [], groups: new Map() };
   lanes.push(lane);
   return lane;
 }

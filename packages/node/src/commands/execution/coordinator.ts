@@ -17,12 +17,13 @@ import { LongRead } from '../../shard/long-read.ts';
 import type { OpenRead, OpenReads } from '../../shard/open-reads.ts';
 import { PIPELINED, type UnfinishedCommands } from '../../shard/replica-contract.ts';
 import { bytesIn } from '../../shard/request-budget.ts';
-import { Refused, TooMuch } from '../../shard/transaction-limits.ts';
+import { changedSince, Refused, TooMuch } from '../../shard/transaction-limits.ts';
 import type { Run, Transaction } from '../../shard/transaction.ts';
 import { keysOf, TYPE_OF_GROUP } from '../command-spec.ts';
 import { isNothing } from '../common/encoded-replies.ts';
 import { resolve } from '../dispatch.ts';
 import { removeSome } from './large-removals.ts';
+import { isRepeatable } from './repeatable.ts';
 import { internalSpec, NEXT_PIECE, unwrapped } from './internal-commands.ts';
 import { spells } from '../command-table.ts';
 import { runScript, type Surroundings } from '../scripts/script-run.ts';
@@ -139,11 +140,18 @@ function runCommand(transaction: Transaction, command: () => ReturnType<Run>): R
     return transaction.run(command);
   } catch (error) {
     if (error instanceof TooMuch) throw error;
+    // A first run may have found another type, and succeeded.
+    if (error instanceof Refused && transaction.records.hasChangedKeys) throw changedSince();
     if (error instanceof Refused && !error.isUnclear) return failure(error.message);
     if (error instanceof ReplicationError && error.code.startsWith('REPLICATION_'))
       return failure(`ERR kvd: ${error.message}`);
     throw error;
   }
+}
+
+export function areRepeatable({ commands, watched }: CommandsOperation): boolean {
+  const mayRepeat = (args: readonly Buffer[]): boolean => spells(args[0] as Buffer, PIPELINED) || isRepeatable(args);
+  return watched.length === 0 && commands.every((command) => mayRepeat(unwrapped(argumentsOf(command)).args));
 }
 
 /** Key flags of commands that return elements to the client and remove them. */

@@ -1,0 +1,26 @@
+/**
+ * The writes that a second coordinator may run on a collection that others have changed since (shard/receipts.ts).
+ *
+ * A first run may still come to light, from the disk of the lost coordinator. The second run hides what the first did to
+ * the same elements (replication rerun.ts), so both must choose the same ones. These commands name their elements, add
+ * new ones, or take the outermost. An element that the first run took is then also taken by the second, or by another
+ * client.
+ */
+import type { Buffer } from 'node:buffer';
+import { isReadOnly } from '../command-spec.ts';
+import { isFloat } from '../common/arguments.ts';
+import { resolve } from '../dispatch.ts';
+
+const REPEATABLE: ReadonlySet<string> = new Set([
+  ...['hset', 'hmset', 'hdel', 'sadd', 'srem', 'zrem'],
+  ...['lpush', 'rpush', 'lpop', 'rpop', 'lmpop', 'blpop', 'brpop', 'blmpop'],
+  ...['zpopmin', 'zpopmax', 'zmpop', 'bzpopmin', 'bzpopmax', 'bzmpop'],
+]);
+
+export function isRepeatable(args: readonly Buffer[]): boolean {
+  const { spec } = resolve(args);
+  if (spec === undefined) return false;
+  // With options, one run may write where the other does not.
+  if (spec.name === 'zadd') return isFloat(String(args[2]));
+  return isReadOnly(spec) || REPEATABLE.has(spec.name);
+}
