@@ -35,6 +35,8 @@ if (values.help || !isUsable || queues.length === 0 || !queues.every(isInstalled
   process.exit(values.help ? 0 : 2);
 }
 
+/** The fourth node becomes one of its owners. */
+const DATABASE = 1;
 /** Celery looks for unacknowledged jobs every 100 seconds. */
 const PATIENCE_MS = 240_000;
 
@@ -42,43 +44,63 @@ interface Run {
   readonly jobsPerSecond: number;
   readonly lost: number;
   readonly repeated: number;
+  /** Jobs that came back without their data, from the disk of the killed node. */
+  readonly empty: number;
   /** The error replies that the programs have printed. */
   readonly errors: readonly string[];
 }
 
 /** `urls`: those of the producer and of the two workers. `disturb` runs once a quarter of the jobs have finished. */
-async function runJobs(queue: LedgerQueue, urls: readonly string[], disturb = async () => {}): Promise<Run> {
+async function runJobs(
+  queue: LedgerQueue,
+  urls: readonly string[],
+  disturb?: (finished: () => number) => Promise<void>,
+): Promise<Run> {
   await using programs = new Programs();
   const [producer = '', ...workers] = urls;
   await Promise.all(workers.map((url, i) => queue.startWorker(programs, url, `worker-${i}`)));
-  const distinct = (): number => new Set(programs.finished).size;
+  const distinct = (): number => new Set(programs.finished.filter(Number.isInteger)).size;
   const watch = async (): Promise<number> => {
     await programs.until('a job has run', () => distinct() > 0);
     const startMs = performance.now();
     await programs.until('a quarter has run', () => distinct() >= JOBS / 4, PATIENCE_MS);
-    await disturb();
+    await disturb?.(distinct);
     await programs.until('all jobs have run', () => distinct() === JOBS, PATIENCE_MS).catch(() => {});
     return (performance.now() - startMs) / 1000;
   };
   const [seconds] = await Promise.all([watch(), queue.submit(programs, producer, JOBS)]);
-  const errors = [...new Set(programs.output.match(/^.*[A-Z]{3,} kvd: .*$/gm))];
-  const repeated = programs.finished.length - distinct();
-  return { jobsPerSecond: JOBS / seconds, lost: JOBS - distinct(), repeated, errors };
+  const printed = programs.output.match(/[A-Z]{3,} kvd: [^'"\n]*/g) ?? [];
+  const errors = Array.from(
+    Map.groupBy(printed, (text) => text),
+    ([text, { length }]) => `${length} × ${text}`,
+  );
+  const empty = programs.finished.filter(Number.isNaN).length;
+  const repeated = programs.finished.length - distinct() - empty;
+  return { jobsPerSecond: JOBS / seconds, lost: JOBS - distinct(), repeated, empty, errors };
 }
 
 async function onKvd(queue: LedgerQueue, withFaults: boolean): Promise<Run> {
-  const cluster = await ElasticCluster.start(3, { flags: ['--single-slot-databases', '1'] });
+  const cluster = await ElasticCluster.start(3, { flags: ['--single-slot-databases', `${DATABASE}`] });
   try {
-    const [, { owners }] = JSON.parse(await cluster.until(1, 'database', 'list', '--json'));
-    const [first = 0, second = 0, third = 0] = (owners as string[]).map((id) =>
-      [1, 2, 3].find((n) => nameOf(n) === id),
-    );
-    const urls = [second, third, second].map((node) => `redis://127.0.0.1:${cluster.portOf(node)}/1`);
-    const disturb = async (): Promise<void> => {
-      await Promise.all([cluster.kill(first), cluster.apply(second, 4)]);
+    const owners = async (): Promise<string[]> =>
+      JSON.parse(await cluster.until(1, 'database', 'list', '--json'))[DATABASE].owners;
+    const [first = 0, second = 0, third = 0] = (await owners()).map((id) => [1, 2, 3].find((n) => nameOf(n) === id));
+    const urls = [second, third, second].map((node) => `redis://127.0.0.1:${cluster.portOf(node)}/${DATABASE}`);
+    const disturb = async (finished: () => number): Promise<void> => {
+      const report = (what: string): void => console.log(`  after ${finished()} jobs: ${what}`);
+      await cluster.kill(first);
+      report(`${nameOf(first)} is killed`);
       await cluster.startNode(first);
-      await cluster.until(second, 'cluster', 'join', nameOf(4));
+      report(`${nameOf(first)} is back`);
+      await cluster.until(second, 'cluster', 'commit');
+      report(`${nameOf(4)} begins to join`);
+      await cluster.until(second, 'cluster', 'watch');
+      report(`it has joined, and the owners are ${(await owners()).join(', ')}`);
     };
+    if (withFaults) {
+      await cluster.apply(second, 4);
+      await cluster.until(second, 'cluster', 'join', nameOf(4));
+    }
     return await runJobs(queue, urls, withFaults ? disturb : undefined);
   } finally {
     await cluster.stop();
@@ -102,9 +124,11 @@ function median(runs: readonly Run[]): number {
 
 for (const queue of queues) {
   if (values.faults) {
-    const { lost, repeated, errors } = await onKvd(queue, true);
+    const { lost, repeated, empty, errors } = await onKvd(queue, true);
     for (const error of errors) console.log(`  ${error}`);
-    console.log(`${queue.name}: ${JOBS - lost} of ${JOBS} jobs ran, ${lost} were lost, ${repeated} ran again`);
+    console.log(
+      `${queue.name}: ${JOBS - lost} of ${JOBS} jobs ran, ${lost} were lost, ${repeated} ran again, ${empty} without data`,
+    );
     if (lost > 0) process.exitCode = 1;
     continue;
   }

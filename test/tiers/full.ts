@@ -12,6 +12,7 @@ const STEPS: readonly (readonly string[])[] = [
   ['test:integration'],
   ['check:packages'],
   ['test:deploy'],
+  ['bench:jobs', '--', '--faults'],
   ['lsm:mutants'],
   ...SIMULATIONS.map(({ script, flags, seeds }) => [script, '--', ...flags, '--seeds', `${seeds}`, ...workers]),
   // Without --seeds, a campaign also checks that it has explored enough.

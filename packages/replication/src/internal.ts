@@ -13,5 +13,6 @@ export {
   type WriteBatchRequest,
 } from './coordinator/write-batch.ts';
 export { WriteBatches } from './coordinator/write-batches.ts';
+export { WHY_OVERTAKEN, WHY_UNCHECKED } from './coordinator/write-failure.ts';
 export { localDurability } from './coordinator/write-plan.ts';
 export { MIXED } from './messages.ts';

@@ -34,6 +34,7 @@ import {
   type WatchedState,
   type WriteOperation,
 } from '@kvd/replication';
+import { WHY_OVERTAKEN } from '@kvd/replication/internal';
 import { isCurrent } from './known-address.ts';
 import { recentBytes } from './old-values.ts';
 import type { KnownRecords } from './record-keeper.ts';
@@ -90,10 +91,7 @@ const REBUILDING = refusal(
 const UNDECLARED = refusal('outdated', 'the script keeps using new keys that it has not declared; pass them in KEYS');
 const OUTRUN = refusal('outdated', 'others may have written to the key while the request waited here; try again');
 
-const CONFLICTED = refusal(
-  'unclear',
-  'the coordinator that ran the write is lost, and another one has changed its keys',
-);
+const CONFLICTED = refusal('unclear', WHY_OVERTAKEN);
 
 const NO_KEY: OperationResult = { applied: false, value: undefined };
 /** DEL checks whether a collection is empty only if it has at most this many stored parts. */
