@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { encodeBundle, isBundle, itemsOf } from '../src/bundle.ts';
+import { decodeBundle, encodeBundle, isBundle, itemsOf } from '../src/bundle.ts';
 
 const item = (address: string, record: string) => ({
   address: Buffer.from(address),
@@ -25,4 +25,13 @@ test('one that was cut short, or has something behind it, is refused', () => {
   for (const damaged of [record.subarray(0, -1), Buffer.concat([record, Buffer.alloc(1)]), record.subarray(0, 1)]) {
     expect(() => itemsOf({ address: Buffer.from('key'), record: damaged })).toThrow(refused);
   }
+});
+
+test('a receipt precedes the records, and is none of them', () => {
+  const items = [item('k', '01')];
+  const receipt = { entry: 'n1', n: 300, previous: 7, reply: Buffer.from('ok') };
+  const record = encodeBundle(items, [], receipt);
+  expect(record.toString('hex')).toBe('b1026e31ac0207026f6b01016b0101');
+  expect(decodeBundle(record)).toEqual({ items, watched: [], receipt });
+  expect(itemsOf({ address: Buffer.from('k'), record })).toEqual(items);
 });

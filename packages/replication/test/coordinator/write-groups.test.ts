@@ -58,6 +58,18 @@ describe('writes on their way to one node', () => {
     ]);
   });
 
+  it.each([
+    ['wait for earlier messages', 0xb0, 2],
+    ['leave in their own turn if they have receipts', 0xb1, 5],
+  ])('%s', (_, format, messages) => {
+    const { groups, sent } = setUp();
+    for (let turn = 0; turn < 5; turn++) {
+      groups.add('b', write(turn, { items: [{ address: Buffer.from('a'), record: Buffer.of(format) }] }), turn);
+      groups.flush(turn);
+    }
+    expect(sent).toHaveLength(messages);
+  });
+
   it('ask for one time to be woken at, however many messages are answered until then (each message left one for five seconds)', () => {
     const { groups, sent, state } = setUp();
     for (let now = 0; now < 300; now++) {
