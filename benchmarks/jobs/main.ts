@@ -35,8 +35,8 @@ if (values.help || !isUsable || queues.length === 0 || !queues.every(isInstalled
   process.exit(values.help ? 0 : 2);
 }
 
-/** The fourth node becomes one of its owners. */
-const DATABASE = 1;
+/** The fourth node becomes its coordinator. */
+const DATABASE = 4;
 /** Celery looks for unacknowledged jobs every 100 seconds. */
 const PATIENCE_MS = 240_000;
 

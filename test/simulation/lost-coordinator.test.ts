@@ -107,7 +107,7 @@ describe('a request that has reached no other owner', () => {
     ['a command that counts positions', 'LPUSH uqueue d', 'LSET uqueue 1 z'],
     ['a pop of a newer element', 'LPUSH uqueue d', 'LPOP uqueue'],
     ['a write of a newer element', 'SADD uset m', 'SADD uset m'],
-    ['a write that meets another type', 'SADD uother m', 'HSET uother f v'],
+    ['a write that meets another type', 'SADD uother m', 'MULTI; HSET uother f v; SADD uset m; EXEC'],
   ])('is uncertain if its runs could differ: %s', async (_, earlier, script) => {
     expect(await lostWith([], earlier, script)).toEqual([
       expect.stringMatching(/^\d$/),
