@@ -1,4 +1,5 @@
 /** Pub/sub and blocked clients on whole nodes, through real connections. Keys begin with u: see key-names.ts. */
+import { createHash } from 'node:crypto';
 import { afterEach, describe, expect, it } from 'vitest';
 import { ClientRegistry } from '../../packages/node/src/sessions/client-registry.ts';
 import { ClientSocket } from './client-socket.ts';
@@ -52,10 +53,14 @@ describe('pub/sub', () => {
   it('keeps the order of long and short messages, which the transport does not', async () => {
     const [a, b] = await start();
     const [socket, publisher] = [await open(b, 'SUBSCRIBE news'), await open(a)];
-    const messages = Array.from({ length: 12 }, (_, i) => `${i}`.padEnd(i % 3 === 0 ? 600_000 : 2, '.'));
-    for (const [i, message] of messages.entries()) {
+    // The transport must not be able to compress it.
+    const filler = createHash('shake256', { outputLength: 450_000 }).digest('base64');
+    const messages = Array.from({ length: 12 }, (_, i) => `${i}`.padEnd(i % 3 === 0 ? 600_000 : 2, filler));
+    // On a slow link, a long message is still being sent when the next one is published.
+    scenario.network.slowness.set(b.host, 100);
+    for (const message of messages) {
       publisher.send(['PUBLISH', 'news', message]);
-      await scenario.until(() => publisher.received.length > i);
+      await scenario.wait(1);
     }
     await scenario.wait(5000);
     const outline = (message) => `${message.slice(0, 2)} ${message.length}`;
