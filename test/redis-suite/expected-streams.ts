@@ -3,17 +3,8 @@ import { type Difference, different, missing } from './reasons.ts';
 
 const BLOCKS = different('A trim with `~` removes blocks of 100 entries, whatever `stream-node-max-entries` says.');
 const FILES = missing('RDB and AOF files: `SAVE`, `BGSAVE`, `BGREWRITEAOF`.');
-const MISSED_DELETE = different(
-  'A known bug: `XREADGROUP` keeps waiting if its key is deleted just as it begins to wait.',
-);
 
 export const STREAM_DIFFERENCES: readonly Difference[] = [
-  {
-    unit: 'unit/type/stream-cgroups',
-    reason: MISSED_DELETE,
-    tests: ['Blocking XREADGROUP: key deleted', 'Blocking XREADGROUP: flushed DB'],
-    isSkipped: true,
-  },
   {
     unit: 'unit/type/stream',
     reason: BLOCKS,

@@ -43,6 +43,8 @@ export interface Wait extends Pick<Waiter, 'queue'> {
   /** The keys whose writes may end the wait, in the order of preference. */
   readonly keys: readonly Buffer[];
   readonly isReadOnly: boolean;
+  /** The wait ends when a key is deleted. */
+  readonly endsWithKey?: boolean;
   /** The attempts before the client waits, in order. */
   readonly first: readonly Attempt[];
   /** The attempt after a write to the key. */
@@ -116,6 +118,8 @@ export class BlockedCommand implements Waiter, Blocked {
     session.blocked = this;
     this.#isWaiting = true;
     services.waitingClients.enter(this);
+    // No node signals a key that was deleted between the first attempt and the announcement.
+    if (this.#wait.endsWithKey) for (const index of this.keys.keys()) this.wake(index);
   }
 
   /** `index` is that of the key that has woken the client; undefined for a first attempt. */

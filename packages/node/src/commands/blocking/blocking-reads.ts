@@ -48,6 +48,7 @@ function waitOf(spec: CommandSpec, args: readonly Buffer[]): Wait {
     keys,
     queue: member && `group ${member.group.toString('latin1')}`,
     isReadOnly: isReadOnly(spec),
+    endsWithKey: member !== undefined,
     first: [{ args, keys, ...(ids.some((id) => isSign(id, '$')) && member === undefined && { beside }) }],
     again: (key) => {
       const id = ids[keys.indexOf(key)] as Buffer;
