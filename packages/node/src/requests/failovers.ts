@@ -139,7 +139,10 @@ export class Failovers {
     else if (isRead(failover.write.operation)) this.#finish(failover, outcome);
     else {
       if (from !== failover.unwarned) failover.isMarked = true;
-      if (certainty(outcome) > certainty(failover.answer)) failover.answer = outcome;
+      // Where two runs of commands differ, the second hides the first (replication rerun.ts).
+      const winsTie = from !== failover.unwarned && failover.write.operation.type === 'commands';
+      const gain = certainty(outcome) - certainty(failover.answer);
+      if (gain > 0 || (gain === 0 && winsTie && outcome.status === 'ok')) failover.answer = outcome;
       this.#settle(failover, now);
     }
   }

@@ -9,6 +9,7 @@
  * and a timeout never hides what was taken.
  */
 import type { Buffer } from 'node:buffer';
+import { WHY_OVERTAKEN, WHY_UNCHECKED } from '@kvd/replication/internal';
 import type { Waiter } from '../../messaging/waiting-clients.ts';
 import { errorOf, NO_ARRAY, type RespValue } from '../../resp/value.ts';
 import type { TimerHandle } from '../../runtime/runtime.ts';
@@ -24,8 +25,8 @@ import { attemptOf } from '../execution/internal-commands.ts';
 const RETRY_MS = 100;
 /** No timer may be longer. */
 const TIMER_MS_MAX = 2 ** 30;
-/** How a coordinator reports that another one has, or may have, written the same element (replication write-failure.ts). */
-const CONFLICT = /^(?:another node has coordinated|the coordinator was paused)/;
+/** How a coordinator reports that another one has, or may have, written the same element. */
+const CONFLICTS: readonly string[] = [WHY_OVERTAKEN, WHY_UNCHECKED];
 
 /** One request to a coordinator. */
 export interface Attempt {
@@ -157,7 +158,7 @@ export class BlockedCommand implements Waiter, Blocked {
     if ('refusal' in consistency) return this.#end(consistency.refusal);
     // The coordinator took an element and could not confirm it. Unless the client gets it, nobody may ever. It may also
     // come twice. After a conflict, the client of the other coordinator has probably got it.
-    const isUnconfirmed = failure.status === 'indeterminate' && !CONFLICT.test(failure.detail);
+    const isUnconfirmed = failure.status === 'indeterminate' && !CONFLICTS.includes(failure.detail);
     if (isUnconfirmed && earlyReply !== undefined && consistency.mode === 'sloppy')
       return this.#found({ kind: 'encoded', bytes: earlyReply });
     const error = writeFailed(failure, services);

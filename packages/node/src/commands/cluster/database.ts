@@ -10,7 +10,7 @@ import { container, family } from '../spec-builders.ts';
 
 const LAYOUTS: Readonly<Record<string, DatabaseLayout>> = { 'SINGLE-SLOT': 'single-slot', SPREAD: 'spread' };
 const NO_LAYOUT = failure('ERR syntax error: the layout is SINGLE-SLOT or SPREAD');
-const NO_DATABASE = failure('ERR DB index is out of range');
+const NO_DATABASE = failure(`ERR DB index is out of range: the databases are 0 to ${DATABASES - 1}`);
 
 function list({ services, reply }: Call): void {
   reply(Array.from({ length: DATABASES }, (_, database) => described(services.inDatabase(database))));

@@ -37,6 +37,8 @@ function newId(stream: Stream, wanted: WantedId): StreamId {
     stream.transaction.watch(stream.collection.keyAddress);
     return wanted.id;
   }
+  // A first run would have chosen another ID, and its reply may still reach the client.
+  if (stream.transaction.records.isRepeated) throw new Refused('another node may have added the entry', true);
   const least = wanted.kind === 'any' ? streamId(BigInt(stream.nowMs), 0n) : wanted.id;
   const id = firstInLane(greater(least, lastId + 1n), stream.lane);
   if (wanted.kind === 'in-ms' && id > (least | SEQUENCE_MAX)) throw new Refused(TOO_SMALL);
