@@ -67,6 +67,10 @@ export class ClientSocket {
     process.enter(() => new Connection(owner, socket, this.session));
   }
 
+  get services(): NodeServices {
+    return this.#place.services;
+  }
+
   get isOpen(): boolean {
     return this.#place.process.alive && !this.#isClosed;
   }

@@ -1,4 +1,5 @@
 /** Replies that another node has made come as bytes of RESP2. */
+import { encodeReply } from '../../packages/node/src/resp/encoder.ts';
 import { collectPieces, isInPieces, type RespValue } from '../../packages/node/src/resp/value.ts';
 
 /** All of the reply as values; nothing is told where the rest of it is lost. Throws for what is no reply. */
@@ -11,6 +12,9 @@ export function whole(reply: RespValue, done: (reply: RespValue) => void): void 
 
 function plain(reply: RespValue): RespValue {
   if (Array.isArray(reply)) return reply.map((each) => plain(each as RespValue));
+  // An element that the entry node has read itself is not encoded yet.
+  if (typeof reply === 'object' && reply !== null && 'kind' in reply && reply.kind === 'double')
+    return plain({ kind: 'encoded', bytes: encodeReply(reply, 2) });
   const isEncoded = typeof reply === 'object' && reply !== null && 'kind' in reply && reply.kind === 'encoded';
   if (!isEncoded) return reply;
   const [value] = repliesIn(Buffer.from(reply.bytes)).replies;

@@ -49,8 +49,11 @@ function elementsIn(state: FinalState): (key: string) => readonly string[] {
 /** I41. Returns the violation, which counts only if it lasts. */
 export function lostWakeUp({ blocked }: History, state: FinalState): InvariantViolation | undefined {
   const elementsOf = elementsIn(state);
+  // A node that restarts within its process closes the connections that it has accepted. This one it has not.
+  const running = new Set(state.cluster.up.map(({ node }) => node?.services));
+  const isServed = (socket: ClientSocket): boolean => socket.isOpen && running.has(socket.services);
   const pop = blocked.pops.find(
-    ({ key, state, socket }) => state === 'waiting' && socket.isOpen && elementsOf(key).length > 0,
+    ({ key, state, socket }) => state === 'waiting' && isServed(socket) && elementsOf(key).length > 0,
   );
   if (pop === undefined) return undefined;
   const message = `${pop.command} still waits at ${pop.node}, and the key holds ${elementsOf(pop.key).join(', ')}`;
