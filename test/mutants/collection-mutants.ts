@@ -97,8 +97,8 @@ export const COLLECTION_MUTANTS: readonly TestMutant[] = [
     edits: [
       {
         file: 'packages/node/src/shard/replica-merge.ts',
-        find: "      if (refusal !== '') return refusal;\n",
-        replace: '      return refusal;\n',
+        find: "      if (refused !== '') return refused;\n",
+        replace: '      return refused;\n',
       },
     ],
     test: TEST,

@@ -75,10 +75,10 @@ export const MUTANTS: readonly Mutant[] = [
       },
       {
         file: 'packages/node/src/shard/replica-merge.ts',
-        find: '    if (isHolder) this.#mergeInto(batch, address, record);\n',
+        find: '    if (!isHolder) this.#checkHint(batch, address, record);\n',
         replace:
           '    if (isHolder && this.#isHandoff) this.#deps.keeper.put(batch, address, this.#store.read(address), Buffer.from(record));\n' +
-          '    else if (isHolder) this.#mergeInto(batch, address, record);\n',
+          '    else if (!isHolder) this.#checkHint(batch, address, record);\n',
       },
     ],
     foundBy: ['I13', 'I4'],

@@ -370,6 +370,7 @@ export class MemoryServices implements NodeServices {
       nowMs: this.nowMs(),
       valueBytesMax: this.config.maxValueBytes,
       budget: new RequestBudget(UNLIMITED),
+      records: { hasChangedKeys: false },
       run: (command: () => unknown) => command(),
       valueOf: shown,
       typeOf: (key: Uint8Array) => (shown(key) === undefined ? undefined : 'string'),
