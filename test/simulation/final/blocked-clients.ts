@@ -50,8 +50,8 @@ function elementsIn(state: FinalState): (key: string) => readonly string[] {
 export function lostWakeUp({ blocked }: History, state: FinalState): InvariantViolation | undefined {
   const elementsOf = elementsIn(state);
   // A node that restarts within its process closes the connections that it has accepted. This one it has not.
-  const running = new Set(state.cluster.up.map(({ node }) => node?.services));
-  const isServed = (socket: ClientSocket): boolean => socket.isOpen && running.has(socket.services);
+  const running = new Set(state.cluster.up.map(({ node }) => node?.services.waitingClients));
+  const isServed = (socket: ClientSocket): boolean => socket.isOpen && running.has(socket.services.waitingClients);
   const pop = blocked.pops.find(
     ({ key, state, socket }) => state === 'waiting' && isServed(socket) && elementsOf(key).length > 0,
   );
