@@ -1,11 +1,11 @@
 /**
- * The same scripts to redis-server 7.0 and to one node, in RESP2 and RESP3: each reply must be the same bytes. The known
+ * The same scripts to redis-server and to one node, in RESP2 and RESP3: each reply must be the same bytes. The known
  * differences are in docs/reference/scripts.md.
  */
 import fc from 'fast-check';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { RawClient } from './support/raw-resp.ts';
-import { RedisServer, redisServerVersion } from './support/redis-server.ts';
+import { RedisServer, referenceServer } from './support/redis-server.ts';
 import { SCRIPT_CASES } from './support/script-cases.ts';
 import { startSingleNode } from './support/single-node.ts';
 
@@ -15,13 +15,15 @@ const SAMPLES = { seed: 20_261_228, numRuns: 400 };
 const CLEAR = ['DEL', '{k}', ...Array.from({ length: 9 }, (_, i) => `{k}${i + 1}`)];
 const DIGEST_OF_RETURN_1 = 'e0e1f9fabfc9d4800c877a703b823ac0578ff8db';
 
-describe.runIf(redisServerVersion()?.includes('v=7.0.'))('as in redis-server 7.0', () => {
+const reference = referenceServer();
+
+describe.runIf(reference.isPresent)('as in redis-server', () => {
   let redis: RedisServer;
   let node: Awaited<ReturnType<typeof startSingleNode>>;
 
   beforeAll(async () => {
     const consistency = { n: 1, r: 1, w: 1, durability: 'memory', timeoutMs: 30_000 } as const;
-    [redis, node] = await Promise.all([RedisServer.start(), startSingleNode({ consistency })]);
+    [redis, node] = await Promise.all([RedisServer.start([], reference.program), startSingleNode({ consistency })]);
   });
   afterAll(() => Promise.all([redis?.stop(), node?.stop()]));
 

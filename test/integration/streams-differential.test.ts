@@ -1,28 +1,28 @@
 /**
- * The same random stream commands go to redis-server 7.0 and to one node, in RESP2 and RESP3, and the replies must be the
+ * The same random stream commands go to redis-server and to one node, in RESP2 and RESP3, and the replies must be the
  * same bytes. Times and the size of Redis's radix tree are masked. KVD_DIFFERENTIAL_SEED and KVD_DIFFERENTIAL_COMMANDS
  * repeat a failure, or look further.
  */
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { sized } from '../size.ts';
 import { RawClient } from './support/raw-resp.ts';
-import { RedisServer, redisServerVersion } from './support/redis-server.ts';
+import { RedisServer, referenceServer } from './support/redis-server.ts';
 import { startSingleNode } from './support/single-node.ts';
-import { maskedReply, streamCommands } from './support/stream-commands.ts';
+import { hasChangedSince70, maskedReply, streamCommands } from './support/stream-commands.ts';
 
 const COMMANDS = Number(process.env['KVD_DIFFERENTIAL_COMMANDS'] ?? sized({ full: 40_000, short: 8000 }));
 const SEED = Number(process.env['KVD_DIFFERENTIAL_SEED'] ?? 20_261_228);
 const PIPELINE = 100;
 
-const isRedis7 = redisServerVersion()?.includes('v=7.0.') ?? false;
+const reference = referenceServer();
 
 let redis: RedisServer;
 let node: Awaited<ReturnType<typeof startSingleNode>>;
 let sides: (readonly [RawClient, RawClient])[] = [];
 
 beforeAll(async () => {
-  if (!isRedis7) return;
-  [redis, node] = await Promise.all([RedisServer.start(), startSingleNode()]);
+  if (!reference.isPresent) return;
+  [redis, node] = await Promise.all([RedisServer.start([], reference.program), startSingleNode()]);
   const both = (protocol: 2 | 3) =>
     Promise.all([RawClient.connect(redis.port, protocol), RawClient.connect(node.port, protocol)]);
   sides = [await both(2), await both(3)];
@@ -32,7 +32,8 @@ afterAll(async () => {
   await Promise.all([redis?.stop(), node?.stop()]);
 });
 
-async function compare(commands: readonly (readonly string[])[], side = 0): Promise<void> {
+async function compare(all: readonly (readonly string[])[], side = 0): Promise<void> {
+  const commands = all.filter((words) => reference.is74 || !hasChangedSince70(words));
   const [expected = [], got = []] = await Promise.all(sides[side]?.map((client) => client.pipeline(commands)) ?? []);
   for (const [i, words] of commands.entries()) {
     const [want, have] = [expected, got].map((replies) => maskedReply(replies[i] as Buffer));
@@ -44,13 +45,13 @@ async function compare(commands: readonly (readonly string[])[], side = 0): Prom
   }
 }
 
-test.runIf(isRedis7)(`${COMMANDS} random commands on streams are answered as by redis-server 7.0`, async () => {
+test.runIf(reference.isPresent)(`${COMMANDS} random commands on streams are answered as by redis-server`, async () => {
   const next = streamCommands(SEED);
   for (let batch = 0; batch * PIPELINE < COMMANDS; batch++)
     await compare(Array.from({ length: PIPELINE }, next).flat(), batch % 2);
 });
 
-test.runIf(isRedis7)('approximate trims remove the same blocks of entries as in Redis', async () => {
+test.runIf(reference.isPresent)('approximate trims remove the same blocks of entries as in Redis', async () => {
   const add = (i: number, ...trim: string[]) => ['XADD', 'blocks', ...trim, `${i + 1}-1`, 'f', 'v'];
   await compare(Array.from({ length: 1000 }, (_, i) => add(i, 'MAXLEN', '~', '750')));
   const trims = ['MAXLEN 730', 'MAXLEN ~ 701', 'MAXLEN ~ 700', 'MAXLEN ~ 0 LIMIT 150', 'MINID ~ 650', 'MAXLEN ~ 0'];
@@ -62,7 +63,7 @@ test.runIf(isRedis7)('approximate trims remove the same blocks of entries as in 
   );
 });
 
-test.runIf(isRedis7)("RESTORE takes Redis's payload of a stream, and then kvd's own", async () => {
+test.runIf(reference.isPresent)("RESTORE takes Redis's payload of a stream, and then kvd's own", async () => {
   const [theirs, ours] = sides[0] as readonly [RawClient, RawClient];
   const fields = (i: number) => (i % 3 === 0 ? ['other', `${-i}`, 'long', 'x'.repeat(i)] : ['f', `${i}`]);
   await theirs.pipeline([
@@ -86,6 +87,8 @@ test.runIf(isRedis7)("RESTORE takes Redis's payload of a stream, and then kvd's 
     expect(String(await ours.pipeline([['RESTORE', 'dumped', '0', payload, 'REPLACE']]))).toBe('+OK\r\n');
     await compare([
       ['XINFO', 'STREAM', 'dumped', 'FULL', 'COUNT', '0'],
+      ['XRANGE', 'dumped', '-', '+'],
+      ['XPENDING', 'dumped', 'g', '-', '+', '99'],
       'XREADGROUP GROUP g c COUNT 2 STREAMS dumped >'.split(' '),
     ]);
   }

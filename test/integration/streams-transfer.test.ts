@@ -26,7 +26,9 @@ afterAll(async () => {
 /** All that the streams hold, without the times of consumers and deliveries, and without the radix tree. */
 async function streamsAt(channel: Channel): Promise<string[]> {
   const text = async (key: string) => String(await channel.send(['XINFO', 'STREAM', key, 'FULL', 'COUNT', '0']));
-  return (await Promise.all(KEYS.map(text))).map((each) => each.replace(/radix-tree-\w+,\d+|\d{13}/g, ''));
+  return (await Promise.all(KEYS.map(text))).map((each) =>
+    each.replace(/radix-tree-\w+,\d+|active-time,-?\d+,|\d{13}/g, ''),
+  );
 }
 
 async function succeeds(...args: string[]): Promise<void> {

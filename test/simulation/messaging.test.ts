@@ -229,7 +229,20 @@ describe('blocked clients', () => {
     expect(sockets.map(textsOf)).toEqual([...Array(3).fill(['ulog,2-0,new,y']), []]);
     await say(d, 'DEL ulog');
     await scenario.wait(2000);
-    expect(textsOf(sockets[3])).toEqual([expect.stringContaining('UNBLOCKED')]);
+    expect(textsOf(sockets[3])).toEqual([expect.stringContaining('NOGROUP')]);
+  });
+
+  it('stop reading for a group when the stream expires, by its latest TTL', async () => {
+    const [a, b, c] = await start();
+    await say(a, 'XGROUP CREATE ulog g $ MKSTREAM');
+    await say(a, 'PEXPIRE ulog 3000');
+    const consume = 'XREADGROUP GROUP g me BLOCK 0 STREAMS ulog >';
+    const sockets = [await open(a, consume), await open(b, consume), await open(c, 'XREAD BLOCK 0 STREAMS ulog $')];
+    await say(c, 'PEXPIRE ulog 5000');
+    await scenario.wait(4000);
+    expect(sockets.flatMap(textsOf)).toEqual([]);
+    await scenario.wait(1500);
+    expect(sockets.map(textsOf)).toEqual([...Array(2).fill([expect.stringContaining('NOGROUP')]), []]);
   });
 
   it('take nothing on the minority side with STRICT', async () => {

@@ -141,3 +141,26 @@ test('a trim or a DEL removes only what its side has seen, also where a scan has
   await heal();
   await expectEverywhere([one, other], unseen);
 });
+
+test('a consumer is idle since its last attempt, and inactive since its last entry', async () => {
+  const [node] = (await begin(THREE)) as [Machine];
+  const times = async (): Promise<readonly number[]> => {
+    const text = String(await send(node, 'XINFO CONSUMERS us g'));
+    return (/idle,(\d+),inactive,(-?\d+)/.exec(text) ?? []).slice(1).map((ms) => Math.floor(Number(ms) / 1000));
+  };
+  await consume(node);
+  expect(await times()).toEqual([0, -1]);
+  await add(node, 1);
+  await consume(node);
+  await scenario.wait(2100);
+  expect(await times()).toEqual([2, 2]);
+  await send(node, `XAUTOCLAIM us g ${node.id} 0 -`);
+  expect(await times()).toEqual([0, 2]);
+});
+
+test('XREAD with + returns the last entry that the stream still has', async () => {
+  const [node] = (await begin(THREE)) as [Machine];
+  const ids = await add(node, 3);
+  await send(node, `XDEL us ${ids[2]}`);
+  expect(await send(node, 'XREAD COUNT 5 STREAMS us +')).toEqual([['us', [[ids[1], ['from', node.id]]]]]);
+});

@@ -90,9 +90,6 @@ export const BLOCKING_CASES: Readonly<Record<string, readonly string[]>> = {
     ...['a waits: XREAD BLOCK 0 STREAMS {s}none s $ $', 'b waits: XREADGROUP GROUP g b COUNT 1 BLOCK 0 STREAMS s >'],
     ...['c: MULTI; XADD s 1-1 f v; XADD s 2-1 f v; EXEC', 'a:', 'b:', 'c: XPENDING s g; XREAD BLOCK 0 STREAMS s 1-1'],
     ...['a waits: XREAD BLOCK 0 STREAMS s 5-0', 'c: XADD s 3-1 f v', 'c: XADD s 6-1 f v', 'a:'],
-    ...['XGROUP DESTROY s g', 'DEL s', 'SET s x'].flatMap((command) => [
-      ...[`c: DEL s; ${GROUP}`, 'a waits: XREADGROUP GROUP g a BLOCK 0 STREAMS s >', `c: ${command}`, 'a:'],
-    ]),
   ],
   'stream reads with BLOCK in MULTI': [
     `a: ${GROUP}`,
@@ -171,4 +168,25 @@ export const PUBSUB_CASES: Readonly<Record<string, readonly string[]>> = {
     ...['SUBSCRIBE', 'PSUBSCRIBE', 'SSUBSCRIBE', 'PUBLISH', 'PUBLISH one', 'PUBLISH one x y', 'SPUBLISH one', 'PUBSUB'],
     ...['NONSENSE', 'NUMPAT x', 'CHANNELS a b', 'SHARDCHANNELS a b'].map((rest) => `PUBSUB ${rest}`),
   ]),
+};
+
+/** Redis 7.0 replies to these in another way. */
+export const CASES_OF_74: Readonly<Record<string, readonly string[]>> = {
+  'XREADGROUP ends with its stream or group': [
+    'XGROUP DESTROY s g',
+    'DEL s',
+    'SET s x',
+    'PEXPIRE s 20',
+    'RENAME s {s}other',
+  ].flatMap((command) => [
+    `c: DEL s; ${GROUP}`,
+    'a waits: XREADGROUP GROUP g a BLOCK 0 STREAMS s >',
+    `c: ${command}`,
+    'a:',
+  ]),
+  'XREAD with +': [
+    ...['a waits: XREAD BLOCK 0 STREAMS s +', 'c: MULTI; XADD s 1-1 f v; XADD s 2-1 f v; EXEC', 'a:'],
+    'c: XREAD BLOCK 0 COUNT 5 STREAMS s {s}none + +; XTRIM s MAXLEN 0; XREAD BLOCK 10 STREAMS s +',
+  ],
+  'a stream without an ID': ['c: XREAD STREAMS s {s}b 0; XREADGROUP GROUP g a STREAMS s {s}b >'],
 };

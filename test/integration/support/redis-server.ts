@@ -39,3 +39,16 @@ export class RedisServer {
     await ended;
   }
 }
+
+/**
+ * The server that differential tests compare kvd with. kvd replies as Redis 7.4, which REDIS_74_SERVER names. Without it
+ * they use a redis-server 7.0 on the PATH, and leave out what has changed since.
+ */
+export function referenceServer(): { readonly program: string; readonly is74: boolean; readonly isPresent: boolean } {
+  const named = process.env['REDIS_74_SERVER'];
+  const program = named || 'redis-server';
+  const version = redisServerVersion(program) ?? '';
+  const is74 = version.includes('v=7.4.');
+  if (named && !is74) throw new Error(`REDIS_74_SERVER must name a redis-server 7.4, but ${named} is not one`);
+  return { program, is74, isPresent: is74 || version.includes('v=7.0.') };
+}

@@ -32,7 +32,7 @@ export function streamCommands(seed: number): () => string[][] {
     () => `XLEN ${key()}`,
     () => `XRANGE ${key()} ${bound('-')} ${bound('+')} ${count()}`,
     () => `XREVRANGE ${key()} ${bound('+')} ${bound('-')} ${count()}`,
-    () => `XREAD ${count()} STREAMS ${key()} ${key()} ${oneOf(id(), '$')} ${id()}`,
+    () => `XREAD ${count()} STREAMS ${key()} ${key()} ${oneOf(id(), '$', '+')} ${id()}`,
     () => `XTRIM ${key()} ${trim()}`,
     () => `XDEL ${key()} ${ids()}`,
     () =>
@@ -75,11 +75,16 @@ export function streamCommands(seed: number): () => string[][] {
   };
 }
 
+/** Redis 7.0 has no `+`, creates consumers later, has no active time for them, and checks less in XSETID. */
+export function hasChangedSince70(words: readonly string[]): boolean {
+  return /^(XREAD .* \+ |XSETID|XGROUP CREATECONSUMER|XINFO (GROUPS|CONSUMERS|.* FULL))/.test(words.join(' '));
+}
+
 /** The reply without times and without the size of Redis's radix tree. */
 export function maskedReply(reply: Buffer): string {
   return reply
     .toString('latin1')
-    .replace(/(radix-tree-\w+|idle)\r\n:\d+/g, '$1')
+    .replace(/(radix-tree-\w+|idle|inactive)\r\n:\d+/g, '$1')
     .replace(/:\d{13}\r\n/g, ':time\r\n')
     .replace(/(\*4\r\n\$\d+\r\n\d+-\d+\r\n\$\d+\r\n[^\r]*\r\n):\d+/g, '$1:idle');
 }

@@ -33,8 +33,11 @@ export interface Attempt {
   readonly args: readonly Buffer[];
   /** All keys of `args`. */
   readonly keys: readonly Buffer[];
-  /** A command that runs with it, at the same moment. `took` gets its reply. */
-  readonly beside?: { readonly args: readonly Buffer[]; readonly took: (reply: RespValue) => void };
+  /**
+   * A command that runs with it, at the same moment. `took` gets its reply, and may return the milliseconds after which
+   * the attempt is repeated even without a write.
+   */
+  readonly beside?: { readonly args: readonly Buffer[]; readonly took: (reply: RespValue) => number | undefined };
 }
 
 /** What a blocking command waits for. */
@@ -69,6 +72,8 @@ export class BlockedCommand implements Waiter, Blocked {
   #ending: RespValue | undefined;
   #timeout: TimerHandle | undefined;
   #retry: TimerHandle | undefined;
+  /** By the index of the key. */
+  readonly #wakeTimers = new Map<number, TimerHandle>();
   /** The error of the attempts that have failed in a row, and since when. */
   #failing: { readonly error: RespValue; readonly sinceMs: number } | undefined;
 
@@ -101,6 +106,15 @@ export class BlockedCommand implements Waiter, Blocked {
       if (ms > TIMER_MS_MAX) this.#timeOutAfter(ms - TIMER_MS_MAX);
       else this.unblock(this.#failing?.error ?? NO_ARRAY);
     });
+  }
+
+  #wakeAfter(index: number, ms: number | undefined): void {
+    const { timers } = this.#call.services.runtime;
+    const earlier = this.#wakeTimers.get(index);
+    if (earlier !== undefined) timers.clear(earlier);
+    if (ms === undefined) return void this.#wakeTimers.delete(index);
+    const timer = timers.set(Math.min(ms, TIMER_MS_MAX), () => this.wake(index));
+    this.#wakeTimers.set(index, timer);
   }
 
   #goOn(): void {
@@ -146,7 +160,8 @@ export class BlockedCommand implements Waiter, Blocked {
       const [reply, besideReply] = replies as readonly [RespValue, RespValue];
       this.#failing = undefined;
       if (!isNothing(reply)) return finished(() => this.#found(reply));
-      beside?.took(besideReply);
+      const againInMs = beside?.took(besideReply);
+      if (index !== undefined) this.#wakeAfter(index, againInMs);
       finished(() => this.#goOn());
     });
   }
@@ -198,7 +213,8 @@ export class BlockedCommand implements Waiter, Blocked {
 
   #end(reply: RespValue): void {
     const { services, session } = this.#call;
-    for (const timer of [this.#timeout, this.#retry]) if (timer !== undefined) services.runtime.timers.clear(timer);
+    for (const timer of [this.#timeout, this.#retry, ...this.#wakeTimers.values()])
+      if (timer !== undefined) services.runtime.timers.clear(timer);
     // Nothing may run after the end.
     this.#isRunning = true;
     if (this.#isWaiting) {

@@ -1,20 +1,16 @@
 /** XREAD and XREADGROUP with BLOCK. */
 import { Buffer } from 'node:buffer';
 import { NO_ARRAY } from '../../resp/value.ts';
-import { Refused } from '../../shard/transaction-limits.ts';
 import type { Run } from '../../shard/transaction.ts';
 import { type CommandSpec, type Handler, isReadOnly } from '../command-spec.ts';
 import { optionName } from '../common/arguments.ts';
-import { bulkStrings, bytesOfReply } from '../common/encoded-replies.ts';
+import { bulkStrings, bytesOfReply, numberAt } from '../common/encoded-replies.ts';
 import { LAST_IDS } from '../execution/internal-commands.ts';
-import { findGroup } from '../streams/group.ts';
 import { isSign } from '../streams/ids.ts';
 import { keysOfStreamRead, parseStreamRead, xread } from '../streams/reads.ts';
-import { Stream } from '../streams/stream.ts';
 import { type Attempt, BlockedCommand, type Wait } from './blocked-command.ts';
 
-const KEY_GONE = 'UNBLOCKED the stream key no longer exists';
-const GROUP_GONE = 'NOGROUP the consumer group this client was blocked on no longer exists';
+const PTTL = Buffer.from('PTTL');
 
 function mayBlock(args: readonly Buffer[]): boolean {
   const isNamed = args.some((each) => optionName(each) === 'BLOCK');
@@ -24,13 +20,20 @@ function mayBlock(args: readonly Buffer[]): boolean {
 /** As in Redis, XREAD keeps waiting when its key is no stream any more, and XREADGROUP does not. */
 const runAgain: Run = (transaction, args) => {
   const { keys, member } = parseStreamRead(args);
-  const key = keys[0] as Buffer;
-  const isStream = transaction.typeOf(key) === 'stream';
-  if (member === undefined) return isStream ? xread(transaction, args) : NO_ARRAY;
-  if (!isStream) throw new Refused(KEY_GONE);
-  if (findGroup(new Stream(transaction, key), member.group) === undefined) throw new Refused(GROUP_GONE);
-  return xread(transaction, args);
+  const keepsWaiting = member === undefined && transaction.typeOf(keys[0] as Buffer) !== 'stream';
+  return keepsWaiting ? NO_ARRAY : xread(transaction, args, true);
 };
+
+/** No write signals that a key has expired, so the client tries again when the key's TTL ends. */
+function untilExpiry(key: Buffer): NonNullable<Attempt['beside']> {
+  return {
+    args: [PTTL, key],
+    took: (reply) => {
+      const ttlMs = numberAt(bytesOfReply(reply)).value;
+      return ttlMs >= 0 ? ttlMs + 1 : undefined;
+    },
+  };
+}
 
 function waitOf(spec: CommandSpec, args: readonly Buffer[]): Wait {
   const { blockMs = 0, keys, firstIdAt, member } = parseStreamRead(args);
@@ -41,6 +44,7 @@ function waitOf(spec: CommandSpec, args: readonly Buffer[]): Wait {
     took: (reply) => {
       const last = bulkStrings(bytesOfReply(reply));
       ids = ids.map((id, i) => (isSign(id, '$') ? Buffer.from(last[i] as Buffer) : id));
+      return undefined;
     },
   };
   return {
@@ -52,7 +56,11 @@ function waitOf(spec: CommandSpec, args: readonly Buffer[]): Wait {
     first: [{ args, keys, ...(ids.some((id) => isSign(id, '$')) && member === undefined && { beside }) }],
     again: (key) => {
       const id = ids[keys.indexOf(key)] as Buffer;
-      return { args: [...args.slice(0, firstIdAt - keys.length), key, id], keys: [key] };
+      return {
+        args: [...args.slice(0, firstIdAt - keys.length), key, id],
+        keys: [key],
+        ...(member && { beside: untilExpiry(key) }),
+      };
     },
   };
 }

@@ -17,11 +17,11 @@ import { mergedCounters, totalsOf } from './counters.ts';
 import { holesOf } from './deliveries.ts';
 import {
   COUNTERS_NAME,
+  decodeConsumer,
   decodeCounters,
   decodeEntry,
   decodeGroup,
   decodePending,
-  decodeSeenAtMs,
   decodeWriter,
   encodeCounters,
   encodeEntry,
@@ -70,7 +70,7 @@ export function checkStored({ name, value }: Stored): void {
     if (length === 0 || length % 2 === 1) throw badRdb('an entry of a stream has a field without a value');
   } else if (kind === KIND.counters) (name.length === 1 ? decodeCounters : decodeWriter)(value);
   else if (kind === KIND.group) decodeGroup(value);
-  else if (kind === KIND.consumer) decodeSeenAtMs(value);
+  else if (kind === KIND.consumer) decodeConsumer(value);
   else if (kind === KIND.pending && rest === ID_BYTES) decodePending(name, value);
   else throw badRdb('an element of a stream has an invalid name');
 }
@@ -99,7 +99,7 @@ function* itemsOfStored(stored: () => Iterable<Stored>): Generator<StreamItem> {
     const own = (kind: number): readonly Stored[] => all(kind).filter(({ name }) => groupOf(name).equals(group));
     const consumerAt = nameInGroup(KIND.consumer, group).length;
     for (const { name, value } of own(KIND.consumer))
-      yield { kind: 'consumer', group, consumer: name.subarray(consumerAt), seenAtMs: decodeSeenAtMs(value) };
+      yield { kind: 'consumer', group, consumer: name.subarray(consumerAt), ...decodeConsumer(value) };
     for (const { name, value } of own(KIND.pending)) yield { kind: 'pending', group, ...decodePending(name, value) };
   }
   for (const { name, value } of stored()) {

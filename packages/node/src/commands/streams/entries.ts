@@ -106,11 +106,13 @@ export const xsetid: Run = (transaction, args) => {
   }
   const stream = new Stream(transaction, args[1]);
   if (!stream.exists) throw new Refused(NO_SUCH_KEY);
+  const { totals } = stream;
+  if (lastId < totals.maxDeletedId)
+    throw new Refused('ERR The ID specified in XSETID is smaller than current max_deleted_entry_id');
   const top = stream.end('last');
   if (top !== undefined && lastId < top.id) throw smaller('target stream top item');
   if (added !== undefined && added < stream.length)
     throw new Refused('ERR The entries_added specified in XSETID is smaller than the target stream length');
-  const { totals } = stream;
   // Entries that are added below a group's position from now on are not late ones.
   const passed = lastId < totals.lastId ? groupsOf(stream).filter((group) => group.lastId > lastId) : [];
   for (const group of passed) group.moveTo(group.lastId, group.entriesRead);

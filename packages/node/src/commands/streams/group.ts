@@ -1,21 +1,24 @@
 /** A consumer group as a command sees it: its position, its consumers and its pending entries. */
 import type { Buffer } from 'node:buffer';
 import { prefixEnd } from '@kvd/replication';
-import { bytesOfId, ID_MAX, pack, type StreamId, UNKNOWN_COUNT } from '../../rdb/stream-elements.ts';
+import { bytesOfId, ID_MAX, type StreamId, UNKNOWN_COUNT } from '../../rdb/stream-elements.ts';
 import { sliceOf } from '../../shard/collection.ts';
 import { REMOVED } from '../../shard/transaction-limits.ts';
 import { addedUpTo, type Extent, hasDeletedFrom } from './counters.ts';
 import { type Hole, holesOf, mergedGroup, withSpans } from './deliveries.ts';
 import { ALL_IDS, type IdRange } from './ids.ts';
 import {
+  type ConsumerTimes,
+  decodeConsumer,
   decodeGroup,
   decodePending,
-  decodeSeenAtMs,
   type Entry,
+  encodeConsumer,
   encodeGroup,
   encodePending,
   type GroupState,
   KIND,
+  NEVER_ACTIVE,
   nameInGroup,
   nameOf,
   type Pending,
@@ -23,9 +26,11 @@ import {
 } from './stored-form.ts';
 import type { Stream } from './stream.ts';
 
-export interface Consumer {
+/** A consumer that polls an empty stream causes at most one replicated write in this time. */
+const SEEN_RESOLUTION_MS = 50;
+
+export interface Consumer extends ConsumerTimes {
   readonly name: Buffer;
-  readonly seenAtMs: number;
 }
 
 export function findGroup(stream: Stream, name: Buffer): Group | undefined {
@@ -111,7 +116,8 @@ export class Group {
     let { lastId, entriesRead } = this.#state;
     for (const { id } of taken) {
       const isLate = id <= lastId;
-      if (entriesRead !== UNKNOWN_COUNT && (isLate || !hasDeletedFrom(extent, id))) entriesRead++;
+      const hasSkippedNone = lastId >= extent.firstId && !hasDeletedFrom(extent, lastId);
+      if (entriesRead !== UNKNOWN_COUNT && (isLate || hasSkippedNone)) entriesRead++;
       else if (!isLate && extent.added > 0n) entriesRead = addedUpTo(extent, id);
       if (!isLate) lastId = id;
     }
@@ -134,7 +140,9 @@ export class Group {
   /** How many entries the group has not had yet; null if that is not known. */
   lagIn(extent: Extent): bigint | null {
     const { lastId, entriesRead } = this.#state;
-    if (extent.added === 0n) return 0n;
+    if (extent.added === 0n || extent.length === 0n) return 0n;
+    // Entries that were trimmed before the group got them are no lag.
+    if (lastId < extent.firstId && extent.maxDeletedId < extent.firstId) return extent.length;
     const hasLate = this.holes.some((hole) => [...sliceOf(this.#entriesIn(hole), 0, 1)].length > 0);
     const isCounted = entriesRead !== UNKNOWN_COUNT && !hasDeletedFrom(extent, lastId);
     const read = isCounted ? entriesRead : addedUpTo(extent, lastId);
@@ -144,16 +152,22 @@ export class Group {
   *consumers(): Generator<Consumer> {
     const prefix = nameInGroup(KIND.consumer, this.name);
     for (const { name, value } of this.stream.withPrefix(prefix))
-      yield { name: name.subarray(prefix.length), seenAtMs: decodeSeenAtMs(value.bytes) };
+      yield { name: name.subarray(prefix.length), ...decodeConsumer(value.bytes) };
   }
 
   hasConsumer(consumer: Buffer): boolean {
     return this.stream.collection.has(nameInGroup(KIND.consumer, this.name, consumer));
   }
 
-  /** Creates the consumer, or notes that it is active. */
-  seeConsumer(consumer: Buffer): void {
-    this.stream.collection.put(nameInGroup(KIND.consumer, this.name, consumer), pack([this.stream.nowMs]));
+  /** Records an attempt to read or claim, and creates the consumer. `isActive`: an entry has become pending for it. */
+  seeConsumer(consumer: Buffer, { isActive }: { readonly isActive: boolean }): void {
+    const { collection, nowMs } = this.stream;
+    const name = nameInGroup(KIND.consumer, this.name, consumer);
+    const stored = isActive ? undefined : collection.get(name);
+    const before = stored && decodeConsumer(stored.bytes);
+    if (before !== undefined && Math.abs(nowMs - before.seenAtMs) < SEEN_RESOLUTION_MS) return;
+    const activeAtMs = isActive ? nowMs : (before?.activeAtMs ?? NEVER_ACTIVE);
+    collection.put(name, encodeConsumer({ seenAtMs: nowMs, activeAtMs }));
   }
 
   /** Returns the number of pending entries that went with it. */

@@ -116,7 +116,7 @@ export const xclaim: Run = (transaction, args) => {
   const claimed = ids
     .map((id) => claimOne(group, id, claim))
     .flatMap((replies) => (replies === 'deleted' ? [] : replies));
-  if (claimed.length > 0) group.seeConsumer(claim.consumer);
+  group.seeConsumer(claim.consumer, { isActive: claimed.length > 0 });
   return claimed;
 };
 
@@ -148,6 +148,6 @@ export const xautoclaim: Run = (transaction, args) => {
     else claimed.push(...replies);
     if (replies === 'deleted' || replies.length > 0) left--;
   }
-  if (claimed.length > 0) group.seeConsumer(claim.consumer);
+  group.seeConsumer(claim.consumer, { isActive: claimed.length > 0 });
   return [textOfId(nextId), claimed, deleted];
 };

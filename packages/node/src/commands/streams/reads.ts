@@ -4,7 +4,7 @@ import { ID_MAX, type StreamId, textOfId } from '../../rdb/stream-elements.ts';
 import { NO_ARRAY, type RespValue } from '../../resp/value.ts';
 import { sliceOf } from '../../shard/collection.ts';
 import { Refused } from '../../shard/transaction-limits.ts';
-import type { Run } from '../../shard/transaction.ts';
+import type { Transaction } from '../../shard/transaction.ts';
 import { int64Of, integerOf, optionName, SYNTAX } from '../common/arguments.ts';
 import { findGroup, type Group } from './group.ts';
 import { idOf, isSign } from './ids.ts';
@@ -21,11 +21,15 @@ export interface StreamRead {
   readonly tracksPending: boolean;
 }
 
-const UNBALANCED = "ERR Unbalanced XREAD list of streams: for each stream key an ID or '$' must be specified.";
 const NEW_WITHOUT_GROUP =
   'ERR The > ID can be specified only when calling XREADGROUP using the GROUP <group> <consumer> option.';
-const END_WITH_GROUP =
-  'ERR The $ ID is meaningless in the context of XREADGROUP: use > for new entries, or an ID for the pending entries of this consumer';
+
+function unbalanced(isOfGroup: boolean): Refused {
+  const [name, sign] = isOfGroup ? ['xreadgroup', '>'] : ['xread', '$'];
+  return new Refused(
+    `ERR Unbalanced '${name}' list of streams: for each stream key an ID or '${sign}' must be specified.`,
+  );
+}
 
 /** Parses XREAD or XREADGROUP, except for the IDs. Throws Refused. */
 export function parseStreamRead(args: readonly Buffer[]): StreamRead {
@@ -40,7 +44,7 @@ export function parseStreamRead(args: readonly Buffer[]): StreamRead {
       if (blockMs < 0) throw new Refused('ERR timeout is negative');
     } else if (option === 'COUNT' && left > 0) count = integerOf(args[++i]);
     else if (option === 'STREAMS' && left > 0) {
-      if (left % 2 === 1) throw new Refused(UNBALANCED);
+      if (left % 2 === 1) throw unbalanced(isOfGroup);
       if (isOfGroup && member === undefined) throw new Refused('ERR Missing GROUP option for XREADGROUP');
       const firstIdAt = i + 1 + left / 2;
       const keys = args.slice(i + 1, firstIdAt);
@@ -69,6 +73,12 @@ type Reader = () => readonly RespValue[] | undefined;
 
 function plainReader(stream: Stream, position: Buffer, count: number): Reader {
   if (isSign(position, '>')) throw new Refused(NEW_WITHOUT_GROUP);
+  if (isSign(position, '+')) {
+    return () => {
+      const last = stream.end('last');
+      return last && [replyOfEntry(last)];
+    };
+  }
   const after = isSign(position, '$') ? ID_MAX : idOf(position);
   return () => {
     const entries = stream.transaction.gather(sliceOf(stream.entries({ first: after + 1n, last: ID_MAX }), 0, count));
@@ -76,17 +86,27 @@ function plainReader(stream: Stream, position: Buffer, count: number): Reader {
   };
 }
 
-function groupReader(stream: Stream, key: Buffer, position: Buffer, read: StreamRead): Reader {
+function groupReader(
+  stream: Stream,
+  key: Buffer,
+  position: Buffer,
+  read: StreamRead & { readonly isWoken: boolean },
+): Reader {
   const { group: name, consumer } = read.member as NonNullable<StreamRead['member']>;
   if (findGroup(stream, name) === undefined)
     throw new Refused(`NOGROUP No such key '${key}' or consumer group '${name}' in XREADGROUP with GROUP option`);
-  if (isSign(position, '$')) throw new Refused(END_WITH_GROUP);
+  if (isSign(position, '$') || isSign(position, '+'))
+    throw new Refused(
+      `ERR The ${position} ID is meaningless in the context of XREADGROUP: use > for new entries, or an ID for the pending entries of this consumer`,
+    );
   const after = isSign(position, '>') ? ID_MAX : idOf(position);
   return () => {
     // The command may name one stream twice.
     const group = findGroup(stream, name) as Group;
     const replies = after === ID_MAX ? readNew(group, consumer, read) : readPending(group, consumer, after, read.count);
-    if (replies !== undefined) group.seeConsumer(consumer);
+    const isActive = replies !== undefined && after === ID_MAX && read.tracksPending;
+    // A blocked client that finds nothing must not write, because the write would wake it again.
+    if (replies !== undefined || !read.isWoken) group.seeConsumer(consumer, { isActive });
     return replies;
   };
 }
@@ -113,8 +133,9 @@ function readPending(group: Group, consumer: Buffer, after: StreamId, count: num
   });
 }
 
-export const xread: Run = (transaction, args) => {
-  const read = parseStreamRead(args);
+/** `isWoken`: the client is blocked, and this is not its first attempt. */
+export function xread(transaction: Transaction, args: readonly Buffer[], isWoken = false): RespValue {
+  const read = { ...parseStreamRead(args), isWoken };
   const readers = read.keys.map((key, i) => {
     const [stream, position] = [new Stream(transaction, key), args[read.firstIdAt + i] as Buffer];
     return read.member ? groupReader(stream, key, position, read) : plainReader(stream, position, read.count);
@@ -124,4 +145,4 @@ export const xread: Run = (transaction, args) => {
     return replies === undefined ? [] : [[read.keys[i] as Buffer, replies] as const];
   });
   return entries.length === 0 ? NO_ARRAY : { kind: 'map', entries, isNested: true };
-};
+}

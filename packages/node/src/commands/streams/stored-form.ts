@@ -64,6 +64,16 @@ export interface GroupState {
   readonly delivered: ReadonlyMap<string, readonly Span[]>;
 }
 
+export interface ConsumerTimes {
+  /** When the consumer last tried to read or claim. */
+  readonly seenAtMs: number;
+  /** When an entry last became pending for it, or NEVER_ACTIVE. */
+  readonly activeAtMs: number;
+}
+
+/** On disk, and in replies. */
+export const NEVER_ACTIVE = -1;
+
 export interface Pending {
   readonly id: StreamId;
   readonly consumer: Buffer;
@@ -155,7 +165,13 @@ export function decodePending(name: Buffer, value: Uint8Array): Pending {
   return { id, consumer: from.bytes(), deliveredAtMs: from.number(), deliveries: from.integer() };
 }
 
-/** The value of a consumer: when it last read or claimed. */
-export function decodeSeenAtMs(value: Uint8Array): number {
-  return new Unpacker(value).number();
+export function encodeConsumer({ seenAtMs, activeAtMs }: ConsumerTimes): Buffer {
+  return pack([seenAtMs, activeAtMs]);
+}
+
+/** Release 0.2.0 writes and reads only the first time. */
+export function decodeConsumer(value: Uint8Array): ConsumerTimes {
+  const from = new Unpacker(value);
+  const seenAtMs = from.number();
+  return { seenAtMs, activeAtMs: from.hasMore ? from.number() : seenAtMs };
 }

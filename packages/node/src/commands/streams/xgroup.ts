@@ -70,7 +70,7 @@ export const destroy: Run = (transaction, args) => {
 export const createConsumer: Run = (transaction, args) => {
   const group = namedGroup(existingStream(transaction, args), args);
   if (group.hasConsumer(args[4] as Buffer)) return 0;
-  group.seeConsumer(args[4] as Buffer);
+  group.seeConsumer(args[4] as Buffer, { isActive: false });
   return 1;
 };
 

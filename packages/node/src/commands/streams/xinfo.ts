@@ -10,6 +10,7 @@ import { refuse, wrongUse } from '../common/reply-errors.ts';
 import type { Extent } from './counters.ts';
 import { NO_SUCH_KEY } from './entries.ts';
 import { type Group, groupsOf } from './group.ts';
+import { NEVER_ACTIVE } from './stored-form.ts';
 import { replyOfEntry, Stream } from './stream.ts';
 import { BLOCK_ENTRIES } from './trimming.ts';
 import { namedGroup } from './xgroup.ts';
@@ -37,9 +38,11 @@ function positionOf(group: Group, extent: Extent): Fields {
 export const consumers: Run = (transaction, args) => {
   const group = namedGroup(existingStream(transaction, args), args);
   const { byConsumer } = group.pendingSummary();
-  return transaction.gather(group.consumers()).map(({ name, seenAtMs }) => {
+  const msSince = (timeMs: number): number => Math.max(0, group.stream.nowMs - timeMs);
+  return transaction.gather(group.consumers()).map(({ name, seenAtMs, activeAtMs }) => {
     const pending = byConsumer.get(name.toString('latin1')) ?? 0;
-    return replyOf({ name, pending, idle: Math.max(0, group.stream.nowMs - seenAtMs) });
+    const inactive = activeAtMs === NEVER_ACTIVE ? NEVER_ACTIVE : msSince(activeAtMs);
+    return replyOf({ name, pending, idle: msSince(seenAtMs), inactive });
   });
 };
 
@@ -91,10 +94,16 @@ function contentsOf(stream: Stream, extent: Extent, count: number): Fields {
   const groupInFull = (group: Group): RespValue => {
     const pending = transaction.gather(group.pending());
     const byConsumer = Map.groupBy(pending, ({ consumer }) => consumer.toString('latin1'));
-    const ofConsumers = transaction.gather(group.consumers()).map(({ name, seenAtMs }) => {
+    const ofConsumers = transaction.gather(group.consumers()).map(({ name, seenAtMs, activeAtMs }) => {
       const owned = byConsumer.get(name.toString('latin1')) ?? [];
       const shown = owned.slice(0, count).map((each) => [textOfId(each.id), each.deliveredAtMs, each.deliveries]);
-      return replyOf({ name, 'seen-time': seenAtMs, 'pel-count': owned.length, pending: shown });
+      return replyOf({
+        name,
+        'seen-time': seenAtMs,
+        'active-time': activeAtMs,
+        'pel-count': owned.length,
+        pending: shown,
+      });
     });
     return replyOf({
       name: group.name,
