@@ -9,7 +9,7 @@ x-environment: &environment
   KVCTL_PASSWORD: ${PASSWORD}
 
 x-node: &node
-  image: kvd:0.2.0
+  image: kvd:0.3.0
   pull_policy: never
   environment: *environment
   init: true

@@ -29,6 +29,7 @@ import type { Runtime } from '../src/runtime/runtime.ts';
 import { nodeMac } from '../src/runtime/node-mac.ts';
 import { Access } from '../src/settings/access.ts';
 import { TurnBudget } from '../src/runtime/turn-budget.ts';
+import { ALL_CURRENT } from './fakes/member-versions.ts';
 import { ManualTime } from './fakes/manual-time.ts';
 import { addressOf, LocalNode, type LocalNodeOptions } from './shard/local-node.ts';
 
@@ -80,6 +81,7 @@ export class DriverNode {
       isNew: true,
     });
     const parts = {
+      versions: ALL_CURRENT,
       self,
       incarnation: local.state.incarnation,
       life: local.state.life,

@@ -22,6 +22,8 @@ import { DotIssuer } from '../shard/dot-issuer.ts';
 import { ExpiryIndex } from '../shard/expiry-index.ts';
 import { GenerationSweeper } from '../background/generation-sweeper.ts';
 import { HintStore } from '../shard/hint-store.ts';
+import { featureVersionOf } from '../peers/handshake.ts';
+import { MemberVersions } from '../peers/member-versions.ts';
 import { KnownIncarnations } from '../placement/known-incarnations.ts';
 import { LocalReplicaStore } from '../shard/local-replica-store.ts';
 import { hasWrittenNothing, type LocalState, saveLocalState } from '../shard/local-state.ts';
@@ -213,7 +215,11 @@ export function buildParts(node: NodeContext, host: Host, engine: Engine, state:
   running.jobs = [sweeper, counting, expiry, emptiedCollections, leftSlots, openReads];
   placement.onPrepare((change, batch) => copies.prepare(change.near, batch));
   placement.onPrepare((change, batch) => dots.prepare(change.runs, self, batch));
+  const versions = new MemberVersions(engine, () =>
+    placement.ring.members.flatMap(({ id, isLost }) => (id === self || isLost ? [] : id)),
+  );
   placement.onChange((change) => {
+    versions.refresh();
     copies.ringChanged(change.near);
     running.driver?.ringChanged(change);
     running.server?.ringChanged(change);
@@ -221,7 +227,7 @@ export function buildParts(node: NodeContext, host: Host, engine: Engine, state:
     running.fillWatch?.wake();
     if (placement.isOut) host.onLeft(change.after);
   });
-  running.transport = makeTransport(node, state, shard);
+  running.transport = makeTransport(node, state, shard, versions);
   return {
     self,
     incarnation,
@@ -254,6 +260,7 @@ export function buildParts(node: NodeContext, host: Host, engine: Engine, state:
     emptiedCollections,
     sweeper,
     incarnations,
+    versions,
     onAllHeard: () => {
       if (node.isOutgrown()) return;
       dots.vouched();
@@ -288,7 +295,12 @@ function effectiveConfig(node: NodeContext, ring: Ring): Required<NodeConfig> {
   return config;
 }
 
-function makeTransport(node: NodeContext, state: LocalState, shard: Omit<ShardParts, 'stable'>): Transport {
+function makeTransport(
+  node: NodeContext,
+  state: LocalState,
+  shard: Omit<ShardParts, 'stable'>,
+  versions: MemberVersions,
+): Transport {
   const { config, runtime, running } = node;
   const { identity, incarnation } = state;
   const { budget, placement, clock } = shard;
@@ -309,6 +321,7 @@ function makeTransport(node: NodeContext, state: LocalState, shard: Omit<ShardPa
       hybrid.observe(hybridTime, clock.wallMs());
       running.driver?.receive(from, message, hybridTime);
     },
+    onHandshake: (peer) => versions.note(peer.id, featureVersionOf(peer)),
     onReachable: (node) => running.driver?.connected(node),
     onUnreachable: (node) => running.driver?.disconnected(node),
     onCaller: (node, isThere) => running.driver?.calledBy(node, isThere),

@@ -1,14 +1,14 @@
 /**
  * The version of the peer protocol, and the explanation for nodes that have no version in common.
  *
- * Raise the highest version when a message changes, at most once per release. From version 4 on, a release also speaks
- * the version before its own: keep that version's codec in `CODECS`. Two releases with different messages both announce
- * version 1, so no later release accepts it.
+ * Raise the highest version when a message changes or a feature needs every member (member-versions.ts), at most once
+ * per release. From version 4 on, a release also speaks the version before its own: keep that version's codec
+ * in `CODECS`. Two releases with different messages both announce version 1, so no later release accepts it.
  */
 import { decodeMessage, encodeMessage, messageType } from '@kvd/replication';
 
 export const PROTOCOL_VERSION_MIN = 4;
-export const PROTOCOL_VERSION_MAX = 4;
+export const PROTOCOL_VERSION_MAX = 5;
 
 /** How messages are written and read in one version of the protocol. */
 export interface MessageCodec {
@@ -17,8 +17,10 @@ export interface MessageCodec {
   readonly decode: typeof decodeMessage;
 }
 
+const CODEC: MessageCodec = { typeOf: messageType, encode: encodeMessage, decode: decodeMessage };
 const CODECS: ReadonlyMap<number, MessageCodec> = new Map([
-  [PROTOCOL_VERSION_MAX, { typeOf: messageType, encode: encodeMessage, decode: decodeMessage }],
+  [4, CODEC],
+  [5, CODEC],
 ]);
 
 /** Throws RangeError for a version that this release does not speak. */

@@ -58,6 +58,7 @@ export interface TransportSetup {
   readonly hybridNow: () => number;
   /** The bytes in `message` belong to the receiver. */
   readonly onMessage: (from: NodeId, message: Message, hybridTime: number) => void;
+  readonly onHandshake?: (peer: AcceptedPeer) => void;
   readonly onReachable: (node: NodeId) => void;
   readonly onUnreachable: (node: NodeId) => void;
   /** Reports whether the connection that `node` has dialled, which carries its requests, is open. */
@@ -322,6 +323,7 @@ export class Transport implements ConnectionOwner {
 
   opened(connection: PeerConnection, peer: AcceptedPeer): void {
     this.#report.opened(connection, peer);
+    this.#setup.onHandshake?.(peer);
     this.#unauthenticated.delete(connection);
     this.#closeEarlier(connection, peer);
     if (connection.dialled === undefined) {

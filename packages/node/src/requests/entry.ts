@@ -161,6 +161,10 @@ export class Entry implements NodeServices {
     return this.#parts.placement.ring;
   }
 
+  get versions(): NodeServices['versions'] {
+    return this.#parts.versions;
+  }
+
   changeRing(make: (ring: Ring) => Ring, done: (error?: Error) => void): void {
     this.#driver.ringAdmin.change(make, done);
   }

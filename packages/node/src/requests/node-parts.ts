@@ -18,6 +18,7 @@ import type { CurrentSlots } from '../placement/current-slots.ts';
 import type { Interpreter } from '../lua/interpreter.ts';
 import type { Runtime } from '../runtime/runtime.ts';
 import type { StableTime } from '../background/stable-time.ts';
+import type { MemberVersions } from '../peers/member-versions.ts';
 import type { Transport } from '../peers/transport.ts';
 import type { ShardParts } from '../shard/replica-contract.ts';
 
@@ -64,6 +65,7 @@ export interface NodeParts extends Pick<ShardParts, OfShard> {
   readonly incarnations: KnownIncarnations;
   /** Every other member has said what it knows of this node; may be called again. */
   readonly onAllHeard: () => void;
+  readonly versions: MemberVersions;
   readonly transport: Transport;
   readonly clusterId: Buffer;
   /** The engine takes no more writes. */

@@ -24,6 +24,7 @@ import type { FlushOutcome } from '../keyspaces/flush.ts';
 import type { SpreadDone } from '../keyspaces/spread.ts';
 import type { Subscriptions } from '../messaging/subscriptions.ts';
 import type { WaitingClients } from '../messaging/waiting-clients.ts';
+import type { MemberVersions } from '../peers/member-versions.ts';
 import type { HotKeys } from '../stats/hot-keys.ts';
 import type { RemoteDatacenter } from './across-datacenters.ts';
 import type { Trace } from './request-traces.ts';
@@ -141,6 +142,7 @@ export interface NodeServices {
   /** Whether most members' clocks have agreed on the time. If not, this node may be using a wrong clock. */
   isTimeAgreed(): boolean;
   ring(): Ring;
+  readonly versions: Pick<MemberVersions, 'lowest' | 'refusalOf'>;
   /** Nodes that ask to be taken in. */
   readonly applicants: Applicants;
   /**

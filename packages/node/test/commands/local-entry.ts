@@ -19,6 +19,7 @@ import { errorOf, type RespValue } from '../../src/resp/value.ts';
 import { TurnBudget } from '../../src/runtime/turn-budget.ts';
 import { Session } from '../../src/sessions/session.ts';
 import { OpenReads } from '../../src/shard/open-reads.ts';
+import { ALL_CURRENT } from '../fakes/member-versions.ts';
 import { addressOf, LocalNode, type LocalNodeOptions } from '../shard/local-node.ts';
 
 /** In a key of the engine, the family follows slot, database and generation. */
@@ -147,6 +148,7 @@ export class LocalEntry {
       config: { id: 'n1', maxValueBytes: 2 ** 23, transactions: 'per-slot' },
       runtime: { clock: time, timers: time },
       budget: new TurnBudget({ timers: time }),
+      versions: ALL_CURRENT,
       database: 0,
       generation: () => 0,
       mark: () => 0,

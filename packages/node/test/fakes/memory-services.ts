@@ -58,6 +58,7 @@ import { DELETE_HELD } from '../../src/shard/touched-record.ts';
 import { interpreterFor } from '../../src/commands/scripts/script-run.ts';
 import type { Interpreter } from '../../src/lua/interpreter.ts';
 import { SharedScripts } from '../../src/requests/shared-scripts.ts';
+import { ALL_CURRENT } from './member-versions.ts';
 import { ManualTime } from './manual-time.ts';
 
 export const MEMBERS = 'n1=127.0.0.1:7379,n2=127.0.0.1:7380,n3=127.0.0.1:7381';
@@ -247,6 +248,8 @@ export class MemoryServices implements NodeServices {
   isTimeAgreed(): boolean {
     return true;
   }
+
+  versions = ALL_CURRENT;
 
   clockAheadMs(): number {
     return 0;

@@ -83,10 +83,10 @@ describe('handshake with a secret', () => {
     const { proof, unproven } = splitProof(answer);
     expect(withProof(unproven, proof)).toEqual(answer);
     expect(proof.toString('hex')).toMatchInlineSnapshot(
-      `"cb30ecb2d92190af3fe5ec54e7559a40cf5a62ae348a3ec1f19ea61606ab4a5f"`,
+      `"06b13e2bd0bd60f98b5e2025b6a4a1cb81be5791a154dcf64183444d1d21bf2a"`,
     );
     expect(proofOf(dialler.receive(TYPE_HELLO, answer)).toString('hex')).toMatchInlineSnapshot(
-      `"14f598f49279626a2405c54e6a4beda516dc4b90022fefe82526ab8fdb0f8a4b"`,
+      `"50a9b0458dcfd8f773de3d0b704a24c8c6f67a2b719335c9fd19ddfca7b90310"`,
     );
   });
 });

@@ -5,6 +5,7 @@ import type { NodeServices } from '../../requests/services.ts';
 import { failure, mapOf, OK, type RespValue } from '../../resp/value.ts';
 import type { Call, CommandSpec } from '../command-spec.ts';
 import { integerOf, optionName } from '../common/arguments.ts';
+import { FEATURES, requireFeature } from '../common/features.ts';
 import { flushReply } from '../keys/flush.ts';
 import { container, family } from '../spec-builders.ts';
 
@@ -34,6 +35,7 @@ function set(call: Call): void {
   if (layout === undefined) return reply(NO_LAYOUT);
   const services = call.services.inDatabase(database);
   if (layoutOf(services.generation()) === layout) return reply(OK);
+  if (layout === 'single-slot') requireFeature(services, FEATURES.singleSlot);
   services.countKeys((count) => {
     if (count.status !== 'ok') return reply(failure(`CLUSTERDOWN kvd: ${count.detail}; nothing was changed`));
     if (count.keys > 0) return reply(notEmpty(database, count.keys));

@@ -226,11 +226,16 @@ function apply(call: Call): void {
   const application = parseApplication(textAt(call, 2));
   if (application === undefined) return call.reply(NO_APPLICATION);
   const { applicant: asked, hasMoved, isMember } = application;
-  const mismatch = versionMismatch(services.config.id, speakerOf(asked.id, JSON.parse(textAt(call, 2))));
+  const speaker = speakerOf(asked.id, JSON.parse(textAt(call, 2)));
+  const mismatch = versionMismatch(services.config.id, speaker);
   // Without the `kvd:` prefix the applicant logs the reason and asks again, so it joins once the versions agree.
   if (mismatch !== undefined) return call.reply(failure(`ERR ${mismatch}`));
   const ring = services.ring();
   const member = ring.member(asked.id);
+  if (member === undefined && speaker.versionMax < services.versions.lowest) {
+    const older = `${asked.id} runs an older release than all members, which may use features that it lacks`;
+    return call.reply(failure(`ERR kvd: ${older}; upgrade it to the release of ${services.config.id}`));
+  }
   const isOther = member !== undefined && (member.host !== asked.host || member.peerPort !== asked.peerPort);
   if (isOther && (!hasMoved || services.reachable(asked.id))) {
     const there = `there is a member '${asked.id}' at ${member.host}:${member.port}`;

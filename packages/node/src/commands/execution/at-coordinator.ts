@@ -33,6 +33,7 @@ import {
   type WriteFailure,
 } from '../common/reply-errors.ts';
 import { bulkStrings, bytesOfReply } from '../common/encoded-replies.ts';
+import { featureProblem } from '../common/features.ts';
 import { publish } from '../pubsub/publish.ts';
 import { withSteps } from '../common/several-writes.ts';
 import { collect, replyInPieces, REST_LOST } from './reply-pieces.ts';
@@ -213,7 +214,7 @@ function problemOf(call: Call, { commands, keys }: CommandsThere): RespValue | u
   return undefined;
 }
 
-/** The error for an argument that is longer than a value may be. */
+/** The error for an argument that is longer than a value may be, or that an older member does not know. */
 export function argumentProblem(
   { services }: Pick<Call, 'services'>,
   command: readonly Buffer[],
@@ -226,5 +227,5 @@ export function argumentProblem(
     if (length <= maxValueBytes || (i === 3 && spells(args[0] as Buffer, 'restore'))) continue;
     if (internalSpec(args) === undefined) return valueTooLarge(length, maxValueBytes);
   }
-  return undefined;
+  return featureProblem(services, args);
 }

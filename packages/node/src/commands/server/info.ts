@@ -12,7 +12,7 @@ import { family } from '../spec-builders.ts';
 /** The Redis whose commands and replies kvd follows: clients switch features on by it. */
 export const REDIS_VERSION = '7.4.0';
 /** The version of this package. */
-export const KVD_VERSION = '0.2.0';
+export const KVD_VERSION = '0.3.0';
 
 type Fields = readonly (readonly [string, string | number])[];
 

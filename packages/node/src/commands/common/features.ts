@@ -1,0 +1,35 @@
+/** The features that are refused while an older node is a member, because it would mishandle their requests or data. */
+import type { Buffer } from 'node:buffer';
+import type { Feature } from '../../peers/member-versions.ts';
+import { PROTOCOL_VERSION_MAX } from '../../peers/protocol-version.ts';
+import type { NodeServices } from '../../requests/services.ts';
+import { failure, type RespValue } from '../../resp/value.ts';
+import { Refused } from '../../shard/transaction-limits.ts';
+import { resolve } from '../command-table.ts';
+
+export const FEATURES = {
+  scripts: { name: 'scripts', version: 4 },
+  streams: { name: 'streams', version: 4 },
+  singleSlot: { name: 'single-slot databases', version: 4 },
+} as const satisfies Record<string, Feature>;
+
+type Services = Pick<NodeServices, 'versions'>;
+
+/** Throws Refused unless every member knows the feature. */
+export function requireFeature({ versions }: Services, feature: Feature): void {
+  const refusal = versions.refusalOf(feature);
+  if (refusal !== undefined) throw new Refused(refusal);
+}
+
+/** The error for a command on keys that some member could not coordinate or store. */
+export function featureProblem({ versions }: Services, args: readonly Buffer[]): RespValue | undefined {
+  const feature = versions.lowest < PROTOCOL_VERSION_MAX ? featureOf(args) : undefined;
+  const refusal = feature && versions.refusalOf(feature);
+  return refusal === undefined ? undefined : failure(refusal);
+}
+
+function featureOf(args: readonly Buffer[]): Feature | undefined {
+  const group = resolve(args).spec?.group;
+  if (group === 'scripting') return FEATURES.scripts;
+  return group === 'stream' ? FEATURES.streams : undefined;
+}

@@ -1,0 +1,69 @@
+/**
+ * The protocol version of each member, for features that every member must know.
+ *
+ * The cluster's version is the lowest among its members. It is stored, and stands for each member that this node has not
+ * reached since it started. So a feature stays available while a member is down, and stays refused while an old one is.
+ * A node below the cluster's version may not join.
+ */
+import { Buffer } from 'node:buffer';
+import { type Engine, WriteBatch } from '@kvd/lsm';
+import { FAMILY, localKey } from '@kvd/replication';
+import { PROTOCOL_VERSION_MAX, PROTOCOL_VERSION_MIN } from './protocol-version.ts';
+
+/** On disk: docs/reference/formats.md "Node-local area". */
+const KEY = localKey(FAMILY.nodeState, Buffer.from('cluster-version'));
+
+export interface Feature {
+  /** Completes "every member must support …". */
+  readonly name: string;
+  /** The first protocol version whose nodes all know it. */
+  readonly version: number;
+}
+
+export class MemberVersions {
+  readonly #engine: Pick<Engine, 'getSync' | 'commit'>;
+  readonly #peers: () => readonly string[];
+  readonly #announced = new Map<string, number>();
+  #lowest: number;
+
+  /** `peers` returns the other members, without those that are gone for good. */
+  constructor(engine: Pick<Engine, 'getSync' | 'commit'>, peers: () => readonly string[]) {
+    this.#engine = engine;
+    this.#peers = peers;
+    this.#lowest = engine.getSync(KEY)?.[0] ?? PROTOCOL_VERSION_MIN;
+    this.refresh();
+  }
+
+  /** The cluster's version. */
+  get lowest(): number {
+    return this.#lowest;
+  }
+
+  /** Called after each handshake. */
+  note(member: string, version: number): void {
+    this.#announced.set(member, version);
+    this.refresh();
+  }
+
+  /** Called when the members have changed. */
+  refresh(): void {
+    const lowest = Math.min(PROTOCOL_VERSION_MAX, ...this.#peers().map((id) => this.#versionOf(id)));
+    if (lowest === this.#lowest) return;
+    this.#lowest = lowest;
+    // If a crash loses this write, the next handshakes repeat it.
+    this.#engine.commit(new WriteBatch().put(KEY, Buffer.of(lowest)), 'os', () => {});
+  }
+
+  /** The error for a client that uses the feature. Undefined if every member knows it. */
+  refusalOf({ name, version }: Feature): string | undefined {
+    if (this.#lowest >= version) return undefined;
+    const reasons = this.#peers()
+      .filter((id) => this.#versionOf(id) < version)
+      .map((id) => (this.#announced.has(id) ? `${id} runs an older release` : `${id} has not reported its release`));
+    return `ERR kvd: every member must support ${name}, but ${reasons.join(', and ')}; start all members with this release, and check with "kvctl status"`;
+  }
+
+  #versionOf(member: string): number {
+    return this.#announced.get(member) ?? this.#lowest;
+  }
+}
