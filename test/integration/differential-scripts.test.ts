@@ -6,7 +6,7 @@ import fc from 'fast-check';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { RawClient } from './support/raw-resp.ts';
 import { RedisServer, referenceServer } from './support/redis-server.ts';
-import { SCRIPT_CASES } from './support/script-cases.ts';
+import { CASES_OF_74, SCRIPT_CASES } from './support/script-cases.ts';
 import { startSingleNode } from './support/single-node.ts';
 
 type Command = readonly (string | Buffer)[];
@@ -46,8 +46,10 @@ describe.runIf(reference.isPresent)('as in redis-server', () => {
   const onEach = (script: string, inputs: readonly (string | Buffer)[]): Promise<void> =>
     compare(inputs.map((input) => ['EVAL', script, '0', input]));
 
-  test.each(Object.entries(SCRIPT_CASES))('%s', (_, scripts) =>
-    compare(scripts.flatMap((script) => [['EVAL', script, '1', '{k}', 'a', ''], ['TYPE', '{k}'], CLEAR])),
+  test.each(Object.entries({ ...SCRIPT_CASES, ...(reference.is74 && { 'changes since Redis 7.0': CASES_OF_74 }) }))(
+    '%s',
+    (_, scripts) =>
+      compare(scripts.flatMap((script) => [['EVAL', script, '1', '{k}', 'a', ''], ['TYPE', '{k}'], CLEAR])),
   );
 
   test('the arguments of EVAL and SCRIPT', () =>
@@ -106,23 +108,15 @@ describe.runIf(reference.isPresent)('as in redis-server', () => {
     );
     return onEach(
       `local n = tonumber(ARGV[1])
-       return {n, tostring(n), redis.call('echo', n), cjson.encode(n), cmsgpack.pack(n), bit.tobit(n), {double = n},
+       return {n, tostring(n), ${reference.is74 ? "redis.call('echo', n), {double = n}," : ''}
+         cjson.encode(n), cmsgpack.pack(n), bit.tobit(n),
          string.format('%d %.3f', n, n), struct.pack('>di6', n, n % 2^60), tostring(cmsgpack.unpack(cmsgpack.pack(n)))}`,
       fc.sample(numbers, SAMPLES).map(String),
     );
   });
 
   test('random JSON, whole and cut short, is decoded, packed and encoded', () => {
-    // Redis hashes keys of 32 bytes or more in its own way, which gives another order.
-    const hasShortKeys = (text: string): boolean => {
-      let longest = 0;
-      JSON.parse(text, (key, value) => {
-        longest = Math.max(longest, Buffer.byteLength(key));
-        return value;
-      });
-      return longest < 32;
-    };
-    const documents = fc.sample(fc.json({ stringUnit: 'binary' }).filter(hasShortKeys), SAMPLES);
+    const documents = fc.sample(fc.json({ stringUnit: 'binary' }), SAMPLES);
     return onEach('local value = cjson.decode(ARGV[1]) return {cjson.encode(value), cmsgpack.pack(value)}', [
       ...documents,
       ...documents.map((text, i) => Buffer.from(text).subarray(0, i % text.length)),

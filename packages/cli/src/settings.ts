@@ -183,7 +183,7 @@ const sharedSettings = {
   'single-slot-databases': singleSlot.schema.optional().meta({ ...singleSlot.meta }),
   'max-value-bytes': maxValueBytes.schema.default(8 * MEBIBYTE).meta({ ...maxValueBytes.meta }),
   'max-memory-bytes': maxMemoryBytes.schema.default(512 * MEBIBYTE).meta({ ...maxMemoryBytes.meta }),
-  'script-max-steps': scriptSteps.schema.default(100_000_000).meta({ ...scriptSteps.meta }),
+  'script-max-steps': scriptSteps.schema.default(500_000_000).meta({ ...scriptSteps.meta }),
   'script-max-memory-bytes': scriptMemory.schema.default(64 * MEBIBYTE).meta({ ...scriptMemory.meta }),
   'gossip-interval-ms': gossip.schema.default(1000).meta({ ...gossip.meta }),
   'anti-entropy-interval-ms': antiEntropy.schema.default(60_000).meta({ ...antiEntropy.meta }),

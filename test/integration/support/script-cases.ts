@@ -18,7 +18,6 @@ nil
 {err = ''}
 {err = 1, ok = 'status'}
 {1, {err = 'inner'}, {ok = 'fine'}}
-{{double = 0.1}, {double = 3}, {double = 1e21}, {double = -1/0}, {double = '1'}}
 {big_number = '1234567890123456789012\r\n3'}
 {verbatim_string = {format = 'txt', string = 'a\nb'}}
 {verbatim_string = {format = 'txt'}}
@@ -34,8 +33,8 @@ setmetatable({}, {__index = function() return 1 end})
 
 const CALLS = lua`
 redis.setresp(3) return {true, false}
+local k = KEYS[1] for i = 1, 4 do redis.call('rpush', k, i) redis.call('rpush', k, 'r') redis.call('linsert', k, 'after', 'r', 'i') redis.call('rpush', k, 's') redis.call('lpush', k, 'l') redis.call('rpoplpush', k, k) if i == 1 then redis.call('del', k) end end return redis.call('lrange', k, 0, -1)
 redis.call('set', KEYS[1], 1766750000000) return redis.call('incrby', KEYS[1], 2^52)
-local all = {} for i, n in ipairs({0.1, 1/3, -0.0, 1e15, 1e17, 2^53 + 2, 2^63, 1e-5, 1e300, 1/0, -1/0, 123456.789}) do all[i] = redis.call('echo', n) end return all
 redis.call('zadd', KEYS[1], 1766750000000 * 4096 + 7, 'a', 1.5, 'b') return redis.call('zrange', KEYS[1], 0, -1, 'withscores')
 redis.call('zadd', KEYS[1], 1.5, 'a') redis.setresp(3) return {redis.call('zscore', KEYS[1], 'a'), redis.call('zrange', KEYS[1], 0, -1, 'withscores')}
 redis.call('hset', KEYS[1], 'f', 'v') local two = redis.call('hgetall', KEYS[1]) redis.setresp(3) return {two, redis.call('hgetall', KEYS[1])}
@@ -84,7 +83,6 @@ _G.x = 1
 getmetatable(_G).__index = {}
 return {rawget(_G, 'nothing') == nil, rawget(_G, 'type') == type, rawget(redis, 'call') == redis.call}
 local n = 0 for _ in pairs(bit) do n = n + 1 end return n
-return os.time()
 return io
 return debug
 return require('os')
@@ -105,7 +103,6 @@ redis.setresp(4)
 redis.setresp()
 redis.log(1)
 redis.log('a', 'b')
-redis.log(9, 'b')
 redis.set_repl(9)
 local function f() return 1 + f() end return f()
 coroutine.yield()
@@ -131,6 +128,8 @@ string.format('%y', 2^40)
 {math.floor(1766750000000.5), 1766750000000 % 4096, math.fmod(-7, 3), math.max(1, 2^40), math.ceil(-0.5)}
 (function() math.randomseed(7) return {math.random(1000), math.random(-5, 5), tostring(math.random())} end)()
 math.random(0)
+{tostring({}):match('^table: 0x%x+$') ~= nil, tostring(type):match('^function: 0x%x+$') ~= nil}
+tostring()
 (function() local t = {3, 1, 2} table.sort(t) table.insert(t, 1, 0) return {table.concat(t, ','), unpack(t)} end)()
 `;
 
@@ -157,6 +156,8 @@ cjson.decode(' [1, -2.5e1, "a", true, false, null, [], {}] ')
 cjson.encode(cjson.decode('{"b": 1, "a": {"c": [null]}, "b": 2, "": 0}'))
 cjson.decode('"\\u00e9\\u20ac\\ud83d\\ude00\\u0000\\/\\n\255\t"')
 cjson.decode('null') == cjson.null
+{tostring(cjson.null), tostring(cjson.decode('[null]')[1]), type(cjson.null)}
+(function() local t = {} for i = 1, 20 do t[('k'):rep(40) .. i .. 'end'] = i end return cjson.encode(t) end)()
 table.concat(cjson.decode('[0x10, +1, 007, 1., -inf, Infinity, 1e999, 9007199254740993]'), ' ')
 cjson.decode(12)
 cjson.decode({})
@@ -252,3 +253,17 @@ export const SCRIPT_CASES: Readonly<Record<string, readonly string[]>> = {
   struct: STRUCT,
   bit: BIT,
 };
+
+/** Redis 7.0 replies to these in another way. */
+export const CASES_OF_74: readonly string[] = lua`
+return {{double = 0.1}, {double = 3}, {double = 1e21}, {double = -1/0}, {double = '1'}}
+local all = {} for i, n in ipairs({0.1, 1/3, -0.0, 1e15, 1e17, 2^53 + 2, 2^63, 1e-5, 1e300, 1/0, -1/0, 123456.789}) do all[i] = redis.call('echo', n) end return all
+return os.time()
+redis.log(9, 'b')
+local all = {} for e = -12, 21 do all[#all + 1] = redis.call('echo', tonumber('1.25e' .. e)) end return all
+return {type(os.clock()), next(os), (pcall(function() os.clock = 1 end))}
+redis.set_repl()
+return {redis.call('blpop', KEYS[1], 0), redis.call('xread', 'block', 0, 'streams', KEYS[1], '$')}
+redis.call('xadd', KEYS[1], '1-1', 'f', 'v') return redis.call('xread', 'streams', KEYS[1], '+')
+return {select(2, pcall(unpack, {}, 0, 2^31 - 1)), type(unpack({}, -2^31, -2^31)), bit.tohex(1, -2^31)}
+`;

@@ -244,7 +244,7 @@ export function buildParts(node: NodeContext, host: Host, engine: Engine, state:
     applicants: host.applicants,
     replica,
     lookedAt,
-    lua: interpreterFor(config),
+    lua: interpreterFor(config, () => running.transport?.keepAlive()),
     store,
     copies,
     clusterState,

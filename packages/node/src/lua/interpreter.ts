@@ -1,11 +1,14 @@
 /**
- * Compiles and runs the scripts of one node. The machine is made when the first script needs it, and keeps the compiled
- * functions. It is dropped when a script was ended by force or has made it large; the next script gets a new one.
+ * Compiles and runs the scripts of one node. Each user has a machine with its own memory, so not even a bug in Lua lets a
+ * script read or change the scripts of another user.
+ *
+ * A machine is made when a script needs it, and keeps the compiled functions. It is dropped when a script was ended by
+ * force or has made it large, or to make space for others. The user's next script gets a new one.
  */
 import { Buffer } from 'node:buffer';
 import type { RespProtocol } from '../resp/encoder.ts';
 import { BOOLEAN, GC_COUNT_KIB, NIL, REGISTRY, TABLE } from './c-api.ts';
-import { Machine, type MachineLimits } from './machine.ts';
+import { Machine, type MachineOptions } from './machine.ts';
 import { pushRedisLibrary, type ScriptHost, type ScriptRun } from './redis-library.ts';
 import { lineOf, ResultEncoder, withoutOuterBreaks } from './replies.ts';
 import { Sandbox } from './sandbox.ts';
@@ -18,6 +21,8 @@ export interface Source {
 }
 
 export interface Invocation {
+  /** Scripts share a machine only if this is the same. */
+  readonly user: string;
   readonly keys: readonly Buffer[];
   readonly args: readonly Buffer[];
   /** That of the client. */
@@ -27,28 +32,31 @@ export interface Invocation {
   readonly host: ScriptHost;
 }
 
-export interface InterpreterOptions extends MachineLimits {
+export interface InterpreterOptions extends MachineOptions {
   /** What scripts are told in `redis.REDIS_VERSION`. */
   readonly redisVersion: string;
 }
 
-/** WebAssembly memory never shrinks. A machine starts with 16 MiB. */
-const KEPT_BYTES_MAX = 32 * 1024 * 1024;
+/** The heap that one machine may keep between scripts, and that all may keep together. Each starts with 1 MiB. */
+const KEPT_BYTES_MAX = 28 * 1024 * 1024;
+const KEPT_IN_ALL_BYTES_MAX = 64 * 1024 * 1024;
 const LF = 0x0a;
 
 export class Interpreter {
   /** The steps of all scripts so far. */
   stepsTaken = 0;
   readonly #options: InterpreterOptions;
-  #instance: Instance | undefined;
+  /** By user. The least recently used one is first. */
+  readonly #instances = new Map<string, Instance>();
+  #keptBytes = 0;
 
   constructor(options: InterpreterOptions) {
     this.#options = options;
   }
 
   /** Returns the error if the script does not compile. Throws LimitExceeded. */
-  compile(source: Source): string | undefined {
-    return this.#use((instance) => instance.compile(source));
+  compile(source: Source, user: string): string | undefined {
+    return this.#use(user, (instance) => instance.compile(source));
   }
 
   /** Returns the encoded reply, which may be the script's error. Throws LimitExceeded, and what the host throws. */
@@ -56,7 +64,7 @@ export class Interpreter {
     const run: ScriptRun = { host: invocation.host, protocol: 2, failure: undefined };
     let reply: Buffer;
     try {
-      reply = this.#use((instance) => instance.run(source, invocation, run));
+      reply = this.#use(invocation.user, (instance) => instance.run(source, invocation, run));
     } catch (error) {
       throw run.failure === undefined ? error : run.failure.error;
     }
@@ -64,20 +72,33 @@ export class Interpreter {
     return reply;
   }
 
-  /** The size of Lua's heap, garbage included. */
+  /** The size of all Lua objects, garbage included. */
   get usedBytes(): number {
-    const stack = this.#instance?.stack;
-    return stack === undefined ? 0 : 1024 * stack.api.lua_gc(stack.state, GC_COUNT_KIB, 0);
+    let bytes = 0;
+    for (const { stack } of this.#instances.values()) bytes += 1024 * stack.api.lua_gc(stack.state, GC_COUNT_KIB, 0);
+    return bytes;
   }
 
-  #use<Result>(work: (instance: Instance) => Result): Result {
-    const instance = this.#instance ?? new Instance(this.#options);
-    this.#instance = undefined;
+  #use<Result>(user: string, work: (instance: Instance) => Result): Result {
+    const instance = this.#take(user) ?? new Instance(this.#options);
     const result = instance.stack.machine.limited(() => work(instance));
     this.stepsTaken += this.#options.steps - instance.stack.machine.stepsLeft;
     instance.stack.top = 0;
-    if (instance.isReusable) this.#instance = instance;
+    if (instance.isReusable) this.#keep(user, instance);
     return result;
+  }
+
+  #take(user: string): Instance | undefined {
+    const instance = this.#instances.get(user);
+    this.#instances.delete(user);
+    this.#keptBytes -= instance?.stack.machine.heapBytes ?? 0;
+    return instance;
+  }
+
+  #keep(user: string, instance: Instance): void {
+    this.#instances.set(user, instance);
+    this.#keptBytes += instance.stack.machine.heapBytes;
+    while (this.#keptBytes > KEPT_IN_ALL_BYTES_MAX) this.#take(this.#instances.keys().next().value as string);
   }
 }
 
@@ -93,16 +114,18 @@ class Instance {
 
   constructor(options: InterpreterOptions) {
     const stack = new Stack(new Machine(options));
+    const current = (): ScriptRun => this.#run as ScriptRun;
     this.stack = stack;
-    this.#sandbox = new Sandbox(stack, () =>
-      pushRedisLibrary(stack, options.redisVersion, () => this.#run as ScriptRun),
-    );
+    this.#sandbox = new Sandbox(stack, {
+      pushRedis: () => pushRedisLibrary(stack, options.redisVersion, current),
+      monotonicMs: () => current().host.monotonicMs(),
+    });
     stack.pushClosure(stack.register(() => this.#noteErrorPlace()));
     this.#errorHandler = stack.api.luaL_ref(stack.state, REGISTRY);
   }
 
   get isReusable(): boolean {
-    return this.stack.machine.bytes.length <= KEPT_BYTES_MAX && !this.#sandbox.isAltered;
+    return this.stack.machine.heapBytes <= KEPT_BYTES_MAX && !this.#sandbox.isAltered;
   }
 
   compile({ digest, body }: Source): string | undefined {

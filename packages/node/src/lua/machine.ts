@@ -8,7 +8,9 @@
 import { Buffer } from 'node:buffer';
 import { readLuaBinary } from '../runtime/node-lua.ts';
 import type { CApi, CFunction } from './c-api.ts';
-import { STEPS_ADDRESS, withMetering } from './metering.ts';
+import { OUT_OF_STEPS, STEPS_ADDRESS, withMetering } from './metering.ts';
+import { withPatches } from './patches.ts';
+import { PAGE_BYTES, rewriteModule } from './wasm-module.ts';
 
 /** TypeScript declares it only together with the DOM. */
 declare const WebAssembly: {
@@ -17,7 +19,8 @@ declare const WebAssembly: {
   readonly RuntimeError: new () => Error;
 };
 
-export type Limit = 'steps' | 'memory' | 'stack';
+/** `bounds`: WebAssembly has stopped an invalid access, which only a bug in Lua can make. */
+export type Limit = 'steps' | 'memory' | 'stack' | 'bounds';
 
 export class LimitExceeded extends Error {
   readonly limit: Limit;
@@ -28,17 +31,24 @@ export class LimitExceeded extends Error {
   }
 }
 
-export interface MachineLimits {
+export interface MachineOptions {
   /** A step is one iteration of a loop in the interpreter. A simple Lua instruction takes one. */
   readonly steps: number;
   readonly memoryBytes: number;
+  /** Called every few milliseconds while a long script runs. */
+  readonly onBusy?: () => void;
 }
 
-const PAGE_BYTES = 64 * 1024;
+/** The C stack lies below the heap. Only its top is ever touched. */
+const C_STACK_BYTES = 4 * 1024 * 1024;
 const GROWTH_BYTES = 1024 * 1024;
+/** The limit on memory counts from this size at least, which leaves room for libraries and compiled scripts. */
+const BASE_BYTES = 16 * 1024 * 1024;
 /** Copying this many bytes takes about as long as a step. */
 const BYTES_PER_STEP = 16;
 const STEPS_INDEX = STEPS_ADDRESS / 4;
+/** The counter in the machine's memory gets this many steps at a time. */
+const SLICE_STEPS = 1_000_000;
 const LONGJMP = Symbol('longjmp');
 
 /** A module that exports the function `(i32) => i32` that it imports. Only such a function can get a C pointer. */
@@ -54,18 +64,25 @@ export class Machine {
   /** Views of the memory. They are replaced when it grows, which any allocation may cause. */
   bytes!: Buffer;
   words!: Int32Array;
-  readonly #limits: MachineLimits;
+  readonly #options: MachineOptions;
   readonly #adapter: object;
   readonly #functions: ((...args: number[]) => number)[] = [];
   #sizeBytesMax = Infinity;
+  /** The steps that are left beside those in the counter. */
+  #reserveSteps = 0;
 
-  constructor(limits: MachineLimits) {
+  constructor(options: MachineOptions) {
     compiled ??= {
-      lua: new WebAssembly.Module(withMetering(readLuaBinary())),
+      lua: new WebAssembly.Module(
+        rewriteModule(readLuaBinary(), {
+          initialMemoryBytes: C_STACK_BYTES + GROWTH_BYTES,
+          code: (bodies) => withPatches(bodies).map(withMetering),
+        }),
+      ),
       adapter: new WebAssembly.Module(ADAPTER),
     };
     const imports = this.#imports(compiled.lua);
-    this.#limits = limits;
+    this.#options = options;
     this.#adapter = compiled.adapter;
     this.api = new WebAssembly.Instance(compiled.lua, { env: imports, wasi_snapshot_preview1: imports })
       .exports as CApi;
@@ -85,6 +102,7 @@ export class Machine {
         this.words[count >> 2] = this.words[size >> 2] = 0;
         return 0;
       },
+      exit: (status: number) => (status === OUT_OF_STEPS ? this.#nextSlice(this.stepsLeft) : unavailable('exit')()),
       environ_get: () => 0,
       emscripten_memcpy_js: (to: number, from: number, length: number) => {
         this.spendOnBytes(length);
@@ -121,27 +139,42 @@ export class Machine {
 
   /** Runs `work` with all the steps and all the memory that the limits allow. Throws LimitExceeded. */
   limited<Result>(work: () => Result): Result {
-    this.words[STEPS_INDEX] = this.#limits.steps;
-    this.#sizeBytesMax = this.bytes.length + this.#limits.memoryBytes;
+    this.#setSteps(this.#options.steps);
+    this.#sizeBytesMax = Math.max(this.bytes.length, BASE_BYTES) + this.#options.memoryBytes;
     try {
       return work();
     } catch (error) {
-      const isOutOfSteps = error instanceof WebAssembly.RuntimeError && this.stepsLeft < 0;
-      if (isOutOfSteps) throw new LimitExceeded('steps');
+      if (error instanceof WebAssembly.RuntimeError) throw new LimitExceeded('bounds');
       if (error instanceof RangeError && error.message.includes('call stack')) throw new LimitExceeded('stack');
       throw error;
     }
   }
 
+  /** It never shrinks. */
+  get heapBytes(): number {
+    return this.bytes.length - C_STACK_BYTES;
+  }
+
   get stepsLeft(): number {
-    return this.words[STEPS_INDEX] as number;
+    return this.#reserveSteps + (this.words[STEPS_INDEX] as number);
+  }
+
+  #setSteps(steps: number): void {
+    this.#reserveSteps = Math.max(0, steps - SLICE_STEPS);
+    this.words[STEPS_INDEX] = steps - this.#reserveSteps;
+  }
+
+  #nextSlice(stepsLeft: number): void {
+    if (stepsLeft < 0) throw new LimitExceeded('steps');
+    this.#setSteps(stepsLeft);
+    this.#options.onBusy?.();
   }
 
   /** Counts work that is done in JavaScript. Throws LimitExceeded. */
   spend(steps: number): void {
-    const left = this.stepsLeft - steps;
-    if (left < 0) throw new LimitExceeded('steps');
-    this.words[STEPS_INDEX] = left;
+    const left = (this.words[STEPS_INDEX] as number) - steps;
+    if (left < 0) this.#nextSlice(this.#reserveSteps + left);
+    else this.words[STEPS_INDEX] = left;
   }
 
   spendOnBytes(length: number): void {
@@ -150,7 +183,7 @@ export class Machine {
 
   /** Checks the size of something that JavaScript holds for the script. Throws LimitExceeded. */
   mayHold(sizeBytes: number): void {
-    if (sizeBytes > this.#limits.memoryBytes) throw new LimitExceeded('memory');
+    if (sizeBytes > this.#options.memoryBytes) throw new LimitExceeded('memory');
   }
 
   /** Gives the function a C pointer. */

@@ -1,17 +1,19 @@
 /**
- * Rewrites a WebAssembly module so that every iteration of every loop takes one step from a counter, and traps when
- * none is left.
+ * Rewrites a WebAssembly function so that every iteration of every loop takes one step from a counter, and calls the host
+ * when none is left. The host refills the counter, or throws.
  *
  * Lua's own count hook is not enough to end a script. It does not run inside a library function, where one pattern
- * match can take hours, or inside the error handler of an `xpcall`. A trap ends all of them, and `pcall` cannot catch it.
+ * match can take hours, or inside the error handler of an `xpcall`. The host's exception ends all of them, and `pcall`
+ * cannot catch it.
  */
 import { Buffer } from 'node:buffer';
+import { Reader } from './wasm-module.ts';
 
 /** The counter is an i32 at this address. The C compiler leaves the first KiB of memory unused. */
 export const STEPS_ADDRESS = 16;
+/** The call goes to the module's first import, `exit`, with this status. A new import would renumber all functions. */
+export const OUT_OF_STEPS = 63;
 
-const HEADER_BYTES = 8;
-const CODE_SECTION = 10;
 const LOOP = 0x03;
 const BRANCH_TABLE = 0x0e;
 const CALL_INDIRECT = 0x11;
@@ -23,61 +25,11 @@ const LOAD_STEPS = [...ZERO, 0x28, 2, STEPS_ADDRESS];
 const TAKE_STEP = Buffer.from([
   // steps = steps - 1
   ...[...ZERO, ...LOAD_STEPS, 0x41, 1, 0x6b, 0x36, 2, STEPS_ADDRESS],
-  // if (steps < 0) unreachable
-  ...[...LOAD_STEPS, ...ZERO, 0x48, 0x04, 0x40, 0x00, 0x0b],
+  // if (steps < 0) exit(OUT_OF_STEPS)
+  ...[...LOAD_STEPS, ...ZERO, 0x48, 0x04, 0x40, 0x41, OUT_OF_STEPS, 0x10, 0, 0x0b],
 ]);
 
-class Reader {
-  readonly bytes: Buffer;
-  at = 0;
-
-  constructor(bytes: Buffer) {
-    this.bytes = bytes;
-  }
-
-  get isOver(): boolean {
-    return this.at >= this.bytes.length;
-  }
-
-  byte(): number {
-    return this.bytes[this.at++] as number;
-  }
-
-  /** LEB128. A signed one is passed over correctly, but its value is wrong. */
-  varint(): number {
-    let value = 0;
-    for (let factor = 1, byte = 0x80; byte >= 0x80; factor *= 0x80) {
-      byte = this.byte();
-      value += (byte & 0x7f) * factor;
-    }
-    return value;
-  }
-
-  sized(): Buffer {
-    const length = this.varint();
-    this.at += length;
-    return this.bytes.subarray(this.at - length, this.at);
-  }
-}
-
-export function withMetering(module: Buffer): Buffer {
-  const reader = new Reader(module.subarray(HEADER_BYTES));
-  const pieces = [module.subarray(0, HEADER_BYTES)];
-  while (!reader.isOver) {
-    const id = reader.byte();
-    const section = reader.sized();
-    pieces.push(Buffer.of(id), sized(id === CODE_SECTION ? meteredCode(section) : section));
-  }
-  return Buffer.concat(pieces);
-}
-
-function meteredCode(section: Buffer): Buffer {
-  const reader = new Reader(section);
-  const count = reader.varint();
-  return Buffer.concat([varint(count), ...Array.from({ length: count }, () => sized(meteredFunction(reader.sized())))]);
-}
-
-function meteredFunction(body: Buffer): Buffer {
+export function withMetering(body: Buffer): Buffer {
   const reader = new Reader(body);
   // Each group of locals has a count and a type.
   for (let left = 2 * reader.varint(); left > 0; left--) reader.varint();
@@ -106,12 +58,4 @@ function operandsOf(opcode: number): number {
   return Number(
     within(0x02, 0x04) || within(0x0c, 0x0d) || opcode === 0x10 || within(0x20, 0x24) || within(0x3f, 0x42),
   );
-}
-
-function sized(bytes: Buffer): Buffer {
-  return Buffer.concat([varint(bytes.length), bytes]);
-}
-
-function varint(value: number): Buffer {
-  return value < 0x80 ? Buffer.of(value) : Buffer.concat([Buffer.of((value & 0x7f) | 0x80), varint(value >>> 7)]);
 }

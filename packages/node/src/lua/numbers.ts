@@ -27,6 +27,23 @@ export function formatGeneral(value: number, digits: number): string {
   const figures = mantissa.replace('.', '').replace(/0+$/, '');
   if (exponent < -4 || exponent >= digits)
     return `${withPoint(figures, 1)}e${power[0]}${power.slice(1).padStart(2, '0')}`;
+  return positional(figures, exponent);
+}
+
+/** The fewest digits that read back as the same number, in the notation that Redis 7.4 chooses. */
+export function formatShortest(value: number): string {
+  if (Number.isSafeInteger(value) || !Number.isFinite(value)) return formatGeneral(value, 17);
+  if (value < 0) return `-${formatShortest(-value)}`;
+  if (Number.isInteger(value) && value <= TWO_63 / 2) return String(BigInt(value));
+  const scientific = value.toExponential();
+  const [mantissa, power] = scientific.split('e') as [string, string];
+  const [figures, exponent] = [mantissa.replace('.', ''), Number(power)];
+  const decimals = figures.length - 1 - exponent;
+  const isPlain = decimals > 0 ? decimals < 7 || Math.abs(exponent) < 4 : decimals > -8;
+  return isPlain ? positional(figures, exponent) : scientific;
+}
+
+function positional(figures: string, exponent: number): string {
   return exponent < 0 ? `0.${'0'.repeat(-exponent - 1)}${figures}` : withPoint(figures, exponent + 1);
 }
 

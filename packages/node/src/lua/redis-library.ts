@@ -5,7 +5,7 @@ import { isFailure, type RespValue } from '../resp/value.ts';
 import { sha1Hex } from '../runtime/node-mac.ts';
 import type { LogLevel } from '../runtime/runtime.ts';
 import { NUMBER, STRING } from './c-api.ts';
-import { FORMAT_STEPS, formatGeneral } from './numbers.ts';
+import { FORMAT_STEPS, formatShortest } from './numbers.ts';
 import { pushReply, pushTagged, withoutOuterBreaks } from './replies.ts';
 import { type Stack, VALUE_STEPS } from './stack.ts';
 
@@ -16,6 +16,8 @@ export interface ScriptHost {
   /** Whether the user may run the command. Undefined if there is no such command. */
   isPermitted(args: readonly Buffer[]): boolean | undefined;
   log(level: LogLevel, message: string): void;
+  /** For `os.clock`. */
+  monotonicMs(): number;
 }
 
 /** The state of one run of a script. */
@@ -27,7 +29,7 @@ export interface ScriptRun {
 }
 
 /** A command takes some microseconds, and a line in the log more. */
-const COMMAND_STEPS = 1000;
+const COMMAND_STEPS = 500;
 const LOG_STEPS = 10_000;
 const LOG_BYTES_MAX = 1024;
 const LOG_LEVELS: readonly LogLevel[] = ['debug', 'debug', 'info', 'warn'];
@@ -109,7 +111,7 @@ function takeCommand(stack: Stack): readonly Buffer[] | undefined {
 /** Lua's own conversion keeps only 14 digits. */
 function numberArgument(stack: Stack, value: number): Buffer {
   if (!Number.isSafeInteger(value)) stack.machine.spend(FORMAT_STEPS);
-  return Buffer.from(formatGeneral(value, 17), 'latin1');
+  return Buffer.from(value === 0 ? '0' : formatShortest(value), 'latin1');
 }
 
 function aclCheck(stack: Stack, { host }: ScriptRun): number {
@@ -128,7 +130,7 @@ function setProtocol(stack: Stack, run: ScriptRun): number {
 function log(stack: Stack, { host }: ScriptRun): number {
   if (stack.top < 2) raise(stack, 'redis.log() requires two arguments or more.');
   if (!stack.isNumeric(1)) raise(stack, 'First argument must be a number (log level).');
-  const level = LOG_LEVELS[Math.trunc(stack.number(1))] ?? raise(stack, 'Invalid debug level.');
+  const level = LOG_LEVELS[Math.trunc(stack.number(1))] ?? raise(stack, 'Invalid log level.');
   const words: string[] = [];
   for (let index = 2; index <= stack.top; index++)
     if (stack.isText(index)) words.push(stack.bytes(index).toString('utf8', 0, LOG_BYTES_MAX));
@@ -159,7 +161,7 @@ function sha1hex(stack: Stack): number {
 
 /** The flags have no effect: a write that only one replica had would be spread by repair anyway. */
 function setReplication(stack: Stack): number {
-  if (stack.top !== 1) raise(stack, 'redis.set_repl() requires two arguments.');
+  if (stack.top !== 1) raise(stack, 'redis.set_repl() requires one argument.');
   if ((stack.number(1) & ~REPLICATE_ALL) !== 0)
     raise(stack, 'Invalid replication flags. Use REPL_AOF, REPL_REPLICA, REPL_ALL or REPL_NONE.');
   return 0;

@@ -3,7 +3,7 @@ import { Buffer } from 'node:buffer';
 import { formatDouble, type RespProtocol } from '../resp/encoder.ts';
 import { isArray, type RespValue } from '../resp/value.ts';
 import { BOOLEAN, NIL, NUMBER, STRING, TABLE } from './c-api.ts';
-import { FORMAT_STEPS, formatGeneral, toInt64 } from './numbers.ts';
+import { FORMAT_STEPS, formatShortest, toInt64 } from './numbers.ts';
 import { Output } from './output.ts';
 import { type Stack, VALUE_STEPS } from './stack.ts';
 
@@ -152,7 +152,7 @@ export class ResultEncoder {
     else if (has('ok', STRING)) output.add(lineOf('+', stack.text(-1)));
     else if (has('double', NUMBER)) {
       stack.machine.spend(FORMAT_STEPS);
-      this.#addNumber(',', formatGeneral(stack.number(-1), 17));
+      this.#addNumber(',', formatShortest(stack.number(-1)));
     } else if (has('big_number', STRING)) this.#addNumber('(', stack.text(-1).replace(/[\r\n]/g, ' '));
     else if (has('verbatim_string', TABLE) && this.#pushVerbatim()) {
       if (this.#is3) this.#addBulk('=', `${stack.text(-2).padEnd(3).slice(0, 3)}:${stack.text(-1)}`);

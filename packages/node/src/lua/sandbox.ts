@@ -1,11 +1,11 @@
 /**
- * The globals that scripts see. All scripts of a node share them, so no script may change them.
+ * The globals that scripts see. All scripts of a user share them, so no script may change them.
  *
  * Lua has no read-only tables. Each shared table is therefore hidden behind an empty proxy, whose metatable forwards
  * reads and refuses writes. The functions that ignore metatables are replaced by versions that know the proxies.
  */
 import type { Buffer } from 'node:buffer';
-import { type CFunction, FIRST_UPVALUE, FUNCTION, GLOBALS, REGISTRY, TABLE } from './c-api.ts';
+import { type CFunction, FIRST_UPVALUE, FUNCTION, GLOBALS, LIGHT_USERDATA, REGISTRY, TABLE } from './c-api.ts';
 import { BIT } from './libraries/bit.ts';
 import { JsonLibrary } from './libraries/cjson.ts';
 import { CMSGPACK } from './libraries/cmsgpack.ts';
@@ -18,7 +18,13 @@ import type { Stack } from './stack.ts';
 const READ_ONLY = 'Attempt to modify a readonly table';
 /** `newproxy` makes finalizers, which would run during another client's script. */
 const REMOVED = ['dofile', 'loadfile', 'print', 'newproxy'];
-const LIBRARIES = ['coroutine', 'table', 'string', 'math', 'bit', 'struct', 'cmsgpack', 'cjson', 'redis'];
+const LIBRARIES = ['coroutine', 'table', 'string', 'math', 'os', 'bit', 'struct', 'cmsgpack', 'cjson', 'redis'];
+
+export interface SandboxDependencies {
+  /** Pushes the table `redis`. */
+  readonly pushRedis: () => void;
+  readonly monotonicMs: () => number;
+}
 
 export class Sandbox {
   /** True once a script has changed the settings of the garbage collector. */
@@ -33,14 +39,14 @@ export class Sandbox {
   readonly #globals: number;
   readonly #environment: number;
 
-  /** `pushRedis` pushes the table `redis`. */
-  constructor(stack: Stack, pushRedis: () => void) {
+  constructor(stack: Stack, { pushRedis, monotonicMs }: SandboxDependencies) {
     this.#stack = stack;
     this.#json = new JsonLibrary(stack);
     this.#refuseWrite = stack.register(() => stack.fail(READ_ONLY));
     stack.pushCopy(GLOBALS);
     this.#openStandardLibraries();
-    for (const [name, library] of Object.entries({ bit: BIT, struct: STRUCT, cmsgpack: CMSGPACK })) {
+    const os = { clock: () => stack.pushNumber(monotonicMs() / 1000) };
+    for (const [name, library] of Object.entries({ os, bit: BIT, struct: STRUCT, cmsgpack: CMSGPACK })) {
       stack.pushTable();
       stack.setFunctions(library);
       stack.setField(GLOBALS, name);
@@ -105,6 +111,7 @@ export class Sandbox {
     }
     stack.setFunctions({ load, loadstring });
     stack.wrap('tonumber', tonumber);
+    stack.wrap('tostring', tostring);
     stack.wrap('pcall', pcall);
     stack.wrap('collectgarbage', (_, original) => {
       this.isAltered ||= ['stop', 'setpause', 'setstepmul'].some((option) => stack.text(1).startsWith(option));
@@ -211,7 +218,12 @@ export class Sandbox {
   }
 }
 
-/** As in Redis 7.0, the error of a failed `redis.call` is caught as a string. */
+/** `cjson.null` is the only light userdata. Scripts compare its text with that of a null pointer in Redis's C library. */
+function tostring(stack: Stack, original: () => number): number {
+  return stack.type(1) === LIGHT_USERDATA ? stack.pushString('userdata: (nil)') : original();
+}
+
+/** As in Redis, the error of a failed `redis.call` is caught as a string. */
 function pcall(stack: Stack, original: () => number): number {
   const results = original();
   if (stack.boolean(1) || stack.type(2) !== TABLE) return results;
@@ -226,6 +238,7 @@ function loadstring(stack: Stack): number {
   return loaded(stack, source, stack.isAbsent(2) ? source.toString('latin1') : stack.checkText(2));
 }
 
+/** It reads the whole source first. A reader that runs during parsing could free the chunk's name (CVE-2025-49844). */
 function load(stack: Stack): number {
   const name = stack.isAbsent(2) ? '=(load)' : stack.checkText(2);
   const source = new Output(stack.machine);

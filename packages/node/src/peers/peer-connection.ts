@@ -121,6 +121,7 @@ export class PeerConnection implements SocketHandlers, MessageSink {
   #framedAt: number;
   #frames = 0;
   #pingedAt = 0;
+  #keptAliveAt = 0;
   #openedAt: number | undefined;
   #roundTripMs: number | undefined;
 
@@ -377,6 +378,13 @@ export class PeerConnection implements SocketHandlers, MessageSink {
     payload.writeDoubleBE(now, 0);
     this.#pingedAt = now;
     this.#pushControl(controlFrame(TYPE_PING, payload));
+  }
+
+  /** Writes a ping at once if heartbeats are overdue. No message is sent with it, and its pong is ignored. */
+  keepAlive(now: number): void {
+    if (!this.isOpen || this.#blocked || now - Math.max(this.#pingedAt, this.#keptAliveAt) < SILENCE_MS / 2) return;
+    this.#keptAliveAt = now;
+    this.#blocked = this.#socket?.write(controlFrame(TYPE_PING, Buffer.alloc(PING_BYTES))) === false;
   }
 
   #can(capability: number): boolean {

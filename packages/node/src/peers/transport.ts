@@ -273,6 +273,11 @@ export class Transport implements ConnectionOwner {
     for (const connection of this.#connections) if (connection.isOpen) connection.ping(this.now());
   }
 
+  /** Call it during work that blocks the event loop for seconds, so that peers keep their connections and get the reply. */
+  keepAlive(): void {
+    for (const connection of this.#connections) connection.keepAlive(this.now());
+  }
+
   /** Dials again because the node has a new address. */
   redial(node: NodeId): void {
     this.#links.get(node)?.redial();

@@ -21,6 +21,7 @@ import {
   type AddOperation,
   type AddFloatOperation,
 } from '@kvd/replication';
+import { hasScripts } from '../shard/replica-contract.ts';
 import { Write, NO_REPLY } from './request.ts';
 import { failed, type Refusal } from './refusals.ts';
 
@@ -177,6 +178,9 @@ export class Failovers {
   /** Certainly nothing happened at that node. */
   #failed(failover: Failover, from: string, outcome: Refusal, now: number): void {
     const isLast = failover.at === from && failover.answer === undefined;
+    // Other nodes never run a script that this one may have run, so its rejection ends their doubt.
+    const isFinal = from === failover.unwarned && outcome.reason === 'rejected' && !failover.doubtful;
+    if (isFinal && hasScripts(failover.write.operation)) return this.#finish(failover, outcome);
     if (SHORTAGES.has(outcome.reason)) failover.shortage ??= outcome;
     if (outcome.reason === 'late' && isLast && !mayHaveRun(failover)) this.#sendAnew(failover, from, now);
     else if (isLast && isBusy(outcome) && this.#isToWaitFor(failover, now)) {
@@ -290,6 +294,8 @@ export class Failovers {
 
 /** How long a coordinator may be silent before the next one is asked. */
 export function patienceWith(operation: WriteOperation, remainingMs: number): number {
+  // The script itself may be why the coordinator is silent. It would then block each owner in turn.
+  if (isRead(operation) && hasScripts(operation)) return remainingMs;
   if (operation.type !== 'commands' || operation.isReadOnly) return Math.min(remainingMs * PATIENCE, PATIENCE_MAX_MS);
   return Math.min(remainingMs / 2, PATIENCE_WITH_COMMANDS_MS);
 }

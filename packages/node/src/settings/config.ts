@@ -155,7 +155,7 @@ export interface NodeConfig {
   /**
    * Steps after which a Lua script is ended; a simple Lua instruction takes one. Larger: longer scripts can finish. Costs:
    * the node serves nobody while a script runs, and others give up on it after 1.5 s.
-   * @default 100000000
+   * @default 500000000
    */
   readonly scriptStepsMax?: number;
   /**
@@ -248,7 +248,7 @@ export const DEFAULTS = Object.freeze({
   transactions: 'one-slot' as const,
   singleSlotDatabases: '',
   maxValueBytes: 8 * 1024 * 1024,
-  scriptStepsMax: 100_000_000,
+  scriptStepsMax: 500_000_000,
   scriptMemoryBytes: 64 * 1024 * 1024,
   maxMemoryBytes: MAX_MEMORY_BYTES,
   gossipIntervalMs: 1000,

@@ -9,6 +9,7 @@ import {
   ReplicationError,
   type ScanReplyMessage,
   type SequenceResult,
+  type WriteOperation,
 } from '@kvd/replication';
 import type { AgreedClock } from '../peers/agreed-clock.ts';
 import type { Copies } from '../placement/copies.ts';
@@ -152,4 +153,14 @@ export function reasonOfRefusal(error: Error): FailureReason {
   if (code === 'LSM_BUSY') return 'busy';
   if (code === 'LSM_NO_SPACE') return 'overload';
   return code === 'LSM_CLOSED' ? 'stopping' : 'engine';
+}
+
+/** The internal command that runs a script. */
+export const RUN_SCRIPT = 'run-script';
+
+export function hasScripts(operation: WriteOperation): boolean {
+  if (operation.type !== 'commands') return false;
+  return operation.commands.some(
+    ([name]) => name?.length === RUN_SCRIPT.length && String.fromCharCode(...name) === RUN_SCRIPT,
+  );
 }

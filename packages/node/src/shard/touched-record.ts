@@ -25,6 +25,7 @@ export interface Touched {
   /** What still counts of the stored record. */
   readonly before: DottedRecord | undefined;
   record: DottedRecord | undefined;
+  isWritten: boolean;
   /** The bytes of the values that this transaction has written here last. */
   writtenBytes: number;
   /** The number of elements of its key that were looked at before it. */
@@ -41,6 +42,8 @@ export class TouchedKey {
   readonly log: Touched[] = [];
   /** The elements before this position of `log` were deleted with the key. */
   logStart = 0;
+  /** The element that was last pushed to a list. It is the outermost on its side while `log` has that length. */
+  lastPush: { readonly side: string; readonly name: Buffer; readonly logLength: number } | undefined;
   /** Set on first use, like `size`. */
   orders: Map<OrderId, TouchedOrder> | undefined;
   size: number | undefined;

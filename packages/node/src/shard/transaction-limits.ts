@@ -40,3 +40,10 @@ export const NAME_TOO_LONG =
 export function changedSince(): Refused {
   return new Refused((UNCLEAR as { readonly rejected: string }).rejected, true);
 }
+
+export function tooManyChanges(changesMax: number): TooMuch {
+  const what = 'one for each key, field, member and element';
+  return new TooMuch(
+    `ERR kvd: a command, or a transaction, can write at most ${changesMax} records here, ${what}; nothing was done`,
+  );
+}

@@ -43,6 +43,7 @@ import {
   TOO_MANY_TO_GATHER,
   TOO_MANY_TO_PASS,
   TooMuch,
+  tooManyChanges,
   UNSURE_OF_TYPE,
   WRONG_TYPE,
 } from './transaction-limits.ts';
@@ -168,12 +169,7 @@ export class Transaction implements KeyReader, ElementReader {
 
   /** Lets a command check the limit before it starts, if it knows how many records it will write. Throws TooMuch. */
   mayChange(records: number): void {
-    const { changesMax } = this;
-    if (records <= changesMax) return;
-    const what = 'one for each key, field, member and element';
-    throw new TooMuch(
-      `ERR kvd: a command, or a transaction, can write at most ${changesMax} records here, ${what}; nothing was done`,
-    );
+    if (records > this.changesMax) throw tooManyChanges(this.changesMax);
   }
 
   /** Collects the elements in memory. Throws TooMuch if one command collects too many. */

@@ -50,7 +50,7 @@ import type { KnownRecords } from './record-keeper.ts';
 import type { RequestBudget } from './request-budget.ts';
 import { subkeyOf, type Touched, TouchedKey } from './touched-record.ts';
 import { fitsEngine } from './known-address.ts';
-import { changedSince, NAME_TOO_LONG, Refused, TooMuch } from './transaction-limits.ts';
+import { changedSince, NAME_TOO_LONG, Refused, TooMuch, tooManyChanges } from './transaction-limits.ts';
 import type { TransactionDependencies } from './transaction.ts';
 
 const NAMED_AT_ONCE = 64;
@@ -58,6 +58,8 @@ const NAMED_AT_ONCE = 64;
 const COUNTERS_MAX = 256;
 /** What a record that was looked at takes in the heap, beside its bytes. */
 const TOUCHED_BYTES = 1280;
+/** Changing a record again adds nothing to the write, but takes as long as copying this many bytes. */
+const REWRITE_WORK_BYTES = 8192;
 
 export interface Changed {
   readonly address: Buffer;
@@ -81,6 +83,7 @@ export class WorkingSet {
   /** What other nodes hold, by address. */
   readonly #seen: Map<string, ReplicaItem[]> | undefined;
   readonly #keys = new Map<string, TouchedKey>();
+  #writtenRecords = 0;
   /** The previous state of each record that the current command has changed. */
   #undo: { readonly key: TouchedKey; readonly touched: Touched; readonly record: DottedRecord | undefined }[] = [];
 
@@ -163,7 +166,16 @@ export class WorkingSet {
       const other = key === undefined ? present : notRemoved(key, address, present);
       if (other !== undefined) record = rules.merge(address, record, other);
     }
-    return { address, held, decoded, before, record, writtenBytes: 0, index: key?.elements.size ?? 0 };
+    return {
+      address,
+      held,
+      decoded,
+      before,
+      record,
+      isWritten: false,
+      writtenBytes: 0,
+      index: key?.elements.size ?? 0,
+    };
   }
 
   /** The record without former actors, as other nodes may already have it; undefined if it is over and forgotten. */
@@ -180,7 +192,7 @@ export class WorkingSet {
   endCommand(hasSucceeded: boolean): void {
     for (const { key, touched, record } of hasSucceeded ? [] : this.#undo.reverse()) {
       touched.record = record;
-      [key.size, key.orders, key.logStart] = [undefined, undefined, 0];
+      [key.size, key.orders, key.lastPush, key.logStart] = [undefined, undefined, undefined, 0];
     }
     this.#undo = [];
     this.commands++;
@@ -317,6 +329,10 @@ export class WorkingSet {
   }
 
   #set(key: TouchedKey, touched: Touched, record: DottedRecord): void {
+    const { changesMax } = this.#deps;
+    if (touched.isWritten) this.#budget.work(REWRITE_WORK_BYTES);
+    else if (++this.#writtenRecords > changesMax) throw tooManyChanges(changesMax);
+    touched.isWritten = true;
     let bytes = 0;
     for (const value of record.values) bytes += value.bytes?.length ?? 0;
     this.#budget.keep(bytes - touched.writtenBytes);

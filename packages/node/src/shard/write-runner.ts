@@ -44,7 +44,7 @@ import { DELETE_HELD } from './touched-record.ts';
 import type { ReceivedRun } from './receipts.ts';
 import { Transaction, type TransactionDependencies } from './transaction.ts';
 import type { Changed } from './working-set.ts';
-import { Refused, StillCounting } from './transaction-limits.ts';
+import { Refused, StillCounting, tooManyChanges } from './transaction-limits.ts';
 import { isOfPipeline, type ReplicaDependencies, type UnfinishedCommands } from './replica-contract.ts';
 import type { RecordStore } from './record-store.ts';
 
@@ -209,7 +209,7 @@ export class WriteRunner {
     const passedMax = isJoined ? PIPELINED_PASSED_MAX : undefined;
     let changes = 0;
     const stamp = (after: HybridTime): Stamp => {
-      transaction.mayChange(++changes > atOnceMax ? Infinity : changes);
+      if (++changes > atOnceMax) throw tooManyChanges(changesMax);
       return dots.issue(slot, batch, after);
     };
     const [stable, nowMs] = [this.#deps.stable(), clock.wallMs()];
@@ -218,7 +218,7 @@ export class WriteRunner {
     const workBytes = isJoined ? PIPELINED_WORK_BYTES_MAX : WORK_BYTES_MAX;
     const limits = operation.type === 'commands' ? { memoryBytes, workBytes } : UNLIMITED;
     const own = this.#store;
-    const transaction = new Transaction(
+    return new Transaction(
       {
         engine,
         parts,
@@ -238,7 +238,6 @@ export class WriteRunner {
       },
       request,
     );
-    return transaction;
   }
 
   #mayRepeatOn({ operation, sending }: CoordinateRequest): TransactionDependencies['mayRepeatOn'] {

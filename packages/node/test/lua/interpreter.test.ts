@@ -6,16 +6,16 @@ import type { ScriptHost } from '../../src/lua/redis-library.ts';
 import { sha1Hex } from '../../src/runtime/node-mac.ts';
 
 const MEBIBYTE = 1024 * 1024;
-const HOST: ScriptHost = { call: () => 1, isPermitted: () => true, log: () => {} };
+const HOST: ScriptHost = { call: () => 1, isPermitted: () => true, log: () => {}, monotonicMs: () => 1500 };
 
 let interpreter: Interpreter;
 beforeEach(() => {
   interpreter = new Interpreter({ steps: 2_000_000, memoryBytes: 4 * MEBIBYTE, redisVersion: '7.4.0' });
 });
 
-function run(script: string, { host = HOST, seed = 1 } = {}): string {
+function run(script: string, { host = HOST, seed = 1, user = '' } = {}): string {
   const body = Buffer.from(script, 'latin1');
-  const reply = interpreter.run({ digest: sha1Hex(body), body }, { keys: [], args: [], protocol: 2, seed, host });
+  const reply = interpreter.run({ digest: sha1Hex(body), body }, { user, keys: [], args: [], protocol: 2, seed, host });
   return reply.toString('latin1').trimEnd();
 }
 
@@ -125,7 +125,7 @@ describe('the sandbox', () => {
     expect(run(script)).toContain('Attempt to modify a readonly table');
   });
 
-  test.each(['io', 'os', 'debug', 'package', 'newproxy', 'dofile'])('has no %s', (name) => {
+  test.each(['io', 'debug', 'package', 'newproxy', 'dofile'])('has no %s', (name) => {
     expect(run(`return ${name}`)).toContain(`nonexistent global variable '${name}'`);
   });
 
@@ -151,9 +151,80 @@ describe('the sandbox', () => {
 
   test('collects garbage again after a script has stopped that', () => {
     run("collectgarbage('stop')");
-    interpreter.compile({ digest: 'other', body: Buffer.from('return') });
+    interpreter.compile({ digest: 'other', body: Buffer.from('return') }, '');
     for (let i = 0; i < 40; i++)
       run("local s = ('a'):rep(2e4) for i = 1, 20 do local _ = s .. math.random() end", { seed: i });
     expect(interpreter.usedBytes).toBeLessThan(2 * MEBIBYTE);
   });
 });
+
+test('long strings that differ in a few bytes take steps in proportion to their number', () => {
+  const jobs = Array.from({ length: 1000 }, (_, i) => `${'x'.repeat(590)}${1000 + i}xxxxxx`);
+  expect(run("return #redis.call('zrange')", { host: { ...HOST, call: () => jobs } })).toBe(':1000');
+});
+
+test.each([
+  ['tostring(cjson.null)', 'userdata: (nil)'],
+  ['tostring(os.clock())', '1.5'],
+  ['type(os.execute)', 'nil'],
+  ['{double = 0.1}', '0.1'],
+  ['{double = 2^62}', '4611686018427387904'],
+  ['{double = 0.00001234}', '1.234e-5'],
+])('%s is %s, as in Redis 7.4', (expression, text) => {
+  expect(run(`return ${expression}`)).toBe(`$${text.length}\r\n${text}`);
+});
+
+describe('known bugs of Lua 5.1.5', () => {
+  test.each(['0, 2^31 - 1', '-2^31, -1', '-2^31, 2^31 - 1'])('unpack refuses the range %s', (range) => {
+    expect(run(`return unpack({}, ${range})`)).toContain('too many results to unpack');
+  });
+
+  test('a vararg function with many parameters stays within its stack', () => {
+    const names = Array.from({ length: 150 }, (_, i) => `p${i}`);
+    const script = `local function f(${names}, ...) return select('#', ...) + 1 end
+      local sum = 0
+      for i = 1, 100 do sum = sum + coroutine.wrap(f)() collectgarbage() end
+      return sum`;
+    expect(run(script)).toBe(':100');
+  });
+
+  test('the name of a chunk survives a reader that collects garbage', () => {
+    const reader = "function() collectgarbage() local _ = ('z'):rep(7) return table.remove(parts) end";
+    expect(run(`local parts = {'error("x")'} return select(2, pcall(load(${reader})))`)).toContain('(load):1: x');
+  });
+
+  test.each(['nil', 'true', '1', 'type', 'cjson.null', 'coroutine.create(function() end)'])(
+    'the type of %s has no metatable, and gets none',
+    (value) => {
+      expect(run(`pcall(setmetatable, ${value}, {}) return getmetatable(${value})`)).toBe('$-1');
+    },
+  );
+});
+
+describe('users', () => {
+  const fill = (user: string): string => run(`return #'${'x'.repeat(200_000)}'`, { user });
+  const heapKib = (user: string): number => Number(run('collectgarbage() return gcinfo()', { user }).slice(1));
+
+  test('share no heap, and keep theirs when a script of another is ended', () => {
+    fill('ann');
+    expect(heapKib('bob')).toBeLessThan(100);
+    expect(() => run('while true do end', { user: 'bob' })).toThrow(LimitExceeded);
+    expect(heapKib('ann')).toBeGreaterThan(200);
+  });
+
+  test('lose their machine when too many others have run scripts since', () => {
+    fill('ann');
+    for (let i = 0; i < 64; i++) run('return 1', { user: `user${i}` });
+    expect(heapKib('ann')).toBeLessThan(100);
+  });
+});
+
+test.each(['for i = 1, 3e6 do end', "for i = 1, 5000 do redis.call('ping') end"])(
+  'the node can send heartbeats during: %s',
+  (script) => {
+    let calls = 0;
+    interpreter = new Interpreter({ steps: 1e7, memoryBytes: MEBIBYTE, redisVersion: '7.4.0', onBusy: () => calls++ });
+    run(script);
+    expect(calls).toBeGreaterThan(1);
+  },
+);

@@ -106,12 +106,15 @@ function elementsAfter(list: Collection, name: Buffer): ElementRange {
 function push(transaction: Transaction, list: Collection, side: Side, values: readonly Buffer[]): void {
   // A bound of the list serves as well as its outermost element, and needs no scan.
   const known = list.isAsStored ? transaction.ledger.of(list.keyAddress) : undefined;
-  let end = (side === 'left' ? known?.from : known?.until) ?? endOf(list, side)?.name;
+  const { lastPush, log } = list.key;
+  const pushed = lastPush?.side === side && lastPush.logLength === log.length ? lastPush.name : undefined;
+  let end = pushed ?? (side === 'left' ? known?.from : known?.until) ?? endOf(list, side)?.name;
   for (const value of values) {
     const mark = transaction.mark();
     end = side === 'left' ? positionBetween(undefined, end, mark) : positionBetween(end, undefined, mark);
     list.put(end, value);
   }
+  list.key.lastPush = end && { side, name: end, logLength: log.length };
 }
 
 function pushes(side: Side, isForExisting: boolean): Run {

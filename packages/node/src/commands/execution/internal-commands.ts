@@ -6,7 +6,8 @@ import { type CommandSpec, noElements } from '../command-spec.ts';
 import { lastIdOf } from '../streams/stream.ts';
 import { REMOVAL_STEP } from './large-removals.ts';
 import { failure, NOTHING, type RespValue } from '../../resp/value.ts';
-import { declaredKeys, REPLY_ERROR, RUN_SCRIPT, SHIPPED_COUNT_AT } from '../scripts/shipping.ts';
+import { RUN_SCRIPT } from '../../shard/replica-contract.ts';
+import { declaredKeys, REPLY_ERROR, SHIPPED_COUNT_AT } from '../scripts/shipping.ts';
 
 /** Gives the next piece of a long reply, or drops the rest. */
 export const NEXT_PIECE = 'next-piece';

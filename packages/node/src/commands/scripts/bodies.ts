@@ -5,6 +5,7 @@ import type { Script } from '../../requests/script-cache.ts';
 import type { NodeServices } from '../../requests/services.ts';
 import { sha1Hex } from '../../runtime/node-mac.ts';
 import { Refused, TooMuch } from '../../shard/transaction-limits.ts';
+import type { Call } from '../command-spec.ts';
 
 const BODY_BYTES_MAX = 1024 * 1024;
 /** Only `no-writes` has an effect. The others are about states that a kvd node does not have. */
@@ -28,21 +29,28 @@ export function flagsOf(body: Buffer): readonly string[] | undefined {
   });
 }
 
+type Sender = Pick<Call, 'services' | 'session'>;
+
+/** Empty for the default user. A user that is deleted and created again gets another one. On the wire. */
+export function identityOf(user: Call['session']['user']): string {
+  return user === undefined ? '' : `${user.createdAt} ${user.name}`;
+}
+
 /** Returns the digest of a valid script. Throws Refused. */
-export function checkedDigest(services: NodeServices, body: Buffer): string {
+export function checkedDigest({ services, session }: Sender, body: Buffer): string {
   if (body.length > BODY_BYTES_MAX)
     throw new Refused(`ERR kvd: a script can have at most ${BODY_BYTES_MAX} bytes; pass data in its arguments`);
   const digest = sha1Hex(body);
   if (services.scripts.get(digest) !== undefined) return digest;
   flagsOf(body);
-  const problem = withinLimits(services, () => services.lua.compile({ digest, body }));
+  const problem = withinLimits(services, () => services.lua.compile({ digest, body }, identityOf(session.user)));
   if (problem !== undefined) throw new Refused(problem);
   return digest;
 }
 
 /** The script with this body, which is stored if it is new. Throws Refused. */
-export function scriptWithBody(services: NodeServices, body: Buffer): Script {
-  const digest = checkedDigest(services, body);
+export function scriptWithBody({ services, session }: Sender, body: Buffer): Script {
+  const digest = checkedDigest({ services, session }, body);
   return services.scripts.get(digest) ?? services.scripts.share(digest, body);
 }
 
@@ -56,6 +64,7 @@ export function withinLimits<Result>({ config }: NodeServices, work: () => Resul
       steps: `took more than ${config.scriptStepsMax} steps; give it less work, or raise script-max-steps`,
       memory: `needed more than ${config.scriptMemoryBytes} bytes of memory; give it less data, or raise script-max-memory-bytes`,
       stack: 'nested calls, tables or a pattern too deeply',
+      bounds: 'made the Lua interpreter fail; report it as a bug of kvd',
     }[error.limit];
     throw new TooMuch(`ERR kvd: the script ${cause}; nothing was done`);
   }

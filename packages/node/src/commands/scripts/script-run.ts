@@ -18,7 +18,7 @@ import { checkedPublish, isPublish, receiversOf } from '../pubsub/publish.ts';
 import { refusedByDesign } from '../refused.ts';
 import { REDIS_VERSION } from '../server/info.ts';
 import { timeReply } from '../server/server.ts';
-import { flagsOf, withinLimits } from './bodies.ts';
+import { flagsOf, identityOf, withinLimits } from './bodies.ts';
 import type { ScriptCall } from './shipping.ts';
 
 /** Where a script runs. */
@@ -71,8 +71,16 @@ function publishLater(args: readonly Buffer[], surroundings: Surroundings): Resp
   return receiversOf(surroundings.services, args);
 }
 
-export function interpreterFor({ scriptStepsMax, scriptMemoryBytes }: NodeServices['config']): Interpreter {
-  return new Interpreter({ steps: scriptStepsMax, memoryBytes: scriptMemoryBytes, redisVersion: REDIS_VERSION });
+export function interpreterFor(
+  { scriptStepsMax, scriptMemoryBytes }: NodeServices['config'],
+  onBusy: () => void,
+): Interpreter {
+  return new Interpreter({
+    steps: scriptStepsMax,
+    memoryBytes: scriptMemoryBytes,
+    redisVersion: REDIS_VERSION,
+    onBusy,
+  });
 }
 
 /** Throws TooMuch if the script exceeds a limit, and what `runOnKeys` throws. */
@@ -82,7 +90,8 @@ export function runScript(call: ScriptCall, surroundings: Surroundings): RespVal
   const promisesNoWrites = flagsOf(script.body)?.includes('no-writes');
   if (call.isReadOnly && promisesNoWrites === false) return WRITE_FLAG;
   const host = new Host(call, surroundings, call.isReadOnly || promisesNoWrites === true);
-  const bytes = withinLimits(services, () => services.lua.run(script, { keys, args, protocol, seed, host }));
+  const invocation = { user: identityOf(call.user), keys, args, protocol, seed, host };
+  const bytes = withinLimits(services, () => services.lua.run(script, invocation));
   return { kind: 'encoded', bytes };
 }
 
@@ -117,6 +126,10 @@ class Host implements ScriptHost {
 
   log(level: LogLevel, message: string): void {
     this.#surroundings.services.runtime.log(level, 'script-log', { script: this.#call.script.digest, text: message });
+  }
+
+  monotonicMs(): number {
+    return this.#surroundings.services.runtime.clock.monotonicMs();
   }
 
   /** A user that was deleted meanwhile has no rights. */

@@ -63,9 +63,9 @@ function runWithoutKeys(call: Call, seed: number): RespValue | NeedsSlot {
   }
 }
 
-function load({ services, args, reply }: Call): void {
+function load({ services, session, args, reply }: Call): void {
   const body = args[2] as Buffer;
-  const digest = checkedDigest(services, body);
+  const digest = checkedDigest({ services, session }, body);
   services.scripts.load(digest, body, () => reply(digest));
 }
 

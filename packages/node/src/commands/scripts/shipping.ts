@@ -10,13 +10,13 @@ import type { NodeServices } from '../../requests/services.ts';
 import { readInt64 } from '../../resp/decimal.ts';
 import { NOTHING } from '../../resp/value.ts';
 import type { Session } from '../../sessions/session.ts';
+import { RUN_SCRIPT } from '../../shard/replica-contract.ts';
 import { Refused } from '../../shard/transaction-limits.ts';
 import type { Call } from '../command-spec.ts';
 import { spells } from '../command-table.ts';
 import { integerOf } from '../common/arguments.ts';
-import { scriptWithBody } from './bodies.ts';
+import { identityOf, scriptWithBody } from './bodies.ts';
 
-export const RUN_SCRIPT = 'run-script';
 /** `reply-error text` takes the place of a script that cannot run. */
 export const REPLY_ERROR = 'reply-error';
 /** A coordinator rejects a request with this text, before it runs any of it. */
@@ -76,7 +76,7 @@ export function storeEarly(services: NodeServices, session: Session, name: strin
   const isLoad = name === 'script|load' && session.queued !== undefined;
   if (!isLoad && name !== 'eval' && name !== 'eval_ro') return;
   try {
-    scriptWithBody(services, command[isLoad ? 2 : 1] as Buffer);
+    scriptWithBody({ services, session }, command[isLoad ? 2 : 1] as Buffer);
   } catch (error) {
     // The command reports it when it runs.
     if (!(error instanceof Refused)) throw error;
@@ -90,7 +90,9 @@ export function scriptCallOf({ services, session }: Call, command: Command, seed
   const count = integerOf(command[COUNT_AT]);
   if (COUNT_AT + count >= command.length) throw new Refused("ERR Number of keys can't be greater than number of args");
   if (count < 0) throw new Refused("ERR Number of keys can't be negative");
-  const script = isByDigest(command) ? services.scripts.get(digestOf(source)) : scriptWithBody(services, source);
+  const script = isByDigest(command)
+    ? services.scripts.get(digestOf(source))
+    : scriptWithBody({ services, session }, source);
   if (script === undefined) throw new Refused(NO_SCRIPT);
   const isReadOnly = spells(name, 'eval_ro') || spells(name, 'evalsha_ro');
   const argsAt = COUNT_AT + 1 + count;
@@ -134,7 +136,7 @@ function encode({ script, isReadOnly, seed, user, keys, args }: ScriptCall, hasB
     hasBody ? script.body : NOTHING,
     isReadOnly ? READ_ONLY : NOTHING,
     Buffer.from(String(seed), 'latin1'),
-    user === undefined ? NOTHING : Buffer.from(`${user.createdAt} ${user.name}`),
+    Buffer.from(identityOf(user)),
     Buffer.from(String(keys.length), 'latin1'),
     ...keys,
     ...args,
