@@ -156,7 +156,7 @@ export class BackupReader implements AsyncDisposable {
     }
     const collection = { type, expiresAtMs: deadlineMsOf(value), laterSiblings: [] };
     const portable = (stored: () => Iterable<StoredElement>) =>
-      type === 'stream' ? () => elementsOfStored(stored) : stored;
+      type === 'stream' ? () => elementsOfStored(stored(), stored()) : stored;
     const kept: StoredElement[] = [];
     let bytes = 0;
     for (const element of this.#elements(records, address, header, type)) {

@@ -1,2 +1,3 @@
 /** What other kvd packages need from the node. Any release may change or remove these exports. */
+export { chunksOf, commandsToAdd, textOfScore } from './rdb/value-commands.ts';
 export { FORMAT_FILE, parseFormat } from './shard/directory-format.ts';

@@ -93,6 +93,12 @@ export async function fillWithEveryEncoding({ channel, say, hasFieldExpiry }: Re
     ...['list:large', 'hash:small', 'zset:large'].map((key) => ['PEXPIREAT', key, later]),
   ];
   await channel.sendAll(commands);
+  await channel.sendAll([
+    ...range(250).map((i) => ['XADD', 'stream', `${1 + i * 300}-${i % 3}`, i % 5 ? 'n' : 'other', `${i}`]),
+    ['XADD', 'stream', '18446744073709551615-7', ...texts.flatMap((text) => [BINARY, text])],
+  ]);
+  await say('XGROUP CREATE stream g 0; XREADGROUP GROUP g c COUNT 3 STREAMS stream >; XDEL stream 301-1');
+  await say('XGROUP CREATECONSUMER stream g idle; XGROUP CREATE stream:empty g $ MKSTREAM');
   if (hasFieldExpiry) {
     await say(
       `HSET fields:small a 1 b 2 c 3; HPEXPIREAT fields:small ${later} FIELDS 1 a; HEXPIRE fields:small 999 FIELDS 1 c`,
@@ -131,6 +137,7 @@ export async function contentsOf(port: number, databases = range(16)): Promise<R
 
 async function contentOf(channel: Channel, key: Buffer): Promise<unknown> {
   const type = String(await channel.send(['TYPE', key]));
+  if (type === 'stream') return streamOf(channel, key);
   const [command = 'TYPE', ...rest] = READS[type] ?? [];
   const reply = [await channel.send([command, key, ...rest])].flat() as Buffer[];
   let items = reply.map((item) => item.toString('latin1'));
@@ -147,4 +154,19 @@ async function contentOf(channel: Channel, key: Buffer): Promise<unknown> {
     return leftMs < 0 ? leftMs : expect.closeTo(Date.now() + leftMs, -4);
   });
   return { type, items, expiry };
+}
+
+async function streamOf(channel: Channel, key: Buffer) {
+  const groups = [];
+  for (const [, name, , , , , , lastId] of await channel.send(['XINFO', 'GROUPS', key])) {
+    const pending = await channel.send(['XPENDING', key, name, '-', '+', '1000000']);
+    const consumers = (await channel.send(['XINFO', 'CONSUMERS', key, name])).map(([, consumer]) => `${consumer}`);
+    groups.push([
+      `${name} ${lastId}`,
+      consumers.filter(Boolean),
+      pending.map(([id, owner, , count]) => `${id} ${owner} ${count}`),
+    ]);
+  }
+  const entries = (await channel.send(['XRANGE', key, '-', '+'])).flat(2).map((item) => item.toString('latin1'));
+  return { type: 'stream', entries, groups };
 }

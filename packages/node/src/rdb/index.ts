@@ -1,6 +1,7 @@
 /** `@kvd/node/rdb`: Redis's RDB files and DUMP payloads. It loads nothing else of the node. */
 export { NodeError } from '../errors.ts';
-export { buildDumpPayload, readDumpPayload } from './dump-payload.ts';
+export { readDumpPayload } from './dump-payload.ts';
+export { buildDumpPayload } from './payload-builder.ts';
 export type { ByteSource } from './rdb-cursor.ts';
 export { type RdbElement, type RdbValue, StringTooLarge, type ValueType } from './rdb-format.ts';
 export { checkRdb, type RdbEntry, type RdbSummary, readRdb } from './rdb-reader.ts';

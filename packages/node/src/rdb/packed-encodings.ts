@@ -45,7 +45,7 @@ export function* listpackEntries(bytes: Buffer): Generator<Buffer> {
   for (let header = cursor.byte(); header !== END; header = cursor.byte(), found++) {
     const start = cursor.position - 1;
     const entry = listpackEntry(cursor, header);
-    cursor.skip(backLengthBytes(cursor.position - start));
+    skipBackLength(cursor, cursor.position - start);
     yield entry;
   }
   close(cursor, count === found || count === COUNT_UNKNOWN, 'listpack');
@@ -61,12 +61,11 @@ function listpackEntry(cursor: RdbCursor, header: number): Buffer {
   return integerEntry(cursor, LISTPACK_INTEGER_BYTES[header]);
 }
 
-/** Seven bits per byte. All bounds but the first are one lower than they could be, as in Redis's listpack.c. */
-function backLengthBytes(length: number): number {
-  if (length <= 127) return 1;
-  if (length < 16_383) return 2;
-  if (length < 2_097_151) return 3;
-  return length < 268_435_455 ? 4 : 5;
+/** Seven bits per byte, the highest first. Redis puts a zero before a length whose bits are all set, and Valkey 9.1 does not. */
+function skipBackLength(cursor: RdbCursor, length: number): void {
+  let stored = cursor.byte() || cursor.byte() & 0x7f;
+  while (stored > 0 && stored < length) stored = stored * 0x80 + (cursor.byte() & 0x7f);
+  if (stored !== length) throw badRdb('an entry of a listpack has the wrong length');
 }
 
 /** width u32 | count u32 | the integers */

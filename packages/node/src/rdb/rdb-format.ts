@@ -9,8 +9,8 @@
 import type { Buffer } from 'node:buffer';
 import { NodeError } from '../errors.ts';
 
-/** Redis 7.4. */
-export const REDIS_VERSION_MAX = 12;
+/** Redis 8.8. */
+export const REDIS_VERSION_MAX = 14;
 /** Valkey 9, whose files begin with 'VALKEY' and three digits. Earlier releases write Redis's version 11. */
 export const VALKEY_VERSION = 80;
 
@@ -40,10 +40,16 @@ export const TYPE = {
   hashListpackWithExpiryEarly: 23,
   hashWithExpiry: 24,
   hashListpackWithExpiry: 25,
+  stream4: 26,
+  stream5: 27,
+  array: 28,
 } as const;
 
 export const OPCODE = {
+  /** Only in Valkey. */
   slotImport: 243,
+  /** Only in Redis. */
+  keyMetadata: 243,
   slotInfo: 244,
   function: 245,
   moduleAux: 247,
@@ -97,4 +103,9 @@ export function badRdb(problem: string): NodeError {
 
 export function isKnownVersion(version: number): boolean {
   return (version >= 1 && version <= REDIS_VERSION_MAX) || version === VALKEY_VERSION;
+}
+
+/** From the type 22 and the opcode 243 on, Valkey and Redis use the same numbers for different things. */
+export function isValkey(version: number): boolean {
+  return version >= VALKEY_VERSION;
 }

@@ -7,6 +7,7 @@ import {
   badRdb,
   CHECKSUM_BYTES,
   isKnownVersion,
+  isValkey,
   OPCODE,
   type RdbValue,
   REDIS_VERSION_MAX,
@@ -14,7 +15,7 @@ import {
   VALKEY_VERSION,
 } from './rdb-format.ts';
 import { readValue } from './rdb-values.ts';
-import { skipModuleValue } from './unsupported-values.ts';
+import { skipKeyMetadata, skipModuleValue } from './unsupported-values.ts';
 
 export type RdbEntry =
   | {
@@ -50,7 +51,10 @@ const CHECKED_AT_ONCE_BYTES = 1024 * 1024;
 /** `checkRdb` yields after this many keys and elements. */
 const CHECKED_AT_ONCE = 16_384;
 
-/** Does not compare the checksum: see `checkRdb`. Throws NodeError NODE_BAD_RDB. */
+/**
+ * A new version adds types and opcodes, and keeps the old ones. So a newer file is read unless it uses one of them.
+ * Does not compare the checksum: see `checkRdb`. Throws NodeError NODE_BAD_RDB.
+ */
 export function* readRdb(source: ByteSource, stringBytesMax: number): Generator<RdbEntry> {
   const cursor = new RdbCursor(source, stringBytesMax);
   const version = readVersion(cursor);
@@ -61,7 +65,9 @@ export function* readRdb(source: ByteSource, stringBytesMax: number): Generator<
     const checksum = stored?.some((byte) => byte !== 0) ? stored : undefined;
     yield { kind: 'end', checksum, checkedBytes, trailingBytes: cursor.bytesLeft };
   } catch (error) {
-    throw located(error, `near byte ${cursor.position} of ${source.sizeBytes}`);
+    const known = `up to ${REDIS_VERSION_MAX} (Redis 8.8) and ${VALKEY_VERSION} (Valkey 9)`;
+    const newer = isKnownVersion(version) ? '' : ` (it has RDB version ${version}, and kvd knows versions ${known})`;
+    throw located(error, `near byte ${cursor.position} of ${source.sizeBytes}${newer}`);
   }
 }
 
@@ -69,9 +75,7 @@ function readVersion(cursor: RdbCursor): number {
   const header = cursor.bytes(Math.min(HEADER_BYTES, cursor.bytesLeft)).toString('latin1');
   const digits = /^(?:REDIS0|VALKEY)(\d{3})$/.exec(header)?.[1];
   if (digits === undefined) throw badRdb('it does not begin with REDIS or VALKEY and a version');
-  if (isKnownVersion(Number(digits))) return Number(digits);
-  const known = `up to ${REDIS_VERSION_MAX} (Redis 7.4) and ${VALKEY_VERSION} (Valkey 9)`;
-  throw badRdb(`it has RDB version ${Number(digits)}, and kvd reads versions ${known}`);
+  return Number(digits);
 }
 
 function* readEntries(cursor: RdbCursor, version: number): Generator<RdbEntry> {
@@ -86,7 +90,10 @@ function* readEntries(cursor: RdbCursor, version: number): Generator<RdbEntry> {
     else if (code === OPCODE.moduleAux)
       yield { kind: 'extra', what: `the data of the module ${skipModuleValue(cursor)}` };
     else if (code === OPCODE.function) yield { kind: 'extra', what: `the function library ${libraryName(text())}` };
-    else if (!skipHint(cursor, code, version)) {
+    else if (code === OPCODE.keyMetadata && !isValkey(version)) {
+      skipKeyMetadata(cursor);
+      yield { kind: 'extra', what: 'the metadata that a module keeps with keys' };
+    } else if (!skipHint(cursor, code)) {
       yield { kind: 'key', database, key: cursor.string(), expiresAtMs, value: readValue(cursor, code, version) };
       expiresAtMs = undefined;
     }
@@ -98,12 +105,12 @@ function libraryName(code: string): string {
 }
 
 /** Passes what only matters to the server that loads the file. Returns false if the code is no such opcode. */
-function skipHint(cursor: RdbCursor, code: number, version: number): boolean {
+function skipHint(cursor: RdbCursor, code: number): boolean {
   if (code === OPCODE.resizeDatabase) cursor.skipLengths(2);
   else if (code === OPCODE.slotInfo) cursor.skipLengths(3);
   else if (code === OPCODE.idle) cursor.skipLengths(1);
   else if (code === OPCODE.frequency) cursor.skip(1);
-  else if (code === OPCODE.slotImport && version === VALKEY_VERSION) {
+  else if (code === OPCODE.slotImport) {
     cursor.skipString();
     cursor.repeat(() => cursor.skipLengths(2));
   } else return false;
@@ -121,7 +128,7 @@ export function* checkRdb(source: ByteSource, stringBytesMax: number): Generator
     if (entry.kind === 'aux') {
       if (/^aof-(?:base|preamble)$/.test(entry.name) && entry.value === '1') summary.isAofBase = true;
     } else if (entry.kind === 'extra') {
-      summary.extras.push(entry.what);
+      if (!summary.extras.includes(entry.what)) summary.extras.push(entry.what);
     } else if (entry.kind === 'end') {
       if (entry.checksum !== undefined) yield* compareChecksum(source, entry.checkedBytes, entry.checksum);
       if (entry.trailingBytes > 0 && !summary.isAofBase) throw badRdb(`${entry.trailingBytes} bytes follow its end`);

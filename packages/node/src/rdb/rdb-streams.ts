@@ -2,11 +2,13 @@
  * A stream in an RDB file or a DUMP payload.
  *
  *   stream   nodes | length | last ID | from type 19: first ID, greatest deleted ID, entries added | groups
+ *            | from type 26: the recent message IDs of idempotent producers, which kvd has no use for
  *   node     master ID | listpack: live count, deleted count, master fields, 0, entries
  *   entry    flags, ID as two differences to the master ID, fields and values or values alone, number of items
  *   group    name | last ID | from type 19: entries read | pending entries | consumers, each with the IDs that it owns
+ *            | from type 27: the pending IDs that XNACK has released
  */
-import type { Buffer } from 'node:buffer';
+import { Buffer } from 'node:buffer';
 import { listpackEntries } from './packed-encodings.ts';
 import type { RdbCursor } from './rdb-cursor.ts';
 import { badRdb, type RdbElement, TYPE } from './rdb-format.ts';
@@ -14,6 +16,7 @@ import {
   elementOfItem,
   ID_BYTES,
   idAt,
+  replayable,
   type StreamId,
   type StreamItem,
   streamId,
@@ -23,6 +26,8 @@ import {
 const TIME_BYTES = 8;
 const IS_DELETED = 1n;
 const HAS_MASTER_FIELDS = 2n;
+/** Redis reports this name as the owner of a released entry. */
+const NO_CONSUMER = Buffer.alloc(0);
 
 const corrupted = (): Error => badRdb('a stream is corrupted');
 
@@ -38,10 +43,25 @@ export function skipStream(cursor: RdbCursor, type: number): void {
     });
     cursor.repeat(() => {
       cursor.skipString();
-      cursor.skip(type === TYPE.stream3 ? 2 * TIME_BYTES : TIME_BYTES);
+      cursor.skip(type >= TYPE.stream3 ? 2 * TIME_BYTES : TIME_BYTES);
       cursor.skip(cursor.length() * ID_BYTES);
     });
+    if (type >= TYPE.stream5) cursor.skip(cursor.length() * ID_BYTES);
   });
+  if (type >= TYPE.stream4) skipProducers(cursor);
+}
+
+/** two settings | producers, each with its name and its pairs of message ID and entry ID | two counters */
+function skipProducers(cursor: RdbCursor): void {
+  cursor.skipLengths(2);
+  cursor.repeat(() => {
+    cursor.skipString();
+    cursor.repeat(() => {
+      cursor.skipString();
+      cursor.skipLengths(2);
+    });
+  });
+  cursor.skipLengths(2);
 }
 
 function skipNodes(cursor: RdbCursor): void {
@@ -76,14 +96,15 @@ export function* decodeStream(cursor: RdbCursor, type: number): Generator<RdbEle
     yield elementOfItem({ kind: 'group', group, lastId: id, entriesRead });
     for (const item of membersOf(cursor, type, group)) yield elementOfItem(item);
   }
-  let [found, topId] = [0n, 0n];
+  // Redis loads a stream whose length or counters disagree with its entries, so the entries decide.
+  const fitted = replayable();
+  let topId = 0n;
   for (const entry of entriesOf(nodes)) {
     if (entry.id <= topId) throw corrupted();
-    [found, topId] = [found + 1n, entry.id];
-    yield elementOfItem(entry);
+    topId = entry.id;
+    yield elementOfItem(fitted(entry));
   }
-  if (found !== length || topId > lastId) throw corrupted();
-  yield elementOfItem({ kind: 'counters', lastId, added, maxDeletedId });
+  yield elementOfItem(fitted({ kind: 'counters', lastId, added, maxDeletedId }));
 }
 
 /** A group's consumers, and then its pending entries by ID. */
@@ -92,15 +113,25 @@ function* membersOf(cursor: RdbCursor, type: number, group: Buffer): Generator<S
   cursor.repeat(() => {
     pending.set(idAt(cursor.bytes(ID_BYTES)), { deliveredAtMs: cursor.timeMs(), deliveries: cursor.bigLength() });
   });
-  for (let left = cursor.length(); left > 0; left--) {
-    const [consumer, seenAtMs] = [cursor.string(), cursor.timeMs()];
-    if (type === TYPE.stream3) cursor.skip(TIME_BYTES);
+  const readIdsOf = (consumer: Buffer): void =>
     cursor.repeat(() => {
       const owned = pending.get(idAt(cursor.bytes(ID_BYTES)));
       if (owned === undefined) throw corrupted();
       owned.consumer = consumer;
     });
-    yield { kind: 'consumer', group, consumer, seenAtMs };
+  let hasUnnamed = false;
+  for (let left = cursor.length(); left > 0; left--) {
+    const [consumer, seenAtMs] = [cursor.string(), cursor.timeMs()];
+    const activeAtMs = type >= TYPE.stream3 ? cursor.timeMs() : seenAtMs;
+    readIdsOf(consumer);
+    hasUnnamed ||= consumer.length === 0;
+    yield { kind: 'consumer', group, consumer, seenAtMs, activeAtMs };
+  }
+  if (type >= TYPE.stream5) {
+    // In kvd every pending entry has a consumer.
+    if (cursor.fork().length() > 0 && !hasUnnamed)
+      yield { kind: 'consumer', group, consumer: NO_CONSUMER, seenAtMs: 0 };
+    readIdsOf(NO_CONSUMER);
   }
   for (const [id, { consumer, deliveredAtMs, deliveries }] of pending) {
     if (consumer === undefined) throw corrupted();

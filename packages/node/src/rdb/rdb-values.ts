@@ -2,9 +2,9 @@
 import { Buffer } from 'node:buffer';
 import { intsetEntries, listpackEntries, ziplistEntries, zipmapEntries } from './packed-encodings.ts';
 import type { RdbCursor } from './rdb-cursor.ts';
-import { badRdb, type RdbElement, type RdbValue, TYPE, VALKEY_VERSION, type ValueType } from './rdb-format.ts';
+import { badRdb, isValkey, type RdbElement, type RdbValue, TYPE, type ValueType } from './rdb-format.ts';
 import { decodeStream, skipStream } from './rdb-streams.ts';
-import { skipModuleValue } from './unsupported-values.ts';
+import { skipArray, skipModuleValue } from './unsupported-values.ts';
 
 interface Layout {
   readonly type: ValueType;
@@ -25,7 +25,11 @@ const SPECIAL_SCORES: Readonly<Record<number, number>> = { 253: Number.NaN, 254:
 /** Passes the value at the cursor, and returns it undecoded. Throws NodeError NODE_BAD_RDB. */
 export function readValue(cursor: RdbCursor, type: number, version: number): RdbValue {
   if (type === TYPE.module) return { type: 'unsupported', what: `a value of the module ${skipModuleValue(cursor)}` };
-  const layout = version === VALKEY_VERSION && type >= TYPE.hashWithExpiryEarly ? VALKEY_LAYOUTS[type] : LAYOUTS[type];
+  if (type === TYPE.array && !isValkey(version)) {
+    skipArray(cursor);
+    return { type: 'unsupported', what: 'an array' };
+  }
+  const layout = isValkey(version) && type >= TYPE.hashWithExpiryEarly ? VALKEY_LAYOUTS[type] : LAYOUTS[type];
   if (layout === undefined) throw badRdb(`the value type ${type} is unknown`);
   const start = cursor.fork();
   layout.skip(cursor);
@@ -170,6 +174,8 @@ const LAYOUTS: Readonly<Record<number, Layout>> = {
   [TYPE.stream]: stream(TYPE.stream),
   [TYPE.stream2]: stream(TYPE.stream2),
   [TYPE.stream3]: stream(TYPE.stream3),
+  [TYPE.stream4]: stream(TYPE.stream4),
+  [TYPE.stream5]: stream(TYPE.stream5),
   [TYPE.hashWithExpiryEarly]: expiringFields(0),
   [TYPE.hashWithExpiry]: afterEarliestExpiry((earliestMs) => expiringFields(earliestMs - 1)),
   [TYPE.hashListpackWithExpiryEarly]: packed('hash', listpackEntries, packedExpiringField),

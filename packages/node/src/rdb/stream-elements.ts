@@ -16,7 +16,14 @@ export const ID_MAX: StreamId = 2n ** 128n - 1n;
 
 export type StreamItem =
   | { readonly kind: 'group'; readonly group: Buffer; readonly lastId: StreamId; readonly entriesRead: bigint }
-  | { readonly kind: 'consumer'; readonly group: Buffer; readonly consumer: Buffer; readonly seenAtMs: number }
+  | {
+      readonly kind: 'consumer';
+      readonly group: Buffer;
+      readonly consumer: Buffer;
+      readonly seenAtMs: number;
+      /** When it last got an entry, or -1 for never. @default seenAtMs */
+      readonly activeAtMs?: number;
+    }
   | {
       readonly kind: 'pending';
       readonly group: Buffer;
@@ -126,7 +133,7 @@ function fieldsOf(item: StreamItem): Parameters<typeof pack>[0] {
     case 'group':
       return [item.group, bytesOfId(item.lastId), item.entriesRead];
     case 'consumer':
-      return [item.group, item.consumer, item.seenAtMs];
+      return [item.group, item.consumer, item.seenAtMs, item.activeAtMs ?? item.seenAtMs];
     case 'pending':
       return [item.group, bytesOfId(item.id), item.consumer, item.deliveredAtMs, item.deliveries];
     case 'entry':
@@ -142,8 +149,10 @@ export function itemOfElement({ name, value }: RdbElement): StreamItem {
   switch (kind) {
     case 'group':
       return { kind, group: from.bytes(), lastId: from.id(), entriesRead: from.integer() };
-    case 'consumer':
-      return { kind, group: from.bytes(), consumer: from.bytes(), seenAtMs: from.number() };
+    case 'consumer': {
+      const [group, consumer, seenAtMs] = [from.bytes(), from.bytes(), from.number()];
+      return { kind, group, consumer, seenAtMs, activeAtMs: from.hasMore ? from.number() : seenAtMs };
+    }
     case 'pending': {
       const [group, id, consumer] = [from.bytes(), from.id(), from.bytes()];
       return { kind, group, id, consumer, deliveredAtMs: from.number(), deliveries: from.integer() };

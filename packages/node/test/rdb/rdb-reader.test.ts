@@ -62,13 +62,25 @@ describe('a value', () => {
   it.each(SAMPLES)('%s is decoded, as often as asked, and survives a rebuild', (_, encoded, type, elements) => {
     const value = readDumpPayload(payloadOf(encoded), STRING_BYTES_MAX);
     expect([value.type, elementsOf(value), elementsOf(value)]).toEqual([type, elements, elements]);
-    if (value.type === 'unsupported' || value.type === 'stream') return;
+    if (value.type === 'unsupported') return;
     expect(elementsOf(readDumpPayload(buildDumpPayload(value.type, [...value.elements()]), 100))).toEqual(elements);
   });
 
   it('of type 22 has another layout in Valkey 9', () => {
     const encoded = bytes(22, 2, string('f'), string('v'), little(5, 8), string('g'), string('w'), little(-1, 8));
     expect(elementsOf(readDumpPayload(payloadOf(encoded, 80), 100))).toEqual(['f=v@5', 'g=w']);
+  });
+
+  it.each([
+    [16_383, [0x7f, 0xff]],
+    [16_383, [0, 0xff, 0xff]],
+    [2_097_151, [0x7f, 0xff, 0xff]],
+    [2_097_151, [0, 0xff, 0xff, 0xff]],
+  ])('with a listpack entry of %i bytes may store that length as %j', (size, backLength) => {
+    const text = 'x'.repeat(size - 5);
+    const entries = bytes(0xf0, little(text.length, 4), text, ...backLength, 7, 1, 255);
+    const set = bytes(20, string(little(entries.length + 6, 4), little(2, 2), entries));
+    expect(elementsOf(readDumpPayload(payloadOf(set), STRING_BYTES_MAX))).toEqual([`${text}=`, '7=']);
   });
 
   it('is not decompressed beyond the limit, or beyond what its input could yield', () => {
@@ -90,12 +102,21 @@ describe('a file', () => {
     expect(check(FILE)).toEqual({ keys: SAMPLES.length, hasFieldExpiry: true, isAofBase: false, extras });
   });
 
+  it('names the metadata of modules once, and reads the keys that carry it', () => {
+    const key = (name) => bytes(243, 1, 'spec', 5, string('data'), 0, 0, string(name), string('v'));
+    const summary = check(withChecksum(bytes('REDIS0013', key('a'), key('b'), 255)));
+    expect(summary).toMatchObject({ keys: 2, extras: ['the metadata that a module keeps with keys'] });
+  });
+
   it('needs no checksum before version 5, or if its writer computed none', () => {
     expect([bytes('REDIS0004', 255), bytes(CONTENT, little(0, 8))].map(outcomeOf)).toEqual(['valid', 'valid']);
   });
 
-  it('is refused if it is too new, or if more follows its end', () => {
-    expect(() => check(withChecksum(bytes('REDIS0013', 255)))).toThrow('RDB version 13');
+  it('is refused if it uses a newer encoding, or if more follows its end', () => {
+    expect(check(withChecksum(bytes('REDIS0017', 0, string('k'), string('v'), 255))).keys).toBe(1);
+    expect(() => check(withChecksum(bytes('REDIS0017', 35, string('k'), 255)))).toThrow(
+      /35 is unknown.*RDB version 17/,
+    );
     expect(() => check(bytes(FILE, '*1'))).toThrow('2 bytes follow its end');
   });
 

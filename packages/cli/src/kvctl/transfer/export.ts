@@ -1,4 +1,5 @@
 /** `kvctl export`: the keys of a cluster as Redis commands, or as lines of JSON. */
+import { commandsToAdd, textOfScore } from '@kvd/node/internal';
 import { EXIT_CODES } from '../../exit-codes.ts';
 import { formatJson, jsonBytesAs, printable } from '../../output.ts';
 import type { Terminal } from '../../terminal.ts';
@@ -7,7 +8,7 @@ import { encodeCommand } from './channel.ts';
 import { ALL_DATABASES, ClusterClient } from './cluster-client.ts';
 import { readKey, type StoredKey, scanCluster } from './cluster-reader.ts';
 import { Job } from './job.ts';
-import { batchesOf, commandsToAdd, type Element, type KeyName, textOfScore } from './key-data.ts';
+import { batchesOf, type Element, type KeyName } from './key-data.ts';
 import { isMarked, isMarker } from './loading-marker.ts';
 import { jsonOfStream } from './streams.ts';
 

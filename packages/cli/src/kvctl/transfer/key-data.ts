@@ -1,7 +1,6 @@
 /** A key with its contents, on its way between stores, and the Redis commands that write it. */
+import { chunksOf } from '@kvd/node/internal';
 import { type RdbElement, StringTooLarge, type ValueType } from '@kvd/node/rdb';
-import type { Command } from './channel.ts';
-import { commandsOfStream } from './streams.ts';
 
 export type Element = RdbElement;
 
@@ -28,9 +27,6 @@ export const PROBLEMS_NAMED_MAX = 10_000;
 export const STRING_BYTES_MAX = 128 * 1024 * 1024;
 /** What an element costs in memory besides its bytes. */
 const ELEMENT_OVERHEAD_BYTES = 256;
-/** kvd runs a longer command in steps of this many arguments anyway. */
-const CHUNK_ELEMENTS = 500;
-const CHUNK_BYTES = 256 * 1024;
 /** kvd's latest expiry time. Redis allows later ones, all over 285 000 years away. */
 const EXPIRY_MS_MAX = 2 ** 53 - 2;
 
@@ -41,24 +37,6 @@ export function idOf({ database, key }: KeyName): string {
 
 export function cappedExpiry(atMs: number): number {
   return Math.min(atMs, EXPIRY_MS_MAX);
-}
-
-export function textOfScore(score: number): string {
-  return Number.isFinite(score) ? String(score) : score > 0 ? 'inf' : '-inf';
-}
-
-export function* chunksOf(elements: Iterable<Element>): Generator<Element[]> {
-  let chunk: Element[] = [];
-  let sizeBytes = 0;
-  for (const element of elements) {
-    if (chunk.length === CHUNK_ELEMENTS || sizeBytes >= CHUNK_BYTES) {
-      yield chunk;
-      [chunk, sizeBytes] = [[], 0];
-    }
-    chunk.push(element);
-    sizeBytes += element.name.length + element.value.length;
-  }
-  if (chunk.length > 0) yield chunk;
 }
 
 /** The memory that work on a key takes. It holds one chunk at a time, and the first is taken as typical. */
@@ -74,28 +52,4 @@ export function heldBytesOf(data: KeyData): number {
 
 export function* batchesOf<Item>(items: readonly Item[], size: number): Generator<readonly Item[]> {
   for (let from = 0; from < items.length; from += size) yield items.slice(from, from + size);
-}
-
-/** The commands that append a chunk to a key, or set a string. */
-export function commandsToAdd(key: Buffer, type: ValueType, chunk: readonly Element[]): Command[] {
-  switch (type) {
-    case 'string':
-      return chunk.map(({ value }) => ['SET', key, value]);
-    case 'list':
-      return [['RPUSH', key, ...chunk.map(({ value }) => value)]];
-    case 'set':
-      return [['SADD', key, ...chunk.map(({ name }) => name)]];
-    case 'zset':
-      return [['ZADD', key, ...chunk.flatMap(({ name, score = 0 }) => [textOfScore(score), name])]];
-    case 'stream':
-      return chunk.flatMap((element) => commandsOfStream(key, element));
-    case 'hash':
-      return [['HSET', key, ...chunk.flatMap(({ name, value }) => [name, value])], ...fieldExpiries(key, chunk)];
-  }
-}
-
-function fieldExpiries(key: Buffer, chunk: readonly Element[]): Command[] {
-  return chunk.flatMap(({ name, expiresAtMs }) =>
-    expiresAtMs === undefined ? [] : [['HPEXPIREAT', key, String(expiresAtMs), 'FIELDS', '1', name]],
-  );
 }

@@ -3,13 +3,14 @@
  * chunk by chunk, while a marker key says that it is incomplete. Every attempt starts from the beginning, so a retry
  * never appends twice.
  */
+import { chunksOf, commandsToAdd } from '@kvd/node/internal';
 import { buildDumpPayload, StringTooLarge } from '@kvd/node/rdb';
 import { ErrorReply } from '../wire.ts';
 import type { Channel, Command } from './channel.ts';
 import { type ClusterClient, DATABASES, isUncertain } from './cluster-client.ts';
 import { readKey } from './cluster-reader.ts';
 import { Fingerprint } from './fingerprint.ts';
-import { cappedExpiry, chunksOf, commandsToAdd, type Element, type KeyData } from './key-data.ts';
+import { cappedExpiry, type Element, type KeyData } from './key-data.ts';
 import { isMarked, markerOf, unlessForbidden } from './loading-marker.ts';
 import { isCounters } from './streams.ts';
 

@@ -1,4 +1,4 @@
-/** Streams on their way between stores: how to read one from a cluster, write it with commands, and show it as JSON. */
+/** Streams on their way between stores: how to read one from a cluster, compare it, and show it as JSON. */
 import {
   elementOfItem,
   itemOfElement,
@@ -16,48 +16,12 @@ import type { Command } from './channel.ts';
 type Ask = (command: Command) => Promise<unknown>;
 
 const PAGE_ITEMS = 200;
-/** XSETID cannot create a stream, and a group can. */
-const SCRATCH_GROUP = 'kvd:loading';
-
-/** The commands that append one element. They work on Redis 7 too. */
-export function commandsOfStream(key: Buffer, element: RdbElement): Command[] {
-  const item = itemOfElement(element);
-  switch (item.kind) {
-    case 'group':
-      return [
-        ['XGROUP', 'CREATE', key, item.group, textOfId(item.lastId), 'MKSTREAM', 'ENTRIESREAD', `${item.entriesRead}`],
-      ];
-    case 'consumer':
-      return [['XGROUP', 'CREATECONSUMER', key, item.group, item.consumer]];
-    case 'pending': {
-      // XCLAIM needs the entry, which may have been deleted. The stream is still empty, so a placeholder can stand in.
-      const id = textOfId(item.id);
-      const state = ['TIME', `${item.deliveredAtMs}`, 'RETRYCOUNT', `${item.deliveries}`, 'FORCE', 'JUSTID'];
-      return [
-        ['XADD', key, id, '', ''],
-        ['XCLAIM', key, item.group, item.consumer, '0', id, ...state],
-        ['XTRIM', key, 'MAXLEN', '0'],
-        ['XSETID', key, '0-0'],
-      ];
-    }
-    case 'entry':
-      return [['XADD', key, textOfId(item.id), ...item.fields]];
-    case 'counters': {
-      const deleted = item.maxDeletedId > item.lastId ? [] : ['MAXDELETEDID', textOfId(item.maxDeletedId)];
-      return [
-        ['XGROUP', 'CREATE', key, SCRATCH_GROUP, '$', 'MKSTREAM'],
-        ['XGROUP', 'DESTROY', key, SCRATCH_GROUP],
-        ['XSETID', key, textOfId(item.lastId), 'ENTRIESADDED', `${item.added}`, ...deleted],
-      ];
-    }
-  }
-}
 
 /** The element without what a copy cannot reproduce exactly: times, and the count from which a group's lag follows. */
 export function comparableOf(element: RdbElement): RdbElement {
   const item = itemOfElement(element);
   if (item.kind === 'group') return elementOfItem({ ...item, entriesRead: UNKNOWN_COUNT });
-  if (item.kind === 'consumer') return elementOfItem({ ...item, seenAtMs: 0 });
+  if (item.kind === 'consumer') return elementOfItem({ ...item, seenAtMs: 0, activeAtMs: 0 });
   return item.kind === 'pending' ? elementOfItem({ ...item, deliveredAtMs: 0 }) : element;
 }
 

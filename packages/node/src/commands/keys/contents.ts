@@ -12,7 +12,7 @@ import { NOTHING } from '../../resp/value.ts';
  * in memory about eight times.
  */
 const RECORD_BYTES_MAX = 1024;
-/** An upper bound on the bytes that DUMP adds to each element. */
+/** What each element counts besides its name and value. */
 const PART_OVERHEAD_BYTES = 32;
 
 /** All that a key holds, without its deadline. */
@@ -33,12 +33,16 @@ export interface Content {
 export function mayCopy(transaction: Transaction, name: Uint8Array, value: Uint8Array): void {
   const isFirst = transaction.copiedBytes === 0;
   transaction.copiedBytes += name.length + value.length + PART_OVERHEAD_BYTES;
-  const bytesMax = transaction.changesMax * RECORD_BYTES_MAX;
-  if (isFirst || transaction.copiedBytes <= bytesMax) return;
+  const refusal = isFirst ? undefined : refusalOfSize(transaction, transaction.copiedBytes);
+  if (refusal !== undefined) throw new TooMuch(refusal);
+}
+
+/** The error if a key of this size may not be held in memory. */
+export function refusalOfSize({ changesMax }: Transaction, sizeBytes: number): string | undefined {
+  const bytesMax = changesMax * RECORD_BYTES_MAX;
+  if (sizeBytes <= bytesMax) return undefined;
   const most = `${Math.floor(bytesMax / 1024 / 1024)} MB`;
-  throw new TooMuch(
-    `ERR kvd: RENAME, COPY, DUMP and RESTORE take keys of at most ${most} here, those of a transaction together; nothing was done`,
-  );
+  return `ERR kvd: RENAME, COPY, DUMP and RESTORE take keys of at most ${most} here, those of a transaction together; nothing was done`;
 }
 
 /** Reads a key so that it can be written elsewhere. Throws Refused if it is too large to be written as one. */

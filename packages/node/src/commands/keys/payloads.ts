@@ -1,6 +1,6 @@
 /**
- * The payloads of DUMP and RESTORE. DUMP writes kvd's own format, and RESTORE reads that and Redis's. A checksum only
- * detects accidents, so RESTORE checks everything that other commands later rely on.
+ * Decodes the payloads of RESTORE. A checksum only detects accidents, so everything that other commands later rely on is
+ * checked. Besides Redis's format it reads the one that DUMP wrote up to release 0.2.0:
  *
  *   'KVD' | format u8 | type u8 | count u32 | per element: length u32, name, deadline f64 (0: none), length u32, value | check u32
  */
@@ -9,7 +9,7 @@ import { KEY_TYPES, type KeyType, murmur3 } from '@kvd/replication';
 import { NodeError } from '../../errors.ts';
 import { isDumpPayload, readDumpPayload } from '../../rdb/dump-payload.ts';
 import { RdbCursor, sourceOfBuffer } from '../../rdb/rdb-cursor.ts';
-import { type RdbElement, StringTooLarge } from '../../rdb/rdb-format.ts';
+import { type RdbValue, StringTooLarge } from '../../rdb/rdb-format.ts';
 import { Refused } from '../../shard/transaction-limits.ts';
 import type { Transaction } from '../../shard/transaction.ts';
 import { isPosition, positionBetween } from '../collections/list-positions.ts';
@@ -19,6 +19,7 @@ import { checkStored, storedOfElement } from '../streams/conversion.ts';
 import { type Content, mayCopy } from './contents.ts';
 
 type Element = Content['elements'][number];
+export type RedisValue = Exclude<RdbValue, { readonly type: 'unsupported' }>;
 
 interface Decoded {
   readonly type: KeyType;
@@ -33,49 +34,40 @@ const BAD_DATA = 'ERR Bad data format';
 const PACKED_BYTES_MAX = 16 * 1024 * 1024;
 const DEADLINE_MS_MAX = 2 ** 53 - 2;
 
-export function payloadOf(content: Content): Buffer {
-  const sized = (bytes: Buffer): readonly Buffer[] => [wordOf(bytes.length), bytes];
-  const elements = content.elements.flatMap(({ name, value, deadlineMs = 0 }) => {
-    const deadline = Buffer.allocUnsafe(8);
-    deadline.writeDoubleBE(deadlineMs);
-    return [...sized(name), deadline, ...sized(value)];
-  });
-  const type = Buffer.from([KEY_TYPES.indexOf(content.type)]);
-  const payload = Buffer.concat([MAGIC, type, wordOf(content.elements.length), ...elements]);
-  return Buffer.concat([payload, checkOf(payload)]);
-}
-
-function wordOf(value: number): Buffer {
-  const bytes = Buffer.allocUnsafe(4);
-  bytes.writeUInt32BE(value);
-  return bytes;
-}
-
-function checkOf(payload: Buffer): Buffer {
-  return wordOf(murmur3(payload, payload.length, 0)[0]);
-}
-
 /** Counts each element against the transaction's limits as it is decoded. Throws Refused. */
 export function contentOfPayload(transaction: Transaction, payload: Buffer): Content {
   const { valueBytesMax } = transaction;
+  const decoded = isOwnFormat(payload) ? decodeOwn(payload) : decodeRedis(transaction, payload);
+  const elements: Element[] = [];
+  for (const element of checked(decoded, valueBytesMax)) {
+    transaction.mayChange(elements.push(element));
+    mayCopy(transaction, element.name, element.value);
+  }
+  if (elements.length === 0 || (decoded.type === 'string' && elements.length > 1)) throw new Refused(BAD_DATA);
+  return { type: decoded.type, elements };
+}
+
+export function isOwnFormat(payload: Buffer): boolean {
+  return payload.subarray(0, MAGIC.length).equals(MAGIC);
+}
+
+/** Yields the elements that are valid, and throws Refused at the first that is not. */
+export function* checked({ type, elements }: Decoded, valueBytesMax: number): Generator<Element> {
   try {
-    const isOwn = payload.subarray(0, MAGIC.length).equals(MAGIC);
-    const { type, elements } = isOwn ? decodeOwn(payload) : decodeRedis(transaction, payload);
-    const checked: Element[] = [];
     for (const element of elements) {
-      const { name, value } = element;
-      const sizeBytes = Math.max(name.length, value.length);
+      const sizeBytes = Math.max(element.name.length, element.value.length);
       if (sizeBytes > valueBytesMax) refuse(valueTooLarge(sizeBytes, valueBytesMax));
       checkElement(type, element);
-      transaction.mayChange(checked.push(element));
-      mayCopy(transaction, name, value);
+      yield element;
     }
-    if (checked.length === 0 || (type === 'string' && checked.length > 1)) throw new Refused(BAD_DATA);
-    return { type, elements: checked };
   } catch (error) {
     if (error instanceof StringTooLarge) refuse(valueTooLarge(error.sizeBytes, valueBytesMax));
-    throw error instanceof NodeError && error.code === 'NODE_BAD_RDB' ? new Refused(BAD_DATA) : error;
+    throw asRefusal(error);
   }
+}
+
+function asRefusal(error: unknown): unknown {
+  return error instanceof NodeError && error.code === 'NODE_BAD_RDB' ? new Refused(BAD_DATA) : error;
 }
 
 function checkElement(type: KeyType, { name, value, deadlineMs }: Element): void {
@@ -90,7 +82,8 @@ function checkElement(type: KeyType, { name, value, deadlineMs }: Element): void
 function decodeOwn(bytes: Buffer): Decoded {
   const payload = bytes.subarray(0, -CHECK_BYTES);
   const type = KEY_TYPES[payload[MAGIC.length] as number];
-  if (type === undefined || !checkOf(payload).equals(bytes.subarray(-CHECK_BYTES))) throw new Refused(BAD_PAYLOAD);
+  if (type === undefined || murmur3(payload, payload.length, 0)[0] !== bytes.readUInt32BE(payload.length))
+    throw new Refused(BAD_PAYLOAD);
   return { type, elements: ownElements(new RdbCursor(sourceOfBuffer(payload.subarray(MAGIC.length + 1)))) };
 }
 
@@ -107,18 +100,31 @@ function* ownElements(cursor: RdbCursor): Generator<Element> {
 function decodeRedis(transaction: Transaction, payload: Buffer): Decoded {
   transaction.budget.work(payload.length);
   if (!isDumpPayload(payload)) throw new Refused(BAD_PAYLOAD);
-  const value = readDumpPayload(payload, Math.max(transaction.valueBytesMax, PACKED_BYTES_MAX));
-  if (value.type === 'unsupported')
-    throw new Refused(`ERR kvd: the payload holds ${value.what}, which kvd cannot store`);
-  return { type: value.type, elements: redisElements(transaction, value.type, value.elements()) };
+  return storedForm(redisValueOf(payload, transaction.valueBytesMax), () => transaction.mark());
 }
 
-function* redisElements(transaction: Transaction, type: KeyType, elements: Iterable<RdbElement>): Generator<Element> {
+/** Does not compare the checksum. Throws Refused. */
+export function redisValueOf(payload: Buffer, valueBytesMax: number): RedisValue {
+  try {
+    const value = readDumpPayload(payload, Math.max(valueBytesMax, PACKED_BYTES_MAX));
+    if (value.type !== 'unsupported') return value;
+    throw new Refused(`ERR kvd: the payload holds ${value.what}, which kvd cannot store`);
+  } catch (error) {
+    throw asRefusal(error);
+  }
+}
+
+/** `mark` returns the unique bytes for the name of a list item or stream entry. */
+export function storedForm(value: RedisValue, mark: () => Buffer): Decoded {
+  return { type: value.type, elements: storedElements(value, mark) };
+}
+
+function* storedElements({ type, elements }: RedisValue, mark: () => Buffer): Generator<Element> {
   let position: Buffer | undefined;
-  for (const element of elements) {
+  for (const element of elements()) {
     const { score, expiresAtMs } = element;
-    const { name, value } = type === 'stream' ? storedOfElement(element, () => transaction.mark()) : element;
-    if (type === 'list') position = positionBetween(position, undefined, transaction.mark());
+    const { name, value } = type === 'stream' ? storedOfElement(element, mark) : element;
+    if (type === 'list') position = positionBetween(position, undefined, mark());
     const stored = score === undefined ? value : Buffer.from(textOfScore(score));
     yield { name: position ?? name, value: stored, deadlineMs: expiresAtMs };
   }

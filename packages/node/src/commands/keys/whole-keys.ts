@@ -6,9 +6,9 @@ import { Refused, WRONG_TYPE } from '../../shard/transaction-limits.ts';
 import type { Run, Transaction } from '../../shard/transaction.ts';
 import type { CommandSpec } from '../command-spec.ts';
 import { contentOf, deadlineOf, write } from './contents.ts';
-import { contentOfPayload, payloadOf } from './payloads.ts';
-import { expiryTime, TIME_UNITS } from '../common/expiry-options.ts';
-import { int64Of, integerOf, isFloat, optionName, SYNTAX } from '../common/arguments.ts';
+import { dump } from './dump.ts';
+import { restore, withLargeRestores } from './restore.ts';
+import { integerOf, isFloat, optionName, SYNTAX } from '../common/arguments.ts';
 import { positionBetween } from '../collections/list-positions.ts';
 import { keysWithStore } from '../execution/over-keys.ts';
 import { coordinatedFamily } from '../spec-builders.ts';
@@ -53,33 +53,6 @@ const copy: Run = (transaction, args) => {
   if (content === undefined || (!replaces && transaction.typeOf(to) !== undefined)) return 0;
   write(transaction, to, content, deadlineOf(transaction, from));
   return 1;
-};
-
-const dump: Run = (transaction, args) => {
-  const content = contentOf(transaction, args[1] as Buffer);
-  return content === undefined ? null : payloadOf(content);
-};
-
-/** RESTORE key ttl payload [REPLACE] [ABSTTL] [IDLETIME seconds] [FREQ frequency]. */
-const restore: Run = (transaction, args) => {
-  const [, key, ttl, payload] = args as readonly [Buffer, Buffer, Buffer, Buffer];
-  let [replaces, isAbsolute] = [false, false];
-  for (let i = 4; i < args.length; i++) {
-    const option = optionName(args[i]);
-    if (option === 'REPLACE') replaces = true;
-    else if (option === 'ABSTTL') isAbsolute = true;
-    else if ((option === 'IDLETIME' || option === 'FREQ') && args[i + 1] !== undefined) i++;
-    else throw new Refused(SYNTAX);
-  }
-  if (!replaces && transaction.typeOf(key) !== undefined) throw new Refused('BUSYKEY Target key name already exists.');
-  const given = int64Of(ttl);
-  if (given < 0n) throw new Refused('ERR Invalid TTL value, must be >= 0');
-  const atMs = expiryTime(ttl, isAbsolute ? TIME_UNITS.PXAT : TIME_UNITS.PX, transaction.livesFromMs(), 'restore');
-  const content = contentOfPayload(transaction, payload);
-  const deadlineMs = given === 0n ? undefined : atMs;
-  if (deadlineMs !== undefined && deadlineMs <= transaction.nowMs) transaction.delete(key);
-  else write(transaction, key, content, deadlineMs);
-  return OK;
 };
 
 interface SortWanted {
@@ -221,7 +194,7 @@ export const WHOLE_KEY_COMMANDS: readonly CommandSpec[] = [
   writes('renamenx', 3, rename(true), { ...MOVES, flags: ['write', 'fast'] }),
   writes('copy', -3, copy, { lastKey: 2 }),
   reads('dump', 2, dump),
-  writes('restore', -4, restore, { categories: ['dangerous'], keyFlags: ['OW', 'update'] }),
+  withLargeRestores(writes('restore', -4, restore, { categories: ['dangerous'], keyFlags: ['OW', 'update'] })),
   writes('sort', -2, sort, {
     flags: ['write', 'denyoom', 'movablekeys'],
     categories: SORTS,

@@ -54,7 +54,10 @@ export function storedOfElement(element: RdbElement, mark: () => Buffer): Stored
       return { name: nameOf(KIND.group, item.group), value };
     }
     case 'consumer':
-      return { name: nameInGroup(KIND.consumer, item.group, item.consumer), value: pack([item.seenAtMs]) };
+      return {
+        name: nameInGroup(KIND.consumer, item.group, item.consumer),
+        value: pack([item.seenAtMs, item.activeAtMs ?? item.seenAtMs]),
+      };
     case 'pending':
       return { name: nameInGroup(KIND.pending, item.group, bytesOfId(item.id)), value: encodePending(item) };
   }
@@ -79,15 +82,15 @@ function groupOf(name: Buffer): Buffer {
   return new Unpacker(name.subarray(1)).bytes();
 }
 
-/** `stored` yields the stream's elements in name order, and is called twice. */
-export function* elementsOfStored(stored: () => Iterable<Stored>): Generator<RdbElement> {
+/** Both are in name order. Of `state`, all but the entries are used, and of `entries` only those. */
+export function* elementsOfStored(state: Iterable<Stored>, entries: Iterable<Stored>): Generator<RdbElement> {
   const fitted = replayable();
-  for (const item of itemsOfStored(stored)) yield elementOfItem(fitted(item));
+  for (const item of itemsOfStored(state, entries)) yield elementOfItem(fitted(item));
 }
 
-function* itemsOfStored(stored: () => Iterable<Stored>): Generator<StreamItem> {
+function* itemsOfStored(stored: Iterable<Stored>, entries: Iterable<Stored>): Generator<StreamItem> {
   const byKind: Stored[][] = Object.values(KIND).map(() => []);
-  for (const element of stored()) if (element.name[0] !== KIND.entry) byKind[element.name[0] as number]?.push(element);
+  for (const element of stored) if (element.name[0] !== KIND.entry) byKind[element.name[0] as number]?.push(element);
   const all = (kind: number): readonly Stored[] => byKind[kind] as Stored[];
   const ofWriters = all(KIND.counters).filter(({ name }) => name.length > 1);
   const writers = new Map(ofWriters.map(({ name, value }) => [name.toString('latin1', 1), decodeWriter(value)]));
@@ -102,7 +105,7 @@ function* itemsOfStored(stored: () => Iterable<Stored>): Generator<StreamItem> {
       yield { kind: 'consumer', group, consumer: name.subarray(consumerAt), ...decodeConsumer(value) };
     for (const { name, value } of own(KIND.pending)) yield { kind: 'pending', group, ...decodePending(name, value) };
   }
-  for (const { name, value } of stored()) {
+  for (const { name, value } of entries) {
     if (name[0] !== KIND.entry) break;
     yield { kind: 'entry', ...decodeEntry(name, value) };
   }

@@ -1,9 +1,9 @@
 /** RESTORE of payloads in Redis's format and in kvd's own, well formed or not. */
-import { murmur3 } from '@kvd/replication';
+import { KEY_TYPES, murmur3 } from '@kvd/replication';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { RawClient } from '../../../../../test/integration/support/raw-resp.ts';
 import { startSingleNode } from '../../../../../test/integration/support/single-node.ts';
-import { bytes, length, mutated, payloadOf, SAMPLES, seeded, string } from '../../rdb/samples.ts';
+import { bytes, length, little, mutated, payloadOf, SAMPLES, seeded, string } from '../../rdb/samples.ts';
 
 let node: Awaited<ReturnType<typeof startSingleNode>>;
 let client: RawClient;
@@ -36,6 +36,49 @@ function withOwnCheck(content: Buffer): Buffer {
   return bytes(content, check);
 }
 
+const range = (count) => Array.from({ length: count }, (_, i) => i);
+const word = (value) => little(value, 4).reverse();
+/** One element in the format that DUMP wrote up to 0.2.0, without the check. */
+const ownContent = (type, name, value) =>
+  bytes(
+    'KVD',
+    1,
+    KEY_TYPES.indexOf(type),
+    word(1),
+    word(name.length),
+    name,
+    Buffer.alloc(8),
+    word(value.length),
+    value,
+  );
+const OWN = {
+  string: [ownContent('string', '', 'v'), 'GET k', 'v'],
+  hash: [ownContent('hash', 'f', 'v'), 'HGETALL k', 'f v'],
+  set: [ownContent('set', 'm', ''), 'SMEMBERS k', 'm'],
+  zset: [ownContent('zset', 'm', '1.5'), 'ZSCORE k m', '1.5'],
+  list: [ownContent('list', Buffer.alloc(14, 1), 'v'), 'LRANGE k 0 -1', 'v'],
+  stream: [
+    ownContent(
+      'stream',
+      bytes(0, Buffer.alloc(15), 1, Buffer.alloc(8, 1)),
+      bytes(0, 16, Buffer.alloc(16), 1, 'f', 1, 'v'),
+    ),
+    'XRANGE k - +',
+    '0-1 f v',
+  ],
+};
+
+it.each(Object.entries(OWN))(
+  'restores a %s that an earlier release has dumped',
+  async (_, [content, read, expected]) => {
+    expect([await say(restoring(withOwnCheck(content))), await say(read)]).toEqual(['+OK', expected]);
+  },
+);
+
+it('a stream whose stored length differs from its entries loads', async () => {
+  expect([await say(restoring(payloadOf(bytes(15, 0, 1, 0, 0, 0)))), await say('XLEN k')]).toEqual(['+OK', ':0']);
+});
+
 it.each([
   ['LZF string', 'GET k', 'ababababababab'],
   ['quicklist 2', 'LRANGE k 0 -1', 'plain a 5'],
@@ -49,10 +92,14 @@ it.each([
 
 it.each([
   ['a wrong checksum', bytes(sampleOf('string').subarray(0, -1), 0), 'version or checksum are wrong'],
-  ['a newer version', payloadOf(bytes(0, string('a')), 13), 'version or checksum are wrong'],
+  ['a newer version', payloadOf(bytes(0, string('a')), 15), 'version or checksum are wrong'],
   ['an empty set', payloadOf(bytes(2, 0)), 'Bad data format'],
   ['a score that is no number', payloadOf(bytes(3, 1, string('a'), 253)), 'Bad data format'],
-  ['a stream with a false length', payloadOf(bytes(15, 0, 1, 0, 0, 0)), 'Bad data format'],
+  [
+    'a large sorted set whose last score is no number',
+    payloadOf(bytes(3, length(40_001), ...range(40_000).map((i) => bytes(string(`${i}`), 1, '1')), string('a'), 253)),
+    'Bad data format',
+  ],
   [
     "kvd's format with a malformed stream entry",
     withOwnCheck(bytes('KVD', 1, 5, 0, 0, 0, 1, 0, 0, 0, 1, 0, Buffer.alloc(12))),
@@ -84,9 +131,7 @@ it('random edits under a right checksum give an ordinary error, or a key that wo
   const errors = new Set<string>();
   for (const [, value, type] of SAMPLES) {
     if (type === 'unsupported') continue;
-    await say(restoring(payloadOf(value)));
-    const [dumped] = (await client.pipeline([words('DUMP k')])) as [Buffer];
-    const own = dumped.subarray(dumped.indexOf('\n') + 1, -6);
+    const [own] = OWN[type];
     const payloads = Array.from({ length: 30 }, (_, i) =>
       i % 2 === 0 ? payloadOf(mutated(value, below)) : withOwnCheck(mutated(own, below)),
     );

@@ -1,0 +1,156 @@
+/**
+ * RESTORE key ttl payload [REPLACE] [ABSTTL] [IDLETIME seconds] [FREQ frequency].
+ *
+ * A collection that is too large for one write is built in steps by the entry node, which checks the whole payload first.
+ * Each step watches the key, so OK means that the key holds the payload and nothing else.
+ */
+import { Buffer } from 'node:buffer';
+import { encodeAddress, KEY_TYPES, partAddress } from '@kvd/replication';
+import { slotIn } from '../../keyspaces/database-layout.ts';
+import { buildDumpPayload } from '../../rdb/payload-builder.ts';
+import type { RdbElement } from '../../rdb/rdb-format.ts';
+import { elementOfItem } from '../../rdb/stream-elements.ts';
+import { chunksOf, commandsToAdd } from '../../rdb/value-commands.ts';
+import type { KeyRequests } from '../../requests/services.ts';
+import { errorOf, failure, NOTHING, OK, type RespValue } from '../../resp/value.ts';
+import { fitsEngine } from '../../shard/known-address.ts';
+import { NAME_TOO_LONG, Refused } from '../../shard/transaction-limits.ts';
+import type { Run } from '../../shard/transaction.ts';
+import { type Call, type CommandSpec, derivedCall } from '../command-spec.ts';
+import { int64Of, optionName, SYNTAX } from '../common/arguments.ts';
+import { expiryTime, TIME_UNITS } from '../common/expiry-options.ts';
+import { replyOfError } from '../common/reply-errors.ts';
+import { withSteps } from '../common/several-writes.ts';
+import { runThere } from '../execution/at-coordinator.ts';
+import { isTooMuch } from '../execution/in-steps.ts';
+import { MARK_BYTES } from '../streams/stored-form.ts';
+import { write } from './contents.ts';
+import { checked, contentOfPayload, isOwnFormat, type RedisValue, redisValueOf, storedForm } from './payloads.ts';
+
+type Arguments = readonly [name: Buffer, key: Buffer, ttl: Buffer, payload: Buffer];
+type Step = readonly (readonly (string | Buffer)[])[];
+
+interface RestoreOptions {
+  readonly replaces: boolean;
+  readonly isAbsolute: boolean;
+}
+
+const CHECKED_AT_ONCE = 2048;
+const ANY_MARK = Buffer.alloc(MARK_BYTES, 1);
+const EMPTY_STREAM = [elementOfItem({ kind: 'counters', lastId: 0n, added: 0n, maxDeletedId: 0n })];
+const INTERFERED = 'ERR kvd: another client wrote the key during RESTORE';
+const PARTIAL = 'the key may hold only a part of the payload, so send RESTORE again with REPLACE';
+
+function readOptions(args: readonly Buffer[]): RestoreOptions {
+  let [replaces, isAbsolute] = [false, false];
+  for (let i = 4; i < args.length; i++) {
+    const option = optionName(args[i]);
+    if (option === 'REPLACE') replaces = true;
+    else if (option === 'ABSTTL') isAbsolute = true;
+    else if ((option === 'IDLETIME' || option === 'FREQ') && args[i + 1] !== undefined) i++;
+    else throw new Refused(SYNTAX);
+  }
+  return { replaces, isAbsolute };
+}
+
+function deadlineOf(ttl: Buffer, { isAbsolute }: RestoreOptions, fromMs: number): number | undefined {
+  const given = int64Of(ttl);
+  if (given < 0n) throw new Refused('ERR Invalid TTL value, must be >= 0');
+  return given === 0n ? undefined : expiryTime(ttl, isAbsolute ? TIME_UNITS.PXAT : TIME_UNITS.PX, fromMs, 'restore');
+}
+
+export const restore: Run = (transaction, args) => {
+  const [, key, ttl, payload] = args as Arguments;
+  const options = readOptions(args);
+  if (!options.replaces && transaction.typeOf(key) !== undefined)
+    throw new Refused('BUSYKEY Target key name already exists.');
+  const deadlineMs = deadlineOf(ttl, options, transaction.livesFromMs());
+  const content = contentOfPayload(transaction, payload);
+  if (deadlineMs !== undefined && deadlineMs <= transaction.nowMs) transaction.delete(key);
+  else write(transaction, key, content, deadlineMs);
+  return OK;
+};
+
+/** The coordinator checks the options and the checksum before it finds a payload too large. */
+export function withLargeRestores(spec: CommandSpec): CommandSpec {
+  const handler = (call: Call): void => {
+    const reply = (value: RespValue): void =>
+      isTooMuch(value) && !isOwnFormat(call.args[3] as Buffer)
+        ? inSlices(call, restoreInSteps(call))
+        : call.reply(value);
+    spec.handler?.(derivedCall(call, { reply }));
+  };
+  return { ...spec, handler };
+}
+
+function inSlices(call: Call, work: Iterator<undefined>): void {
+  try {
+    for (let i = 0; i < CHECKED_AT_ONCE; i++) if (work.next().done) return;
+  } catch (error) {
+    return call.reply(replyOfError(error));
+  }
+  call.services.budget.later(() => inSlices(call, work));
+}
+
+/** Yields after each element that it has checked. Throws Refused. */
+function* restoreInSteps(call: Call): Generator<undefined> {
+  const { services, args } = call;
+  const [, key, , payload] = args as Arguments;
+  const { maxValueBytes } = services.config;
+  const place = { slot: slotIn(services, key), keyspace: services.database, generation: services.generation() };
+  const address = encodeAddress({ ...place, key, subkey: NOTHING });
+  const value = redisValueOf(payload, maxValueBytes);
+  const stored = storedForm(value, () => ANY_MARK);
+  for (const { name } of checked(stored, maxValueBytes)) {
+    if (!fitsEngine(partAddress(address, KEY_TYPES.indexOf(value.type), name))) throw new Refused(NAME_TOO_LONG);
+    yield;
+  }
+  runSteps(withSteps(call), address, stepsOf(call, value));
+}
+
+/** The first step is a small RESTORE, which decides about an existing key. */
+function* stepsOf({ args, services }: Call, { type, elements }: RedisValue): Generator<Step> {
+  const [, key, ttl] = args as Arguments;
+  const options = readOptions(args);
+  const deadlineMs = deadlineOf(ttl, options, services.livesFromMs());
+  const chunks = chunksOf(elements());
+  const first = type === 'stream' ? EMPTY_STREAM : (chunks.next().value as RdbElement[]);
+  const flags = options.replaces ? ['ABSTTL', 'REPLACE'] : ['ABSTTL'];
+  yield [['RESTORE', key, `${deadlineMs ?? 0}`, buildDumpPayload(type, first), ...flags]];
+  // A step that arrives after the deadline would create the key anew, without one.
+  const expiry = deadlineMs === undefined ? [] : [['PEXPIREAT', key, `${deadlineMs}`]];
+  for (const chunk of chunks) {
+    if (services.nowMs() > (deadlineMs ?? Infinity)) return;
+    yield [...commandsToAdd(key, type, chunk), ...expiry];
+  }
+}
+
+function runSteps(call: Call, address: Buffer, steps: Iterator<Step>): void {
+  const requests = call.via ?? call.services;
+  const keys = [call.args[1] as Buffer];
+  let context: Uint8Array | undefined;
+  const via: KeyRequests = {
+    read: requests.read.bind(requests),
+    write: (key, operation, consistency, done, options) => {
+      const noted: typeof done = (outcome) => {
+        if (outcome.status === 'ok') context = outcome.context;
+        done(outcome);
+      };
+      requests.write(key, operation, consistency, noted, options);
+    },
+  };
+  const next = (): void => {
+    const step = steps.next();
+    if (step.done) return call.reply(OK);
+    const commands = step.value.map((args) => args.map((arg) => (typeof arg === 'string' ? Buffer.from(arg) : arg)));
+    const watched = context === undefined ? [] : [{ address, context }];
+    const fail = (error: RespValue): void =>
+      call.reply(watched.length === 0 ? error : failure(`${errorOf(error)}; ${PARTIAL}`));
+    runThere(derivedCall(call, { via, reply: fail }), { commands, keys, isReadOnly: false, watched }, (replies) => {
+      const error = replies === undefined ? failure(INTERFERED) : replies.find((each) => errorOf(each) !== undefined);
+      if (error === undefined) next();
+      else fail(error);
+    });
+  };
+  next();
+}

@@ -1,0 +1,148 @@
+/** Builds a stream in the layout of Redis 7.0, the oldest with all counters. rdb-streams.ts describes it. */
+import type { Buffer } from 'node:buffer';
+import { RdbBuilder } from './rdb-builder.ts';
+import { bytesOfId, SEQUENCE_MAX, type StreamId, type StreamItem } from './stream-elements.ts';
+
+type Item<Kind> = Extract<StreamItem, { kind: Kind }>;
+
+interface Consumer {
+  readonly name: Buffer;
+  readonly seenAtMs: number;
+  readonly ids: StreamId[];
+}
+
+interface Group extends Item<'group'> {
+  readonly consumers: Map<string, Consumer>;
+  readonly pending: RdbBuilder;
+  pendingCount: number;
+}
+
+/** Redis's defaults for the size of a node. */
+const NODE_ENTRIES = 100;
+const NODE_BYTES = 4096;
+const HAS_MASTER_FIELDS = 2;
+const COUNT_UNKNOWN = 0xffff;
+
+export class StreamBuilder {
+  readonly #nodes = new RdbBuilder();
+  readonly #tail = new RdbBuilder();
+  readonly #groups: Group[] = [];
+  /** The entries of the node that is being filled. */
+  #open: Item<'entry'>[] = [];
+  #openBytes = 0;
+  #nodeCount = 0;
+  #length = 0;
+  #firstId: StreamId | undefined;
+
+  /** Without the groups. */
+  get sizeBytes(): number {
+    return this.#nodes.sizeBytes + this.#openBytes;
+  }
+
+  /** The items must come in the order of stream-elements.ts. */
+  add(item: StreamItem): void {
+    if (item.kind === 'entry') this.#addEntry(item);
+    else if (item.kind === 'counters') this.#addCounters(item);
+    else if (item.kind === 'group')
+      this.#groups.push({ ...item, consumers: new Map(), pending: new RdbBuilder(), pendingCount: 0 });
+    else addToGroup(this.#groups.at(-1) as Group, item);
+  }
+
+  /** The value, once the counters were added. */
+  parts(): readonly Buffer[] {
+    return [new RdbBuilder().length(this.#nodeCount).view, this.#nodes.view, this.#tail.view];
+  }
+
+  #addEntry(entry: Item<'entry'>): void {
+    this.#firstId ??= entry.id;
+    this.#length++;
+    for (const field of entry.fields) this.#openBytes += field.length + 2;
+    if (this.#open.push(entry) === NODE_ENTRIES || this.#openBytes >= NODE_BYTES) this.#closeNode();
+  }
+
+  #closeNode(): void {
+    const [master] = this.#open;
+    if (master === undefined) return;
+    this.#nodes.string(bytesOfId(master.id)).string(listpackOf(nodeItems(master, this.#open)));
+    this.#nodeCount++;
+    [this.#open, this.#openBytes] = [[], 0];
+  }
+
+  #addCounters({ lastId, maxDeletedId, added }: Item<'counters'>): void {
+    this.#closeNode();
+    const out = this.#tail.length(this.#length);
+    for (const id of [lastId, this.#firstId ?? 0n, maxDeletedId]) writeId(out, id);
+    out.length(added).length(this.#groups.length);
+    for (const group of this.#groups) writeGroup(out, group);
+  }
+}
+
+/** After a partition, a pending entry may name a consumer that was deleted. Redis needs that consumer. */
+function addToGroup(group: Group, item: Item<'consumer' | 'pending'>): void {
+  const name = item.consumer.toString('latin1');
+  const seenAtMs = item.kind === 'consumer' ? item.seenAtMs : item.deliveredAtMs;
+  const consumer = group.consumers.get(name) ?? { name: item.consumer, seenAtMs, ids: [] };
+  group.consumers.set(name, consumer);
+  if (item.kind === 'consumer') return;
+  consumer.ids.push(item.id);
+  group.pending.bytes(bytesOfId(item.id)).int64(item.deliveredAtMs).length(item.deliveries);
+  group.pendingCount++;
+}
+
+function writeGroup(out: RdbBuilder, { group, lastId, entriesRead, pending, pendingCount, consumers }: Group): void {
+  writeId(out.string(group), lastId);
+  out.length(entriesRead).length(pendingCount).bytes(pending.view).length(consumers.size);
+  for (const { name, seenAtMs, ids } of consumers.values()) {
+    out.string(name).int64(seenAtMs).length(ids.length);
+    for (const id of ids) out.bytes(bytesOfId(id));
+  }
+}
+
+function writeId(out: RdbBuilder, id: StreamId): void {
+  out.length(id >> 64n).length(id & SEQUENCE_MAX);
+}
+
+function* nodeItems(master: Item<'entry'>, entries: readonly Item<'entry'>[]): Generator<Buffer | number | bigint> {
+  const names = master.fields.filter((_, i) => i % 2 === 0);
+  yield* [entries.length, 0, names.length, ...names, 0];
+  for (const { id, fields } of entries) {
+    const isAlike =
+      fields.length === 2 * names.length && names.every((name, i) => name.equals(fields[2 * i] as Buffer));
+    const offset = [(id >> 64n) - (master.id >> 64n), (id & SEQUENCE_MAX) - (master.id & SEQUENCE_MAX)];
+    const items = isAlike
+      ? [HAS_MASTER_FIELDS, ...offset, ...fields.filter((_, i) => i % 2 === 1)]
+      : [0, ...offset, fields.length / 2, ...fields];
+    yield* items;
+    yield items.length;
+  }
+}
+
+/** packed-encodings.ts describes the layout. */
+function listpackOf(items: Iterable<Buffer | number | bigint>): Buffer {
+  const out = new RdbBuilder().integer(0, 6);
+  let count = 0;
+  for (const item of items) {
+    const start = out.sizeBytes;
+    if (typeof item !== 'object') {
+      if (item >= 0 && item < 0x80) out.byte(Number(item));
+      else out.byte(0xf4).int64(item);
+    } else if (item.length < 0x40) out.byte(0x80 | item.length).bytes(item);
+    else out.byte(0xf0).integer(item.length, 4).bytes(item);
+    writeBackLength(out, out.sizeBytes - start);
+    count++;
+  }
+  const bytes = out.byte(0xff).view;
+  bytes.writeUInt32LE(bytes.length, 0);
+  bytes.writeUInt16LE(Math.min(count, COUNT_UNKNOWN), 4);
+  return bytes;
+}
+
+/** The lengths from which Redis uses one more byte. All but the first are one lower than they could be. */
+const BACK_LENGTH_STEPS = [128, 16_383, 2_097_151, 268_435_455];
+
+function writeBackLength(out: RdbBuilder, length: number): void {
+  let shift = 0;
+  for (const step of BACK_LENGTH_STEPS) if (length >= step) shift += 7;
+  out.byte(length >> shift);
+  for (shift -= 7; shift >= 0; shift -= 7) out.byte(0x80 | ((length >> shift) & 0x7f));
+}
