@@ -1,5 +1,6 @@
 /** `kvctl import --follow` from real Redis servers that are being written, into a three-node cluster. */
 import { spawnSync } from 'node:child_process';
+import { connect, createServer } from 'node:net';
 import { afterAll, beforeAll, beforeEach, expect, onTestFinished, test } from 'vitest';
 import { DevCluster } from './support/dev-cluster.ts';
 import {
@@ -129,8 +130,8 @@ test('the exit code is 1 if the source is still written, or kvd was', async () =
   const first = await follow(redis);
   await redis.say('SET a 1');
   await applied(redis);
-  expect(await askKvd('APPEND a 2')).toBe(2);
-  expect(await first.cutOver()).toMatchObject({ code: 1, differences: [{ key: 'a' }] });
+  await askKvd('SET early 2');
+  expect(await first.cutOver()).toMatchObject({ code: 1, differences: [{ key: 'early' }] });
   await expect(follow(redis)).rejects.toThrow('needs an empty cluster');
 
   await askKvd('FLUSHALL');
@@ -138,6 +139,69 @@ test('the exit code is 1 if the source is still written, or kvd was', async () =
   const stopWriting = await startWriting(redis.port, 7);
   const report = await second.cutOver().finally(stopWriting);
   expect(report).toMatchObject({ code: 1, problems: [expect.stringContaining('still being written')] });
+});
+
+test('a client that only deletes counts as a writer', async () => {
+  const redis = await startRedis(FROM_DISK);
+  const following = await follow(redis);
+  let isDone = false;
+  const report = following.cutOver().finally(() => (isDone = true));
+  while (!isDone) await redis.say('DEL key');
+  expect(await report).toMatchObject({ code: 1, problems: [expect.stringContaining('still being written')] });
+});
+
+test('a stream that the source changed without replicating it is copied again', async () => {
+  const redis = await startRedis(FROM_DISK);
+  await redis.say('XADD s 1-1 a 1; XGROUP CREATE s g 0; XREADGROUP GROUP g c STREAMS s >');
+  const following = await follow(redis);
+  await redis.say('XREADGROUP GROUP g c STREAMS s 0');
+  expect(await following.cutOver()).toMatchObject({ code: 0, copiedAgain: [{ key: 's' }] });
+  expect(await contentsOf(cluster.port)).toEqual(await contentsOf(redis.port));
+});
+
+test('a replica is a good source only while it hears from its primary', async () => {
+  const primary = await startRedis([...DISKLESS, '--repl-ping-replica-period', '1']);
+  const replica = await startRedis([...DISKLESS, '--replicaof', '127.0.0.1', `${primary.port}`]);
+  await primary.say('SET a 1');
+  await applied(primary);
+  expect(await (await follow(replica)).cutOver()).toMatchObject({ code: 0, written: 1 });
+
+  await askKvd('FLUSHALL');
+  await primary.say('CONFIG SET repl-ping-replica-period 3600');
+  const following = await follow(replica);
+  const report = following.cutOver();
+  await following.program.line('waits until it hears from its primary');
+  await primary.say('CONFIG SET requirepass changed; CLIENT KILL TYPE replica; SET late 1');
+  const problem = expect.stringContaining('does not hear from its primary');
+  expect(await report).toMatchObject({ code: 1, problems: [problem] });
+  for (const flags of [[], ['--verify-only']])
+    expect(await cluster.kvctl(1, 'import', '--from', replica.url, ...flags)).toMatchObject({
+      code: 1,
+      output: problem,
+    });
+});
+
+test('a source with an encoding of the future is followed with ordinary commands', async () => {
+  const redis = await startRedis(FROM_DISK);
+  await redis.say('HSET future a 1; RPUSH list a');
+  // Replaces the type of a small hash, in the snapshot and in DUMP.
+  const proxy = createServer((client) => {
+    const server = connect(redis.port, '127.0.0.1').on('error', () => {});
+    client.on('error', () => {}).pipe(server);
+    server.on('data', (chunk) => {
+      client.write(
+        chunk.toString('latin1').replace('\x10\x06future', 'c\x06future').replaceAll('\r\n\x10', '\r\nc'),
+        'latin1',
+      );
+    });
+  });
+  await new Promise((resolve) => proxy.listen(0, '127.0.0.1', resolve));
+  onTestFinished(() => void proxy.close());
+  const following = await follow({ url: `redis://127.0.0.1:${proxy.address().port}` });
+  await following.program.line('each key is read from the server');
+  await redis.say('HINCRBY future a 1; RPUSH list b');
+  expect(await following.cutOver()).toMatchObject({ code: 0, written: 2, copiedAgain: [] });
+  expect(await contentsOf(cluster.port)).toEqual(await contentsOf(redis.port));
 });
 
 test('a link that cannot be resumed ends the import, and kvd keeps its keys', async () => {

@@ -70,6 +70,29 @@ for (const { program, isInstalled } of SERVER_PROGRAMS) {
       expect(await contentsOf(fresh.port)).toEqual(await contentsOf(cluster.port));
     });
 
+    test('a server that refuses DUMP is read with ordinary commands', async () => {
+      const redis = await startRedis(['--rename-command', 'DUMP', ''], program);
+      await fillWithEveryEncoding(redis);
+      expect(await importJson('--from', redis.url)).toMatchObject({ code: 0 });
+      expect(await contentsOf(cluster.port)).toEqual(await contentsOf(redis.port));
+    });
+
+    test('released entries and idempotent producers are read, and arrays are named beforehand', async ({ skip }) => {
+      const redis = await startRedis([], program);
+      skip(!(await redis.say('ARSET array 0 short 5 1.5 a-longer-string').catch(() => false)), 'it needs Redis 8.8');
+      await redis.say('ARINSERT ring a; XADD s 1-1 a 1; XADD s 2-1 a 2; XADD s IDMP p m * a 3; XGROUP CREATE s g 0');
+      await redis.say('XREADGROUP GROUP g c STREAMS s >; XNACK s g FAIL IDS 1 1-1; XNACK s g FATAL IDS 1 2-1; SAVE');
+      for (const source of [[join(redis.directory, 'dump.rdb')], ['--from', redis.url]]) {
+        const problems = [expect.stringContaining('cannot store an array: 2 keys')];
+        expect(await importJson(...source, '--dry-run')).toMatchObject({ code: 1, keys: 3, problems });
+        expect(await kvd.send(['DBSIZE'])).toBe(0);
+        expect(await importJson(...source, '--verify')).toMatchObject({ code: 1, written: 1, failed: 2, different: 2 });
+        const [, claimed] = await kvd.send('XAUTOCLAIM s g other 3600000 0 JUSTID'.split(' '));
+        expect(claimed.map(String)).toEqual(['1-1', '2-1']);
+        await kvd.send(['DEL', 's']);
+      }
+    });
+
     test('what kvd cannot hold is named, the rest is imported, and the exit code is 1', async () => {
       const redis = await startRedis(['--databases', '20', '--maxmemory-policy', 'allkeys-lru'], program);
       await redis.say('SET plain 1; SETRANGE huge 9000000 x');
@@ -142,12 +165,37 @@ test('--verify-only finds each kind of difference in both directions, and writes
   expect(await contentsOf(cluster.port)).toEqual({ ...before, '0:missing': expect.anything() });
 });
 
-test('without --follow, a source that is written meanwhile makes the exit code 1', async () => {
+test('the import advises a layout, and sets it only while the database is empty', async () => {
   const redis = await startRedis();
+  await redis.say('SELECT 9; MSET a 1 b 2');
+  expect((await cluster.kvctl(1, 'import', '--from', redis.url)).output).toMatch(
+    /^warning: .*database 9.*--single-slot/,
+  );
+  expect((await importJson('--from', redis.url, '--single-slot')).error.message).toContain(
+    'FLUSHDB deletes its 2 keys',
+  );
+  await kvd.send(['FLUSHALL']);
+  expect(await importJson('--from', redis.url, '--single-slot')).toMatchObject({ code: 0, written: 2 });
+  expect(
+    await kvd.sendAll([
+      ['SELECT', '9'],
+      ['RENAME', 'a', 'b'],
+      ['SELECT', '0'],
+    ]),
+  ).toEqual(['OK', 'OK', 'OK']);
+});
+
+test.each([
+  ['INCR counter', []],
+  ['XGROUP SETID s g 0', []],
+  ['INCR counter', ['--rename-command', 'COMMAND', '']],
+])('without --follow, %s on a source with %j makes the exit code 1', async (write, settings) => {
+  const redis = await startRedis(settings);
+  await redis.say('XGROUP CREATE s g 0 MKSTREAM');
   await redis.channel.sendAll(range(500).map((i) => ['SET', `key:${i}`, 'v']));
   let isDone = false;
   const importing = importJson('--from', redis.url).finally(() => (isDone = true));
-  while (!isDone) await redis.say('INCR counter');
+  while (!isDone) await redis.say(write);
   expect(await importing).toMatchObject({ code: 1, problems: [expect.stringContaining('use --follow')] });
 });
 
@@ -194,7 +242,7 @@ test('NDJSON keeps any bytes, and splits a large collection over consecutive lin
   await kvd.sendAll([
     ['SET', bytes, bytes, 'PXAT', '4102444800000'],
     ['ZADD', 'zset', '-inf', bytes],
-    ['RPUSH', 'list', ...range(300).map(String)],
+    ['RPUSH', 'list', ...range(600).map(String)],
   ]);
   const lines = String(exported('--format', 'ndjson'))
     .trimEnd()
@@ -216,6 +264,6 @@ test('NDJSON keeps any bytes, and splits a large collection over consecutive lin
   });
   const list = lines.filter(({ key }) => key === 'list');
   expect(list.map(({ continued }) => continued)).toEqual([undefined, true]);
-  expect(list.flatMap(({ elements }) => elements)).toEqual(range(300).map((i) => ({ value: String(i) })));
+  expect(list.flatMap(({ elements }) => elements)).toEqual(range(600).map((i) => ({ value: String(i) })));
   expect(String(exported('-n', '1'))).toBe('');
 });

@@ -3,7 +3,7 @@
  * the rules of replication. Only keys and values come out. Dots, the ring and the cluster's identity stay behind.
  */
 import { Buffer } from 'node:buffer';
-import { Engine } from '@kvd/lsm';
+import { Engine, type FileSystem } from '@kvd/lsm';
 import {
   DATABASES,
   deadlineMsOf,
@@ -25,7 +25,8 @@ import {
 } from '@kvd/replication';
 import { elementsOfStored } from './commands/streams/conversion.ts';
 import { rulesOf, type User } from './commands/access/user.ts';
-import { layoutOf } from './keyspaces/database-layout.ts';
+import { addressIn, layoutOf } from './keyspaces/database-layout.ts';
+import { LOADING_PREFIX } from './keyspaces/loading-markers.ts';
 import { loadKeyspaces } from './keyspaces/registry.ts';
 import { MergedRecords } from './shard/merged-records.ts';
 import { elementValue, removedAt, scoreOf } from './shard/part-ledger.ts';
@@ -79,10 +80,11 @@ export class BackupReader implements AsyncDisposable {
   }
 
   /** `directories` hold one checkpoint each. What had expired at `timeMs` is left out. Rejects as `Engine.open` does. */
-  static async open(directories: readonly string[], timeMs: number): Promise<BackupReader> {
+  static async open(directories: readonly string[], timeMs: number, fileSystem?: FileSystem): Promise<BackupReader> {
     const engines: Engine[] = [];
     try {
-      for (const directory of directories) engines.push(await Engine.open(directory, ENGINE_OPTIONS));
+      for (const directory of directories)
+        engines.push(await Engine.open(directory, ENGINE_OPTIONS, fileSystem && { fileSystem }));
       return new BackupReader(engines, timeMs);
     } catch (error) {
       await Promise.all(engines.map((engine) => engine.close()));
@@ -111,6 +113,21 @@ export class BackupReader implements AsyncDisposable {
   singleSlotDatabases(): readonly number[] {
     const all = Array.from({ length: DATABASES }, (_, database) => database);
     return all.filter((database) => layoutOf(this.#table.generationOf(database)) === 'single-slot');
+  }
+
+  /** The keys that an import or restore had not finished writing. */
+  *incompleteKeys(): Generator<Pick<StoredKey, 'database' | 'key'>> {
+    const prefix = Buffer.from(LOADING_PREFIX);
+    for (let database = 0; database < DATABASES; database++) {
+      using records = new MergedRecords(this.#engines, this.#table);
+      records.skipTo(addressIn({ database, generation: () => this.#table.generationOf(database) }, prefix));
+      for (let address = records.address; address !== undefined; address = records.address) {
+        const { keyspace, key } = decodeAddress(address);
+        if (keyspace !== database || !startsWith(Buffer.from(key), prefix)) break;
+        const marked = winner(records.take(address), this.#timeMs);
+        if (marked !== undefined) yield { database, key: Buffer.from(marked.bytes) };
+      }
+    }
   }
 
   /** In the order of their slots. */

@@ -5,6 +5,7 @@
  * nodes never disagree about the slot of an address. Odd generations above 2^30 are single-slot; all others are spread
  * (docs/reference/formats.md "Single-slot databases").
  */
+import { encodeAddress } from '@kvd/replication';
 import { slotOf } from '@kvd/ring';
 
 export type DatabaseLayout = 'spread' | 'single-slot';
@@ -44,6 +45,12 @@ export function onlySlotOf(database: number, generation: number): number | undef
 /** The slot of the key in the database. */
 export function slotIn(place: Database, key: Uint8Array): number {
   return onlySlotOf(place.database, place.generation()) ?? slotOf(key);
+}
+
+/** The address of the key's own record. */
+export function addressIn(place: Database, key: Uint8Array): Buffer {
+  const [keyspace, generation] = [place.database, place.generation()];
+  return encodeAddress({ slot: slotIn(place, key), keyspace, generation, key, subkey: new Uint8Array() });
 }
 
 /** The slot that all keys are in; undefined if they are in several. There must be a key. */

@@ -1,12 +1,12 @@
 /** `kvctl backup DIR`, and its actions `list`, `verify` and `prune`. Each returns the exit code. */
 import { CliError } from '../../errors.ts';
 import { EXIT_CODES } from '../../exit-codes.ts';
-import { formatTable } from '../../output.ts';
+import { formatTable, printable } from '../../output.ts';
 import { formatSize } from '../../size.ts';
 import type { ConnectionTarget } from '../connection.ts';
 import { type CommandContext, print } from '../context.ts';
 import { collectBackup } from './collect.ts';
-import { type BackupStore, bytesOf, filesOf, type Manifest } from './store.ts';
+import { type BackupStore, bytesOf, filesOf, holdsAll, type Manifest } from './store.ts';
 import { checkpointProblems, fileProblems } from './verification.ts';
 import { Steps } from './work.ts';
 
@@ -26,9 +26,10 @@ export async function take(
   const summary = summaryOf(manifest);
   print(context, { ...summary, copiedBytes }, [
     ...manifest.absent.map(({ member, why }) => `without ${member}: ${why}`),
+    ...incompleteKeyLines(manifest),
     `backup ${manifest.id} is ${stateOf(manifest)}: about ${manifest.keys} keys, ${formatSize(summary.sizeBytes)}, of which ${formatSize(copiedBytes)} were copied`,
   ]);
-  return manifest.isComplete ? EXIT_CODES.ok : EXIT_CODES.failed;
+  return holdsAll(manifest) ? EXIT_CODES.ok : EXIT_CODES.failed;
 }
 
 export function list(output: Output, store: BackupStore): number {
@@ -41,11 +42,13 @@ export function list(output: Output, store: BackupStore): number {
       `${keys}`,
       formatSize(sizeBytes),
       `${members.length} of ${members.length + each.absent.length}`,
-      stateOf(each),
+      hasFiles(store, each) ? stateOf(each) : 'damaged',
     ];
   });
   const value = backups.map((each) =>
-    typeof each === 'string' ? { id: each, isComplete: false, isReadable: false } : summaryOf(each),
+    typeof each === 'string'
+      ? { id: each, isComplete: false, isReadable: false }
+      : { ...summaryOf(each), hasFiles: hasFiles(store, each) },
   );
   print(output, value, formatTable([['BACKUP', 'KEYS', 'SIZE', 'MEMBERS', 'STATE'], ...rows]));
   return EXIT_CODES.ok;
@@ -65,10 +68,11 @@ export async function verify(output: Output, store: BackupStore, id: string | un
     problems.length === 0 ? `intact and ${stateOf(manifest)}` : 'damaged; choose another with --id, or take a new one';
   print(output, { ...summaryOf(manifest), isIntact: problems.length === 0, problems }, [
     ...problems,
+    ...incompleteKeyLines(manifest),
     `backup ${manifest.id} is ${verdict}`,
   ]);
   if (problems.length > 0) return EXIT_CODES.damaged;
-  return manifest.isComplete ? EXIT_CODES.ok : EXIT_CODES.failed;
+  return holdsAll(manifest) ? EXIT_CODES.ok : EXIT_CODES.failed;
 }
 
 /** Keeps the latest `keep` complete backups, and all later ones. */
@@ -76,7 +80,9 @@ export async function prune(output: Output, store: BackupStore, keep: number): P
   store.ids();
   await using _lock = await store.lock();
   const ids = store.ids();
-  const oldestKept = ids.filter((id) => readable(store, id)?.isComplete).at(-keep) ?? '';
+  const isUsable = (manifest: Manifest | undefined): boolean =>
+    manifest !== undefined && holdsAll(manifest) && hasFiles(store, manifest);
+  const oldestKept = ids.filter((id) => isUsable(readable(store, id))).at(-keep) ?? '';
   const removed = ids.filter((id) => id < oldestKept);
   const freedBytes = await store.remove(removed);
   print(output, { removed, freedBytes }, [
@@ -94,8 +100,19 @@ function readable(store: BackupStore, id: string): Manifest | undefined {
   }
 }
 
-function stateOf({ isComplete }: Manifest): string {
-  return isComplete ? 'complete' : 'incomplete';
+/** Only `verify` reads their contents. */
+function hasFiles(store: BackupStore, manifest: Manifest): boolean {
+  return filesOf(manifest).every((file) => store.sizeProblemOf(file) === undefined);
+}
+
+function incompleteKeyLines({ incompleteKeys = [] }: Manifest): readonly string[] {
+  return incompleteKeys.map(({ database, key }) =>
+    printable(`key ${key} of database ${database} is incomplete: finish its import or restore, and back up again`),
+  );
+}
+
+function stateOf(manifest: Manifest): string {
+  return holdsAll(manifest) ? 'complete' : 'incomplete';
 }
 
 interface Summary extends Omit<Manifest, 'checkpoints' | 'timeMs'> {

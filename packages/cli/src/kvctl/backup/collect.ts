@@ -16,6 +16,7 @@ import {
   type BackupStore,
   bytesOf,
   filesOf,
+  holdsAll,
   isValidFile,
   type Manifest,
   type StoredCheckpoint,
@@ -106,6 +107,9 @@ class Collection {
     const timeMs = Math.min(...first.map((begun) => begun.timeMs));
     const { clusterId, keys } = present[0] as Begun;
     const absent = [...this.#absent].map(([member, why]) => ({ member, why }));
+    const checkpoints = copied.flat();
+    await using reader = await this.#store.read({ checkpoints, timeMs });
+    const incompleteKeys = Array.from(reader.incompleteKeys(), ({ database, key }) => ({ database, key: String(key) }));
     const manifest = {
       id: this.#store.newId(timeMs),
       timeMs,
@@ -113,10 +117,13 @@ class Collection {
       keys,
       isComplete,
       absent,
-      checkpoints: copied.flat(),
+      ...(incompleteKeys.length > 0 && { incompleteKeys }),
+      checkpoints,
     };
     await this.#store.addManifest(manifest);
-    await this.#onEach((connection) => connection.command('KVD.BACKUP', 'END', ...(isComplete ? ['COMPLETE'] : [])));
+    await this.#onEach((connection) =>
+      connection.command('KVD.BACKUP', 'END', ...(holdsAll(manifest) ? ['COMPLETE'] : [])),
+    );
     return { manifest, copiedBytes: bytesOf([...this.#copied.values()]) };
   }
 

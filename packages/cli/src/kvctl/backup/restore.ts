@@ -2,15 +2,14 @@
  * `kvctl restore`: writes the keys of a backup into a running cluster, with ordinary commands. So the cluster may have any
  * size, it issues its own dots, and a restored key replaces a later delete.
  */
-import { BackupReader, type Selection, type StoredKey } from '@kvd/node/backup';
+import type { BackupReader, Selection, StoredKey } from '@kvd/node/backup';
 import { CliError } from '../../errors.ts';
 import { EXIT_CODES } from '../../exit-codes.ts';
 import { printable } from '../../output.ts';
 import type { Connection, ConnectionTarget } from '../connection.ts';
 import { type CommandContext, print } from '../context.ts';
-import type { KeyName } from '../transfer/key-data.ts';
 import { Loader } from '../transfer/loader.ts';
-import { isMarker, MARKER_PREFIX } from '../transfer/loading-marker.ts';
+import { SelectedKeys } from './selected-keys.ts';
 import { type BackupStore, bytesOf, filesOf, type Manifest } from './store.ts';
 import { fileProblems } from './verification.ts';
 import { Steps } from './work.ts';
@@ -35,28 +34,29 @@ export async function restore(
   const manifest = store.manifest(options.id);
   using steps = new Steps(context.terminal);
   await refuseUnfit(store, manifest, options, steps);
-  using linked = store.link(manifest.checkpoints);
-  await using reader = await BackupReader.open(linked.directories, manifest.timeMs);
-  const incomplete: KeyName[] = [];
-  const keys = tracked(withoutMarkers(reader, options.selection, incomplete), steps);
+  await using reader = await store.read(manifest);
+  const selected = new SelectedKeys(reader, options.selection);
+  const keys = tracked(selected, steps);
   const { id } = manifest;
   if (options.isDryRun) {
     let count = 0;
     for (const _ of keys) count++;
-    print(context, { id, keys: count }, [`backup ${id} has ${count} such keys; nothing was written`]);
-    return EXIT_CODES.ok;
+    const problems = [...selected.unmatched(), ...selected.incomplete];
+    print(context, { id, keys: count, problems }, [
+      ...problems.map(printable),
+      `backup ${id} has ${count} such keys; nothing was written`,
+    ]);
+    return problems.length === 0 ? EXIT_CODES.ok : EXIT_CODES.failed;
   }
   const settings = await restoreSettings(context.connection, reader, options);
   const { failures, uncertain, ...counts } = await load(keys, target, options);
   const failed = [
+    ...selected.unmatched(),
     ...settings.problems,
     ...failures.map(({ database, key, reason }) => `key ${key} of database ${database}: ${reason}`),
   ];
   const doubts = [
-    ...incomplete.map(
-      ({ database, key }) =>
-        `key ${key} of database ${database}: an import or restore had not finished writing it when the backup was made, so it may be incomplete`,
-    ),
+    ...selected.incomplete,
     ...uncertain.map(
       ({ database, key }) =>
         `list ${key} of database ${database}: a node failed while it was written, so it may have items twice; restore it again with --prefix and --replace when all nodes are up`,
@@ -97,20 +97,6 @@ async function refuseUnfit(
   const [first, ...more] = await fileProblems(store, manifest, steps.begin(bytesOf(filesOf(manifest)), 'MiB checked'));
   if (first !== undefined)
     refuse(`is damaged: ${first}${more.length === 0 ? '' : `, and ${more.length} more files are damaged`}`);
-}
-
-/** The selected keys. Those that the backup marks as partly loaded are also added to `incomplete`. */
-function* withoutMarkers(reader: BackupReader, selection: Selection, incomplete: KeyName[]): Generator<StoredKey> {
-  const { prefixes } = selection;
-  const isSelected = (key: Buffer): boolean =>
-    prefixes.length === 0 || prefixes.some((prefix) => prefix.equals(key.subarray(0, prefix.length)));
-  const withMarkers = prefixes.length === 0 ? [] : [...prefixes, Buffer.from(MARKER_PREFIX)];
-  for (const stored of reader.keys({ ...selection, prefixes: withMarkers })) {
-    const [marked] = isMarker(stored.key) ? stored.elements() : [];
-    if (!isSelected(marked?.value ?? stored.key)) continue;
-    if (marked === undefined) yield stored;
-    else incomplete.push({ database: stored.database, key: marked.value });
-  }
 }
 
 function* tracked(keys: Iterable<StoredKey>, steps: Steps): Generator<StoredKey> {

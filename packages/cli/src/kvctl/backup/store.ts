@@ -8,23 +8,13 @@
  * so a backup exists whole or not at all. Only the holder of the directory's lock writes or removes anything.
  */
 import { createHash, randomUUID } from 'node:crypto';
-import {
-  createReadStream,
-  existsSync,
-  mkdirSync,
-  mkdtempSync,
-  readdirSync,
-  readFileSync,
-  rmSync,
-  statSync,
-  symlinkSync,
-} from 'node:fs';
+import { createReadStream, existsSync, readdirSync, readFileSync, rmSync, statSync } from 'node:fs';
 import { open, rename } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
 import { dirname, join, resolve } from 'node:path';
-import { DIRECTORY_FORMAT } from '@kvd/node/backup';
+import { BackupReader, DIRECTORY_FORMAT } from '@kvd/node/backup';
 import { NodeFileSystem } from '@kvd/node/engine';
 import { CliError } from '../../errors.ts';
+import { CheckpointFiles } from './checkpoint-files.ts';
 
 const MANIFEST_FORMAT = 1;
 const SHA_256 = /^[0-9a-f]{64}$/;
@@ -54,6 +44,8 @@ export interface Manifest {
   readonly keys: number;
   /** False if so many members are absent that acknowledged writes may be missing. */
   readonly isComplete: boolean;
+  /** Keys that an import or restore had not finished writing. Absent if there are none. */
+  readonly incompleteKeys?: readonly { readonly database: number; readonly key: string }[];
   readonly absent: readonly { readonly member: string; readonly why: string }[];
   readonly checkpoints: readonly StoredCheckpoint[];
 }
@@ -87,6 +79,9 @@ export class BackupStore {
           })
         : cause;
     });
+    // A run that was killed has left these.
+    for (const path of [this.#manifests, this.#files])
+      for (const name of readdirSync(path)) if (TEMPORARY.test(name)) rmSync(join(path, name));
     return { [Symbol.asyncDispose]: () => lock.release() };
   }
 
@@ -133,12 +128,20 @@ export class BackupStore {
     await syncDirectory(this.#manifests);
   }
 
-  /** Reads the whole file. Undefined if it is intact. */
-  async problemOf({ sha256, sizeBytes }: StoredFile): Promise<string | undefined> {
+  /** Undefined if the file exists with the right size. */
+  sizeProblemOf({ sha256, sizeBytes }: StoredFile): string | undefined {
     const path = join(this.#files, sha256);
     if (!existsSync(path)) return 'is missing';
     const { size } = statSync(path);
-    if (size !== sizeBytes) return `has ${size} bytes instead of ${sizeBytes}`;
+    return size === sizeBytes ? undefined : `has ${size} bytes instead of ${sizeBytes}`;
+  }
+
+  /** Reads the whole file. Undefined if it is intact. */
+  async problemOf(file: StoredFile): Promise<string | undefined> {
+    const problem = this.sizeProblemOf(file);
+    if (problem !== undefined) return problem;
+    const { sha256 } = file;
+    const path = join(this.#files, sha256);
     const hash = createHash('sha256');
     for await (const chunk of createReadStream(path, { highWaterMark: 2 ** 20 })) hash.update(chunk);
     return hash.digest('hex') === sha256 ? undefined : 'has a wrong checksum';
@@ -165,23 +168,31 @@ export class BackupStore {
     for (const id of ids) rmSync(join(this.#manifests, `${id}.json`));
     await syncDirectory(this.#manifests);
     const unneeded = readdirSync(this.#files)
-      .filter((name) => (SHA_256.test(name) || TEMPORARY.test(name)) && !needed.has(name))
+      .filter((name) => SHA_256.test(name) && !needed.has(name))
       .map((name) => join(this.#files, name));
     const bytes = unneeded.reduce((sum, path) => sum + statSync(path).size, 0);
     for (const path of unneeded) rmSync(path);
     return bytes;
   }
 
-  /** Temporary directories that the engine can open, one for each checkpoint. They hold only links. */
-  link(checkpoints: readonly StoredCheckpoint[]): Disposable & { readonly directories: readonly string[] } {
-    const root = mkdtempSync(join(tmpdir(), 'kvd-backup-'));
-    const directories = checkpoints.map(({ files }, i) => {
-      mkdirSync(join(root, `${i}`));
-      for (const { name, sha256 } of files) symlinkSync(join(this.#files, sha256), join(root, `${i}`, name));
-      return join(root, `${i}`);
-    });
-    return { directories, [Symbol.dispose]: () => rmSync(root, { recursive: true, force: true }) };
+  /** One directory for each checkpoint, which the engine can open. */
+  mount(checkpoints: readonly StoredCheckpoint[]): CheckpointFiles {
+    const directories = checkpoints.map((_, i) => join(this.#files, `checkpoint-${i}`));
+    const stored = checkpoints.flatMap(({ files }, i) =>
+      files.map(({ name, sha256 }) => [join(directories[i] as string, name), join(this.#files, sha256)] as const),
+    );
+    return new CheckpointFiles(directories, new Map(stored));
   }
+
+  read({ checkpoints, timeMs }: Pick<Manifest, 'checkpoints' | 'timeMs'>): Promise<BackupReader> {
+    const files = this.mount(checkpoints);
+    return BackupReader.open(files.directories, timeMs, files);
+  }
+}
+
+/** Whether the backup has every acknowledged write, and no half-loaded key. */
+export function holdsAll({ isComplete, incompleteKeys }: Manifest): boolean {
+  return isComplete && incompleteKeys === undefined;
 }
 
 /** Each file once. */

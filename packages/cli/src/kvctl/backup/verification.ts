@@ -31,15 +31,19 @@ export async function checkpointProblems(
   advance: Advance,
   isKnownGood: (file: StoredFile) => boolean = () => false,
 ): Promise<readonly string[]> {
-  using linked = store.link([checkpoint]);
+  const fileSystem = store.mount([checkpoint]);
   const skip = new Set(checkpoint.files.filter(isKnownGood).map(({ name }) => name));
   let bytesSoFar = 0;
-  const { problems } = await verifyDirectory(linked.directories[0] as string, {
-    skip,
-    onProgress: ({ bytesRead }) => {
-      advance(bytesRead - bytesSoFar);
-      bytesSoFar = bytesRead;
+  const { problems } = await verifyDirectory(
+    fileSystem.directories[0] as string,
+    {
+      skip,
+      onProgress: ({ bytesRead }) => {
+        advance(bytesRead - bytesSoFar);
+        bytesSoFar = bytesRead;
+      },
     },
-  });
+    { fileSystem },
+  );
   return [...new Set(problems.map(({ file }) => `${basename(file)} of ${checkpoint.member} is corrupted`))];
 }

@@ -5,6 +5,7 @@ import { EXIT_CODES } from '../../exit-codes.ts';
 import { formatTable } from '../../output.ts';
 import { type CommandContext, print } from '../context.ts';
 import type { KvctlBuilder } from '../program.ts';
+import type { Layout } from '../transfer/layouts.ts';
 
 const ACTIONS = ['list', 'set'] as const;
 const DATABASES = 16;
@@ -27,8 +28,7 @@ export function addDatabase({ add, run }: KvctlBuilder): void {
     .addOption(new Option('--single-slot', 'set: all keys are in one slot').conflicts('spread'))
     .addOption(new Option('--spread', 'set: keys are spread over all slots by their hash'));
   command.action((action: (typeof ACTIONS)[number], number: string | undefined) => {
-    const flags = typedFlags(command);
-    const layout = flags['singleSlot'] === true ? 'single-slot' : flags['spread'] === true ? 'spread' : undefined;
+    const layout = layoutOf(typedFlags(command));
     if (action === 'list') {
       if (number === undefined && layout === undefined) return run(command, list);
       throw new CliError('CLI_BAD_USAGE', 'database list takes no number and no layout; database set does');
@@ -38,6 +38,11 @@ export function addDatabase({ add, run }: KvctlBuilder): void {
     }
     return run(command, (context) => set(context, Number(number), layout));
   });
+}
+
+export function layoutOf(flags: Readonly<Record<string, unknown>>): Layout | undefined {
+  if (flags['singleSlot'] === true) return 'single-slot';
+  return flags['spread'] === true ? 'spread' : undefined;
 }
 
 async function list(context: CommandContext): Promise<number> {

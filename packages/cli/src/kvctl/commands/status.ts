@@ -1,6 +1,7 @@
 import { EXIT_CODES } from '../../exit-codes.ts';
 import { type CommandContext, print } from '../context.ts';
 import type { ConnectionTarget } from '../connection.ts';
+import { incompleteKeyProblems } from '../incomplete-keys.ts';
 import { MemberConnections, membersOf } from '../member-connections.ts';
 import { answered, statsOfAll } from '../member-stats.ts';
 import { certificateWarnings, type ClusterView, findProblems, type Problem } from '../problems.ts';
@@ -28,7 +29,7 @@ export async function runStatus(context: CommandContext, target: ConnectionTarge
     isChanging,
     nowMs: Date.now(),
   };
-  const found = findProblems(view);
+  const found = [...findProblems(view), ...(await incompleteKeyProblems(connection))];
   const problems = found.map(({ problem }) => problem);
   const advice = found.map((problem) => problem.advice);
   const notes = changeLines(change);

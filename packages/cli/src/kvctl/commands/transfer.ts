@@ -4,6 +4,7 @@ import { CliError } from '../../errors.ts';
 import type { ConnectionTarget } from '../connection.ts';
 import { type Environment, targetOf } from '../context.ts';
 import type { KvctlBuilder } from '../program.ts';
+import { layoutOf } from './database.ts';
 
 type Flags = Readonly<Record<string, unknown>>;
 
@@ -20,6 +21,8 @@ function addImport({ add, terminal, environment }: KvctlBuilder): void {
     'kvctl import dump.rdb --verify',
     'kvctl import --from redis://10.0.0.5:6379               # one server, or any node of a cluster',
     'kvctl import --from redis://10.0.0.5:6379 --follow      # keep up until Ctrl-C',
+    'kvctl import --from redis://10.0.0.5:6379 --single-slot # for BullMQ, Celery, Sidekiq or RQ',
+    'kvctl import --from redis://10.0.0.5:6379 --dry-run     # find what kvd cannot store',
     'kvctl import --from redis://10.0.0.5:6379 --verify-only # compare, and write nothing',
     'REDISCLI_AUTH=secret kvctl import --from rediss://redis.internal --from-user ada --from-cacert ca.pem',
   ])
@@ -35,9 +38,18 @@ function addImport({ add, terminal, environment }: KvctlBuilder): void {
         'keep',
       ]).conflicts('follow'),
     )
+    .addOption(
+      new Option('--single-slot', 'keep each imported database in one slot, so that any keys work together').conflicts(
+        'spread',
+      ),
+    )
+    .addOption(new Option('--spread', 'spread each imported database over all slots'))
+    .addOption(new Option('--dry-run', 'check the source and the types of its keys, and write nothing'))
     .addOption(new Option('--verify', 'compare both sides afterwards (default with --follow)'))
     .addOption(new Option('--no-verify', 'do not compare them'))
-    .addOption(new Option('--verify-only', 'compare both sides, and write nothing').conflicts(['follow', 'existing']));
+    .addOption(
+      new Option('--verify-only', 'compare both sides, and write nothing').conflicts(['follow', 'existing', 'dryRun']),
+    );
   command.action(async (files: readonly string[]) => {
     const flags = typedFlags(command);
     const target = targetOf(flags, environment);
@@ -48,6 +60,8 @@ function addImport({ add, terminal, environment }: KvctlBuilder): void {
       from: sourceOf(files, flags, environment),
       mode: follows ? 'follow' : flags['verifyOnly'] === true ? 'verify-only' : 'copy',
       existing: flags['existing'] === 'keep' ? 'keep' : 'replace',
+      layout: layoutOf(flags),
+      isDryRun: flags['dryRun'] === true,
       shouldVerify: (flags['verify'] ?? follows) === true,
       json: flags['json'] === true,
     } as const;

@@ -5,15 +5,17 @@ import { Wire } from '../wire.ts';
 export type Command = readonly (string | Buffer)[];
 
 /** A server that works through a long pipeline may pause for longer than it does for one command. */
-const SILENCE_MS_MIN = 15_000;
+export const SILENCE_MS_MIN = 15_000;
 
 export class Channel {
+  readonly target: ConnectionTarget;
   readonly #wire: Wire;
   readonly #watchdog: NodeJS.Timeout;
   #unanswered = 0;
   #timedOut: Error | undefined;
 
   private constructor(target: ConnectionTarget) {
+    this.target = target;
     this.#wire = new Wire(target);
     const silenceMs = Math.max(target.timeoutMs, SILENCE_MS_MIN);
     this.#watchdog = setTimeout(() => this.#onSilence(silenceMs), silenceMs).unref();

@@ -83,9 +83,14 @@ export class ClusterClient {
   }
 
   /** For an idempotent command. Throws CliError. */
-  async command(database: number, command: Command): Promise<unknown> {
+  command(database: number, command: Command): Promise<unknown> {
+    return this.read(database, (channel) => channel.send(command));
+  }
+
+  /** Like `run`, but a refusal is a CliError too. */
+  async read<Result>(database: number, work: (channel: Channel) => Promise<Result>): Promise<Result> {
     try {
-      return await this.run(database, (channel) => channel.send(command));
+      return await this.run(database, work);
     } catch (error) {
       throw error instanceof ErrorReply ? explain(error, this.#nodes[0] as ConnectionTarget) : error;
     }

@@ -8,8 +8,8 @@ import { encodeCommand } from './channel.ts';
 import { ALL_DATABASES, ClusterClient } from './cluster-client.ts';
 import { readKey, type StoredKey, scanCluster } from './cluster-reader.ts';
 import { Job } from './job.ts';
-import { batchesOf, type Element, type KeyName } from './key-data.ts';
-import { isMarked, isMarker } from './loading-marker.ts';
+import { batchesOf, type Element, idOf, type KeyName } from './key-data.ts';
+import { findMarker, isMarker } from './loading-marker.ts';
 import { jsonOfStream } from './streams.ts';
 
 export interface ExportOptions {
@@ -30,14 +30,23 @@ export async function runExport(options: ExportOptions, terminal: Terminal): Pro
   const job = new Job(terminal, 'the export is incomplete');
   const databases = options.database === undefined ? ALL_DATABASES : [options.database];
   const encode = options.format === 'resp' ? respEncoder() : encodeJson;
-  let [exported, incomplete] = [0, 0];
+  let exported = 0;
+  const partial = new Set<string>();
+  const notePartial = (name: KeyName): void => {
+    if (!options.json && !partial.has(idOf(name)))
+      terminal.err(printable(`key ${name.key} of database ${name.database} ${PARTLY_LOADED}`));
+    partial.add(idOf(name));
+  };
   const read = async (name: KeyName): Promise<StoredKey | undefined> => {
-    const stored = isMarker(name.key) ? undefined : await readKey(client, name);
-    const isCollection = stored !== undefined && stored.type !== 'string';
-    if (isCollection && (await client.run(name.database, (channel) => isMarked(channel, name.key)))) {
-      incomplete++;
-      if (!options.json) terminal.err(printable(`key ${name.key} of database ${name.database} ${PARTLY_LOADED}`));
+    const stored = await readKey(client, name);
+    if (stored !== undefined && isMarker(name.key)) {
+      // The marked key may not exist yet.
+      for await (const page of stored.pages()) for (const { value } of page) notePartial({ ...name, key: value });
+      return undefined;
     }
+    const isCollection = stored !== undefined && stored.type !== 'string';
+    if (isCollection && (await client.read(name.database, (channel) => findMarker(channel, name.key))))
+      notePartial(name);
     return stored;
   };
   try {
@@ -60,10 +69,14 @@ export async function runExport(options: ExportOptions, terminal: Terminal): Pro
     job.end();
     client.close();
   }
+  const incomplete = partial.size;
+  const isUnmatched = exported === 0 && options.pattern !== undefined && options.pattern !== '*';
+  if (isUnmatched && !options.json)
+    terminal.err(printable(`no key matches '${options.pattern}'; a prefix needs * at its end`));
   terminal.err(
     options.json ? formatJson({ exported, ...(incomplete > 0 && { incomplete }) }) : `exported ${exported} keys`,
   );
-  return incomplete === 0 ? EXIT_CODES.ok : EXIT_CODES.failed;
+  return incomplete === 0 && !isUnmatched ? EXIT_CODES.ok : EXIT_CODES.failed;
 }
 
 /** The commands replace each key, so loading them twice does no harm. */

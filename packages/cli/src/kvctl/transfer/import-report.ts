@@ -8,6 +8,9 @@ import type { LoadReport } from './loader.ts';
 import type { Verification } from './verify.ts';
 
 export interface ImportReport {
+  /** For a dry run: the keys of the source. */
+  readonly keys?: number;
+  readonly copiedAgain?: readonly KeyProblem[];
   readonly load?: LoadReport;
   readonly follow?: FollowCounts;
   readonly verification?: Verification | undefined;
@@ -27,7 +30,9 @@ export function printReport(report: ImportReport, context: Pick<CommandContext, 
   const json = {
     ok,
     ...(load && { ...load, failures: load.failures.map(jsonOfKey), uncertain: load.uncertain.map(jsonOfKey) }),
+    keys: report.keys,
     follow,
+    copiedAgain: report.copiedAgain?.map(jsonOfKey),
     ...(verification && { ...verification, differences: verification.differences.map(jsonOfKey) }),
     problems,
   };
@@ -45,23 +50,26 @@ function jsonOfKey({ database, key, reason }: KeyName & { readonly reason?: stri
   return { database, ...jsonBytesAs('key', key), reason };
 }
 
-function countsOf({ load, follow, verification }: ImportReport): (readonly [string, string])[] {
+function countsOf({ keys, copiedAgain, load, follow, verification }: ImportReport): (readonly [string, string])[] {
   const counts = {
+    'keys in the source': keys,
     'keys imported': load?.written,
     'kept as they were': load?.kept || undefined,
     'already expired': load?.expired || undefined,
     'not imported': load?.failed,
     'writes followed': follow?.received,
     'keys compared': verification?.compared,
+    'keys copied again': copiedAgain?.length || undefined,
     'keys that differ': verification?.different,
   };
   return Object.entries(counts).flatMap(([name, count]) => (count === undefined ? [] : [[name, String(count)]]));
 }
 
-function keyTable({ load, verification }: ImportReport): readonly string[] {
+function keyTable({ load, verification, copiedAgain = [] }: ImportReport): readonly string[] {
   const uncertain = load?.uncertain.map((name) => ({ ...name, reason: 'uncertain' })) ?? [];
+  const copied = copiedAgain.map((name) => ({ ...name, reason: `copied again (${name.reason})` }));
   const byKey = new Map<string, KeyProblem>();
-  for (const problem of [...(load?.failures ?? []), ...(verification?.differences ?? []), ...uncertain]) {
+  for (const problem of [...(load?.failures ?? []), ...(verification?.differences ?? []), ...uncertain, ...copied]) {
     if (!byKey.has(idOf(problem))) byKey.set(idOf(problem), problem);
   }
   if (byKey.size === 0) return [];

@@ -1,18 +1,21 @@
 /** `kvctl import`: the order of its phases, for RDB files, a running Redis, and a Redis that is followed. */
-import { setTimeout as sleep } from 'node:timers/promises';
 import { CliError } from '../../errors.ts';
-import { formatJson } from '../../output.ts';
+import { formatJson, printable } from '../../output.ts';
 import type { Terminal } from '../../terminal.ts';
 import type { ConnectionTarget } from '../connection.ts';
 import { ALL_DATABASES, ClusterClient } from './cluster-client.ts';
+import { cutOver } from './follow/cut-over.ts';
 import { Follower } from './follow/follower.ts';
 import { type ImportReport, printReport } from './import-report.ts';
 import { Job } from './job.ts';
 import type { KeyName } from './key-data.ts';
+import { type Layout, Layouts } from './layouts.ts';
 import { Loader, type LoaderOptions, type LoadReport } from './loader.ts';
 import { RdbSource } from './rdb-files.ts';
 import { RedisSource } from './redis-source.ts';
+import { brokenLinkOf, expectHeartbeat, writeMarkOf } from './source-watch.ts';
 import type { Source } from './source.ts';
+import { type Survey, surveyOf } from './survey.ts';
 import { type Verification, verify } from './verify.ts';
 
 export interface ImportOptions extends LoaderOptions {
@@ -20,14 +23,15 @@ export interface ImportOptions extends LoaderOptions {
   /** A server, or the paths of RDB files. */
   readonly from: ConnectionTarget | readonly string[];
   readonly mode: 'copy' | 'follow' | 'verify-only';
+  /** For each database that gets keys. Undefined: they keep theirs. */
+  readonly layout: Layout | undefined;
+  readonly isDryRun: boolean;
   readonly shouldVerify: boolean;
   readonly json: boolean;
 }
 
-/** At the cut-over, the source must have had no write for this long. */
-const QUIET_MS = 1000;
 const STATUS_INTERVAL_MS = 2000;
-const STILL_WRITTEN = 'the source is still being written, and kvd lacks the later writes';
+const WRITTEN = 'the source was written or restarted during the import, and kvd may lack writes; use --follow';
 
 export async function runImport(options: ImportOptions, terminal: Terminal): Promise<number> {
   const { from, target, mode } = options;
@@ -38,10 +42,7 @@ export async function runImport(options: ImportOptions, terminal: Terminal): Pro
   try {
     source = 'host' in from ? await RedisSource.open(from) : await RdbSource.open(from, job.signal);
     client = await ClusterClient.open(target);
-    const run = new Import(options, { client, job, terminal });
-    if (mode === 'verify-only') report = { verification: await run.verify(source), problems: extrasOf(source) };
-    else
-      report = mode === 'follow' && source instanceof RedisSource ? await run.follow(source) : await run.copy(source);
+    report = await new Import(options, { client, job, terminal }).run(source);
   } finally {
     job.end();
     client?.close();
@@ -59,72 +60,127 @@ interface ImportDependencies {
 class Import {
   readonly #options: ImportOptions;
   readonly #client: ClusterClient;
+  readonly #layouts: Layouts;
   readonly #job: Job;
   readonly #terminal: Terminal;
+  readonly #warnings = new Set<string>();
 
   constructor(options: ImportOptions, { client, job, terminal }: ImportDependencies) {
     this.#options = options;
     this.#client = client;
+    this.#layouts = new Layouts(client, options.layout);
     this.#job = job;
     this.#terminal = terminal;
   }
 
-  async copy(source: Source): Promise<ImportReport> {
-    const writeCount = async () => (source instanceof RedisSource ? source.writeCount() : 0);
-    const writesBefore = await writeCount();
-    const load = await this.#load(source);
-    let { uncertain } = load;
-    // Under 'keep', an uncertain key may be one that existed before.
-    if (this.#options.existing === 'replace' && (await this.#canSettle(uncertain.length))) {
-      const again = await this.#load(source, { only: uncertain });
-      uncertain = [...again.uncertain, ...again.failures];
+  async run(source: Source): Promise<ImportReport> {
+    const { mode, isDryRun } = this.#options;
+    if (source instanceof RedisSource) await this.#checkServer(source);
+    if (mode === 'verify-only') {
+      return this.#whileUnchanged(source, async () => ({
+        verification: await this.#verify(source),
+        problems: extrasOf(source),
+      }));
     }
-    const verification = this.#options.shouldVerify ? await this.verify(source) : undefined;
-    const problems = extrasOf(source);
-    if ((await writeCount()) !== writesBefore) {
-      problems.push('the source was written during the import, and kvd may lack those writes; use --follow');
-    }
-    return { load: { ...load, uncertain }, verification, problems };
+    const { keys, databases, obstacles } = await this.#survey(source);
+    const problems = [...obstacles, ...extrasOf(source)];
+    if (isDryRun) return { keys, problems };
+    for (const problem of problems) this.#warn(`${problem}; the import goes on, and will exit with 1`);
+    for (const database of databases) await this.#layouts.apply(database);
+    if (mode === 'follow' && source instanceof RedisSource) return this.#follow(source);
+    return this.#whileUnchanged(source, () => this.#copy(source));
   }
 
-  async follow(source: RedisSource): Promise<ImportReport> {
+  /** Throws CliError now for what would otherwise fail after the transfer. */
+  async #checkServer(source: RedisSource): Promise<void> {
+    const broken = await brokenLinkOf(source);
+    if (broken !== undefined) throw new CliError('CLI_SOURCE_FAILED', broken);
+    if (this.#options.mode !== 'follow') return;
     if (source.commands.size === 0) {
       throw new CliError(
         'CLI_SOURCE_FAILED',
         'the source refuses COMMAND, which --follow needs to find the keys of its writes',
       );
     }
+    for (const node of source.servers.primaries) await source.offsetOf(node);
     const keyCount = await this.#client.keyCount(ALL_DATABASES);
     if (keyCount > 0) {
       const reason = `--follow deletes keys that the source lacks, so it needs an empty cluster, and this one has ${keyCount} keys`;
       throw new CliError('CLI_NOT_AVAILABLE', `${reason}; FLUSHALL empties it`);
     }
-    const follower = new Follower(source, this.#client, this.#job.signal);
+  }
+
+  async #survey(source: Source): Promise<Survey> {
+    this.#job.begin(source.keyCount, 'keys checked');
+    const survey = await surveyOf(source, () => this.#job.advance(1));
+    this.#job.hideProgress();
+    const databases = survey.keys === 0 ? [0] : survey.databases;
+    await this.#layouts.check(databases);
+    for (const advice of source.isCluster ? [] : await this.#layouts.advice(databases)) this.#warn(advice);
+    return { ...survey, databases };
+  }
+
+  /** A scan is no snapshot, so its result counts only if the server had all writes before it began. */
+  async #whileUnchanged(source: Source, work: () => Promise<ImportReport>): Promise<ImportReport> {
+    if (!(source instanceof RedisSource)) return work();
+    const before = await writeMarkOf(source);
+    const heartbeat = await expectHeartbeat(source, () => this.#waitsForPrimary());
+    const report = await work();
+    const problems = [await heartbeat(), (await writeMarkOf(source)) === before ? undefined : WRITTEN];
+    return { ...report, problems: [...report.problems, ...problems.filter((problem) => problem !== undefined)] };
+  }
+
+  async #copy(source: Source): Promise<ImportReport> {
+    const load = await this.#load(source);
+    let { uncertain } = load;
+    // Under 'keep', an uncertain key may be one that existed before.
+    if (this.#options.existing === 'replace' && uncertain.length > 0 && (await this.#isHealthy())) {
+      const again = await this.#load(source, { only: uncertain });
+      uncertain = [...again.uncertain, ...again.failures];
+    }
+    const verification = this.#options.shouldVerify ? await this.#verify(source) : undefined;
+    return { load: { ...load, uncertain }, verification, problems: extrasOf(source) };
+  }
+
+  async #follow(source: RedisSource): Promise<ImportReport> {
+    const follower = new Follower(source, { client: this.#client, layouts: this.#layouts }, this.#job.signal);
     try {
       this.#tell({ phase: 'snapshot' }, "waiting for the source's snapshot");
       const snapshot = await follower.start();
-      const load = await this.#load(snapshot, { check: () => follower.check() });
-      snapshot.close();
+      const load = await (snapshot
+        ? this.#load(snapshot, { check: () => follower.check() })
+        : this.#copyAll(follower, source));
+      snapshot?.close();
       follower.loaded(load);
-      await this.#followUntilInterrupted(follower);
-      const { verification, isQuiet } = await this.#cutOver(follower, source);
+      await this.#followUntilInterrupted(follower, source);
+      const { problems, ...compared } = await cutOver(follower, source, {
+        compare: this.#options.shouldVerify ? (only) => this.#verify(source, only) : undefined,
+        isHealthy: () => this.#isHealthy(),
+        onWait: () => this.#waitsForPrimary(),
+      });
       const failures = [...follower.failures.values()];
       const failed = failures.length + follower.unnamedFailures;
-      const moduleData = snapshot.extras.filter((extra) => extra.includes('module'));
+      const moduleData = snapshot?.extras.filter((extra) => extra.includes('module')) ?? [];
       return {
         load: { ...load, failed, failures, uncertain: [...follower.uncertain.values()] },
         follow: follower.counts,
-        verification,
-        problems: [...extrasOf({ extras: [...source.extras, ...moduleData] }), ...(isQuiet ? [] : [STILL_WRITTEN])],
+        ...compared,
+        problems: [...extrasOf({ extras: [...source.extras, ...moduleData] }), ...problems],
       };
     } finally {
       follower.close();
     }
   }
 
-  verify(source: Source): Promise<Verification> {
-    this.#job.begin(source.keyCount, 'keys compared');
-    return verify(source, this.#client, (count) => this.#job.advance(count));
+  #copyAll(follower: Follower, source: Source): Promise<LoadReport> {
+    this.#warn("the source's snapshot has an encoding that kvd does not know, so each key is read from the server");
+    this.#job.begin(source.keyCount, 'keys imported');
+    return follower.copyAll((count) => this.#job.advance(count)).finally(() => this.#job.hideProgress());
+  }
+
+  #verify(source: Source, only?: readonly KeyName[]): Promise<Verification> {
+    this.#job.begin(only?.length ?? source.keyCount, 'keys compared');
+    return verify(source, this.#client, (count) => this.#job.advance(count), only);
   }
 
   async #load(
@@ -135,6 +191,7 @@ class Import {
     this.#job.begin(only?.length ?? source.keyCount, 'keys imported');
     await source.forEach(async (found) => {
       check?.();
+      await this.#layouts.apply(found.database);
       if ('reason' in found) loader.fail(found);
       else await loader.write(found);
       this.#job.advance(1);
@@ -143,7 +200,7 @@ class Import {
     return loader.finish();
   }
 
-  async #followUntilInterrupted(follower: Follower): Promise<void> {
+  async #followUntilInterrupted(follower: Follower, source: RedisSource): Promise<void> {
     let isInterrupted = false;
     this.#job.onNextInterrupt(() => {
       isInterrupted = true;
@@ -154,6 +211,13 @@ class Import {
       const [{ lagMs, keys }, { received }] = [follower.lag, follower.counts];
       const line = `lag ${(lagMs / 1000).toFixed(1)} s, ${keys} keys waiting, ${received} writes received`;
       this.#tell({ phase: 'following', lagMs, keysWaiting: keys, received }, line);
+      // The user should know before the writers are stopped. The link reports a source that does not answer.
+      const [failure] = follower.failures.values();
+      if (failure) this.#warn(`the cut-over fails while the source has the key ${failure.key}: ${failure.reason}`);
+      brokenLinkOf(source).then(
+        (broken) => broken && this.#warn(broken),
+        () => {},
+      );
     }, STATUS_INTERVAL_MS);
     try {
       while (!isInterrupted) await follower.runRound();
@@ -162,24 +226,21 @@ class Import {
     }
   }
 
-  async #cutOver(follower: Follower, source: RedisSource) {
-    const quiet = sleep(QUIET_MS);
-    await follower.drain();
-    const writesBefore = follower.clientWrites;
-    if (await this.#canSettle(follower.uncertain.size)) await follower.settleUncertain();
-    await quiet;
-    await follower.drain();
-    await source.refresh();
-    const isQuiet = () => follower.clientWrites === writesBefore;
-    // A source that is being written differs anyway.
-    if (!this.#options.shouldVerify || !isQuiet()) return { verification: undefined, isQuiet: isQuiet() };
-    const verification = await this.verify(source);
-    await follower.drain();
-    return { verification, isQuiet: isQuiet() };
+  async #isHealthy(): Promise<boolean> {
+    return (await this.#client.unreachableMembers()).length === 0;
   }
 
-  async #canSettle(uncertainKeys: number): Promise<boolean> {
-    return uncertainKeys > 0 && (await this.#client.unreachableMembers()).length === 0;
+  #waitsForPrimary(): void {
+    this.#job.signal.throwIfAborted();
+    this.#warn('the source is a replica, so the import waits until it hears from its primary');
+  }
+
+  /** Prints each text once. */
+  #warn(warning: string): void {
+    if (this.#warnings.has(warning)) return;
+    this.#warnings.add(warning);
+    this.#job.hideProgress();
+    this.#tell({ warning }, printable(`warning: ${warning}`));
   }
 
   #tell(event: object, line: string): void {

@@ -11,7 +11,7 @@ import { type ClusterClient, DATABASES, isUncertain } from './cluster-client.ts'
 import { readKey } from './cluster-reader.ts';
 import { Fingerprint } from './fingerprint.ts';
 import { cappedExpiry, type Element, type KeyData } from './key-data.ts';
-import { isMarked, markerOf, unlessForbidden } from './loading-marker.ts';
+import { findMarker, markersOf, unlessForbidden } from './loading-marker.ts';
 import { isCounters } from './streams.ts';
 
 export interface WriteOptions {
@@ -36,7 +36,7 @@ export async function writeKey(client: ClusterClient, data: KeyData, options: Wr
     return await client.run(data.database, (channel) => writer.attempt(channel));
   } catch (error) {
     if (!(error instanceof ErrorReply || error instanceof StringTooLarge)) throw error;
-    if (writer.isPartial) await client.command(data.database, ['DEL', data.key, markerOf(data.key)]);
+    if (writer.isPartial) await client.command(data.database, ['DEL', data.key, ...markersOf(data.key)]);
     return { reason: error.message };
   }
 }
@@ -81,11 +81,11 @@ class KeyWriter {
   /** Undefined if the key is absent, or holds only what an interrupted run has written. */
   async #whyKept(channel: Channel): Promise<WriteOutcome | undefined> {
     const { key } = this.#data;
-    const [exists, isLoading] = await Promise.all([channel.send(['EXISTS', key]), isMarked(channel, key)]);
+    const [exists, marker] = await Promise.all([channel.send(['EXISTS', key]), findMarker(channel, key)]);
     if (exists === 0) return undefined;
-    if (!isLoading) return 'kept';
+    if (marker === undefined) return 'kept';
     if (await holdsFirstElements(this.#client, this.#data)) return undefined;
-    const way = `delete it to load it again, or delete ${markerOf(key)} to accept it`;
+    const way = `delete it to load it again, or delete ${marker} to accept it`;
     return { reason: `an interrupted run left it incomplete, and it has changed since, so it was kept; ${way}` };
   }
 
@@ -115,13 +115,13 @@ class KeyWriter {
 
   async #writeChunks(channel: Channel, parts: readonly Iterable<Element[]>[]): Promise<void> {
     const { key, type, expiresAtMs } = this.#data;
-    const marker = markerOf(key);
-    const hasMarker = (await channel.send(['SET', marker, key]).catch(unlessForbidden)) !== undefined;
+    const markers = markersOf(key);
+    const hasMarker = (await channel.send(['SET', markers[0], key]).catch(unlessForbidden)) !== undefined;
     await channel.send(['DEL', key]);
     this.isPartial = true;
     for (const chunks of parts) for (const chunk of chunks) await channel.sendAll(commandsToAdd(key, type, chunk));
     if (expiresAtMs !== undefined) await channel.send(['PEXPIREAT', key, String(cappedExpiry(expiresAtMs))]);
-    if (hasMarker) await channel.send(['DEL', marker]);
+    if (hasMarker) await channel.send(['DEL', ...markers]);
     this.isPartial = false;
   }
 }

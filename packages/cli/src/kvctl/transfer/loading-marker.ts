@@ -1,21 +1,29 @@
 /** While a large key is written in chunks, a marker key says that it is incomplete. The marker's value is that key. */
 import { createHash } from 'node:crypto';
+import { LOADING_PREFIX } from '@kvd/node/internal';
 import { ErrorReply } from '../wire.ts';
 import type { Channel } from './channel.ts';
 
+/** The markers of release 0.2.0 have this prefix without the hash tag. */
 export const MARKER_PREFIX = 'kvd:loading:';
-const MARKER = new RegExp(`^${MARKER_PREFIX}[0-9a-f]{64}$`);
+const DIGEST_LENGTH = 64;
 
-export function markerOf(key: Buffer): string {
-  return MARKER_PREFIX + createHash('sha256').update(key).digest('hex');
+/** The marker to write, and the one that release 0.2.0 may have left. */
+export function markersOf(key: Buffer): readonly [current: string, old: string] {
+  const digest = createHash('sha256').update(key).digest('hex');
+  return [LOADING_PREFIX + digest, MARKER_PREFIX + digest];
 }
 
 export function isMarker(key: Buffer): boolean {
-  return MARKER.test(key.toString('latin1'));
+  const name = key.toString('latin1');
+  return [LOADING_PREFIX, MARKER_PREFIX].includes(name.slice(0, -DIGEST_LENGTH)) && /[0-9a-f]{64}$/.test(name);
 }
 
-export async function isMarked(channel: Channel, key: Buffer): Promise<boolean> {
-  return (await channel.send(['EXISTS', markerOf(key)]).catch(unlessForbidden)) === 1;
+/** The marker that the key has now, if any. */
+export async function findMarker(channel: Channel, key: Buffer): Promise<string | undefined> {
+  const markers = markersOf(key);
+  const values = (await channel.send(['MGET', ...markers]).catch(unlessForbidden)) as (Buffer | null)[] | undefined;
+  return markers.find((_, i) => values?.[i]);
 }
 
 /** A user who is confined to some keys may not use markers, and does without them. */

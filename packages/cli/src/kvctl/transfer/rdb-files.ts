@@ -8,7 +8,7 @@ import { type ByteSource, checkRdb, NodeError, type RdbSummary, readRdb } from '
 import { CliError } from '../../errors.ts';
 import { expandHome } from '../../input-files.ts';
 import { heldBytesOf, idOf, type KeyName, STRING_BYTES_MAX } from './key-data.ts';
-import { type Source, sourceKeyOf, type Visit } from './source.ts';
+import { type Source, type SurveyedKey, sourceKeyOf, type Visit } from './source.ts';
 import { TaskWindow } from './task-window.ts';
 
 const READ_BYTES = 64 * 1024;
@@ -82,7 +82,10 @@ export class RdbFile implements ByteSource {
       }
     } catch (cause) {
       if (!(cause instanceof NodeError)) throw cause;
-      throw badInput(`${this.name} is not a valid RDB file: ${cause.message}; nothing was imported`, cause);
+      throw badInput(
+        `${this.name} is not a valid RDB file: ${cause.message}; nothing was imported. If Redis can load it, import from that server with --from`,
+        cause,
+      );
     }
   }
 
@@ -132,6 +135,18 @@ export class RdbSource implements Source {
     } catch (error) {
       for (const file of files) file.close();
       throw error;
+    }
+  }
+
+  get isCluster(): boolean {
+    return this.#files.length > 1;
+  }
+
+  async survey(visit: (key: SurveyedKey) => void): Promise<void> {
+    let count = 0;
+    for (const { database, key, value } of this.#keys()) {
+      if (++count % ENTRIES_PER_TURN === 0) await nextTurn();
+      visit({ database, key, foreign: value.type === 'unsupported' ? value.what : undefined });
     }
   }
 

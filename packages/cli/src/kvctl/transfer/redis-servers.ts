@@ -78,6 +78,11 @@ export class RedisServers {
     );
   }
 
+  /** Throws CliError. */
+  async infoOf(node: RedisNode, section: string): Promise<Readonly<Record<string, string>>> {
+    return parseInfo(String(await this.command(node, 0, ['INFO', section])));
+  }
+
   /** Makes one attempt, and resolves with undefined if it fails. Hosted services refuse some commands. */
   async optional(node: RedisNode, database: number, command: Command): Promise<unknown> {
     try {

@@ -1,19 +1,10 @@
-/** A running Redis or Valkey as the source of an import. Each key is read atomically, with DUMP. */
-import { NodeError, readDumpPayload } from '@kvd/node/rdb';
+/** A running Redis or Valkey as the source of an import. */
 import type { ConnectionTarget } from '../connection.ts';
-import type { Command } from './channel.ts';
-import { batchesOf, type KeyName, STRING_BYTES_MAX } from './key-data.ts';
+import { batchesOf, type KeyName } from './key-data.ts';
 import { type RedisNode, RedisServers } from './redis-servers.ts';
-import { type Source, type SourceKey, sourceKeyOf, unsupported, type Visit } from './source.ts';
+import { foreignType, type KeyCopy, offsetIn, SourceKeyReader } from './source-key-reader.ts';
+import type { Source, SurveyedKey, Visit } from './source.ts';
 import { TaskWindow } from './task-window.ts';
-
-/** What a key held at one moment. */
-export interface KeyCopy extends KeyName {
-  /** Undefined if the key does not exist. */
-  readonly found: SourceKey | undefined;
-  /** The moment, as a position in that node's replication stream. Only given with a value, and on request. */
-  readonly at?: { readonly node: RedisNode; readonly offset: number };
-}
 
 /** An entry of the reply to COMMAND. */
 export interface CommandInfo {
@@ -25,7 +16,18 @@ export interface CommandInfo {
 }
 
 const BATCH_KEYS = 500;
-const TYPES = ['string', 'hash', 'set', 'zset', 'list', 'stream'];
+
+type CommandReply = readonly [
+  name: Buffer,
+  arity: number,
+  flags: string[],
+  first: number,
+  last: number,
+  step: number,
+  ...unknown[],
+];
+/** Where a CommandReply has its subcommands, from Redis 7 on. */
+const SUBCOMMANDS_AT = 9;
 
 export class RedisSource implements Source {
   readonly servers: RedisServers;
@@ -34,10 +36,11 @@ export class RedisSource implements Source {
   expiryErrorMs = 0;
   /** By lower-case name. Empty if the source refuses COMMAND. */
   readonly commands = new Map<string, CommandInfo>();
-  #hasExpireTime = true;
+  readonly #reader: SourceKeyReader;
 
   private constructor(target: ConnectionTarget) {
     this.servers = new RedisServers(target);
+    this.#reader = new SourceKeyReader(this.servers);
   }
 
   /** Throws CliError. */
@@ -55,18 +58,10 @@ export class RedisSource implements Source {
 
   async #describe(): Promise<void> {
     const { servers } = this;
-    // Before Redis 7, an expiry time is the sum of two readings of the clock.
-    this.#hasExpireTime = Number.parseInt(servers.info['redis_version'] ?? '', 10) >= 7;
-    this.expiryErrorMs = this.#hasExpireTime ? 0 : 100;
-    const table = (await servers.optional(servers.primaries[0] as RedisNode, 0, ['COMMAND'])) ?? [];
-    for (const [name, , flags, firstKey, lastKey, step] of table as [
-      Buffer,
-      number,
-      string[],
-      number,
-      number,
-      number,
-    ][]) {
+    this.expiryErrorMs = this.#reader.hasExpireTime ? 0 : 100;
+    const table = ((await servers.optional(servers.primaries[0] as RedisNode, 0, ['COMMAND'])) ?? []) as CommandReply[];
+    const subcommands = table.flatMap((command) => (command[SUBCOMMANDS_AT] ?? []) as CommandReply[]);
+    for (const [name, , flags, firstKey, lastKey, step] of [...table, ...subcommands]) {
       this.commands.set(String(name).toLowerCase(), { isWrite: flags.includes('write'), firstKey, lastKey, step });
     }
     await this.refresh();
@@ -80,8 +75,21 @@ export class RedisSource implements Source {
       for (const keys of (await this.#keyspace(node)).values()) this.keyCount += keys;
       const libraries = (await this.servers.optional(node, 0, ['FUNCTION', 'LIST'])) ?? [];
       for (const [, name] of libraries as Buffer[][]) extras.add(`the function library ${name}`);
+      // The user may lack the right to list them.
+      const count = Number((await this.servers.infoOf(node, 'memory'))['number_of_libraries']);
+      if (count > 0 && extras.size === 0) extras.add('the function libraries');
     }
     this.extras = [...extras];
+  }
+
+  get isCluster(): boolean {
+    return this.servers.info['cluster_enabled'] === '1';
+  }
+
+  async survey(visit: (key: SurveyedKey) => void): Promise<void> {
+    const look = async (name: KeyName): Promise<void> =>
+      visit({ ...name, foreign: foreignType(await this.#reader.typeOf(name)) });
+    for await (const names of this.scan()) await Promise.all(names.map(look));
   }
 
   async forEach(visit: Visit, only?: readonly KeyName[]): Promise<void> {
@@ -113,7 +121,7 @@ export class RedisSource implements Source {
     for await (const page of pages) {
       for (const names of batchesOf(page, BATCH_KEYS)) {
         for (const { name, type, sizeBytes } of await Promise.all(names.map((each) => this.#inspect(each)))) {
-          await window.add(async () => visit(await this.#read(name, type, withOffsets)), sizeBytes);
+          await window.add(async () => visit(await this.#reader.read(name, type, withOffsets)), sizeBytes);
         }
       }
     }
@@ -128,18 +136,6 @@ export class RedisSource implements Source {
       (await this.servers.transaction(name, [['EXISTS', name.key]])).replies[0] === 1;
     const found = await Promise.all(names.map(exists));
     return names.filter((_, i) => !found[i]);
-  }
-
-  /** How many write commands the source has run. Always 0 if it refuses COMMAND. */
-  async writeCount(): Promise<number> {
-    let count = 0;
-    for (const node of this.servers.primaries) {
-      const stats = String(await this.servers.command(node, 0, ['INFO', 'commandstats']));
-      for (const [, name, calls] of stats.matchAll(/^cmdstat_(.+?):calls=(\d+)/gm)) {
-        if (this.commands.get(name as string)?.isWrite) count += Number(calls);
-      }
-    }
-    return count;
   }
 
   /** The end of the node's replication stream. */
@@ -159,47 +155,12 @@ export class RedisSource implements Source {
 
   async #inspect(name: KeyName) {
     const { database, key } = name;
-    const [{ replies }, sizeBytes] = await Promise.all([
-      this.servers.transaction(name, [['TYPE', key]]),
-      this.#sizeOf(database, key),
-    ]);
-    return { name, type: String(replies[0]), sizeBytes };
+    const [type, sizeBytes] = await Promise.all([this.#reader.typeOf(name), this.#sizeOf(database, key)]);
+    return { name, type, sizeBytes };
   }
 
   /** 0 if it is unknown. */
   async #sizeOf(database: number, key: Buffer): Promise<number> {
     return Number((await this.servers.optional(this.servers.ownerOf(key), database, ['MEMORY', 'USAGE', key])) ?? 0);
   }
-
-  async #read({ database, key }: KeyName, type: string, withOffset: boolean): Promise<KeyCopy> {
-    const name = { database, key };
-    if (type === 'none') return { ...name, found: undefined };
-    if (!TYPES.includes(type)) {
-      return { ...name, found: unsupported(name, `a value of the module ${type}`) };
-    }
-    const expiry: Command[] = this.#hasExpireTime ? [['PEXPIRETIME', key]] : [['PTTL', key], ['TIME']];
-    const commands = [['DUMP', key], ...expiry, ...(withOffset ? [['ROLE']] : [])];
-    const { node, replies } = await this.servers.transaction(name, commands);
-    const [payload, expiryMs, time] = replies as [Buffer | null, number, [Buffer, Buffer]];
-    if (payload === null) return { ...name, found: undefined };
-    const baseMs = this.#hasExpireTime ? 0 : Number(time[0]) * 1000 + Math.floor(Number(time[1]) / 1000);
-    const found = decode(name, payload, expiryMs < 0 ? undefined : baseMs + expiryMs);
-    return { ...name, found, ...(withOffset && { at: { node, offset: offsetIn(replies.at(-1)) } }) };
-  }
-}
-
-/** A newer Redis may have encodings that kvd does not know. */
-function decode(name: KeyName, payload: Buffer, expiresAtMs: number | undefined): SourceKey {
-  try {
-    return sourceKeyOf(name, readDumpPayload(payload, STRING_BYTES_MAX), expiresAtMs);
-  } catch (error) {
-    if (error instanceof NodeError) return { ...name, reason: `its DUMP payload cannot be read: ${error.message}` };
-    throw error;
-  }
-}
-
-/** The reply to ROLE has the offset in another place on a replica. */
-function offsetIn(role: unknown): number {
-  const fields = role as readonly unknown[];
-  return Number(String(fields[0]) === 'master' ? fields[1] : fields[4]);
 }

@@ -5,6 +5,11 @@ import type { KeyData, KeyName, KeyProblem } from './key-data.ts';
 /** A key of the source, or why kvd cannot hold it. */
 export type SourceKey = KeyData | KeyProblem;
 
+export interface SurveyedKey extends KeyName {
+  /** Set if kvd lacks the key's type. Such as `an array`. */
+  readonly foreign: string | undefined;
+}
+
 export type Visit = (key: SourceKey) => Promise<void>;
 
 export interface Source {
@@ -14,6 +19,10 @@ export interface Source {
   readonly extras: readonly string[];
   /** How far off the source's expiry times may be. */
   readonly expiryErrorMs: number;
+  /** The applications of a Redis cluster already keep related keys in one slot. */
+  readonly isCluster: boolean;
+  /** Visits every key without reading its value. */
+  survey(visit: (key: SurveyedKey) => void): Promise<void>;
   /** Visits every key, or only the named ones, several at a time. */
   forEach(visit: Visit, only?: readonly KeyName[]): Promise<void>;
   /** Returns those of the keys that the source does not have. */

@@ -4,7 +4,7 @@ import { CliError } from '../../errors.ts';
 import { ALL_DATABASES, type ClusterClient, DATABASES } from './cluster-client.ts';
 import { readKey, scanCluster } from './cluster-reader.ts';
 import { Fingerprint } from './fingerprint.ts';
-import { type KeyData, type KeyProblem, PROBLEMS_NAMED_MAX } from './key-data.ts';
+import { batchesOf, type KeyData, type KeyName, type KeyProblem, PROBLEMS_NAMED_MAX } from './key-data.ts';
 import type { Source, SourceKey } from './source.ts';
 
 export interface Verification {
@@ -17,12 +17,19 @@ export interface Verification {
 
 /** The two sides are read at slightly different times, so what expires this soon counts as gone on both. */
 const EXPIRES_SOON_MS = 2000;
+const BATCH_KEYS = 500;
 
-/** `onKeys` gets the number of source keys that were just compared, and may throw to end the comparison. */
+export const ONLY_IN_KVD = 'only in kvd';
+
+/**
+ * Compares all keys, or only the named ones. `onKeys` gets the number of source keys that were just compared, and may
+ * throw to end the comparison.
+ */
 export async function verify(
   source: Source,
   client: ClusterClient,
   onKeys: (count: number) => void,
+  only?: readonly KeyName[],
 ): Promise<Verification> {
   const result = { compared: 0, different: 0, differences: [] as KeyProblem[] };
   const note = ({ database, key, reason }: KeyProblem): void => {
@@ -33,12 +40,17 @@ export async function verify(
     if (reason !== undefined) note({ ...found, reason });
     result.compared++;
     onKeys(1);
-  });
-  for await (const names of scanCluster(client, ALL_DATABASES)) {
+  }, only);
+  for await (const names of only === undefined
+    ? scanCluster(client, ALL_DATABASES)
+    : batchesOf(
+        only.filter(({ database }) => database < DATABASES),
+        BATCH_KEYS,
+      )) {
     const extra = await source.lacking(names);
     const horizonMs = Date.now() + EXPIRES_SOON_MS;
     const prints = await Promise.all(extra.map((name) => storedPrint(client, name, horizonMs)));
-    for (const [i, name] of extra.entries()) if (prints[i] !== undefined) note({ ...name, reason: 'only in kvd' });
+    for (const [i, name] of extra.entries()) if (prints[i] !== undefined) note({ ...name, reason: ONLY_IN_KVD });
     onKeys(0);
   }
   return result;

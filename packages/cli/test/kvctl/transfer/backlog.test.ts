@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { Backlog } from '../../../src/kvctl/transfer/follow/backlog.ts';
 import { effectsOf } from '../../../src/kvctl/transfer/follow/effects.ts';
-import { StreamReader } from '../../../src/kvctl/transfer/follow/stream-reader.ts';
+import { RespReader } from '../../../src/kvctl/transfer/resp-reader.ts';
 
 const TABLE = new Map([
   ['mset', { isWrite: true, firstKey: 1, lastKey: -1, step: 2 }],
@@ -80,7 +80,7 @@ describe('the backlog', () => {
 it('the stream is read and counted alike wherever it is split', async () => {
   const stream = Buffer.from('*2\r\n$3\r\nDEL\r\n$2\r\n\r\n\r\n*1\r\n$0\r\n\r\n');
   for (let at = 1; at < stream.length; at++) {
-    const reader = new StreamReader(ReadableStream.from([stream.subarray(0, at), stream.subarray(at)]));
+    const reader = new RespReader(ReadableStream.from([stream.subarray(0, at), stream.subarray(at)]));
     const commands = [await reader.command(), await reader.command()].map((args) => args.map(String));
     expect([commands, reader.consumedBytes]).toEqual([[['DEL', '\r\n'], ['']], stream.length]);
   }

@@ -1,9 +1,10 @@
 /** The loader against a node, through a proxy that can cut the connection. */
+import { hash } from 'node:crypto';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { connect, createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterAll, beforeAll, beforeEach, expect, it, onTestFinished } from 'vitest';
+import { afterAll, beforeAll, beforeEach, expect, it, onTestFinished, vi } from 'vitest';
 import { startSingleNode } from '../../../../../test/integration/support/single-node.ts';
 import { Channel } from '../../../src/kvctl/transfer/channel.ts';
 import { type KeyData, Loader } from '../../../src/kvctl/transfer/loader.ts';
@@ -90,7 +91,8 @@ it.each(['SET list mine', 'RPUSH list mine', 'LSET list 7 mine'])(
   },
 );
 
-it('export and restore name a half-written key, and copy no marker', async () => {
+it.each(['spread', 'single-slot'])('every tool names a half-written key of a %s database', async (layout) => {
+  await channel.sendAll([['KVD.DATABASE', 'SET', '0', layout]]);
   const directory = mkdtempSync(join(tmpdir(), 'kvd-half-written-'));
   onTestFinished(() => rmSync(directory, { recursive: true }));
   await loadHalf(list(1600));
@@ -98,14 +100,44 @@ it('export and restore name a half-written key, and copy no marker', async () =>
     exitCode: 1,
     errors: [expect.stringContaining('key list of database 0 is incomplete'), 'exported 1 keys'],
   });
-  expect((await kvctl('backup', directory)).exitCode).toBe(0);
+  // Nothing is left behind by a killed run if nothing temporary is made.
+  vi.stubEnv('TMPDIR', join(directory, 'missing'));
+  onTestFinished(() => vi.unstubAllEnvs());
+  for (const words of [['status'], ['backup', directory], ['backup', 'verify', directory]]) {
+    const { exitCode, output } = await kvctl(...words);
+    expect([exitCode, String(output)]).toEqual([1, expect.stringContaining('key list of database 0 is incomplete')]);
+  }
   for (const flags of [[], ['--prefix', 'li']]) {
     await channel.send(['FLUSHALL']);
     const { exitCode, output } = await kvctl('restore', directory, ...flags);
     expect([exitCode, String(output)]).toEqual([1, expect.stringMatching(/key list .* may be incomplete/)]);
     expect(await channel.sendAll([['LLEN', 'list'], ['DBSIZE']])).toEqual([1000, 1]);
   }
-  expect((await kvctl('restore', directory, '--prefix', 'other')).exitCode).toBe(0);
+  expect((await kvctl('status')).exitCode).toBe(0);
+});
+
+it('a key that release 0.2.0 left half written is finished', async () => {
+  await channel.sendAll([
+    ['RPUSH', 'list', 'item-0'],
+    ['SET', `kvd:loading:${hash('sha256', 'list')}`, 'list'],
+  ]);
+  expect((await kvctl('export')).exitCode).toBe(1);
+  expect(await load([list(600)], 'keep')).toMatchObject({ written: 1 });
+  expect(await channel.send(['DBSIZE'])).toBe(1);
+});
+
+it('a selection that matches nothing is a failure, and a backup without its files is listed as damaged', async () => {
+  const directory = mkdtempSync(join(tmpdir(), 'kvd-selection-'));
+  onTestFinished(() => rmSync(directory, { recursive: true }));
+  await channel.send(['SET', 'user:1', 'Ada']);
+  await kvctl('backup', directory);
+  const selections = ['--prefix user:', '--prefix user:*', '--prefix user: --prefix x', '--prefix x --dry-run', '-n 3'];
+  const codes = [];
+  for (const flags of selections) codes.push((await kvctl('restore', directory, ...flags.split(' '))).exitCode);
+  expect(codes).toEqual([0, 1, 1, 1, 1]);
+  expect((await kvctl('export', 'user:')).exitCode).toBe(1);
+  rmSync(join(directory, 'files'), { recursive: true });
+  expect(String((await kvctl('backup', 'list', directory)).output)).toContain('damaged');
 });
 
 it('a password is accepted by a cluster that has none', async () => {

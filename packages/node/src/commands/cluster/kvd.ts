@@ -13,7 +13,9 @@ import { notAvailable, wrongArity } from '../common/reply-errors.ts';
 import { family, helpEntry } from '../spec-builders.ts';
 import { keysHere, KVD_VERSION } from '../server/info.ts';
 import { TIME_BOUNDS_SECONDS } from '../../stats/histograms.ts';
+import { optionName } from '../common/arguments.ts';
 import { isReachable } from './cluster-view.ts';
+import { loadingKeys } from './loading-keys.ts';
 
 /** Keys and slots that KVD.HOT tells of, unless it is asked for another number. */
 const HOT_COUNT = 10;
@@ -130,6 +132,8 @@ function locate(call: Call): void {
 }
 
 function stats(call: Call): void {
+  if (call.args.length === 2 && optionName(call.args[1]) === 'LOADING') return loadingKeys(call);
+  if (call.args.length > 1) return call.reply(wrongArity('kvd.stats'));
   const { connectionsReceived, connectionsRefused, commandsProcessed, errorReplies, size } = call.session.clients;
   const { bytesReceived, bytesSent, times } = call.session.clients;
   // The counts of commands on keys by their duration. The last bucket has no upper bound.
@@ -173,6 +177,6 @@ export const KVD_COMMANDS: readonly CommandSpec[] = [
   report('kvd.members', 1, members),
   report('kvd.locate', 2, locate),
   report('kvd.hot', -1, hot, { categories: ['admin', 'dangerous'] }),
-  report('kvd.stats', 1, stats),
+  report('kvd.stats', -1, stats),
   report('kvd.help', 1, (call) => call.reply(lines())),
 ];

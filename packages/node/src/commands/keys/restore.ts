@@ -5,14 +5,14 @@
  * Each step watches the key, so OK means that the key holds the payload and nothing else.
  */
 import { Buffer } from 'node:buffer';
-import { encodeAddress, KEY_TYPES, partAddress } from '@kvd/replication';
-import { slotIn } from '../../keyspaces/database-layout.ts';
+import { KEY_TYPES, partAddress } from '@kvd/replication';
+import { addressIn } from '../../keyspaces/database-layout.ts';
 import { buildDumpPayload } from '../../rdb/payload-builder.ts';
 import type { RdbElement } from '../../rdb/rdb-format.ts';
 import { elementOfItem } from '../../rdb/stream-elements.ts';
 import { chunksOf, commandsToAdd } from '../../rdb/value-commands.ts';
 import type { KeyRequests } from '../../requests/services.ts';
-import { errorOf, failure, NOTHING, OK, type RespValue } from '../../resp/value.ts';
+import { errorOf, failure, OK, type RespValue } from '../../resp/value.ts';
 import { fitsEngine } from '../../shard/known-address.ts';
 import { NAME_TOO_LONG, Refused } from '../../shard/transaction-limits.ts';
 import type { Run } from '../../shard/transaction.ts';
@@ -97,8 +97,7 @@ function* restoreInSteps(call: Call): Generator<undefined> {
   const { services, args } = call;
   const [, key, , payload] = args as Arguments;
   const { maxValueBytes } = services.config;
-  const place = { slot: slotIn(services, key), keyspace: services.database, generation: services.generation() };
-  const address = encodeAddress({ ...place, key, subkey: NOTHING });
+  const address = addressIn(services, key);
   const value = redisValueOf(payload, maxValueBytes);
   const stored = storedForm(value, () => ANY_MARK);
   for (const { name } of checked(stored, maxValueBytes)) {

@@ -70,6 +70,8 @@ export function effectsOf(
     case 'rpoplpush':
     case 'lmove':
       return [replay(1, lowerCase(args[3]) === 'left' ? 'lpop' : 'rpop'), copy(at(2))];
+    case 'msetex':
+      return Array.from({ length: Number(args[1]) }, (_, i) => copy(at(2 + 2 * i)));
     case 'move':
       return [copy(at(1)), copy(at(1, Number(args[2])))];
     case 'copy':

@@ -8,16 +8,19 @@
  * replication offset, and the commands that it already includes are dropped from the next round.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
+import { NodeError } from '@kvd/node/rdb';
 import { CliError } from '../../../errors.ts';
 import { ErrorReply } from '../../wire.ts';
 import { ALL_DATABASES, type ClusterClient, DATABASES } from '../cluster-client.ts';
 import { scanCluster } from '../cluster-reader.ts';
 import { idOf, type KeyName, type KeyProblem, PROBLEMS_NAMED_MAX } from '../key-data.ts';
 import { writeKey } from '../key-writer.ts';
+import type { Layouts } from '../layouts.ts';
 import type { LoadReport } from '../loader.ts';
 import { RdbFile, RdbSource } from '../rdb-files.ts';
 import type { RedisNode } from '../redis-servers.ts';
-import type { KeyCopy, RedisSource } from '../redis-source.ts';
+import type { RedisSource } from '../redis-source.ts';
+import type { KeyCopy } from '../source-key-reader.ts';
 import { TaskWindow } from '../task-window.ts';
 import { Backlog, type Change } from './backlog.ts';
 import { effectsOf, lowerCase } from './effects.ts';
@@ -31,6 +34,11 @@ export interface FollowCounts {
   /** Keys that were copied again, or deleted. */
   readonly copied: number;
   readonly resumptions: number;
+}
+
+export interface FollowTarget {
+  readonly client: ClusterClient;
+  readonly layouts: Layouts;
 }
 
 const POLL_MS = 5;
@@ -49,6 +57,7 @@ export class Follower {
   clientWrites = 0;
   readonly #source: RedisSource;
   readonly #client: ClusterClient;
+  readonly #layouts: Layouts;
   readonly #links: readonly ReplicaLink[];
   readonly #files: RdbFile[] = [];
   readonly #failure = new AbortController();
@@ -59,7 +68,8 @@ export class Follower {
   #round: Backlog | undefined;
   #hasFieldExpiry = false;
 
-  constructor(source: RedisSource, client: ClusterClient, signal: AbortSignal) {
+  constructor(source: RedisSource, { client, layouts }: FollowTarget, signal: AbortSignal) {
+    this.#layouts = layouts;
     this.#source = source;
     this.#client = client;
     this.#links = source.servers.primaries.map((node) => new ReplicaLink(node));
@@ -82,21 +92,39 @@ export class Follower {
     this.#signal.throwIfAborted();
   }
 
-  /** Fetches the snapshots, and starts to record the streams. The caller loads the snapshots before the first round. */
-  async start(): Promise<RdbSource> {
+  /**
+   * Fetches the snapshots, and starts to record the streams. The caller loads the snapshots before the first round.
+   * Resolves with undefined if one has an encoding that kvd does not know; the caller must then call `copyAll`.
+   */
+  async start(): Promise<RdbSource | undefined> {
     const starting = this.#links.map(async (link) => {
       const file = RdbFile.temporary(`the snapshot of ${link.node.address}`);
       this.#files.push(file);
       await link.receiveSnapshot(file);
       link.follow(this.#recorder(link, file.streamDatabase())).catch((error: unknown) => this.#failure.abort(error));
-      return file.check(this.#signal);
+      return file
+        .check(this.#signal)
+        .catch((error: Error) => (error.cause instanceof NodeError ? undefined : Promise.reject(error)));
     });
     const summaries = await Promise.all(starting).catch((error: unknown) => {
       this.#failure.abort(error);
       throw this.#signal.reason;
     });
-    this.#hasFieldExpiry ||= summaries.some((summary) => summary.hasFieldExpiry);
-    return new RdbSource(this.#files, summaries);
+    this.#hasFieldExpiry ||= summaries.some((summary) => summary?.hasFieldExpiry !== false);
+    if (summaries.every((summary) => summary !== undefined)) return new RdbSource(this.#files, summaries);
+    for (const file of this.#files) file.close();
+    return undefined;
+  }
+
+  /** Copies every key from the running source, in place of the snapshots. */
+  async copyAll(onKeys: (count: number) => void): Promise<LoadReport> {
+    for await (const names of this.#source.scan()) {
+      await this.copy(names);
+      onKeys(names.length);
+    }
+    const written = this.#counts.copied - this.failures.size - this.unnamedFailures;
+    this.#counts.copied = 0;
+    return { written, kept: 0, expired: 0, failed: this.unnamedFailures, failures: [], uncertain: [] };
   }
 
   /** Takes over the problems of the snapshots' keys, which later writes may resolve. */
@@ -114,8 +142,9 @@ export class Follower {
     [this.#round, this.#backlog] = [round, new Backlog()];
     if (round.sinceMs === undefined) await sleep(POLL_MS);
     const changes = [...round.changes.values()];
+    for (const database of new Set(changes.map((change) => change.database))) await this.#layouts.apply(database);
     const notReplayed = await this.#replay(changes.filter(({ copyAt }) => copyAt === undefined));
-    await this.#copy([...changes.filter(({ copyAt }) => copyAt !== undefined), ...notReplayed]);
+    await this.copy([...changes.filter(({ copyAt }) => copyAt !== undefined), ...notReplayed]);
     if (round.hasSweep) await this.#sweep((database) => round.isSwept(database));
     for (const [i, link] of this.#links.entries()) link.appliedOffset = offsets[i] as number;
     this.#round = undefined;
@@ -133,7 +162,7 @@ export class Follower {
   async settleUncertain(): Promise<void> {
     const names = [...this.uncertain.values()];
     this.uncertain.clear();
-    await this.#copy(names);
+    await this.copy(names);
   }
 
   close(): void {
@@ -177,8 +206,8 @@ export class Follower {
     return failed;
   }
 
-  /** The keys must be distinct. */
-  async #copy(names: readonly KeyName[]): Promise<void> {
+  /** Makes the keys equal to the source's. No round may run meanwhile. */
+  async copy(names: readonly KeyName[]): Promise<void> {
     const copies: Omit<KeyCopy, 'found'>[] = [];
     const visit = async ({ found, ...copy }: KeyCopy): Promise<void> => {
       this.check();
@@ -186,7 +215,8 @@ export class Follower {
       copies.push(copy);
       this.#counts.copied++;
     };
-    await this.#source.copy([names], visit, { withOffsets: true });
+    const distinct = [...new Map(names.map((name) => [idOf(name), name])).values()];
+    await this.#source.copy([distinct], visit, { withOffsets: true });
     for (const { at, ...name } of copies) {
       if (at === undefined) continue;
       await this.#receiveUpTo(at.node, at.offset);
@@ -198,6 +228,7 @@ export class Follower {
     const name = { database, key };
     const onUncertain = () => this.#noteUncertain(name);
     const isData = found !== undefined && !('reason' in found);
+    await this.#layouts.apply(database);
     const outcome = isData ? await writeKey(this.#client, found, { existing: 'replace', onUncertain }) : found;
     this.failures.delete(idOf(name));
     if (outcome === 'written') return;
@@ -217,12 +248,11 @@ export class Follower {
    * Redis cluster it empties only one node.
    */
   async #sweep(isSwept: (database: number) => boolean): Promise<void> {
-    const distinct = (names: readonly KeyName[]) => [...new Map(names.map((name) => [idOf(name), name])).values()];
     for await (const names of scanCluster(this.#client, ALL_DATABASES.filter(isSwept))) {
-      await this.#copy(distinct(await this.#source.lacking(names)));
+      await this.copy(await this.#source.lacking(names));
     }
-    await this.#copy([...this.failures.values()].filter(({ database }) => isSwept(database)));
-    for await (const names of this.#source.scan(isSwept)) await this.#copy(distinct(names));
+    await this.copy([...this.failures.values()].filter(({ database }) => isSwept(database)));
+    for await (const names of this.#source.scan(isSwept)) await this.copy(names);
   }
 
   #noteUncertain({ database, key }: KeyName): void {

@@ -9,7 +9,7 @@ import { ErrorReply, openSocket } from '../../wire.ts';
 import { type Command, encodeCommand, loginOf } from '../channel.ts';
 import type { RdbFile } from '../rdb-files.ts';
 import { mayPass, RECONNECT_AFTER_MS, RECONNECT_FOR_MS, type RedisNode, sourceError } from '../redis-servers.ts';
-import { StreamReader } from './stream-reader.ts';
+import { RespReader } from '../resp-reader.ts';
 
 const ACK_INTERVAL_MS = 250;
 /** Redis's own repl-timeout. A primary sends PING every 10 s. */
@@ -25,7 +25,7 @@ export class ReplicaLink {
   resumptions = 0;
   #replicationId = '?';
   #socket: Socket | undefined;
-  #reader: StreamReader | undefined;
+  #reader: RespReader | undefined;
   #acks: NodeJS.Timeout | undefined;
   #isClosed = false;
 
@@ -59,7 +59,7 @@ export class ReplicaLink {
   /** Hands over each command, with `offset` at its end, until the link is closed. Throws CliError. */
   async follow(onCommand: (args: readonly Buffer[]) => void): Promise<void> {
     while (!this.#isClosed) {
-      const reader = this.#reader as StreamReader;
+      const reader = this.#reader as RespReader;
       const start = reader.consumedBytes;
       let args: Buffer[];
       try {
@@ -104,13 +104,13 @@ export class ReplicaLink {
     return new CliError('CLI_SOURCE_FAILED', `replication broke off: ${reason}; ${advice}`);
   }
 
-  async #connect(psync: Command): Promise<{ readonly reader: StreamReader; readonly reply: string }> {
+  async #connect(psync: Command): Promise<{ readonly reader: RespReader; readonly reply: string }> {
     this.#disconnect();
     const socket = openSocket(this.node);
     const silence = setTimeout(() => socket.destroy(new Error(`silent for ${SILENCE_MS_MAX} ms`)), SILENCE_MS_MAX);
     // The reader gets the errors.
     socket.on('error', () => {}).on('close', () => clearTimeout(silence));
-    const reader = new StreamReader(socket, () => silence.refresh());
+    const reader = new RespReader(socket, () => silence.refresh());
     [this.#socket, this.#reader] = [socket, reader];
     const ask = async (command: Command, { mayFail = false } = {}): Promise<string> => {
       socket.write(encodeCommand(command));
@@ -139,7 +139,7 @@ export class ReplicaLink {
 }
 
 /** A diskless transfer has no length, and ends with the random mark that it announced. */
-async function receiveUntilMark(reader: StreamReader, file: RdbFile, mark: Buffer): Promise<void> {
+async function receiveUntilMark(reader: RespReader, file: RdbFile, mark: Buffer): Promise<void> {
   let tail: Buffer = Buffer.alloc(0);
   while (!tail.equals(mark)) {
     const bytes = Buffer.concat([tail, await reader.some(Infinity)]);

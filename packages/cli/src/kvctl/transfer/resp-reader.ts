@@ -1,9 +1,9 @@
-/** Reads lines, bytes and commands from a replication connection, and counts the bytes that it has consumed. */
+/** Reads lines, bytes and arrays from a connection as they arrive, and counts the bytes that it has consumed. */
 
 const LINE_BYTES_MAX = 64 * 1024;
 const LINE_FEED = 0x0a;
 
-export class StreamReader {
+export class RespReader {
   consumedBytes = 0;
   readonly #chunks: AsyncIterator<Buffer>;
   readonly #onData: () => void;
@@ -31,14 +31,19 @@ export class StreamReader {
 
   /** Throws SyntaxError if the stream holds something else. */
   async command(): Promise<Buffer[]> {
-    const args: Buffer[] = [];
-    // Most commands are buffered completely, and should not cost a promise per argument.
-    for (let left = lengthIn(this.#bufferedLine() || (await this.line()), '*'); left > 0; left--) {
+    return this.strings(lengthIn(this.#bufferedLine() || (await this.line()), '*'));
+  }
+
+  /** The next `count` bulk strings, or fewer once they have `bytesMax` together. */
+  async strings(count: number, bytesMax = Infinity): Promise<Buffer[]> {
+    const strings: Buffer[] = [];
+    // Most are buffered completely, and should not cost a promise each.
+    for (const end = this.consumedBytes + bytesMax; strings.length < count && this.consumedBytes < end; ) {
       const length = lengthIn(this.#bufferedLine() ?? (await this.line()), '$');
       if (this.#buffer.length < length + 2) await this.#fill(length + 2);
-      args.push(this.#take(length + 2).subarray(0, length));
+      strings.push(this.#take(length + 2).subarray(0, length));
     }
-    return args;
+    return strings;
   }
 
   #bufferedLine(): string | undefined {
@@ -74,5 +79,5 @@ export class StreamReader {
 function lengthIn(line: string, prefix: string): number {
   const length = line[0] === prefix ? Number(line.slice(1)) : Number.NaN;
   if (Number.isSafeInteger(length) && length >= 0) return length;
-  throw new SyntaxError(`the replication stream has ${JSON.stringify(line.slice(0, 40))} in place of a command`);
+  throw new SyntaxError(`the server sent ${JSON.stringify(line.slice(0, 40))} in place of a length`);
 }

@@ -1,0 +1,55 @@
+/** The layouts of the databases that an import fills. A layout can change only while its database is empty. */
+import { CliError } from '../../errors.ts';
+import { type ClusterClient, DATABASES } from './cluster-client.ts';
+import { unlessForbidden } from './loading-marker.ts';
+
+export type Layout = 'single-slot' | 'spread';
+
+export class Layouts {
+  readonly #client: ClusterClient;
+  readonly #wanted: Layout | undefined;
+  readonly #applied = new Map<number, Promise<unknown>>();
+
+  /** Without `wanted`, each database keeps its layout. */
+  constructor(client: ClusterClient, wanted: Layout | undefined) {
+    this.#client = client;
+    this.#wanted = wanted;
+  }
+
+  /** Throws CliError if one of the databases cannot get the layout. */
+  async check(databases: readonly number[]): Promise<void> {
+    for (const database of this.#wanted === undefined ? [] : await this.#without(this.#wanted, databases)) {
+      const keys = await this.#client.keyCount([database]);
+      if (keys === 0) continue;
+      const problem = `database ${database} of kvd is not empty, so it cannot become ${this.#wanted}`;
+      throw new CliError('CLI_NOT_AVAILABLE', `${problem}; FLUSHDB deletes its ${keys} keys. Nothing was imported`);
+    }
+  }
+
+  /** Call it before each write to the database. Throws CliError. */
+  async apply(database: number): Promise<void> {
+    if (this.#wanted === undefined || database >= DATABASES) return;
+    if (!this.#applied.has(database))
+      this.#applied.set(database, this.#client.command(0, ['KVD.DATABASE', 'SET', `${database}`, this.#wanted]));
+    await this.#applied.get(database);
+  }
+
+  /** For the user who imports a standalone server, and has not chosen a layout. */
+  async advice(databases: readonly number[]): Promise<readonly string[]> {
+    const spread = this.#wanted === undefined ? await this.#without('single-slot', databases) : [];
+    if (spread.length === 0) return [];
+    const which = spread.length === 1 ? `database ${spread[0]}` : `the databases ${spread.join(', ')}`;
+    return [
+      `kvd spreads the keys of ${which} over all slots, so a script or transaction on unrelated keys gets CROSSSLOT. BullMQ, Celery, Sidekiq and RQ need --single-slot, which only an empty database can take. --spread hides this warning`,
+    ];
+  }
+
+  async #without(layout: Layout, databases: readonly number[]): Promise<readonly number[]> {
+    const listed = await this.#client.read(0, (channel) =>
+      channel.send(['KVD.DATABASE', 'LIST']).catch(unlessForbidden),
+    );
+    // Each is a flat map: database, its number, layout, its name, and more.
+    const layouts = ((listed ?? []) as unknown[][]).map((fields) => String(fields[3]));
+    return databases.filter((database) => (layouts[database] ?? 'spread') !== layout);
+  }
+}
