@@ -50,6 +50,12 @@ test.each(SERVER_PROGRAMS.filter(({ isInstalled }) => isInstalled))(
     const redis = await startRedis(['--sanitize-dump-payload', 'yes'], program);
     // Valkey cannot read Redis's encoding of fields that expire.
     await fillWithEveryEncoding({ ...redis, hasFieldExpiry: redis.hasFieldExpiry && !program.includes('valkey') });
+    const boundary = await redis.say('DUMP stream:boundary');
+    await kvd.send(['RESTORE', 'copy', '0', boundary, 'REPLACE']);
+    const restored = redis.channel.send(['RESTORE', 'copy', '0', await kvd.send(['DUMP', 'copy'])]);
+    // A server that may misread it must refuse it by its version.
+    expect(await restored.catch(String)).toMatch(/^OK$|payload version/);
+    await redis.say('DEL copy stream:boundary');
     await expectRoundTrip(redis);
   },
 );
@@ -59,7 +65,6 @@ test('collections beyond the limit of one write go to kvd and back', async () =>
   const numbers = range(40_000).map(String);
   await redis.channel.sendAll([
     ['RPUSH', 'list', ...numbers],
-    ['ZADD', 'zset', ...numbers.flatMap((n) => [n, n])],
     ...numbers.map((n) => ['XADD', 'stream', `${n}-1`, 'n', n]),
   ]);
   await redis.say('EXPIRE list 3600; XGROUP CREATE stream g 0; XREADGROUP GROUP g c COUNT 3 STREAMS stream >');

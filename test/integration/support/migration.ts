@@ -95,7 +95,8 @@ export async function fillWithEveryEncoding({ channel, say, hasFieldExpiry }: Re
   await channel.sendAll(commands);
   await channel.sendAll([
     ...range(250).map((i) => ['XADD', 'stream', `${1 + i * 300}-${i % 3}`, i % 5 ? 'n' : 'other', `${i}`]),
-    ['XADD', 'stream', '18446744073709551615-7', ...texts.flatMap((text) => [BINARY, text])],
+    ['XADD', 'stream', '18446744073709551615-7', ...texts.flatMap((text) => [BINARY, `${text}..`])],
+    ['XADD', 'stream:boundary', '1-1', 'body', 'x'.repeat(16_378)],
   ]);
   await say('XGROUP CREATE stream g 0; XREADGROUP GROUP g c COUNT 3 STREAMS stream >; XDEL stream 301-1');
   await say('XGROUP CREATECONSUMER stream g idle; XGROUP CREATE stream:empty g $ MKSTREAM');

@@ -61,7 +61,7 @@ function listpackEntry(cursor: RdbCursor, header: number): Buffer {
   return integerEntry(cursor, LISTPACK_INTEGER_BYTES[header]);
 }
 
-/** Seven bits per byte, the highest first. Redis puts a zero before a length whose bits are all set, and Valkey 9.1 does not. */
+/** Seven bits per byte, the highest first. Redis 7 puts a zero before a length whose bits are all set; newer servers do not. */
 function skipBackLength(cursor: RdbCursor, length: number): void {
   let stored = cursor.byte() || cursor.byte() & 0x7f;
   while (stored > 0 && stored < length) stored = stored * 0x80 + (cursor.byte() & 0x7f);

@@ -9,8 +9,8 @@ import { CHECKSUM_BYTES, type RdbElement, TYPE, type ValueType } from './rdb-for
 import { StreamBuilder } from './stream-builder.ts';
 import { itemOfElement } from './stream-elements.ts';
 
-/** Redis 5.0, 7.0 and 7.4. */
-const VERSION = { plain: 9, stream: 10, fieldExpiry: 12 } as const;
+/** Redis 5.0, 7.0, 7.4 and 8.8. */
+const VERSION = { plain: 9, stream: 10, fieldExpiry: 12, shortBackLengths: 14 } as const;
 const SUMMED_AT_ONCE_BYTES = 4096;
 
 export class PayloadBuilder {
@@ -55,8 +55,10 @@ export class PayloadBuilder {
   }
 
   #parts(): readonly Buffer[] {
-    if (this.#stream !== undefined)
-      return [Buffer.of(TYPE.stream2), ...this.#stream.parts(), Buffer.of(VERSION.stream, 0)];
+    if (this.#stream !== undefined) {
+      const version = this.#stream.needsShortBackLengths ? VERSION.shortBackLengths : VERSION.stream;
+      return [Buffer.of(TYPE.stream2), ...this.#stream.parts(), Buffer.of(version, 0)];
+    }
     const head = new RdbBuilder();
     // Expiry times are stored relative to this time less 1, so with 1 they are stored as they are.
     if (this.#hasFieldExpiry) head.byte(TYPE.hashWithExpiry).int64(1);

@@ -22,8 +22,12 @@ const NODE_ENTRIES = 100;
 const NODE_BYTES = 4096;
 const HAS_MASTER_FIELDS = 2;
 const COUNT_UNKNOWN = 0xffff;
+/** Redis 7 stores the back length of such a string in one byte more than Redis 8.8, and neither reads the other's. */
+const AMBIGUOUS_SIZES = [16_378, 2_097_146];
 
 export class StreamBuilder {
+  /** An older server would misread the value. */
+  needsShortBackLengths = false;
   readonly #nodes = new RdbBuilder();
   readonly #tail = new RdbBuilder();
   readonly #groups: Group[] = [];
@@ -56,6 +60,7 @@ export class StreamBuilder {
   #addEntry(entry: Item<'entry'>): void {
     this.#firstId ??= entry.id;
     this.#length++;
+    this.needsShortBackLengths ||= entry.fields.some(({ length }) => AMBIGUOUS_SIZES.includes(length));
     for (const field of entry.fields) this.#openBytes += field.length + 2;
     if (this.#open.push(entry) === NODE_ENTRIES || this.#openBytes >= NODE_BYTES) this.#closeNode();
   }
@@ -137,12 +142,9 @@ function listpackOf(items: Iterable<Buffer | number | bigint>): Buffer {
   return bytes;
 }
 
-/** The lengths from which Redis uses one more byte. All but the first are one lower than they could be. */
-const BACK_LENGTH_STEPS = [128, 16_383, 2_097_151, 268_435_455];
-
 function writeBackLength(out: RdbBuilder, length: number): void {
   let shift = 0;
-  for (const step of BACK_LENGTH_STEPS) if (length >= step) shift += 7;
+  while (length >> shift >= 0x80) shift += 7;
   out.byte(length >> shift);
   for (shift -= 7; shift >= 0; shift -= 7) out.byte(0x80 | ((length >> shift) & 0x7f));
 }
