@@ -1,16 +1,20 @@
-/** A rolling upgrade from an earlier commit to these sources. It needs the git history, so only `test:full` runs it. */
-import { execFileSync } from 'node:child_process';
+/** A rolling upgrade from an earlier commit to these sources. It needs the git history. */
+import { execFileSync, spawnSync } from 'node:child_process';
 import { mkdirSync, mkdtempSync, readdirSync, rmSync, symlinkSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { createClient } from 'redis';
 import { expect, onTestFinished, test } from 'vitest';
 import { ElasticCluster } from './support/elastic-cluster.ts';
+import { connectTo } from './support/migration.ts';
 import { fromSources } from './support/program.ts';
 import { RollingRestart } from './support/rolling-restart.ts';
 import { rootDirectory } from '../tidy/sources.ts';
 
-/** The commit that finished the request path of peer protocol 4. */
-const EARLIER = 'dbfe5d2c';
+const RELEASE_BEFORE = '9c4df096';
+/** An early build of 0.2.0, without scripts, streams and single-slot databases. */
+const EARLY_BUILD = 'dbfe5d2c';
+const hasHistory = spawnSync('git', ['cat-file', '-e', EARLY_BUILD], { cwd: rootDirectory }).status === 0;
 
 /** Its own packages, with the libraries of this checkout. */
 function checkOut(commit) {
@@ -29,18 +33,70 @@ function checkOut(commit) {
   return { kvd: program('kvd'), kvctl: program('kvctl') };
 }
 
-test.runIf(process.env.TEST_SIZE === 'full')(
-  'three nodes are upgraded one by one under load, and no request fails',
+async function startCluster(commit) {
+  const cluster = await ElasticCluster.start(3, { installation: checkOut(commit) });
+  onTestFinished(() => cluster.stop());
+  const say = async (number, line, ...more) => {
+    const channel = await connectTo(cluster.portOf(number));
+    return channel.send([...line.split(' '), ...more]).finally(() => channel.close());
+  };
+  return { cluster, say };
+}
+
+/** Each step goes through another node, so old and new ones serve each other's requests and data. */
+async function useFeatures({ cluster, say }, tag, [first, second, third]) {
+  const subscriber = await createClient({ socket: { port: cluster.portOf(third) } }).connect();
+  const messages = [];
+  await subscriber.subscribe(tag, (message) => messages.push(message));
+  await say(first, `XGROUP CREATE ${tag} g 0 MKSTREAM`);
+  const script = "redis.call('XADD', KEYS[1], '1-1', 'a', 'b'); redis.call('PUBLISH', KEYS[1], 'added')";
+  await say(second, 'EVAL', script, '1', tag);
+  expect(String(await say(third, `XREADGROUP GROUP g c STREAMS ${tag} >`))).toBe(`${tag},1-1,a,b`);
+  await say(second, `RESTORE ${tag}:copy 0`, await say(first, `DUMP ${tag}`));
+  expect(String(await say(third, `XINFO CONSUMERS ${tag}:copy g`))).toMatch(/^name,c,pending,1,/);
+  await say(first, `ACL SETUSER ${tag} on nopass ~* +@read -strlen`);
+  await expect.poll(() => say(second, `ACL DRYRUN ${tag} GET k`)).toBe('OK');
+  expect(String(await say(second, `ACL DRYRUN ${tag} STRLEN k`))).toContain('no permissions');
+  await expect.poll(() => messages).toEqual(['added']);
+  subscriber.destroy();
+}
+
+test.runIf(hasHistory)('three nodes are upgraded one by one under load, and no request fails', async () => {
+  const started = await startCluster(RELEASE_BEFORE);
+  const { cluster } = started;
+  const rolling = await RollingRestart.start(cluster);
+  const versions = [];
+  cluster.installation = fromSources;
+  await rolling.roll(async () => {
+    await cluster.until(3, 'status');
+    const { members } = JSON.parse((await cluster.kvctl(1, 'status', '--json')).output);
+    versions.push(members.map(({ version }) => version).join(' '));
+    for (let i = 0; i < 9; i++)
+      await useFeatures(
+        started,
+        `tag-${versions.length}-${i}`,
+        [0, 1, 2].map((n) => 1 + ((i + n) % 3)),
+      );
+  });
+  await rolling.finish();
+  expect(versions).toEqual(['0.3.0 0.2.0 0.2.0', '0.3.0 0.3.0 0.2.0', '0.3.0 0.3.0 0.3.0']);
+  const backup = await cluster.kvctl(1, 'backup', join(cluster.folderOf(1), '..', 'backup'));
+  expect(backup).toMatchObject({ code: 0, output: expect.not.stringContaining('without') });
+});
+
+test.runIf(hasHistory && process.env.TEST_SIZE === 'full')(
+  'streams are refused until every member has them',
   async () => {
-    const cluster = await ElasticCluster.start(3, { installation: checkOut(EARLIER) });
-    onTestFinished(() => cluster.stop());
-    const backUp = () => cluster.kvctl(1, 'backup', join(cluster.folderOf(1), '..', 'backup'));
+    const { cluster, say } = await startCluster(EARLY_BUILD);
     const rolling = await RollingRestart.start(cluster);
-    // Only the new release has this command.
-    expect((await backUp()).output).toContain("unknown command 'KVD.BACKUP'");
+    const replies = [];
     cluster.installation = fromSources;
-    await rolling.roll();
+    await rolling.roll(async () => void replies.push(await say(1, 'XADD s 1-1 a b').then(String, String)));
     await rolling.finish();
-    expect(await backUp()).toMatchObject({ code: 0, output: expect.not.stringContaining('without') });
+    expect(replies).toEqual([
+      expect.stringMatching(/2 runs an older .*3 runs an older/),
+      expect.stringMatching(/but \S+3 runs an older/),
+      '1-1',
+    ]);
   },
 );

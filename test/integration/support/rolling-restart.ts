@@ -25,7 +25,7 @@ export class RollingRestart {
   }
 
   /** Each node comes back with the cluster's present flags and installation. Its clients leave first. */
-  async roll(): Promise<void> {
+  async roll(afterEach = async () => {}): Promise<void> {
     for (const number of NODES) {
       await this.#cluster.until(number, 'cluster', 'safe-to-stop', nameOf(number));
       await this.#stops.get(number)?.();
@@ -34,6 +34,7 @@ export class RollingRestart {
       await this.#cluster.startNode(number);
       await this.#load(number);
       await this.#progress(NODES);
+      await afterEach();
     }
   }
 

@@ -122,9 +122,34 @@ const COLLECTIONS: Contents = {
   keys: ['hash', 'set', 'zset', 'list', 'geo', 'bits', 'hll', 'recreated'],
 };
 
-/** Data format 1 has no collections. */
+const APPLICATIONS: Contents = {
+  writes: [
+    ...[1, 2, 3, 4].map((n) => `XADD stream ${n}-1 n ${n}`),
+    ...['XGROUP CREATE stream group 0', 'XREADGROUP GROUP group one COUNT 2 STREAMS stream >', 'XDEL stream 4-1'],
+    "EVAL redis.call('INCRBY',KEYS[1],5) 1 scripted",
+    'ACL SETUSER app on >secret ~string:* &news +@read +publish -strlen',
+    ...['KVD.DATABASE SET 3 SINGLE-SLOT', 'SELECT 3', 'SADD left a b', 'SADD right b', 'SELECT 0'],
+  ],
+  laterWrites: ['XADD stream 5-1 n 5', 'XACK stream group 1-1', 'SELECT 3', 'SMOVE left right a'],
+  reads: [
+    ['XRANGE stream - +', [1, 2, 3, 5].map((n) => [`${n}-1`, ['n', `${n}`]])],
+    ['XPENDING stream group', [1, '2-1', '2-1', [['one', '1']]]],
+    ['GET scripted', '5'],
+    ['SELECT 3', 'OK'],
+    ['SMEMBERS right', new AnyOrder(['a', 'b'])],
+    ['SMOVE left right absent', 0],
+    ['SELECT 0', 'OK'],
+    ['ACL DRYRUN app GET string:1', 'OK'],
+    ['ACL DRYRUN app PUBLISH news text', 'OK'],
+    ['ACL DRYRUN app STRLEN string:1', /no permissions to run/],
+    ['ACL DRYRUN app GET counter', /no permissions to access/],
+  ],
+  keys: ['stream', 'scripted'],
+};
+
+/** Collections came with data format 2; streams, users and single-slot databases with format 4. */
 export function contentsOf(dataFormat: number): Contents {
-  const parts = dataFormat === 1 ? [STRINGS] : [STRINGS, COLLECTIONS];
+  const parts = [STRINGS, ...(dataFormat >= 2 ? [COLLECTIONS] : []), ...(dataFormat >= 4 ? [APPLICATIONS] : [])];
   return {
     writes: parts.flatMap(({ writes }) => writes),
     laterWrites: parts.flatMap(({ laterWrites }) => laterWrites),
