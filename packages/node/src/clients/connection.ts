@@ -57,7 +57,7 @@ import type { ByteGauge } from '../sessions/byte-gauge.ts';
 import { loadOf } from '../sessions/command-gauge.ts';
 import { isLarge, type Place } from '../sessions/large-requests.ts';
 import { resolveFor } from './queued-commands.ts';
-import { hasLostAccess } from './authorization.ts';
+import { hasLostAccess } from '../commands/access/authorization.ts';
 import { Fifo } from './fifo.ts';
 import { ReplyInPieces } from './reply-in-pieces.ts';
 import { guardAgainstResend } from './resends.ts';

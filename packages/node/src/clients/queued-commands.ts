@@ -11,7 +11,7 @@ import { storeEarly } from '../commands/scripts/shipping.ts';
 import { whyNotWhileSubscribed } from '../commands/pubsub/pubsub.ts';
 import { showToMonitors } from '../commands/server/monitor.ts';
 import type { NodeServices } from '../requests/services.ts';
-import { whyNotPermitted } from './authorization.ts';
+import { changesRights, whyNotPermitted } from '../commands/access/authorization.ts';
 import type { Command } from '../resp/decoder.ts';
 import { REQUEST_BYTES_MAX } from '../resp/limits.ts';
 import { errorOf, failure, type RespValue, simple } from '../resp/value.ts';
@@ -60,10 +60,11 @@ export function resolveFor(services: NodeServices, session: Session, args: Comma
     session.forgetTransaction();
     return { ...resolved, spec: execSpec(queued, [...watched.values()]) };
   }
-  const problem = whyNotInside(resolved.spec, args) ?? whyTooMuch(session, queued.bytes + bytes);
+  const problem = whyNotInside(queued, resolved.spec, args) ?? whyTooMuch(session, queued.bytes + bytes);
   if (problem === undefined) {
     queued.commands.push(args);
     queued.bytes += bytes;
+    queued.changesRights ||= changesRights(session, resolved.name, args);
   } else queued.isBroken = true;
   return { spec: undefined, name: resolved.name, refusal: problem ?? QUEUED };
 }
@@ -72,7 +73,7 @@ export function resolveFor(services: NodeServices, session: Session, args: Comma
 function authorized(services: NodeServices, session: Session, args: Command, resolved: Resolved): Resolved {
   const queued = resolved.name === 'exec' ? (session.queued?.commands ?? []) : [];
   for (const command of [args, ...queued]) {
-    const refusal = whyNotPermitted(services, session, command);
+    const refusal = whyNotPermitted(services, session, command, session.queued === undefined ? 'toplevel' : 'multi');
     if (refusal !== undefined) return { spec: undefined, name: resolved.name, refusal };
   }
   return resolved;

@@ -9,6 +9,8 @@ export interface QueuedCommands {
   bytes: number;
   /** True if a command was refused when it was queued. Then none is run. */
   isBroken: boolean;
+  /** True if a queued command logs in, or changes the connection's own user. */
+  changesRights: boolean;
   /** The options of `KVD.WITH … MULTI`. */
   readonly overrides: ConsistencyOverrides | undefined;
 }

@@ -251,6 +251,7 @@ describe('order', () => {
   test('what was asked before HELLO is answered in the protocol before it', () => {
     services.hold = true;
     const client = new Client().send('GET a\r\nHELLO 3\r\nGET a\r\n');
+    services.hold = false;
     services.releaseAll();
     expect(client.take()).toMatch(/^\$-1\r\n%7\r\n[\s\S]*_\r\n$/);
   });

@@ -150,6 +150,22 @@ describe('permissions', () => {
     ).toMatch(/^\+OK -NOPERM .* \+OK \+OK \+OK -NOPERM .* \$1 2 \+RESET -NOAUTH/);
   });
 
+  test.each(['AUTH app pw', 'HELLO 2 AUTH app pw'])('%s in a transaction applies to all that follows it', (login) => {
+    userWith('+@all -echo ~mine');
+    expect(new Client('sesame').ask('MULTI', 'SET mine 1', login, 'ECHO a', 'EXEC', 'GET other')).toMatch(
+      /-NOPERM .*'echo' command -NOPERM .* key$/,
+    );
+    expect(new Client('sesame').ask('MULTI', login, 'SET other 1', 'EXEC', 'GET other')).toMatch(
+      /-ERR kvd: .* after EXEC.* -EXECABORT .* \$-1$/,
+    );
+  });
+
+  test('a user that takes a right from itself in a transaction cannot use it there', () => {
+    const client = userWith('+@all ~*');
+    expect(client.ask('MULTI', 'ACL SETUSER app -set', 'SET k 1', 'EXEC')).toContain('EXECABORT');
+    expect(client.ask('MULTI', 'ACL SETUSER other -set', 'SET k 1', 'EXEC')).toMatch(/\*2 \+OK \+OK$/);
+  });
+
   test('a denial is counted, logged and listed by ACL LOG', () => {
     userWith('+get').ask('GET k', 'GET k');
     expect(admin.ask('ACL LOG')).toMatch(/^\*1 .*count :2 .*reason \$3 key .*object \$1 k .*username \$3 app/);
@@ -276,6 +292,8 @@ describe('MONITOR', () => {
     const monitor = userWith('+monitor');
     monitor.ask('MONITOR');
     admin.ask('ACL SETUSER app -monitor');
+    admin.ask('SET salary 1');
+    expect(monitor.ask()).toBe('');
     services.time.advance(STALL_LOOK_MS + 300);
     expect(monitor.isClosed).toBe(true);
   });

@@ -14,6 +14,7 @@ import type { Waiter } from '../../messaging/waiting-clients.ts';
 import { errorOf, NO_ARRAY, type RespValue } from '../../resp/value.ts';
 import type { TimerHandle } from '../../runtime/runtime.ts';
 import { type Blocked, Session } from '../../sessions/session.ts';
+import { whyNotPermitted } from '../access/authorization.ts';
 import { type Call, derivedCall } from '../command-spec.ts';
 import { bytesOfReply, isNothing } from '../common/encoded-replies.ts';
 import { consistencyOf, firstsOf } from '../common/records.ts';
@@ -139,7 +140,9 @@ export class BlockedCommand implements Waiter, Blocked {
 
   /** `index` is that of the key that has woken the client; undefined for a first attempt. */
   #run({ args, keys, beside }: Attempt, index: number | undefined): void {
-    const { services } = this.#call;
+    const { services, session } = this.#call;
+    const denial = whyNotPermitted(services, session, this.#call.args);
+    if (denial !== undefined) return this.#end(denial);
     const { isReadOnly } = this.#wait;
     let earlyReply: Uint8Array | undefined;
     const early = isReadOnly ? undefined : services.waitingClients.listenForReply((reply) => (earlyReply = reply));

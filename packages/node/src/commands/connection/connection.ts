@@ -118,9 +118,9 @@ export const CONNECTION_COMMANDS: readonly CommandSpec[] = [
   basic('ping', -1, ping, { flags: ['fast'] }),
   basic('echo', 2, echo),
   basic('select', 2, select, { outermost: true }),
-  beforeAuth('hello', -1, hello),
-  beforeAuth('auth', -2, auth),
   beforeAuth('quit', -1, quit, { outermost: true }),
-  // Earlier commands that still wait must run with the password, database and consistency that they were sent with.
+  // Earlier commands that still wait must run with the user, database and consistency that they were sent with.
+  beforeAuth('hello', -1, hello, { alone: true }),
+  beforeAuth('auth', -2, auth, { alone: true }),
   beforeAuth('reset', 1, reset, { alone: true, outermost: true }),
 ];

@@ -5,6 +5,7 @@ import { type Parts, partsOf } from './per-slot-parts.ts';
 import { commonSlot, onlySlotOf, slotIn } from '../../keyspaces/database-layout.ts';
 import { failure, NO_ARRAY, NOTHING, OK, type RespValue } from '../../resp/value.ts';
 import { noteRead, type QueuedCommands, type WatchedKey } from '../../sessions/queued.ts';
+import { whyNotPermitted } from '../access/authorization.ts';
 import { runThere } from '../execution/at-coordinator.ts';
 import { type Call, type CommandSpec, derivedCall, isReadOnly, keysOf, ONE_KEY } from '../command-spec.ts';
 import { resolve, run } from '../command-table.ts';
@@ -16,10 +17,13 @@ import { family } from '../spec-builders.ts';
 
 const CHANGED = NO_ARRAY;
 const BROKEN = failure('EXECABORT Transaction discarded because of previous errors.');
+const AFTER_NEW_RIGHTS = failure(
+  'ERR kvd: a transaction cannot use keys after a login or a change of its own user; send that before MULTI or after EXEC',
+);
 
 function multi({ session, overrides, reply }: Call): void {
   if (session.queued !== undefined) return reply(failure('ERR MULTI calls can not be nested'));
-  session.queued = { commands: [], bytes: 0, isBroken: false, overrides };
+  session.queued = { commands: [], bytes: 0, isBroken: false, changesRights: false, overrides };
   reply(OK);
 }
 
@@ -74,8 +78,15 @@ function unwatch({ session, reply }: Call): void {
  * Why the command cannot be part of a transaction. The error is sent before EXEC, which then does nothing: after a
  * refused SELECT, the other commands would write to the wrong database.
  */
-export function whyNotInside(spec: CommandSpec, args: readonly Buffer[]): RespValue | undefined {
-  const isElsewhere = keysOf(spec, args).length > 0 && spec.run === undefined && !isScript(args);
+export function whyNotInside(
+  queued: QueuedCommands,
+  spec: CommandSpec,
+  args: readonly Buffer[],
+): RespValue | undefined {
+  const hasKeys = keysOf(spec, args).length > 0;
+  // Commands on keys run before all others, so they would still have the old rights.
+  if (queued.changesRights && (hasKeys || isScript(args))) return AFTER_NEW_RIGHTS;
+  const isElsewhere = hasKeys && spec.run === undefined && !isScript(args);
   if (!isElsewhere && !spec.outermost) return undefined;
   const name = String(args[0]).toUpperCase();
   const advice =
@@ -217,7 +228,9 @@ function callHere(call: Call, queued: readonly Queued[], replies: Map<Queued, Re
         replies.set(next, value);
         if (!isWithinCall) goOn();
       };
-      run(resolve(args), derivedCall(call, { args, reply }));
+      const denial = whyNotPermitted(services, call.session, args, 'multi');
+      if (denial === undefined) run(resolve(args), derivedCall(call, { args, reply }));
+      else reply(denial);
       isWithinCall = false;
       if (!replies.has(next)) return;
     }

@@ -3,6 +3,7 @@ import type { Buffer } from 'node:buffer';
 import type { NodeServices } from '../../requests/services.ts';
 import { OK, simple } from '../../resp/value.ts';
 import type { Session } from '../../sessions/session.ts';
+import { mayMonitor } from '../access/authorization.ts';
 import type { CommandSpec } from '../command-spec.ts';
 import { commandChain } from '../command-table.ts';
 import { family } from '../spec-builders.ts';
@@ -37,6 +38,7 @@ export function showToMonitors(services: NodeServices, session: Session, args: r
     `${(services.nowMs() / 1000).toFixed(6)} [${session.database} ${session.address}] ${shown.join(' ')}`,
   );
   for (const monitor of session.clients.monitors) {
+    if (!mayMonitor(services, monitor)) continue;
     // Redis shows a command after it has run, and by then RESET has ended the client's own monitoring.
     if (monitor !== session || last.name !== 'reset') monitor.push(line);
   }

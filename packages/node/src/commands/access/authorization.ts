@@ -1,9 +1,13 @@
-/** Applies a user's permissions to a connection. A change of the user applies from its next command on. */
+/**
+ * Applies a user's permissions to a connection. They are checked when a command is read, and again wherever it takes
+ * effect later: at EXEC, at each attempt of a blocked command, and for each message to a subscriber or a monitor.
+ */
 import { Buffer } from 'node:buffer';
-import { currentPermissions, describeDenial, type Permissions } from '../commands/access/permissions.ts';
-import type { NodeServices } from '../requests/services.ts';
-import { failure, type RespValue } from '../resp/value.ts';
-import type { Session } from '../sessions/session.ts';
+import type { NodeServices } from '../../requests/services.ts';
+import { failure, type RespValue } from '../../resp/value.ts';
+import type { Session } from '../../sessions/session.ts';
+import { nameOf } from '../common/arguments.ts';
+import { currentPermissions, describeDenial, type Permissions } from './permissions.ts';
 
 const MONITOR = [Buffer.from('monitor')];
 /** The permissions under which each connection was last looked at. Its later commands were checked one by one. */
@@ -14,6 +18,7 @@ export function whyNotPermitted(
   services: NodeServices,
   session: Session,
   args: readonly Buffer[],
+  context: 'toplevel' | 'multi' = 'toplevel',
 ): RespValue | undefined {
   const { user, clients } = session;
   if (user === undefined) return undefined;
@@ -24,7 +29,6 @@ export function whyNotPermitted(
   }
   const denial = permissions.denialOf(args);
   if (denial === undefined) return undefined;
-  const context = session.queued === undefined ? 'toplevel' : 'multi';
   clients.denials.note({ ...denial, context, user: user.name }, session.described, services.nowMs());
   clients.warnings.warn(services.runtime, 'client-denied', user.name, {
     client: session.described,
@@ -32,6 +36,20 @@ export function whyNotPermitted(
     ...denial,
   });
   return failure(`NOPERM ${describeDenial(user.name, denial)}`);
+}
+
+export function mayMonitor(services: NodeServices, { user }: Session): boolean {
+  if (user === undefined) return true;
+  const permissions = currentPermissions(services.keyspaces(), user);
+  return permissions !== undefined && permissions.denialOf(MONITOR) === undefined;
+}
+
+/** Whether the command logs in, or changes the connection's own user. `name` is the command's full name. */
+export function changesRights({ user }: Session, name: string, args: readonly Buffer[]): boolean {
+  const isOwn = (argument: Buffer): boolean => argument.toString('latin1') === user?.name;
+  if (name === 'acl|setuser') return isOwn(args[2] as Buffer);
+  if (name === 'acl|deluser') return args.slice(2).some(isOwn);
+  return name === 'auth' || (name === 'hello' && args.some((argument) => nameOf(argument) === 'auth'));
 }
 
 /** True if the connection must end although it sends nothing: its user is gone, or may no longer listen to what it does. */
