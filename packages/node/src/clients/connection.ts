@@ -501,7 +501,6 @@ export class Connection {
     entry.requestBytes = commandBytes;
     // EXEC has taken over the words that were queued.
     if (queued !== undefined && session.queued === undefined) entry.requestBytes += queued.bytes;
-    if (entry.resolved.name !== '') session.lastCommand = entry.resolved.name;
     const { replies } = session;
     // As in Redis, a subscription is always confirmed.
     entry.silent = replies !== 'on' && !resolved.name.endsWith('subscribe');

@@ -29,6 +29,7 @@ const ABOUT_IT: ReadonlySet<string> = new Set(['multi', 'discard', 'watch', 'res
 /** Decides what to run for the command. `bytes`: the size of its arguments, overhead included. */
 export function resolveFor(services: NodeServices, session: Session, args: Command, bytes: number): Resolved {
   let resolved = resolve(args);
+  if (resolved.name !== '') session.lastCommand = resolved.name;
   // The client will get NOAUTH, and nothing may be queued for it.
   if (!session.authenticated) return resolved;
   if (session.user !== undefined) resolved = authorized(services, session, args, resolved);

@@ -52,7 +52,7 @@ export class RespServer implements ConnectionOwner {
   /** `clientsMax`: the most clients connected at once. `settings`: the settings of this node's previous server. */
   constructor(services: NodeServices, clientsMax = CONNECTIONS_MAX, settings = liveSettings()) {
     this.services = services;
-    this.clients = new ClientRegistry(clientsMax, services.config.maxMemoryBytes, settings);
+    this.clients = new ClientRegistry(clientsMax, services.config.maxMemoryBytes, settings, services.denials);
   }
 
   get output(): ByteGauge {

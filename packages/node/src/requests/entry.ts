@@ -39,6 +39,7 @@ import type { Applicants } from '../placement/applicants.ts';
 import type { ForcedPlan } from '../placement/forced-ring.ts';
 import type { Access } from '../settings/access.ts';
 import type { NodeConfig } from '../settings/config.ts';
+import { DenialLog } from '../stats/denial-log.ts';
 import { HotKeys } from '../stats/hot-keys.ts';
 import type { Driver } from './driver.ts';
 import type { KeyCountOutcome } from './key-count.ts';
@@ -59,6 +60,7 @@ export class Entry implements NodeServices {
   readonly runtime: Runtime;
   readonly budget: TurnBudget;
   readonly access: Access;
+  readonly denials: DenialLog;
   readonly hot: HotKeys;
   readonly subscriptions: NodeServices['subscriptions'];
   readonly waitingClients: NodeServices['waitingClients'];
@@ -92,6 +94,7 @@ export class Entry implements NodeServices {
     this.lua = parts.lua;
     this.checkpoints =
       of?.first.checkpoints ?? new Checkpoints(parts.engine, parts.config.dataDirectory, parts.runtime);
+    this.denials = of?.first.denials ?? new DenialLog();
     this.hot = of?.first.hot ?? new HotKeys(() => parts.runtime.clock.monotonicMs());
     this.database = of?.database ?? 0;
     this.#all = of === undefined ? [this] : of.first.#all;

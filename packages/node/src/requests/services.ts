@@ -25,6 +25,7 @@ import type { SpreadDone } from '../keyspaces/spread.ts';
 import type { Subscriptions } from '../messaging/subscriptions.ts';
 import type { WaitingClients } from '../messaging/waiting-clients.ts';
 import type { MemberVersions } from '../peers/member-versions.ts';
+import type { DenialLog } from '../stats/denial-log.ts';
 import type { HotKeys } from '../stats/hot-keys.ts';
 import type { RemoteDatacenter } from './across-datacenters.ts';
 import type { Trace } from './request-traces.ts';
@@ -115,6 +116,7 @@ export interface NodeServices {
   readonly access: Access;
   /** What the clients of this node ask for most. */
   readonly hot: HotKeys;
+  readonly denials: DenialLog;
   readonly subscriptions: Subscriptions;
   /** The clients of this node that are blocked. */
   readonly waitingClients: WaitingClients;

@@ -5,7 +5,7 @@ import { ClientPause } from './client-pause.ts';
 import { CommandStats } from '../stats/command-stats.ts';
 import { ByteGauge } from './byte-gauge.ts';
 import { CommandGauge } from './command-gauge.ts';
-import { DenialLog } from './denial-log.ts';
+import { DenialLog } from '../stats/denial-log.ts';
 import { LoginLimit } from './login-limit.ts';
 import { LargeRequests } from './large-requests.ts';
 import { CONNECTIONS_MAX } from '../resp/limits.ts';
@@ -52,7 +52,7 @@ export class ClientRegistry {
   /** AUTH and HELLO with a wrong name or password. */
   authFailures = 0;
   readonly logins = new LoginLimit();
-  readonly denials = new DenialLog();
+  readonly denials: DenialLog;
   /** The sessions that have sent MONITOR. */
   readonly monitors = new Set<Session>();
   /** What CONFIG SET has set at this node. */
@@ -71,7 +71,13 @@ export class ClientRegistry {
    * The waiting replies and the requests of all clients each have a share of the memory. Above that share, the
    * connections that hold most are not read; above twice the share, they are refused.
    */
-  constructor(most = CONNECTIONS_MAX, maxMemoryBytes = MAX_MEMORY_BYTES, settings = liveSettings()) {
+  constructor(
+    most = CONNECTIONS_MAX,
+    maxMemoryBytes = MAX_MEMORY_BYTES,
+    settings = liveSettings(),
+    denials = new DenialLog(),
+  ) {
+    this.denials = denials;
     this.most = most;
     this.settings = settings;
     this.slowLog = new SlowLog(settings);
@@ -124,6 +130,7 @@ export class ClientRegistry {
     this.rates.reset();
     this.commandStats.clear();
     this.errorCounts.clear();
+    this.denials.byReason.clear();
   }
 
   get(id: number): Session | undefined {

@@ -20,7 +20,7 @@ test('a change needs a majority, and builds on the changes that its node has mis
   cluster.advance(5000);
   for (const client of [atA, atB, atC]) {
     expect(client.run('ACL', 'LIST')).toEqual([
-      expect.stringMatching(/^user app on #\w+ resetchannels -@all \+get \+set$/),
+      expect.stringMatching(/^user app on sanitize-payload #\w+ resetchannels -@all \+get \+set$/),
       expect.stringMatching(/^user default/),
     ]);
     expect(client.run('AUTH', 'app', 'old')).toMatch(/WRONGPASS/);

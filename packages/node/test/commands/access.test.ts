@@ -1,10 +1,13 @@
 /** Users, logins and MONITOR, as a client sees them over a network in memory. */
+import { readFileSync } from 'node:fs';
 import { beforeEach, describe, expect, test } from 'vitest';
 import { RespServer } from '../../src/clients/server.ts';
 import { commandTable } from '../../src/commands/dispatch.ts';
+import { counterpartOf } from '../../src/commands/access/rule-names.ts';
 import { CATEGORIES, categoriesOf } from '../../src/commands/server/introspection.ts';
 import { PUSHED_BYTES_MAX, STALL_LOOK_MS } from '../../src/resp/limits.ts';
 import { BURST, REFILL_MS } from '../../src/sessions/login-limit.ts';
+import { versionsOf } from '../fakes/member-versions.ts';
 import { MemoryNetwork } from '../fakes/memory-network.ts';
 import { MemoryServices } from '../fakes/memory-services.ts';
 
@@ -61,13 +64,14 @@ describe('permissions', () => {
   );
 
   test.each(CATEGORIES.filter((category) => specs.some(([, spec]) => categoriesOf(spec).includes(category))))(
-    'a user without @%s is refused each of its commands, and no other',
+    'a user without @%s is refused its commands and kvd’s equivalents of them, and no other',
     (category) => {
       const client = userWith(`~* &* +@all -@${category}`);
       for (const [name, spec] of specs.filter(([, { flags }]) => !flags.includes('no_auth'))) {
         const words = name.split('|');
         const line = [...words, ...Array(Math.max(0, Math.abs(spec.arity) - words.length)).fill('1')].join(' ');
-        if (!categoriesOf(spec).includes(category))
+        const counterpart = commandTable().find(counterpartOf({ name, spec }))?.spec ?? spec;
+        if (![spec, counterpart].flatMap(categoriesOf).includes(category))
           expect([line, admin.ask(`ACL DRYRUN app ${line}`)]).toEqual([line, '+OK']);
         else expect(client.ask(line)).toContain(`NOPERM User app has no permissions to run the '${name}' command`);
       }
@@ -112,7 +116,7 @@ describe('permissions', () => {
     '%s gives no rights',
     (prefix) => {
       const client = userWith('+@all -strlen ~mine');
-      expect(client.ask(`${prefix} GET other`)).toContain("access the 'other' key");
+      expect(client.ask(`${prefix} GET other`)).toContain('access a key');
       expect(client.ask(`${prefix} STRLEN mine`)).toContain("run the 'strlen' command");
       expect(client.ask(`${prefix} GET mine`)).not.toContain('NOPERM');
     },
@@ -169,9 +173,83 @@ describe('permissions', () => {
   test('a denial is counted, logged and listed by ACL LOG', () => {
     userWith('+get').ask('GET k', 'GET k');
     expect(admin.ask('ACL LOG')).toMatch(/^\*1 .*count :2 .*reason \$3 key .*object \$1 k .*username \$3 app/);
+    expect(admin.ask('ACL LOG')).toMatch(
+      /client-info \$\d+ id=\d+( [\w-]+=\S*)+ cmd=get user=app( [\w-]+=\S*)+ \$8 entry-id/,
+    );
+    expect(admin.ask('INFO stats')).toContain('acl_access_denied_key:2');
     expect(logged.filter((line) => line.startsWith('client-denied'))).toHaveLength(1);
     expect(admin.ask('ACL LOG RESET', 'ACL LOG')).toBe('+OK *0');
   });
+});
+
+describe('rules from Redis and Valkey', () => {
+  test('may name commands and categories that kvd lacks, and bytes of UTF-8', () => {
+    const rules = '+@all -debug -shutdown -save -cluster|meet -@array -json.set +debug|sleep';
+    expect(userWith(`alldbs ~\xc3\xa0 ${rules}`).ask('GET \xc3\xa0')).toBe('$-1');
+    expect(admin.ask('ACL LIST')).toContain(`~\xc3\xa0 resetchannels ${rules}`);
+  });
+
+  test.each([
+    ['-get', 'KVD.GET k'],
+    ['-get', 'KVD.SIBLINGS k'],
+    ['-psync', 'KVD.BACKUP BEGIN'],
+    ['-cluster', 'KVD.CLUSTER COMMIT'],
+    ['-config', 'KVD.KEYSPACE SET DEFAULT R 1'],
+    ['-monitor', 'KVD.HOT'],
+  ])('%s also denies %s, unless a rule names it', (rule, line) => {
+    expect(userWith(`~* +@all ${rule}`).ask(line)).toMatch(/^-NOPERM/);
+    expect(admin.ask(`ACL SETUSER app +${line.split(' ')[0]}`, `ACL DRYRUN app ${line}`)).toBe('+OK +OK');
+  });
+
+  test('db= confines a user to its databases', () => {
+    const client = userWith('~* +@all db=1 (~* +strlen db=0)');
+    for (const line of [
+      'GET k',
+      'KVD.LOCAL GET k',
+      'SCAN 0',
+      'EVAL return 0',
+      'SELECT 2',
+      'FLUSHALL',
+      'KVD.BACKUP BEGIN',
+    ])
+      expect([line, client.ask(line)]).toEqual([line, '-NOPERM No permissions to access database']);
+    expect(client.ask('PING', 'STRLEN k', 'SELECT 1', 'GET k')).toBe('+PONG :0 +OK $-1');
+    admin.ask('ACL SETUSER app resetdbs');
+    expect(client.ask('GET k')).toMatch(/^-NOPERM/);
+  });
+
+  test('db= is refused while a member would ignore it', () => {
+    services.versions = versionsOf({ n2: 4 });
+    expect(admin.ask('ACL SETUSER app (db=1)', 'ACL SETUSER app alldbs')).toMatch(/^-.* n2.* \+OK$/);
+  });
+
+  test('the line of the user default loads only if it changes nothing', () => {
+    const line = (password) => `ACL SETUSER default reset on ${password} sanitize-payload ~* &* alldbs +@all`;
+    expect(admin.ask(line('>sesame'), line('>other'), line('nopass'))).toMatch(/^\+OK -ERR .* -ERR/);
+    expect(userWith('+@all').ask(line('>sesame'))).toMatch(/^-ERR/);
+  });
+});
+
+test('no user in the docs has an administrative command of Redis, and applications can publish', () => {
+  const pages = ['production', 'security'].map((page) => readFileSync(`docs/${page}.md`, 'utf8')).join('\n');
+  const users = [...pages.matchAll(/acl setuser \w+ on (?:"[^"]*"|'[^']*') (.*)|\| `([~+][^`]* [^`]*)` \|$/gm)];
+  expect(users).toHaveLength(6);
+  const commands = admin
+    .ask('ACL CAT admin')
+    .split(' ')
+    .filter((word) => /^(?!kvd)[a-z]/.test(word));
+  for (const [, inCommand, inTable] of users) {
+    const rules = (inCommand ?? inTable).replace(/['\\]/g, '');
+    const client = userWith(rules);
+    for (const name of commands) {
+      const words = [...name.split('|'), ...Array(9).fill('1')].slice(
+        0,
+        Math.abs(commandTable().find(name).spec.arity),
+      );
+      expect(admin.ask(`ACL DRYRUN app ${words.join(' ')}`), `${rules}: ${name}`).toContain('no permissions');
+    }
+    if (rules.startsWith('~')) expect(client.ask(`PUBLISH ${rules.split(' ')[0].slice(1)} hello`)).toBe(':0');
+  }
 });
 
 describe('users', () => {
@@ -199,7 +277,20 @@ describe('users', () => {
 
   test('one wrong rule changes nothing', () => {
     const client = userWith('+get ~*');
-    for (const rule of ['+nosuch', '+@nosuch', '-get|x', '#abc', '%X~k', '(+get', `~${'x'.repeat(2000)}`]) {
+    for (const rule of [
+      '+nosuch',
+      '+@nosuch',
+      '-flushal',
+      '-kvd.nosuch',
+      'db=',
+      'db=-1',
+      '~narrower',
+      '-get|x',
+      '#abc',
+      '%X~k',
+      '(+get',
+      `~${'x'.repeat(2000)}`,
+    ]) {
       expect(admin.ask(`ACL SETUSER app -get ${rule}`)).toMatch(/^-ERR/);
     }
     expect(client.ask('GET k')).toBe('$-1');

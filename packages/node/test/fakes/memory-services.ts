@@ -32,6 +32,7 @@ import { Broker } from '../../src/messaging/broker.ts';
 import { Subscriptions } from '../../src/messaging/subscriptions.ts';
 import { HotKeys } from '../../src/stats/hot-keys.ts';
 import { Applicants } from '../../src/placement/applicants.ts';
+import { DenialLog } from '../../src/stats/denial-log.ts';
 import { Access } from '../../src/settings/access.ts';
 import { type NodeConfig, resolveConfig } from '../../src/settings/config.ts';
 import {
@@ -76,6 +77,7 @@ export class MemoryServices implements NodeServices {
   readonly runtime: Runtime;
   readonly budget: TurnBudget;
   readonly access: Access;
+  readonly denials = new DenialLog();
   readonly checkpoints = { end: async () => {} };
   readonly scripts = new SharedScripts({
     out: { send: () => {}, wakeAt: () => {} },

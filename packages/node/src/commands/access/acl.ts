@@ -15,16 +15,19 @@ import { Refused } from '../../shard/transaction-limits.ts';
 import type { Call, CommandSpec } from '../command-spec.ts';
 import { resolve } from '../command-table.ts';
 import { integerOf, nameOf } from '../common/arguments.ts';
+import { FEATURES, requireFeature } from '../common/features.ts';
 import { notAvailable, wrongUse } from '../common/reply-errors.ts';
 import { CATEGORIES, namesBy } from '../server/introspection.ts';
 import { container, family } from '../spec-builders.ts';
 import { DEFAULT_USER, USER_NAME_BYTES_MAX } from './login.ts';
-import { currentPermissions, describeDenial, permissionsOf } from './permissions.ts';
+import { currentPermissions, explainDenial, permissionsOf } from './permissions.ts';
 import {
   ALL_RIGHTS,
   describeSelector,
   flagsOf,
+  hasSpace,
   newUser,
+  passwordHash,
   rulesOf,
   type Selector,
   type User,
@@ -39,6 +42,7 @@ const DEFAULT_IS_FIXED =
   "ERR kvd: the user 'default' is the administrator and cannot be changed; its password is requirepass. Give applications users of their own";
 
 const latin1 = (bytes: Buffer | undefined): string => (bytes as Buffer).toString('latin1');
+const quoted = (bytes: Buffer | undefined): string => (bytes as Buffer).toString('utf8', 0, 128);
 const bytesOf = (text: string): Buffer => Buffer.from(text, 'latin1');
 
 function userOf(services: NodeServices, name: string): User | undefined {
@@ -55,21 +59,33 @@ function namesIn(table: KeyspaceTable): readonly string[] {
 function setUser(call: Call): void {
   const { args } = call;
   const name = latin1(args[2]);
-  if (name === DEFAULT_USER) throw new Refused(DEFAULT_IS_FIXED);
-  if (/[\s\0]/.test(name)) throw new Refused("ERR Usernames can't contain spaces or null characters");
+  if (hasSpace(name)) throw new Refused("ERR Usernames can't contain spaces or null characters");
   if (name === '' || name.length > USER_NAME_BYTES_MAX)
     throw new Refused(`ERR kvd: a user name has 1 to ${USER_NAME_BYTES_MAX} bytes`);
   const size = args.reduce((sum, { length }) => sum + length, 0);
   const tooLong = `ERR kvd: a user has at most ${DEFINITION_BYTES_MAX} bytes of rules; use fewer, wider patterns`;
   if (args.length > RULES_MAX || size > DEFINITION_BYTES_MAX) throw new Refused(tooLong);
   const rules = args.slice(3).map(latin1);
+  if (name === DEFAULT_USER) return call.reply(leavesDefaultUnchanged(call, rules) ? OK : failure(DEFAULT_IS_FIXED));
   const make: TableChange = (table, stamp) => {
     const before = permissionsOf(table, name)?.user ?? newUser(stamp.hybridTime);
-    const definition = JSON.stringify(withRules(before, rules));
+    const user = withRules(before, rules);
+    if ([user.root, ...user.selectors].some(({ databases }) => databases !== undefined))
+      requireFeature(call.services, FEATURES.databaseRights);
+    const definition = JSON.stringify(user);
     if (definition.length > DEFINITION_BYTES_MAX) throw new Refused(tooLong);
     return table.withUser({ name, definition, ...stamp });
   };
   change(call, make, [name], () => OK);
+}
+
+/** Every ACL LIST has a line for `default`. Other users must not learn from the reply whether they have guessed its password. */
+function leavesDefaultUnchanged({ services, session }: Call, rules: readonly string[]): boolean {
+  if (session.user !== undefined) return false;
+  const { needsPassword, password } = services.access;
+  const passwords = needsPassword ? [passwordHash(Buffer.from(password))] : [];
+  const user = { ...(userOf(services, DEFAULT_USER) as User), passwords };
+  return rulesOf(withRules(user, rules)).join(' ') === rulesOf(user).join(' ');
 }
 
 function deleteUsers(call: Call): void {
@@ -152,7 +168,9 @@ function categories({ args, reply }: Call): void {
   if (args.length > 3) return reply(wrongUse('acl', args[1] as Buffer));
   if (args.length === 2) return reply(CATEGORIES);
   const category = nameOf(args[2]);
-  reply(CATEGORIES.includes(category) ? namesBy('aclcat', category) : failure(`ERR Unknown category '${category}'`));
+  reply(
+    CATEGORIES.includes(category) ? namesBy('aclcat', category) : failure(`ERR Unknown category '${quoted(args[2])}'`),
+  );
 }
 
 function dryRun({ services, args, reply }: Call): void {
@@ -161,11 +179,11 @@ function dryRun({ services, args, reply }: Call): void {
   const { refusal } = resolve(command);
   if (refusal !== undefined) {
     return reply(
-      errorOf(refusal)?.startsWith('ERR unknown') ? failure(`ERR Command '${nameOf(args[3])}' not found`) : refusal,
+      errorOf(refusal)?.startsWith('ERR unknown') ? failure(`ERR Command '${quoted(args[3])}' not found`) : refusal,
     );
   }
-  const denial = permissionsOf(services.keyspaces(), name)?.denialOf(command);
-  reply(denial === undefined ? OK : describeDenial(name, denial));
+  const denial = permissionsOf(services.keyspaces(), name)?.denialOf(command, services.database);
+  reply(denial === undefined ? OK : explainDenial(name, denial));
 }
 
 function generatePassword({ services, args, reply }: Call): void {
@@ -201,7 +219,7 @@ function log({ services, session, args, reply }: Call): void {
         ['object', entry.object],
         ['username', bytesOf(entry.user)],
         ['age-seconds', { kind: 'double', value: (services.nowMs() - entry.updatedMs) / 1000 }],
-        ['client-info', `addr=${entry.client}`],
+        ['client-info', bytesOf(entry.client)],
         ['entry-id', entry.id],
         ['timestamp-created', entry.createdMs],
         ['timestamp-last-updated', entry.updatedMs],

@@ -5,6 +5,7 @@
 import { Buffer } from 'node:buffer';
 import type { NodeServices } from '../../requests/services.ts';
 import { failure, type RespValue } from '../../resp/value.ts';
+import { clientInfo } from '../../sessions/client-info.ts';
 import type { Session } from '../../sessions/session.ts';
 import { nameOf } from '../common/arguments.ts';
 import { currentPermissions, describeDenial, type Permissions } from './permissions.ts';
@@ -27,21 +28,22 @@ export function whyNotPermitted(
     session.closing = true;
     return failure(`NOPERM User ${user.name} was deleted`);
   }
-  const denial = permissions.denialOf(args);
+  const denial = permissions.denialOf(args, session.database);
   if (denial === undefined) return undefined;
-  clients.denials.note({ ...denial, context, user: user.name }, session.described, services.nowMs());
+  clients.denials.note({ ...denial, context, user: user.name }, clientInfo(services, session), services.nowMs());
   clients.warnings.warn(services.runtime, 'client-denied', user.name, {
     client: session.described,
     user: user.name,
-    ...denial,
+    reason: denial.reason,
+    object: denial.object,
   });
   return failure(`NOPERM ${describeDenial(user.name, denial)}`);
 }
 
-export function mayMonitor(services: NodeServices, { user }: Session): boolean {
+export function mayMonitor(services: NodeServices, { user, database }: Session): boolean {
   if (user === undefined) return true;
   const permissions = currentPermissions(services.keyspaces(), user);
-  return permissions !== undefined && permissions.denialOf(MONITOR) === undefined;
+  return permissions !== undefined && permissions.denialOf(MONITOR, database) === undefined;
 }
 
 /** Whether the command logs in, or changes the connection's own user. `name` is the command's full name. */
@@ -59,7 +61,7 @@ export function hasLostAccess(services: NodeServices, session: Session): boolean
   if (permissions === undefined) return true;
   if (CHECKED.get(session) === permissions) return false;
   CHECKED.set(session, permissions);
-  return listeningCommands(session).some((args) => permissions.denialOf(args) !== undefined);
+  return listeningCommands(session).some((args) => permissions.denialOf(args, session.database) !== undefined);
 }
 
 /** The commands that would make a new connection receive what this one does. */

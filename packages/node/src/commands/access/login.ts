@@ -3,6 +3,7 @@ import { Buffer } from 'node:buffer';
 import { failure, type RespValue } from '../../resp/value.ts';
 import { hostOf } from '../../runtime/address.ts';
 import { isSameSecret } from '../../runtime/constant-time.ts';
+import { clientInfo } from '../../sessions/client-info.ts';
 import type { Session } from '../../sessions/session.ts';
 import type { Call } from '../command-spec.ts';
 import { refuse } from '../common/reply-errors.ts';
@@ -18,7 +19,7 @@ const TOO_MANY_FAILURES: RespValue = failure(
 );
 
 /** Returns who has logged in; undefined for the user `default`. Throws Refused. */
-export function logIn({ services, session }: Call, nameBytes: Buffer, password: Buffer): Session['user'] {
+export function logIn({ services, session, args }: Call, nameBytes: Buffer, password: Buffer): Session['user'] {
   const { clients, address } = session;
   const { runtime } = services;
   const [name, host] = [nameBytes.toString('latin1', 0, USER_NAME_BYTES_MAX + 1), hostOf(address)];
@@ -41,8 +42,8 @@ export function logIn({ services, session }: Call, nameBytes: Buffer, password: 
   const shown = user !== undefined || name === DEFAULT_USER ? name : '(unknown)';
   clients.warnings.warn(runtime, 'client-auth-failed', host, { client: address, user: shown });
   clients.denials.note(
-    { reason: 'auth', context: 'toplevel', object: 'AUTH', user: shown },
-    session.described,
+    { reason: 'auth', context: 'toplevel', object: String(args[0]), user: shown },
+    clientInfo(services, session),
     services.nowMs(),
   );
   return refuse(WRONG_PASSWORD);

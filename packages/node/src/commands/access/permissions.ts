@@ -1,21 +1,29 @@
 /** Decides whether a user may run a command. The user `default` may do everything, and is never checked. */
 import { Buffer } from 'node:buffer';
-import type { KeyspaceTable, UserEntry } from '@kvd/replication';
+import { DATABASES, type KeyspaceTable, type UserEntry } from '@kvd/replication';
+import { readDecimal } from '../../resp/decimal.ts';
 import type { Session } from '../../sessions/session.ts';
-import { keysOf } from '../command-spec.ts';
-import { commandChain, type FoundSpec } from '../command-table.ts';
+import { keysOf, takesKeys } from '../command-spec.ts';
+import { commandChain, commandTable, type FoundSpec } from '../command-table.ts';
 import { Glob } from '../common/glob.ts';
 import { readsKeysByPattern } from '../keys/whole-keys.ts';
 import { categoriesOf } from '../server/introspection.ts';
 import { keyFlagsAt } from '../server/key-specs.ts';
+import { counterpartOf } from './rule-names.ts';
 import type { KeyPattern, Selector, User } from './user.ts';
 
 export interface Denial {
-  readonly reason: 'command' | 'key' | 'channel';
-  /** The name of the command, the key or the channel. */
+  readonly reason: (typeof REASONS)[number];
+  /** The name of the command, the key or the channel, or the number of the database. */
   readonly object: string;
+  /** How many of the command's keys or channels were allowed before this one. */
+  readonly position?: number;
 }
 
+/** Of the denials of several selectors, the one whose reason comes last here is reported. */
+const REASONS = ['command', 'database', 'key', 'channel'] as const;
+const ALL_DATABASES: readonly number[] = Array.from({ length: DATABASES }, (_, database) => database);
+const DATA_CATEGORIES: readonly string[] = ['keyspace', 'read', 'write'];
 const WRITING_FLAGS: readonly string[] = ['insert', 'update', 'delete'];
 const OBJECT_BYTES_MAX = 128;
 
@@ -29,43 +37,72 @@ export class Permissions {
   }
 
   /** Undefined if the user may run it, or if it cannot be run at all. A prefix such as KVD.WITH gives no rights. */
-  denialOf(args: readonly Buffer[]): Denial | undefined {
+  denialOf(args: readonly Buffer[], database: number): Denial | undefined {
     for (const [command, own] of commandChain(args)) {
       if (command.spec.flags.includes('no_auth')) continue;
-      const denials = this.#selectors.map((selector) => selector.denialOf(command, own));
-      if (!denials.includes(undefined)) return denials.find((denial) => denial?.reason !== 'command') ?? denials[0];
+      const denials = this.#selectors.map((selector) => selector.denialOf(command, own, database));
+      if (denials.every((denial) => denial !== undefined)) return denials.reduce(moreSpecific);
     }
     return undefined;
   }
 }
 
+function moreSpecific(first: Denial, second: Denial): Denial {
+  const byReason = REASONS.indexOf(second.reason) - REASONS.indexOf(first.reason);
+  return (byReason || (second.position ?? 0) - (first.position ?? 0)) > 0 ? second : first;
+}
+
+function firstDenied(
+  reason: Denial['reason'],
+  names: readonly Buffer[],
+  isAllowed: (name: Buffer, i: number) => boolean,
+): Denial | undefined {
+  const position = names.findIndex((name, i) => !isAllowed(name, i));
+  if (position < 0) return undefined;
+  return { reason, object: (names[position] as Buffer).toString('utf8', 0, OBJECT_BYTES_MAX), position };
+}
+
 class CompiledSelector {
+  readonly #databases: Selector['databases'];
   readonly #commands: readonly string[];
   readonly #keys: readonly (KeyPattern & { readonly glob: Glob })[];
   readonly #channels: readonly (readonly [pattern: string, glob: Glob])[];
   /** By the full name of each command so far: the rules that can apply to it, the last one first. */
   readonly #relevant = new Map<string, readonly string[]>();
 
-  constructor({ commands, keys, channels }: Selector) {
+  constructor({ commands, keys, channels, databases }: Selector) {
+    this.#databases = databases;
     this.#channels = channels.map((pattern) => [pattern, new Glob(Buffer.from(pattern, 'latin1'))]);
     this.#commands = commands;
     this.#keys = keys.map((each) => ({ ...each, glob: new Glob(Buffer.from(each.pattern, 'latin1')) }));
   }
 
-  denialOf(command: FoundSpec, args: readonly Buffer[]): Denial | undefined {
+  denialOf(command: FoundSpec, args: readonly Buffer[], database: number): Denial | undefined {
     const { spec, name } = command;
     if (!this.#allows(command, args)) return { reason: 'command', object: name };
     if (spec.behind !== undefined) return undefined;
-    const channel = channelsOf(name, args).find((each) => !this.#mayUse(each, name === 'psubscribe'));
-    if (channel !== undefined) return { reason: 'channel', object: channel.toString('utf8', 0, OBJECT_BYTES_MAX) };
-    const keys = keysOf(spec, args);
-    const denied = keys.find((key, i) => !this.#mayAccess(key, keyFlagsAt(spec, args, i)));
-    if (denied !== undefined) return { reason: 'key', object: denied.toString('utf8', 0, OBJECT_BYTES_MAX) };
+    const other =
+      this.#databases && databasesOf(command, args, database).find((each) => !this.#databases?.includes(each));
+    if (other !== undefined) return { reason: 'database', object: String(other) };
+    const denial =
+      firstDenied('channel', channelsOf(name, args), (channel) => this.#mayUse(channel, name === 'psubscribe')) ??
+      firstDenied('key', keysOf(spec, args), (key, i) => this.#mayAccess(key, keyFlagsAt(spec, args, i)));
+    if (denial !== undefined) return denial;
     const mayReadAll = (): boolean => this.#keys.some(({ pattern, access }) => pattern === '*' && access !== 'W');
     return readsKeysByPattern(name, args) && !mayReadAll() ? { reason: 'key', object: '*' } : undefined;
   }
 
-  #allows({ spec, name }: FoundSpec, args: readonly Buffer[]): boolean {
+  #allows(command: FoundSpec, args: readonly Buffer[]): boolean {
+    const rule = this.#decidingRule(command, args);
+    if (!rule.startsWith('+')) return false;
+    const isByRedisCategory = command.name.startsWith('kvd.') && rule.startsWith('+@') && rule !== '+@clusteradmin';
+    const name = isByRedisCategory ? counterpartOf(command) : undefined;
+    if (name === undefined) return true;
+    // A counterpart that kvd lacks is administrative, so it has the categories of the command itself.
+    return this.#decidingRule(commandTable().find(name) ?? { ...command, name }, args).startsWith('+');
+  }
+
+  #decidingRule({ spec, name }: FoundSpec, args: readonly Buffer[]): string {
     let rules = this.#relevant.get(name);
     if (rules === undefined) {
       const targets = ['@all', name, name.split('|')[0], ...categoriesOf(spec).map((category) => `@${category}`)];
@@ -75,7 +112,7 @@ class CompiledSelector {
       this.#relevant.set(name, rules);
     }
     const withArgument = (): string => `+${name}|${args[1]?.toString('latin1', 0, 1024).toLowerCase()}`;
-    return rules.find((rule) => !rule.startsWith(`+${name}|`) || rule === withArgument())?.startsWith('+') === true;
+    return rules.find((rule) => !rule.startsWith(`+${name}|`) || rule === withArgument()) ?? '-@all';
   }
 
   /** As in Redis, a pattern must be one of the user's own, letter for letter. */
@@ -92,6 +129,15 @@ class CompiledSelector {
       ({ access, glob }) => !(reads && access === 'W') && !(writes && access === 'R') && glob.matches(key),
     );
   }
+}
+
+/** The databases that the command uses. `selected` is that of the connection. */
+function databasesOf({ spec, name }: FoundSpec, args: readonly Buffer[], selected: number): readonly number[] {
+  if (name === 'select') return [readDecimal(args[1] as Buffer)].filter(Number.isInteger);
+  if (name === 'flushall' || name.startsWith('kvd.backup|')) return ALL_DATABASES;
+  const usesData =
+    takesKeys(spec) || name.endsWith('keysinslot') || categoriesOf(spec).some((each) => DATA_CATEGORIES.includes(each));
+  return usesData ? [selected] : [];
 }
 
 function channelsOf(name: string, args: readonly Buffer[]): readonly Buffer[] {
@@ -119,8 +165,14 @@ export function currentPermissions(table: KeyspaceTable, login: NonNullable<Sess
   return permissions?.user.createdAt === login.createdAt ? permissions : undefined;
 }
 
-/** The words of Redis, without the prefix NOPERM. */
-export function describeDenial(user: string, { reason, object }: Denial): string {
-  const what = reason === 'command' ? `run the '${object}' command` : `access the '${object}' ${reason}`;
-  return `User ${user} has no permissions to ${what}`;
+/** The error of Redis, without the prefix NOPERM. It names no key and no channel. */
+export function describeDenial(user: string, denial: Denial): string {
+  if (denial.reason === 'command') return explainDenial(user, denial);
+  return `No permissions to access ${denial.reason === 'database' ? '' : 'a '}${denial.reason}`;
+}
+
+/** The reply of ACL DRYRUN. */
+export function explainDenial(user: string, { reason, object }: Denial): string {
+  const what = reason === 'database' ? `database ${object}` : `the '${object}' ${reason}`;
+  return `User ${user} has no permissions to ${reason === 'command' ? 'run' : 'access'} ${what}`;
 }

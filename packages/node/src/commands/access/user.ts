@@ -7,7 +7,7 @@ import { sha256 } from '../../runtime/node-mac.ts';
 import { Refused } from '../../shard/transaction-limits.ts';
 import { commandTable } from '../command-table.ts';
 import { checkedPattern } from '../common/glob.ts';
-import { CATEGORIES } from '../server/introspection.ts';
+import { isRuleName } from './rule-names.ts';
 
 export interface KeyPattern {
   readonly pattern: string;
@@ -20,6 +20,8 @@ export interface Selector {
   readonly commands: readonly string[];
   readonly keys: readonly KeyPattern[];
   readonly channels: readonly string[];
+  /** Ascending. Absent: all databases. */
+  readonly databases?: readonly number[] | undefined;
 }
 
 export interface User {
@@ -36,6 +38,8 @@ export interface User {
 export const NO_RIGHTS: Selector = { commands: [], keys: [], channels: [] };
 export const ALL_RIGHTS: Selector = { commands: ['+@all'], keys: [{ pattern: '*', access: 'RW' }], channels: ['*'] };
 
+/** As in Valkey, a rule may name a database that does not exist. */
+const DATABASE_MAX = 2 ** 31 - 1;
 const ALIASES: ReadonlyMap<string, string> = new Map([
   ['allkeys', '~*'],
   ['allchannels', '&*'],
@@ -51,6 +55,8 @@ export function passwordHash(password: Uint8Array): string {
   return sha256().update(password).digest('hex');
 }
 
+class BadRule extends Error {}
+
 /** Throws Refused, in the words of Redis. No error repeats a password. */
 export function withRules(user: User, rules: readonly string[]): User {
   let made = user;
@@ -58,10 +64,18 @@ export function withRules(user: User, rules: readonly string[]): User {
     let rule = rules[i] as string;
     // A selector may be given as several arguments.
     while (rule.startsWith('(') && !rule.endsWith(')')) {
-      if (++i === rules.length) throw new Refused("ERR Unmatched parenthesis in acl selector starting at '('.");
+      if (++i === rules.length)
+        throw new Refused(
+          `ERR Unmatched parenthesis in acl selector starting at '${shown(rule.split(' ')[0] as string)}'.`,
+        );
       rule += ` ${rules[i]}`;
     }
-    made = withRule(made, rule);
+    try {
+      made = withRule(made, rule);
+    } catch (error) {
+      if (!(error instanceof BadRule)) throw error;
+      throw new Refused(`ERR Error in ACL SETUSER modifier '${shown(rule)}': ${error.message}`);
+    }
   }
   return made;
 }
@@ -94,12 +108,15 @@ function withPassword(user: User, rule: string): User {
   const [sign, text] = [rule.charAt(0), rule.slice(1)];
   const hash = '><'.includes(sign) ? passwordHash(Buffer.from(text, 'latin1')) : text;
   if (!/^[0-9a-f]{64}$/.test(hash)) {
-    refuse(rule, 'The password hash must be exactly 64 characters and contain only lowercase hexadecimal characters');
+    throw new BadRule(
+      'The password hash must be exactly 64 characters and contain only lowercase hexadecimal characters',
+    );
   }
   const others = user.passwords.filter((each) => each !== hash);
-  if ('>#'.includes(sign)) return { ...user, takesAnyPassword: false, passwords: [...others, hash] };
+  if ('>#'.includes(sign))
+    return { ...user, takesAnyPassword: false, passwords: [...new Set([...user.passwords, hash])] };
   if (others.length === user.passwords.length)
-    refuse(rule, 'The password you are trying to remove from the user does not exist');
+    throw new BadRule('The password you are trying to remove from the user does not exist');
   return { ...user, passwords: others };
 }
 
@@ -108,56 +125,98 @@ function withRight(selector: Selector, written: string): Selector {
   if (rule.toLowerCase() === 'resetkeys') return { ...selector, keys: [] };
   if (rule.toLowerCase() === 'resetchannels') return { ...selector, channels: [] };
   if (/^[+-]/.test(rule)) return { ...selector, commands: withCommand(selector.commands, rule) };
-  const [, kind, pattern] = /^(&|~|%(?:R|W|RW|WR)~)([^\s\0]*)$/i.exec(rule) ?? [];
-  if (kind === undefined || pattern === undefined) return refuse(rule, 'Syntax error');
+  if (/^(?:alldbs$|resetdbs$|db=)/i.test(rule)) return { ...selector, databases: databasesOf(rule.toLowerCase()) };
+  const [, kind, pattern] = /^(&|~|%(?:R|W|RW|WR)~)(.*)$/is.exec(rule) ?? [];
+  if (kind === undefined || pattern === undefined || hasSpace(pattern)) throw new BadRule('Syntax error');
   checkedPattern(Buffer.from(pattern, 'latin1'));
-  if (kind === '&') return { ...selector, channels: [...new Set([...selector.channels, pattern])] };
-  const known = selector.keys.find((each) => each.pattern === pattern);
-  const letters = kind === '~' ? 'RW' : `${kind.toUpperCase()}${known?.access ?? ''}`;
+  if (kind !== '&') return { ...selector, keys: withKeys(selector.keys, kind, pattern) };
+  if (pattern !== '*' && selector.channels.includes('*')) throw afterAll('channels', 'channels');
+  return { ...selector, channels: [...new Set([...selector.channels, pattern])] };
+}
+
+/** Only ASCII counts: `\s` would also match the byte 0xA0, which is part of many UTF-8 characters. */
+export function hasSpace(text: string): boolean {
+  return /[ \t-\r\0]/.test(text);
+}
+
+function databasesOf(rule: string): Selector['databases'] {
+  if (rule === 'alldbs') return undefined;
+  if (rule === 'resetdbs') return [];
+  if (!/^db=-?\d+(?:,-?\d+)*$/.test(rule)) throw new BadRule('Syntax error');
+  const databases = [...new Set(rule.slice(3).split(',').map(Number))].sort((a, b) => a - b);
+  if (databases.every((each) => each >= 0 && each <= DATABASE_MAX)) return databases;
+  throw new BadRule('The provided database ID is out of range');
+}
+
+function withKeys(keys: readonly KeyPattern[], kind: string, pattern: string): readonly KeyPattern[] {
+  if (`${kind}${pattern}` !== '~*' && keys.some(isAllKeys)) throw afterAll('keys', 'patterns');
+  const at = keys.findIndex((each) => each.pattern === pattern);
+  const letters = kind === '~' ? 'RW' : `${kind.toUpperCase()}${keys[at]?.access ?? ''}`;
   const access = `${letters.includes('R') ? 'R' : ''}${letters.includes('W') ? 'W' : ''}` as KeyPattern['access'];
-  return { ...selector, keys: [...selector.keys.filter((each) => each !== known), { pattern, access }] };
+  return at < 0 ? [...keys, { pattern, access }] : keys.with(at, { pattern, access });
+}
+
+function isAllKeys({ pattern, access }: KeyPattern): boolean {
+  return pattern === '*' && access === 'RW';
+}
+
+/** Whoever adds a pattern after `*` probably expects it to narrow the rights. */
+function afterAll(what: 'keys' | 'channels', items: string): BadRule {
+  return new BadRule(
+    `Adding a pattern after the * pattern (or the 'all${what}' flag) is not valid and does not have any effect. Try 'reset${what}' to start with an empty list of ${items}`,
+  );
 }
 
 function withCommand(rules: readonly string[], written: string): readonly string[] {
   const rule = written.toLowerCase();
   const target = rule.slice(1);
   if (target === '@all') return rule === '+@all' ? [rule] : [];
-  if (!isTarget(target, rule.startsWith('+'))) refuse(written, 'Unknown command or category name in ACL');
-  return [...rules.filter((each) => each.slice(1) !== target), rule];
+  if (!isRuleName(target)) checkFirstArgument(rule);
+  return [...rules.filter((each) => each.slice(1) !== target && !each.startsWith(`${target}|`, 1)), rule];
 }
 
-/** A category, a command or a subcommand. A command without subcommands can also be allowed for one first argument. */
-function isTarget(target: string, isAllowing: boolean): boolean {
-  if (target.startsWith('@')) return CATEGORIES.includes(target.slice(1));
-  if (commandTable().find(target) !== undefined) return true;
-  const [, name = ''] = /^([^|]+)\|[^|\s]+$/.exec(target) ?? [];
-  const command = commandTable().find(name);
-  return isAllowing && command !== undefined && command.spec.subcommands === undefined;
+/** A command without subcommands can be allowed for one first argument, as in `+select|1`. */
+function checkFirstArgument(rule: string): void {
+  const [, name = '', argument = ''] = /^\+([^@].*)\|(.*)$/s.exec(rule) ?? [];
+  if (!isRuleName(name) || commandTable().find(name)?.spec.subcommands !== undefined)
+    throw new BadRule('Unknown command or category name in ACL');
+  if (name.includes('|')) throw new BadRule('Allowing first-arg of a subcommand is not supported');
+  if (argument === '' || hasSpace(argument)) throw new BadRule('Syntax error');
 }
 
 /** Only a rule that is surely no password is shown: a forgotten `>` makes a password look like a rule. */
-function refuse(rule: string, why: string): never {
-  const shown = /^[+\-~%&]/.test(rule) ? rule.slice(0, 128) : `${/^[><#!]/.exec(rule)?.[0] ?? ''}...`;
-  throw new Refused(`ERR Error in ACL SETUSER modifier '${shown}': ${why}`);
+function shown(rule: string): string {
+  const parts = rule.startsWith('(') ? rule.slice(1).split(' ') : [rule];
+  if (parts.every((part) => /^(?:[+\-~%&]|db=)/.test(part))) return rule.slice(0, 128);
+  return `${/^[><#!(]/.exec(rule)?.[0] ?? ''}...`;
 }
 
 export function flagsOf({ isEnabled, takesAnyPassword }: User): readonly string[] {
-  return [isEnabled ? 'on' : 'off', ...(takesAnyPassword ? ['nopass'] : [])];
+  return [isEnabled ? 'on' : 'off', ...(takesAnyPassword ? ['nopass'] : []), 'sanitize-payload'];
 }
 
-export function describeSelector({ commands, keys, channels }: Selector): Readonly<Record<keyof Selector, string>> {
+/** `databases` is absent unless they are limited, so that the rules of other users also load into Redis. */
+export function describeSelector({ commands, keys, channels, databases }: Selector): {
+  readonly [Field in keyof Selector]: string;
+} {
   return {
     commands: (commands[0] === '+@all' ? commands : ['-@all', ...commands]).join(' '),
-    keys: keys.map(({ pattern, access }) => `${access === 'RW' ? '' : `%${access}`}~${pattern}`).join(' '),
-    channels: channels.map((pattern) => `&${pattern}`).join(' '),
+    keys: keys.some(isAllKeys)
+      ? '~*'
+      : keys.map(({ pattern, access }) => `${access === 'RW' ? '' : `%${access}`}~${pattern}`).join(' '),
+    channels: channels.includes('*') ? '&*' : channels.map((pattern) => `&${pattern}`).join(' '),
+    ...(databases !== undefined && { databases: databases.length === 0 ? 'resetdbs' : `db=${databases.join(',')}` }),
   };
 }
 
 /** The rules that make this user out of a new one. */
 export function rulesOf(user: User): readonly string[] {
   const rules = (selector: Selector): readonly string[] => {
-    const { commands, keys, channels } = describeSelector(selector);
-    return `${keys} ${channels || 'resetchannels'} ${commands}`.trim().split(' ');
+    const { commands, keys, channels, databases = '' } = describeSelector(selector);
+    return [keys, channels === '&*' ? '' : 'resetchannels', channels, databases, commands]
+      .join(' ')
+      .split(' ')
+      .filter(Boolean);
   };
   const selectors = user.selectors.map((selector) => `(${rules(selector).join(' ')})`);
   return [...flagsOf(user), ...user.passwords.map((hash) => `#${hash}`), ...rules(user.root), ...selectors];

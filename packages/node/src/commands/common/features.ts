@@ -11,6 +11,7 @@ export const FEATURES = {
   scripts: { name: 'scripts', version: 4 },
   streams: { name: 'streams', version: 4 },
   singleSlot: { name: 'single-slot databases', version: 4 },
+  databaseRights: { name: 'users that are limited to some databases', version: 5 },
 } as const satisfies Record<string, Feature>;
 
 type Services = Pick<NodeServices, 'versions'>;

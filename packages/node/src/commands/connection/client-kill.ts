@@ -4,6 +4,7 @@ import { addressText } from '../../runtime/address.ts';
 import { failure, OK } from '../../resp/value.ts';
 import { readDecimal } from '../../resp/decimal.ts';
 import type { Session } from '../../sessions/session.ts';
+import { permissionsOf } from '../access/permissions.ts';
 import type { Call } from '../command-spec.ts';
 import { SYNTAX_ERROR } from '../common/reply-errors.ts';
 import { Refused } from '../../shard/transaction-limits.ts';
@@ -37,8 +38,8 @@ export function kill(call: Call): void {
   call.reply(end(call, victims));
 }
 
-function filterOf({ services }: Call, name: string, value: string): Filter {
-  switch (name) {
+function filterOf({ services }: Call, option: string, value: string): Filter {
+  switch (option) {
     case 'ID': {
       const id = readDecimal(Buffer.from(value));
       if (!(id > 0)) throw new Refused('ERR client-id should be greater than 0');
@@ -56,10 +57,12 @@ function filterOf({ services }: Call, name: string, value: string): Filter {
       return (other) => other.address === value;
     case 'LADDR':
       return () => addressText(services.config.host, services.config.port) === value;
-    case 'USER':
-      if (value !== 'default' && !services.keyspaces().users.has(value))
+    case 'USER': {
+      const name = Buffer.from(value).toString('latin1');
+      if (value !== 'default' && permissionsOf(services.keyspaces(), name) === undefined)
         throw new Refused(`ERR No such user '${value}'`);
-      return (other) => other.userName === value;
+      return (other) => other.userName === name;
+    }
     default:
       throw new Refused(SYNTAX);
   }

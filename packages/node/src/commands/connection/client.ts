@@ -1,7 +1,7 @@
 /** CLIENT: names and configures the connection, and lists and pauses the other clients. */
-import { addressText } from '../../runtime/address.ts';
 import { failure, mapOf, NO_ARRAY, OK, setOf, verbatim } from '../../resp/value.ts';
 import { readDecimal } from '../../resp/decimal.ts';
+import { clientInfo } from '../../sessions/client-info.ts';
 import type { Session } from '../../sessions/session.ts';
 import { hasType, kill } from './client-kill.ts';
 import type { Call, CommandSpec, Handler } from '../command-spec.ts';
@@ -30,7 +30,7 @@ function setInfo(call: Call): void {
 
 /** `CLIENT LIST [TYPE type | ID id …]`. */
 function list(call: Call): void {
-  call.reply(verbatim(Array.from(listed(call), (session) => describe(call, session)).join('')));
+  call.reply(verbatim(Array.from(listed(call), (session) => `${clientInfo(call.services, session)}\n`).join('')));
 }
 
 function listed({ args, session: { clients } }: Call): Iterable<Session> {
@@ -65,46 +65,6 @@ function unblock(call: Call): void {
   const blocked = call.session.clients.get(readDecimal(id))?.blocked;
   blocked?.unblock(word === 'ERROR' ? failure('UNBLOCKED client unblocked via CLIENT UNBLOCK') : NO_ARRAY);
   call.reply(blocked === undefined ? 0 : 1);
-}
-
-/** One line, with the fields and the order of Redis 7.4; what kvd does not have is 0. */
-function describe(call: Call, session: Session): string {
-  const { clock } = call.services.runtime;
-  const { host, port } = call.services.config;
-  const seconds = (sinceMs: number): number => Math.floor((clock.monotonicMs() - sinceMs) / 1000);
-  const { queued, noEvict, noTouch, subscriber, blocked } = session;
-  const isMonitor = session.clients.monitors.has(session);
-  const flags = [
-    isMonitor && 'O',
-    subscriber?.isSubscribed && 'P',
-    queued && 'x',
-    blocked && 'b',
-    noEvict && 'e',
-    noTouch && 'T',
-  ]
-    .filter(Boolean)
-    .join('');
-  const { c, p, s } = subscriber?.names ?? {};
-  const fields = [
-    `id=${session.id}`,
-    `addr=${session.address}`,
-    `laddr=${addressText(host, port)}`,
-    'fd=0',
-    `name=${session.name}`,
-    `age=${seconds(session.createdMs)}`,
-    `idle=${seconds(session.lastActiveMs)}`,
-    `flags=${flags === '' ? 'N' : flags}`,
-    `db=${session.database} sub=${c?.size ?? 0} psub=${p?.size ?? 0} ssub=${s?.size ?? 0}`,
-    `multi=${queued?.commands.length ?? -1} watch=${session.watched.size}`,
-    `qbuf=0 qbuf-free=0 argv-mem=0 multi-mem=${queued?.bytes ?? 0}`,
-    'rbs=0 rbp=0 obl=0 oll=0 omem=0 tot-mem=0 events=r',
-    `cmd=${session.lastCommand}`,
-    `user=${session.userName} redir=-1`,
-    `resp=${session.protocol}`,
-    `lib-name=${session.libraryName}`,
-    `lib-ver=${session.libraryVersion}`,
-  ];
-  return `${fields.join(' ')}\n`;
 }
 
 /** A switch that is on or off; kvd evicts no clients and keeps no access times, so it only remembers it. */
@@ -181,7 +141,7 @@ export const CLIENT_COMMAND: CommandSpec = container('client', [
   anyone('setname', 3, setName),
   anyone('getname', 2, (call) => call.reply(call.session.name === '' ? null : call.session.name)),
   anyone('setinfo', 4, setInfo),
-  anyone('info', 2, (call) => call.reply(verbatim(describe(call, call.session)))),
+  anyone('info', 2, (call) => call.reply(verbatim(`${clientInfo(call.services, call.session)}\n`))),
   admin('list', -2, list),
   admin('kill', -3, kill),
   anyone('reply', 3, reply),

@@ -84,6 +84,6 @@ function ask(
   services.countCopies(request, (copies) => call.reply(reply(copies)));
 }
 
-const waiting = family({ flags: ['noscript'], categories: ['connection'], group: 'generic', alone: true });
+const waiting = family({ flags: ['noscript'], categories: ['connection', 'blocking'], group: 'generic', alone: true });
 
 export const WAIT_COMMANDS: readonly CommandSpec[] = [waiting('wait', 3, wait), waiting('waitaof', 4, waitAof)];

@@ -60,7 +60,7 @@ function mayReceive(services: NodeServices, { user }: Session, topic: string): b
   if (user === undefined) return true;
   const permissions = currentPermissions(services.keyspaces(), user);
   const args = [SUBSCRIBE_TO[topic[0] as SubscriptionKind], Buffer.from(topic.slice(1), 'latin1')];
-  return permissions !== undefined && permissions.denialOf(args) === undefined;
+  return permissions !== undefined && permissions.denialOf(args, services.database) === undefined;
 }
 
 function unsubscribe(kind: SubscriptionKind): Handler {

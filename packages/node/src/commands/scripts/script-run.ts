@@ -137,7 +137,9 @@ class Host implements ScriptHost {
     const { user } = this.#call;
     if (user === undefined) return undefined;
     const permissions = currentPermissions(this.#surroundings.services.keyspaces(), user);
-    return permissions === undefined ? { reason: 'command' } : permissions.denialOf(args);
+    return permissions === undefined
+      ? { reason: 'command' }
+      : permissions.denialOf(args, this.#surroundings.services.database);
   }
 }
 

@@ -158,6 +158,10 @@ function statistics({ session, services }: Call, stats: NodeStats): Fields {
     ['pubsub_patterns', patterns],
     ['pubsubshard_channels', shardChannels],
     ['total_error_replies', clients.errorReplies],
+    ['acl_access_denied_auth', clients.denials.byReason.get('auth') ?? 0],
+    ['acl_access_denied_cmd', clients.denials.byReason.get('command') ?? 0],
+    ['acl_access_denied_key', clients.denials.byReason.get('key') ?? 0],
+    ['acl_access_denied_channel', clients.denials.byReason.get('channel') ?? 0],
   ];
 }
 

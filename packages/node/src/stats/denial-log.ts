@@ -3,8 +3,8 @@ const ENTRIES_MAX = 128;
 const GROUPED_MS = 60_000;
 
 export interface Denied {
-  readonly reason: 'auth' | 'command' | 'key' | 'channel';
-  readonly context: 'toplevel' | 'multi';
+  readonly reason: 'auth' | 'command' | 'key' | 'channel' | 'database';
+  readonly context: 'toplevel' | 'multi' | 'lua';
   readonly object: string;
   readonly user: string;
 }
@@ -12,6 +12,7 @@ export interface Denied {
 export interface DenialEntry extends Denied {
   readonly id: number;
   readonly count: number;
+  /** `name=value` pairs, as in CLIENT INFO. */
   readonly client: string;
   readonly createdMs: number;
   readonly updatedMs: number;
@@ -20,12 +21,15 @@ export interface DenialEntry extends Denied {
 export class DenialLog {
   /** Commands that were denied since the node started. */
   commands = 0;
+  /** Since CONFIG RESETSTAT. */
+  readonly byReason = new Map<Denied['reason'], number>();
   /** The latest comes first. */
   #entries: readonly DenialEntry[] = [];
   #nextId = 0;
 
   note(denied: Denied, client: string, nowMs: number): void {
     if (denied.reason !== 'auth') this.commands++;
+    this.byReason.set(denied.reason, (this.byReason.get(denied.reason) ?? 0) + 1);
     const fields = ['reason', 'context', 'object', 'user'] as const;
     const known = this.#entries.find(
       (entry) => nowMs - entry.updatedMs < GROUPED_MS && fields.every((field) => entry[field] === denied[field]),
