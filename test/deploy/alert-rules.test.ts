@@ -42,6 +42,8 @@ const HEALTHY: Series = {
   kvd_client_connections_refused_total: '7',
   'kvd_build_info,version="1"': '1',
   [EXPIRY]: '1e8',
+  kvd_tls_authority_expiry_timestamp_seconds: '1e8',
+  kvd_tls_files_unusable: '0',
   kvd_client_auth_failures_total: '0+1',
   kvd_tls_refusals_total: '0+1',
 };
@@ -76,6 +78,8 @@ const FAULTS: readonly (readonly [string, number, Series])[] = [
   ['KvdMixedVersions', 5 * 60, { 'kvd_build_info,version="2"': '1' }],
   ['KvdCertificateExpiresSoon', 1, { [EXPIRY]: '1e6' }],
   ['KvdCertificateExpiresNow', 1, { [EXPIRY]: '1e5' }],
+  ['KvdAuthorityExpiresSoon', 1, { kvd_tls_authority_expiry_timestamp_seconds: '1e6' }],
+  ['KvdCertificateFilesUnusable', 3, { kvd_tls_files_unusable: '1' }],
   ['KvdLoginsFailing', 9, { kvd_client_auth_failures_total: '0+60' }],
   ['KvdTlsHandshakesFailing', 9, { kvd_tls_refusals_total: '0+60' }],
 ];

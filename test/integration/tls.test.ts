@@ -1,12 +1,12 @@
 /** TLS in a cluster of real processes. The tests run in order. */
 import { once } from 'node:events';
-import { mkdtempSync, readFileSync, rmSync, statSync } from 'node:fs';
+import { mkdtempSync, readFileSync, renameSync, rmSync, statSync } from 'node:fs';
 import net from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import tls from 'node:tls';
 import { createClient } from 'redis';
-import { afterAll, beforeAll, expect, test } from 'vitest';
+import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
 import { ElasticCluster } from './support/elastic-cluster.ts';
 import { fromSources, run } from './support/program.ts';
 import { RollingRestart } from './support/rolling-restart.ts';
@@ -52,6 +52,26 @@ test('status shows versions and warns of expiry; a renewed certificate is used w
   await makeCertificates(ours);
   expect(statSync(join(ours, 'localhost.key')).mode & 0o077).toBe(0);
   await expect.poll(status).not.toContain('warning');
+});
+
+test('status and safe-to-stop object to a renewed certificate with the wrong name', async () => {
+  await makeCertificates(ours, 'other');
+  for (const kind of ['crt', 'key']) renameSync(join(ours, `other.${kind}`), join(ours, `localhost.${kind}`));
+  const objection = {
+    code: 1,
+    output: expect.stringMatching(/node-2 would not start again.* the name that peers dial/),
+  };
+  await expect.poll(() => cluster.kvctl(1, 'status', ...TRUST)).toMatchObject(objection);
+  expect(await cluster.kvctl(1, 'cluster', 'safe-to-stop', 'node-2', ...TRUST)).toMatchObject(objection);
+  await makeCertificates(ours);
+  await cluster.until(1, 'status', ...TRUST);
+});
+
+test("kvctl --tls trusts the system's authorities", async () => {
+  expect((await cluster.kvctl(1, 'members', '--tls')).output).toContain('not signed by a trusted authority');
+  vi.stubEnv('SSL_CERT_FILE', join(ours, 'ca.crt'));
+  onTestFinished(() => vi.unstubAllEnvs());
+  expect(await cluster.kvctl(1, 'members', '--tls')).toMatchObject({ code: 0 });
 });
 
 test('a node joins over TLS; one with the certificate of another authority is told why it cannot', async () => {

@@ -23,7 +23,7 @@ import { AWAITING_CLUSTER } from './placement/cluster-state.ts';
 import { checkFormat } from './shard/directory-format.ts';
 import { type FirstStart, type LocalState, type Outgrown, openLocalState, outgrow } from './shard/local-state.ts';
 import { Applicants } from './placement/applicants.ts';
-import { whoIsThere } from './placement/member-addresses.ts';
+import { dialledHost, whoIsThere } from './placement/member-addresses.ts';
 import type { Runtime } from './runtime/runtime.ts';
 import type { FileShares } from './runtime/open-files.ts';
 import { TurnBudget } from './runtime/turn-budget.ts';
@@ -268,6 +268,7 @@ export class KvdNode {
     const there = whoIsThere(parts.placement.ring, this.config);
     if (there !== undefined)
       this.#runtime.log('warn', 'address-of-another-member', { member: there, todo: ADVERTISED });
+    await this.#runtime.tls?.verify?.(() => dialledHost(parts.placement.ring, this.config));
     await refuseTwin(this.#context, parts.forced.identity, parts.placement.ring);
     throwIfStopped(this.#context);
     const driver = new Driver(parts);

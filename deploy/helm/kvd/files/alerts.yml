@@ -231,6 +231,21 @@ groups:
             The certificate of {{ $labels.instance }}, or its authority, expires within two days or has expired.
           action: "Replace the files now. Clients and peers refuse an expired certificate."
 
+      - alert: KvdAuthorityExpiresSoon
+        expr: min by (job, instance) (kvd_tls_authority_expiry_timestamp_seconds{job=~"kvd.*"}) - time() < 14 * 86400
+        labels: { severity: warning }
+        annotations:
+          summary: "An authority that {{ $labels.instance }} trusts expires within 14 days or has expired."
+          action: 'Renew it, or remove it from the tls-ca-file. "kvctl status" names it.'
+
+      - alert: KvdCertificateFilesUnusable
+        expr: max by (job, instance) (kvd_tls_files_unusable{job=~"kvd.*"}) == 1
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} refuses its new certificate files, and would not start again."
+          action: 'Replace the files before the node restarts. "kvctl status" says what is wrong with them.'
+
       - alert: KvdLoginsFailing
         expr: sum by (job) (increase(kvd_client_auth_failures_total{job=~"kvd.*"}[5m])) > 20
         for: 5m

@@ -153,3 +153,8 @@ function reasonOf(error: unknown): string {
 export function isForbidden(error: unknown): boolean {
   return error instanceof CliError && error.message.startsWith('NOPERM');
 }
+
+/** Whether a node runs, but does not accept the password, or has a certificate that is not accepted. */
+export function isLoginRefused(error: unknown): boolean {
+  return error instanceof CliError && /^(?:WRONGPASS|NOAUTH)|failed logins|certificate/.test(error.message);
+}

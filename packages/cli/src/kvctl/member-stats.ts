@@ -1,13 +1,16 @@
 /** What each member says of itself (`KVD.STATS`). */
 import { CliError } from '../errors.ts';
-import type { Connection } from './connection.ts';
+import { type Connection, isLoginRefused } from './connection.ts';
 import type { MemberConnections } from './member-connections.ts';
-import { type MemberStatus, parseInfo, parseJson, textOf } from './replies.ts';
+import { type CertificateReport, type MemberStatus, parseInfo, parseJson, textOf } from './replies.ts';
 
 /** The optional fields are missing in the replies of earlier builds. */
 export interface MemberStats {
   readonly version: string;
   readonly certificateExpiresAtMs?: number;
+  readonly certificates?: CertificateReport;
+  /** Its reply to KVD.MEMBERS. Only present if another member has fetched these stats. */
+  readonly members?: unknown;
   readonly keys?: number;
   readonly uptimeMs: number;
   readonly incarnation: number;
@@ -30,11 +33,19 @@ export interface MemberStats {
 
 export type StatsByMember = ReadonlyMap<string, MemberStats | CliError>;
 
+/** A member that refuses the login, as during a rolling change of the password, is asked through the first node. */
 export async function statsOfAll(
   connections: MemberConnections,
   members: readonly MemberStatus[],
 ): Promise<StatsByMember> {
-  return new Map(await Promise.all(members.map(async ({ id }) => [id, await connections.ask(id, statsOf)] as const)));
+  const first = members.find(({ isSelf }) => isSelf)?.id ?? '';
+  const ask = async (id: string): Promise<MemberStats | CliError> => {
+    const direct = await connections.ask(id, statsOf);
+    if (!isLoginRefused(direct)) return direct;
+    const fetched = await connections.ask(first, (connection) => connection.command('KVD.STATS', 'MEMBER', id));
+    return fetched instanceof CliError ? direct : (parseJson(fetched) as MemberStats);
+  };
+  return new Map(await Promise.all(members.map(async ({ id }) => [id, await ask(id)] as const)));
 }
 
 /** Undefined if the member has not answered. */

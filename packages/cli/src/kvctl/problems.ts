@@ -35,6 +35,7 @@ export function findProblems(view: ClusterView): readonly Problem[] {
     ...away.map(datacenterProblem),
     ...ofFounding,
     ...ofMembers,
+    ...view.members.flatMap(unusableFiles),
     ...certificateProblems(view),
     ...clusterProblems(view),
     ...hintProblems(view),
@@ -44,20 +45,49 @@ export function findProblems(view: ClusterView): readonly Problem[] {
 const CERTIFICATE_WARNING_MS = 30 * 86_400_000;
 const RENEW = 'replace its certificate files; it reads them again within seconds, without a restart';
 
-function certificateProblems({ members, nowMs = 0 }: ClusterView): readonly Problem[] {
-  return members
-    .filter(({ certificateExpiresAtMs = Infinity }) => certificateExpiresAtMs <= nowMs)
-    .map(({ id }) => ({ problem: `the certificate of ${id} has expired, so new connections fail`, advice: RENEW }));
+type Certified = Pick<MemberStatus, 'id' | 'certificateExpiresAtMs' | 'certificates'>;
+
+export function unusableFiles({ id, certificates }: Certified): readonly Problem[] {
+  if (certificates?.problem === undefined) return [];
+  return [
+    { problem: `${id} would not start again with its certificate files: ${certificates.problem}`, advice: RENEW },
+  ];
+}
+
+/** Why new connections between the members fail. Open ones continue, so the cluster looks healthy until a restart. */
+export function certificateProblems({
+  members,
+  nowMs = 0,
+}: {
+  readonly members: readonly Certified[];
+  readonly nowMs?: number;
+}): readonly Problem[] {
+  return members.flatMap(({ id, certificateExpiresAtMs = Infinity, certificates }) => {
+    if (certificateExpiresAtMs <= nowMs)
+      return [{ problem: `the certificate of ${id} has expired, so new connections fail`, advice: RENEW }];
+    const root = certificates?.root;
+    const isTrustedBy = (other: Certified): boolean =>
+      other.certificates?.authorities.some((each) => each.id === root && each.expiresAtMs > nowMs) ?? true;
+    const refusing = members.filter((other) => root !== undefined && !isTrustedBy(other)).map((other) => other.id);
+    if (refusing.length === 0) return [];
+    const problem = `the authority of ${id} is not trusted by ${refusing.join(', ')}, so new connections between them fail`;
+    return [{ problem, advice: 'add that authority to the --tls-ca-file of every node' }];
+  });
 }
 
 /** These do not change the exit code, because nothing is wrong yet. */
 export function certificateWarnings({ members, nowMs = 0 }: ClusterView): readonly string[] {
-  return members.flatMap(({ id, certificateExpiresAtMs = Infinity }) => {
-    const leftMs = certificateExpiresAtMs - nowMs;
-    return leftMs > 0 && leftMs < CERTIFICATE_WARNING_MS
-      ? [`the certificate of ${id} expires in ${roughly(leftMs)}: ${RENEW}`]
-      : [];
-  });
+  const isNear = (atMs: number): boolean => atMs - nowMs < CERTIFICATE_WARNING_MS;
+  const when = (atMs: number): string => (atMs > nowMs ? `expires in ${roughly(atMs - nowMs)}` : 'has expired');
+  return members.flatMap(({ id, certificateExpiresAtMs: ownMs = Infinity, certificates }) => [
+    ...(ownMs > nowMs && isNear(ownMs) ? [`the certificate of ${id} ${when(ownMs)}: ${RENEW}`] : []),
+    ...(certificates?.authorities ?? [])
+      .filter(({ expiresAtMs }) => isNear(expiresAtMs))
+      .map(
+        ({ subject, expiresAtMs }) =>
+          `the authority ${subject} in the --tls-ca-file of ${id} ${when(expiresAtMs)}: renew or remove it`,
+      ),
+  ]);
 }
 
 /** A node whose cores are all away is one problem. Its first core stands for it. */

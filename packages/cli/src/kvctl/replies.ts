@@ -30,9 +30,18 @@ export interface MemberStatus {
   readonly refusal?: string | undefined;
   /** The offset of the member's wall clock from the agreed time. */
   readonly clockAheadMs?: number | undefined;
-  /** Only the member itself can tell these two. */
+  /** Only the member itself can tell these. */
   readonly version?: string | undefined;
   readonly certificateExpiresAtMs?: number | undefined;
+  readonly certificates?: CertificateReport | undefined;
+}
+
+export interface CertificateReport {
+  /** Why the member refuses the files on its disk. */
+  readonly problem?: string;
+  /** The id of the authority that its peers must trust. Absent if it does not dial them with TLS. */
+  readonly root?: string;
+  readonly authorities: readonly { readonly id: string; readonly subject: string; readonly expiresAtMs: number }[];
 }
 
 /** Where a key lives (`KVD.LOCATE`). */

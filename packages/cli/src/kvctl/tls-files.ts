@@ -1,5 +1,6 @@
 /** The files with which a connection uses TLS. */
 import { readFileSync } from 'node:fs';
+import { createSecureContext, getCACertificates, type SecureContext } from 'node:tls';
 import { CliError } from '../errors.ts';
 import { expandHome } from '../input-files.ts';
 
@@ -16,6 +17,20 @@ export function readClientTls({ ca, cert, key }: ClientTls): ClientTls {
     throw new CliError('CLI_BAD_CONFIG', 'a client certificate needs both --cert and --key');
   }
   return { ca: readPem(ca), cert: readPem(cert), key: readPem(key) };
+}
+
+/** Parsing the system's authorities takes tens of milliseconds, and a command may open many connections. */
+const CONTEXTS = new WeakMap<ClientTls, SecureContext>();
+
+export function secureContextOf(tls: ClientTls): SecureContext {
+  let context = CONTEXTS.get(tls);
+  if (context === undefined) {
+    // By default, Node.js trusts only its built-in authorities and NODE_EXTRA_CA_CERTS.
+    const ca = tls.ca ?? [...new Set([...getCACertificates('system'), ...getCACertificates('default')])];
+    context = createSecureContext({ ...tls, ca });
+    CONTEXTS.set(tls, context);
+  }
+  return context;
 }
 
 /** How a program that has a node's settings reaches the client port of such a node. */

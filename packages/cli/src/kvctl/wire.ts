@@ -8,7 +8,7 @@ import { BasicCommandParser } from '@redis/client/dist/lib/client/parser.js';
 import { ErrorReply } from '@redis/client/dist/lib/errors.js';
 import { Decoder, RESP_TYPES } from '@redis/client/dist/lib/RESP/decoder.js';
 import encoder from '@redis/client/dist/lib/RESP/encoder.js';
-import type { ClientTls } from './tls-files.ts';
+import { type ClientTls, secureContextOf } from './tls-files.ts';
 
 export { BasicCommandParser, ErrorReply };
 
@@ -29,7 +29,12 @@ export interface Endpoint {
 /** What is written to the socket leaves once it is connected, and under TLS once the server is verified. */
 export function openSocket({ host, port, tls }: Endpoint): Socket {
   if (tls === undefined) return connect({ host, port, noDelay: true });
-  return connectSecurely({ host, port, ...tls, ...(isIP(host) === 0 && { servername: host }) }).setNoDelay(true);
+  return connectSecurely({
+    host,
+    port,
+    secureContext: secureContextOf(tls),
+    ...(isIP(host) === 0 && { servername: host }),
+  }).setNoDelay(true);
 }
 
 export class Wire {

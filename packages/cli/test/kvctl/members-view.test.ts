@@ -32,6 +32,10 @@ describe('stopping a', () => {
   };
   const atB = (view) => ({ views: new Map([...facts.views, ['b', view]]) });
   const hints = (holder, target) => ({ stats: new Map([[holder, { hintsPending: { [target]: 1 } }]]) });
+  const authorities = ['old', 'new'].map((id) => ({ id, expiresAtMs: 1 }));
+  const certified = (changes) => ({
+    stats: new Map(['a', 'b', 'c'].map((id) => [id, { certificates: { root: 'old', authorities, ...changes[id] } }])),
+  });
 
   test.each([
     ['all is well', {}, []],
@@ -41,6 +45,17 @@ describe('stopping a', () => {
     ['b is rebuilding', atB(viewOf('b', { b: { health: 'FILLING' } })), ['the health of b is FILLING']],
     ['b and c are cut off from each other', atB(viewOf('b', { c: { reachable: false } })), ['b cannot reach c']],
     ['a has hints for b', hints('a', 'b'), ['a has writes that it has not yet delivered to b']],
+    [
+      'a has unusable certificate files',
+      certified({ a: { problem: 'why' } }),
+      ['a would not start again with its certificate files: why'],
+    ],
+    ['b has unusable certificate files', certified({ b: { problem: 'why' } }), []],
+    [
+      'c has not got the new authority of a',
+      certified({ a: { root: 'new' }, c: { authorities: authorities.slice(0, 1) } }),
+      ['the authority of a is not trusted by c, so new connections between them fail'],
+    ],
     ['slots are moving', { state: { change: { state: 'moving' } } }, ['a change of the members is under way']],
     ['writes need all three', { quorum: { r: 1, w: 3 } }, ['requests need 3 nodes, and 2 would remain']],
     [
@@ -104,5 +119,13 @@ test('a certificate is a warning for its last 30 days, and a problem after them'
   expect(certificateWarnings(view)).toEqual([expect.stringMatching(/^the certificate of n1 expires in 29 days/)]);
   expect(findProblems(view).map(({ problem }) => problem)).toEqual([
     expect.stringMatching(/^the certificate of n2 has expired/),
+  ]);
+});
+
+test('every authority in the file is warned of, also one that has not signed the certificate', () => {
+  const authorities = [31, 29, 0].map((days) => ({ subject: `CN=${days}`, expiresAtMs: days * 86_400_000 }));
+  expect(certificateWarnings({ members: [member('a', { certificates: { authorities } })], nowMs: 1 })).toEqual([
+    expect.stringMatching(/CN=29 .* expires in 29 days/),
+    expect.stringMatching(/CN=0 .* has expired/),
   ]);
 });

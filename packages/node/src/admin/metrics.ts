@@ -113,12 +113,23 @@ export function metricFamilies(sources: MetricSources): readonly MetricFamily[] 
   ];
 }
 
-function tlsFamilies({ expiresAtMs, refusals }: TlsStatus): readonly MetricFamily[] {
+function tlsFamilies({ expiresAtMs, refusals, certificates }: TlsStatus): readonly MetricFamily[] {
+  const expiries = certificates?.authorities.map((authority) => authority.expiresAtMs) ?? [expiresAtMs];
   return [
     gauge(
       'kvd_tls_certificate_expiry_timestamp_seconds',
       'When the certificate or its authority expires.',
       expiresAtMs / 1000,
+    ),
+    gauge(
+      'kvd_tls_authority_expiry_timestamp_seconds',
+      'When the first of the trusted authorities expires.',
+      Math.min(...expiries) / 1000,
+    ),
+    gauge(
+      'kvd_tls_files_unusable',
+      '1 while the certificate files on disk are refused.',
+      Number(certificates?.problem !== undefined),
     ),
     counter('kvd_tls_refusals', 'Connections refused before or during their TLS handshake.', refusals),
   ];

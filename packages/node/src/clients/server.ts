@@ -2,6 +2,7 @@
 import { ClientRegistry } from '../sessions/client-registry.ts';
 import { liveSettings } from '../settings/live-settings.ts';
 import { Connection, type ConnectionOwner } from './connection.ts';
+import { memberReport } from '../commands/cluster/kvd.ts';
 import { NodeError } from '../errors.ts';
 import { CONNECTIONS_MAX, STALL_LOOK_MS, AUTHENTICATION_MS, UNAUTHENTICATED_MAX } from '../resp/limits.ts';
 import type { ByteGauge } from '../sessions/byte-gauge.ts';
@@ -75,6 +76,7 @@ export class RespServer implements ConnectionOwner {
         (error, listener) => {
           if (listener === undefined) return reject(listenError(error, host, port));
           this.#listener = listener;
+          this.services.reports.own = () => memberReport(this.services, this.clients);
           resolve();
         },
       );
@@ -86,6 +88,7 @@ export class RespServer implements ConnectionOwner {
     const listener = this.#listener;
     if (listener === undefined) return;
     this.#listener = undefined;
+    this.services.reports.own = undefined;
     await new Promise<void>((resolve) => listener.close(resolve));
     const { clock, timers } = this.services.runtime;
     const startedMs = clock.monotonicMs();

@@ -126,6 +126,7 @@ export class FirstStarts {
   ): Promise<FirstStart> {
     const { id, weight, datacenter, zone, requirepass, advertise } = this.#config;
     const { host, port, peerPort } = advertise === '' ? place : advertisedAddress(this.#config);
+    await this.#node.runtime.tls?.verify?.(() => host);
     const directory = newDirectoryNumber(this.#node.runtime.random);
     const { clusterId, generation, ring, keyspaces } = await ask({
       applicant: {

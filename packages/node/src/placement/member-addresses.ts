@@ -46,6 +46,12 @@ export function presentAddresses(
   });
 }
 
+/** The host that other nodes dial to reach this one. Undefined if all members are cores of this node. */
+export function dialledHost(ring: Ring, given: Given): string | undefined {
+  if (ring.members.length === (ring.cores.get(given.id)?.length ?? 1)) return undefined;
+  return (given.advertise === '' ? ring.member(given.id) : advertisedAddress(given))?.host;
+}
+
 export function isSameAddress(a: MemberAddress, b: MemberAddress): boolean {
   return a.host === b.host && a.port === b.port && a.peerPort === b.peerPort;
 }

@@ -60,6 +60,7 @@ export class Entry implements NodeServices {
   readonly runtime: Runtime;
   readonly budget: TurnBudget;
   readonly access: Access;
+  readonly reports: NodeServices['reports'];
   readonly denials: DenialLog;
   readonly hot: HotKeys;
   readonly subscriptions: NodeServices['subscriptions'];
@@ -94,6 +95,7 @@ export class Entry implements NodeServices {
     this.lua = parts.lua;
     this.checkpoints =
       of?.first.checkpoints ?? new Checkpoints(parts.engine, parts.config.dataDirectory, parts.runtime);
+    this.reports = driver.messaging.reports;
     this.denials = of?.first.denials ?? new DenialLog();
     this.hot = of?.first.hot ?? new HotKeys(() => parts.runtime.clock.monotonicMs());
     this.database = of?.database ?? 0;

@@ -1,4 +1,4 @@
-/** Builds the broker of a node with its two users, and connects them to the node's store. */
+/** Builds the broker of a node with its users, and connects them to the node's store. */
 import { Buffer } from 'node:buffer';
 import { decodeTrustedRecord, encodeAddress, isLive } from '@kvd/replication';
 import { slotIn } from '../keyspaces/database-layout.ts';
@@ -6,6 +6,7 @@ import { Broker } from '../messaging/broker.ts';
 import { Subscriptions } from '../messaging/subscriptions.ts';
 import { WaitingClients } from '../messaging/waiting-clients.ts';
 import type { RequestContext } from './driver.ts';
+import { MemberReports } from './member-reports.ts';
 import type { NodeParts } from './node-parts.ts';
 import { STREAM_BACKGROUND } from './streams.ts';
 
@@ -13,6 +14,7 @@ const NO_SUBKEY = Buffer.alloc(0);
 
 export interface Messaging {
   readonly broker: Broker;
+  readonly reports: MemberReports;
   readonly subscriptions: Subscriptions;
   readonly waitingClients: WaitingClients;
 }
@@ -33,7 +35,8 @@ export function nodeMessaging(context: RequestContext): Messaging {
   const waitingClients = new WaitingClients({ broker, timers: runtime.timers, budget, hybridNow, holds });
   parts.keeper.onPut = (address) => waitingClients.stored(address);
   parts.keyspaces.onGeneration(() => waitingClients.wakeAll());
-  return { broker, subscriptions: new Subscriptions(broker), waitingClients };
+  const reports = new MemberReports({ broker, timers: runtime.timers, hybridNow });
+  return { broker, reports, subscriptions: new Subscriptions(broker), waitingClients };
 }
 
 function mayHold({ keyspaces, replica }: NodeParts, database: number, key: Buffer): boolean {

@@ -28,6 +28,7 @@ import type { MemberVersions } from '../peers/member-versions.ts';
 import type { DenialLog } from '../stats/denial-log.ts';
 import type { HotKeys } from '../stats/hot-keys.ts';
 import type { RemoteDatacenter } from './across-datacenters.ts';
+import type { MemberReports } from './member-reports.ts';
 import type { Trace } from './request-traces.ts';
 import type { Applicants } from '../placement/applicants.ts';
 import type { FillProgress } from '../placement/copies.ts';
@@ -117,6 +118,7 @@ export interface NodeServices {
   /** What the clients of this node ask for most. */
   readonly hot: HotKeys;
   readonly denials: DenialLog;
+  readonly reports: MemberReports;
   readonly subscriptions: Subscriptions;
   /** The clients of this node that are blocked. */
   readonly waitingClients: WaitingClients;

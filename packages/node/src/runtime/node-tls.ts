@@ -10,7 +10,7 @@ import tls from 'node:tls';
 import { addressText } from './address.ts';
 import { LimitedWarnings } from './limited-warnings.ts';
 import { type CertificateFiles, CertificateWatch } from './node-certificates.ts';
-import type { Address, Runtime, TlsStatus } from './runtime.ts';
+import type { Address, CertificateReport, Runtime, TlsStatus } from './runtime.ts';
 
 /** Connections of one port that have not finished their handshake. When one more arrives, the oldest is closed. */
 export const PENDING_MAX = 1024;
@@ -64,6 +64,19 @@ export class NodeTls implements TlsStatus {
 
   get expiresAtMs(): number {
     return this.#certificates.current.expiresAtMs;
+  }
+
+  get certificates(): CertificateReport {
+    return this.#certificates.report;
+  }
+
+  verify(peerName: () => string | undefined): Promise<void> {
+    const { tlsClients, tlsPeers } = this.#settings;
+    const verifiesClients = tlsClients === 'mutual';
+    return this.#certificates.verify(() => ({
+      peerName: tlsPeers === 'allow' ? undefined : peerName(),
+      verifiesClients,
+    }));
   }
 
   stop(): void {

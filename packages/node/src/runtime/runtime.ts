@@ -148,11 +148,32 @@ export interface SharedSettings {
   take(apply: (settings: Readonly<Record<string, string>>) => void): void;
 }
 
+/** An authority in the node's file. */
+export interface Authority {
+  readonly id: string;
+  readonly subject: string;
+  readonly expiresAtMs: number;
+}
+
+export interface CertificateReport {
+  /** Why the files on disk cannot be used. The node keeps its earlier ones, and would not start again. */
+  readonly problem: string | undefined;
+  /** The id of the authority that peers must trust. Undefined if the node has no peers that use TLS. */
+  readonly root: string | undefined;
+  readonly authorities: readonly Authority[];
+}
+
 export interface TlsStatus {
   /** When the node's certificate, or one that it depends on, expires. Milliseconds since 1970. */
   readonly expiresAtMs: number;
   /** Connections that were refused before or during their handshake. */
   readonly refusals: number;
+  readonly certificates?: CertificateReport;
+  /**
+   * Tries the certificates in a handshake, now and whenever they change. `peerName` returns the host that peers dial, or
+   * undefined while there are none. Rejects with NODE_BAD_CONFIG.
+   */
+  verify?(peerName: () => string | undefined): Promise<void>;
 }
 
 export interface Runtime {

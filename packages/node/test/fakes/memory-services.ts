@@ -77,6 +77,7 @@ export class MemoryServices implements NodeServices {
   readonly runtime: Runtime;
   readonly budget: TurnBudget;
   readonly access: Access;
+  readonly reports = {};
   readonly denials = new DenialLog();
   readonly checkpoints = { end: async () => {} };
   readonly scripts = new SharedScripts({

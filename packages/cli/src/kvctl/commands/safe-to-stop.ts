@@ -2,15 +2,17 @@
 import { CliError } from '../../errors.ts';
 import { EXIT_CODES } from '../../exit-codes.ts';
 import { suggest } from '../../suggest.ts';
-import type { ConnectionTarget } from '../connection.ts';
+import { type ConnectionTarget, isLoginRefused } from '../connection.ts';
 import { type CommandContext, print } from '../context.ts';
 import { MemberConnections, membersOf } from '../member-connections.ts';
 import { answered, statsOfAll, type StatsByMember } from '../member-stats.ts';
-import type { MemberStatus } from '../replies.ts';
+import { certificateProblems, unusableFiles } from '../problems.ts';
+import { type MemberStatus, parseMembers } from '../replies.ts';
 import type { ClusterState } from './cluster.ts';
 
 /** A member that is slow to answer is a reason to wait. */
 const MEMBER_TIMEOUT_MS = 3000;
+const SAME_LOGIN = '; with nodes before 0.3.0, use a --user and --cacert that work for all members';
 
 export interface StopFacts {
   /** The member to stop, and the other cores of its node. */
@@ -22,6 +24,7 @@ export interface StopFacts {
   readonly state: Pick<ClusterState, 'change'>;
   /** Of the default keyspace. */
   readonly quorum: { readonly r: number; readonly w: number };
+  readonly nowMs: number;
 }
 
 export async function runSafeToStop(
@@ -46,46 +49,66 @@ export async function runSafeToStop(
     { ...target, timeoutMs: Math.min(target.timeoutMs, MEMBER_TIMEOUT_MS) },
     members,
   );
-  const views = new Map(
-    await Promise.all(others.map(async ({ id }) => [id, await connections.ask(id, membersOf)] as const)),
-  );
   const stats = await statsOfAll(connections, members);
+  const viewOf = async (id: string): Promise<readonly MemberStatus[] | CliError> => {
+    const own = stats.get(id);
+    // Without a member's stats, its hints are unknown.
+    if (own instanceof CliError) return own;
+    return own?.members === undefined ? connections.ask(id, membersOf) : parseMembers(own.members);
+  };
+  const views = new Map(await Promise.all(others.map(async ({ id }) => [id, await viewOf(id)] as const)));
   const [quorum = { r: 1, w: 1 }] = await context.connection.kvd.keyspaces();
-  const reasons = reasonsToWait({ stopping, others, views, stats, state, quorum });
+  const facts = { stopping, others, views, stats, state, quorum, nowMs: Date.now() };
+  const reasons = reasonsToWait(facts);
   const lines =
     reasons.length === 0
       ? [`${name} can be stopped`]
       : [`do not stop ${name}:`, ...reasons.map((reason) => `  ${reason}`)];
-  print(context, { safe: reasons.length === 0, member: name, reasons }, lines);
+  print(context, { safe: reasons.length === 0, member: name, reasons, faults: faultsOf(facts) }, lines);
   return reasons.length === 0 ? EXIT_CODES.ok : EXIT_CODES.failed;
 }
 
 /** Empty if the node can be stopped. Its own health does not matter: a sick node may be stopped to be repaired. */
-export function reasonsToWait({ stopping, others, views, stats, state, quorum }: StopFacts): readonly string[] {
-  const isOther = (id: string): boolean => others.some((other) => other.id === id);
+export function reasonsToWait(facts: StopFacts): readonly string[] {
+  const { stopping, others, stats, state, quorum } = facts;
   const near = others.filter(({ datacenter }) => datacenter === stopping[0]?.datacenter);
   const nodes = new Set(near.map(({ host, port }) => `${host}:${port}`)).size;
   const needed = Math.max(quorum.r, quorum.w);
+  const ofHints = [...stopping, ...others].flatMap(({ id }) => {
+    const targets = Object.keys(answered(stats, id)?.hintsPending ?? {}).filter((target) => isAmong(others, target));
+    return targets.length === 0 ? [] : [`${id} has writes that it has not yet delivered to ${targets.join(', ')}`];
+  });
+  return [
+    ...(nodes < needed ? [`requests need ${needed} nodes, and ${nodes} would remain`] : []),
+    ...(state.change !== undefined && state.change.state !== 'staged' ? ['a change of the members is under way'] : []),
+    ...faultsOf(facts),
+    ...ofHints,
+  ];
+}
+
+/** The reasons that a rollout must never time out on: another member is out of service, or this node could not return. */
+function faultsOf({ stopping, others, views, stats, nowMs }: StopFacts): readonly string[] {
   const ofOthers = others.flatMap(({ id }) => {
     const view = views.get(id) ?? [];
-    if (view instanceof CliError) return [`${id} does not answer: ${view.message}`];
+    if (view instanceof CliError)
+      return [`${id} does not answer: ${view.message}${isLoginRefused(view) ? SAME_LOGIN : ''}`];
     const health = view.find(({ isSelf }) => isSelf)?.health ?? 'UNKNOWN';
     const unreached = view.filter(
-      (each) => isOther(each.id) && each.reachable === false && !(views.get(each.id) instanceof CliError),
+      (each) => isAmong(others, each.id) && each.reachable === false && !(views.get(each.id) instanceof CliError),
     );
     return [
       ...(health === 'OK' || health === 'MENDED' ? [] : [`the health of ${id} is ${health}`]),
       ...unreached.map((each) => `${id} cannot reach ${each.id}`),
     ];
   });
-  const ofHints = [...stopping, ...others].flatMap(({ id }) => {
-    const targets = Object.keys(answered(stats, id)?.hintsPending ?? {}).filter(isOther);
-    return targets.length === 0 ? [] : [`${id} has writes that it has not yet delivered to ${targets.join(', ')}`];
-  });
-  return [
-    ...(nodes < needed ? [`requests need ${needed} nodes, and ${nodes} would remain`] : []),
-    ...(state.change !== undefined && state.change.state !== 'staged' ? ['a change of the members is under way'] : []),
-    ...ofOthers,
-    ...ofHints,
+  const withStats = ({ id }: MemberStatus) => ({ id, ...answered(stats, id) });
+  const ofCertificates = [
+    ...stopping.map(withStats).flatMap(unusableFiles),
+    ...certificateProblems({ members: [...stopping, ...others].map(withStats), nowMs }),
   ];
+  return [...ofOthers, ...ofCertificates.map(({ problem }) => problem)];
+}
+
+function isAmong(members: readonly MemberStatus[], id: string): boolean {
+  return members.some((member) => member.id === id);
 }

@@ -50,8 +50,8 @@ async function withVersions(
   );
   const stats = await statsOfAll(connections, members);
   return members.map((member) => {
-    const { version, certificateExpiresAtMs } = answered(stats, member.id) ?? {};
-    return { ...member, version, certificateExpiresAtMs };
+    const { version, certificateExpiresAtMs, certificates } = answered(stats, member.id) ?? {};
+    return { ...member, version, certificateExpiresAtMs, certificates };
   });
 }
 

@@ -3,6 +3,8 @@ import { Buffer } from 'node:buffer';
 import { preferenceList } from '@kvd/ring';
 import { slotIn } from '../../keyspaces/database-layout.ts';
 import { readHealth, type ToldHealth } from '../../background/fill-watch.ts';
+import type { NodeServices } from '../../requests/services.ts';
+import type { ClientRegistry } from '../../sessions/client-registry.ts';
 import { failure, type RespValue, simple } from '../../resp/value.ts';
 import { type Call, type CommandSpec, derivedCall, keysOf } from '../command-spec.ts';
 import { commandTable, resolve, type Resolved, run } from '../command-table.ts';
@@ -77,11 +79,10 @@ function hot({ services, args, reply }: Call): void {
   reply(JSON.stringify({ keys: told, slots }));
 }
 
-function members(call: Call): void {
-  const { services } = call;
+function members(services: NodeServices): readonly object[] {
   const self = services.config.id;
   const ring = services.ring();
-  const list = services.members().map((member) => ({
+  return services.members().map((member) => ({
     id: member.id,
     host: member.host,
     port: member.port,
@@ -98,7 +99,6 @@ function members(call: Call): void {
     clockAheadMs: services.clockAheadMs(member.id) ?? null,
     self: member.id === self,
   }));
-  call.reply(JSON.stringify(list));
 }
 
 /** `UNKNOWN`: the member has said nothing since it was started. */
@@ -131,11 +131,28 @@ function locate(call: Call): void {
   call.reply(JSON.stringify(location));
 }
 
+/** `KVD.STATS [LOADING | MEMBER id]`. */
 function stats(call: Call): void {
-  if (call.args.length === 2 && optionName(call.args[1]) === 'LOADING') return loadingKeys(call);
-  if (call.args.length > 1) return call.reply(wrongArity('kvd.stats'));
-  const { connectionsReceived, connectionsRefused, commandsProcessed, errorReplies, size } = call.session.clients;
-  const { bytesReceived, bytesSent, times } = call.session.clients;
+  const { services, session, args, reply } = call;
+  if (args.length === 1) return reply(JSON.stringify(statsOf(services, session.clients)));
+  if (args.length === 2 && optionName(args[1]) === 'LOADING') return loadingKeys(call);
+  if (args.length !== 3 || optionName(args[1]) !== 'MEMBER') return reply(wrongArity('kvd.stats'));
+  const id = (args[2] as Buffer).toString('utf8', 0, 128);
+  if (services.ring().member(id) === undefined)
+    return reply(failure(`ERR kvd: '${id}' is not a member; KVD.MEMBERS lists them`));
+  services.reports.fetch(id, (report) =>
+    reply(report ?? failure(`ERR kvd: ${id} did not answer; it may be down, or run a release before 0.3.0`)),
+  );
+}
+
+/** The reply to `KVD.STATS MEMBER` for this node. */
+export function memberReport(services: NodeServices, clients: ClientRegistry): string {
+  return JSON.stringify({ ...statsOf(services, clients), members: members(services) });
+}
+
+function statsOf(services: NodeServices, registry: ClientRegistry): object {
+  const { connectionsReceived, connectionsRefused, commandsProcessed, errorReplies, size } = registry;
+  const { bytesReceived, bytesSent, times } = registry;
   // The counts of commands on keys by their duration. The last bucket has no upper bound.
   const latency = {
     boundsSeconds: TIME_BOUNDS_SECONDS,
@@ -144,13 +161,13 @@ function stats(call: Call): void {
   };
   const counts = { connectionsReceived, connectionsRefused, commandsProcessed, errorReplies, bytesReceived, bytesSent };
   const clients = { connected: size, ...counts, latency };
-  const { services } = call;
   const own = {
     version: KVD_VERSION,
     certificateExpiresAtMs: services.runtime.tls?.expiresAtMs,
+    certificates: services.runtime.tls?.certificates,
     keys: keysHere(services),
   };
-  call.reply(JSON.stringify({ ...services.stats(), ...own, clients }));
+  return { ...services.stats(), ...own, clients };
 }
 
 /** The lines of KVD.HELP: kvd's own commands, in the format of Redis's HELP, made from the table. */
@@ -174,7 +191,7 @@ export const KVD_COMMANDS: readonly CommandSpec[] = [
     findKeys: (args) => keysOfInner(args.slice(1)),
     behind: (args) => args.slice(1),
   }),
-  report('kvd.members', 1, members),
+  report('kvd.members', 1, ({ services, reply }) => reply(JSON.stringify(members(services)))),
   report('kvd.locate', 2, locate),
   report('kvd.hot', -1, hot, { categories: ['admin', 'dangerous'] }),
   report('kvd.stats', -1, stats),
