@@ -131,7 +131,7 @@ describe.each(SERVER_PROGRAMS.filter(({ isInstalled }) => isInstalled))('beside 
       ...others.split(' '),
     );
     const selector = fc.array(right).map((rights) => `(${rights.join(' ')})`);
-    const infos = await theirs.sendCommand(['COMMAND', 'INFO', ...(await sharedCommands())]);
+    const infos = await ours.sendCommand(['COMMAND', 'INFO', ...(await sharedCommands())]);
     const lines = infos
       .filter((info) => info[9].length === 0)
       .map(([name, arity]) => [...name.split('|'), ...Array(9).fill('1')].slice(0, Math.abs(arity)));

@@ -140,8 +140,9 @@ describe('in a cluster of three', () => {
     const calling = async (...words: string[]): Promise<string> =>
       textOf(await call(['EVAL', 'return redis.call(unpack(ARGV))', '1', 'o{t}mine', ...words]));
     expect(await calling('INCR', 'o{t}mine2')).toBe('1');
-    expect(await calling('INCR', 'o{t}other')).toContain("can't access at least one of the keys");
-    expect(await calling('DEL', 'o{t}mine')).toContain("can't run this command");
+    expect(await calling('INCR', 'o{t}other')).toContain('ACL failure in script: No permissions to access a key');
+    expect(await calling('DEL', 'o{t}mine')).toContain("no permissions to run the 'del' command");
+    expect(first.node.services.denials.latest(1)).toMatchObject([{ context: 'lua', object: 'del', user: 'worker' }]);
   });
 
   test('a coordinator that has missed writes fetches the keys that a script finds one after another', async () => {

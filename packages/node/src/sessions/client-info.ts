@@ -1,7 +1,8 @@
 /** A client as CLIENT LIST, CLIENT INFO and ACL LOG describe it. */
 import type { NodeServices } from '../requests/services.ts';
 import { addressText } from '../runtime/address.ts';
-import type { Session } from './session.ts';
+import { ClientRegistry } from './client-registry.ts';
+import { Session } from './session.ts';
 
 /** One line, with the fields and the order of Redis 7.4; what kvd does not have is 0. */
 export function clientInfo(services: NodeServices, session: Session): string {
@@ -41,4 +42,12 @@ export function clientInfo(services: NodeServices, session: Session): string {
     `lib-ver=${session.libraryVersion}`,
   ];
   return fields.join(' ');
+}
+
+const NO_CLIENTS = new ClientRegistry();
+
+/** For a client of which only the user is known. Client libraries need all fields to parse the line. */
+export function detachedClientInfo(services: NodeServices, user: Session['user']): string {
+  const session = new Session({ id: 0, clients: NO_CLIENTS, nowMs: services.runtime.clock.monotonicMs() });
+  return clientInfo(services, Object.assign(session, { user, database: services.database }));
 }

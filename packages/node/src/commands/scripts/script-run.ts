@@ -7,8 +7,9 @@ import type { RespProtocol } from '../../resp/encoder.ts';
 import { readInt64 } from '../../resp/decimal.ts';
 import { failure, OK, type RespValue, simple } from '../../resp/value.ts';
 import type { LogLevel } from '../../runtime/runtime.ts';
+import { detachedClientInfo } from '../../sessions/client-info.ts';
 import type { Run } from '../../shard/transaction.ts';
-import { currentPermissions, type Denial } from '../access/permissions.ts';
+import { currentPermissions, type Denial, describeDenial } from '../access/permissions.ts';
 import { type CommandSpec, isReadOnly, keysOf } from '../command-spec.ts';
 import { commandTable, resolve } from '../command-table.ts';
 import { keyProblem } from '../common/records.ts';
@@ -40,11 +41,6 @@ const NOT_ALLOWED = failure('ERR This Redis command is not allowed from script')
 const NO_WRITES = failure('ERR Write commands are not allowed from read-only scripts.');
 const WRITE_FLAG = failure('ERR Can not execute a script with write flag using *_ro command.');
 const OTHER_DATABASE = failure('ERR kvd: a script stays in its database; send SELECT before the script');
-const DENIALS: Readonly<Record<string, string>> = {
-  command: "can't run this command or subcommand",
-  key: "can't access at least one of the keys mentioned in the command arguments",
-  channel: "can't publish to the channel mentioned in the command",
-};
 
 type Keyless = (args: readonly Buffer[], surroundings: Surroundings) => RespValue;
 
@@ -111,7 +107,7 @@ class Host implements ScriptHost {
     if (spec === undefined) return whyNotFound(name, args);
     if (spec.flags.includes('noscript') && !spec.flags.includes('blocking')) return NOT_ALLOWED;
     const denial = this.#denialOf(args);
-    if (denial !== undefined) return failure(`ERR The user executing the script ${DENIALS[denial.reason]}`);
+    if (denial !== undefined) return this.#deny(denial);
     if (this.#isReadOnly && hasEffects(spec)) return NO_WRITES;
     if (spec.run === undefined) return (KEYLESS.get(name) ?? unavailable(name))(args, this.#surroundings);
     const keys = keysOf(spec, args);
@@ -132,13 +128,25 @@ class Host implements ScriptHost {
     return this.#surroundings.services.runtime.clock.monotonicMs();
   }
 
+  /** The client may be connected to another node, so the log knows only its user. */
+  #deny(denial: Denial): RespValue {
+    const { services } = this.#surroundings;
+    const user = this.#call.user?.name ?? '';
+    services.denials.note(
+      { ...denial, context: 'lua', user },
+      detachedClientInfo(services, this.#call.user),
+      services.nowMs(),
+    );
+    return failure(`ERR ACL failure in script: ${describeDenial(user, denial)}`);
+  }
+
   /** A user that was deleted meanwhile has no rights. */
-  #denialOf(args: readonly Buffer[]): Pick<Denial, 'reason'> | undefined {
+  #denialOf(args: readonly Buffer[]): Denial | undefined {
     const { user } = this.#call;
     if (user === undefined) return undefined;
     const permissions = currentPermissions(this.#surroundings.services.keyspaces(), user);
     return permissions === undefined
-      ? { reason: 'command' }
+      ? { reason: 'command', object: resolve(args).name }
       : permissions.denialOf(args, this.#surroundings.services.database);
   }
 }
