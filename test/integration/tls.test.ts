@@ -1,12 +1,13 @@
 /** TLS in a cluster of real processes. The tests run in order. */
 import { once } from 'node:events';
-import { mkdtempSync, readFileSync, renameSync, rmSync, statSync } from 'node:fs';
+import { mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import net from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import tls from 'node:tls';
 import { createClient } from 'redis';
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
+import { makeCertificate } from '../../packages/cli/src/kvd/certificates.ts';
 import { ElasticCluster } from './support/elastic-cluster.ts';
 import { fromSources, run } from './support/program.ts';
 import { RollingRestart } from './support/rolling-restart.ts';
@@ -47,7 +48,7 @@ test('a running cluster switches to TLS node by node, and no request fails', asy
 test('status shows versions and warns of expiry; a renewed certificate is used without a restart', async () => {
   const status = () => cluster.until(1, 'status', ...TRUST);
   expect(await status()).toMatch(
-    /VERSION\nnode-1 .* 0\.2\.0\n.*warning: the certificate of node-1 expires in 10 days/s,
+    /VERSION\nnode-1 .* \d+\.\d+\.\d+\n.*warning: the certificate of node-1 expires in 10 days/s,
   );
   await makeCertificates(ours);
   expect(statSync(join(ours, 'localhost.key')).mode & 0o077).toBe(0);
@@ -55,8 +56,13 @@ test('status shows versions and warns of expiry; a renewed certificate is used w
 });
 
 test('status and safe-to-stop object to a renewed certificate with the wrong name', async () => {
-  await makeCertificates(ours, 'other');
-  for (const kind of ['crt', 'key']) renameSync(join(ours, `other.${kind}`), join(ours, `localhost.${kind}`));
+  const [certificate, key] = ['ca.crt', 'ca.key'].map((name) => readFileSync(join(ours, name), 'utf8'));
+  const misnamed = await makeCertificate(
+    { certificate, key },
+    { names: ['other'], expiresAt: new Date(Date.now() + 1e9) },
+  );
+  writeFileSync(join(ours, 'localhost.crt'), misnamed.certificate);
+  writeFileSync(join(ours, 'localhost.key'), misnamed.key);
   const objection = {
     code: 1,
     output: expect.stringMatching(/node-2 would not start again.* the name that peers dial/),

@@ -26,6 +26,7 @@ export const SEAMS: readonly string[] = [
   'packages/lsm/src/task-runner/lsm-worker.ts',
   'packages/node/src/runtime/node-certificates.ts',
   'packages/node/src/runtime/node-tls.ts',
+  'packages/node/src/runtime/node-tls-trial.ts',
   'packages/node/src/runtime/node-http.ts',
   'packages/node/src/runtime/node-log.ts',
   'packages/node/src/runtime/node-lua.ts',
