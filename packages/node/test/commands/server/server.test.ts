@@ -230,7 +230,7 @@ describe('small answers', () => {
     ['ASKING', '+OK'],
     ['ROLE', '*3 $6 master :0 *0'],
     ['ACL WHOAMI', '$7 default'],
-    ['ACL LIST', '*1 $34 user default on nopass ~* &* +@all'],
+    ['ACL LIST', '*1 $51 user default on nopass sanitize-payload ~* &* +@all'],
     ['MODULE LIST', '*0'],
     ['OBJECT ENCODING nosuch', '$-1'],
     ['MEMORY USAGE nosuch', '$-1'],
