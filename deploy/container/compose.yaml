@@ -34,29 +34,34 @@ x-node: &node
     interval: 10s
     start_period: 30s
 
-# The markers are on a volume of their own, so that they survive the loss of a data volume.
+# The markers are on a volume of their own, so that they survive the loss of a data volume. /tmp is no tmpfs,
+# because "kvctl import --follow" stores a whole snapshot there.
 services:
   kvd-1:
     <<: *node
     hostname: kvd-1
     command: [kvd, start, --id, kvd-1, --cluster-state-file, /var/lib/kvd-state/kvd-1]
     ports: ["127.0.0.1:7379:7379", "127.0.0.1:27379:27379"]
-    volumes: ["data-1:/var/lib/kvd", "state:/var/lib/kvd-state"]
+    volumes: ["data-1:/var/lib/kvd", "state:/var/lib/kvd-state", "tmp-1:/tmp", "backups:/var/backups/kvd"]
   kvd-2:
     <<: *node
     hostname: kvd-2
     command: [kvd, start, --id, kvd-2, --cluster-state-file, /var/lib/kvd-state/kvd-2]
     ports: ["127.0.0.1:7380:7379", "127.0.0.1:27380:27379"]
-    volumes: ["data-2:/var/lib/kvd", "state:/var/lib/kvd-state"]
+    volumes: ["data-2:/var/lib/kvd", "state:/var/lib/kvd-state", "tmp-2:/tmp", "backups:/var/backups/kvd"]
   kvd-3:
     <<: *node
     hostname: kvd-3
     command: [kvd, start, --id, kvd-3, --cluster-state-file, /var/lib/kvd-state/kvd-3]
     ports: ["127.0.0.1:7381:7379", "127.0.0.1:27381:27379"]
-    volumes: ["data-3:/var/lib/kvd", "state:/var/lib/kvd-state"]
+    volumes: ["data-3:/var/lib/kvd", "state:/var/lib/kvd-state", "tmp-3:/tmp", "backups:/var/backups/kvd"]
 
 volumes:
   data-1:
   data-2:
   data-3:
   state:
+  tmp-1:
+  tmp-2:
+  tmp-3:
+  backups:

@@ -15,6 +15,7 @@ const EVERYTHING = {
   service: { type: 'LoadBalancer', annotations: { a: 'b' } },
   serviceMonitor: { enabled: true, labels: { release: 'prometheus' } },
   prometheusRule: { enabled: true, labels: { release: 'prometheus' } },
+  backup: { enabled: true, existingClaim: 'backups', user: 'backup', existingSecret: 'backup', keep: 2 },
   antiAffinity: 'required',
   nodeSelector: { disk: 'ssd' },
   tolerations: [{ key: 'storage', operator: 'Exists' }],
@@ -77,8 +78,14 @@ test('so do all options together, and the alert rules select only this release',
   await succeed(['promtool', 'check', 'rules', rules]);
 });
 
+test('the values of a release from before the backup job are enough', async () => {
+  expect((await dryRun('--set', 'backup=null')).map(({ kind }) => kind)).not.toContain('CronJob');
+});
+
 test.each([
   ['replicaCount=2', 'at least replicationFactor'],
+  ['backup.enabled=true', 'backup.existingClaim must name'],
+  ['backup.enabled=true,backup.existingClaim=a,backup.user=b', 'set both'],
   ['replicas=5', 'replicas'],
   ['settings.join=a:1', 'the chart manages it'],
 ])('%s is refused', async (values, message) => {

@@ -4,7 +4,14 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, expect, test } from 'vitest';
 import { rootDirectory } from '../tidy/sources.ts';
-import { attempt, CONTAINER_NETWORK, containerAddress, Daemon, succeed } from './support/processes.ts';
+import {
+  attempt,
+  CONTAINER_NETWORK,
+  containerAddress,
+  Daemon,
+  succeed,
+  temporaryDirectory,
+} from './support/processes.ts';
 
 interface Service {
   readonly image: string;
@@ -35,9 +42,15 @@ function up({ hostname, command, environment, volumes }: Service) {
     return text === '0.0.0.0' ? containerAddress(hostname) : text;
   };
   const ofImage = [...containerfile.matchAll(/(KVD_\w+)=(\S+)/g)].map(([, name, value]) => [name, translate(value!)]);
-  const variables = { ...CONTAINER_NETWORK, ...Object.fromEntries(ofImage), ...environment, HOSTNAME: hostname };
+  const variables = {
+    ...CONTAINER_NETWORK,
+    ...Object.fromEntries(ofImage),
+    ...environment,
+    HOSTNAME: hostname,
+    TMPDIR: temporaryDirectory(translate),
+  };
   daemons.push(new Daemon(command.map(translate), join(directory, `${hostname}.log`), variables));
-  return (...args: readonly string[]) => attempt(args, { ...variables, KVCTL_HOST: hostname });
+  return (...args: readonly string[]) => attempt(args.map(translate), { ...variables, KVCTL_HOST: hostname });
 }
 
 const down = () => Promise.all(daemons.map((daemon) => daemon.stop()));
@@ -60,7 +73,7 @@ test('the image and the chart name the current release and its Node.js', async (
   expect(containerfile).toContain(`FROM node:${node}-`);
 });
 
-test('the services form a cluster, and one that lost its volume is unhealthy until it has its data again', async () => {
+test('the services form a cluster, rebuild a lost volume, and back up and restore', async () => {
   const all = await services();
   const check = all[0]!.healthcheck.test.slice(1);
   for (const exec of all.map(up)) {
@@ -77,4 +90,14 @@ test('the services form a cluster, and one that lost its volume is unhealthy unt
   all.slice(1).forEach(up);
   await expect.poll(() => exec(...check)).toMatchObject({ code: 0 });
   expect(await exec('kvctl', 'get', 'greeting')).toMatchObject({ stdout: 'hello\n' });
+
+  const backups = '/var/backups/kvd/';
+  await expect.poll(() => exec('kvctl', 'status')).toMatchObject({ code: 0 });
+  for (const args of [
+    ['backup', backups],
+    ['del', 'greeting'],
+    ['restore', backups],
+    ['get', 'greeting'],
+  ])
+    expect(await exec('kvctl', ...args)).toMatchObject({ code: 0 });
 });

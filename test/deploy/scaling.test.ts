@@ -9,7 +9,7 @@ import { createClient } from 'redis';
 import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from 'vitest';
 import { type ApiObject, CHART, ControlPlane, NAMESPACE } from './support/control-plane.ts';
 import { isReady, Kubelet } from './support/kubelet.ts';
-import { containerAddress, succeed } from './support/processes.ts';
+import { containerAddress } from './support/processes.ts';
 
 const DOMAIN = `kvd-peers.${NAMESPACE}.svc.cluster.local`;
 const plane = new ControlPlane();
@@ -86,10 +86,7 @@ beforeAll(async () => {
   await plane.start();
   plane.startControllers();
   kubelet = new Kubelet(plane);
-  await succeed(['kvd', 'certs', certificates, `node,*.${DOMAIN}`]);
-  const files = { 'tls.crt': 'node.crt', 'tls.key': 'node.key', 'ca.crt': 'ca.crt' };
-  const data = Object.entries(files).map(([key, file]) => [key, readFileSync(join(certificates, file), 'base64')]);
-  await plane.api('POST', 'secrets', { metadata: { name: 'tls' }, data: Object.fromEntries(data) });
+  await plane.createTlsSecret(certificates);
 });
 
 // Each step builds on the one before.

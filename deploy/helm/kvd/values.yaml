@@ -45,10 +45,23 @@ resources:
 
 # The time that a removed pod has to hand its data over, at about 10 MiB a second. A restart does not wait for this.
 drainTimeoutSeconds: 21600
-# How long a restarting pod waits until the other nodes can do without it. Then it stops anyway.
+# How long a restarting pod waits until the other nodes can do without it. Then it stops anyway. The time does not run
+# while another node is down or unhealthy, or this one could not connect again. 0: never wait.
 safeToStopTimeoutSeconds: 600
 # A pod is ready before all peers have found its new address, so a rolling update pauses for this long.
 minReadySeconds: 30
+
+# A CronJob that runs "kvctl backup" and prunes old backups.
+backup:
+  enabled: false
+  # A PersistentVolumeClaim of yours, larger than the data of all pods together.
+  existingClaim: ""
+  schedule: "0 3 * * *"
+  keep: 14
+  # A user, and a Secret with its key password. Empty: the administrator.
+  user: ""
+  existingSecret: ""
+  resources: {}
 
 disruptionBudget:
   enabled: true

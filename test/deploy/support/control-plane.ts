@@ -11,7 +11,7 @@ import { attempt, type CommandLine, Daemon, type Outcome, succeed } from './proc
 
 export const CHART = 'deploy/helm/kvd';
 export const NAMESPACE = 'store';
-const CONTROLLERS = 'statefulset,disruption,garbagecollector,pvc-protection';
+const CONTROLLERS = 'statefulset,job,serviceaccount,disruption,garbagecollector,pvc-protection';
 
 // biome-ignore lint/suspicious/noExplicitAny: the API server validates these objects.
 export type ApiObject = Record<string, any>;
@@ -56,13 +56,21 @@ export class ControlPlane {
     rmSync(this.directory, { recursive: true, force: true });
   }
 
+  /** The Secret `tls` for a release named kvd. Its files stay in `directory`. */
+  async createTlsSecret(directory: string): Promise<void> {
+    await succeed(['kvd', 'certs', directory, `node,*.kvd-peers.${NAMESPACE}.svc.cluster.local`]);
+    const files = { 'tls.crt': 'node.crt', 'tls.key': 'node.key', 'ca.crt': 'ca.crt' };
+    const data = Object.entries(files).map(([key, file]) => [key, readFileSync(join(directory, file), 'base64')]);
+    await this.api('POST', 'secrets', { metadata: { name: 'tls' }, data: Object.fromEntries(data) });
+  }
+
   /** Runs helm or kubectl against this API server. */
   attempt(...command: CommandLine): Promise<Outcome> {
-    return attempt([...command, '--namespace', NAMESPACE], this.#variables());
+    return attempt(command, this.#variables());
   }
 
   succeed(...command: CommandLine): Promise<string> {
-    return succeed([...command, '--namespace', NAMESPACE], this.#variables());
+    return succeed(command, this.#variables());
   }
 
   /** A path without a leading slash names a core object in the namespace, as in `pods/kvd-0`. */
@@ -101,7 +109,7 @@ export class ControlPlane {
       ...{ apiVersion: 'v1', kind: 'Config', 'current-context': 'test' },
       clusters: [{ name: 'test', cluster }],
       users: [{ name: 'test', user: { token: this.#token } }],
-      contexts: [{ name: 'test', context: { cluster: 'test', user: 'test' } }],
+      contexts: [{ name: 'test', context: { cluster: 'test', user: 'test', namespace: NAMESPACE } }],
     };
     writeFileSync(this.#kubeconfig, JSON.stringify(config), { mode: 0o600 });
   }

@@ -13,6 +13,7 @@ import {
   containerAddress,
   Daemon,
   type Outcome,
+  temporaryDirectory,
   type Variables,
 } from './processes.ts';
 
@@ -30,6 +31,8 @@ interface Container {
 export class Kubelet {
   /** The pod's name for each start of a container. */
   readonly starts: string[] = [];
+  /** Pods whose containers are not started, as on a machine that is down. */
+  readonly held = new Set<string>();
   readonly #plane: ControlPlane;
   readonly #containers = new Map<string, Container>();
   readonly #hooks = new Set<Daemon>();
@@ -50,7 +53,8 @@ export class Kubelet {
 
   /** `kubectl exec`. */
   exec(pod: string, command: CommandLine): Promise<Outcome> {
-    return attempt(command, this.#containers.get(pod)!.variables);
+    const { translate, variables } = this.#containers.get(pod)!;
+    return attempt(command.map(translate), variables);
   }
 
   /** `kubectl logs`, for all pods that had this name. */
@@ -60,6 +64,12 @@ export class Kubelet {
 
   volume(pod: string): string {
     return join(this.#plane.directory, `data-${pod}`);
+  }
+
+  /** Stops the pod's container until its name is removed from `held`. */
+  async hold(pod: string): Promise<void> {
+    this.held.add(pod);
+    await this.#containers.get(pod)?.daemon.stop();
   }
 
   /** Kills the pod's container, which restarts on an empty volume. */
@@ -88,8 +98,15 @@ export class Kubelet {
     if (pod.spec.nodeName === undefined) {
       await this.#plane.api('POST', `pods/${name}/binding`, { metadata: { name }, target: { name: 'machine' } });
     } else if (deletionTimestamp !== undefined) await this.#terminate(pod, container);
-    else if (container === undefined || container.hasExited) await this.#start(pod);
+    else if (container !== undefined && pod.spec.restartPolicy === 'Never') await this.#reportExit(pod, container);
+    else if (container?.hasExited !== false && !this.held.has(name)) await this.#start(pod);
     else await this.#probe(pod);
+  }
+
+  async #reportExit({ metadata, status }: ApiObject, { hasExited, daemon }: Container): Promise<void> {
+    if (!hasExited || status.phase !== 'Running') return;
+    const phase = (await daemon.exited) === 0 ? 'Succeeded' : 'Failed';
+    await this.#plane.api('PATCH', `pods/${metadata.name}/status`, { status: { phase } });
   }
 
   async #terminate(pod: ApiObject, container: Container | undefined): Promise<void> {
@@ -119,6 +136,7 @@ export class Kubelet {
     };
     const variables: Record<string, string | undefined> = {
       ...CONTAINER_NETWORK,
+      TMPDIR: temporaryDirectory(translate),
       KUBERNETES_SERVICE_HOST: '127.0.0.1',
       KUBERNETES_SERVICE_PORT: `${this.#plane.port}`,
     };
@@ -144,8 +162,10 @@ export class Kubelet {
   }
 
   async #mount(pod: ApiObject, name: string): Promise<string> {
-    const { configMap, secret, projected } = pod.spec.volumes.find((volume: ApiObject) => volume.name === name);
-    const directory = join(this.#plane.directory, `${name}-${pod.metadata.name}`);
+    const { configMap, secret, projected, persistentVolumeClaim } = pod.spec.volumes.find(
+      (volume: ApiObject) => volume.name === name,
+    );
+    const directory = join(this.#plane.directory, persistentVolumeClaim?.claimName ?? `${name}-${pod.metadata.uid}`);
     mkdirSync(directory, { recursive: true });
     if (projected !== undefined) {
       const path = `serviceaccounts/${pod.spec.serviceAccountName}/token`;

@@ -84,3 +84,8 @@ export const CONTAINER_NETWORK: Variables = {
   CONTAINER_SUBNET: SUBNET,
   NODE_OPTIONS: `--require "${fileURLToPath(new URL('container-names.cjs', import.meta.url))}"`,
 };
+
+/** TMPDIR for a container with a read-only root: unusable unless `translate` finds a mount at /tmp. */
+export function temporaryDirectory(translate: (path: string) => string): string {
+  return translate('/tmp/') === '/tmp/' ? '/dev/null' : translate('/tmp/');
+}

@@ -13,7 +13,7 @@ import { addressOf, founders, podName } from './pod.mjs';
  */
 
 /**
- * Rejects with an error that has kvctl's `exitCode`.
+ * Rejects with an error that has kvctl's `stdout`.
  * @param {string} address @param {...string} args @returns {Promise<string>}
  */
 export function kvctl(address, ...args) {
@@ -23,7 +23,7 @@ export function kvctl(address, ...args) {
       if (error === null) return resolve(stdout);
       const text = stderr.startsWith('{"error"') ? JSON.parse(stderr).error.message : `${stdout}${stderr}`;
       const message = text.trim().replace(/\s*\n\s*/g, '; ') || error.message;
-      reject(Object.assign(new Error(message), { exitCode: error.code }));
+      reject(Object.assign(new Error(message), { stdout }));
     });
   });
 }

@@ -1,4 +1,4 @@
-// The two requests that a pod makes to the Kubernetes API, as its service account.
+// The requests that a pod makes to the Kubernetes API, as its service account.
 import { readFileSync } from 'node:fs';
 import { request } from 'node:https';
 import { join } from 'node:path';
@@ -31,6 +31,20 @@ async function call(method, path, patch) {
 export async function wantedPods() {
   const { metadata, spec } = await call('GET', `/apis/apps/v1/namespaces/${POD_NAMESPACE}/statefulsets/${setName}`);
   return metadata.deletionTimestamp === undefined ? spec.replicas : 0;
+}
+
+/** The StatefulSet's pods that are being deleted, in the order of their deletion. @returns {Promise<string[]>} */
+export async function terminatingPods() {
+  const { items } = await call(
+    'GET',
+    `/api/v1/namespaces/${POD_NAMESPACE}/pods?labelSelector=app.kubernetes.io/name%3Dkvd`,
+  );
+  const deletedMs = (pod) => Date.parse(pod.deletionTimestamp) - 1000 * pod.deletionGracePeriodSeconds;
+  return items
+    .map(({ metadata }) => metadata)
+    .filter((pod) => pod.generateName === `${setName}-` && pod.deletionTimestamp !== undefined)
+    .sort((a, b) => deletedMs(a) - deletedMs(b) || a.name.localeCompare(b.name))
+    .map(({ name }) => name);
 }
 
 /** From now on, every pod starts with `--cluster-state existing`. @returns {Promise<void>} */

@@ -19,13 +19,21 @@ export function addressOf(pod) {
 let lastLine = '';
 let logDescriptor = 2;
 
-/** Kubernetes discards the output of a hook, so a hook logs to the node's standard error. @returns {void} */
-export function logToContainer() {
+/** Undefined if the node does not run. @returns {number | undefined} */
+export function nodePid() {
   try {
     const pid = Number(readFileSync(join(KVD_DATA, 'kvd.pid'), 'utf8'));
     // After a crash, the file may name another process.
-    if (readFileSync(`/proc/${pid}/cmdline`, 'utf8').startsWith('kvd start'))
-      logDescriptor = openSync(`/proc/${pid}/fd/2`, 'a');
+    return readFileSync(`/proc/${pid}/cmdline`, 'utf8').startsWith('kvd start') ? pid : undefined;
+  } catch {
+    return undefined;
+  }
+}
+
+/** Kubernetes discards the output of a hook, so a hook logs to the node's standard error. @returns {void} */
+export function logToContainer() {
+  try {
+    logDescriptor = openSync(`/proc/${nodePid()}/fd/2`, 'a');
   } catch {
     // The node does not run, or the container runtime does not allow this.
   }

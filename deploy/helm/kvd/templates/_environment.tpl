@@ -20,19 +20,13 @@
 {{- end }}
 # The certificate has this name, and need not have localhost.
 - { name: KVCTL_HOST, value: "$(KVD_ID).{{ $domain }}" }
-- { name: KVCTL_PORT, value: {{ .Values.port | quote }} }
+{{ include "kvd.kvctlEnvironment" . }}
 {{- if .Values.tls.secretName }}
 - { name: KVD_TLS_CERT_FILE, value: /etc/kvd/tls/tls.crt }
 - { name: KVD_TLS_KEY_FILE, value: /etc/kvd/tls/tls.key }
 - { name: KVD_TLS_CA_FILE, value: /etc/kvd/tls/ca.crt }
 - { name: KVD_TLS_CLIENTS, value: {{ .Values.tls.clients }} }
 - { name: KVD_TLS_PEERS, value: {{ .Values.tls.peers }} }
-{{- /* While a cluster switches to TLS, some pods have no certificate yet. */}}
-{{- if or (ne .Values.tls.clients "allow") (ne .Values.tls.peers "allow") }}
-- { name: KVCTL_CACERT, value: /etc/kvd/tls/ca.crt }
-- { name: KVCTL_CERT, value: /etc/kvd/tls/tls.crt }
-- { name: KVCTL_KEY, value: /etc/kvd/tls/tls.key }
-{{- end }}
 {{- end }}
 {{- $managed := "^(id|data|host|port|peer-port|admin-.*|cores|replicas|initial-members|join|advertise|cluster-state.*|zone|datacenter|weight|requirepass.*|peer-secret.*|tls-.*)$" }}
 {{- range $setting, $value := .Values.settings }}
@@ -45,5 +39,17 @@
 - { name: PEER_DOMAIN, value: {{ $domain }} }
 - { name: POD_NAMESPACE, value: {{ .Release.Namespace | quote }} }
 - { name: SERVICE_ACCOUNT_DIRECTORY, value: /var/run/secrets/kubernetes.io/serviceaccount }
+- { name: DRAIN_TIMEOUT_SECONDS, value: {{ int .Values.drainTimeoutSeconds | quote }} }
 - { name: SAFE_TO_STOP_TIMEOUT_SECONDS, value: {{ int .Values.safeToStopTimeoutSeconds | quote }} }
+{{- end -}}
+
+{{/* The variables of kvctl that the nodes and the backup job share. */}}
+{{- define "kvd.kvctlEnvironment" -}}
+- { name: KVCTL_PORT, value: {{ .Values.port | quote }} }
+{{- /* While a cluster switches to TLS, some pods have no certificate yet. */}}
+{{- if and .Values.tls.secretName (or (ne .Values.tls.clients "allow") (ne .Values.tls.peers "allow")) }}
+- { name: KVCTL_CACERT, value: /etc/kvd/tls/ca.crt }
+- { name: KVCTL_CERT, value: /etc/kvd/tls/tls.crt }
+- { name: KVCTL_KEY, value: /etc/kvd/tls/tls.key }
+{{- end }}
 {{- end -}}

@@ -41,3 +41,13 @@ kvd/{{ .Release.Namespace }}/{{ .Release.Name }}
 {{- define "kvd.scripts" -}}
 {{ (.Files.Glob "scripts/*.mjs").AsConfig }}
 {{- end -}}
+
+{{- define "kvd.image" -}}
+{{ printf "%s:%s" .Values.image.repository (.Values.image.tag | default .Chart.AppVersion) | quote }}
+{{- end -}}
+
+{{- define "kvd.containerSecurity" -}}
+allowPrivilegeEscalation: false
+readOnlyRootFilesystem: true
+capabilities: { drop: [ALL] }
+{{- end -}}

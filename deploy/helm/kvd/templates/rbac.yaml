@@ -12,6 +12,10 @@ rules:
     resources: [statefulsets]
     resourceNames: [{{ $name }}]
     verbs: [get]
+  # Pods that are deleted at the same time stop one after the other.
+  - apiGroups: ['']
+    resources: [pods]
+    verbs: [list]
   # To record that the cluster has formed.
   - apiGroups: ['']
     resources: [configmaps]

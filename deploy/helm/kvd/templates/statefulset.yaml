@@ -27,11 +27,13 @@ spec:
       # Process 1 ignores a SIGTERM that arrives before its handler is installed, and has to reap orphans. This leaves
       # that role to the pod's pause process.
       shareProcessNamespace: true
-      terminationGracePeriodSeconds: {{ add 30 (max .Values.drainTimeoutSeconds .Values.safeToStopTimeoutSeconds) }}
+      # A year. With Parallel, a rolling update deletes a pod even while another one is down, and the preStop hook can
+      # keep the node running only within this period. The hook applies the timeouts itself.
+      terminationGracePeriodSeconds: 31536000
       securityContext: {{- toYaml .Values.podSecurityContext | nindent 8 }}
       containers:
         - name: kvd
-          image: {{ printf "%s:%s" .Values.image.repository (.Values.image.tag | default .Chart.AppVersion) | quote }}
+          image: {{ include "kvd.image" . }}
           imagePullPolicy: {{ .Values.image.pullPolicy }}
           command: [node, /opt/kvd/scripts/start.mjs]
           lifecycle:
@@ -59,18 +61,18 @@ spec:
             periodSeconds: 5
             timeoutSeconds: 5
           resources: {{- toYaml .Values.resources | nindent 12 }}
-          securityContext:
-            allowPrivilegeEscalation: false
-            readOnlyRootFilesystem: true
-            capabilities: { drop: [ALL] }
+          securityContext: {{- include "kvd.containerSecurity" . | nindent 12 }}
           volumeMounts:
             - { name: data, mountPath: /var/lib/kvd }
+            - { name: tmp, mountPath: /tmp }
             - { name: scripts, mountPath: /opt/kvd/scripts, readOnly: true }
             {{- if .Values.tls.secretName }}
             # Without subPath, the kubelet updates the files when the certificate is renewed.
             - { name: tls, mountPath: /etc/kvd/tls, readOnly: true }
             {{- end }}
       volumes:
+        # For kvctl backup, restore and import --follow.
+        - { name: tmp, emptyDir: {} }
         - name: scripts
           configMap: { name: {{ $name }}-scripts }
         {{- with .Values.tls.secretName }}
