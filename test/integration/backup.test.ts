@@ -204,7 +204,7 @@ test('under load, with a node killed halfway and all disks wiped, five new nodes
   expect(await client('EXISTS', ...earlier)).toBe(earlier.length);
   expect((await client('KVD.KEYSPACE', 'SHOW', 'cache:1')).join(' ')).toMatch(/ r 1 .*strict.*900.*lww/);
   expect(await client('ACL', 'LIST')).toContainEqual(
-    expect.stringMatching(/^user app on #\w+ ~app:\* .*\+@read \(~w .*\+set\)$/),
+    expect.stringMatching(/^user app on sanitize-payload #\w+ ~app:\* .*\+@read \(~w .*\+set\)$/),
   );
   // It is another cluster, which has issued dots of its own.
   await expect(client('KVD.PUT', 'string', 'v', 'CONTEXT', token)).rejects.toThrow(/context/);

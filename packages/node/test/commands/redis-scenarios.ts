@@ -658,7 +658,6 @@ export const REDIS_SHAPES: readonly string[] = [
   'CLIENT ID',
   'LASTSAVE',
   'COMMAND COUNT',
-  'ACL LIST',
   'SET k v',
   'MEMORY USAGE k',
   'MEMORY USAGE k SAMPLES 0',
