@@ -37,7 +37,14 @@ test('a script moves 12 000 jobs of 600 bytes from a sorted set to a list, one b
   expect(await say('LINDEX', '{q}ready', '7000')).toContain(job(7000));
 });
 
-test('the client learns which limit has ended a script that outlasts the timeout of peer connections', async () => {
-  const script = "local from = os.clock() while os.clock() < from + 4 do pcall(error) end return ('x'):rep(1e9)";
+const busyFor = (seconds: number): string =>
+  `local from = os.clock() while os.clock() < from + ${seconds} do pcall(error) end`;
+
+test('a script that outlasts the timeout of peer connections takes effect, and its client gets the reply', async () => {
+  expect(await say('EVAL', `${busyFor(4)} return redis.call('incr', KEYS[1])`, '1', '{q}')).toBe(':1');
+});
+
+test('the client learns which limit has ended a script, although the next owner was asked meanwhile', async () => {
+  const script = `${busyFor(2)} local s = 'x' while true do s = s .. s end`;
   expect(await say('EVAL', script, '1', '{q}')).toMatch(/raise script-max-.*; nothing was done/);
 });

@@ -12,6 +12,7 @@ import {
 } from '@kvd/replication';
 import { CLOCKS_APART_MS } from '../peers/agreed-clock.ts';
 import { isAddress } from '../shard/known-address.ts';
+import { hasScripts } from '../shard/replica-contract.ts';
 import type { LocalWrites } from './local-writes.ts';
 import { NOT_UNDERSTOOD, STOPPING, FORWARD_AGE_MAX_MS, refusalOfAll } from './refusals.ts';
 import type { RequestContext } from './driver.ts';
@@ -93,7 +94,9 @@ export class ForwardedWrites {
     };
     const origin: WriteOrigin = {
       coordinated: (write, outcome) => this.#coordinated(batch, write, outcome),
-      isAbandoned: () => this.#isAbandoned(staleAt),
+      // A long script looks like a pause. No other node runs it, so it may take all the time of its request.
+      isAbandoned: (operation) =>
+        this.#isAbandoned(staleAt) && !(hasScripts(operation) && context.now() < batch.untilMs),
     };
     const { entry, incarnation } = header.id;
     const writes = message.writes.map(({ n, address, operation, sending }, item) => {

@@ -67,7 +67,7 @@ export class Read extends Request<ReadOutcome> implements BatchedRead {
 export interface WriteOrigin {
   coordinated(write: Write, outcome: WriteOutcome): void;
   /** Whether the client may have been answered by way of another coordinator. */
-  isAbandoned?(): boolean;
+  isAbandoned?(operation: WriteOperation): boolean;
 }
 
 export class Write extends Request<WriteOutcome> implements BatchedWrite, CoordinateRequest {

@@ -36,7 +36,9 @@ const ABANDONED = { refused: 'refused', detail: 'the coordinator was paused whil
 
 /** The replica sets `state`, `context` and `result`. */
 export type LocalWrite = CoordinateRequest &
-  Pick<BatchedWrite, 'state' | 'context' | 'result'> & { readonly origin?: { isAbandoned?(): boolean } | undefined };
+  Pick<BatchedWrite, 'state' | 'context' | 'result'> & {
+    readonly origin?: { isAbandoned?(operation: CoordinateRequest['operation']): boolean } | undefined;
+  };
 
 /** One batch while it runs, and until it is durable. */
 interface Run<Write> {
@@ -153,7 +155,7 @@ export class ReplicaWrites {
     }
     // Asked after the write has its timestamps, because a pause may come at any point. With timestamps from after the
     // pause, it would hide what its client has written since.
-    if ('state' in ran && ran.state !== undefined && write.origin?.isAbandoned?.()) {
+    if ('state' in ran && ran.state !== undefined && write.origin?.isAbandoned?.(write.operation)) {
       this.#store.undo(slot);
       ran = ABANDONED;
     }
