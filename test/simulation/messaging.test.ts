@@ -18,6 +18,7 @@ async function start(settings = {}) {
 
 const say = async (machine, line) => textOf(await scenario.send(machine, ...line.split(' ')));
 const textsOf = (socket) => socket.received.map(textOf);
+const messagesOf = (socket) => socket.received.slice(1).map((each) => textOf(each.at(-1)));
 
 /** Sends the lines over a new connection, and gives the node time to answer or block. */
 async function open(machine, ...lines) {
@@ -29,7 +30,11 @@ async function open(machine, ...lines) {
 
 /** The key's owners in their order, then the other machines. */
 async function around(key) {
-  const { row, fallbacks } = JSON.parse(await say(scenario.machine(0), `KVD.LOCATE ${key}`));
+  return machinesIn(await say(scenario.machine(0), `KVD.LOCATE ${key}`));
+}
+
+function machinesIn(location) {
+  const { row, fallbacks } = JSON.parse(location);
   return [...row, ...fallbacks].map((id) => scenario.cluster.machines.find((machine) => machine.id === id));
 }
 
@@ -46,8 +51,78 @@ describe('pub/sub', () => {
     await scenario.until(() => publisher.received.length === 50 && sockets[0].received.length === 51);
     expect(publisher.received).toEqual(numbers.map(() => 3));
     for (const socket of sockets) expect(socket.received.slice(1).map((each) => Number(each.at(-1)))).toEqual(numbers);
-    expect(counter(a, 'notices_sent')).toBe(50);
+    const sent = counter(a, 'notices_sent');
+    await say(a, 'PUBLISH news more');
+    expect(counter(a, 'notices_sent')).toBe(sent + 1);
     expect([await say(c, 'PUBSUB NUMSUB news other'), await say(c, 'PUBSUB NUMPAT')]).toEqual(['news,2,other,0', '1']);
+  });
+
+  it('delivers the messages of scripts and transactions in the order of their writes, through any nodes', async () => {
+    const machines = await start();
+    const subscribers = [await open(machines[0], 'SUBSCRIBE news'), await open(machines[3], 'PSUBSCRIBE n*')];
+    const script = "redis.call('rpush',KEYS[1],ARGV[1])redis.call('publish','news',ARGV[1])";
+    const publishers = [];
+    for (const machine of machines) publishers.push(await open(machine));
+    // With different quorums, a later write may be acknowledged first.
+    publishers[1].send(['KVD.SESSION', 'W', '3']);
+    publishers[2].send(['KVD.SESSION', 'W', '1']);
+    for (let i = 0; i < 60; i++) {
+      const lines =
+        i % 3 === 0 ? [`EVAL ${script} 1 ulog ${i}`] : ['MULTI', `RPUSH ulog ${i}`, `PUBLISH news ${i}`, 'EXEC'];
+      publishers[i % 4].send(...lines.map((line) => line.split(' ')));
+    }
+    await scenario.until(() => subscribers.every(({ received }) => received.length === 61));
+    const written = await say(machines[0], 'LRANGE ulog 0 -1');
+    for (const socket of subscribers) expect(messagesOf(socket).join()).toBe(written);
+  });
+
+  it('lets no message of a transaction overtake an earlier one of its client, or fall behind a later one', async () => {
+    await start();
+    const [, second, , entry] = await around('ulog');
+    const [socket, publisher] = [await open(second, 'SUBSCRIBE news'), await open(entry)];
+    // A long message takes longer than a short one by another route.
+    const filler = createHash('shake256', { outputLength: 300_000 }).digest('base64');
+    const written = (message) => [
+      ['KVD.WITH', 'W', '1', 'MULTI'],
+      ['RPUSH', 'ulog', 'x'],
+      ['PUBLISH', 'news', message],
+      ['EXEC'],
+    ];
+    scenario.network.slowness.set(second.host, 5);
+    publisher.send(['PUBLISH', 'news', `1${filler}`], ...written('2'), ...written(`3${filler}`), [
+      'PUBLISH',
+      'news',
+      '4',
+    ]);
+    await scenario.until(() => socket.received.length === 5);
+    expect(
+      messagesOf(socket)
+        .map((message) => message[0])
+        .join(),
+    ).toBe('1,2,3,4');
+  });
+
+  it.each(['before', 'after'])('delivers a message once if the coordinator dies %s it has sent it', async (when) => {
+    await start();
+    await open(scenario.machine(0), 'KVD.DATABASE SET 1 SINGLE-SLOT');
+    const [first, second, , entry] = machinesIn(
+      textsOf(await open(scenario.machine(0), 'SELECT 1', 'KVD.LOCATE u'))[1],
+    );
+    const [socket, publisher] = [await open(second, 'SUBSCRIBE news'), await open(entry, 'SELECT 1')];
+    scenario.network.cut(first.host, entry.host);
+    publisher.send(['MULTI'], ['RPUSH', 'ulog', 'x'], ['PUBLISH', 'news', 'x'], ['EXEC']);
+    if (when === 'after') await scenario.wait(100);
+    expect(messagesOf(socket)).toHaveLength(Number(when === 'after'));
+    scenario.cluster.crash(first, 'keep-all', true);
+    await scenario.wait(6000);
+    expect([textsOf(publisher).at(-1), messagesOf(socket)]).toEqual(['1,1', ['x']]);
+  });
+
+  it('checks a PUBLISH of a transaction against the user that an earlier AUTH in it has chosen', async () => {
+    const [a] = await start();
+    await say(a, 'ACL SETUSER mute on >secret +@all ~* resetchannels');
+    const socket = await open(a, 'MULTI', 'RPUSH ulog x', 'AUTH mute secret', 'PUBLISH news x', 'EXEC');
+    expect(textsOf(socket).at(-1)).toMatch(/^1,.*NOPERM/);
   });
 
   it('keeps the order of long and short messages, which the transport does not', async () => {

@@ -123,6 +123,15 @@ function withEnds(rest: string): string[] {
 const COUNTS = 'PUBSUB NUMSUB one two none; PUBSUB SHARDNUMSUB one two; PUBSUB NUMPAT';
 
 export const PUBSUB_CASES: Readonly<Record<string, readonly string[]>> = {
+  'a transaction that writes and publishes': [
+    'a: SUBSCRIBE news',
+    'b: MULTI; PUBLISH news 1; SET k v; SPUBLISH news 2; PING; GET k; EXEC',
+    'a:',
+    'b: WATCH k',
+    'c: DEL k',
+    'b: MULTI; SET k w; PUBLISH news lost; EXEC; PUBLISH news 3',
+    'a:',
+  ],
   'channels, patterns and shard channels': [
     'a: SUBSCRIBE one two one; PSUBSCRIBE o* o*; SSUBSCRIBE one',
     'b: PSUBSCRIBE o*; SSUBSCRIBE two; SUBSCRIBE ""',

@@ -6,6 +6,7 @@ import { FillWatch } from '../background/fill-watch.ts';
 import { DamageRepair } from '../background/damage-repair.ts';
 import { configIn, type NodeConfig } from '../settings/config.ts';
 import { areRepeatable, commandsAtCoordinator, lookedAt } from '../commands/execution/coordinator.ts';
+import { TransactionMessages } from '../commands/pubsub/transaction-messages.ts';
 import { interpreterFor } from '../commands/scripts/script-run.ts';
 import type { Access } from '../settings/access.ts';
 import { KeyspaceRegistry } from '../keyspaces/registry.ts';
@@ -244,6 +245,7 @@ export function buildParts(node: NodeContext, host: Host, engine: Engine, state:
     applicants: host.applicants,
     replica,
     lookedAt,
+    messages: new TransactionMessages(() => host.services()),
     lua: interpreterFor(config, () => running.transport?.keepAlive()),
     store,
     copies,

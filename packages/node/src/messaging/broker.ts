@@ -21,6 +21,12 @@ const LOST_AFTER_MS = 15_000;
 const RESEND_MS = 250;
 /** How long `whenAnnounced` waits for a silent peer. */
 const ANNOUNCE_MS = 2000;
+/** How long `whenDelivered` waits. It is less than the time after which a silent coordinator is replaced. */
+export const DELIVER_MS = 500;
+/** The kind of a first topic that identifies its notice. On the wire. */
+const ID = 'i';
+/** Between one and two times this many IDs are remembered: those of some seconds at the highest rate. */
+const IDS_KEPT = 32_768;
 const NOBODY: Interested = new Map();
 
 /** The value of each node that is interested in a topic. */
@@ -58,6 +64,8 @@ export class Broker {
   readonly #outboxes = new Map<string, PeerOutbox>();
   /** When `tick` has something to do, at the earliest. */
   #dueMs = Infinity;
+  #recentIds = new Set<string>();
+  #olderIds = new Set<string>();
 
   constructor(dependencies: BrokerDependencies) {
     this.#deps = dependencies;
@@ -90,28 +98,49 @@ export class Broker {
 
   /** Calls back when all connected nodes know what this one has announced, or when that takes too long. */
   whenAnnounced(done: () => void): void {
+    this.#awaitAll([...this.#outboxes.values()], 'whenAnnounced', ANNOUNCE_MS, done);
+  }
+
+  /** Calls back when the nodes have the notices sent so far, or when that takes too long. A stalled node delays only once. */
+  whenDelivered(nodes: Iterable<string>, done: () => void): void {
+    const stalledMs = this.#deps.now() - DELIVER_MS;
+    const outboxes = [...nodes].flatMap((node) => this.#outboxes.get(node) ?? []);
+    const responsive = outboxes.filter(({ stream, sentAtMs }) => stream === 0 || sentAtMs > stalledMs);
+    this.#awaitAll(responsive, 'whenDelivered', DELIVER_MS, done);
+  }
+
+  #awaitAll(
+    outboxes: readonly PeerOutbox[],
+    event: 'whenAnnounced' | 'whenDelivered',
+    withinMs: number,
+    done: () => void,
+  ): void {
     const { timers } = this.#deps;
-    let left = this.#outboxes.size + 1;
+    let left = outboxes.length;
+    if (left === 0) return done();
     const finish = (): void => {
       timers.clear(timer);
       left = 0;
       done();
     };
-    const timer = timers.set(ANNOUNCE_MS, finish);
+    const timer = timers.set(withinMs, finish);
     const countDown = (): void => {
       if (--left === 0) finish();
     };
-    for (const outbox of this.#outboxes.values()) outbox.whenAnnounced(countDown);
-    countDown();
+    for (const outbox of outboxes) outbox[event](countDown);
   }
 
-  /** Returns false if the notice is dropped. This node gets its own within the call. */
-  send(node: string, topics: readonly string[], args: readonly Uint8Array[]): boolean {
+  /**
+   * Returns false if the notice is dropped. This node gets its own within the call. Of several notices with one `id`, from
+   * any senders, a node delivers the first.
+   */
+  send(node: string, topics: readonly string[], args: readonly Uint8Array[], id?: string): boolean {
+    const all = id === undefined ? topics : [ID + id, ...topics];
     if (node === this.self) {
-      for (const topic of topics) this.#deliver(topic, args);
+      this.#deliverOnce(all, args);
       return true;
     }
-    const isQueued = this.#outboxes.get(node)?.add(noticeOf(topics, args)) === true;
+    const isQueued = this.#outboxes.get(node)?.add(noticeOf(all, args)) === true;
     this.counters[isQueued ? 'sent' : 'dropped']++;
     this.#deps.flushSoon();
     return isQueued;
@@ -136,6 +165,7 @@ export class Broker {
     const { now, nextStream, send } = this.#deps;
     for (const [node, outbox] of this.#outboxes) {
       if (!outbox.hasMessage) continue;
+      outbox.sentAtMs = now();
       outbox.lostAtMs = now() + (send(node, outbox.take(nextStream())) ? LOST_AFTER_MS : RESEND_MS);
       this.#wakeAt(outbox.lostAtMs);
     }
@@ -168,7 +198,7 @@ export class Broker {
     }
     if (message.isFirst) this.forget(from);
     for (const { topic, value } of message.interests) this.#set(from, textOf(topic), value);
-    for (const { topics, args } of message.notices) for (const topic of topics) this.#deliver(textOf(topic), args);
+    for (const { topics, args } of message.notices) this.#deliverOnce(topics.map(textOf), args);
     this.#deps.send(from, { kind: 'notify-reply', stream: message.stream });
   }
 
@@ -202,6 +232,15 @@ export class Broker {
 
   #interrupted(): void {
     for (const handler of this.#handlers.values()) handler.interrupted?.();
+  }
+
+  #deliverOnce(topics: readonly string[], args: readonly Uint8Array[]): void {
+    const [id] = topics;
+    if (id?.startsWith(ID)) {
+      if (this.#recentIds.has(id) || this.#olderIds.has(id)) return;
+      if (this.#recentIds.add(id).size >= IDS_KEPT) [this.#olderIds, this.#recentIds] = [this.#recentIds, new Set()];
+    }
+    for (const topic of topics) this.#deliver(topic, args);
   }
 
   #deliver(topic: string, args: readonly Uint8Array[]): void {

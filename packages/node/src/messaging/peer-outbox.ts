@@ -17,6 +17,7 @@ export class PeerOutbox {
   stream = 0;
   /** When the message in flight counts as lost. */
   lostAtMs = 0;
+  sentAtMs = 0;
   #isFirst = true;
   /** Whether the peer must get a message even if there is nothing in it. */
   #mustSend = false;
@@ -28,6 +29,11 @@ export class PeerOutbox {
   /** Callbacks for the interests that are not sent yet, and for those in flight. */
   #awaitUnsent: (() => void)[] = [];
   #awaitInFlight: (() => void)[] = [];
+  /** How many notices have left the queue so far, and how many of those are acknowledged or lost. */
+  #taken = 0;
+  #settled = 0;
+  /** Each callback waits until `count` notices are settled. Ascending. */
+  readonly #awaitNotices: { readonly count: number; readonly done: () => void }[] = [];
 
   constructor(interests: ReadonlyMap<string, number>) {
     this.#interests = new Map(interests);
@@ -54,6 +60,13 @@ export class PeerOutbox {
     if (this.#interests.size > 0) this.#awaitUnsent.push(done);
     else if (this.stream !== 0) this.#awaitInFlight.push(done);
     else done();
+  }
+
+  /** Calls back when the peer has all notices added so far, or is gone. */
+  whenDelivered(done: () => void): void {
+    const count = this.#taken + this.#notices.length;
+    if (count === this.#settled) done();
+    else this.#awaitNotices.push({ count, done });
   }
 
   get hasMessage(): boolean {
@@ -85,6 +98,7 @@ export class PeerOutbox {
       this.#noticeBytes -= size;
     }
     if (this.#interests.size === 0) this.#awaitInFlight = this.#awaitUnsent.splice(0);
+    this.#taken += count;
     const isFirst = this.#isFirst;
     [this.stream, this.#isFirst, this.#mustSend] = [stream, false, false];
     return { kind: 'notify', stream, isFirst, interests, notices: notices.concat(this.#notices.splice(0, count)) };
@@ -92,7 +106,9 @@ export class PeerOutbox {
 
   acknowledged(): void {
     this.stream = 0;
+    this.#settled = this.#taken;
     for (const done of this.#awaitInFlight.splice(0)) done();
+    while ((this.#awaitNotices[0]?.count ?? Infinity) <= this.#settled) this.#awaitNotices.shift()?.done();
   }
 
   /** The message in flight is lost: its notices are not sent again, and the peer gets all interests anew. */
@@ -105,6 +121,7 @@ export class PeerOutbox {
   /** Ends all waiting for this peer. */
   release(): void {
     for (const done of [...this.#awaitInFlight.splice(0), ...this.#awaitUnsent.splice(0)]) done();
+    for (const { done } of this.#awaitNotices.splice(0)) done();
   }
 }
 

@@ -11,6 +11,13 @@ export type SubscriptionKind = typeof CHANNEL | typeof PATTERN | typeof SHARD_CH
 
 const KINDS: readonly SubscriptionKind[] = [CHANNEL, PATTERN, SHARD_CHANNEL];
 
+export interface Publishing {
+  /** The nodes that the message goes to are added to it. */
+  readonly sentTo: Set<string>;
+  /** For a message that two nodes may publish. Subscribers get it once. */
+  readonly id?: string;
+}
+
 /** The subscriptions of one connection. Names are latin1. */
 export class Subscriber {
   readonly names: Readonly<Record<SubscriptionKind, Set<string>>> = { c: new Set(), p: new Set(), s: new Set() };
@@ -67,7 +74,7 @@ export class Subscriptions {
   }
 
   /** Sends the message once to each node that has a subscriber of any of the topics. Returns their number. */
-  publish(topics: readonly string[], channel: Buffer, message: Buffer): number {
+  publish(topics: readonly string[], channel: Buffer, message: Buffer, { sentTo, id }: Publishing): number {
     const byNode = new Map<string, { readonly topics: string[]; subscribers: number }>();
     for (const topic of topics) {
       for (const [node, subscribers] of this.#broker.interestedIn(topic)) {
@@ -81,13 +88,21 @@ export class Subscriptions {
     // The arguments are views of the connection's input, which is reused.
     const args = [Buffer.from(channel), Buffer.from(message)];
     let receivers = 0;
-    for (const [node, there] of byNode) if (this.#broker.send(node, there.topics, args)) receivers += there.subscribers;
+    for (const [node, there] of byNode) {
+      sentTo.add(node);
+      if (this.#broker.send(node, there.topics, args, id)) receivers += there.subscribers;
+    }
     return receivers;
   }
 
   /** Calls back when the other nodes know this node's subscriptions. */
   whenKnown(done: () => void): void {
     this.#broker.whenAnnounced(done);
+  }
+
+  /** Calls back when the nodes have what this one has published, or when that takes too long. */
+  whenDelivered(nodes: Iterable<string>, done: () => void): void {
+    this.#broker.whenDelivered(nodes, done);
   }
 
   /** Only for `Subscriber`. */

@@ -117,6 +117,7 @@ export class LocalWrites {
     for (const write of writes) {
       const { address, consistency, operation } = write;
       this.additions.begins(write);
+      write.hasOutcome = false;
       // A record from another data centre is never late here, whoever has written since.
       if (operation.type === 'merge') write.sending = undefined;
       const refusal = ofAll ?? this.#refusalOf(write);
@@ -330,11 +331,12 @@ export class LocalWrites {
   }
 
   #merged(stream: number, writes: readonly Write[], absent: readonly string[]): void {
-    const { across, traces } = this.#context;
+    const { parts, across, traces } = this.#context;
     const now = this.#context.now();
     const hasOthers = across.others.length > 0;
     const { state: first } = writes[0] as Write;
     if (!traces.isIdle && first !== undefined) traces.merged(stream, first);
+    for (const write of writes) if (!write.hasOutcome) parts.messages.ran(write);
     this.batches.merged(stream, now);
     for (const write of writes) this.#undeclared.release(write);
     for (const { state, address, operation, remoteStream, hintFor } of writes) {
@@ -348,10 +350,27 @@ export class LocalWrites {
     if (outcome.status === 'failed' && this.#undeclared.runsAgain(write)) return;
     const origin = write.origin as WriteOrigin;
     this.#undeclared.release(write);
+    write.hasOutcome = true;
+    if (this.#context.parts.messages.has(write)) return this.#finishWithMessages(write, outcome);
     this.inFlight--;
     this.additions.ends(write);
     if (write.remoteStream === 0) origin.coordinated(write, outcome);
     else this.#context.across.settle(write.remoteStream, outcome, (final) => origin.coordinated(write, final));
+  }
+
+  /** The write stays in flight until its messages are delivered. */
+  #finishWithMessages(write: Write, outcome: WriteOutcome): void {
+    const context = this.#context;
+    const reply = (final: WriteOutcome): void =>
+      context.run(() => {
+        this.inFlight--;
+        this.additions.ends(write);
+        write.origin?.coordinated(write, final);
+      });
+    const publish = (final: WriteOutcome): void =>
+      context.run(() => context.parts.messages.settle(write, final, reply));
+    if (write.remoteStream === 0) publish(outcome);
+    else context.across.settle(write.remoteStream, outcome, publish);
   }
 }
 

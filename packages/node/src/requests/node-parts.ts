@@ -1,5 +1,5 @@
 /** The parts of a running node that the driver joins. */
-import type { CommandsOperation, HybridTime, ReplicaStore } from '@kvd/replication';
+import type { CommandsOperation, HybridTime, ReplicaStore, WriteOutcome } from '@kvd/replication';
 import type { Access } from '../settings/access.ts';
 import type { NodeConfig } from '../settings/config.ts';
 import type { KeyspaceRegistry } from '../keyspaces/registry.ts';
@@ -21,6 +21,7 @@ import type { StableTime } from '../background/stable-time.ts';
 import type { MemberVersions } from '../peers/member-versions.ts';
 import type { Transport } from '../peers/transport.ts';
 import type { ShardParts } from '../shard/replica-contract.ts';
+import type { Write } from './request.ts';
 
 /** What commands look at beside the record of their first key. */
 export interface LookedAt {
@@ -32,6 +33,16 @@ export interface LookedAt {
   readonly isTaking: boolean;
   /** Scripts may also read keys that they have not declared. */
   readonly hasScripts: boolean;
+}
+
+/** Publishes the messages of the writes that this node coordinates. */
+export interface WriteMessages {
+  /** Call it in the order in which the writes have run. */
+  ran(write: Write): void;
+  /** Whether the write has messages. `settle` must then get its outcome. */
+  has(write: Write): boolean;
+  /** `reply` gets the outcome for the client, perhaps in a later turn. */
+  settle(write: Write, outcome: WriteOutcome, reply: (outcome: WriteOutcome) => void): void;
 }
 
 type OfShard = 'engine' | 'budget' | 'clock' | 'placement' | 'copies' | 'databases' | 'hints' | 'keeper' | 'rules';
@@ -50,6 +61,7 @@ export interface NodeParts extends Pick<ShardParts, OfShard> {
   readonly leftSlots: LeftSlots;
   readonly replica: Replica;
   readonly lookedAt: (operation: CommandsOperation, address: Uint8Array) => LookedAt;
+  readonly messages: WriteMessages;
   readonly lua: Interpreter;
   readonly store: ReplicaStore;
   readonly clusterState: ClusterState;

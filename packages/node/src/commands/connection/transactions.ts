@@ -3,15 +3,16 @@ import type { Buffer } from 'node:buffer';
 import { decodeRecord, encodeAddress, shownUntilMs, VersionVector } from '@kvd/replication';
 import { type Parts, partsOf } from './per-slot-parts.ts';
 import { commonSlot, onlySlotOf, slotIn } from '../../keyspaces/database-layout.ts';
-import { failure, NO_ARRAY, NOTHING, OK, type RespValue } from '../../resp/value.ts';
+import { errorOf, failure, NO_ARRAY, NOTHING, OK, type RespValue } from '../../resp/value.ts';
 import { noteRead, type QueuedCommands, type WatchedKey } from '../../sessions/queued.ts';
 import { whyNotPermitted } from '../access/authorization.ts';
-import { runThere } from '../execution/at-coordinator.ts';
+import { argumentProblem, runThere } from '../execution/at-coordinator.ts';
 import { type Call, type CommandSpec, derivedCall, isReadOnly, keysOf, ONE_KEY } from '../command-spec.ts';
 import { resolve, run } from '../command-table.ts';
 import { keyProblem, sendRead, withEach } from '../common/records.ts';
 import { CROSS_SLOT, notAvailable, readFailed } from '../common/reply-errors.ts';
 import { scatter } from '../common/scatter.ts';
+import { isPublish } from '../pubsub/publish.ts';
 import { isScript } from '../scripts/shipping.ts';
 import { family } from '../spec-builders.ts';
 
@@ -111,16 +112,20 @@ export function execSpec(transaction: QueuedCommands, watched: readonly WatchedK
   const keys = [...queued.flatMap((each) => each.keys), ...watched.map(({ key }) => key)];
   const isPlain = !isBroken && watched.length === 0 && overrides === undefined;
   const mayShare = isPlain && queued.every((each) => each.keys.length > 0);
+  // Changes of rights and subscriptions run at this node, and later messages depend on them.
+  const publishesHere =
+    transaction.changesRights === true || queued.some(({ spec }) => spec.name.endsWith('subscribe'));
   return {
     ...EXEC,
     ...(mayShare && queued.some(({ spec }) => !isReadOnly(spec)) && { queued: commands }),
     findKeys: () => keys,
     alone: queued.some(({ spec, args }) => spec.alone !== undefined || (keys.length === 0 && isScript(args))),
-    handler: (call) => (isBroken ? call.reply(BROKEN) : exec(derivedCall(call, { overrides }), queued, watched)),
+    handler: (call) =>
+      isBroken ? call.reply(BROKEN) : exec(derivedCall(call, { overrides }), queued, watched, publishesHere),
   };
 }
 
-function exec(call: Call, queued: readonly Queued[], asked: readonly WatchedKey[]): void {
+function exec(call: Call, queued: readonly Queued[], asked: readonly WatchedKey[], publishesHere: boolean): void {
   const watched = asked.filter(({ isSeen }) => isSeen);
   const keyed = queued.filter((each) => each.keys.length > 0);
   // A script that declares no keys may use those of the transaction's slot.
@@ -151,12 +156,24 @@ function exec(call: Call, queued: readonly Queued[], asked: readonly WatchedKey[
     const place = { slot, keyspace: database, generation, subkey: NOTHING };
     return { address: encodeAddress({ ...place, key }), context: context?.encode() };
   });
-  const commands = there.map(({ args }) => args);
   const isRead = there.every(({ spec }) => isReadOnly(spec));
+  const sent = isRead || publishesHere ? there : withMessages(call, queued, there);
+  const commands = sent.map(({ args }) => args);
   runThere(call, { commands, keys, isReadOnly: isRead, watched: seen }, (replies) => {
     if (replies === undefined) return call.reply(CHANGED);
-    callHere(call, queued, new Map(there.map((each, i) => [each, replies[i] as RespValue])));
+    const answered = sent.map((each, i) => [each, replies[i] as RespValue] as const);
+    // A coordinator of release 0.2.0 refuses PUBLISH, which then runs here.
+    const done = answered.filter(([{ spec }, reply]) => !isPublish(spec) || errorOf(reply) === undefined);
+    callHere(call, queued, new Map(done));
   });
+}
+
+/** Adds each PUBLISH to the commands for the coordinator, which knows the order of the slot's writes. */
+function withMessages(call: Call, queued: readonly Queued[], there: readonly Queued[]): readonly Queued[] {
+  const keyed = new Set(there);
+  return queued.filter(
+    (each) => keyed.has(each) || (isPublish(each.spec) && argumentProblem(call, each.args) === undefined),
+  );
 }
 
 /**

@@ -32,9 +32,9 @@ import {
   writeFailed,
   type WriteFailure,
 } from '../common/reply-errors.ts';
-import { bulkStrings, bytesOfReply } from '../common/encoded-replies.ts';
 import { featureProblem } from '../common/features.ts';
-import { publish } from '../pubsub/publish.ts';
+import { afterEarlierMessages, isPublishCommand, publishAtEntry } from '../pubsub/publish.ts';
+import { splitResults } from '../pubsub/transaction-messages.ts';
 import { withSteps } from '../common/several-writes.ts';
 import { collect, replyInPieces, REST_LOST } from './reply-pieces.ts';
 import type { RequestOptions } from '../../requests/services.ts';
@@ -149,7 +149,16 @@ export function runThere(
 ): void {
   const problem = problemOf(call, request);
   if (problem !== undefined) return call.reply(problem);
-  if (!request.commands.some(isScript)) return send(call, request, done);
+  if (request.commands.some(isScript)) afterEarlierMessages(call, () => sendScripts(call, request, done));
+  else if (request.commands.some(isPublishCommand)) afterEarlierMessages(call, () => send(call, request, done));
+  else send(call, request, done);
+}
+
+function sendScripts(
+  call: Call,
+  request: CommandsThere,
+  done: (replies: readonly RespValue[] | undefined) => void,
+): void {
   ship(call, request, (shipped) => {
     const recover = (failure: WriteFailure): boolean => {
       if (!isRejected(failure) || failure.detail !== BODY_NEEDED) return request.recover?.(failure) === true;
@@ -176,25 +185,15 @@ function send(call: Call, request: CommandsThere, done: (replies: readonly RespV
     if (outcome.result.value === undefined) return done(undefined);
     const read = isRead ? watchOf(call, key) : undefined;
     if (read !== undefined) noteRead(read, VersionVector.decode(outcome.context));
-    const results = afterPublishing(call, sequenceResults(outcome.result));
+    const { replies: results, messages } = splitResults(sequenceResults(outcome.result));
+    // Only a coordinator of release 0.2.0 leaves messages to this node.
+    for (const message of messages) publishAtEntry(call, message);
     if (results.length === request.commands.length) return done(results.map(replyOf));
     const reply = replyInPieces(call, key, consistency, results);
     if (request.takesPieces) done([reply]);
     else collect(call, reply, (whole) => (whole === undefined ? call.reply(REST_LOST) : done([whole])));
   };
   sendWrite(call, key, operation, isRead ? ofReads(consistency) : consistency, settled, request.options);
-}
-
-/**
- * Runs each PUBLISH that scripts have left to this node, and returns the other results. So a message is sent at most
- * once, after the script's writes, and in order with the client's other messages.
- */
-function afterPublishing({ services }: Call, results: readonly SequenceResult[]): readonly SequenceResult[] {
-  const isPublish = (result: SequenceResult | undefined): boolean =>
-    result !== undefined && 'applied' in result && !result.applied;
-  if (!isPublish(results.at(-1))) return results;
-  for (const result of results.filter(isPublish)) publish(services, bulkStrings(bytesOfReply(replyOf(result))));
-  return results.filter((result) => !isPublish(result));
 }
 
 function replyOf(result: SequenceResult): RespValue {

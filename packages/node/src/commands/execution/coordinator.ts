@@ -11,7 +11,7 @@ import {
 } from '@kvd/replication';
 import type { LookedAt } from '../../requests/node-parts.ts';
 import type { NodeServices } from '../../requests/services.ts';
-import { encodeReply, type RespProtocol, RespWriter } from '../../resp/encoder.ts';
+import { type RespProtocol, RespWriter } from '../../resp/encoder.ts';
 import { failure, NOTHING, type RespValue } from '../../resp/value.ts';
 import { LongRead } from '../../shard/long-read.ts';
 import type { OpenRead, OpenReads } from '../../shard/open-reads.ts';
@@ -26,6 +26,8 @@ import { removeSome } from './large-removals.ts';
 import { isRepeatable } from './repeatable.ts';
 import { internalSpec, NEXT_PIECE, unwrapped } from './internal-commands.ts';
 import { spells } from '../command-table.ts';
+import { deferPublish, isPublish, isPublishCommand } from '../pubsub/publish.ts';
+import { resultOfMessage } from '../pubsub/transaction-messages.ts';
 import { runScript, type Surroundings } from '../scripts/script-run.ts';
 import { decodeShipped, isShipped } from '../scripts/shipping.ts';
 
@@ -38,14 +40,21 @@ export function commandsAtCoordinator(
     const protocol = operation.protocol === 3 ? 3 : 2;
     const replies: SequenceResult[] = [];
     const published: SequenceResult[] = [];
+    const publishLater = (args: readonly Buffer[]): void => {
+      transaction.budget.keep(2 * bytesIn(args));
+      published.push(resultOfMessage(args));
+    };
     const replyToScript = operation.commands.some(isShipped)
-      ? scriptsOn(transaction, services(), protocol, published)
+      ? scriptsOn(transaction, services(), protocol, publishLater)
       : undefined;
     for (const command of operation.commands) {
       const args = argumentsOf(command);
       if (spells(args[0] as Buffer, NEXT_PIECE)) return nextPiece(openReads, args);
       if (spells(args[0] as Buffer, PIPELINED)) break;
-      const reply = replyToScript !== undefined && isShipped(args) ? replyToScript(args) : replyTo(transaction, args);
+      let reply: ReturnType<Run>;
+      if (replyToScript !== undefined && isShipped(args)) reply = replyToScript(args);
+      else if (isPublishCommand(args)) reply = deferPublish(args, { services: services(), publishLater });
+      else reply = replyTo(transaction, args);
       if (reply instanceof LongRead) {
         transaction.budget.lift();
         return inPieces(reply, protocol, (open) => `${services().config.id} ${openReads.put(open)}`);
@@ -66,15 +75,12 @@ export function commandsAtCoordinator(
 /** A step of a script takes about as long as copying this many bytes. */
 const WORK_BYTES_PER_STEP = 4;
 
-/**
- * Returns the function that runs a script of the request. Each PUBLISH of a script is added to `published`, as a result
- * that is not `applied`. Throws Refused.
- */
+/** Returns the function that runs a script of the request. Throws Refused. */
 function scriptsOn(
   transaction: Transaction,
   node: NodeServices,
   protocol: RespProtocol,
-  published: SequenceResult[],
+  publishLater: Surroundings['publishLater'],
 ): (command: readonly Buffer[]) => RespValue {
   // Other commands find out from their keys whether they have run before. A script may use other keys each time.
   if (transaction.records.isRepeated) throw new Refused('another node may have run the script', true);
@@ -82,10 +88,6 @@ function scriptsOn(
   const services = node.inDatabase(transaction.database);
   const runOnKeys: Surroundings['runOnKeys'] = (run, args) =>
     runCommand(transaction, () => run(transaction, args)) as RespValue;
-  const publishLater = (args: readonly Buffer[]): void => {
-    transaction.budget.keep(2 * bytesIn(args));
-    published.push({ applied: false, value: encodeReply(args, 2) });
-  };
   const surroundings = { services, protocol, nowMs: transaction.nowMs, runOnKeys, publishLater };
   let countedSteps = services.lua.stepsTaken;
   return (command) => {
@@ -167,7 +169,7 @@ export function lookedAt({ commands }: CommandsOperation, address: Uint8Array): 
   for (const command of commands) {
     const { args } = unwrapped(argumentsOf(command));
     const spec = internalSpec(args) ?? resolve(args).spec;
-    if (spec === undefined) continue;
+    if (spec === undefined || isPublish(spec)) continue;
     const isWhole = spec.elementsOf === undefined;
     hasWhole ||= isWhole;
     isTaking ||= isWhole && TAKES.every((flag) => spec.keyFlags?.includes(flag) === true);

@@ -15,6 +15,7 @@ const REPEATABLE: ReadonlySet<string> = new Set([
   ...['hset', 'hmset', 'hdel', 'sadd', 'srem', 'zrem'],
   ...['lpush', 'rpush', 'lpop', 'rpop', 'lmpop', 'blpop', 'brpop', 'blmpop'],
   ...['zpopmin', 'zpopmax', 'zmpop', 'bzpopmin', 'bzpopmax', 'bzmpop'],
+  ...['publish', 'spublish'],
 ]);
 
 export function isRepeatable(args: readonly Buffer[]): boolean {

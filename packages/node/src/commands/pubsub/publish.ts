@@ -1,17 +1,20 @@
 /** PUBLISH and SPUBLISH: finds the topics that a channel's message goes to. */
 import { Buffer } from 'node:buffer';
 import type { Interested } from '../../messaging/broker.ts';
-import { CHANNEL, PATTERN, SHARD_CHANNEL } from '../../messaging/subscriptions.ts';
+import { CHANNEL, PATTERN, type Publishing, SHARD_CHANNEL } from '../../messaging/subscriptions.ts';
 import type { NodeServices } from '../../requests/services.ts';
+import type { RespValue } from '../../resp/value.ts';
 import { KEY_BYTES_MAX } from '../../settings/config.ts';
 import { Refused } from '../../shard/transaction-limits.ts';
-import type { CommandSpec } from '../command-spec.ts';
+import type { Call, CommandSpec } from '../command-spec.ts';
 import { spells } from '../command-table.ts';
 import { Glob } from '../common/glob.ts';
-import { refuse, valueTooLarge } from '../common/reply-errors.ts';
+import { refuse, replyOfError, valueTooLarge } from '../common/reply-errors.ts';
 
 /** The compiled patterns. Each lives as long as its pattern has a subscriber. */
 const GLOBS = new WeakMap<Interested, Glob>();
+/** For each client, the nodes that may not have received its latest messages yet. */
+const UNCONFIRMED = new WeakMap<Call['session'], Set<string>>();
 
 /** Returns the name in latin1. Throws Refused if it is too long. */
 export function channelName(channel: Buffer): string {
@@ -23,6 +26,10 @@ export function isPublish({ name }: CommandSpec): boolean {
   return name === 'publish' || name === 'spublish';
 }
 
+export function isPublishCommand([name]: readonly Uint8Array[]): boolean {
+  return spells(name as Uint8Array, 'publish') || spells(name as Uint8Array, 'spublish');
+}
+
 /** Returns the arguments of the command. Throws Refused if one is too long. */
 export function checkedPublish({ config }: NodeServices, args: readonly Buffer[]): readonly Buffer[] {
   const { length } = args[2] as Buffer;
@@ -31,12 +38,38 @@ export function checkedPublish({ config }: NodeServices, args: readonly Buffer[]
 }
 
 /** Runs the command, and returns the number of receivers. */
-export function publish(services: NodeServices, args: readonly Buffer[]): number {
-  return services.subscriptions.publish(topicsOf(services, args), args[1] as Buffer, args[2] as Buffer);
+export function publish(services: NodeServices, args: readonly Buffer[], publishing: Publishing): number {
+  return services.subscriptions.publish(topicsOf(services, args), args[1] as Buffer, args[2] as Buffer, publishing);
 }
 
-/** The number of receivers that the command would have now. */
-export function receiversOf(services: NodeServices, args: readonly Buffer[]): number {
+/** Like `publish`, at the client's own node. */
+export function publishAtEntry({ services, session }: Call, args: readonly Buffer[]): number {
+  const sentTo = UNCONFIRMED.get(session) ?? new Set<string>();
+  UNCONFIRMED.set(session, sentTo);
+  return publish(services, args, { sentTo });
+}
+
+/** Calls back when no message that a coordinator publishes for the client can overtake its earlier ones. */
+export function afterEarlierMessages({ services, session }: Call, done: () => void): void {
+  const sentTo = UNCONFIRMED.get(session);
+  if (sentTo === undefined) return done();
+  services.subscriptions.whenDelivered(sentTo, () => {
+    UNCONFIRMED.delete(session);
+    done();
+  });
+}
+
+/** Replies to a PUBLISH of a transaction or a script with the number of receivers that it would have now. */
+export function deferPublish(
+  args: readonly Buffer[],
+  { services, publishLater }: { readonly services: NodeServices; publishLater(args: readonly Buffer[]): void },
+): RespValue {
+  try {
+    checkedPublish(services, args);
+  } catch (error) {
+    return replyOfError(error);
+  }
+  publishLater(args);
   return topicsOf(services, args).reduce((sum, topic) => sum + services.subscriptions.count(topic), 0);
 }
 

@@ -18,7 +18,7 @@ import { nameOf } from '../common/arguments.ts';
 import { checkedPattern, Glob } from '../common/glob.ts';
 import { wrongUse } from '../common/reply-errors.ts';
 import { container, family } from '../spec-builders.ts';
-import { channelName, checkedPublish, publish } from './publish.ts';
+import { channelName, checkedPublish, publishAtEntry } from './publish.ts';
 
 /** The share of `maxMemoryBytes` that the subscriptions of one node may take. */
 const MEMORY_SHARE = 1 / 8;
@@ -112,7 +112,7 @@ const subscribes = family({ group: 'pubsub', flags: ['pubsub', 'noscript', 'load
 const inspects = family({ group: 'pubsub', flags: ['pubsub', 'loading', 'stale'] });
 // A subscriber expects to see what the publisher has written before.
 const publishes = family({ group: 'pubsub', flags: ['pubsub', 'loading', 'stale', 'fast'], alone: 'behind-keys' });
-const publishNow: Handler = ({ services, args, reply }) => reply(publish(services, checkedPublish(services, args)));
+const publishNow: Handler = (call) => call.reply(publishAtEntry(call, checkedPublish(call.services, call.args)));
 
 export const PUBSUB_COMMANDS: readonly CommandSpec[] = [
   subscribes('subscribe', -2, subscribe(CHANNEL)),

@@ -1,5 +1,5 @@
 /** Runs a script on this node, and decides what becomes of each command that it calls. */
-import { Buffer } from 'node:buffer';
+import type { Buffer } from 'node:buffer';
 import { Interpreter } from '../../lua/interpreter.ts';
 import type { ScriptHost } from '../../lua/redis-library.ts';
 import type { NodeServices } from '../../requests/services.ts';
@@ -13,9 +13,9 @@ import { currentPermissions, type Denial, describeDenial } from '../access/permi
 import { type CommandSpec, isReadOnly, keysOf } from '../command-spec.ts';
 import { commandTable, resolve } from '../command-table.ts';
 import { keyProblem } from '../common/records.ts';
-import { notAvailable, replyOfError, wrongArity } from '../common/reply-errors.ts';
+import { notAvailable, wrongArity } from '../common/reply-errors.ts';
 import { argumentProblem } from '../execution/at-coordinator.ts';
-import { checkedPublish, isPublish, receiversOf } from '../pubsub/publish.ts';
+import { deferPublish, isPublish } from '../pubsub/publish.ts';
 import { refusedByDesign } from '../refused.ts';
 import { REDIS_VERSION } from '../server/info.ts';
 import { timeReply } from '../server/server.ts';
@@ -31,7 +31,7 @@ export interface Surroundings {
   readonly nowMs: number;
   /** Runs a command on the keys of a slot. An exception ends the script. */
   readonly runOnKeys: (run: Run, args: readonly Buffer[], keys: readonly Buffer[]) => RespValue;
-  /** Keeps a PUBLISH until the script has taken effect. The entry node then runs it. */
+  /** Keeps a PUBLISH until the script has taken effect. */
   readonly publishLater: (args: readonly Buffer[]) => void;
 }
 
@@ -48,24 +48,14 @@ type Keyless = (args: readonly Buffer[], surroundings: Surroundings) => RespValu
 const KEYLESS: ReadonlyMap<string, Keyless> = new Map<string, Keyless>([
   ['time', (_, { nowMs }) => timeReply(nowMs)],
   ['ping', (args) => (args.length > 2 ? wrongArity('ping') : (args[1] ?? simple('PONG')))],
-  ['publish', publishLater],
-  ['spublish', publishLater],
+  ['publish', deferPublish],
+  ['spublish', deferPublish],
   ['echo', (args) => args[1] as Buffer],
   [
     'select',
     (args, { services }) => (readInt64(args[1] as Buffer) === BigInt(services.database) ? OK : OTHER_DATABASE),
   ],
 ]);
-
-function publishLater(args: readonly Buffer[], surroundings: Surroundings): RespValue {
-  try {
-    checkedPublish(surroundings.services, args);
-  } catch (error) {
-    return replyOfError(error);
-  }
-  surroundings.publishLater(args.map((each) => Buffer.from(each)));
-  return receiversOf(surroundings.services, args);
-}
 
 export function interpreterFor(
   { scriptStepsMax, scriptMemoryBytes }: NodeServices['config'],

@@ -9,7 +9,7 @@ import { container, family } from '../spec-builders.ts';
 import { REPLY_BYTES_MAX } from '../../resp/limits.ts';
 import { bytesIn } from '../../shard/request-budget.ts';
 import { TooMuch } from '../../shard/transaction-limits.ts';
-import { publish } from '../pubsub/publish.ts';
+import { publishAtEntry } from '../pubsub/publish.ts';
 import { checkedDigest } from './bodies.ts';
 import { runScript } from './script-run.ts';
 import { declaredKeys, digestOf, fetchScripts, scriptCallOf } from './shipping.ts';
@@ -56,7 +56,7 @@ function runWithoutKeys(call: Call, seed: number): RespValue | NeedsSlot {
   try {
     const surroundings = { services, protocol, nowMs: services.nowMs(), runOnKeys, publishLater };
     const reply = runScript(scriptCallOf(call, call.args, seed), surroundings);
-    for (const args of published) publish(services, args);
+    for (const args of published) publishAtEntry(call, args);
     return reply;
   } catch (error) {
     return error instanceof NeedsSlot ? error : replyOfError(error);

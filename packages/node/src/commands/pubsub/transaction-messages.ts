@@ -1,0 +1,114 @@
+/**
+ * Publishes the messages of transactions and scripts at their coordinator, in the order in which the writes of the slot
+ * have run. The outcomes of writes come in any order, so each waits in its slot's queue.
+ *
+ *   the write runs ─► queue ─► it and all earlier ones have an outcome ─► publish if ok ─► delivered ─► reply
+ *
+ * The reply waits for the delivery, because the client's next message may leave from another node. A write that a second
+ * coordinator takes over publishes under the same IDs, so subscribers get each message once.
+ */
+import type { Buffer } from 'node:buffer';
+import {
+  encodeResults,
+  type SequenceResult,
+  sequenceResults,
+  slotOfAddress,
+  type WriteOutcome,
+} from '@kvd/replication';
+import { DELIVER_MS } from '../../messaging/broker.ts';
+import type { WriteMessages } from '../../requests/node-parts.ts';
+import type { Write } from '../../requests/request.ts';
+import type { NodeServices } from '../../requests/services.ts';
+import { encodeReply } from '../../resp/encoder.ts';
+import { hasScripts } from '../../shard/replica-contract.ts';
+import { bulkStrings, bytesOfReply } from '../common/encoded-replies.ts';
+import { isPublishCommand, publish } from './publish.ts';
+
+type Command = readonly Buffer[];
+
+/** A PUBLISH follows the replies of its request as a result that is not `applied`. So a receipt includes it. */
+export function resultOfMessage(command: Command): SequenceResult {
+  return { applied: false, value: encodeReply(command, 2) };
+}
+
+export function splitResults(results: readonly SequenceResult[]): {
+  readonly replies: readonly SequenceResult[];
+  readonly messages: readonly Command[];
+} {
+  const end = results.findLastIndex((result) => 'rejected' in result || result.applied) + 1;
+  if (end === results.length) return { replies: results, messages: [] };
+  const encoded = results.slice(end) as readonly { readonly value: Uint8Array }[];
+  const messages = encoded.map(({ value }) => bulkStrings(bytesOfReply({ kind: 'encoded', bytes: value })));
+  return { replies: results.slice(0, end), messages };
+}
+
+interface Queued extends ReturnType<typeof splitResults> {
+  /** Set once the write has its outcome. */
+  release?: () => void;
+}
+
+export class TransactionMessages implements WriteMessages {
+  readonly #services: () => NodeServices;
+  /** By slot, in the order of the writes. */
+  readonly #queues = new Map<number, Map<Write, Queued>>();
+
+  constructor(services: () => NodeServices) {
+    this.#services = services;
+  }
+
+  ran(write: Write): void {
+    const { operation, result, address } = write;
+    if (operation.type !== 'commands' || result.value === undefined) return;
+    if (!hasScripts(operation) && !operation.commands.some(isPublishCommand)) return;
+    const queued = splitResults(sequenceResults(result));
+    if (queued.messages.length === 0) return;
+    const slot = slotOfAddress(address);
+    this.#queues.set(slot, (this.#queues.get(slot) ?? new Map()).set(write, queued));
+  }
+
+  has(write: Write): boolean {
+    return this.#queues.size > 0 && this.#queues.get(slotOfAddress(write.address))?.has(write) === true;
+  }
+
+  settle(write: Write, outcome: WriteOutcome, reply: (outcome: WriteOutcome) => void): void {
+    const slot = slotOfAddress(write.address);
+    const queue = this.#queues.get(slot) as Map<Write, Queued>;
+    const queued = queue.get(write) as Queued;
+    if (outcome.status === 'ok') {
+      const result = { ...outcome.result, value: encodeResults(queued.replies) };
+      const done = this.#inTime(write, () => reply({ ...outcome, result }));
+      queued.release = () => this.#publish(write, queued.messages, done);
+    } else {
+      queue.delete(write);
+      reply(outcome);
+    }
+    for (const [first, { release }] of queue) {
+      if (release === undefined) return;
+      queue.delete(first);
+      release();
+    }
+    this.#queues.delete(slot);
+  }
+
+  /** Returns a function that replies once. A timer calls it too, so that a slow message cannot fail a finished write. */
+  #inTime({ deadline }: Write, reply: () => void): () => void {
+    const { clock, timers } = this.#services().runtime;
+    let hasReplied = false;
+    const once = (): void => {
+      if (hasReplied) return;
+      hasReplied = true;
+      timers.clear(timer);
+      reply();
+    };
+    const timer = timers.set(Math.max(0, Math.min(DELIVER_MS, (deadline - clock.monotonicMs()) / 4)), once);
+    return once;
+  }
+
+  #publish({ requestId: { entry, incarnation, n } }: Write, messages: readonly Command[], done: () => void): void {
+    const services = this.#services();
+    const sentTo = new Set<string>();
+    for (const [i, command] of messages.entries())
+      publish(services, command, { sentTo, id: `${entry} ${incarnation} ${n} ${i}` });
+    services.subscriptions.whenDelivered(sentTo, done);
+  }
+}
