@@ -7,14 +7,25 @@ import { BaseSequencer, type TestSpecification } from 'vitest/node';
 
 /** The tests with real processes that `npm test` runs: a cluster that loses a node, and the README's commands. */
 const SMOKE = ['test/integration/node-death.test.ts', 'test/integration/readme.test.ts'];
-/** Long scenarios outside test/integration. */
+/** Long files outside test/integration. */
 const SLOW = [
+  'packages/cli/test/kvd/db/commands.test.ts',
+  'packages/level/test/abstract-level.test.ts',
+  'packages/lsm/test/crash.test.ts',
+  'packages/lsm/test/full-tmpfs.test.ts',
+  'packages/lsm/test/large-values.test.ts',
+  'packages/node/test/commands/greedy-requests.test.ts',
   'test/mutants/caught.test.ts',
   'test/simulation/collections.test.ts',
   'test/simulation/crash-at-each-message.test.ts',
   'test/simulation/datacenters.test.ts',
+  'test/simulation/deletes.test.ts',
   'test/simulation/many-members.test.ts',
+  'test/simulation/old-directories.test.ts',
+  'test/simulation/queues.test.ts',
+  'test/simulation/regressions.test.ts',
   'test/simulation/ring-changes.test.ts',
+  'test/simulation/scripts.test.ts',
 ];
 /** It replaces a built-in module, which needs Vite's module runner and a process of its own. */
 const MOCKING = ['packages/lsm/test/without-snappy.test.ts'];
@@ -48,7 +59,7 @@ export default defineConfig({
     deps: { interopDefault: false },
     projects: [
       // These files share their processes: loading and optimizing the modules again takes longer than most of them.
-      project('unit', ['packages/*/test/**/*.test.ts'], MOCKING, false),
+      project('unit', ['packages/*/test/**/*.test.ts'], [...MOCKING, ...SLOW], false),
       project('system', ['test/**/*.test.ts'], ['test/integration/**', 'test/deploy/**', ...SLOW], false),
       project('smoke', SMOKE, [], true),
       project('integration', ['test/integration/**/*.test.ts', ...SLOW], SMOKE, true),

@@ -5,7 +5,7 @@ import { sumOf } from './totals.ts';
 import { sized } from '../size.ts';
 
 describe('the simulated cluster', () => {
-  test.for(sized({ full: [1, 2, 3, 4], short: [1, 2, 4] }))(
+  test.for(sized({ full: [1, 2, 3, 4], short: [1] }))(
     'keeps its promises under the faults of seed %i',
     async (seed) => {
       const report = await simulate({ seed });
@@ -17,7 +17,7 @@ describe('the simulated cluster', () => {
   );
 
   test('a seed gives the same run again, and another seed another one', async () => {
-    const run = (seed: number) => simulate({ seed, ...sized({ full: {}, short: { nodes: 3, operations: 100 } }) });
+    const run = (seed: number) => simulate({ seed, ...sized({ full: {}, short: { nodes: 3, operations: 30 } }) });
     const [first, again, other] = [await run(77), await run(77), await run(78)];
     expect(again).toEqual(first);
     expect(other.traceHash).not.toBe(first.traceHash);

@@ -13,6 +13,7 @@ import type { EngineOptions } from '../src/options.ts';
 import type { Snapshot } from '../src/reads/snapshot.ts';
 import { WriteBatch } from '../src/writes/write-batch.ts';
 import { Machine, turns } from './machine.ts';
+import { sized } from '../../../test/size.ts';
 
 const TINY = {
   level0CompactionTables: 2,
@@ -391,7 +392,7 @@ describe('the engine', () => {
       fc.asyncProperty(commands, fc.nat(), options, async (list, seed, first) => {
         await new Run(seed).run(list, first);
       }),
-      { numRuns: Number(process.env['KVD_MODEL_RUNS'] ?? 120) },
+      { numRuns: Number(process.env['KVD_MODEL_RUNS'] ?? sized({ full: 120, short: 40 })) },
     );
   });
 });

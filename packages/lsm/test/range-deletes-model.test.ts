@@ -11,6 +11,7 @@ import type { Engine } from '../src/engine.ts';
 import type { Snapshot } from '../src/reads/snapshot.ts';
 import { WriteBatch } from '../src/writes/write-batch.ts';
 import { Machine } from './machine.ts';
+import { sized } from '../../../test/size.ts';
 
 const KEYS = 60;
 const key = (i: number) => Buffer.from(`k${String(i).padStart(3, '0')}`);
@@ -160,6 +161,6 @@ it('range deletes hide what is older, from every reader who can see them, and no
         await engine.close();
       },
     ),
-    { numRuns: Number(process.env['KVD_MODEL_RUNS'] ?? 60) },
+    { numRuns: Number(process.env['KVD_MODEL_RUNS'] ?? sized({ full: 60, short: 20 })) },
   );
 });

@@ -9,6 +9,7 @@ import { OpenReads } from '../src/shard/open-reads.ts';
 import { DriverCluster } from './driver-cluster.ts';
 import { textOf } from './shard/local-node.ts';
 import fc from 'fast-check';
+import { sized } from '../../../test/size.ts';
 
 const NODES = ['n1', 'n2', 'n3', 'n4'];
 const step = fc.oneof(
@@ -86,7 +87,7 @@ it('counts every acknowledged addition once, and no other that is not in doubt',
       expect(value).toBeLessThanOrEqual(scene.count('ok') + scene.count('indeterminate'));
       for (const { driver } of scene.cluster.nodes.values()) rerouted += driver.router.counters.rerouted;
     }),
-    { numRuns: 30 },
+    { numRuns: sized({ full: 30, short: 10 }) },
   );
   expect(rerouted).toBeGreaterThan(0);
 });

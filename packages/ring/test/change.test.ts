@@ -94,7 +94,8 @@ describe('A change of the members', () => {
         .runs()
         .filter(({ row, move }) => move?.phase === 'filling' && move.row.some((id) => !row.includes(id)));
       expect(filling.reduce((sum, { from, to }) => sum + to - from + 1, 0)).toBeLessThanOrEqual(SLOTS_AT_ONCE);
-      for (let slot = 0; slot < SLOT_COUNT; slot++) {
+      // Owners change only where a run of either ring begins.
+      for (const slot of new Set([...before.runs(), ...ring.runs()].map(({ from }) => from))) {
         expect(ring.row(slot).every((id) => before.holders(slot).includes(id))).toBe(true);
         // A reader of the ring before asks nobody who has dropped the slot.
         expect(before.row(slot).every((id) => ring.holders(slot).includes(id))).toBe(true);

@@ -6,6 +6,7 @@ import { Ring } from '../src/ring.ts';
 import { SLOT_COUNT } from '../src/slot.ts';
 import { inZones, someMembers } from './members.ts';
 import { expectSpread, membersAnywhere } from './spread.ts';
+import { sized } from '../../../test/size.ts';
 
 const sizes = fc.integer({ min: 1, max: 24 });
 
@@ -41,7 +42,7 @@ describe('An initial ring', () => {
         }
         expect(next).toBe(SLOT_COUNT);
       }),
-      { numRuns: 40 },
+      { numRuns: sized({ full: 40, short: 13 }) },
     );
   });
 
@@ -103,7 +104,7 @@ describe('An initial ring', () => {
           expect(new Set(used.slice(0, present)).size).toBe(Math.min(present, row.length));
         }
       }),
-      { numRuns: 40 },
+      { numRuns: sized({ full: 40, short: 13 }) },
     );
   });
 
@@ -114,7 +115,7 @@ describe('An initial ring', () => {
         fc.pre(anywhere.some(({ zone }) => zone !== undefined));
         expectSpread(Ring.initial(anywhere, { replicas }));
       }),
-      { numRuns: 60 },
+      { numRuns: sized({ full: 60, short: 20 }) },
     );
   });
 
@@ -155,7 +156,7 @@ describe('An initial ring', () => {
           expect(Math.abs((primary.get(`n${i + 1}`) ?? 0) - exact)).toBeLessThan(1);
         });
       }),
-      { numRuns: 30 },
+      { numRuns: sized({ full: 30, short: 10 }) },
     );
   });
 
@@ -186,7 +187,7 @@ describe('An initial ring', () => {
       fc.property(shuffled, ([members, other]) => {
         expect(Ring.initial(other).encode().equals(Ring.initial(members).encode())).toBe(true);
       }),
-      { numRuns: 30 },
+      { numRuns: sized({ full: 30, short: 10 }) },
     );
     const hashes = [someMembers(3), someMembers(4), someMembers(3, () => ({ host: 'h' }))].map((members) => {
       return Ring.initial(members).hash;

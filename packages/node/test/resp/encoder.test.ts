@@ -32,8 +32,10 @@ describe('replies in bytes', () => {
   test('many replies in one writer are the replies one after the other, and stay as they were handed out', () => {
     const value = fc.oneof(
       fc.integer(),
-      fc.string({ unit: 'binary', maxLength: 300 }),
-      fc.uint8Array({ maxLength: 70_000 }),
+      fc.string({ unit: fc.constantFrom('a', '\0', '\r', '\n', 'é', '鍵', '🔑'), maxLength: 300 }),
+      fc
+        .tuple(fc.nat(70_000), fc.uint8Array({ minLength: 1 }))
+        .map(([length, pattern]) => Buffer.alloc(length, pattern)),
     );
     fc.assert(
       fc.property(fc.array(fc.tuple(value, fc.boolean()), { maxLength: 30 }), (replies) => {

@@ -5,6 +5,7 @@ import fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { addressOf, LocalNode, replicateOf } from './local-node.ts';
 import { written } from './records.ts';
+import { sized } from '../../../../test/size.ts';
 
 const KEYS = ['a', 'b', '{a}c', '{a}d', 'e'];
 
@@ -48,7 +49,7 @@ it('comes to the same records, sums and refusals as one state after the other', 
       const items = draws.map(itemOf);
       expect(await merged(items, 40)).toEqual(await merged(items, 1));
     }),
-    { numRuns: 30 },
+    { numRuns: sized({ full: 30, short: 10 }) },
   );
 });
 

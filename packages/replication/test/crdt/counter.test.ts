@@ -20,6 +20,7 @@ import {
   stableStep,
   twiceStep,
 } from './counter-history.ts';
+import { sized } from '../../../../test/size.ts';
 
 interface How {
   readonly isApart?: true;
@@ -44,7 +45,7 @@ function expectModel(histories: fc.Arbitrary<CounterStep[]>, numRuns: number): v
     history.settle();
     for (const each of history.coordinators) expect(history.shown(each)).toBe(history.expected(each));
   };
-  fc.assert(fc.property(histories, run), { numRuns });
+  fc.assert(fc.property(histories, run), { numRuns: sized({ full: numRuns, short: numRuns / 5 }) });
 }
 
 describe('a counter', () => {
@@ -148,7 +149,7 @@ describe('a counter', () => {
         expect(mergeRecords(ab, b)).toBe(ab);
         expect(encodeRecord(decodeRecord(encodeRecord(ab)))).toEqual(encodeRecord(ab));
       }),
-      { numRuns: 1500 },
+      { numRuns: sized({ full: 1500, short: 300 }) },
     );
   });
 

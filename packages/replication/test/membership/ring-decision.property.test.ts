@@ -13,6 +13,7 @@ import type { Message, NodeId } from '../../src/messages.ts';
 import { below, type Random } from '../../src/random.ts';
 import { seededRandom } from '../support/seeded-random.ts';
 import { World } from '../support/world.ts';
+import { sized } from '../../../../test/size.ts';
 
 /** Longer than any proposal lasts. */
 const SETTLED_MS = 10_000;
@@ -291,6 +292,7 @@ test('no epoch gets two rings, and in calm each proposal is decided', () => {
       break;
     }
   };
-  fc.assert(fc.property(fc.noShrink(fc.nat()), schedule), { numRuns: 2000 });
-  expect(alive).toBeGreaterThan(1000);
+  const numRuns = sized({ full: 2000, short: 600 });
+  fc.assert(fc.property(fc.noShrink(fc.nat()), schedule), { numRuns });
+  expect(alive).toBeGreaterThan(numRuns / 2);
 });
