@@ -91,6 +91,7 @@ test('the services form a cluster, rebuild a lost volume, and back up and restor
   await expect.poll(() => exec(...check)).toMatchObject({ code: 0 });
   expect(await exec('kvctl', 'get', 'greeting')).toMatchObject({ stdout: 'hello\n' });
 
+  expect(await exec('mktemp')).toMatchObject({ code: 0 });
   const backups = '/var/backups/kvd/';
   await expect.poll(() => exec('kvctl', 'status')).toMatchObject({ code: 0 });
   for (const args of [

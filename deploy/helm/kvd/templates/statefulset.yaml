@@ -71,7 +71,7 @@ spec:
             - { name: tls, mountPath: /etc/kvd/tls, readOnly: true }
             {{- end }}
       volumes:
-        # For kvctl backup, restore and import --follow.
+        # For the temporary files of kvctl, such as the snapshot of import --follow.
         - { name: tmp, emptyDir: {} }
         - name: scripts
           configMap: { name: {{ $name }}-scripts }

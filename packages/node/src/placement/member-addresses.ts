@@ -48,7 +48,7 @@ export function presentAddresses(
 
 /** The host that other nodes dial to reach this one. Undefined if all members are cores of this node. */
 export function dialledHost(ring: Ring, given: Given): string | undefined {
-  if (ring.members.length === (ring.cores.get(given.id)?.length ?? 1)) return undefined;
+  if (ring.members.length === 1 + (ring.cores.get(given.id)?.length ?? 0)) return undefined;
   return (given.advertise === '' ? ring.member(given.id) : advertisedAddress(given))?.host;
 }
 

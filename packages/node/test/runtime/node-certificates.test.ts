@@ -4,8 +4,10 @@ import { KeyObject, webcrypto } from 'node:crypto';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { parseInitialMembers, Ring } from '@kvd/ring';
 import * as x509 from '@peculiar/x509';
 import { afterAll, expect, test } from 'vitest';
+import { dialledHost } from '../../src/placement/member-addresses.ts';
 import { CertificateWatch } from '../../src/runtime/node-certificates.ts';
 
 const directory = mkdtempSync(join(tmpdir(), 'kvd-certificates-'));
@@ -86,4 +88,13 @@ test('the expiry includes a root above an intermediate in the authority file', a
   await install({ trusted: [middle, root] });
   const { current, report } = await start();
   expect([current.expiresAtMs, report.root]).toEqual([inDays(5).getTime(), before]);
+});
+
+test.each([
+  ['a=one:7379', '', undefined],
+  ['a=one:7379x2', '', undefined],
+  ['a=one:7379,b=two:7379x2', '', 'one'],
+  ['a=one:7379,b=two:7379', 'moved:7379', 'moved'],
+])("among %s and with --advertise '%s', the name that the certificate of a needs is %s", (members, advertise, name) => {
+  expect(dialledHost(Ring.initial(parseInitialMembers(members)), { id: 'a', advertise })).toBe(name);
 });
