@@ -7,7 +7,6 @@ import {
   ID_BYTES,
   itemOfElement,
   lesser,
-  pack,
   replayable,
   type StreamItem,
   UNKNOWN_COUNT,
@@ -23,6 +22,7 @@ import {
   decodeGroup,
   decodePending,
   decodeWriter,
+  encodeConsumer,
   encodeCounters,
   encodeEntry,
   encodeGroup,
@@ -56,7 +56,7 @@ export function storedOfElement(element: RdbElement, mark: () => Buffer): Stored
     case 'consumer':
       return {
         name: nameInGroup(KIND.consumer, item.group, item.consumer),
-        value: pack([item.seenAtMs, item.activeAtMs ?? item.seenAtMs]),
+        value: encodeConsumer({ activeAtMs: item.seenAtMs, ...item }),
       };
     case 'pending':
       return { name: nameInGroup(KIND.pending, item.group, bytesOfId(item.id)), value: encodePending(item) };

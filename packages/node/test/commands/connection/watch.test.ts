@@ -4,6 +4,7 @@ import { expect, it } from 'vitest';
 import { resolveFor } from '../../../src/clients/queued-commands.ts';
 import { run } from '../../../src/commands/dispatch.ts';
 import { Session } from '../../../src/sessions/session.ts';
+import { ALL_CURRENT } from '../../fakes/member-versions.ts';
 
 const actor = makeActor({ memberNumber: 1, tenureHigh: 1, tenureLow: 1 });
 const versionOf = (counter: number) =>
@@ -15,6 +16,7 @@ function expectedBy(read: string, answers: readonly (readonly [request: number, 
   let watched = [];
   const services = {
     config: { maxValueBytes: 100 },
+    versions: ALL_CURRENT,
     budget: { isSpent: false },
     database: 0,
     generation: () => 0,
