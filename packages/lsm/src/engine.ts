@@ -22,6 +22,7 @@ import { verifyAll, type VerifyOptions, type VerifyReport } from './checks/verif
 import { featuresOf } from './version/features.ts';
 import type { Version } from './version/version.ts';
 import { engineStats, type EngineStats } from './engine-stats.ts';
+import { isBytes } from './encoding/encoding.ts';
 import { LsmError } from './errors.ts';
 import type { Done } from './file-system/file-system.ts';
 import { lastingPath, NodeFileSystem } from './file-system/node-file-system.ts';
@@ -35,6 +36,7 @@ import { nodeTimers } from './runtime/node-timers.ts';
 import {
   checkCallOptions,
   checkDurability,
+  checkOptionsType,
   checkPath,
   type Durability,
   type EngineOptions,
@@ -164,6 +166,7 @@ export class Engine implements AsyncDisposable {
   /** Whether `key` has a value. Cheaper than `get`: nothing is copied. Rejects as `get`. */
   async has(key: Data, options?: ReadOptions): Promise<boolean> {
     const userKey = keyBytesOf(key);
+    checkCallOptions('read', options);
     const { health, reads } = this.#parts;
     health.assertReadable();
     return reads.has(userKey, sequenceOf(options?.snapshot, this.#parts));
@@ -242,6 +245,7 @@ export class Engine implements AsyncDisposable {
   iterate(options: IterateOptions & TextOptions): AsyncIterable<[string, string]>;
   iterate(options?: IterateOptions): AsyncIterable<[Buffer, Buffer]>;
   iterate(options: IterateOptions = {}): AsyncIterable<[Buffer, Buffer] | [string, string]> {
+    checkOptionsType('iterate', options);
     return this.#entries(withOwnBounds(options));
   }
 
@@ -308,9 +312,15 @@ export class Engine implements AsyncDisposable {
 
   /**
    * Compacts all that is in tables within the range, down to the deepest level that holds any of it: deletes and
-   * what they hide are gone then, save for snapshots, and the compaction filter has seen it. Flushes first.
+   * what they hide are gone then, save for snapshots, and the compaction filter has seen it. Flushes first. Two keys are
+   * `gte` and `lt`, as in `deleteRange`. Tables are compacted whole, so keys near the range may be rewritten too.
    */
-  async compactRange(range: Pick<RangeOptions, 'gte' | 'gt' | 'lte' | 'lt'> = {}): Promise<void> {
+  compactRange(gte: Data | undefined, lt: Data | undefined): Promise<void>;
+  compactRange(range?: Pick<RangeOptions, 'gte' | 'gt' | 'lte' | 'lt'>): Promise<void>;
+  async compactRange(first?: Data | RangeOptions, second?: Data): Promise<void> {
+    const hasKeys = typeof first === 'string' || isBytes(first) || second !== undefined;
+    const range: RangeOptions = hasKeys ? { gte: first as Data | undefined, lt: second } : (first ?? {});
+    checkCallOptions('range', range);
     const [gt, gte = gt, lt, lte] = [range.gt, range.gte, range.lt, range.lte].map(boundBytesOf);
     const limits = { gte: gte && Buffer.from(gte), lt: lt ? Buffer.from(lt) : lte && Buffer.concat([lte, ZERO]) };
     await this.flush();
@@ -366,6 +376,7 @@ export class Engine implements AsyncDisposable {
 
   /** Reads everything on the disk and reports what is damaged; a damaged table is kept away from compactions. */
   async verify(options: VerifyOptions = {}): Promise<VerifyReport> {
+    checkCallOptions('verify', options);
     this.#parts.health.assertReadable();
     await this.#parts.resumption?.idle();
     return verifyAll(() => this.#parts, options);

@@ -252,6 +252,7 @@ export function resolveOptions(options: EngineOptions = {}, memoryLimitBytes?: n
 const CALL_OPTIONS = {
   read: ['snapshot', 'encoding'],
   write: ['durability'],
+  verify: ['bytesPerSecond', 'onProgress'],
   table: ['codec', 'blockSizeBytes', 'bloomBitsPerKey'],
   range: ['gte', 'gt', 'lte', 'lt', 'reverse', 'limit', 'snapshot', 'keys', 'values'],
   iterate: ['gte', 'gt', 'lte', 'lt', 'reverse', 'limit', 'snapshot', 'keys', 'values', 'encoding'],
@@ -262,12 +263,19 @@ const CALL_OPTIONS = {
  * by losing data.
  */
 export function checkCallOptions(kind: keyof typeof CALL_OPTIONS, options: object | undefined): void {
-  if (!options) return;
+  if (options === undefined) return;
+  checkOptionsType(kind, options);
   const known: readonly string[] = CALL_OPTIONS[kind];
-  if (typeof options === 'boolean' || typeof options === 'function' || typeof options === 'string')
-    throw new LsmError('LSM_OPTIONS', `options must be an object with ${known.join(', ')}; found a ${typeof options}`);
   for (const name in options)
     if (!known.includes(name)) refuse(name, `is unknown; this call takes ${known.join(', ')}`);
+}
+
+/** Throws LSM_OPTIONS for a key or the like in place of the options. It would be taken for a range without bounds. */
+export function checkOptionsType(kind: keyof typeof CALL_OPTIONS, options: unknown): void {
+  const type = ArrayBuffer.isView(options) ? 'key' : typeof options;
+  // `keys.map(get)` passes an index, and `wanted && options` may be false.
+  if (type === 'object' || options === false || (type === 'number' && (kind === 'read' || kind === 'write'))) return;
+  throw new LsmError('LSM_OPTIONS', `options must be an object with ${CALL_OPTIONS[kind].join(', ')}; found a ${type}`);
 }
 
 /** The codec of tables of a level. */

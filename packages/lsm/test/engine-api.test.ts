@@ -117,6 +117,34 @@ describe('compactRange', () => {
     expect(engine.stats().levels[0]?.tables).toBe(tables);
   });
 
+  it.each([
+    ['a', 'b', 1],
+    [bytes('x'), bytes('z'), 3],
+    [undefined, 'a', 4],
+    ['', 'b', 1],
+  ])('from %s to %s moves the tables that overlap, and leaves %i in level 0', async (gte, lt, tables) => {
+    await using engine = await new Machine().open({ level0CompactionTables: 100, level0TablesMax: 300 });
+    for (const keys of ['eg', 'xy', 'ce', 'ac']) {
+      for (const each of keys) await engine.put(each, keys);
+      await engine.flush();
+    }
+    await engine.compactRange(gte, lt);
+    expect(engine.stats().levels[0]?.tables).toBe(tables);
+    expect(await engine.getMany(['c', 'e'], { encoding: 'utf8' })).toEqual(['ac', 'ce']);
+  });
+
+  it.each([
+    ['compactRange', [{ start: 'a', end: 'b' }]],
+    ['compactRange', [7]],
+    ['cursor', ['', 'b']],
+    ['iterate', ['a', 'b']],
+    ['verify', ['a', 'b']],
+    ['has', ['a', { snapshots: [] }]],
+  ])('like other calls, ignores no argument: %s of %j is refused', async (call, args) => {
+    await using engine = await new Machine().open();
+    await expect(async () => engine[call](...args)).rejects.toMatchObject({ code: 'LSM_OPTIONS' });
+  });
+
   it('is refused by a closed engine', async () => {
     const engine = await new Machine().open();
     await engine.close();

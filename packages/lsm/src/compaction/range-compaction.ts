@@ -6,7 +6,7 @@
  */
 import { userKeyOf } from '../encoding/internal-key.ts';
 import { hasRangeDeletes, LEVELS, type TableMeta, type Version } from '../version/version.ts';
-import { isBottommost, planOf, type CompactionPlan, type PickerOptions } from './picker.ts';
+import { isBottommost, planOf, rangeOf, type CompactionPlan, type PickerOptions } from './picker.ts';
 import type { Quarantine } from './quarantine.ts';
 import { garbageOf } from './table-facts.ts';
 
@@ -59,8 +59,10 @@ export class RangeCompaction {
   }
 
   #level0(version: Version): CompactionPlan | undefined {
-    const upper = this.#quarantine.movable(version, 0);
-    if (!upper.some((table) => isWithin(table, this.#limits))) return undefined;
+    const movable = this.#quarantine.movable(version, 0);
+    const within = movable.filter((table) => isWithin(table, this.#limits));
+    if (within.length === 0) return undefined;
+    const upper = withOverlapping(within, movable);
     return planOf(version, { level: 0, upper, outputLevel: 1 }, this.#options, this.#quarantine);
   }
 
@@ -81,6 +83,15 @@ export class RangeCompaction {
     const descent = { level: this.#level, upper: [table], outputLevel };
     return planOf(version, descent, this.#options, this.#quarantine);
   }
+}
+
+/** No table of level 0 may stay above a newer one that has the same keys. The result has the order of `all`. */
+function withOverlapping(chosen: readonly TableMeta[], all: readonly TableMeta[]): readonly TableMeta[] {
+  const { smallest, largest } = rangeOf(chosen);
+  const overlapping = all.filter(
+    (table) => userKeyOf(table.largest).compare(smallest) >= 0 && userKeyOf(table.smallest).compare(largest) <= 0,
+  );
+  return overlapping.length === chosen.length ? overlapping : withOverlapping(overlapping, all);
 }
 
 function deepestLevel(version: Version, limits: KeyLimits): number {
