@@ -58,6 +58,11 @@ async function useFeatures({ cluster, say }, tag, [first, second, third]) {
   await expect.poll(() => say(second, `ACL DRYRUN ${tag} GET k`)).toBe('OK');
   expect(String(await say(second, `ACL DRYRUN ${tag} STRLEN k`))).toContain('no permissions');
   await expect.poll(() => messages).toEqual(['added']);
+  const publisher = await createClient({ socket: { port: cluster.portOf(first) } }).connect();
+  expect(await publisher.multi().set(`${tag}:k`, 'v').publish(tag, 'set').exec()).toEqual(['OK', 1]);
+  await expect.poll(() => messages).toEqual(['added', 'set']);
+  expect(await say(1, `XREAD STREAMS ${tag} +`).then(String, String)).toMatch(/,1-1,a,b$|runs an older release/);
+  publisher.destroy();
   subscriber.destroy();
 }
 

@@ -6,10 +6,12 @@ import type { NodeServices } from '../../requests/services.ts';
 import { failure, type RespValue } from '../../resp/value.ts';
 import { Refused } from '../../shard/transaction-limits.ts';
 import { resolve } from '../command-table.ts';
+import { readsLastEntry } from '../streams/reads.ts';
 
 export const FEATURES = {
   scripts: { name: 'scripts', version: 4 },
   streams: { name: 'streams', version: 4 },
+  lastEntry: { name: 'XREAD with the ID +', version: 5 },
   singleSlot: { name: 'single-slot databases', version: 4 },
   databaseRights: { name: 'users that are limited to some databases', version: 5 },
 } as const satisfies Record<string, Feature>;
@@ -32,5 +34,6 @@ export function featureProblem({ versions }: Services, args: readonly Buffer[]):
 function featureOf(args: readonly Buffer[]): Feature | undefined {
   const group = resolve(args).spec?.group;
   if (group === 'scripting') return FEATURES.scripts;
-  return group === 'stream' ? FEATURES.streams : undefined;
+  if (group !== 'stream') return undefined;
+  return readsLastEntry(args) ? FEATURES.lastEntry : FEATURES.streams;
 }
