@@ -26,6 +26,13 @@ export const STREAM_DIFFERENCES: readonly Difference[] = [
   },
   {
     unit: 'unit/type/stream-cgroups',
+    reason: different('A blocked `XREADGROUP` whose stream is gone gets the errors of Redis 7.4.'),
+    tests: ['key deleted', 'key type changed with SET', 'key type changed with transaction', 'flushed DB'].map(
+      (event) => `Blocking XREADGROUP: ${event}`,
+    ),
+  },
+  {
+    unit: 'unit/type/stream-cgroups',
     reason: FILES,
     tests: [
       'Consumer without PEL is present in AOF after AOFRW',

@@ -263,6 +263,7 @@ redis.log(9, 'b')
 local all = {} for e = -12, 21 do all[#all + 1] = redis.call('echo', tonumber('1.25e' .. e)) end return all
 return {type(os.clock()), next(os), (pcall(function() os.clock = 1 end))}
 redis.set_repl()
+return {redis.call('wait', 1, 0), redis.call('waitaof', 0, 1, 0), redis.pcall('wait', 'x', 0)}
 return {redis.call('blpop', KEYS[1], 0), redis.call('xread', 'block', 0, 'streams', KEYS[1], '$')}
 redis.call('xadd', KEYS[1], '1-1', 'f', 'v') return redis.call('xread', 'streams', KEYS[1], '+')
 return {select(2, pcall(unpack, {}, 0, 2^31 - 1)), type(unpack({}, -2^31, -2^31)), bit.tohex(1, -2^31)}

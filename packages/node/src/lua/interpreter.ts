@@ -72,6 +72,11 @@ export class Interpreter {
     return reply;
   }
 
+  /** Frees all machines with their compiled scripts. */
+  clear(): void {
+    for (const user of this.#instances.keys()) this.#take(user);
+  }
+
   /** The size of all Lua objects, garbage included. */
   get usedBytes(): number {
     let bytes = 0;

@@ -50,12 +50,21 @@ const KEYLESS: ReadonlyMap<string, Keyless> = new Map<string, Keyless>([
   ['ping', (args) => (args.length > 2 ? wrongArity('ping') : (args[1] ?? simple('PONG')))],
   ['publish', deferPublish],
   ['spublish', deferPublish],
+  // They cannot wait, and no replica or disk has the script's writes yet.
+  ['wait', (args) => integerProblem(args) ?? 0],
+  ['waitaof', (args) => integerProblem(args) ?? [0, 0]],
   ['echo', (args) => args[1] as Buffer],
   [
     'select',
     (args, { services }) => (readInt64(args[1] as Buffer) === BigInt(services.database) ? OK : OTHER_DATABASE),
   ],
 ]);
+
+function integerProblem([, ...args]: readonly Buffer[]): RespValue | undefined {
+  return args.some((each) => readInt64(each) === undefined)
+    ? failure('ERR value is not an integer or out of range')
+    : undefined;
+}
 
 export function interpreterFor(
   { scriptStepsMax, scriptMemoryBytes }: NodeServices['config'],
@@ -95,7 +104,7 @@ class Host implements ScriptHost {
   call(args: readonly Buffer[]): RespValue {
     const { spec, name } = resolve(args);
     if (spec === undefined) return whyNotFound(name, args);
-    if (spec.flags.includes('noscript') && !spec.flags.includes('blocking')) return NOT_ALLOWED;
+    if (spec.flags.includes('noscript') && !spec.flags.includes('blocking') && !KEYLESS.has(name)) return NOT_ALLOWED;
     const denial = this.#denialOf(args);
     if (denial !== undefined) return this.#deny(denial);
     if (this.#isReadOnly && hasEffects(spec)) return NO_WRITES;

@@ -79,6 +79,7 @@ function exists({ services: { scripts }, args, reply }: Call): void {
 function flush({ services, args, reply }: Call): void {
   if (args.length > 3 || (args.length === 3 && !['SYNC', 'ASYNC'].includes(optionName(args[2]))))
     return reply(failure('ERR SCRIPT FLUSH only support SYNC|ASYNC option'));
+  services.lua.clear();
   services.scripts.flush(() => reply(OK));
 }
 
