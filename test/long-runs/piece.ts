@@ -27,6 +27,8 @@ interface CampaignReport {
 }
 
 interface SimulatorReport {
+  /** A message for each checker that has examined nothing. */
+  readonly idle?: readonly string[];
   readonly first: number;
   readonly last: number;
   readonly realMs: number;
@@ -59,7 +61,7 @@ export function ofCampaign(report: CampaignReport): Explored {
 
 /** The file that the simulator writes with `--report`. */
 export function ofSimulator(report: SimulatorReport): Explored {
-  const { unequal, failed } = report;
+  const { unequal, failed, idle = [] } = report;
   const otherHashes = unequal === 0 ? [] : [`${unequal} seeds had another hash when they ran again`];
   return {
     firstSeed: report.first,
@@ -76,6 +78,7 @@ export function ofSimulator(report: SimulatorReport): Explored {
     violations: [
       ...failed.map(({ seed, invariant, message }) => `seed ${seed}: ${invariant}: ${message}`),
       ...otherHashes,
+      ...idle,
     ],
   };
 }

@@ -10,6 +10,7 @@
  */
 import { decodeSeen, type OperationResult, VersionVector, type WriteOutcome } from '@kvd/replication';
 import type { History, WriteRecord } from './history.ts';
+import { examined } from './examined.ts';
 import { InvariantViolation } from './invariant.ts';
 import { addressOfName, keyOfName } from './key-names.ts';
 import type { Scheduler } from './scheduler.ts';
@@ -56,6 +57,7 @@ export class Acknowledgements {
       this.#history.checkShown(key, value, `the reply to write ${write.number}`);
     }
     if (condition === undefined || applied === (condition === 'absent')) return;
+    examined('I27 conditions that found a value');
     const isCause = (other: WriteRecord): boolean =>
       other !== write && other.value !== undefined && other.result !== 'failed' && other.startMs <= write.endMs;
     if (this.#history.writesOf(key).some(isCause)) return;
@@ -80,6 +82,7 @@ export class Acknowledgements {
         if (this.#generationOf(write, node) < write.madeIn.generation) write.excused = true;
         continue;
       }
+      if (promise !== undefined) examined('I30 writes when a disk is given up');
       const left = this.#tap.durableHolders(addressOf(write), write.context);
       if (left.some((holder) => holder !== node)) continue;
       // With the disk goes all that was known of the flush, too: the database begins again in the generation of the write.
@@ -144,6 +147,7 @@ export class Acknowledgements {
       if (holders.length === 0) this.#excuse(write, this.#lastDiskLost);
       return;
     }
+    examined('I1 acknowledged writes');
     this.counters.checked++;
     const { w } = write.consistency;
     const promised = slotsMoved ? w : Math.max(w, outcome.acknowledged);

@@ -2,6 +2,7 @@
  * Values that APPEND and SETRANGE make, of keys `a…`: rows of cells of 8 bytes. Each cell is the unique text of one write, or zeros
  * where nobody has written.
  */
+import { examined } from './examined.ts';
 import { InvariantViolation } from './invariant.ts';
 
 export const CELL_BYTES = 8;
@@ -16,6 +17,7 @@ export function cellsOf(key: string, text: string, where: string): readonly stri
   for (let at = 0; at < text.length; at += CELL_BYTES) {
     const cell = text.slice(at, at + CELL_BYTES);
     if (cell === EMPTY) continue;
+    examined('I16 cells');
     if (cells.includes(cell)) {
       throw new InvariantViolation('I16 counts once', `${where} has ${cell} twice in ${JSON.stringify(text)}`, key);
     }

@@ -4,6 +4,7 @@
  */
 import { Cursor } from '../../packages/lsm/src/reads/cursor.ts';
 import { Version } from '../../packages/lsm/src/version/version.ts';
+import { examined } from './examined.ts';
 import { InvariantViolation } from './invariant.ts';
 
 const realApply = Version.prototype.apply;
@@ -20,6 +21,7 @@ export function installEngineTap(onViolation: (violation: InvariantViolation) =>
 Version.prototype.apply = function apply(this: Version, added, removed) {
   const version = realApply.call(this, added, removed);
   const problem = report === undefined ? undefined : problemOf(version);
+  if (report !== undefined) examined('I20 versions');
   if (problem !== undefined) report?.(new InvariantViolation('I20 engine', problem));
   return version;
 };

@@ -4,6 +4,7 @@
  */
 import type { FlushOutcome } from '../../packages/node/src/keyspaces/flush.ts';
 import type { WriteRecord } from './history.ts';
+import { examined } from './examined.ts';
 import { InvariantViolation } from './invariant.ts';
 import { keyOfName } from './key-names.ts';
 
@@ -46,6 +47,7 @@ export class Flushes {
     const { database } = keyOfName(key);
     const between = ({ result, startMs, endMs: overMs }: Flush): boolean =>
       result === 'ok' && endMs < startMs && overMs < askedMs;
+    if (this.#of(database).length > 0) examined('I24 reads');
     if (!this.#of(database).some(between)) return;
     const message = `${value?.slice(0, 24)} of write ${number} was read, though database ${database} was emptied since`;
     throw new InvariantViolation('I24 flush', message, key);
@@ -54,6 +56,7 @@ export class Flushes {
   /** An acknowledged write was dropped with its generation: some flush was not yet over when it began. */
   checkDropped({ key, number }: WriteRecord): void {
     const { database } = keyOfName(key);
+    examined('I24 dropped writes');
     if (this.#of(database).some((flush) => flush.result !== 'ok' || flush.writesBegun > number)) return;
     const message = `write ${number} was acknowledged and dropped, though no flush of database ${database} was under way`;
     throw new InvariantViolation('I24 flush', message, key);

@@ -17,6 +17,7 @@ import {
   wallMsOf,
 } from '@kvd/replication';
 import { isSame } from './history.ts';
+import { examined } from './examined.ts';
 import { InvariantViolation } from './invariant.ts';
 
 /** Of nodes that are not told otherwise. */
@@ -161,6 +162,7 @@ export class Forgotten {
     { nowMs, wasTold }: { readonly nowMs: number; readonly wasTold: (dot: Dot) => boolean },
   ): DottedRecord | undefined {
     const dropped = this.#dropped.records.get(address);
+    if (dropped !== undefined) examined('I31 forgotten deletes');
     for (const { dot } of dropped === undefined ? [] : (stored?.values ?? [])) {
       if (!dropped?.context.covers(dot) || dropped.values.some((value) => isSame(value.dot, dot))) continue;
       const message = `${formatDot(dot)} is there again: it was deleted, and that was forgotten`;

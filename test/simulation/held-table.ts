@@ -5,6 +5,7 @@
  */
 import type { Engine } from '@kvd/lsm';
 import { FAMILY, KeyspaceTable, localKey } from '@kvd/replication';
+import { examined } from './examined.ts';
 import { InvariantViolation } from './invariant.ts';
 
 const TABLE_KEY = localKey(FAMILY.nodeState, Buffer.from('keyspaces', 'latin1'));
@@ -69,6 +70,7 @@ export class HeldTable {
   }
 
   #checkCovers(table: KeyspaceTable, known: KeyspaceTable, what: string): void {
+    examined('I25 stored tables');
     if (!table.merge(known).equals(table)) throw new InvariantViolation('I25 keyspaces', `n${this.#node} ${what}`);
   }
 }

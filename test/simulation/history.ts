@@ -16,6 +16,7 @@ import {
 import { cellsOf } from './cells.ts';
 import { Flushes } from './flushes.ts';
 import { Forgotten } from './forgotten.ts';
+import { examined } from './examined.ts';
 import { InvariantViolation } from './invariant.ts';
 import type { BlockedPop, PushedElement } from './final/blocked-clients.ts';
 import type { AddedEntry } from './final/streams.ts';
@@ -94,14 +95,14 @@ export class History {
   readonly forgotten: Forgotten;
   /** What clients saw of the keys that are only used strictly, by key. */
   readonly registers: Map<string, RegisterCall[]> = new Map();
-  /** What clients were told of keys that nobody else uses, and Redis would not have said. */
-  readonly oddReplies: { readonly key: string; readonly atMs: number; readonly text: string }[] = [];
-  /** What was seen out of order, or half written (workloads/pipelines.ts). */
-  readonly anomalies: {
-    readonly invariant: string;
+  /** The replies about keys that nobody else uses. `text` describes one that Redis would not have given. */
+  readonly ownReplies: { readonly key: string; readonly atMs: number; readonly text: string | undefined }[] = [];
+  /** The races of workloads/pipelines.ts. `text` says what was seen out of order or half written, if anything was. */
+  readonly races: {
+    readonly invariant: 'I37 order' | 'I38 one moment';
     readonly key: string;
     readonly atMs: number;
-    readonly text: string;
+    readonly text: string | undefined;
   }[] = [];
   /** What clients did to collections that others use, too. */
   readonly collections: CollectionCall[] = [];
@@ -286,10 +287,12 @@ export class History {
 
   #writeOf(key: string, text: string, where: string): WriteRecord {
     const write = this.#byValue.get(text);
+    examined('I3 values');
     if (write === undefined || write.key !== key) {
       const origin = write === undefined ? 'never written' : `written under ${write.key}`;
       throw new InvariantViolation('I3 no invention', `${where} has ${JSON.stringify(text)}, ${origin}`, key);
     }
+    examined('I9 values');
     if (write.result === 'failed') {
       const message = `${where} has ${text}, whose write was said to have failed (${write.detail})`;
       throw new InvariantViolation('I9 error honesty', message, key);
@@ -310,6 +313,7 @@ export class History {
     const shown = winner(record, nowMs);
     if (shown?.bytes === undefined || shown.delta || isOfKind(key, 'a')) return;
     const write = this.#byValue.get(Buffer.from(shown.bytes).toString('latin1'));
+    if (write !== undefined) examined('I28 shown values');
     if (write === undefined || write.births.length < 2) return;
     for (const other of this.writesOf(key)) {
       const superseded = other === write ? undefined : supersededBy(other);

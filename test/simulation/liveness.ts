@@ -1,4 +1,5 @@
 /** I19 of a core of machines: writes and reads through each of them succeed, at the latest when tried again for some time. */
+import { examined } from './examined.ts';
 import type { Clients } from './clients.ts';
 import type { Machine } from './cluster.ts';
 import type { RandomStream } from './random.ts';
@@ -34,6 +35,7 @@ export function checkLiveness({ core, clients, scheduler, random, mayLackOwners 
     failing.set(name, failing.get(name) ?? 'not answered');
     clients.command(machine, words(), (reply: Reply) => {
       const isElsewhere = mayLackOwners && textOf(reply).includes('no owner of the key can be reached');
+      if (isOk(reply)) examined('I19 requests to a majority');
       if (isOk(reply) || machine.hasLeft || isElsewhere) {
         failing.delete(name);
         return then();

@@ -3,11 +3,12 @@
  * npm run sim -- --seed 42 [--trace]              one seed, in full
  * npm run sim -- --seed 42 --shrink FILE          the least of a failing seed that still fails
  *
- * Exit code 1 when an invariant is broken or a seed does not replay.
+ * Exit code 1 when an invariant is broken, a seed does not replay, or a checker has examined nothing in many seeds.
  */
 import { execFileSync } from 'node:child_process';
 import { writeFileSync } from 'node:fs';
 import { parseArgs } from 'node:util';
+import { idleCheckers } from './checker-scopes.ts';
 import { DRILLS } from './drills/index.ts';
 import { FAULT_KINDS } from './faults/index.ts';
 import { failureText, seedText, summaryText } from './report.ts';
@@ -128,8 +129,10 @@ async function runMany(): Promise<number> {
   clearProgress();
   const facts = { commit, first, last: seed - 1, realMs: performance.now() - startedMs };
   console.log(summaryText(totals, facts));
-  writeFileSync(values.report, `${JSON.stringify({ ...facts, node: process.version, ...totals }, null, 2)}\n`);
-  return totals.failures + totals.unequal === 0 ? 0 : 1;
+  const idle = idleCheckers(totals);
+  writeFileSync(values.report, `${JSON.stringify({ ...facts, node: process.version, ...totals, idle }, null, 2)}\n`);
+  for (const message of idle) console.log(`FAILED: ${message}`);
+  return totals.failures + totals.unequal + idle.length === 0 ? 0 : 1;
 }
 
 function take(totals: Totals, { report, againHash }: SeedResult): void {

@@ -28,6 +28,7 @@ import type { ClientsWorld } from './clients.ts';
 import type { Machine } from './cluster.ts';
 import type { WriteRecord } from './history.ts';
 import type { Holdings } from './holdings.ts';
+import { examined } from './examined.ts';
 import { InvariantViolation } from './invariant.ts';
 import { latestRing } from './members.ts';
 import { checkTime } from './final/deadlines.ts';
@@ -158,6 +159,7 @@ export class ServiceTap {
       for (const write of history.writesIn(key, value, `a read at ${machine.id}`)) {
         // Who has lost its directory, or has an old one, knows of no flush until it hears of it.
         if (acknowledgements.disksLostSince(0) < consistency.r) history.flushes.checkRead(write, startMs);
+        examined('I3 reads');
         if (write.births.length > 0) continue;
         const message = `a read at ${machine.id} has ${write.value}, which nobody has stored`;
         throw new InvariantViolation('I3 no invention', message, key);
@@ -185,6 +187,7 @@ export class ServiceTap {
             table.durable.generationOf(database) <= (before[i] ?? 0)
           );
         });
+        examined('I24 answered flushes');
         if (behind === undefined) continue;
         const message = `a flush of database ${database} was answered, and ${behind.id} does not know of it durably`;
         throw new InvariantViolation('I24 flush', message);
@@ -207,6 +210,7 @@ export class ServiceTap {
       if (mode !== 'strict' || durability !== 'sync' || consistency.r + w <= Math.max(n, consistency.n)) continue;
       if (write.madeIn.generation < generation) continue;
       if (this.#world.acknowledgements.disksLostSince(write.endMs) >= w) continue;
+      examined('I8 strict reads');
       if (context.includes(write.context) || this.#isForgotten(key, generation, write.context)) continue;
       const message = `a strict read with R=${consistency.r} has seen ${context}, not write ${write.number}, which W=${w} acknowledged before as ${write.context}`;
       throw new InvariantViolation('I8 strict reads', message, key);
@@ -231,6 +235,7 @@ function seenAs(key: string, { generation }: { readonly generation: number }): s
 }
 
 function checkCausal(key: string, before: VersionVector | undefined, context: VersionVector, machine: Machine): void {
+  if (before !== undefined) examined('I7 causal reads');
   if (before === undefined || context.includes(before)) return;
   const message = `a causal connection at ${machine.id} had seen ${before} and was shown ${context}`;
   throw new InvariantViolation('I7 causal sessions', message, key);

@@ -8,6 +8,7 @@ import { Clients } from './clients.ts';
 import { Cluster, type Machine, machinesOf } from './cluster.ts';
 import { DRILLS } from './drills/index.ts';
 import { installEngineTap } from './engine-tap.ts';
+import { takeExamined } from './examined.ts';
 import { FaultPlan } from './fault-plan.ts';
 import type { FaultCounters } from './faults/kind.ts';
 import { areHarmless } from './final/appends.ts';
@@ -42,6 +43,8 @@ export interface SimulationOptions extends SettingsOverrides {
   readonly schedule?: Schedule;
   /** Keeps a timeline, see the report. @default false */
   readonly trace?: boolean;
+  /** Runs the slow final checks that only some seeds draw. @default false */
+  readonly checksAll?: boolean;
 }
 
 export interface SimulationReport {
@@ -59,6 +62,8 @@ export interface SimulationReport {
   readonly failedStarts: number;
   readonly engineFailures: number;
   readonly probes: Readonly<Record<string, number>>;
+  /** By checker. */
+  readonly examined: Readonly<Record<string, number>>;
   readonly violation: Violation | undefined;
   /** Empty unless asked for. */
   readonly timeline: readonly TimelineEvent[];
@@ -85,8 +90,8 @@ const WAKE_LIMIT_MS = 30_000;
 
 /** Runs a seed. Resolves also when an invariant is broken: see `violation`. */
 export function simulate(options: SimulationOptions): Promise<SimulationReport> {
-  const { seed, trace = false, schedule = drawSchedule(seed, options) } = options;
-  return new Simulation(schedule, trace).run();
+  const { seed, trace = false, checksAll = false, schedule = drawSchedule(seed, options) } = options;
+  return new Simulation(schedule, { trace, checksAll }).run();
 }
 
 class Simulation {
@@ -101,8 +106,9 @@ class Simulation {
   readonly #faults: FaultPlan;
   readonly #random: RandomStream;
   readonly #timeline: Timeline;
+  readonly #checksAll: boolean;
 
-  constructor(schedule: Schedule, trace: boolean) {
+  constructor(schedule: Schedule, { trace, checksAll }: { readonly trace: boolean; readonly checksAll: boolean }) {
     const { seed, settings } = schedule;
     const random = new SeedRandom(seed);
     const scheduler = new Scheduler({ random: random.stream('ties'), enter: forbidGlobals, leave: allowGlobals });
@@ -110,6 +116,7 @@ class Simulation {
     const timeline = new Timeline(trace, () => scheduler.nowMs);
     const history = this.#history;
     this.#schedule = schedule;
+    this.#checksAll = checksAll;
     this.#random = random.stream('end');
     this.#scheduler = scheduler;
     this.#network = network;
@@ -135,6 +142,8 @@ class Simulation {
   }
 
   async run(): Promise<SimulationReport> {
+    // Scenarios count too.
+    takeExamined();
     const uninstall = installTap(this.#tap);
     const uninstallEngineTap = installEngineTap((found) => {
       this.#tap.violation ??= found;
@@ -303,7 +312,7 @@ class Simulation {
 
   /** I32: nobody keeps what was over before; waited for in some of the seeds. */
   async #forgetDeletes(): Promise<void> {
-    if (this.#schedule.settings.deleteGraceMs === undefined || !this.#random.chance(0.5)) return;
+    if (this.#schedule.settings.deleteGraceMs === undefined || !(this.#checksAll || this.#random.chance(0.5))) return;
     // Where half of the clocks are wrong, the time of all may go back by an hour: what was over is over an hour later.
     if (!this.#cluster.areClocksKept) return;
     this.#phase('deletes are forgotten');
@@ -399,7 +408,7 @@ class Simulation {
 
   /** I12, in some of the seeds: the comparisons that follow find nothing to do. */
   async #staySilent(): Promise<void> {
-    if (!this.#random.chance(0.15)) return;
+    if (!(this.#checksAll || this.#random.chance(0.15))) return;
     this.#phase('silence');
     const before = workOfExchange(this.#cluster);
     const endMs = this.#scheduler.nowMs + 2.5 * this.#schedule.settings.antiEntropyIntervalMs;
@@ -448,6 +457,7 @@ class Simulation {
       network: this.#network.counters,
       ...this.#cluster.counters,
       probes: Object.fromEntries([...this.#cluster.probes].sort()),
+      examined: takeExamined(),
       violation,
       timeline: this.#timeline.events,
     };

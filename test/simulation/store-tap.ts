@@ -37,6 +37,7 @@ import { latestMsOf } from './forgotten.ts';
 import { HeldTable } from './held-table.ts';
 import { Holdings, joinInto } from './holdings.ts';
 import { type History, isSame, type ValueBirth, type WriteRecord } from './history.ts';
+import { examined } from './examined.ts';
 import { InvariantViolation } from './invariant.ts';
 import { isCollection, nameOfAddress, placeOf } from './key-names.ts';
 import { hasLost } from './last-write-wins.ts';
@@ -287,12 +288,14 @@ export class StoreTap {
     if (before === undefined) return;
     const key = nameOfAddress(address);
     this.#checkCondition(holdings.node, key, before, after);
+    examined('I13 overwritten records');
     if (!after.context.includes(before.context)) {
       const message = `n${holdings.node} held ${before.context} and stores ${after.context} over it`;
       throw new InvariantViolation('I13 nothing goes back', message, key);
     }
     for (const lost of before.values) {
       const { dot } = lost;
+      examined('I4 overwritten values');
       if (after.values.some((value) => isSame(value.dot, dot)) || this.#history.wasSuperseded(key, dot)) continue;
       if (hasLost(key, lost, after) || this.#history.forgotten.wasOver(dot)) continue;
       const message = `n${holdings.node} gives up ${formatDot(dot)} for ${after.context}, and no write has seen it`;
@@ -327,6 +330,7 @@ export class StoreTap {
   #checkCondition(node: number, key: string, before: DottedRecord, after: DottedRecord): void {
     for (const { write, birth } of this.#born) {
       if (write.condition !== 'absent' || !before.context.with(birth.dot).equals(after.context)) continue;
+      examined('I27 applied conditions');
       const present = winner(before, wallMsOf(birth.hybridTime));
       if (present === undefined) continue;
       const message = `n${node} has run write ${write.number}, a SET NX, though it held ${formatDot(present.dot)}`;
@@ -358,6 +362,7 @@ export class StoreTap {
     const meaning = `${key} ${value.hybridTime} ${what}`;
     this.#deadlines(node, { key, generation, record }, value);
     const known = this.#dots.get(dot);
+    if (known !== undefined) examined('I2 dots of values');
     if (known === undefined) {
       this.#dots.set(dot, meaning);
       const { hybridTime } = value;
@@ -379,6 +384,7 @@ export class StoreTap {
     for (const { dot, atMs } of value.deadlines) {
       const name = `${key} ${formatDot(dot)}`;
       const known = this.#deadlineDots.get(name);
+      if (known !== undefined) examined('I2 dots of deadlines');
       if (known === undefined) this.#deadlineDots.set(name, atMs);
       else if (known !== atMs) {
         const message = `${formatDot(dot)} is a deadline at ${known} and, at n${node}, at ${atMs}`;
@@ -396,6 +402,7 @@ export class StoreTap {
       const { database, generation } = placeOf(bytes);
       if (generation < table.durable.generationOf(database)) continue;
       const held = this.#heldOf(engine, bytes) ?? VersionVector.EMPTY;
+      examined('P records after a restart');
       if (held.includes(context)) continue;
       const message = `n${node} had ${context} on its disk, and has ${held} after its restart`;
       throw new InvariantViolation('P durable prefix', message, nameOfAddress(bytes));

@@ -1,4 +1,5 @@
 /** What many seeds come to; becomes sim-report.json. */
+import { checkersOf } from './checker-scopes.ts';
 import { FAULT_KINDS } from './faults/index.ts';
 import { PROBES } from './probes.ts';
 import type { SimulationReport } from './simulator.ts';
@@ -28,6 +29,9 @@ export interface Totals {
   readonly faults: Record<string, number>;
   readonly network: Record<string, number>;
   readonly probes: Record<string, number>;
+  /** By checker: what it has examined, and the passing seeds that should have given it work. */
+  readonly examined: Record<string, number>;
+  readonly seedsInScope: Record<string, number>;
   readonly nodes: Record<string, number>;
   readonly extremes: Record<string, number>;
   readonly failed: { readonly seed: number; readonly invariant: string; readonly message: string }[];
@@ -60,6 +64,8 @@ export function emptyTotals(): Totals {
     faults: Object.fromEntries(FAULT_KINDS.map(({ name }) => [name, 0])),
     network: {},
     probes: Object.fromEntries(PROBES.map((name) => [name, 0])),
+    examined: {},
+    seedsInScope: {},
     nodes: {},
     extremes: {},
     failed: [],
@@ -92,7 +98,9 @@ export function addReport(totals: Totals, report: SimulationReport): void {
   addTo(totals.probes, report.probes);
   addTo(totals.nodes, { [`${settings.nodes} nodes, N=${settings.n}`]: 1 });
   addTo(totals.extremes, Object.fromEntries(settings.extremes.map((name) => [name, 1])));
-  if (violation === undefined) return;
+  addTo(totals.examined, report.examined);
+  if (violation === undefined)
+    return addTo(totals.seedsInScope, Object.fromEntries(checkersOf(settings).map((name) => [name, 1])));
   totals.failures++;
   totals.failed.push({ seed: report.seed, invariant: violation.invariant, message: violation.message });
 }

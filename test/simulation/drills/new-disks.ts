@@ -3,6 +3,7 @@
  * A request may fail, but must not take a key for absent (I36).
  */
 import type { Machine } from '../cluster.ts';
+import { examined } from '../examined.ts';
 import { InvariantViolation } from '../invariant.ts';
 import { isOk, type Reply, textOf } from '../workloads/kind.ts';
 import { type Drill, insist, sendAll, stop, wait } from './drill.ts';
@@ -45,6 +46,7 @@ export const newDisks: Drill = async (world) => {
 };
 
 function check({ id }: Machine, replies: readonly Reply[]): void {
+  examined('I36 reads from new disks', replies.length);
   const wrong = replies.findIndex((reply) => isOk(reply) && textOf(reply) !== 'first');
   if (wrong < 0) return;
   const message = `${id} has a new disk, and read ${textOf(replies[wrong] as Reply)} for a key that another member holds`;

@@ -3,6 +3,7 @@
  * node is down, and use all of them while it starts. Nothing that was deleted may show (I31).
  */
 import type { Machine } from '../cluster.ts';
+import { examined } from '../examined.ts';
 import { InvariantViolation } from '../invariant.ts';
 import { records } from '../store-tap.ts';
 import { isOk, type Reply, textOf } from '../workloads/kind.ts';
@@ -122,6 +123,7 @@ async function use(world: DrillWorld, machine: Machine): Promise<void> {
 
 function check({ id }: Machine, commands: readonly (readonly string[])[], replies: readonly Reply[]): void {
   for (const [i, reply] of replies.entries()) {
+    if (isOk(reply)) examined('I31 reads after a restore');
     if (!isOk(reply) || !/old|^7\d\d$/.test(textOf(reply))) continue;
     const words = commands[i] as readonly string[];
     const message = `after a backup was restored, ${id} answered ${words.join(' ')} with ${textOf(reply)}, which was deleted`;

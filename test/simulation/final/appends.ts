@@ -4,6 +4,7 @@
  */
 import { winner } from '@kvd/replication';
 import { cellsOf } from '../cells.ts';
+import { examined } from '../examined.ts';
 import { InvariantViolation } from '../invariant.ts';
 import type { FinalState } from './state.ts';
 
@@ -27,6 +28,7 @@ export function areHarmless(faults: readonly string[]): boolean {
 export function appendsAreKept({ history, byKey }: FinalState, faults: readonly string[]): void {
   if (!areHarmless(faults)) return;
   for (const { key, cell } of history.appended) {
+    examined('I34 appends');
     const record = byKey.get(key);
     const text = Buffer.from((record && winner(record)?.bytes) ?? '').toString('latin1');
     if (cellsOf(key, text, 'the end').includes(cell)) continue;

@@ -10,6 +10,7 @@
 import type { Acknowledgements } from '../acknowledgements.ts';
 import type { ClientSocket } from '../client-socket.ts';
 import type { History } from '../history.ts';
+import { examined } from '../examined.ts';
 import { InvariantViolation } from '../invariant.ts';
 import type { Result } from '../workloads/kind.ts';
 import { hasOneWinner } from './claims.ts';
@@ -52,9 +53,9 @@ export function lostWakeUp({ blocked }: History, state: FinalState): InvariantVi
   // A node that restarts within its process closes the connections that it has accepted. This one it has not.
   const running = new Set(state.cluster.up.map(({ node }) => node?.services.waitingClients));
   const isServed = (socket: ClientSocket): boolean => socket.isOpen && running.has(socket.services.waitingClients);
-  const pop = blocked.pops.find(
-    ({ key, state, socket }) => state === 'waiting' && isServed(socket) && elementsOf(key).length > 0,
-  );
+  const waiting = blocked.pops.filter(({ state, socket }) => state === 'waiting' && isServed(socket));
+  examined('I41 waiting clients', waiting.length);
+  const pop = waiting.find(({ key }) => elementsOf(key).length > 0);
   if (pop === undefined) return undefined;
   const message = `${pop.command} still waits at ${pop.node}, and the key holds ${elementsOf(pop.key).join(', ')}`;
   return new InvariantViolation('I41 wake-ups', message, pop.key);
@@ -75,10 +76,11 @@ export function pushesAreDelivered({ blocked }: History, state: FinalState, ackn
     const found = new Set([...elementsOf(key), ...elementsOf(`${key}:moved`), ...pops.flatMap(({ got }) => got)]);
     const refused = pushes.find(({ element, result }) => result === 'failed' && found.has(element));
     if (refused !== undefined) fail(`the push of ${refused.element} failed, but took effect`);
-    const lost = pushes.filter(
-      ({ element, result, endMs }) =>
-        result === 'ok' && !found.has(element) && acknowledgements.disksLostSince(endMs) < state.cluster.settings.w,
+    const promised = pushes.filter(
+      ({ result, endMs }) => result === 'ok' && acknowledgements.disksLostSince(endMs) < state.cluster.settings.w,
     );
+    examined('I42 pushes', promised.length);
+    const lost = promised.filter(({ element }) => !found.has(element));
     const excused = pops.reduce((sum, pop) => sum + (isUncertain(pop) ? pop.most : 0), 0);
     if (lost.length > excused) fail(`nobody got ${lost.map(({ element }) => element).join(', ')}`);
   }
@@ -92,6 +94,7 @@ export function popsAreUnique({ blocked, cutAtMs }: History, state: FinalState, 
   const early = blocked.pops.filter(({ sentMs, endMs = Infinity }) => endMs < Math.min(cutAtMs, sentMs + patienceMs));
   for (const [key, pops] of Map.groupBy(early, ({ key }) => key)) {
     const all = pops.flatMap(({ got }) => got);
+    examined('I43 deliveries', all.length);
     if (new Set(all).size < all.length)
       throw new InvariantViolation('I43 one delivery', `the pops were ${pops.map(describe).join('; ')}`, key);
   }

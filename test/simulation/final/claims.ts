@@ -3,6 +3,7 @@
  * takes writes to a majority, in one data centre.
  */
 import type { History } from '../history.ts';
+import { examined } from '../examined.ts';
 import { InvariantViolation } from '../invariant.ts';
 import { areHarmless } from './appends.ts';
 import type { FinalState } from './state.ts';
@@ -18,6 +19,7 @@ export function claimsAreUnique({ claims, cutAtMs }: History, state: FinalState,
   const firstAtMs = new Map<string, number>();
   for (const { key, what, atMs } of claims.filter((claim) => claim.atMs < cutAtMs)) {
     const name = `${key} ${what}`;
+    examined('I35 claims');
     const beforeMs = firstAtMs.get(name);
     if (beforeMs === undefined) firstAtMs.set(name, atMs);
     else {

@@ -3,6 +3,7 @@
  * the elements that it returns. This includes keys that were created with two types.
  */
 import type { Machine } from '../cluster.ts';
+import { examined } from '../examined.ts';
 import { InvariantViolation } from '../invariant.ts';
 import { isCollection, keyOfName } from '../key-names.ts';
 import { EVENT } from '../scheduler.ts';
@@ -53,6 +54,7 @@ export function checkCollectionSizes({ cluster, history, clients, scheduler }: R
         Object.values(QUESTIONS).flatMap((each) => each.slice(0, 2));
       ask(machine, name, questions, (replies) => {
         const texts = replies.map(textOf);
+        examined('I33 sizes');
         const isRight = agree(type, replies);
         const found = questions.map((question, i) => `${question} is [${texts[i]}]`).join(', ');
         if (!isRight) throw new InvariantViolation('I33 collections', `the type is ${type}, ${found}`, name);

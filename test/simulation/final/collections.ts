@@ -11,6 +11,7 @@ import { decodeRecord, type DottedRecord, partShown, VersionVector, winner } fro
 import { removedIn } from '../../../packages/node/src/shard/part-ledger.ts';
 import type { Acknowledgements } from '../acknowledgements.ts';
 import type { History } from '../history.ts';
+import { examined } from '../examined.ts';
 import { InvariantViolation } from '../invariant.ts';
 import { isCollection } from '../key-names.ts';
 import type { FinalState } from './state.ts';
@@ -48,10 +49,11 @@ export function collectionsAreWhole(history: History, state: FinalState, acknowl
     checkSum(key, all, parts, isPromised);
   }
   for (const [key, parts] of contents) {
-    if (!key.startsWith('ut')) continue;
+    if (!key.startsWith('ut') || acknowledgements.disksLostSince(0) >= w) continue;
     const other = contents.get(`${key.slice(0, -1)}${key.endsWith('a') ? 'b' : 'a'}`);
+    examined('I33 transactions', parts.size);
     const lone = [...parts.keys()].find((name) => other?.has(name) !== true);
-    if (lone === undefined || acknowledgements.disksLostSince(0) >= w) continue;
+    if (lone === undefined) continue;
     throw new InvariantViolation(INVARIANT, `${lone} was added here and elsewhere as one, and is only here`, key);
   }
 }
@@ -70,6 +72,7 @@ function checkAdded(
   let unknownPops = takes.filter(({ type, what }) => type === 'take' && what === undefined).length;
   for (const call of added) {
     const { what = '', startMs } = call;
+    if (isPromised(call)) examined('I33 added elements');
     if (!isPromised(call) || present.has(what)) continue;
     const isTaken = takes.some((take) => (take.type === 'empty' || take.what === what) && take.endMs > startMs);
     if (isTaken || unknownPops-- > 0) continue;
@@ -91,7 +94,9 @@ function checkTaken(
   there: ReadonlySet<string>,
   isPromised: IsPromised,
 ): void {
-  const back = calls.find((call) => call.type === 'take' && isPromised(call) && there.has(call.what ?? ''));
+  const taken = calls.filter((call) => call.type === 'take' && isPromised(call));
+  examined('I33 removed elements', taken.length);
+  const back = taken.find((call) => there.has(call.what ?? ''));
   if (back !== undefined) throw new InvariantViolation(INVARIANT, `${back.what} was taken away, and is there`, key);
 }
 
@@ -101,6 +106,7 @@ function checkSum(key: string, calls: readonly CollectionCall[], parts: Parts, i
   const least = sum(counts.filter(isPromised));
   const most = sum(counts.filter(({ result }) => maybe(result)));
   const found = Number(parts.get('sum') ?? 0);
+  if (least > 0) examined('I33 sums');
   if (found >= least && found <= most) return;
   throw new InvariantViolation(INVARIANT, `the sum is ${found}, of ${least} to ${most} that were added`, key);
 }

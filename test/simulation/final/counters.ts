@@ -3,6 +3,7 @@
  */
 import { type DottedRecord, type DottedValue, winner } from '@kvd/replication';
 import type { Birth, History, WriteRecord } from '../history.ts';
+import { examined } from '../examined.ts';
 import { InvariantViolation } from '../invariant.ts';
 import { isOfKind } from '../key-names.ts';
 import type { FinalState } from './state.ts';
@@ -17,6 +18,7 @@ interface Bounds {
 export function countersAreSums({ history, byKey }: FinalState): void {
   for (const key of history.keys.filter((name) => isOfKind(name, 'n') || isOfKind(name, 'f'))) {
     const bounds = boundsOf([...requestsOf(history, key)].map((writes) => ({ writes, fate: fateOf(writes) })));
+    examined('I16 counters');
     checkWithin(key, byKey.get(key), 0, bounds);
   }
 }
@@ -31,6 +33,7 @@ export function mixedCountersAreSums({ history, byKey }: FinalState): void {
       writes,
       fate: erased(writes, erasers) ?? fateOf(writes),
     }));
+    examined('I16 counters that are also set', requests.length);
     checkWithin(key, record, baseOf(record), boundsOf(requests));
   }
 }

@@ -3,6 +3,7 @@ import { DATABASES } from '@kvd/replication';
 import type { Cluster } from '../cluster.ts';
 import type { Acknowledgements } from '../acknowledgements.ts';
 import type { History } from '../history.ts';
+import { examined } from '../examined.ts';
 import { InvariantViolation } from '../invariant.ts';
 import { keyOfName, placeOf } from '../key-names.ts';
 import type { FinalState } from './state.ts';
@@ -10,6 +11,7 @@ import type { FinalState } from './state.ts';
 /** I25: all members have the same table. Needs time after a heal: undefined once it is so. */
 export function unequalTables({ machines }: Cluster): string | undefined {
   const tables = machines.map(({ id, node }) => ({ id, digest: node?.services.keyspaces().digest() }));
+  examined('I25 final tables', tables.filter(({ digest }) => digest !== undefined).length);
   const other = tables.find(({ digest }) => digest !== tables[0]?.digest);
   return other && `I25 keyspaces: ${other.id} has another table than ${tables[0]?.id}`;
 }
@@ -25,6 +27,7 @@ export function nothingEmptiedIsLeft({ machines, generationOf, flushes }: FinalS
   for (const { machine, records } of machines) {
     for (const { key, address } of records) {
       const { database, generation } = placeOf(address);
+      examined('I24 final records');
       if (generation === generationOf(database)) continue;
       const message = `${machine.id} has a record of generation ${generation}; database ${database} is in ${generationOf(database)}`;
       throw new InvariantViolation('I24 flush', message, key);

@@ -12,6 +12,7 @@ import { CLOCKS_APART_MS } from '../../../packages/node/src/peers/agreed-clock.t
 import type { NodeServices } from '../../../packages/node/src/requests/services.ts';
 import type { Cluster, Machine } from '../cluster.ts';
 import { isSame, type WriteRecord } from '../history.ts';
+import { examined } from '../examined.ts';
 import { InvariantViolation } from '../invariant.ts';
 import type { FinalState } from './state.ts';
 
@@ -25,6 +26,7 @@ export function checkTime(cluster: Cluster, machine: Machine, services: NodeServ
   const { runtime, clockFault } = machine;
   if (!cluster.areClocksKept || runtime === undefined || !services.isTimeAgreed()) return;
   const aheadMs = services.nowMs() - (runtime.clock.wallMs() - clockFault.skewMs);
+  examined('I22 clocks');
   if (Math.abs(aheadMs) <= 60_000) return;
   const message = `${machine.id} goes by a time that is ${aheadMs} ms ahead of the true one, its clock by ${clockFault.skewMs}`;
   throw new InvariantViolation('I22 expiry', message);
@@ -43,6 +45,7 @@ function checkDeadline({ history }: FinalState, key: string, record: DottedRecor
   for (const { atMs, dot, values } of all) {
     if (atMs !== write.deadlineMs || write.context?.covers(dot) !== true) continue;
     for (const value of record.values) {
+      if (values.has(formatDot(value.dot))) examined('I22 acknowledged deadlines');
       if (!values.has(formatDot(value.dot)) || value.deadlines.some((deadline) => isSame(deadline.dot, dot))) continue;
       const isReplaced = all.some((other) => !isSame(other.dot, dot) && other.context.covers(dot));
       if (isReplaced) continue;
@@ -64,6 +67,7 @@ export function winnersAreShown({ byKey, nowMs, cluster }: FinalState): void {
       if (value.tombstone) continue;
       const isShown = shown.some((other) => isSame(other.dot, value.dot) || areOneWrite(other, value));
       const deadlines = deadlinesOf(value, record);
+      examined('I22 final values');
       if (isShown === isAlive(deadlines, nowMs)) continue;
       const wentBackMs = cluster.areClocksKept ? CLOCKS_APART_MS : Infinity;
       if (!isShown && value.bytes === undefined && !isAlive(deadlines, nowMs + wentBackMs)) continue;

@@ -1,5 +1,6 @@
 /** I32: what is over leaves every disk. */
 import { decodeRecord, endOf, wallMsOf } from '@kvd/replication';
+import { examined } from '../examined.ts';
 import type { Cluster } from '../cluster.ts';
 import { records } from '../store-tap.ts';
 
@@ -7,6 +8,7 @@ import { records } from '../store-tap.ts';
 export function overSince({ machines }: Cluster, untilMs: number): string | undefined {
   for (const { id, engine } of machines) {
     for (const { key, bytes } of engine === undefined ? [] : records(engine)) {
+      examined('I32 records after the grace period');
       const end = endOf(decodeRecord(bytes));
       if (end !== undefined && wallMsOf(end) < untilMs) return `${id} still has ${key}, which is over`;
     }

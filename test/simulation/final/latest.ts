@@ -1,6 +1,7 @@
 /** Of keys under the rule `lww` (I26): of all that was written the latest is kept, and whoever has seen a write is later than it. */
 import { formatDot } from '@kvd/replication';
 import { latestRegister } from '../../../packages/replication/src/record.ts';
+import { examined } from '../examined.ts';
 import { InvariantViolation } from '../invariant.ts';
 import { isLastWriteWins, isLater } from '../last-write-wins.ts';
 import type { FinalState } from './state.ts';
@@ -12,6 +13,7 @@ export function theLatestIsKept({ history, byKey }: FinalState): void {
     const written = history.writesOf(key).flatMap(({ result, excused, births, context }) => {
       return result === 'ok' && !excused ? births.filter(({ dot }) => context?.covers(dot)) : [];
     });
+    examined('I26 acknowledged writes', written.length);
     const later = written.find((birth) => kept === undefined || isLater(birth, kept));
     if (later === undefined) continue;
     const what = kept === undefined ? 'nothing' : `${formatDot(kept.dot)} of ${kept.hybridTime}`;
@@ -25,6 +27,7 @@ export function whatFollowsIsLater({ history }: FinalState): void {
   for (const key of history.keys.filter(isLastWriteWins)) {
     const births = [...history.writesOf(key).flatMap((write) => write.births), ...history.tombstonesOf(key)];
     for (const birth of births) {
+      examined('I26 timestamps');
       const seen = births.find((other) => birth.context.covers(other.dot) && isLater(other, birth));
       if (seen === undefined) continue;
       const message = `${formatDot(birth.dot)} of ${birth.hybridTime} had seen ${formatDot(seen.dot)} of ${seen.hybridTime}, and is no later`;

@@ -1,5 +1,6 @@
 /** Of the nodes themselves: one ring (I14), nobody taken for dead who lives (I17), and nothing piled up (I18). */
 import type { Cluster } from '../cluster.ts';
+import { examined } from '../examined.ts';
 import { InvariantViolation } from '../invariant.ts';
 import type { FinalState } from './state.ts';
 
@@ -10,6 +11,7 @@ export function ringsAreEqual({ machines, replicas }: FinalState): void {
   if (first === undefined) return;
   const bytes = Buffer.from(first.encode());
   rings.forEach((ring, node) => {
+    examined('I14 rings');
     if (ring !== undefined && bytes.equals(ring.encode())) return;
     throw new InvariantViolation('I14 ring', `n${node} has another ring than n0`);
   });
@@ -26,6 +28,7 @@ export function unheard(cluster: Cluster): string | undefined {
   for (const { id, node } of cluster.up) {
     for (const member of node?.services.members() ?? []) {
       if (!incarnations.has(member.id)) continue;
+      examined('I17 members');
       if (member.state !== 'alive') return `I17 membership: ${member.id} is ${member.state} for ${id}`;
       const now = incarnations.get(member.id);
       if (member.incarnation === now) continue;
@@ -39,6 +42,7 @@ export function unheard(cluster: Cluster): string | undefined {
 export function nothingPilesUp({ machines }: FinalState): void {
   const connectionsMax = CONNECTIONS_PER_PEER_MAX * (machines.length - 1);
   for (const { machine } of machines) {
+    examined('I18 nodes');
     const files = machine.disk.openFiles;
     if (files > OPEN_FILES_MAX) throw new InvariantViolation('I18 bounds', `${machine.id} has ${files} open files`);
     const connections = machine.connections();

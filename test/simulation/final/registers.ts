@@ -5,14 +5,17 @@
 import { winner } from '@kvd/replication';
 import type { Acknowledgements } from '../acknowledgements.ts';
 import type { History } from '../history.ts';
+import { examined } from '../examined.ts';
 import { InvariantViolation } from '../invariant.ts';
 import { checkRegister, type RegisterCall } from '../linearizability.ts';
 import type { FinalState } from './state.ts';
 
 /** I32: who has a key alone is answered as by Redis, while disks survive. */
-export function ownersAreAnsweredRightly({ oddReplies }: History, { firstDiskLostMs }: Acknowledgements): void {
-  const odd = oddReplies.find(({ atMs }) => atMs < firstDiskLostMs);
-  if (odd !== undefined) throw new InvariantViolation('I32 own keys', odd.text, odd.key);
+export function ownersAreAnsweredRightly({ ownReplies }: History, { firstDiskLostMs }: Acknowledgements): void {
+  for (const { key, text } of ownReplies.filter(({ atMs }) => atMs < firstDiskLostMs)) {
+    examined('I32 replies about own keys');
+    if (text !== undefined) throw new InvariantViolation('I32 own keys', text, key);
+  }
 }
 
 export function registersReadTheirLastWrite(
@@ -39,6 +42,7 @@ function before(call: RegisterCall, endMs: number): RegisterCall[] {
 
 function checkKey(key: string, calls: readonly RegisterCall[]): void {
   const result = checkRegister(calls);
+  if (result.verdict === 'linearizable') examined('I29 calls on strict keys', calls.length);
   if (result.verdict !== 'impossible') return;
   const { call, values } = result;
   const when =

@@ -17,6 +17,7 @@ import {
   ZERO_HASH,
 } from '@kvd/replication';
 import type { Machine } from '../cluster.ts';
+import { examined } from '../examined.ts';
 import { InvariantViolation } from '../invariant.ts';
 import { placeOf } from '../key-names.ts';
 import { hints } from '../store-tap.ts';
@@ -26,6 +27,7 @@ import type { FinalState } from './state.ts';
 export function noHintsLeft({ machines }: FinalState): void {
   for (const { machine } of machines) {
     const left = hints(machine.engine as NonNullable<Machine['engine']>);
+    examined('I13 hint stores');
     const first = left[0];
     if (first !== undefined)
       throw new InvariantViolation('I13 hints', `${machine.id} still has ${left.length}`, first.key);
@@ -44,10 +46,12 @@ export function replicasAreEqual({ machines, ring, replicas }: FinalState): void
   }
   for (const [key, { address, bytes }] of holders) {
     const owners = ring.row(slotOfAddress(address)).slice(0, replicas);
+    examined('I15 records');
     const stranger = [...bytes.keys()].find((id) => !owners.includes(id));
     if (stranger !== undefined)
       throw new InvariantViolation('I15 ownership', `${stranger} has a record it does not own`, key);
     const first = bytes.get(owners[0] as string);
+    examined('I11 replicas', owners.length);
     if (owners.every((id) => isSameRecord(first, bytes.get(id)))) continue;
     const told = owners.map((id) => `${id}: ${describe(bytes.get(id))}`).join('; ');
     throw new InvariantViolation('I11 convergence', `owners differ: ${told}`, key);
@@ -65,6 +69,7 @@ export function leavesAreSums({ machines }: FinalState): void {
       places.set(name, { ...place, sum: addHashes(place.sum, recordHash(seed, address, bytes)) });
     }
     for (const { database, generation, slot, sum } of places.values()) {
+      examined('I11 leaves');
       if (hashesEqual(storedLeaf(machine, database, generation, slot), sum)) continue;
       throw new InvariantViolation(
         'I11 leaves',

@@ -6,6 +6,7 @@
  */
 import type { Acknowledgements } from '../acknowledgements.ts';
 import type { History } from '../history.ts';
+import { examined } from '../examined.ts';
 import { InvariantViolation } from '../invariant.ts';
 import { contentsOf } from './collections.ts';
 import type { FinalState } from './state.ts';
@@ -17,8 +18,9 @@ export interface ScriptCall {
   readonly isFailed: boolean;
   /** The member that the script has reported to have added. */
   readonly left: { readonly key: string; readonly trace: string } | undefined;
-  /** An earlier script whose member this one has not found. */
-  readonly missed: ScriptCall | undefined;
+  /** An earlier script whose member this one must find. */
+  readonly sought: ScriptCall | undefined;
+  readonly hasFound: boolean;
 }
 
 export function scriptsRanOnce({ scripts }: History, state: FinalState, acknowledgements: Acknowledgements): void {
@@ -29,16 +31,19 @@ export function scriptsRanOnce({ scripts }: History, state: FinalState, acknowle
   const all = [...contentsOf(state)].flatMap(([key, members]) => (key.startsWith('ur') ? [...members.keys()] : []));
   const tracesOf = Map.groupBy(all, (trace) => trace.split('@')[0]);
   for (const call of scripts) {
-    const { id, isFailed, left, missed } = call;
+    const { id, isFailed, left, sought, hasFound } = call;
     const traces = tracesOf.get(id) ?? [];
     if (traces.length > (isFailed ? 0 : 1))
       throw new InvariantViolation(
         'I39 scripts',
         `${id}${isFailed ? ' failed, but' : ''} ran as ${traces.join(' and ')}`,
       );
+    if (left !== undefined && isPromised(call)) examined('I39 scripts');
     if (left !== undefined && isPromised(call) && !traces.includes(left.trace))
       throw new InvariantViolation('I39 scripts', `${left.trace} was added, and is not there`, left.key);
-    if (missed !== undefined && isPromised(missed) && datacenters === undefined)
-      throw new InvariantViolation('I40 undeclared keys', `${id} did not see ${missed.left?.trace}`, missed.left?.key);
+    if (sought === undefined || !isPromised(sought) || datacenters !== undefined) continue;
+    examined('I40 looks at undeclared keys');
+    if (!hasFound)
+      throw new InvariantViolation('I40 undeclared keys', `${id} did not see ${sought.left?.trace}`, sought.left?.key);
   }
 }

@@ -3,6 +3,7 @@ import { type DottedValue, winner } from '@kvd/replication';
 import type { Clients } from '../clients.ts';
 import type { Cluster, Machine } from '../cluster.ts';
 import type { History } from '../history.ts';
+import { examined } from '../examined.ts';
 import { InvariantViolation } from '../invariant.ts';
 import { keyOfName } from '../key-names.ts';
 import type { RandomStream } from '../random.ts';
@@ -70,6 +71,7 @@ function checkShown({ byKey, nowMs }: FinalState, key: string, shown: string): v
   if (record?.values.some(isNear) === true) return;
   const stored = record === undefined ? undefined : winner(record, nowMs);
   const expected = stored === undefined ? 'null' : Buffer.from(stored.bytes).toString('latin1');
+  examined('I8 final reads');
   if (shown === expected) return;
   const message = `GET answers ${shown.slice(0, 40)}, all owners have ${expected.slice(0, 40)}`;
   throw new InvariantViolation('I8 reads', message, key);
@@ -86,6 +88,8 @@ const WORK = [
 export function workOfExchange(cluster: Cluster): readonly Readonly<Record<string, number>>[] {
   return cluster.machines.map(({ node }) => {
     const counters = node?.services.stats().counters ?? {};
+    const unknown = node && WORK.find((name) => counters[name] === undefined);
+    if (unknown !== undefined) throw new Error(`a node has no counter ${unknown}`);
     return Object.fromEntries(WORK.map((name) => [name, counters[name] ?? 0]));
   });
 }
@@ -97,6 +101,7 @@ export function checkSilence(
 ): void {
   after.forEach((counters, node) => {
     for (const name of WORK) {
+      examined('I12 counters at rest');
       const more = (counters[name] ?? 0) - (before[node]?.[name] ?? 0);
       if (more === 0) continue;
       throw new InvariantViolation('I12 silence', `n${node}: ${name} grew by ${more} in a cluster at rest`);

@@ -9,6 +9,7 @@ import { decodeEntry, KIND } from '../../../packages/node/src/commands/streams/s
 import { textOfId } from '../../../packages/node/src/rdb/stream-elements.ts';
 import type { Acknowledgements } from '../acknowledgements.ts';
 import type { History } from '../history.ts';
+import { examined } from '../examined.ts';
 import { InvariantViolation } from '../invariant.ts';
 import { EVENT } from '../scheduler.ts';
 import { isOk, type Reply, type Result, textOf } from '../workloads/kind.ts';
@@ -71,9 +72,11 @@ export function entriesAreDelivered({ streams }: History, state: FinalState, ack
         new InvariantViolation('I44 stream entries', `${job} ${text}, and is stored as [${ids.join(', ')}]`, key);
       if (ids.length > (result === 'failed' ? 0 : 1)) throw wrong(`has the outcome ${id ?? result}`);
       if (id === undefined || acknowledgements.disksLostSince(endMs) >= state.cluster.settings.w) continue;
+      examined('I44 entries');
       if (jobsById.has(id)) throw wrong(`got ${id}, as did ${jobsById.get(id)}`);
       jobsById.set(id, job);
       if (ids[0] !== id && !streams.deleted.has(job)) throw wrong(`got ${id}`);
+      examined('I45 entries');
       if (!streams.delivered.has(job))
         throw new InvariantViolation('I45 consumer groups', `no consumer got ${job}, which has the ID ${id}`, key);
     }

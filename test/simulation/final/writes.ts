@@ -1,6 +1,7 @@
 /** Of each write: what was acknowledged is there, or superseded by what had seen it; and what was superseded is not. */
 import { type DottedRecord, type DottedValue, formatDot } from '@kvd/replication';
 import { isSame, supersededBy, type WriteRecord } from '../history.ts';
+import { examined } from '../examined.ts';
 import { InvariantViolation } from '../invariant.ts';
 import { hasLost, isLastWriteWins } from '../last-write-wins.ts';
 import type { FinalState } from './state.ts';
@@ -35,6 +36,7 @@ function checkKept(
       write.key,
     );
   };
+  examined('I4 acknowledged writes');
   if (record === undefined) return lost('is lost: nobody has a record');
   if (write.context !== undefined && !record.context.includes(write.context)) {
     lost(`was acknowledged with ${write.context}, the owners have ${record.context}`);
@@ -69,6 +71,7 @@ export function noFalseSiblings({ history, byKey }: FinalState): void {
       const superseded = supersededBy(write);
       if (superseded === undefined) continue;
       for (const value of record.values) {
+        examined('I5 superseding writes');
         const own = write.births.some(({ dot }) => isSame(dot, value.dot));
         if (
           own ||

@@ -4,6 +4,7 @@
  *
  * What is returned is compared with what was ever asked for that value, by the time that the answering node goes by.
  */
+import { examined } from '../examined.ts';
 import { InvariantViolation } from '../invariant.ts';
 import type { DrawContext, Step, WorkloadKind } from './kind.ts';
 import { isOk, oneCommand, textOf } from './kind.ts';
@@ -36,6 +37,7 @@ function readExpiring(step: Step, key: string): void {
 
 function checkNotDue(step: Step, key: string, value: string, askedMs: number): void {
   const dueMs = step.history.latestDeadline(key, value);
+  if (dueMs !== undefined) examined('I22 reads of values with deadlines');
   if (dueMs === undefined || askedMs < dueMs) return;
   const message = `${value.slice(0, 24)} was returned at ${askedMs} by the answering node's clock; all its deadlines are at ${dueMs} or before`;
   throw new InvariantViolation('I22 expiry', message, key);

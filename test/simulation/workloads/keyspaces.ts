@@ -3,6 +3,7 @@
  * change on disk (I25); that all come to one table is checked at the end.
  */
 import type { Holdings } from '../holdings.ts';
+import { examined } from '../examined.ts';
 import { InvariantViolation } from '../invariant.ts';
 import type { DrawContext, Reply, Step, WorkloadKind } from './kind.ts';
 import { isOk, textOf } from './kind.ts';
@@ -41,6 +42,7 @@ function checkHolders(before: readonly Holdings[], now: readonly Holdings[], pre
     const line = holdings.table.durable.entries.find(
       (entry) => Buffer.from(entry.prefix).toString('latin1') === prefix,
     );
+    examined('I25 acknowledged changes');
     if ((line?.version ?? 0) >= version) continue;
     const message = `version ${version} of ${prefix} was said to be on the disk of n${node}, which has ${line?.version ?? 0}`;
     throw new InvariantViolation('I25 keyspaces', message);

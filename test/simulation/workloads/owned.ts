@@ -32,9 +32,9 @@ function askOneByOne(
       if (isUnknown(reply)) return step.end(reply);
       if (!isError(reply) || textOf(reply).includes('WRONGTYPE')) {
         const wanted = compare(command, reply);
-        if (isPromised && wanted !== undefined) {
-          const text = `${log.slice(-12).join('; ')}: expected ${wanted}`;
-          history.oddReplies.push({ key, atMs: step.nowMs(), text });
+        if (isPromised) {
+          const text = wanted === undefined ? undefined : `${log.slice(-12).join('; ')}: expected ${wanted}`;
+          history.ownReplies.push({ key, atMs: step.nowMs(), text });
           return step.end(reply);
         }
       }

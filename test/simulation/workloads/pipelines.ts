@@ -16,7 +16,7 @@ const ROUNDS = 5;
 const LOOKS_MAX = 40;
 
 interface Race {
-  readonly invariant: string;
+  readonly invariant: 'I37 order' | 'I38 one moment';
   readonly key: string;
   readonly writes: Commands;
   /** The commands of the look with that number. */
@@ -37,18 +37,21 @@ function race(
 ): void {
   let written: Reply | undefined;
   let wrong: string | undefined;
+  let hasLooked = false;
   let open = 2;
   const finish = (): void => {
     if (--open > 0) return;
     const replies = written as Reply;
     if (hasSucceeded(replies)) {
       if (areOwnWrong?.(replies)) wrong = `the writer got ${textOf(replies)}`;
-      if (wrong !== undefined) step.history.anomalies.push({ invariant, key, atMs: step.nowMs(), text: wrong });
+      if (wrong !== undefined || hasLooked)
+        step.history.races.push({ invariant, key, atMs: step.nowMs(), text: wrong });
     }
     step.end(replies);
   };
   const lookAgain = (number: number): void =>
     step.pipeline(Number(reader), look(number), (replies) => {
+      hasLooked ||= hasSucceeded(replies);
       if (hasSucceeded(replies) && isWrong(replies.at(-1) as RespValue))
         wrong ??= `${look(number)
           .map((command) => command.join(' '))

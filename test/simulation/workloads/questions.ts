@@ -3,6 +3,7 @@
  * keeps (I31): a walk over its records would hold up everybody else, and a node that stands still is called unreachable.
  */
 import { entriesWalked } from '../engine-tap.ts';
+import { examined } from '../examined.ts';
 import { InvariantViolation } from '../invariant.ts';
 import type { WorkloadKind } from './kind.ts';
 
@@ -21,6 +22,7 @@ export const QUESTION_KINDS: readonly WorkloadKind[] = [
       step.call(String(question).split(' '), (reply) => step.end(reply));
       // What follows in other turns is not seen here: at a node that stands still, or of other nodes.
       const walked = entriesWalked() - before;
+      examined('I31 questions');
       if (walked <= WALKED_MAX) return;
       throw new InvariantViolation(
         'I31 kept numbers',

@@ -3,6 +3,7 @@
  * ended, must have been returned: the R owners that a page is read from are then sure to have one of them.
  */
 import { slotOf } from '@kvd/ring';
+import { examined } from '../examined.ts';
 import { InvariantViolation } from '../invariant.ts';
 import { addressOfName, isOfKind, keyOfName } from '../key-names.ts';
 import { isOk, type Reply, type Step, type WorkloadKind } from './kind.ts';
@@ -55,6 +56,7 @@ function scanAll(step: Step, count: number): void {
   const finish = (reply: Reply): void => {
     const after = certainKeys(step);
     for (const [key, generation] of before) {
+      if (after.get(key) === generation) examined('I23 keys during a scan');
       if (found.has(key) || after.get(key) !== generation) continue;
       throw new InvariantViolation('I23 scan', 'the key was there throughout a SCAN, which has not returned it', key);
     }

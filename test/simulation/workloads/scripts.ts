@@ -39,7 +39,8 @@ export const SCRIPT_KINDS: readonly WorkloadKind[] = [
           endMs: step.nowMs(),
           isFailed: isError(reply) && !isUnknown(reply),
           left: isOk(reply) ? { key: traceKey, trace } : undefined,
-          missed: isStrict && isSeen === '0' ? earlier : undefined,
+          sought: isStrict && isOk(reply) ? earlier : undefined,
+          hasFound: isSeen === '1',
         });
         step.end(reply);
       };
