@@ -84,7 +84,9 @@ test.runIf(reference.isPresent)("RESTORE takes Redis's payload of a stream, and 
   for (const source of [theirs, ours]) {
     const [reply] = (await source.pipeline([['DUMP', 'dumped']])) as [Buffer];
     const payload = reply.subarray(reply.indexOf('\n') + 1, -2);
-    expect(String(await ours.pipeline([['RESTORE', 'dumped', '0', payload, 'REPLACE']]))).toBe('+OK\r\n');
+    // Both restore it: kvd's payload has the format of Redis 7.0, without the active times of consumers.
+    for (const target of [theirs, ours])
+      expect(String(await target.pipeline([['RESTORE', 'dumped', '0', payload, 'REPLACE']]))).toBe('+OK\r\n');
     await compare([
       ['XINFO', 'STREAM', 'dumped', 'FULL', 'COUNT', '0'],
       ['XRANGE', 'dumped', '-', '+'],
