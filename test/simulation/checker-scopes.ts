@@ -9,6 +9,8 @@ import type { Totals } from './totals.ts';
 type Scope = (settings: Settings) => boolean;
 
 export const IDLE_SEEDS_MAX = 10;
+/** A seed with fewer operations counts in part. It may never set a deadline on a key that exists, for example. */
+const OPERATIONS_PER_WORKLOAD = 100;
 
 const always: Scope = () => true;
 /** For a check that a seed draws only at its end. checkers.test.ts still requires it. */
@@ -109,13 +111,20 @@ export const CHECKERS = {
 
 export type Checker = keyof typeof CHECKERS;
 
-export function checkersOf(settings: Settings): readonly string[] {
-  return Object.entries(CHECKERS).flatMap(([name, scope]) => (scope(settings) ? name : []));
+/** For each checker that the seed should give work, how much the seed counts: at most 1. */
+export function weightsOf(settings: Settings, operations: number): Record<string, number> {
+  const weight = Math.min(1, operations / (OPERATIONS_PER_WORKLOAD * settings.workloads.length || 1));
+  return Object.fromEntries(
+    Object.entries(CHECKERS).flatMap(([name, scope]) => (scope(settings) ? [[name, weight]] : [])),
+  );
 }
 
 /** One message for each checker that has failed to examine anything. */
 export function idleCheckers({ examined, seedsInScope }: Pick<Totals, 'examined' | 'seedsInScope'>): readonly string[] {
   return Object.entries(seedsInScope)
     .filter(([name, seeds]) => seeds >= IDLE_SEEDS_MAX && !examined[name])
-    .map(([name, seeds]) => `the checker "${name}" has examined nothing in ${seeds} seeds that should give it work`);
+    .map(
+      ([name, seeds]) =>
+        `the checker "${name}" has examined nothing in at least ${Math.floor(seeds)} seeds that should give it work`,
+    );
 }

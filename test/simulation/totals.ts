@@ -1,5 +1,5 @@
 /** What many seeds come to; becomes sim-report.json. */
-import { checkersOf } from './checker-scopes.ts';
+import { weightsOf } from './checker-scopes.ts';
 import { FAULT_KINDS } from './faults/index.ts';
 import { PROBES } from './probes.ts';
 import type { SimulationReport } from './simulator.ts';
@@ -99,8 +99,7 @@ export function addReport(totals: Totals, report: SimulationReport): void {
   addTo(totals.nodes, { [`${settings.nodes} nodes, N=${settings.n}`]: 1 });
   addTo(totals.extremes, Object.fromEntries(settings.extremes.map((name) => [name, 1])));
   addTo(totals.examined, report.examined);
-  if (violation === undefined)
-    return addTo(totals.seedsInScope, Object.fromEntries(checkersOf(settings).map((name) => [name, 1])));
+  if (violation === undefined) return addTo(totals.seedsInScope, weightsOf(settings, operations));
   totals.failures++;
   totals.failed.push({ seed: report.seed, invariant: violation.invariant, message: violation.message });
 }
