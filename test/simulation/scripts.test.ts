@@ -51,6 +51,15 @@ describe('in a cluster of three', () => {
   });
   afterEach(() => scenario.end());
 
+  test("a user's scripts share no heap with another's, at the entry node or at the coordinator", async () => {
+    await say(third, 'ACL', 'SETUSER', 'ann', 'on', '>secret', '+@all', '~*');
+    const ann = scenario.connect(third);
+    await ann(['AUTH', 'ann', 'secret']);
+    expect(await ann(['EVAL', `return #'${'x'.repeat(200_000)}'`, '1', 'o{t}'])).toBe(200_000);
+    for (const machine of [first, third])
+      expect(Number(await say(machine, 'EVAL', 'collectgarbage() return gcinfo()', '0'))).toBeLessThan(100);
+  });
+
   test('a loaded script outlives its node, and a restart of each node in turn', async () => {
     const digest = await say(third, 'SCRIPT', 'LOAD', 'return 7');
     for (const machine of [third, first, second]) await restart(machine);

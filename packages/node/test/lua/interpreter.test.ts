@@ -188,9 +188,9 @@ describe('known bugs of Lua 5.1.5', () => {
     expect(run(script)).toBe(':100');
   });
 
-  test('the name of a chunk survives a reader that collects garbage', () => {
-    const reader = "function() collectgarbage() local _ = ('z'):rep(7) return table.remove(parts) end";
-    expect(run(`local parts = {'error("x")'} return select(2, pcall(load(${reader})))`)).toContain('(load):1: x');
+  // Lua's parser calls a reader again after an empty source, while the name of the chunk can still be collected.
+  test('no reader of load runs during parsing', () => {
+    expect(run('local calls = 0 load(function() calls = calls + 1 end) return calls')).toBe(':1');
   });
 
   test.each(['nil', 'true', '1', 'type', 'cjson.null', 'coroutine.create(function() end)'])(
