@@ -14,6 +14,7 @@ import {
   type WriteOutcome,
 } from '@kvd/replication';
 import { preferenceList, slotOf } from '@kvd/ring';
+import { TransactionMessages } from '../src/commands/pubsub/transaction-messages.ts';
 import { interpreterFor } from '../src/commands/scripts/script-run.ts';
 import { DEFAULT_CONSISTENCY, resolveConfig } from '../src/settings/config.ts';
 import { Driver } from '../src/requests/driver.ts';
@@ -82,6 +83,7 @@ export class DriverNode {
     });
     const parts = {
       versions: ALL_CURRENT,
+      messages: new TransactionMessages(() => this.entry),
       self,
       incarnation: local.state.incarnation,
       life: local.state.life,

@@ -109,13 +109,16 @@ export function* decodeStream(cursor: RdbCursor, type: number): Generator<RdbEle
 
 /** A group's consumers, and then its pending entries by ID. */
 function* membersOf(cursor: RdbCursor, type: number, group: Buffer): Generator<StreamItem> {
-  const pending = new Map<StreamId, { deliveredAtMs: number; deliveries: bigint; consumer?: Buffer }>();
+  const pending = new Map<string, { deliveredAtMs: number; deliveries: bigint; consumer?: Buffer }>();
   cursor.repeat(() => {
-    pending.set(idAt(cursor.bytes(ID_BYTES)), { deliveredAtMs: cursor.timeMs(), deliveries: cursor.bigLength() });
+    pending.set(cursor.bytes(ID_BYTES).toString('latin1'), {
+      deliveredAtMs: cursor.timeMs(),
+      deliveries: cursor.bigLength(),
+    });
   });
   const readIdsOf = (consumer: Buffer): void =>
     cursor.repeat(() => {
-      const owned = pending.get(idAt(cursor.bytes(ID_BYTES)));
+      const owned = pending.get(cursor.bytes(ID_BYTES).toString('latin1'));
       if (owned === undefined) throw corrupted();
       owned.consumer = consumer;
     });
@@ -133,9 +136,9 @@ function* membersOf(cursor: RdbCursor, type: number, group: Buffer): Generator<S
       yield { kind: 'consumer', group, consumer: NO_CONSUMER, seenAtMs: 0 };
     readIdsOf(NO_CONSUMER);
   }
-  for (const [id, { consumer, deliveredAtMs, deliveries }] of pending) {
+  for (const [bytes, { consumer, deliveredAtMs, deliveries }] of pending) {
     if (consumer === undefined) throw corrupted();
-    yield { kind: 'pending', group, id, consumer, deliveredAtMs, deliveries };
+    yield { kind: 'pending', group, id: idAt(Buffer.from(bytes, 'latin1')), consumer, deliveredAtMs, deliveries };
   }
 }
 

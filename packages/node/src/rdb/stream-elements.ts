@@ -8,6 +8,7 @@
 import { Buffer } from 'node:buffer';
 import { badRdb, type RdbElement } from './rdb-format.ts';
 
+/** Never a key of a Map or Set: V8 hashes only the low 64 bits of a bigint, and most IDs have the sequence 0. */
 export type StreamId = bigint;
 
 export const ID_BYTES = 16;

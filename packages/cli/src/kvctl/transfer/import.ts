@@ -147,6 +147,7 @@ class Import {
     try {
       this.#tell({ phase: 'snapshot' }, "waiting for the source's snapshot");
       const snapshot = await follower.start();
+      this.#tell({ phase: 'loading' }, `loading ${(snapshot ?? source).keyCount} keys`);
       const load = await (snapshot
         ? this.#load(snapshot, { check: () => follower.check() })
         : this.#copyAll(follower, source));

@@ -81,7 +81,12 @@ export const xtrim: Run = (transaction, args) => {
 export const xdel: Run = (transaction, args) => {
   const stream = new Stream(transaction, args[1]);
   if (!stream.exists) return 0;
-  const ids = new Set(args.slice(2).map((argument) => idOf(argument)));
+  const ids = new Map(
+    args
+      .slice(2)
+      .map((argument) => idOf(argument))
+      .map((id) => [String(id), id]),
+  ).values();
   const found = [...ids].flatMap((id) => stream.entriesAt(id)).filter(({ name }) => stream.collection.remove(name));
   const maxDeletedId = found.reduce((most, { id }) => greater(most, id), 0n);
   if (maxDeletedId > stream.counters.maxDeletedId) stream.setCounters({ ...stream.counters, maxDeletedId });
