@@ -8,7 +8,9 @@ import { EXIT_CODES } from '../../exit-codes.ts';
 import { printable } from '../../output.ts';
 import type { Connection, ConnectionTarget } from '../connection.ts';
 import { type CommandContext, print } from '../context.ts';
+import { idOf } from '../transfer/key-data.ts';
 import { Loader } from '../transfer/loader.ts';
+import { markersOf } from '../transfer/loading-marker.ts';
 import { SelectedKeys } from './selected-keys.ts';
 import { type BackupStore, bytesOf, filesOf, type Manifest } from './store.ts';
 import { fileProblems } from './verification.ts';
@@ -49,7 +51,12 @@ export async function restore(
     return problems.length === 0 ? EXIT_CODES.ok : EXIT_CODES.failed;
   }
   const settings = await restoreSettings(context.connection, reader, options);
-  const { failures, uncertain, ...counts } = await load(keys, target, options);
+  const { failures, uncertain, ...counts } = await load(
+    keys,
+    new Set(Array.from(reader.incompleteKeys(), idOf)),
+    target,
+    options,
+  );
   const failed = [
     ...selected.unmatched(),
     ...settings.problems,
@@ -110,8 +117,10 @@ function* tracked(keys: Iterable<StoredKey>, steps: Steps): Generator<StoredKey>
   steps[Symbol.dispose]();
 }
 
+/** The keys whose ids are in `incomplete` get their marker back, so that later tools report them too. */
 async function load(
   keys: Iterable<StoredKey>,
+  incomplete: ReadonlySet<string>,
   target: ConnectionTarget,
   { replaces }: RestoreOptions,
 ): ReturnType<Loader['finish']> {
@@ -121,10 +130,10 @@ async function load(
       // A sibling that has expired since is written too, so that it hides the older ones as it did.
       const lifetime = (atMs: number | undefined) =>
         atMs === undefined ? [] : ['PX', `${Math.max(1, atMs - Date.now())}`];
-      await loader.add(
-        data,
-        data.laterSiblings.map(({ value, expiresAtMs }) => ['KVD.PUT', data.key, value, ...lifetime(expiresAtMs)]),
-      );
+      await loader.add(data, [
+        ...data.laterSiblings.map(({ value, expiresAtMs }) => ['KVD.PUT', data.key, value, ...lifetime(expiresAtMs)]),
+        ...(incomplete.has(idOf(data)) ? [['SET', markersOf(data.key)[0], data.key]] : []),
+      ]);
     }
     return await loader.finish();
   } finally {

@@ -111,8 +111,9 @@ it.each(['spread', 'single-slot'])('every tool names a half-written key of a %s 
     await channel.send(['FLUSHALL']);
     const { exitCode, output } = await kvctl('restore', directory, ...flags);
     expect([exitCode, String(output)]).toEqual([1, expect.stringMatching(/key list .* may be incomplete/)]);
-    expect(await channel.sendAll([['LLEN', 'list'], ['DBSIZE']])).toEqual([1000, 1]);
+    expect([await channel.send(['LLEN', 'list']), (await kvctl('status')).exitCode]).toEqual([1000, 1]);
   }
+  expect(await load([list(1600)], 'keep')).toMatchObject({ written: 1 });
   expect((await kvctl('status')).exitCode).toBe(0);
 });
 
