@@ -83,4 +83,5 @@ test('collections beyond the limit of one write go to kvd and back', async () =>
   const disturbed = kvd.send(['RESTORE', 'list', '0', payload]).catch(String);
   await other.send(['BLPOP', 'list', '0']);
   expect(await disturbed).toMatch(/another client wrote the key.*only a part/);
+  expect((await cluster.kvctl(3, 'status')).output).toContain('key list of database 0 is incomplete');
 });

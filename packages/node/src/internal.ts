@@ -1,4 +1,4 @@
 /** What other kvd packages need from the node. Any release may change or remove these exports. */
 export { chunksOf, commandsToAdd, textOfScore } from './rdb/value-commands.ts';
 export { FORMAT_FILE, parseFormat } from './shard/directory-format.ts';
-export { LOADING_PREFIX } from './keyspaces/loading-markers.ts';
+export { LOADING_PREFIX, loadingMarkerOf } from './keyspaces/loading-markers.ts';

@@ -1,6 +1,5 @@
 /** While a large key is written in chunks, a marker key says that it is incomplete. The marker's value is that key. */
-import { createHash } from 'node:crypto';
-import { LOADING_PREFIX } from '@kvd/node/internal';
+import { LOADING_PREFIX, loadingMarkerOf } from '@kvd/node/internal';
 import { ErrorReply } from '../wire.ts';
 import type { Channel } from './channel.ts';
 
@@ -10,8 +9,8 @@ const DIGEST_LENGTH = 64;
 
 /** The marker to write, and the one that release 0.2.0 may have left. */
 export function markersOf(key: Buffer): readonly [current: string, old: string] {
-  const digest = createHash('sha256').update(key).digest('hex');
-  return [LOADING_PREFIX + digest, MARKER_PREFIX + digest];
+  const marker = loadingMarkerOf(key);
+  return [marker, MARKER_PREFIX + marker.slice(-DIGEST_LENGTH)];
 }
 
 export function isMarker(key: Buffer): boolean {

@@ -2,11 +2,13 @@
  * RESTORE key ttl payload [REPLACE] [ABSTTL] [IDLETIME seconds] [FREQ frequency].
  *
  * A collection that is too large for one write is built in steps by the entry node, which checks the whole payload first.
- * Each step watches the key, so OK means that the key holds the payload and nothing else.
+ * Each step watches the key, so OK means that the key holds the payload and nothing else. A key that is left incomplete
+ * keeps its loading marker.
  */
 import { Buffer } from 'node:buffer';
 import { KEY_TYPES, partAddress } from '@kvd/replication';
 import { addressIn } from '../../keyspaces/database-layout.ts';
+import { loadingMarkerOf } from '../../keyspaces/loading-markers.ts';
 import { buildDumpPayload } from '../../rdb/payload-builder.ts';
 import type { RdbElement } from '../../rdb/rdb-format.ts';
 import { elementOfItem } from '../../rdb/stream-elements.ts';
@@ -21,7 +23,7 @@ import { int64Of, optionName, SYNTAX } from '../common/arguments.ts';
 import { expiryTime, TIME_UNITS } from '../common/expiry-options.ts';
 import { replyOfError } from '../common/reply-errors.ts';
 import { withSteps } from '../common/several-writes.ts';
-import { runThere } from '../execution/at-coordinator.ts';
+import { runOneThere, runThere } from '../execution/at-coordinator.ts';
 import { isTooMuch } from '../execution/in-steps.ts';
 import { MARK_BYTES } from '../streams/stored-form.ts';
 import { write } from './contents.ts';
@@ -104,7 +106,18 @@ function* restoreInSteps(call: Call): Generator<undefined> {
     if (!fitsEngine(partAddress(address, KEY_TYPES.indexOf(value.type), name))) throw new Refused(NAME_TOO_LONG);
     yield;
   }
-  runSteps(withSteps(call), address, stepsOf(call, value));
+  whileMarked(call, key, (done) => runSteps(withSteps(call), address, stepsOf(call, value), done));
+}
+
+/** Replies OK once `work` has called back. If the marker cannot be deleted then, the key is complete all the same. */
+function whileMarked(call: Call, key: Buffer, work: (done: () => void) => void): void {
+  const marker = Buffer.from(loadingMarkerOf(key));
+  const run = (name: string, rest: readonly Buffer[], done: (reply: RespValue) => void): void =>
+    runOneThere(call, { commands: [[Buffer.from(name), marker, ...rest]], keys: [marker], isReadOnly: false }, done);
+  run('SET', [key], (reply) => {
+    if (errorOf(reply) === undefined) work(() => run('DEL', [], () => call.reply(OK)));
+    else call.reply(reply);
+  });
 }
 
 /** The first step is a small RESTORE, which decides about an existing key. */
@@ -124,7 +137,7 @@ function* stepsOf({ args, services }: Call, { type, elements }: RedisValue): Gen
   }
 }
 
-function runSteps(call: Call, address: Buffer, steps: Iterator<Step>): void {
+function runSteps(call: Call, address: Buffer, steps: Iterator<Step>, onComplete: () => void): void {
   const requests = call.via ?? call.services;
   const keys = [call.args[1] as Buffer];
   let context: Uint8Array | undefined;
@@ -140,7 +153,7 @@ function runSteps(call: Call, address: Buffer, steps: Iterator<Step>): void {
   };
   const next = (): void => {
     const step = steps.next();
-    if (step.done) return call.reply(OK);
+    if (step.done) return onComplete();
     const commands = step.value.map((args) => args.map((arg) => (typeof arg === 'string' ? Buffer.from(arg) : arg)));
     const watched = context === undefined ? [] : [{ address, context }];
     const fail = (error: RespValue): void =>
