@@ -2,9 +2,9 @@
 import { CliError } from '../../errors.ts';
 import type { ClusterClient } from './cluster-client.ts';
 import type { Element, KeyData, KeyName } from './key-data.ts';
-import { openList } from './list-reader.ts';
 import { type Ask, elementsOf, withExpiry } from './reply-elements.ts';
 import { streamPages } from './streams.ts';
+import { openValue } from './value-reader.ts';
 
 export interface StoredKey extends Omit<KeyData, 'elements'> {
   /**
@@ -17,8 +17,6 @@ export interface StoredKey extends Omit<KeyData, 'elements'> {
 type Pages = StoredKey['pages'];
 
 const PAGE_KEYS = 500;
-const PAGE_ELEMENTS = 500;
-const SCANS = { hash: 'HSCAN', set: 'SSCAN', zset: 'ZSCAN' } as const;
 
 /** Yields each key that exists throughout at least once. */
 export async function* scanCluster(
@@ -71,31 +69,12 @@ async function* untilGone(pages: ReturnType<Pages>): ReturnType<Pages> {
 async function openPages(client: ClusterClient, name: KeyName, type: KeyData['type']): Promise<Pages | undefined> {
   const ask: Ask = (command) => client.command(name.database, command);
   if (type === 'stream') return () => streamPages(ask, name.key);
-  if (type !== 'string' && type !== 'list') return openScan(ask, name.key, type);
-  const values = type === 'list' ? await openList(client, name) : await openString(ask, name.key);
-  if (values === undefined) return undefined;
+  const pages = await openValue(client, name, type);
+  if (pages === undefined) return undefined;
   return async function* () {
-    for await (const page of values()) yield elementsOf(type, page);
-  };
-}
-
-async function openString(ask: Ask, key: Buffer): Promise<(() => Buffer[][]) | undefined> {
-  const value = (await ask(['GET', key])) as Buffer | null;
-  return value === null ? undefined : () => [[value]];
-}
-
-async function openScan(ask: Ask, key: Buffer, type: keyof typeof SCANS): Promise<Pages | undefined> {
-  const pageAt = async (from: string): Promise<{ readonly cursor: string; readonly elements: readonly Element[] }> => {
-    const [next, items] = (await ask([SCANS[type], key, from, 'COUNT', `${PAGE_ELEMENTS}`])) as [Buffer, Buffer[]];
-    const elements = elementsOf(type, items);
-    return { cursor: String(next), elements: type === 'hash' ? await withExpiry(ask, key, elements) : elements };
-  };
-  const first = await pageAt('0');
-  if (first.elements.length === 0 && first.cursor === '0') return undefined;
-  return async function* () {
-    for (let page = first; ; page = await pageAt(page.cursor)) {
-      yield page.elements;
-      if (page.cursor === '0') return;
+    for await (const items of pages()) {
+      const elements = elementsOf(type, items);
+      yield type === 'hash' ? await withExpiry(ask, name.key, elements) : elements;
     }
   };
 }

@@ -180,6 +180,8 @@ class Import {
   }
 
   #verify(source: Source, only?: readonly KeyName[]): Promise<Verification> {
+    if (this.#options.mode === 'follow' && only === undefined)
+      this.#tell({ phase: 'comparing' }, 'comparing both sides');
     this.#job.begin(only?.length ?? source.keyCount, 'keys compared');
     return verify(source, this.#client, (count) => this.#job.advance(count), only);
   }

@@ -4,6 +4,16 @@ import type { Element, KeyData } from './key-data.ts';
 
 export type Ask = (command: Command) => Promise<unknown>;
 
+/** The command that reads a whole value. */
+export const READS: Readonly<Record<KeyData['type'], (key: Buffer) => Command>> = {
+  string: (key) => ['GET', key],
+  list: (key) => ['LRANGE', key, '0', '-1'],
+  set: (key) => ['SMEMBERS', key],
+  zset: (key) => ['ZRANGE', key, '0', '-1', 'WITHSCORES'],
+  hash: (key) => ['HGETALL', key],
+  stream: (key) => ['XINFO', 'STREAM', key, 'FULL', 'COUNT', '0'],
+};
+
 const NOTHING = Buffer.alloc(0);
 
 /** `items`: values; members; or fields or members that alternate with their values or scores. */

@@ -7,7 +7,7 @@ import { ErrorReply } from '../wire.ts';
 import type { Command } from './channel.ts';
 import { type KeyName, STRING_BYTES_MAX } from './key-data.ts';
 import type { RedisNode, RedisServers } from './redis-servers.ts';
-import { type Ask, elementsOf, withExpiry } from './reply-elements.ts';
+import { type Ask, elementsOf, READS, withExpiry } from './reply-elements.ts';
 import { type SourceKey, sourceKeyOf, unsupported } from './source.ts';
 import { elementsOfFullInfo } from './streams.ts';
 
@@ -19,14 +19,6 @@ export interface KeyCopy extends KeyName {
   readonly at?: { readonly node: RedisNode; readonly offset: number };
 }
 
-const READS: Readonly<Record<ValueType, (key: Buffer) => Command>> = {
-  string: (key) => ['GET', key],
-  list: (key) => ['LRANGE', key, '0', '-1'],
-  set: (key) => ['SMEMBERS', key],
-  zset: (key) => ['ZRANGE', key, '0', '-1', 'WITHSCORES'],
-  hash: (key) => ['HGETALL', key],
-  stream: (key) => ['XINFO', 'STREAM', key, 'FULL', 'COUNT', '0'],
-};
 const NO_SUCH_KEY = -2;
 
 /** For a reply of TYPE: what kvd cannot store, in words. Undefined for the types that it has. */

@@ -71,3 +71,18 @@ it("a group that is destroyed meanwhile does not take the stream's entries along
   const kinds = (await readWhile('XGROUP DESTROY k g')).map((element) => itemOfElement(element).kind);
   expect(kinds).toEqual(['group', 'entry', 'counters']);
 });
+
+it('a set that is replaced meanwhile is not mixed with its successor', async () => {
+  const members = Array.from({ length: 1100 }, (_, i) => `${1000 + i}`);
+  await say('SADD k', ...members);
+  await say('SADD {k}next other');
+  expect((await readWhile('COPY {k}next k REPLACE')).map(({ name }) => `${name}`)).toEqual(members);
+});
+
+it('a page that ends after a large member still has its score', async () => {
+  const numbers = Array.from({ length: 1010 }, (_, i) => i);
+  await say('ZADD k', ...numbers.flatMap((i) => [`${i}`, `${i}`.padEnd(i < 20 ? 60_000 : 1)]));
+  expect((await readWhile('ZPOPMIN k')).map(({ name, score }) => [Number(name), score])).toEqual(
+    numbers.map((i) => [i, i]),
+  );
+});
