@@ -328,7 +328,7 @@ export const MUTANTS: readonly Mutant[] = [
       },
     ],
     foundBy: ['I24', 'I11'],
-    seed: 5,
+    seed: 39,
     flags: '--workloads registers,flushes --nodes 4 --drills='.split(' '),
   },
   {

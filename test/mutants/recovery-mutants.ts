@@ -86,7 +86,7 @@ export const RECOVERY_MUTANTS: readonly Mutant[] = [
       },
     ],
     foundBy: ['I35'],
-    seed: 24,
+    seed: 2,
     flags: ['--nodes', '3', '--workloads', 'swaps', ...PAUSES],
   },
   {
