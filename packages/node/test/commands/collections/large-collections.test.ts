@@ -60,7 +60,6 @@ beforeAll(async () => {
 test.each([
   ['COPY', 'l', '{l}2'],
   ['RENAME', 'l', '{l}2'],
-  ['DUMP', 'l'],
   ['LTRIM', 'l', '1', '70000'],
 ])('%s is refused before anything is read or written', (...words) => {
   const { cursor } = node.engine;
@@ -88,7 +87,7 @@ test('keys whose copies would take too much memory are refused, however few part
       operation: { ...operation, type: 'commands', isReadOnly: false, watched: [] },
     });
     small.settle();
-    return told.events.join();
+    return /take keys of at most/.test(String(told.result?.value)) ? 'error reply' : told.events.join();
   };
   const fields = (count: number): string[] =>
     Array.from({ length: count }, (_, i) => [`f${i}`, 'v'.repeat(5000)]).flat();
@@ -99,9 +98,9 @@ test('keys whose copies would take too much memory are refused, however few part
   for (const words of [
     ['RENAME', 'h', '{h}5'],
     ['COPY', 'h', '{h}5'],
-    ['DUMP', 'h'],
   ])
     expect(tell(words)).toBe('failed rejected');
+  expect(tell(['DUMP', 'h'])).toBe('error reply');
   run('HSET', '{l}h', ...fields(25));
   const dumped = begin([['DUMP', '{l}h']]);
   const [told] = sequenceResults(dumped.result as OperationResult);
