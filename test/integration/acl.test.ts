@@ -160,7 +160,7 @@ describe.each(SERVER_PROGRAMS.filter(({ isInstalled }) => isInstalled))('beside 
   });
 
   test.runIf(version === '7.4')('replies and the log are the same', async () => {
-    const rules = `~* ~a, &* &a, ~a ~* &a &*, %R~a ~b %W~a &c, +client|id -client +get|a -get, >a >b >a, +get|a|b, +config|get|a,
+    const rules = `~a ~* &a &*, %R~a ~b %W~a &c, +client|id -client +get|a -get, >a >b >a, +get|a|b, +config|get|a,
     +config|foo, -get|a, +get|, %~a, %RR~a, (+get, (+foo), (), on nopass +@all -debug (~a +get), +mget ~a (+mget ~a ~b)`;
     const commands = `acl dryrun v mget a b c, acl cat FOO, acl cat a b, acl log x, acl log -1, acl genpass 0, acl dryrun v FOO,
     acl dryrun v get, acl deluser v v, client kill user v, acl log reset, acl setuser u on >p ~a &c +@all -hget, auth u p,

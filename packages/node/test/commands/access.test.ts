@@ -201,6 +201,10 @@ describe('rules from Redis and Valkey', () => {
     expect(admin.ask(`ACL SETUSER app +${line.split(' ')[0]}`, `ACL DRYRUN app ${line}`)).toBe('+OK +OK');
   });
 
+  test('a pattern after * is accepted, as in earlier releases', () => {
+    expect(userWith('+get ~* ~a &* &a').ask('GET other')).not.toMatch(/^-/);
+  });
+
   test('db= confines a user to its databases', () => {
     const client = userWith('~* +@all db=1 (~* +strlen db=0)');
     for (const line of [

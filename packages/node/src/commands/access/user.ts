@@ -130,7 +130,6 @@ function withRight(selector: Selector, written: string): Selector {
   if (kind === undefined || pattern === undefined || hasSpace(pattern)) throw new BadRule('Syntax error');
   checkedPattern(Buffer.from(pattern, 'latin1'));
   if (kind !== '&') return { ...selector, keys: withKeys(selector.keys, kind, pattern) };
-  if (pattern !== '*' && selector.channels.includes('*')) throw afterAll('channels', 'channels');
   return { ...selector, channels: [...new Set([...selector.channels, pattern])] };
 }
 
@@ -149,7 +148,6 @@ function databasesOf(rule: string): Selector['databases'] {
 }
 
 function withKeys(keys: readonly KeyPattern[], kind: string, pattern: string): readonly KeyPattern[] {
-  if (`${kind}${pattern}` !== '~*' && keys.some(isAllKeys)) throw afterAll('keys', 'patterns');
   const at = keys.findIndex((each) => each.pattern === pattern);
   const letters = kind === '~' ? 'RW' : `${kind.toUpperCase()}${keys[at]?.access ?? ''}`;
   const access = `${letters.includes('R') ? 'R' : ''}${letters.includes('W') ? 'W' : ''}` as KeyPattern['access'];
@@ -158,13 +156,6 @@ function withKeys(keys: readonly KeyPattern[], kind: string, pattern: string): r
 
 function isAllKeys({ pattern, access }: KeyPattern): boolean {
   return pattern === '*' && access === 'RW';
-}
-
-/** Whoever adds a pattern after `*` probably expects it to narrow the rights. */
-function afterAll(what: 'keys' | 'channels', items: string): BadRule {
-  return new BadRule(
-    `Adding a pattern after the * pattern (or the 'all${what}' flag) is not valid and does not have any effect. Try 'reset${what}' to start with an empty list of ${items}`,
-  );
 }
 
 function withCommand(rules: readonly string[], written: string): readonly string[] {
