@@ -5,10 +5,11 @@
 import { configDefaults, defineConfig, type TestProjectInlineConfiguration } from 'vitest/config';
 import { BaseSequencer, type TestSpecification } from 'vitest/node';
 
-/** The tests with real processes that `npm test` runs: a cluster that loses a node, and the README's commands. */
-const SMOKE = ['test/integration/node-death.test.ts', 'test/integration/readme.test.ts'];
+/** The tests with real processes that `npm test` runs: the README's commands, on a real cluster. */
+const SMOKE = ['test/integration/readme.test.ts'];
 /** Long files outside test/integration. */
 const SLOW = [
+  'packages/cli/test/kvctl/transfer/loader.test.ts',
   'packages/cli/test/kvd/db/commands.test.ts',
   'packages/level/test/abstract-level.test.ts',
   'packages/lsm/test/crash.test.ts',
@@ -16,11 +17,19 @@ const SLOW = [
   'packages/lsm/test/full-tmpfs.test.ts',
   'packages/lsm/test/large-values.test.ts',
   'packages/lsm/test/quarantine.test.ts',
+  'packages/lsm/test/range-deletes.test.ts',
+  'packages/lsm/test/version/features.test.ts',
+  'packages/node/test/background/deleted-collections.test.ts',
+  'packages/node/test/commands/collections/collections.test.ts',
   'packages/node/test/commands/collections/large-collections.test.ts',
   'packages/node/test/commands/greedy-requests.test.ts',
+  'packages/node/test/flush.test.ts',
   'packages/node/test/node.test.ts',
+  'packages/node/test/requests/scan-reader.test.ts',
   'packages/node/test/shard/collection-copies.test.ts',
+  'packages/ring/test/planner.test.ts',
   'test/mutants/caught.test.ts',
+  'test/simulation/checkers.test.ts',
   'test/simulation/collections.test.ts',
   'test/simulation/crash-at-each-message.test.ts',
   'test/simulation/datacenters.test.ts',
