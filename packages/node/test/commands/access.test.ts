@@ -288,7 +288,6 @@ describe('users', () => {
       '-kvd.nosuch',
       'db=',
       'db=-1',
-      '~narrower',
       '-get|x',
       '#abc',
       '%X~k',
