@@ -257,6 +257,12 @@ const cores = wholeNumber(
   'count',
   'how many processes the node has, each with a core to work on, memory and a share of the data of its own',
 );
+const directPort = wholeNumber(
+  1,
+  65_535,
+  'port',
+  'with --cores: first of consecutive ports, one for each process, at which cluster clients save a hop (default: none)',
+);
 const weight = wholeNumber(1, 1000, 'number', 'with --join: how many keys it keeps, beside others of weight 1');
 
 /** `kvd start`: one node. */
@@ -283,6 +289,7 @@ export const nodeSettings = z.strictObject({
   zone: zone.schema.optional().meta({ ...zone.meta }),
   weight: weight.schema.default(1).meta({ ...weight.meta }),
   cores: cores.schema.default(1).meta({ ...cores.meta }),
+  'direct-port': directPort.schema.optional().meta({ ...directPort.meta }),
   'log-level': logLevel.default('info').meta({ ...logLevelMeta }),
   ...sharedSettings,
   'max-memory-bytes': sharedSettings['max-memory-bytes'].meta({
@@ -317,6 +324,7 @@ export const devSettings = z.strictObject({
   replicas: replicas.schema.default('3').meta({ ...replicas.meta }),
   zones: zones.schema.optional().meta({ ...zones.meta }),
   cores: cores.schema.default(1).meta({ ...cores.meta, description: 'how many processes each node has' }),
+  'direct-port': directPort.schema.optional().meta({ ...directPort.meta }),
   host: host.schema.default('127.0.0.1').meta({ ...host.meta }),
   port: basePort.schema.default(7379).meta({ ...basePort.meta }),
   data: parent.schema.default('./data').meta({ ...parent.meta }),

@@ -10,6 +10,7 @@ import type { Ring } from '@kvd/ring';
 import type { Phase } from './admin/http.ts';
 import type { MetricSources } from './admin/metrics.ts';
 import { type NodeConfig, resolveConfig } from './settings/config.ts';
+import { announcePort } from './commands/cluster/cluster-ports.ts';
 import { takeSettings } from './commands/server/config.ts';
 import { keysHere } from './commands/server/info.ts';
 import { Access } from './settings/access.ts';
@@ -273,6 +274,7 @@ export class KvdNode {
     throwIfStopped(this.#context);
     const driver = new Driver(parts);
     this.#running.driver = driver;
+    announcePort(driver.messaging.broker, this.config.announcedPort);
     parts.stable.adopt(this.#outdatedBy);
     this.#running.services = new Entry(parts, driver, () => nodeStats(driver, this.#running, this.#startedMs));
     engine.onFailure((error) => {

@@ -142,15 +142,14 @@ export function parseLocation(value: unknown): Location {
   };
 }
 
-/** The reply names owners by address; `members` maps addresses to names. */
-export function parseShards(reply: unknown, members: readonly Pick<MemberStatus, 'id' | 'host' | 'port'>[]): SlotRun[] {
+/** The reply has the 40-digit ids of the owners; `names` maps them to names. An unknown owner is shown by its address. */
+export function parseShards(reply: unknown, names: ReadonlyMap<string, string>): SlotRun[] {
   if (!Array.isArray(reply)) throw badReply('a list of shards');
-  const names = new Map(members.map(({ id, host, port }) => [`${host}:${port}`, id]));
   const runs = reply.map(fieldsOf).flatMap(({ slots, nodes }): SlotRun[] => {
     if (!Array.isArray(slots) || !Array.isArray(nodes)) throw badReply('a shard');
     const row = nodes.map(fieldsOf).map((node) => {
       const address = `${textOf(node['ip'] as Reply)}:${numberField(node, 'port')}`;
-      return names.get(address) ?? address;
+      return names.get(textOf(node['id'] as Reply)) ?? address;
     });
     return slots.flatMap((from, i) => (i % 2 === 0 ? [{ from: Number(from), to: Number(slots[i + 1]), row }] : []));
   });

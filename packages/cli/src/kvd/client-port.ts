@@ -2,6 +2,8 @@
  * The port for clients of a node of several cores. This process accepts the connections and deals them out: each goes
  * to the core that has fewest. The kernel could do that (SO_REUSEPORT), but at random: of 50 connections one of two
  * cores would often get 30.
+ *
+ * The direct ports of the cores are accepted here too, so that client ids are unique within the node.
  */
 import { createServer, type Server, type Socket } from 'node:net';
 import { formatAddress } from '../address.ts';
@@ -14,27 +16,62 @@ interface Core {
   clients: number;
 }
 
+interface DirectPort {
+  readonly id: string;
+  readonly directPort: number | undefined;
+}
+
+interface Place {
+  readonly host: string;
+  readonly port: number;
+  /** The flag that chooses the port. */
+  readonly flag: string;
+}
+
 export class ClientPort {
-  readonly #server: Server;
+  /** Those that listen. */
+  readonly #servers: Server[] = [];
   readonly #cores = new Map<string, Core>();
   /** Connections that wait until a core takes clients: at the start, and when all cores restart. */
   #waiting: Socket[] = [];
 
-  constructor() {
-    // This process reads nothing from the connection; its core handles any error.
-    this.#server = createServer({ pauseOnConnect: true }, (socket) => this.deal(socket.on('error', () => {})));
+  /** Listens on the shared port and on the cores' direct ports, or on none. Rejects with CLI_PORT_IN_USE or CLI_BAD_CONFIG. */
+  async listen(host: string, port: number, cores: readonly DirectPort[] = []): Promise<void> {
+    try {
+      await this.#listen({ host, port, flag: '--port' }, (socket) => this.deal(socket));
+      for (const { id, directPort } of cores) {
+        if (directPort === undefined) continue;
+        await this.#listen({ host, port: directPort, flag: '--direct-port' }, (socket) => this.#giveTo(id, socket));
+      }
+    } catch (error) {
+      this.close();
+      throw error;
+    }
   }
 
-  /** Rejects with CLI_PORT_IN_USE or CLI_BAD_CONFIG. */
-  listen(host: string, port: number): Promise<void> {
+  #listen(place: Place, accept: (socket: Socket) => void): Promise<void> {
+    // This process reads nothing from the connection; its core handles any error.
+    const server = createServer({ pauseOnConnect: true }, (socket) => accept(socket.on('error', () => {})));
     return new Promise((resolve, reject) => {
-      this.#server.once('error', (error: NodeJS.ErrnoException) => reject(listenError(error, host, port)));
-      this.#server.listen({ host, port }, () => {
+      server.once('error', (error: NodeJS.ErrnoException) => reject(listenError(error, place)));
+      server.listen({ host: place.host, port: place.port }, () => {
         // An error of accept concerns that connection only.
-        this.#server.removeAllListeners('error').on('error', () => {});
+        server.removeAllListeners('error').on('error', () => {});
+        this.#servers.push(server);
         resolve();
       });
     });
+  }
+
+  /**
+   * Closes the connection while the core is down, so that the client retries or asks for a new slot map. With another
+   * core, it would take the extra hop for as long as the connection lasts.
+   */
+  #giveTo(id: string, socket: Socket): void {
+    const core = this.#cores.get(id);
+    if (core === undefined) return void socket.destroy();
+    core.clients++;
+    core.give(socket);
   }
 
   /** The core takes connections from now on. */
@@ -57,7 +94,7 @@ export class ClientPort {
   }
 
   close(): void {
-    this.#server.close();
+    for (const server of this.#servers.splice(0)) server.close();
     for (const socket of this.#waiting) socket.destroy();
     this.#waiting = [];
   }
@@ -67,7 +104,7 @@ export class ClientPort {
     let fewest: Core | undefined;
     for (const core of this.#cores.values()) if (fewest === undefined || core.clients < fewest.clients) fewest = core;
     if (fewest === undefined) {
-      if (this.#server.listening && this.#waiting.length < WAITING_MAX) this.#waiting.push(socket);
+      if (this.#servers.length > 0 && this.#waiting.length < WAITING_MAX) this.#waiting.push(socket);
       else socket.destroy();
       return;
     }
@@ -76,14 +113,14 @@ export class ClientPort {
   }
 }
 
-function listenError({ code, message }: NodeJS.ErrnoException, host: string, port: number): CliError {
+function listenError({ code, message }: NodeJS.ErrnoException, { host, port, flag }: Place): CliError {
   if (code === 'EADDRINUSE')
     return new CliError(
       'CLI_PORT_IN_USE',
-      `port ${port} on ${host} is taken by another process; --port chooses another one`,
+      `port ${port} on ${host} is taken by another process; ${flag} chooses another one`,
     );
   return new CliError(
     'CLI_BAD_CONFIG',
-    `cannot listen on ${formatAddress(host, port)}: ${message}; --host and --port choose another`,
+    `cannot listen on ${formatAddress(host, port)}: ${message}; --host and ${flag} choose another`,
   );
 }

@@ -1,6 +1,6 @@
 /**
  * `kvd start --cores N`: one node of N processes, since each works on one core. To the cluster each is a member; to clients and operators they are one
- * node, with one port and one process to stop.
+ * node, with one port and one process to stop. With `--direct-port`, each core also has a client port of its own.
  *
  *   kvd start --cores 2 ─► core 1: a, data DIR             ─► its slots
  *     accepts clients   └► core 2: a.2, data DIR/core-2
@@ -31,6 +31,8 @@ const LINK_BYTES_PER_SECOND_LEAST = 64 * 1024;
 
 export interface PlannedCore {
   readonly id: string;
+  /** The client port of this core alone. */
+  readonly directPort: number | undefined;
   /** Flags of `kvd start`. */
   readonly flags: readonly string[];
 }
@@ -61,6 +63,31 @@ export function refuseIdleWeight({ id, weight, join: joins, 'initial-members': m
   );
 }
 
+/** Throws CliError if `--direct-port` would have no effect, or gives a core a port that it cannot have. */
+export function refuseBadDirectPort(settings: NodeSettings): void {
+  const { 'direct-port': first, cores, port } = settings;
+  if (first === undefined) return;
+  if (cores === 1) {
+    const why = 'with one core, cluster clients reach it directly at --port';
+    throw new CliError('CLI_BAD_CONFIG', `--direct-port needs --cores 2 or more: ${why}`);
+  }
+  const last = first + cores - 1;
+  const refuse = (why: string): never => {
+    const what = `--direct-port ${first} gives the ${cores} cores the ports ${first} to ${last}`;
+    throw new CliError('CLI_BAD_CONFIG', `${what}, ${why}: choose another`);
+  };
+  const overlaps = (from: number): boolean => Math.abs(from - first) < cores;
+  if (last > PORT_MAX) refuse(`but the highest port is ${PORT_MAX}`);
+  if (first <= port && port <= last) refuse('which include --port');
+  if (overlaps(peerPortOf(settings))) refuse('which overlap their peer ports');
+  if (adminPortOf(settings) !== 0 && overlaps(adminPortOf(settings))) refuse('which overlap their admin ports');
+}
+
+/** The admin port of the first core; 0: none. */
+function adminPortOf({ port, 'admin-port': given }: NodeSettings): number {
+  return given ?? (port + ADMIN_PORT_OFFSET > PORT_MAX ? 0 : port + ADMIN_PORT_OFFSET);
+}
+
 /** The names of the cores, as `xCORES` in a member list gives them. */
 export function coreNames(node: string, cores: number): readonly string[] {
   return Array.from({ length: cores }, (_, i) => (i === 0 ? node : `${node}.${i + 1}`));
@@ -68,23 +95,25 @@ export function coreNames(node: string, cores: number): readonly string[] {
 
 /** The cores get the peer ports that `xCORES` in a member list gives them. */
 export function planCores(settings: NodeSettings): readonly PlannedCore[] {
-  const { id: node, data, host, port, cores } = settings;
-  const adminPort = settings['admin-port'] ?? (port + ADMIN_PORT_OFFSET > PORT_MAX ? 0 : port + ADMIN_PORT_OFFSET);
+  const { id: node, data, host, port, cores, 'direct-port': firstDirectPort } = settings;
+  const adminPort = adminPortOf(settings);
   const members =
     settings['initial-members'] ?? `${node}=${formatAddress(host, port)}@${peerPortOf(settings)}x${cores}`;
   return coreNames(node, cores).map((id, i) => {
+    const directPort = firstDirectPort === undefined ? undefined : firstDirectPort + i;
     const flags = plainFlags({
       ...settings,
       cores: undefined,
       id,
       'peer-port': peerPortOf(settings) + i,
       'admin-port': adminPort === 0 ? 0 : adminPort + i,
+      'direct-port': directPort,
       data: coreDirectory(data, i),
       'initial-members': settings.join === undefined ? members : undefined,
       advertise: advertised(settings.advertise, i),
       'link-bytes-per-second': linkShare(settings['link-bytes-per-second'], cores),
     });
-    return { id, flags: [...flags, '--handed'] };
+    return { id, directPort, flags: [...flags, '--handed'] };
   });
 }
 
@@ -114,7 +143,7 @@ export function jsonLine(node: string, line: string): string {
   return JSON.stringify({ level: 'info', time: new Date().toISOString(), event: 'cores', text: line, node });
 }
 
-/** Runs until told to stop. Answers the exit code. Throws CliError when the port for clients is taken. */
+/** Runs until told to stop. Answers the exit code. Throws CliError when a port for clients is taken. */
 export async function startCores(
   settings: NodeSettings,
   { supervised }: { readonly supervised: boolean },
@@ -123,7 +152,7 @@ export async function startCores(
   const { id: node, host, port, data, cores: count } = settings;
   const cores = planCores(settings);
   const clients = new ClientPort();
-  await clients.listen(host, port);
+  await clients.listen(host, port, cores);
   let removeEarlyPidFile: () => void;
   try {
     // Check all cores first: otherwise some would write to their directories while another refuses its own.
@@ -188,7 +217,9 @@ export async function startCores(
       after: startTimer,
       report: (line) => terminal.err(settings['log-format'] === 'json' ? jsonLine(node, line) : line),
       allReady: () => {
-        const line = `${node} ready: RESP ${formatAddress(host, port)}, ${count} cores, peers ${formatAddress(host, peerPortOf(settings))} and up, data ${data}`;
+        const first = settings['direct-port'];
+        const direct = first === undefined ? '' : ` at ports ${first} to ${first + count - 1}`;
+        const line = `${node} ready: RESP ${formatAddress(host, port)}, ${count} cores${direct}, peers ${formatAddress(host, peerPortOf(settings))} and up, data ${data}`;
         tell({ kvd: 'ready', line }, line);
       },
       left: (id) => {

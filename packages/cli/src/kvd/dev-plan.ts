@@ -87,11 +87,12 @@ export function planNode(
   { id, number }: Pick<PlannedNode, 'id' | 'number'>,
   wayIn: Readonly<Record<string, string>>,
 ): PlannedNode {
+  const { 'direct-port': firstDirectPort, cores = 1 } = settings;
   const port = settings.port + number - 1;
   const host = hostOfNode(settings, number);
   const peerPort = port + PEER_PORT_OFFSET;
   // All admin ports are on one address, and a node has one for each core.
-  const firstAdminPort = port + ADMIN_PORT_OFFSET + (number - 1) * ((settings.cores ?? 1) - 1);
+  const firstAdminPort = port + ADMIN_PORT_OFFSET + (number - 1) * (cores - 1);
   const adminPort = firstAdminPort > PORT_MAX ? 0 : firstAdminPort;
   // `join` would drop the `./` that people typed and expect to see again.
   const data = settings.data.startsWith('./') ? `./${join(settings.data, id)}` : join(settings.data, id);
@@ -103,7 +104,8 @@ export function planNode(
     'admin-port': adminPort,
     data,
     ...wayIn,
-    ...(settings.cores !== undefined && settings.cores > 1 && { cores: settings.cores }),
+    ...(cores > 1 && { cores }),
+    ...(firstDirectPort !== undefined && { 'direct-port': firstDirectPort + (number - 1) * cores }),
     'log-level': settings['log-level'],
     ...sharedOf(settings),
   };

@@ -29,9 +29,10 @@ export function createKvdProgram(terminal: Terminal, environment: NodeJS.Process
       });
       const supervised = start.opts()['supervised'] === true;
       const isHanded = start.opts()['handed'] === true;
-      const { refuseIdleWeight, refuseOtherCores, startCores } = await import('./cores.ts');
+      const { refuseBadDirectPort, refuseIdleWeight, refuseOtherCores, startCores } = await import('./cores.ts');
       if (!isHanded) refuseOtherCores(settings);
       if (!isHanded) refuseIdleWeight(settings);
+      if (!isHanded) refuseBadDirectPort(settings);
       if (settings.cores > 1) {
         guardSecrets('kvd start', settings, terminal);
         terminal.exitCode = await startCores(settings, { supervised }, terminal);

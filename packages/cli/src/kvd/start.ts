@@ -118,6 +118,7 @@ function toNodeConfig(settings: NodeSettings): Parameters<typeof startNode>[0] {
     host: settings.host,
     port: settings.port,
     peerPort: peerPortOf(settings),
+    announcedPort: settings['direct-port'] ?? 0,
     dataDirectory: settings.data,
     initialMembers: settings['initial-members'] ?? '',
     join: settings.join ?? '',

@@ -1,3 +1,4 @@
+import { clusterIdOf } from '@kvd/node/internal';
 import { expect, test } from 'vitest';
 import { bulk, resp3 } from './resp-server.ts';
 import { runAlone, runKvctl } from './run-kvctl.ts';
@@ -9,15 +10,11 @@ const members = bulk(
     { ...member, id: 'node-2', port: 2, reachable: false, datacenter: 'us' },
   ]),
 );
+/** With direct ports, which KVD.MEMBERS does not show. */
+const [first, second] = [1, 2].map((i) => ({ id: clusterIdOf(`node-${i}`), ip: 'h', port: 7400 + i }));
 const shards = resp3([
-  { slots: [12_288, 16_383], nodes: [{ ip: 'h', port: 2 }] },
-  {
-    slots: [0, 12_287],
-    nodes: [
-      { ip: 'h', port: 1 },
-      { ip: 'h', port: 2 },
-    ],
-  },
+  { slots: [12_288, 16_383], nodes: [second] },
+  { slots: [0, 12_287], nodes: [first, second] },
 ]);
 
 test('ring shows the share of each member, and its runs when asked', async () => {

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { resolveSettings } from '../../src/config.ts';
-import { jsonLine, planCores, refuseIdleWeight, refuseOtherCores } from '../../src/kvd/cores.ts';
+import { jsonLine, planCores, refuseBadDirectPort, refuseIdleWeight, refuseOtherCores } from '../../src/kvd/cores.ts';
 import { type NodeSettings, nodeSettings } from '../../src/settings.ts';
 
 const settings = (flags: Readonly<Record<string, string>>): NodeSettings =>
@@ -14,6 +14,27 @@ test('each core has a name, a directory and ports of its own, and the port for c
   for (const flag of ['--id a.2 ', '--peer-port 17001', '--admin-port 27001', '--data /d/core-2 ', list])
     expect(second).toContain(flag);
   expect([first, second].every((flags) => flags?.includes('--port 7000 '))).toBe(true);
+});
+
+test('the cores have consecutive direct ports, and none unless asked', () => {
+  const [first, second] = planCores(settings({ cores: '2', directPort: '7400' }));
+  expect([first?.directPort, second?.directPort]).toEqual([7400, 7401]);
+  expect(second?.flags.join(' ')).toContain('--direct-port 7401 ');
+  expect(planCores(settings({ cores: '2' })).flatMap(({ flags }) => flags)).not.toContain('--direct-port');
+});
+
+test.each([
+  ['1', '7400', 'needs --cores 2 or more'],
+  ['4', '65533', 'ports 65533 to 65536, but the highest port is 65535'],
+  ['4', '7376', 'include --port'],
+  ['4', '17382', 'overlap their peer ports'],
+  ['4', '27376', 'overlap their admin ports'],
+])('--cores %s --direct-port %s is refused: %s', (cores, directPort, why) => {
+  expect(() => refuseBadDirectPort(settings({ cores, directPort }))).toThrow(why);
+});
+
+test.each(['7375', '7380', '17383', '27375', '65532'])('four cores may have direct ports from %s', (directPort) => {
+  expect(() => refuseBadDirectPort(settings({ cores: '4', directPort }))).not.toThrow();
 });
 
 test('what the node is given holds for each core, the address that it advertises with the port for peers of that core', () => {

@@ -22,6 +22,11 @@ test('an IPv6 address stands in brackets among the members, and in what to type 
   expect(hints).toContain('  kvctl -h ::1 -p 7379 status');
 });
 
+test('the direct ports of a node follow those of the node before it', () => {
+  const nodes = planNodes(resolveSettings(devSettings, { flags: { cores: '2', directPort: '7400' }, environment: {} }));
+  expect(nodes.map(({ flags }) => flags[flags.indexOf('--direct-port') + 1])).toEqual(['7400', '7402', '7404']);
+});
+
 test('node i has the i-th port, its peers 10000 above, and a folder of its own', () => {
   expect(plan.map(({ id, port, peerPort, data }) => [id, port, peerPort, data])).toEqual([
     ['node-1', 7379, 17_379, './data/node-1'],

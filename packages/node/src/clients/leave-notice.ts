@@ -5,17 +5,19 @@
  * The notice is the push SMIGRATED of Redis's maintenance notifications: docs/reference/protocol.md "Notice of leaving".
  */
 import type { Member, Ring } from '@kvd/ring';
+import { directPortOf } from '../commands/cluster/cluster-ports.ts';
 import { clusterView } from '../commands/cluster/cluster-view.ts';
 import type { NodeServices } from '../requests/services.ts';
 import type { RespValue } from '../resp/value.ts';
 import { addressText } from '../runtime/address.ts';
 
-/** Whether the member's client port is about to close: all of its cores are leaving, and own no slot any more. */
-export function isAboutToLeave(ring: Ring, id: string): boolean {
-  const member = ring.member(id);
-  if (member === undefined || stays(ring, member)) return false;
-  const cores = [id, ...(ring.cores.get(id) ?? [])];
-  return !ring.runs().some(({ row }) => row.some((owner) => cores.includes(owner)));
+/** Whether the change from `before` to `after` is about to close a client port of this node. */
+export function beginsToLeave(services: NodeServices, before: Ring, after: Ring): boolean {
+  const closing = (ring: Ring): number => {
+    const self = ring.member(services.config.id);
+    return self === undefined ? 0 : closingPorts(services, ring, self).length;
+  };
+  return closing(after) > closing(before);
 }
 
 /**
@@ -24,30 +26,42 @@ export function isAboutToLeave(ring: Ring, id: string): boolean {
  */
 export function leaveNotice(services: NodeServices): RespValue | undefined {
   const { ring, nodes, ranges } = clusterView(services);
+  const staying = nodes.filter(({ member, port }) => stays(ring, member, port === member.port ? 'shared' : 'direct'));
   // Clients split an address at its first colon.
-  const able = new Set(
-    nodes.filter(({ member, isReachable }) => isReachable && stays(ring, member) && !member.host.includes(':')),
-  );
+  const able = new Set(staying.filter(({ member, isReachable }) => isReachable && !member.host.includes(':')));
   const [anyone] = able;
   if (anyone === undefined) return undefined;
-  const byAddress = Map.groupBy(ranges, (range) =>
-    addressOf((range.nodes.find((node) => able.has(node)) ?? anyone).member),
+  const byAddress = Map.groupBy(ranges, (range) => {
+    const { member, port } = range.nodes.find((node) => able.has(node)) ?? anyone;
+    return addressText(member.host, port);
+  });
+  // A client heeds one notice of an epoch, so each names all ports that are about to close.
+  const leavers = new Set(
+    ring.members.flatMap((member) =>
+      closingPorts(services, ring, member).map((port) => addressText(member.host, port)),
+    ),
   );
-  // A client heeds one notice of an epoch, so each names all nodes that are about to leave.
-  const leavers = new Set(ring.members.filter(({ id }) => isAboutToLeave(ring, id)).map(addressOf));
   const moves = [...leavers].flatMap((leaver) =>
     [...byAddress].map(([address, slots]) => [leaver, address, slots.map(({ from, to }) => `${from}-${to}`).join(',')]),
   );
   return { kind: 'push', items: ['SMIGRATED', ring.epoch, moves] };
 }
 
-/** Whether some core with the member's client port is still a member when the change under way is done. */
-function stays(ring: Ring, member: Member): boolean {
-  const { change } = ring.near(member.id);
-  if (change === undefined || change.state === 'staged') return true;
-  return change.members.some((other) => addressOf(other) === addressOf(member));
+/** The member's client ports that are about to close: all cores behind them are leaving, and own no slot any more. */
+function closingPorts(services: NodeServices, ring: Ring, member: Member): readonly number[] {
+  const ownsSlots = (ids: readonly string[]): boolean =>
+    ring.runs().some(({ row }) => row.some((owner) => ids.includes(owner)));
+  const cores = [member.id, ...(ring.cores.get(member.id) ?? [])];
+  const shared = stays(ring, member, 'shared') || ownsSlots(cores) ? [] : [member.port];
+  const direct = directPortOf(services, member);
+  return direct === undefined || stays(ring, member, 'direct') || ownsSlots([member.id]) ? shared : [...shared, direct];
 }
 
-function addressOf({ host, port }: Member): string {
-  return addressText(host, port);
+/** Whether some core behind that port of the member is still a member when the change under way is done. */
+function stays(ring: Ring, member: Member, port: 'shared' | 'direct'): boolean {
+  const { change } = ring.near(member.id);
+  if (change === undefined || change.state === 'staged') return true;
+  return change.members.some((other) =>
+    port === 'direct' ? other.id === member.id : other.host === member.host && other.port === member.port,
+  );
 }

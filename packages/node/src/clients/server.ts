@@ -12,7 +12,7 @@ import type { Listener, Socket, TimerHandle } from '../runtime/runtime.ts';
 import type { NodeServices } from '../requests/services.ts';
 import { Session } from '../sessions/session.ts';
 import type { RingChanged } from '../placement/placement.ts';
-import { isAboutToLeave, leaveNotice } from './leave-notice.ts';
+import { beginsToLeave, leaveNotice } from './leave-notice.ts';
 
 /**
  * The steps of a stop, in milliseconds from its start. A client that loses its connection resends all that has no reply,
@@ -118,8 +118,7 @@ export class RespServer implements ConnectionOwner {
 
   /** Tells the clients that have asked for it when this node is about to leave the cluster. */
   ringChanged({ before, after }: RingChanged): void {
-    const { id } = this.services.config;
-    const notice = isAboutToLeave(after, id) && !isAboutToLeave(before, id) ? leaveNotice(this.services) : undefined;
+    const notice = beginsToLeave(this.services, before, after) ? leaveNotice(this.services) : undefined;
     if (notice !== undefined) for (const connection of this.#connections) connection.notify(notice);
   }
 

@@ -66,6 +66,11 @@ export class Subscriptions {
     return this.#broker.topics(kind);
   }
 
+  /** What each node has announced for a topic of any kind. */
+  interestedIn(topic: string): Interested {
+    return this.#broker.interestedIn(topic);
+  }
+
   /** The number of subscribers in the whole cluster. */
   count(topic: string): number {
     let count = 0;

@@ -24,6 +24,12 @@ export interface NodeConfig {
   readonly port?: number;
   /** Port for peers. Default: port + 10000. */
   readonly peerPort?: number;
+  /**
+   * For a core of a node: a port that leads to this process alone. CLUSTER SLOTS, SHARDS and NODES name it instead of
+   * the shared port. The node does not listen on it; `kvd start --direct-port` does. 0: none.
+   * @default 0
+   */
+  readonly announcedPort?: number;
   /** Directory of this node's data; made when missing. */
   readonly dataDirectory: string;
   /**
@@ -226,6 +232,7 @@ const PEER_SECRET_CHARACTERS_MIN = 16;
 export const DEFAULTS = Object.freeze({
   host: '127.0.0.1',
   port: 7379,
+  announcedPort: 0,
   join: '',
   clusterState: 'new' as const,
   advertise: '',
@@ -353,6 +360,7 @@ function check(config: Required<NodeConfig>): void {
   if (config.zone !== '' && !isZoneName(config.zone)) bad('zone', config.zone, '1-63 characters of A-Z a-z 0-9 . _ -');
   checkRange('port', config.port, 1, 65_535);
   checkRange('peer-port', config.peerPort, 1, 65_535);
+  checkRange('direct-port', config.announcedPort, 0, 65_535);
   if (config.peerPort === config.port) bad('peer-port', String(config.peerPort), 'another port than --port');
   checkOneOf('log-level', config.logLevel, ['debug', 'info', 'warn', 'error']);
   checkOneOf('log-format', config.logFormat, ['text', 'json']);

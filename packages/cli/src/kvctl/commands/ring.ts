@@ -18,7 +18,10 @@ interface Share {
 export async function runRing(context: CommandContext, showRuns: boolean): Promise<number> {
   const { connection } = context;
   const members = await connection.kvd.members();
-  const runs = parseShards(await connection.command('CLUSTER', 'SHARDS'), members);
+  // Loaded here, so that the other commands start without it.
+  const { clusterIdOf } = await import('@kvd/node/internal');
+  const names = new Map(members.map(({ id }) => [clusterIdOf(id), id]));
+  const runs = parseShards(await connection.command('CLUSTER', 'SHARDS'), names);
   const shares = sharesOf(
     runs,
     members.map(({ id }) => id),

@@ -3,13 +3,15 @@
  * reached (it coordinates), and the other owners are its "replicas": those of this node's data centre come first. Any
  * node answers for any slot, so clients may ignore this view.
  */
-import { Buffer } from 'node:buffer';
-import { murmur3 } from '@kvd/replication';
 import type { Member, Ring } from '@kvd/ring';
 import type { NodeServices } from '../../requests/services.ts';
+import { clusterIdOf } from './cluster-id.ts';
+import { directPortOf } from './cluster-ports.ts';
 
 export interface ClusterNode {
   readonly member: Member;
+  /** Where cluster clients reach it: its direct port, or else the port in the ring. */
+  readonly port: number;
   /** 40 hexadecimal digits, as Redis Cluster has. */
   readonly clusterId: string;
   readonly isSelf: boolean;
@@ -31,21 +33,6 @@ export interface ClusterView {
   readonly ranges: readonly SlotRange[];
 }
 
-const ids = new Map<string, string>();
-
-/**
- * The 40-digit id derived from a node's name. It has no meaning, but it is the same on every node and never changes.
- */
-export function clusterIdOf(name: string): string {
-  const known = ids.get(name);
-  if (known !== undefined) return known;
-  const bytes = Buffer.from(name);
-  const words = [...murmur3(bytes, bytes.length, 0), murmur3(bytes, bytes.length, 1)[0]];
-  const id = words.map((word) => (word >>> 0).toString(16).padStart(8, '0')).join('');
-  ids.set(name, id);
-  return id;
-}
-
 /** Whether the member is this node, or connected to it. */
 export function isReachable(services: NodeServices, id: string): boolean {
   return id === services.config.id || services.reachable(id);
@@ -58,6 +45,7 @@ export function clusterView(services: NodeServices): ClusterView {
   for (const member of ring.members) {
     byId.set(member.id, {
       member,
+      port: directPortOf(services, member) ?? member.port,
       clusterId: clusterIdOf(member.id),
       isSelf: member.id === services.config.id,
       isReachable: isReachable(services, member.id),

@@ -5,14 +5,8 @@ import { failure, mapOf, type RespValue, verbatim } from '../../resp/value.ts';
 import { readDecimal } from '../../resp/decimal.ts';
 import { type KeyPage, walkPages } from '../keys/all-keys.ts';
 import type { Call, CommandSpec } from '../command-spec.ts';
-import {
-  clusterIdOf,
-  type ClusterNode,
-  type ClusterView,
-  clusterView,
-  joined,
-  type SlotRange,
-} from './cluster-view.ts';
+import { clusterIdOf } from './cluster-id.ts';
+import { type ClusterNode, type ClusterView, clusterView, joined, type SlotRange } from './cluster-view.ts';
 import { NOT_AN_INTEGER } from '../common/reply-errors.ts';
 import { container, family } from '../spec-builders.ts';
 
@@ -28,8 +22,8 @@ function slots(call: Call): void {
   call.reply(byFirst.map(({ from, to, nodes }) => [from, to, ...nodes.map(nodeOfSlots)]));
 }
 
-function nodeOfSlots({ member, clusterId }: ClusterNode): RespValue {
-  return [member.host, member.port, clusterId, NO_METADATA];
+function nodeOfSlots({ member, port, clusterId }: ClusterNode): RespValue {
+  return [member.host, port, clusterId, NO_METADATA];
 }
 
 /** A shard is the slots that have the same nodes in the same order. */
@@ -47,10 +41,10 @@ function shardOf(ranges: readonly SlotRange[]): RespValue {
   ]);
 }
 
-function nodeOfShard({ member, clusterId, isReachable }: ClusterNode, isFirst: boolean): RespValue {
+function nodeOfShard({ member, port, clusterId, isReachable }: ClusterNode, isFirst: boolean): RespValue {
   return mapOf([
     ['id', clusterId],
-    ['port', member.port],
+    ['port', port],
     ['ip', member.host],
     ['endpoint', member.host],
     ['role', isFirst ? 'master' : 'replica'],
@@ -68,11 +62,11 @@ function nodes(call: Call): void {
 const STATE_FLAGS = { alive: '', suspect: ',fail?', dead: ',fail', left: ',fail' } as const;
 
 function lineOf(node: ClusterNode, { ring, ranges }: ClusterView): string {
-  const { member, clusterId, isSelf, isReachable, state } = node;
+  const { member, port, clusterId, isSelf, isReachable, state } = node;
   const flags = `${isSelf ? 'myself,' : ''}master${STATE_FLAGS[state]}`;
   const link = isReachable ? 'connected' : 'disconnected';
   const owned = ranges.filter(({ nodes: [first] }) => first === node).map(rangeText);
-  const address = `${member.host}:${member.port}@${member.peerPort}`;
+  const address = `${member.host}:${port}@${member.peerPort}`;
   return `${[clusterId, address, flags, '-', 0, 0, ring.epoch, link, ...owned].join(' ')}\n`;
 }
 

@@ -5,7 +5,7 @@ import { layoutOf } from '../../keyspaces/database-layout.ts';
 import { verbatim } from '../../resp/value.ts';
 import type { NodeServices, NodeStats } from '../../requests/services.ts';
 import { allocatedBytes, memoryParts } from '../../stats/memory-parts.ts';
-import { clusterIdOf } from '../cluster/cluster-view.ts';
+import { clusterIdOf } from '../cluster/cluster-id.ts';
 import type { Call, CommandSpec } from '../command-spec.ts';
 import { family } from '../spec-builders.ts';
 

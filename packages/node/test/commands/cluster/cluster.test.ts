@@ -1,7 +1,8 @@
 import { parseInitialMembers, Ring } from '@kvd/ring';
 import { beforeEach, expect, test } from 'vitest';
 import { execute } from '../../execute.ts';
-import { clusterIdOf, clusterView } from '../../../src/commands/cluster/cluster-view.ts';
+import { clusterIdOf } from '../../../src/commands/cluster/cluster-id.ts';
+import { clusterView } from '../../../src/commands/cluster/cluster-view.ts';
 import type { RespValue } from '../../../src/resp/value.ts';
 import { Session } from '../../../src/sessions/session.ts';
 import { MemoryServices } from '../../fakes/memory-services.ts';
