@@ -114,7 +114,11 @@ export const MUTANTS: readonly Mutant[] = [
     name: 'no-anti-entropy',
     bug: 'AE: replicas that no hint and no read brings together stay apart',
     edits: [
-      { file: 'packages/node/src/requests/driver.ts', find: '      this.antiEntropy.tick(now);\n', replace: '' },
+      {
+        file: 'packages/node/src/requests/background-machines.ts',
+        find: '(now) => antiEntropy.tick(now)',
+        replace: '() => {}',
+      },
       {
         file: 'packages/node/src/requests/peer-watch.ts',
         find: '    antiEntropy.memberReturned(node, now);\n',

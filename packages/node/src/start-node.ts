@@ -74,7 +74,7 @@ export async function startNode(
   const runtime = {
     ...real,
     workedMs: () => turns.workedMs,
-    crowding: () => turns.crowding,
+    idleMs: () => turns.idleMs,
     doing: (what: string) => pauses.doing(what),
     ...(waitsToJoin !== undefined && { waitsToJoin }),
   };

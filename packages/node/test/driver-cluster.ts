@@ -29,6 +29,7 @@ import { CurrentSlots } from '../src/placement/current-slots.ts';
 import type { Runtime } from '../src/runtime/runtime.ts';
 import { nodeMac } from '../src/runtime/node-mac.ts';
 import { Access } from '../src/settings/access.ts';
+import { BackgroundScheduler } from '../src/runtime/background-scheduler.ts';
 import { TurnBudget } from '../src/runtime/turn-budget.ts';
 import { ALL_CURRENT } from './fakes/member-versions.ts';
 import { ManualTime } from './fakes/manual-time.ts';
@@ -107,6 +108,8 @@ export class DriverNode {
       lookedAt: () => ({ records: [], collections: [], isTaking: false, hasScripts: false }),
       lua: interpreterFor(config),
       store: local.store,
+      backgroundStore: local.store,
+      background: new BackgroundScheduler(runtime),
       copies: local.copies,
       keyspaces: local.keyspaces,
       rules: local.rules,

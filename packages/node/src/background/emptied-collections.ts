@@ -23,11 +23,10 @@ import {
 } from '@kvd/replication';
 import type { DueRecord, ExpiryIndex } from '../shard/expiry-index.ts';
 import { AT_ONCE } from '../shard/part-ledger.ts';
-import { NextStep } from '../runtime/next-step.ts';
+import { BackgroundJob } from '../runtime/background-scheduler.ts';
 import type { EngineWith } from '../shard/replica-contract.ts';
 
 const LOOK_EVERY_MS = 2000;
-const PAUSE_MS = 2;
 const KEYS_PER_STEP = 32;
 /** The other owners leave the key to the first one for this long. */
 const STANDBY_MS = 2000;
@@ -39,7 +38,8 @@ const RETRY_MS = 30_000;
  */
 export const AFTER_ALL_OWNERS = { w: 1, pw: 0, dw: 0 } as const;
 
-export interface EmptiedCollectionsDependencies extends EngineWith<'timers' | 'parts' | 'placement' | 'stable'> {
+export interface EmptiedCollectionsDependencies
+  extends EngineWith<'timers' | 'background' | 'parts' | 'placement' | 'stable'> {
   readonly emptied: ExpiryIndex;
   /** Sends the operation as a client's would be sent, and calls `done` whatever its outcome. */
   readonly write: (database: number, key: Uint8Array, operation: CommandsOperation, done: () => void) => void;
@@ -48,28 +48,27 @@ export interface EmptiedCollectionsDependencies extends EngineWith<'timers' | 'p
 
 export class EmptiedCollections {
   readonly #deps: EmptiedCollectionsDependencies;
-  readonly #next: NextStep;
+  readonly #next: BackgroundJob;
   /** True while the next step is a long time away. */
   #isIdle = false;
 
   constructor(dependencies: EmptiedCollectionsDependencies) {
     this.#deps = dependencies;
-    this.#next = new NextStep(dependencies.timers, () => this.#step());
+    this.#next = new BackgroundJob(dependencies, () => this.#step());
   }
 
   start(): void {
-    this.#deps.parts.onEmptied = () => this.#isIdle && this.#after(PAUSE_MS);
-    this.#after(LOOK_EVERY_MS);
+    this.#deps.parts.onEmptied = () => this.#isIdle && this.#next.soon();
+    this.#idle();
   }
 
   stop(): void {
     this.#next.stop();
   }
 
-  #after(delayMs: number): void {
-    this.#isIdle = delayMs === LOOK_EVERY_MS;
-    this.#next.cancel();
-    this.#next.after(delayMs);
+  #idle(): void {
+    this.#isIdle = true;
+    this.#next.after(LOOK_EVERY_MS);
   }
 
   #step(): void {
@@ -80,16 +79,16 @@ export class EmptiedCollections {
     try {
       due = databases.list.flatMap((database) => emptied.due(database, untilMs, KEYS_PER_STEP));
     } catch {
-      return this.#after(LOOK_EVERY_MS);
+      return this.#idle();
     }
-    if (due.length === 0) return this.#after(LOOK_EVERY_MS);
+    if (due.length === 0) return this.#idle();
     const batch = new WriteBatch();
     const toDelete = due.filter((entry) => this.#take(batch, entry));
     engine.commit(batch, 'os', (error) => {
-      if (error !== undefined || this.#next.isStopped) return this.#after(LOOK_EVERY_MS);
+      if (error !== undefined || this.#next.isStopped) return this.#idle();
       let open = toDelete.length;
-      if (open === 0) this.#after(PAUSE_MS);
-      for (const { address } of toDelete) this.#delete(address, () => --open === 0 && this.#after(PAUSE_MS));
+      if (open === 0) this.#next.soon();
+      for (const { address } of toDelete) this.#delete(address, () => --open === 0 && this.#next.soon());
     });
   }
 

@@ -20,7 +20,7 @@
 import { Buffer } from 'node:buffer';
 import { WriteBatch } from '@kvd/lsm';
 import { FAMILY, familyPrefix, localKey, prefixEnd, SLOT_MAX, slotOfAddress, slotPrefix } from '@kvd/replication';
-import { NextStep } from '../runtime/next-step.ts';
+import { BackgroundJob } from '../runtime/background-scheduler.ts';
 import { PLACE_BYTES } from '../shard/known-address.ts';
 import type { EngineWith } from '../shard/replica-contract.ts';
 
@@ -32,12 +32,11 @@ const BYTES_ONE_BY_ONE = 64 * 1024;
 const LOOKS_PER_STEP = 1024;
 /** One look skips up to this many empty slots. */
 const SLOTS_PER_LOOK = 32;
-const PAUSE_MS = 5;
 /** The pause after the engine was too busy, or could not read. */
 const PAUSE_AFTER_ERROR_MS = 1000;
 const MARKS = localKey(FAMILY.nodeState, Buffer.from('swept/'));
 
-export type GenerationSweeperDependencies = EngineWith<'timers' | 'keeper' | 'budget'>;
+export type GenerationSweeperDependencies = EngineWith<'timers' | 'background' | 'keeper'>;
 
 /** A walk over all slots, for one database. */
 interface Pass {
@@ -55,12 +54,12 @@ export class GenerationSweeper {
   /** By database: what its mark says. */
   readonly #marks = new Map<number, number>();
   #pass: Pass | undefined;
-  readonly #next: NextStep;
+  readonly #next: BackgroundJob;
   #isCommitting = false;
 
   constructor(dependencies: GenerationSweeperDependencies) {
     this.#deps = dependencies;
-    this.#next = new NextStep(dependencies.timers, () => this.#step());
+    this.#next = new BackgroundJob(dependencies, () => this.#step());
     dependencies.databases.onUse(() => this.wake());
     using cursor = dependencies.engine.cursor({ gte: MARKS, lt: prefixEnd(MARKS) });
     while (cursor.next()) this.#marks.set(cursor.key.readUInt16BE(MARKS.length), cursor.value.readUInt32BE(0));
@@ -68,7 +67,7 @@ export class GenerationSweeper {
 
   /** Something may be due: the node has started, or a generation has risen. */
   wake(): void {
-    if (!this.#next.isDue && !this.#isCommitting && this.#due().length > 0) this.#next.after(PAUSE_MS);
+    if (!this.#next.isDue && !this.#isCommitting && this.#due().length > 0) this.#next.soon();
   }
 
   /** Databases in which older data may be left. */
@@ -109,7 +108,7 @@ export class GenerationSweeper {
     const batch = new WriteBatch().useReserve();
     const { database, generation } = pass;
     for (let looks = 0; pass.slot <= SLOT_MAX && batch.count < DELETES_PER_STEP; looks++) {
-      if (looks === LOOKS_PER_STEP || (looks > 0 && this.#deps.budget.isSpent)) break;
+      if (looks === LOOKS_PER_STEP || (looks > 0 && this.#deps.background.isSliceSpent)) break;
       const { slot } = pass;
       const oldest = placeOf(slot, database, 0);
       const present = placeOf(slot, database, generation);
@@ -152,7 +151,7 @@ export class GenerationSweeper {
       this.#isCommitting = false;
       if (error !== undefined) return this.#failed();
       if (isClean) this.#marks.set(pass.database, pass.generation);
-      this.#next.after(PAUSE_MS);
+      this.#next.soon();
     });
   }
 

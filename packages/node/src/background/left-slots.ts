@@ -10,7 +10,7 @@
  */
 import { WriteBatch } from '@kvd/lsm';
 import { datacenterOf, FAMILY, type Hint, LOCAL_SLOT, prefixEnd, slotOfAddress, slotPrefix } from '@kvd/replication';
-import { NextStep } from '../runtime/next-step.ts';
+import { BackgroundJob } from '../runtime/background-scheduler.ts';
 import type { Replica } from '../shard/replica.ts';
 import type { LocalReplicaStore } from '../shard/local-replica-store.ts';
 import type { EngineWith } from '../shard/replica-contract.ts';
@@ -19,11 +19,10 @@ import type { EngineWith } from '../shard/replica-contract.ts';
 const SLOTS_PER_STEP = 64;
 const HINTS_PER_STEP = 64;
 const HINT_BYTES_PER_STEP = 256 * 1024;
-const PAUSE_MS = 5;
 const LOOK_EVERY_MS = 250;
 
 export interface LeftSlotsDependencies
-  extends EngineWith<'timers' | 'placement' | 'copies' | 'keeper' | 'dots' | 'hints'> {
+  extends EngineWith<'timers' | 'background' | 'placement' | 'copies' | 'keeper' | 'dots' | 'hints'> {
   readonly replica: Pick<Replica, 'merges'>;
   readonly store: Pick<LocalReplicaStore, 'hints' | 'removeHints'>;
 }
@@ -31,13 +30,13 @@ export interface LeftSlotsDependencies
 export class LeftSlots {
   readonly counters = { slotsDropped: 0, hintsRerouted: 0 };
   readonly #deps: LeftSlotsDependencies;
-  readonly #next: NextStep;
+  readonly #next: BackgroundJob;
   /** A step is under way. */
   #isBusy = false;
 
   constructor(dependencies: LeftSlotsDependencies) {
     this.#deps = dependencies;
-    this.#next = new NextStep(dependencies.timers, () => this.#step());
+    this.#next = new BackgroundJob(dependencies, () => this.#step());
   }
 
   /** Nothing is kept here that belongs to others. */
@@ -47,7 +46,7 @@ export class LeftSlots {
 
   /** The node has started, or the ring has changed. */
   wake(): void {
-    if (!this.#next.isDue && !this.#isBusy) this.#next.after(PAUSE_MS);
+    if (!this.#next.isDue && !this.#isBusy) this.#next.soon();
   }
 
   stop(): void {
@@ -58,7 +57,7 @@ export class LeftSlots {
     this.#isBusy = true;
     const again = (isMore: boolean): void => {
       this.#isBusy = false;
-      if (isMore) this.#next.after(PAUSE_MS);
+      if (isMore) this.#next.soon();
       else if (this.#isLeaving || this.#deps.copies.leaving > 0 || this.#misplaced() !== undefined)
         this.#next.after(LOOK_EVERY_MS);
     };
@@ -124,8 +123,9 @@ export class LeftSlots {
   }
 
   #reroute(done: (isBusy: boolean) => void): void {
-    const { store } = this.#deps;
-    const misplaced = this.#misplaced();
+    const { store, placement } = this.#deps;
+    // A node that is out of the ring lists no hints.
+    const misplaced = placement.isOut ? undefined : this.#misplaced();
     if (misplaced === undefined) return done(false);
     let hints: readonly Hint[];
     try {

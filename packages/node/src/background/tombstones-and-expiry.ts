@@ -21,7 +21,7 @@ import { WriteBatch } from '@kvd/lsm';
 import { FAMILY, LOCAL_SLOT, localKey, slotOfAddress, slotPrefix } from '@kvd/replication';
 import type { DueRecord, ExpiryIndex } from '../shard/expiry-index.ts';
 import { AT_ONCE } from '../shard/part-ledger.ts';
-import { NextStep } from '../runtime/next-step.ts';
+import { BackgroundJob } from '../runtime/background-scheduler.ts';
 import type { Clock } from '../runtime/runtime.ts';
 import { type EngineWith, isDamage } from '../shard/replica-contract.ts';
 
@@ -33,7 +33,6 @@ const PARTS_PER_STEP = 128;
 /** Moving to another collection costs as much as looking at this many parts. */
 const PARTS_PER_COLLECTION = 8;
 const BYTES_PER_STEP = 1024 * 1024;
-const PAUSE_MS = 2;
 /** Unreadable records are retried after this time. With UNREAD_MAX of them, their index is paused until then. */
 const READ_AGAIN_MS = 30_000;
 const UNREAD_MAX = 256;
@@ -61,7 +60,7 @@ interface Work extends Kind {
   readonly due: readonly DueRecord[];
 }
 
-export interface ExpiryDependencies extends EngineWith<'timers' | 'keeper' | 'stable'> {
+export interface ExpiryDependencies extends EngineWith<'timers' | 'background' | 'keeper' | 'stable'> {
   readonly clock: Clock;
   readonly index: ExpiryIndex;
   /** The index of records that have nothing left to read or to expire. */
@@ -79,7 +78,7 @@ export class Expiry {
    */
   readonly counters = { keys: 0, records: 0, forgotten: 0, bytes: 0, compactions: 0, errors: 0 };
   readonly #deps: ExpiryDependencies;
-  readonly #next: NextStep;
+  readonly #next: BackgroundJob;
   /** The number as it is stored, in KiB. */
   #strippedKib = 0;
   #restUntilMs = 0;
@@ -94,7 +93,7 @@ export class Expiry {
 
   constructor(dependencies: ExpiryDependencies) {
     this.#deps = dependencies;
-    this.#next = new NextStep(dependencies.timers, () => this.#step());
+    this.#next = new BackgroundJob(dependencies, () => this.#step());
   }
 
   start(): void {
@@ -135,7 +134,7 @@ export class Expiry {
       if (error !== undefined) return this.#failed(done);
       this.counters.records += done.length;
       this.#strippedKib += kib;
-      this.#next.after(PAUSE_MS);
+      this.#next.soon();
     });
   }
 

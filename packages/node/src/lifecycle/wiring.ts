@@ -42,6 +42,7 @@ import { presentAddresses } from '../placement/member-addresses.ts';
 import { RingVotes } from '../placement/ring-votes.ts';
 import { CurrentSlots } from '../placement/current-slots.ts';
 import { SlotSums } from '../shard/slot-sums.ts';
+import { BackgroundScheduler } from '../runtime/background-scheduler.ts';
 import type { TurnBudget } from '../runtime/turn-budget.ts';
 import type { NodeServices } from '../requests/services.ts';
 import { Transport } from '../peers/transport.ts';
@@ -127,14 +128,15 @@ export function buildParts(node: NodeContext, host: Host, engine: Engine, state:
   // Use the ring's value, not this node's configuration: all owners must compute the same sums.
   const group = ring.replicas;
   const { timers } = runtime;
-  const counting = new CountWalk({ ...known, timers, sums, keeper, hints, group });
+  const background = new BackgroundScheduler(runtime);
+  const counting = new CountWalk({ ...known, timers, background, sums, keeper, hints, group });
   const expiry = new Expiry({
-    ...{ ...known, clock: runtime.clock, timers, index, over, gone, keeper },
+    ...{ ...known, clock: runtime.clock, timers, background, index, over, gone, keeper },
     nowMs: () => clock.passedMs(),
     stable: () => stable.known,
   });
   const emptiedCollections = new EmptiedCollections({
-    ...{ ...known, timers, emptied, parts, placement },
+    ...{ ...known, timers, background, emptied, parts, placement },
     write: (database, key, operation, done) => {
       const consistency = host.services().consistency(AFTER_ALL_OWNERS, key);
       if (typeof consistency === 'string') done();
@@ -143,7 +145,7 @@ export function buildParts(node: NodeContext, host: Host, engine: Engine, state:
     nowMs: () => clock.wallMs(),
     stable: () => stable.now,
   });
-  const sweeper = new GenerationSweeper({ ...known, timers, keeper, budget });
+  const sweeper = new GenerationSweeper({ ...known, timers, background, keeper });
   keyspaces.onGeneration((database, generation) => {
     if (databases.list.includes(database)) runtime.log('info', 'database-emptied', { database, generation });
     keeper.raised(database);
@@ -185,7 +187,8 @@ export function buildParts(node: NodeContext, host: Host, engine: Engine, state:
   hints.load();
   const rules = new RecordRules(keyspaces);
   const openReads = new OpenReads(runtime);
-  const shard = { ...known, timers, budget, clock, placement, copies, dots, hints, sums, keeper, parts, rules, seed };
+  const scheduling = { timers, budget, background };
+  const shard = { ...known, ...scheduling, clock, placement, copies, dots, hints, sums, keeper, parts, rules, seed };
   const replica = new Replica({
     ...shard,
     isUncounted,
@@ -211,9 +214,10 @@ export function buildParts(node: NodeContext, host: Host, engine: Engine, state:
       keyspaces.saveAgain((error) => (error === undefined ? dots.renewLease(done) : done(error)));
     },
   });
-  const store = new LocalReplicaStore({ ...shard, replica, stable: () => stable.now, old: () => stable.old });
+  const storeParts = { ...shard, replica, stable: () => stable.now, old: () => stable.old };
+  const store = new LocalReplicaStore(storeParts);
   const leftSlots = new LeftSlots({ ...shard, replica, store });
-  running.jobs = [sweeper, counting, expiry, emptiedCollections, leftSlots, openReads];
+  running.jobs = [background, sweeper, counting, expiry, emptiedCollections, leftSlots, openReads];
   placement.onPrepare((change, batch) => copies.prepare(change.near, batch));
   placement.onPrepare((change, batch) => dots.prepare(change.runs, self, batch));
   const versions = new MemberVersions(engine, () =>
@@ -237,6 +241,7 @@ export function buildParts(node: NodeContext, host: Host, engine: Engine, state:
     access: host.access,
     runtime,
     budget,
+    background,
     clock,
     placement,
     forced,
@@ -248,6 +253,7 @@ export function buildParts(node: NodeContext, host: Host, engine: Engine, state:
     messages: new TransactionMessages(() => host.services()),
     lua: interpreterFor(config, () => running.transport?.keepAlive()),
     store,
+    backgroundStore: new LocalReplicaStore({ ...storeParts, isBackground: true }),
     copies,
     clusterState,
     currentSlots: new CurrentSlots(placement.near, self),

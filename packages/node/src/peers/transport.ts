@@ -361,9 +361,13 @@ export class Transport implements ConnectionOwner {
     } else this.#setup.onMessage(peer.id, message, hybridTime);
   }
 
-  /** Gives a request a stream number of this node, and remembers the sender's number for the reply. */
+  /**
+   * Gives a request a stream number of this node, and remembers the sender's number for the reply. The low two bits stay,
+   * because they say which kind of machine has asked (requests/streams.ts).
+   */
   #take({ unanswered }: PeerConnection, stream: number): number {
-    this.#lastStream = this.#lastStream === STREAM_MAX ? 1 : this.#lastStream + 1;
+    const next = this.#lastStream - (this.#lastStream & 3) + 4;
+    this.#lastStream = (next > STREAM_MAX ? 4 : next) + (stream & 3);
     unanswered.set(this.#lastStream, stream);
     if (unanswered.size > UNANSWERED_MAX) {
       for (const oldest of unanswered.keys()) {

@@ -7,11 +7,14 @@ import {
   type HandoffDependencies,
   hintTargetOf,
   Membership,
+  type Message,
 } from '@kvd/replication';
 import { isFillingBy, takesWrites } from '../background/fill-watch.ts';
+import { ScheduledTicks } from '../background/scheduled-ticks.ts';
 import { ownSlots, slotsToCompare } from '../placement/shared-slots.ts';
 import { isSameAddress, whereabouts } from '../placement/member-addresses.ts';
 import type { NodeParts } from './node-parts.ts';
+import { STREAM_BACKGROUND, streamKind } from './streams.ts';
 
 const MEBIBYTE = 1024 * 1024;
 
@@ -19,6 +22,8 @@ const MEBIBYTE = 1024 * 1024;
 export type BackgroundNeeds = HandoffDependencies &
   Pick<AntiEntropyDependencies, 'reach'> & {
     readonly now: () => number;
+    /** Runs the event as a step of the background scheduler. */
+    readonly inBackground: (event: (now: number) => void) => void;
     /** Called when what a member, or this node, says of its health has changed. */
     readonly changed: () => void;
     /** Called when the member has announced a new address. */
@@ -27,7 +32,7 @@ export type BackgroundNeeds = HandoffDependencies &
 
 export type BackgroundMachines = ReturnType<typeof backgroundMachines>;
 
-/** Call `settle` whenever the machines are called. */
+/** Call `tickInBackground` and `settle` whenever the node's alarm rings. */
 export function backgroundMachines(parts: NodeParts, needs: BackgroundNeeds) {
   const { self, config, placement, copies, currentSlots, stable } = parts;
   const shared = slotsToCompare(placement, copies);
@@ -87,17 +92,22 @@ export function backgroundMachines(parts: NodeParts, needs: BackgroundNeeds) {
     stability: () => stable.tell(),
     onNewerSelf: (incarnation, life) => parts.onNewerSelf(incarnation, life),
   });
-  const antiEntropy = new AntiEntropy({
+  const ticks = { ...needs, wakeAt: (at: number) => needs.out.wakeAt(at) };
+  const outOf = (own: ScheduledTicks): BackgroundNeeds['out'] => ({ ...needs.out, wakeAt: (at) => own.wakeAt(at) });
+  const antiEntropyTicks = new ScheduledTicks(ticks, (now) => antiEntropy.tick(now));
+  const handoffTicks = new ScheduledTicks(ticks, (now) => handoff.tick(now));
+  // The scheduler paces both machines, so they need no pauses of their own.
+  const antiEntropy: AntiEntropy = new AntiEntropy({
     ...needs,
+    out: outOf(antiEntropyTicks),
+    store: parts.backgroundStore,
     self,
     peers: shared,
     ringEpoch: () => placement.ring.epoch,
     ownSlots: () => ownSlots(placement.ring, self),
-    options: { intervalMs: config.antiEntropyIntervalMs },
+    options: { intervalMs: config.antiEntropyIntervalMs, pauseMs: 0 },
     filling: copies,
-    crowding: () => parts.runtime.crowding?.() ?? 0,
     isFar: (peer) => placement.near.member(peer) === undefined,
-    distanceMs: (peer) => parts.transport.roundTripMs(peer) ?? 0,
     lanesTo: (peer) => lanesFor(parts.transport.roundTripMs(peer)),
     fillBytesPerSecond: () => (placement.ring.change?.mibPerSecond ?? 0) * MEBIBYTE,
     onCompared: (peer, sinceMs) => stable.compared(peer, sinceMs),
@@ -108,14 +118,38 @@ export function backgroundMachines(parts: NodeParts, needs: BackgroundNeeds) {
       currentSlots.agreed(peer, fromSlot, toSlot, sinceMs);
     },
   });
-  const handoff = new HintedHandoff(needs);
+  const handoff: HintedHandoff = new HintedHandoff({ ...needs, out: outOf(handoffTicks), options: { pauseMs: 0 } });
   return {
     membership,
     handoff,
     antiEntropy,
     bypasses,
+    tickInBackground: (now: number) => {
+      handoffTicks.rang(now);
+      antiEntropyTicks.rang(now);
+    },
     settle: (now: number) => stable.advance(now, keeping, shared()),
   };
+}
+
+/**
+ * Whether the message belongs to handoff or anti-entropy. Comparisons that a client waits for use the same kinds of
+ * message, but not a background stream.
+ */
+export function isBackgroundWork(message: Message): boolean {
+  switch (message.kind) {
+    case 'replicate':
+      return message.purpose === 'handoff' || message.purpose === 'exchange';
+    case 'exchange-leaves':
+    case 'exchange-leaves-reply':
+    case 'exchange-keys':
+    case 'exchange-keys-reply':
+    case 'exchange-ranges':
+    case 'exchange-ranges-reply':
+      return streamKind(message.stream) === STREAM_BACKGROUND;
+    default:
+      return false;
+  }
 }
 
 /** Building and merging a page of records takes about 10 ms. Enough lanes are used to fill one round trip. */

@@ -32,7 +32,7 @@ import { CAPABILITY_SCRIPTS } from '../peers/handshake.ts';
 import { CAPABILITY_NOTICES } from '../peers/handshake.ts';
 import type { PlacementChanged } from '../placement/placement.ts';
 import { AcrossDatacenters } from './across-datacenters.ts';
-import { backgroundMachines } from './background-machines.ts';
+import { backgroundMachines, isBackgroundWork } from './background-machines.ts';
 import { CopyCounter } from './copy-counter.ts';
 import { DatacenterGateway } from './datacenter-gateway.ts';
 import { EventQueue } from './event-queue.ts';
@@ -127,6 +127,7 @@ export class Driver {
   readonly #streams = new Streams();
   readonly #events = new EventQueue();
   readonly #settle: (now: number) => void;
+  readonly #tickInBackground: (now: number) => void;
   /** In the order in which they came. */
   #ahead: AheadOfRing[] = [];
   #stopped = false;
@@ -163,6 +164,7 @@ export class Driver {
     };
     const machines = backgroundMachines(parts, {
       ...shared,
+      inBackground: (event) => this.#inBackground(event),
       changed: () => this.status.changed(),
       moved: (member) => {
         transport.redial(member);
@@ -173,6 +175,7 @@ export class Driver {
     this.handoff = machines.handoff;
     this.antiEntropy = machines.antiEntropy;
     this.#settle = machines.settle;
+    this.#tickInBackground = machines.tickInBackground;
     this.#watch = new PeerWatch(parts, { ...machines, ...shared, wakeAt });
     const direct = {
       send: (to: string, message: Message) => transport.send(to, message),
@@ -211,6 +214,7 @@ export class Driver {
     });
     this.whole = new WholeCollections({
       ...shared,
+      nextStream: () => this.nextStream(STREAM_READ),
       ring: () => placement.ring,
       owners: (slot) => placement.near.row(slot),
       isFilling: (node, slot) => (node === self ? parts.copies.isMissing(slot) : !parts.copies.isWhole(node)),
@@ -314,7 +318,7 @@ export class Driver {
     if (this.#stopped) return;
     this.#doing(received.kind);
     this.#local.additions.heard(from);
-    this.#events.run(() => {
+    const handle = (): void => {
       const isOutdated = this.parts.stable.isOutdated(from);
       const refusal = isOutdated ? refusalOfOutdated(received) : undefined;
       const message = isOutdated ? withoutOutdatedData(received) : received;
@@ -325,8 +329,22 @@ export class Driver {
         this.#waitForRing(message.header.ringEpoch, () => this.#dispatch(from, message, staleAt));
         this.changes.behind(from, this.now());
       } else this.#dispatch(from, message, staleAt);
-    });
+    };
+    if (isBackgroundWork(received)) this.#inBackground(handle);
+    else {
+      if ('header' in received) this.parts.background.noteRequest(this.now());
+      this.#events.run(handle);
+    }
     this.#doing('');
+  }
+
+  #inBackground(event: (now: number) => void): void {
+    this.parts.background.run(() => {
+      if (this.#stopped) return;
+      this.#doing('handoff and anti-entropy');
+      this.#events.run(() => event(this.now()));
+      this.#doing('');
+    });
   }
 
   /** The sender has a later ring. The request waits until this node has learned it. */
@@ -429,11 +447,8 @@ export class Driver {
       const now = this.now();
       this.#doing('membership');
       this.membership.tick(now);
-      this.#doing('handoff');
-      this.handoff.tick(now);
       this.#watch.tick(now);
-      this.#doing('anti-entropy');
-      this.antiEntropy.tick(now);
+      this.#tickInBackground(now);
       this.#settle(now);
       this.#doing('requests that are due');
       this.groups.tick(now);
@@ -540,6 +555,7 @@ export class Driver {
     if (!this.#isFlushAsked || this.#stopped) return;
     this.#isFlushAsked = false;
     this.#doing('requests');
+    if (this.inFlight > 0) this.parts.background.noteRequest(this.now());
     this.#events.run(() => {
       this.router.flush();
       this.readRouter.flush();

@@ -47,7 +47,7 @@ export interface WriteMessages {
 
 type OfShard = 'engine' | 'budget' | 'clock' | 'placement' | 'copies' | 'databases' | 'hints' | 'keeper' | 'rules';
 
-export interface NodeParts extends Pick<ShardParts, OfShard> {
+export interface NodeParts extends Pick<ShardParts, OfShard | 'background'> {
   readonly self: string;
   readonly incarnation: number;
   /** See MemberDigest. */
@@ -64,6 +64,8 @@ export interface NodeParts extends Pick<ShardParts, OfShard> {
   readonly messages: WriteMessages;
   readonly lua: Interpreter;
   readonly store: ReplicaStore;
+  /** The same store, but its merges run under the background scheduler. */
+  readonly backgroundStore: ReplicaStore;
   readonly clusterState: ClusterState;
   readonly currentSlots: CurrentSlots;
   readonly stable: StableTime;

@@ -14,8 +14,6 @@ export interface TurnOfLoop {
 
 /** Reading the CPU time is a system call, so turns shorter than this skip it. */
 const CPU_STEP_MS = 10;
-/** The thread's share of the CPU is computed again after this much work. */
-const SHARE_WINDOW_MS = 50;
 
 /**
  * A callback of setImmediate that does not hold the loop runs once in each turn, behind the events of that turn, and wakes nobody up:
@@ -28,9 +26,6 @@ export class NodeEventLoop {
   #idleMs = performance.nodeTiming.idleTime;
   #cpuMs = cpuMs();
   #cpuAtMs = this.#beganMs;
-  #windowMs = 0;
-  #cpuAtWindowMs = this.#cpuMs;
-  #crowding = 0;
 
   constructor(ended: (turn: TurnOfLoop) => void) {
     this.#ended = ended;
@@ -44,9 +39,9 @@ export class NodeEventLoop {
     return Math.max(0, passedMs - (performance.nodeTiming.idleTime - this.#idleMs));
   }
 
-  /** The recent share of time in which the loop had work but got no CPU: 0 to 1. */
-  get crowding(): number {
-    return this.#crowding;
+  /** The total time for which the loop has waited for events. */
+  get idleMs(): number {
+    return performance.nodeTiming.idleTime;
   }
 
   stop(): void {
@@ -64,18 +59,8 @@ export class NodeEventLoop {
     const busyMs = Math.max(0, nowMs - this.#beganMs - (idleTime - this.#idleMs));
     this.#beganMs = nowMs;
     this.#idleMs = idleTime;
-    this.#windowMs += busyMs;
-    if (this.#windowMs >= SHARE_WINDOW_MS) this.#endWindow();
     this.#ended({ busyMs, cpuMs: this.#cpuOf(busyMs) });
     this.#next();
-  }
-
-  #endWindow(): void {
-    const now = cpuMs();
-    const share = Math.min(1, (now - this.#cpuAtWindowMs) / this.#windowMs);
-    this.#crowding = (this.#crowding + 1 - share) / 2;
-    this.#cpuAtWindowMs = now;
-    this.#windowMs = 0;
   }
 
   #cpuOf(busyMs: number): number {

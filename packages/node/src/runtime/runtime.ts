@@ -197,10 +197,12 @@ export interface Runtime {
   /** For how long this turn of the event loop has worked so far, ms. Absent: as if it took no time. */
   readonly workedMs?: () => number;
   /**
-   * The recent share of time in which this process had work but got no CPU: 0 to 1. Work that can wait slows down
-   * accordingly. Absent: 0.
+   * The recent share of time in which this process had work but got no CPU: 0 to 1.
+   * @deprecated A node does not read it. Time without a CPU counts as load, through `idleMs`.
    */
   readonly crowding?: () => number;
+  /** The total time for which the event loop has waited for events, ms. Absent: as if requests took no time. */
+  readonly idleMs?: () => number;
   /**
    * Says what begins now (a command, a message, a job), or '' that it has ended: so a pause of the event loop can be explained
    * (stats/pause-watch.ts). Absent where a process is shared by many nodes.

@@ -22,7 +22,7 @@ import {
   slotOfAddress,
   slotPrefix,
 } from '@kvd/replication';
-import { NextStep } from '../runtime/next-step.ts';
+import { BackgroundJob } from '../runtime/background-scheduler.ts';
 import { isCurrent, PLACE_BYTES } from './known-address.ts';
 import type { EngineWith } from './replica-contract.ts';
 
@@ -35,12 +35,11 @@ const NOTHING_YET = Buffer.from([0]);
 const ENTRIES_PER_STEP = 256;
 const BYTES_PER_STEP = 256 * 1024;
 const SLOTS_PER_STEP = 64;
-const PAUSE_MS = 4;
 const PAUSE_AFTER_ERROR_MS = 200;
 
 export const ALL_SLOTS: readonly number[] = Array.from({ length: SLOT_MAX + 1 }, (_, slot) => slot);
 
-export interface CountWalkDependencies extends EngineWith<'timers' | 'sums' | 'keeper' | 'hints'> {
+export interface CountWalkDependencies extends EngineWith<'timers' | 'background' | 'sums' | 'keeper' | 'hints'> {
   /** The N by which version 0.1 named its leaves. */
   readonly group: number;
 }
@@ -49,13 +48,13 @@ export class CountWalk {
   readonly #deps: CountWalkDependencies;
   /** Slots that must be recounted. */
   readonly #again = new Set<number>();
-  readonly #next: NextStep;
+  readonly #next: BackgroundJob;
   #isHeld = false;
   #isRebuilding = false;
 
   constructor(dependencies: CountWalkDependencies) {
     this.#deps = dependencies;
-    this.#next = new NextStep(dependencies.timers, () => this.#goOn());
+    this.#next = new BackgroundJob(dependencies, () => this.#goOn());
   }
 
   /** Loads the stored counts. Call it before the node reads or writes any record. */
@@ -119,7 +118,7 @@ export class CountWalk {
   /** Goes on in the background until all is counted. */
   wake(): void {
     const isDue = this.#again.size > 0 || this.#deps.keeper.frontier !== undefined;
-    if (isDue && !this.#next.isDue) this.#next.after(PAUSE_MS);
+    if (isDue && !this.#next.isDue) this.#next.soon();
   }
 
   /** Writes the frontier again, because the stored one may be lost. */

@@ -31,6 +31,8 @@ import { textOf } from './order-cache.ts';
 import type { ShardParts } from './replica-contract.ts';
 
 const NOTHING = Buffer.alloc(0);
+/** Merging this many records takes a millisecond or two. */
+const RECORDS_PER_STEP = 64;
 
 interface ListRange {
   /** Exclusive; empty: the slot's start. */
@@ -51,6 +53,8 @@ export interface LocalReplicaStoreDependencies
    * since been deleted, or they already have it.
    */
   readonly old: () => HybridTime;
+  /** True if no client waits for merges, so they run under the background scheduler. */
+  readonly isBackground?: boolean;
 }
 
 export class LocalReplicaStore implements ReplicaStore {
@@ -62,12 +66,26 @@ export class LocalReplicaStore implements ReplicaStore {
 
   merge(items: readonly ReplicaItem[], done: (error?: Error) => void, spans: readonly SlotSpan[] = []): void {
     const merge = (error?: Error): void => {
-      if (error === undefined) this.#deps.replica.merges.merge(items, done);
+      if (error === undefined) this.#inSteps(items, (some, end) => this.#deps.replica.merges.merge(some, end), done);
       else done(error);
     };
     if (this.#deps.stable() === 0) merge();
     else if (spans.length > 0) this.#dropLeftOvers(items, spans, merge);
-    else this.#mergeUnconfirmed(items, done);
+    else this.#inSteps(items, (some, end) => this.#mergeUnconfirmed(some, end), done);
+  }
+
+  /** Queues all steps at once. So they share syncs, and a job that drops their slot later also runs after them. */
+  #inSteps(items: readonly ReplicaItem[], merge: ReplicaStore['merge'], done: (error?: Error) => void): void {
+    if (this.#deps.isBackground !== true || items.length === 0) return merge(items, done);
+    let open = Math.ceil(items.length / RECORDS_PER_STEP);
+    let failure: Error | undefined;
+    const merged = (error?: Error): void => {
+      failure ??= error;
+      if (--open === 0) done(failure);
+    };
+    for (let first = 0; first < items.length; first += RECORDS_PER_STEP) {
+      this.#deps.background.run(() => merge(items.slice(first, first + RECORDS_PER_STEP), merged));
+    }
   }
 
   /** A replica that is being rebuilt takes no old values from other nodes once it has those of an owner that is in sync. */

@@ -15,6 +15,7 @@ import type { AgreedClock } from '../peers/agreed-clock.ts';
 import type { Copies } from '../placement/copies.ts';
 import type { Placement } from '../placement/placement.ts';
 import type { Timers } from '../runtime/runtime.ts';
+import type { BackgroundScheduler } from '../runtime/background-scheduler.ts';
 import type { TurnBudget } from '../runtime/turn-budget.ts';
 import type { DatabasesInUse } from './databases-in-use.ts';
 import type { DotIssuer } from './dot-issuer.ts';
@@ -38,6 +39,8 @@ export interface ShardParts {
   readonly timers: Timers;
   /** Time that one turn of the event loop may take. */
   readonly budget: TurnBudget;
+  /** Runs the work that no client waits for. */
+  readonly background: BackgroundScheduler;
   /** The cluster's agreed time. */
   readonly clock: AgreedClock;
   readonly placement: Placement;
@@ -61,7 +64,7 @@ export interface ShardParts {
 /** The engine with the databases that it holds, and more parts by name. */
 export type EngineWith<Name extends keyof ShardParts> = Pick<ShardParts, 'engine' | 'databases' | 'generations' | Name>;
 
-export interface ReplicaDependencies extends Omit<ShardParts, 'timers'> {
+export interface ReplicaDependencies extends Omit<ShardParts, 'timers' | 'background'> {
   /** Whether the slot lost records to damage and has not been recounted yet. */
   readonly isUncounted: (slot: number) => boolean;
   /** Whether the numbers of keys are being rebuilt, and would be far too low. */

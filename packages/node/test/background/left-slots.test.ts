@@ -92,7 +92,6 @@ it('what is kept late for who has left finds an owner (until a restart nobody fo
   // A member, a data centre, and an owner of other slots.
   for (const target of ['n9', '@gone', other]) {
     local.replica.merges.keepHint(target, addressOf('k'), local.replica.read(addressOf('k')) as Buffer, () => {});
-    cluster.settle();
     expect(local.hints.targets()).toEqual([target]);
     for (let i = 0; i < 30; i++) cluster.advance(100);
     expect(local.hints.targets()).toEqual([]);

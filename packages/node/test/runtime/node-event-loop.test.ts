@@ -22,23 +22,10 @@ test('a turn is as long as its work, and waiting for events is none', async () =
   expect(Math.max(...turns)).toBeGreaterThanOrEqual(19);
 });
 
-test('work without a processor is crowding, and work with one is none', async () => {
+test('waiting for a timer counts as idle time', async () => {
   const loop = new NodeEventLoop(() => {});
-  const turn = () => new Promise((resolve) => setImmediate(resolve));
-  // The loop has something to do, and gets nowhere: as when others have the processors.
-  for (let i = 0; i < 4; i++) {
-    await turn();
-    Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 60);
-  }
-  await turn();
-  const crowded = loop.crowding;
-  for (let i = 0; i < 4; i++) {
-    await turn();
-    const from = process.cpuUsage().user;
-    while (process.cpuUsage().user - from < 60_000);
-  }
-  await turn();
+  const beforeMs = loop.idleMs;
+  await new Promise((resolve) => setTimeout(resolve, 20));
   loop.stop();
-  expect(crowded).toBeGreaterThan(0.7);
-  expect(loop.crowding).toBeLessThan(crowded);
+  expect(loop.idleMs).toBeGreaterThan(beforeMs);
 });

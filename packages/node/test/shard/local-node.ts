@@ -37,6 +37,7 @@ import { type LocalState, openLocalState } from '../../src/shard/local-state.ts'
 import { PartLedger } from '../../src/shard/part-ledger.ts';
 import { RecordKeeper } from '../../src/shard/record-keeper.ts';
 import { RecordRules } from '../../src/shard/record-rules.ts';
+import { BackgroundScheduler } from '../../src/runtime/background-scheduler.ts';
 import { TurnBudget } from '../../src/runtime/turn-budget.ts';
 import { Replica } from '../../src/shard/replica.ts';
 import type { ReplicaDependencies } from '../../src/shard/replica-contract.ts';
@@ -127,6 +128,7 @@ export class LocalNode {
   expiry!: Expiry;
   keyspaces!: KeyspaceRegistry;
   databases!: DatabasesInUse;
+  background!: BackgroundScheduler;
   sweeper!: GenerationSweeper;
   rules!: RecordRules;
   clock!: AgreedClock;
@@ -237,14 +239,23 @@ export class LocalNode {
       clear: this.time.clear.bind(this.time),
       defer: this.timers.defer.bind(this.timers),
     };
-    this.counting = new CountWalk({ ...known, timers, sums, keeper, hints: this.hints, group: ring.replicas });
+    const background = (this.background = new BackgroundScheduler({ clock: this.time, timers: this.time }));
+    this.counting = new CountWalk({
+      ...known,
+      timers,
+      background,
+      sums,
+      keeper,
+      hints: this.hints,
+      group: ring.replicas,
+    });
     const stable = () => this.stable;
     this.expiry = new Expiry({
-      ...{ ...known, clock: this.time, timers, index, over, gone, keeper, stable },
+      ...{ ...known, clock: this.time, timers, background, index, over, gone, keeper, stable },
       nowMs: () => (this.isTimeAgreed ? this.replica.nowMs() : 0),
     });
     const budget = new TurnBudget({ timers: this.time });
-    const sweeper = new GenerationSweeper({ ...known, timers: this.time, keeper, budget });
+    const sweeper = new GenerationSweeper({ ...known, timers: this.time, background, keeper });
     this.keyspaces.onGeneration((database) => {
       keeper.raised(database);
       sweeper.wake();
@@ -265,7 +276,7 @@ export class LocalNode {
     const { dots, hints, copies } = this;
     const probe = (name: string) => void this.probes.push(name);
     const { placement } = this;
-    const parts = { ...known, placement, dots, hints, keeper, sums, seed: SEED, stable };
+    const parts = { ...known, background, placement, dots, hints, keeper, sums, seed: SEED, stable };
     this.rules = new RecordRules(this.keyspaces);
     this.replica = new Replica({
       ...parts,
@@ -342,7 +353,7 @@ export class LocalNode {
   }
 
   #stopJobs(): void {
-    for (const job of [this.sweeper, this.counting, this.expiry, this.leftSlots]) job.stop();
+    for (const job of [this.background, this.sweeper, this.counting, this.expiry, this.leftSlots]) job.stop();
   }
 
   stop(): Promise<void> {

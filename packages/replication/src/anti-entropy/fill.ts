@@ -142,11 +142,11 @@ export class SlotFill implements Lane {
   }
 
   #pace(items: readonly ReplicaItem[]): void {
-    const { deps, now } = this.#context;
+    const { deps, options, now } = this.#context;
     const lateMs = Math.max(0, now - this.#askedMs - (deps.distanceMs?.(this.#plan.peer) ?? 0) - PAGE_MS);
     const crowding = Math.max(0, (deps.crowding?.() ?? 0) - CROWDING_OF_ITS_OWN);
     const restMs = lateMs + (PAGE_MS * crowding) / (1 - crowding);
-    this.#paceMs = Math.max(this.#paceMs, now + Math.min(restMs, GIVE_WAY_MS_MAX));
+    if (options.pauseMs > 0) this.#paceMs = Math.max(this.#paceMs, now + Math.min(restMs, GIVE_WAY_MS_MAX));
     const bytesPerSecond = (deps.fillBytesPerSecond?.() ?? 0) * this.#plan.share;
     if (bytesPerSecond === 0) return;
     const bytes = items.reduce((sum, { address, record }) => sum + address.length + record.length, 0);

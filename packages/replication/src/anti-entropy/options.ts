@@ -28,7 +28,8 @@ export interface AntiEntropyOptions {
    */
   readonly messageBytes?: number;
   /**
-   * Milliseconds between two steps of a round, so that client requests can run. With 0 the next step follows at once.
+   * Milliseconds between two steps of a round, so that client requests can run. With 0 the next step follows at once,
+   * and fetching whole slots does not slow down for a busy peer. That suits callers that schedule the work themselves.
    * @default 1
    */
   readonly pauseMs?: number;

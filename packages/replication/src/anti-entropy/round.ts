@@ -205,8 +205,10 @@ export class Round {
   #leavesAnswered(reply: ExchangeLeavesReplyMessage): void {
     const chunk = this.#chunk;
     if (reply.status === 'refused' || chunk === undefined) return this.#end('refused');
-    const asked = (slot: number): boolean =>
-      !chunk.unreadable.has(slot) && chunk.runs.some(([from, to]) => from <= slot && slot <= to);
+    // When differences are confirmed, each slot is a run of its own, so searching the runs would take quadratic time.
+    const isInRuns = new Uint8Array(SLOT_MAX + 1);
+    for (const [from, to] of chunk.runs) isInRuns.fill(1, from, to + 1);
+    const asked = (slot: number): boolean => isInRuns[slot] === 1 && !chunk.unreadable.has(slot);
     const named = new Set(chunk.leaves.map(({ slot }) => slot));
     // If this node holds nothing in a left slot, the owner cannot lack anything of it.
     const mayDiffer = (slot: number): boolean => asked(slot) && (chunk.group !== LEFT_SLOTS || named.has(slot));

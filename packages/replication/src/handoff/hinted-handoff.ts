@@ -199,7 +199,8 @@ export class HintedHandoff {
   #remove(delivery: Delivery): void {
     const { batch } = delivery;
     const tookMs = this.#now - (delivery.deadlineMs - this.#options.replyTimeoutMs);
-    const pauseMs = delivery.isFar ? this.#options.pauseMs : Math.max(this.#options.pauseMs, tookMs);
+    const { pauseMs: leastMs } = this.#options;
+    const pauseMs = delivery.isFar || leastMs === 0 ? leastMs : Math.max(leastMs, tookMs);
     this.#settle(delivery);
     delivery.phase = 'removing';
     this.#deps.store.removeHints(batch, (error) => {

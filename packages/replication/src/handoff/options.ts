@@ -13,6 +13,7 @@ export interface HandoffOptions {
   /**
    * The least milliseconds between an acknowledgement and the next batch, so that client requests can run. Within a
    * data centre the pause is also at least as long as the batch took, so an overloaded target keeps half of its time.
+   * With 0 there is no pause, for callers that schedule the work themselves.
    * @default 5
    */
   readonly pauseMs?: number;
