@@ -60,7 +60,7 @@ export const RECOVERY_MUTANTS: readonly Mutant[] = [
       // coordinators common, and is harmless while conflicts are reported.
       {
         file: 'packages/node/src/requests/planner.ts',
-        find: 'const able = [...owners.filter((node) => !isFilling(node)), ...owners.filter(isFilling)];',
+        find: 'const able = owners.toSorted((a, b) => rank(a) - rank(b));',
         replace: 'const able = owners[1] === self ? [self, ...owners.filter((node) => node !== self)] : owners;',
       },
     ],

@@ -9,7 +9,7 @@ import { Cluster, type Machine, machinesOf } from './cluster.ts';
 import { allowGlobals, forbidGlobals } from './forbidden-globals.ts';
 import { History } from './history.ts';
 import { SeedRandom } from './random.ts';
-import { Scheduler } from './scheduler.ts';
+import { EVENT, Scheduler } from './scheduler.ts';
 import type { Schedule } from './schedule.ts';
 import { SimulatedNetwork } from './simulated-network.ts';
 import { BEGINNING_MS } from './simulated-runtime.ts';
@@ -100,6 +100,10 @@ export class Scenario {
       await this.until(() => replies.length > 0);
       return replies[0] as Reply;
     };
+  }
+
+  later(delayMs: number, callback: () => void): void {
+    this.#scheduler.after(delayMs, { node: -1, kind: EVENT.harness }, callback);
   }
 
   /** Sends a command, and does not wait for its reply. */

@@ -19,6 +19,8 @@ export type Member = {
   readonly health: string;
   /** Whether the asked node can reach the member now. */
   readonly reachable: boolean;
+  /** For how long requests have avoided the member because it is slow; null if they do not. */
+  readonly slowMs?: number | null;
   /** Why the two do not talk to each other: another cluster, or another peer secret; null when neither has refused. */
   readonly refusal: string | null;
   /** How far the member's wall clock is ahead of the agreed time; null while the member cannot be asked. */

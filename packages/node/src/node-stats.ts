@@ -40,10 +40,12 @@ export function nodeStats(driver: Driver, running: Running, startedMs: number): 
       ...prefixed('handoff', driver.handoff.counters),
       ...prefixed('exchange', driver.antiEntropy.counters),
       ...prefixed('gossip', driver.membership.counters),
+      ...prefixed('health', driver.status.slow.counters),
       ...prefixed('notices', driver.messaging.broker.counters),
       ...prefixed('transport', parts.transport.counters),
     },
     hintsPending,
+    slowMembers: driver.status.slow.durationsMs(),
     datacenters: driver.across.status(),
   };
 }

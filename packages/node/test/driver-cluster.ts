@@ -67,6 +67,7 @@ export class DriverNode {
     } as unknown as Runtime;
     const config = resolveConfig({ id: self, dataDirectory: '/data', initialMembers: 'as in the ring' });
     const transport = {
+      hasUnread: () => false,
       send: (to: string, message: Message) => cluster.post(self, to, message),
       flush: () => {},
       reachable: (node: string) => cluster.isUp(self, node),

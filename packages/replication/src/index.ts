@@ -165,6 +165,8 @@ export type {
   ForwardReplyMessage,
   GossipMessage,
   GossipReplyMessage,
+  HealthMessage,
+  HealthReplyMessage,
   Hash128,
   KeyspacesMessage,
   KeyspacesReplyMessage,

@@ -15,4 +15,4 @@ export {
 export { WriteBatches } from './coordinator/write-batches.ts';
 export { WHY_OVERTAKEN, WHY_UNCHECKED } from './coordinator/write-failure.ts';
 export { localDurability } from './coordinator/write-plan.ts';
-export { MIXED } from './messages.ts';
+export { FENCED, isStoredDespite, MIXED } from './messages.ts';

@@ -302,6 +302,8 @@ const MESSAGES: Variants<Message, 'kind'> = {
   'notify-reply': { stream: number },
   scripts: { stream: number, flushedAt: time, scripts, offered: list(text), wanted: list(text) },
   'scripts-reply': { stream: number, flushedAt: time, scripts },
+  health: { stream: number, slow: list(nodeId) },
+  'health-reply': { stream: number },
 };
 
 /** Types 1 to 15 are free. Types from 0xF0 on belong to the connection. */

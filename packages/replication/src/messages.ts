@@ -86,7 +86,18 @@ export interface ReplicaItem {
  */
 export const OVERTAKEN = 'overtaken';
 
-/** An item of a message that was refused, or that was OVERTAKEN. */
+/**
+ * The write is stored, or the records are shown, but the sender was passed over as slow and another node has coordinated
+ * writes of the slot since. A sender that has skipped its pre-read cannot trust its result.
+ */
+export const FENCED = 'fenced';
+
+/** Whether an item with this reason was stored all the same. */
+export function isStoredDespite(reason: string): boolean {
+  return reason === OVERTAKEN || reason === FENCED;
+}
+
+/** An item of a message that was refused, or that was OVERTAKEN or FENCED. */
 export interface RefusedItem {
   /** Its place in the message. */
   readonly item: number;
@@ -221,7 +232,7 @@ export interface ReplicateReplyMessage {
    * 'generation' | 'epoch'.
    */
   readonly reason: string;
-  /** Empty when all is stored, but for items that were OVERTAKEN. */
+  /** Empty when all is stored, but for items that were OVERTAKEN or FENCED. */
   readonly refused: readonly RefusedItem[];
 }
 
@@ -518,6 +529,19 @@ export interface NotifyReplyMessage {
   readonly stream: number;
 }
 
+/** A probe, and a report of the members that the sender finds slow. It is answered once the receiver's log is synced. */
+export interface HealthMessage {
+  readonly kind: 'health';
+  readonly stream: number;
+  /** It also names the receiver if any other node finds the receiver slow. */
+  readonly slow: readonly NodeId[];
+}
+
+export interface HealthReplyMessage {
+  readonly kind: 'health-reply';
+  readonly stream: number;
+}
+
 /** Tells which ring the sender uses, and asks how far the receiver is. */
 export interface RingMessage {
   readonly kind: 'ring';
@@ -631,6 +655,8 @@ export type Message =
   | ConsultReplyMessage
   | NotifyMessage
   | NotifyReplyMessage
+  | HealthMessage
+  | HealthReplyMessage
   | ForceMessage;
 
 /**

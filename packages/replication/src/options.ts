@@ -3,6 +3,7 @@
  */
 import type { Consistency, DatacenterScope } from './messages.ts';
 
+/** A wait that is not set here follows the reply times that Reachability reports. Its default applies without those. */
 export interface CoordinatorOptions {
   /**
    * How long a sloppy write waits for the replicas that it reads first, but at most a quarter of the request's time.
@@ -11,8 +12,8 @@ export interface CoordinatorOptions {
    */
   readonly preReadTimeoutMs?: number;
   /**
-   * The shortest silence after which a read asks one more owner. The wait grows while all answers are slow. Smaller: a
-   * slow replica delays reads less. Costs: more reads than R.
+   * The silence after which a read asks one more owner. Smaller: a slow replica delays reads less. Costs: more reads
+   * than R.
    * @default 20
    */
   readonly hedgeAfterMs?: number;

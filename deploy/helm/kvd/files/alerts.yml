@@ -55,6 +55,15 @@ groups:
             Run "kvctl status". If the member runs, check the network to its peer port, its certificate and its peer
             secret.
 
+      - alert: KvdPeerSlow
+        expr: max by (job, peer) (avg_over_time(kvd_peer_slow{job=~"kvd.*"}[5m])) > 0.5
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.peer }} of {{ $labels.job }} is much slower than the other members."
+          action: >-
+            Requests avoid it, so the others carry its load. Check its disk latency, its CPU limit and its network.
+
       - alert: KvdRequestsFailing
         expr: |
           sum by (job) (rate(kvd_write_failed_total{job=~"kvd.*"}[2m])

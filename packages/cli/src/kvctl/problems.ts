@@ -90,6 +90,23 @@ export function certificateWarnings({ members, nowMs = 0 }: ClusterView): readon
   ]);
 }
 
+/** One late reply makes a member slow for three seconds. That is not worth an operator's attention. */
+const SLOW_WARNING_MS = 4000;
+
+export function isLastinglySlow({ slowMs = 0 }: MemberStatus): boolean {
+  return slowMs >= SLOW_WARNING_MS;
+}
+
+/** These do not change the exit code, because a slow member still stores every write. */
+export function slowWarnings({ members }: ClusterView): readonly string[] {
+  return members
+    .filter(isLastinglySlow)
+    .map(
+      ({ id, host, slowMs = 0 }) =>
+        `${id} has been slow for ${roughly(slowMs)}, so requests avoid it: check the disk, CPU and network of ${host}`,
+    );
+}
+
 /** A node whose cores are all away is one problem. Its first core stands for it. */
 function withNodesAway(members: readonly MemberStatus[]): readonly MemberStatus[] {
   const isAway = ({ state, reachable, isLost }: MemberStatus): boolean =>

@@ -26,6 +26,8 @@ export interface MemberStatus {
   readonly isLost: boolean;
   /** Whether the asked node can reach the member now; undefined if it does not say. */
   readonly reachable: boolean | undefined;
+  /** For how long requests have avoided the member because it is slow. */
+  readonly slowMs?: number | undefined;
   /** Why the two do not talk to each other, when one has refused. */
   readonly refusal?: string | undefined;
   /** The offset of the member's wall clock from the agreed time. */
@@ -113,6 +115,7 @@ export function parseMembers(value: unknown): readonly MemberStatus[] {
     isLost: Object.hasOwn(member, 'isLost') && member['isLost'] === true,
     isSelf: member['self'] === true || undefined,
     reachable: typeof member['reachable'] === 'boolean' ? member['reachable'] : undefined,
+    slowMs: typeof member['slowMs'] === 'number' ? member['slowMs'] : undefined,
     refusal: typeof member['refusal'] === 'string' ? member['refusal'] : undefined,
     clockAheadMs: typeof member['clockAheadMs'] === 'number' ? member['clockAheadMs'] : undefined,
   }));

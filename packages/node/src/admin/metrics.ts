@@ -89,6 +89,10 @@ export function metricFamilies(sources: MetricSources): readonly MetricFamily[] 
   const told = stats();
   const hints = Object.entries({ ...Object.fromEntries(peers().map(({ id }) => [id, 0])), ...told.hintsPending });
   const reached = peers().map(({ id, reachable }) => [id, Number(reachable)] as const);
+  const slow = Object.entries({
+    ...Object.fromEntries(peers().map(({ id }) => [id, 0])),
+    ...Object.fromEntries(Object.keys(told.slowMembers ?? {}).map((id) => [id, 1])),
+  });
   return [
     gauge('kvd_up', 'Whether the engine takes writes.', takesWrites(told.health) ? 1 : 0),
     family('kvd_build_info', 'gauge', 'Always 1. The label has the release.', labelled('version', [[KVD_VERSION, 1]])),
@@ -106,6 +110,7 @@ export function metricFamilies(sources: MetricSources): readonly MetricFamily[] 
     gauge('kvd_clock_ahead_seconds', "This node's wall clock, against the agreed time.", clockAheadMs() / 1000),
     family('kvd_hints_pending_slots', 'gauge', 'Slots with hints kept for another node.', labelled('target', hints)),
     family('kvd_peer_reachable', 'gauge', 'Whether requests to the member can be sent now.', labelled('peer', reached)),
+    family('kvd_peer_slow', 'gauge', 'Whether requests avoid the member because it is slow.', labelled('peer', slow)),
     ...Object.entries(told.counters).flatMap(([name, value]) => nodeFamilies(name, value)),
     ...Object.entries(told.engine).map(([name, value]) => engineFamily(name, value)),
     ...clientFamilies(clients),

@@ -196,6 +196,7 @@ export function buildParts(node: NodeContext, host: Host, engine: Engine, state:
     countNow: (slot) => counting.countNow(slot),
     commands: commandsAtCoordinator(() => host.services(), openReads),
     areRepeatable,
+    keepAlive: () => running.transport?.keepAlive(),
     stable: () => stable.now,
     settled: () => stable.said,
     probe: (name) => runtime.probe?.(name),
@@ -333,6 +334,7 @@ function makeTransport(
     onReachable: (node) => running.driver?.connected(node),
     onUnreachable: (node) => running.driver?.disconnected(node),
     onCaller: (node, isThere) => running.driver?.calledBy(node, isThere),
+    onBusy: (node) => running.driver?.busy(node),
     onTurnEnd: () => running.driver?.endTurn(),
   });
 }

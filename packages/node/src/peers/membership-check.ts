@@ -68,6 +68,7 @@ export function refusedByAll<Member extends PeerAddress>({
         }
         if (open.size === 0) finish(refusal);
       },
+      busy: () => {},
       opened: () => {},
       message: () => {},
       gone: () => {},

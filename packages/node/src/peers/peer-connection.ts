@@ -57,6 +57,8 @@ export interface ConnectionOwner {
   /** The peer has reported its time, read within the last round trip. */
   timeTold(connection: PeerConnection, reading: ClockReading, roundTripMs: number): void;
   opened(connection: PeerConnection, peer: AcceptedPeer): void;
+  /** The peer has announced long work. */
+  busy(connection: PeerConnection): void;
   /** `payload` belongs to the receiver. */
   message(connection: PeerConnection, type: number, payload: Buffer): void;
   closed(connection: PeerConnection, reason: CloseReason): void;
@@ -83,6 +85,8 @@ export interface ConnectionSetup {
 }
 
 const PING_BYTES = 8;
+/** The ping that announces long work. Nodes of protocol 4 answer it like any other. */
+const BUSY_PING = Buffer.alloc(PING_BYTES);
 /** The ping's bytes, wall clock, agreed time. */
 const TIMED_PONG_BYTES = PING_BYTES + 16;
 /** A connection without a byte for this long is closed. It spans several heartbeats, so a busy peer is not taken for dead. */
@@ -121,7 +125,8 @@ export class PeerConnection implements SocketHandlers, MessageSink {
   #framedAt: number;
   #frames = 0;
   #pingedAt = 0;
-  #keptAliveAt = 0;
+  /** When long work was last announced; -Infinity once the event loop has turned since. */
+  #keptAliveAt = -Infinity;
   #openedAt: number | undefined;
   #roundTripMs: number | undefined;
 
@@ -200,6 +205,7 @@ export class PeerConnection implements SocketHandlers, MessageSink {
   /** Writes what waits, until the socket says that it is enough. */
   flush(): void {
     const now = this.#owner.now();
+    this.#keptAliveAt = -Infinity;
     while (this.#state === 'open' && !this.#blocked) {
       const bytes = this.#queue.next(now, this.#isFar ? this.#owner.roomToCross(this) : undefined);
       if (bytes === undefined) break;
@@ -367,7 +373,8 @@ export class PeerConnection implements SocketHandlers, MessageSink {
   }
 
   #controlWhenOpen(type: number, payload: Buffer): void {
-    if (type === TYPE_PING && payload.length === PING_BYTES) this.#pong(payload);
+    if (type === TYPE_PING && payload.equals(BUSY_PING)) this.#owner.busy(this);
+    else if (type === TYPE_PING && payload.length === PING_BYTES) this.#pong(payload);
     else if (type === TYPE_PONG) this.#measure(payload);
     else badFrame(`of type ${type} and ${payload.length} bytes came after the handshake`);
   }
@@ -375,16 +382,17 @@ export class PeerConnection implements SocketHandlers, MessageSink {
   /** Asks the peer for a sign of life, and for its time. */
   ping(now: number): void {
     const payload = Buffer.alloc(PING_BYTES);
-    payload.writeDoubleBE(now, 0);
-    this.#pingedAt = now;
+    // A clock may start at 0, which would read as BUSY_PING.
+    this.#pingedAt = now || Number.MIN_VALUE;
+    payload.writeDoubleBE(this.#pingedAt, 0);
     this.#pushControl(controlFrame(TYPE_PING, payload));
   }
 
-  /** Writes a ping at once if heartbeats are overdue. No message is sent with it, and its pong is ignored. */
+  /** Announces long work at once, and again each heartbeat. No message is sent with it. */
   keepAlive(now: number): void {
-    if (!this.isOpen || this.#blocked || now - Math.max(this.#pingedAt, this.#keptAliveAt) < SILENCE_MS / 2) return;
+    if (!this.isOpen || this.#blocked || now - this.#keptAliveAt < this.#options.heartbeatMs) return;
     this.#keptAliveAt = now;
-    this.#blocked = this.#socket?.write(controlFrame(TYPE_PING, Buffer.alloc(PING_BYTES))) === false;
+    this.#blocked = this.#socket?.write(controlFrame(TYPE_PING, BUSY_PING)) === false;
   }
 
   #can(capability: number): boolean {

@@ -47,7 +47,10 @@ export interface PeerAddress {
 export interface TransportSetup {
   readonly self: PeerAddress & { readonly incarnation: number };
   readonly cluster: { readonly id: Uint8Array; readonly generation: number };
-  readonly runtime: Pick<Runtime, 'clock' | 'timers' | 'random' | 'secrets' | 'mac' | 'network' | 'log' | 'probe'>;
+  readonly runtime: Pick<
+    Runtime,
+    'clock' | 'timers' | 'random' | 'secrets' | 'mac' | 'network' | 'log' | 'probe' | 'workedMs'
+  >;
   /** Time that one turn of the event loop may take. */
   readonly budget: TurnBudget;
   /** Is told what the clocks of the peers show, and tells them of this node's. */
@@ -63,6 +66,8 @@ export interface TransportSetup {
   readonly onUnreachable: (node: NodeId) => void;
   /** Reports whether the connection that `node` has dialled, which carries its requests, is open. */
   readonly onCaller?: (node: NodeId, isThere: boolean) => void;
+  /** The node has announced that it blocks its event loop with long work. */
+  readonly onBusy?: (node: NodeId) => void;
   /** The messages of this turn are about to be written: what is sent now goes with them. */
   readonly onTurnEnd?: () => void;
   readonly options?: TransportOptions;
@@ -89,6 +94,8 @@ const STOP_MS = 500;
 const QUEUE_MS = 10_000;
 /** The most connections that have not finished their handshake. For one more, the oldest is closed. */
 const UNAUTHENTICATED_MAX = 64;
+/** A turn that has worked this long is announced to the peers, well before they would find this node slow. */
+const BUSY_MS = 8;
 /** Of this many attempts to reach a silent core of this host, one goes by TCP. */
 const TCP_EVERY = 4;
 
@@ -136,6 +143,11 @@ export class Transport implements ConnectionOwner {
   get isBehind(): boolean {
     for (const connection of this.#connections) if (connection.isBehind) return true;
     return false;
+  }
+
+  /** Whether replies of the node have arrived and are unprocessed. */
+  hasUnread(node: NodeId): boolean {
+    return this.#links.get(node)?.open?.isBehind === true;
   }
 
   /** The port that it listens on, once started. */
@@ -273,8 +285,12 @@ export class Transport implements ConnectionOwner {
     for (const connection of this.#connections) if (connection.isOpen) connection.ping(this.now());
   }
 
-  /** Call it during work that blocks the event loop for seconds, so that peers keep their connections and get the reply. */
+  /**
+   * Call it every few milliseconds during work that cannot yield the event loop. Peers then keep their connections, and
+   * wait for this node instead of passing it over.
+   */
   keepAlive(): void {
+    if ((this.#setup.runtime.workedMs?.() ?? Infinity) < BUSY_MS) return;
     for (const connection of this.#connections) connection.keepAlive(this.now());
   }
 
@@ -324,6 +340,10 @@ export class Transport implements ConnectionOwner {
 
   timeTold({ peer }: PeerConnection, reading: ClockReading, roundTripMs: number): void {
     this.#setup.clock.heard((peer as AcceptedPeer).id, reading, roundTripMs);
+  }
+
+  busy({ dialled }: PeerConnection): void {
+    if (dialled !== undefined && !this.#stopped) this.#setup.onBusy?.(dialled);
   }
 
   opened(connection: PeerConnection, peer: AcceptedPeer): void {
@@ -597,7 +617,7 @@ export class Transport implements ConnectionOwner {
 }
 
 /** The kind of each reply is that of its request, followed by `-reply`. */
-function isReply(message: Message): boolean {
+export function isReply(message: Message): boolean {
   return message.kind.endsWith('-reply');
 }
 

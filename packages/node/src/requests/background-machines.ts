@@ -50,7 +50,13 @@ export function backgroundMachines(parts: NodeParts, needs: BackgroundNeeds) {
     for (const [node, untilMs] of bypassedUntilMs) if (untilMs <= needs.now()) bypassedUntilMs.delete(node);
     return [...new Set([...needs.store.hintTargets(), ...bypassedUntilMs.keys()])];
   };
-  const keepingForNodes = () => keeping().filter((target) => datacenterOf(target) === undefined);
+  // A bypass concerns the bypassed primary alone. Other primaries would needlessly pre-read.
+  const keepingForNodes = (to: string): string[] => {
+    const hinted = needs.store.hintTargets();
+    return keeping().filter(
+      (target) => datacenterOf(target) === undefined && (target === to || hinted.includes(target)),
+    );
+  };
   // A single node hears from no peer, so no peer can vouch for its directory.
   const unheard = new Set(placement.ring.members.map(({ id }) => id).filter((id) => id !== self));
   const members = whereabouts(placement.ring, config);

@@ -28,14 +28,16 @@ import type { PreReads, ReadBatches, WriteBatches } from '@kvd/replication/inter
 import { Alarm } from '../background/alarm.ts';
 import { RingChanges } from '../background/ring-changes.ts';
 import { KeyspaceSpread } from '../keyspaces/spread.ts';
-import { CAPABILITY_SCRIPTS } from '../peers/handshake.ts';
-import { CAPABILITY_NOTICES } from '../peers/handshake.ts';
+import { CAPABILITY_NOTICES, CAPABILITY_SCRIPTS } from '../peers/handshake.ts';
+import { isReply } from '../peers/transport.ts';
+import { HEALTH_VERSION, SlowMembers } from '../peers/slow-members.ts';
 import type { PlacementChanged } from '../placement/placement.ts';
 import { AcrossDatacenters } from './across-datacenters.ts';
 import { backgroundMachines, isBackgroundWork } from './background-machines.ts';
 import { CopyCounter } from './copy-counter.ts';
 import { DatacenterGateway } from './datacenter-gateway.ts';
 import { EventQueue } from './event-queue.ts';
+import { Fence } from './fence.ts';
 import { ForwardedWrites } from './forwarded-writes.ts';
 import { KeyCounter } from './key-count.ts';
 import { LocalWrites } from './local-writes.ts';
@@ -79,6 +81,9 @@ import { WriteRouter } from './write-router.ts';
 /** The most turns of the event loop by which a tick is postponed. */
 const TICKS_PUT_OFF_MAX = 200;
 
+/** After a pause, this node has its connections back within this time. */
+const RECONNECT_MS = 3000;
+
 /** The most requests that wait for this node to learn their sender's ring. Beyond that, the oldest are dropped. */
 const AHEAD_MAX = 16_384;
 
@@ -89,13 +94,14 @@ interface AheadOfRing {
 
 /** What the driver offers to the stages of the request path. */
 export type RequestContext = Pick<Driver, SharedPart | Service>;
-type SharedPart = 'parts' | 'status' | 'routes' | 'ids' | 'traces' | 'keyspaces' | 'across' | 'changes';
+type SharedPart = 'parts' | 'status' | 'routes' | 'fence' | 'ids' | 'traces' | 'keyspaces' | 'across' | 'changes';
 type Service = 'now' | 'run' | 'wakeAt' | 'send' | 'reply' | 'nextStream' | 'flushSoon' | 'refusal' | 'noticePause';
 
 export class Driver {
   readonly parts: NodeParts;
   readonly status: MemberStatus;
   readonly routes: Routes;
+  readonly fence: Fence;
   readonly ids: RequestIds;
   readonly traces: RequestTraces;
   readonly membership: Membership;
@@ -140,7 +146,21 @@ export class Driver {
   constructor(parts: NodeParts) {
     const { self, runtime, placement, transport } = parts;
     this.parts = parts;
-    this.status = new MemberStatus(parts, () => this.membership);
+    const slow = new SlowMembers({
+      ...{ self, clock: runtime.clock, log: runtime.log },
+      timers: {
+        defer: (event) => runtime.timers.defer(event),
+        clear: (timer) => runtime.timers.clear(timer),
+        set: (delayMs, event) => runtime.timers.set(delayMs, () => this.run(event)),
+      },
+      send: (to, message) => this.send(to, message),
+      nextStream: () => this.nextStream(STREAM_BACKGROUND),
+      hasUnread: (member) => transport.hasUnread(member),
+      isSupported: () => parts.versions.lowest >= HEALTH_VERSION,
+      changed: (slowed) => this.#healthChanged(slowed),
+    });
+    this.status = new MemberStatus(parts, () => this.membership, slow);
+    this.fence = new Fence(placement, this.status);
     this.routes = new Routes(parts, this.status);
     this.ids = new RequestIds(parts);
     this.traces = new RequestTraces(self);
@@ -155,6 +175,7 @@ export class Driver {
       out: { send: (to: string, message: Message) => this.send(to, message), wakeAt },
       reach: { reachable, isFilling: (node: string) => this.status.saysItIsFilling(node) },
       reachable,
+      isSlow: (node: string) => slow.isSlow(node),
       random: runtime.random,
       store: parts.store,
       nextStream: () => this.nextStream(STREAM_BACKGROUND),
@@ -178,7 +199,7 @@ export class Driver {
     this.#tickInBackground = machines.tickInBackground;
     this.#watch = new PeerWatch(parts, { ...machines, ...shared, wakeAt });
     const direct = {
-      send: (to: string, message: Message) => transport.send(to, message),
+      send: (to: string, message: Message) => this.#transmit(to, message),
       wakeAt,
       flushSoon: () => this.flushSoon(),
     };
@@ -319,6 +340,7 @@ export class Driver {
     this.#doing(received.kind);
     this.#local.additions.heard(from);
     const handle = (): void => {
+      if (isReply(received)) this.status.slow.answered(from, received.stream);
       const isOutdated = this.parts.stable.isOutdated(from);
       const refusal = isOutdated ? refusalOfOutdated(received) : undefined;
       const message = isOutdated ? withoutOutdatedData(received) : received;
@@ -382,7 +404,8 @@ export class Driver {
     this.#events.run(() => {
       this.#watch.connected(node, this.now());
       const datacenter = this.#datacenterOf(node);
-      if (datacenter !== undefined) this.handoff.reachable(hintTargetOf(datacenter), this.now());
+      if (datacenter === undefined) this.status.slow.connected(node);
+      else this.handoff.reachable(hintTargetOf(datacenter), this.now());
       this.keyspaces.connected(node);
       this.scripts.connected(node);
       this.changes.connected(node, this.now());
@@ -404,6 +427,7 @@ export class Driver {
     this.#events.run(() => {
       const now = this.now();
       this.status.lost(node);
+      this.status.slow.disconnected(node);
       this.traces.lost(node);
       this.groups.unreachable(node);
       this.across.unreachable(node);
@@ -424,6 +448,30 @@ export class Driver {
       this.changes.unreachable(node, now);
       this.messaging.broker.disconnected(node);
     });
+  }
+
+  /** The node has announced long work. */
+  busy(node: string): void {
+    if (!this.#stopped) this.#events.run(() => this.status.slow.busy(node));
+  }
+
+  /** `slowed`: the members that have just become slow. Others may be steady again. */
+  #healthChanged(slowed: readonly string[]): void {
+    this.status.changed();
+    if (slowed.length === 0) return;
+    this.#events.run(() => {
+      const now = this.now();
+      this.writes.slowed(now);
+      this.preReads.slowed(now);
+      this.whole.tick(now);
+      for (const node of slowed) this.router.slowed(node, now);
+    });
+  }
+
+  /** Whether owners may seem unreachable only because this node has just resumed, or one of them is busy. */
+  get isShortageBrief(): boolean {
+    const now = this.now();
+    return now - this.noticePause(now) < RECONNECT_MS || this.status.slow.isAnyBusy;
   }
 
   /** The node's data centre; undefined if it is the same as this node's. */
@@ -537,7 +585,13 @@ export class Driver {
   /** Returns false if the message will not arrive. */
   #sendOn(to: string, message: Message): boolean {
     const isGrouped = message.kind === 'replicate' && this.groups.takes(message);
-    return isGrouped ? this.groups.add(to, message, this.now()) : this.parts.transport.send(to, message);
+    return isGrouped ? this.groups.add(to, message, this.now()) : this.#transmit(to, message);
+  }
+
+  #transmit(to: string, message: Message): boolean {
+    const isSent = this.parts.transport.send(to, message);
+    if (isSent) this.status.slow.sent(to, message);
+    return isSent;
   }
 
   /** Asks for `flush` of all stages at the end of this turn of the event loop. */
@@ -626,6 +680,12 @@ export class Driver {
       case 'notify':
       case 'notify-reply':
         return this.messaging.broker.receive(from, message);
+      case 'health':
+        this.status.slow.receive(from, message);
+        return this.#replicaRequests.probe(from, message);
+      case 'health-reply':
+        // `receive` has done this for replies of other nodes.
+        return this.status.slow.answered(from, message.stream);
       case 'force':
         return this.parts.forced.take(message);
       case 'ring':

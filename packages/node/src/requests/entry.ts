@@ -255,14 +255,22 @@ export class Entry implements NodeServices {
     this.#driver.readRouter.read(read);
   }
 
+  readonly #isShortageBrief = (): boolean => this.#driver.isShortageBrief;
+
   readonly #retryRead = (failed: Read, failure: ReadOutcome): void =>
-    retryOrEnd(this.runtime, failed, failure, (leftMs) => {
-      const { key, generation } = decodeAddress(failed.address);
-      const read = new Read(this.#addressOf(slotIn(this, key), key), within(failed.consistency, leftMs), failed.done);
-      read.tries = failed.tries + 1;
-      // What the connection has seen is gone if the database was emptied since.
-      this.#read(key, read, failed.options, generation === this.generation() ? failed.includes : undefined);
-    });
+    retryOrEnd(
+      this.runtime,
+      failed,
+      failure,
+      (leftMs) => {
+        const { key, generation } = decodeAddress(failed.address);
+        const read = new Read(this.#addressOf(slotIn(this, key), key), within(failed.consistency, leftMs), failed.done);
+        read.tries = failed.tries + 1;
+        // What the connection has seen is gone if the database was emptied since.
+        this.#read(key, read, failed.options, generation === this.generation() ? failed.includes : undefined);
+      },
+      this.#isShortageBrief,
+    );
 
   write(
     key: Uint8Array,
@@ -294,10 +302,16 @@ export class Entry implements NodeServices {
   }
 
   readonly #retryWrite = (failed: Write, failure: WriteOutcome): void =>
-    retryOrEnd(this.runtime, failed, failure, (leftMs) => {
-      const { address, operation, consistency, done, options, tries } = failed;
-      this.#write(decodeAddress(address).key, operation, within(consistency, leftMs), done, options, tries + 1);
-    });
+    retryOrEnd(
+      this.runtime,
+      failed,
+      failure,
+      (leftMs) => {
+        const { address, operation, consistency, done, options, tries } = failed;
+        this.#write(decodeAddress(address).key, operation, within(consistency, leftMs), done, options, tries + 1);
+      },
+      this.#isShortageBrief,
+    );
 
   #apply(options: RequestOptions, request: Read | Write): void {
     request.options = options;
@@ -327,7 +341,7 @@ export class Entry implements NodeServices {
       const scan = { ...request, consistency, database: this.database, generation: this.generation() };
       this.#driver.admit(consistency.r <= 1, ended, (now) => this.#driver.scans.start(scan, now, ended));
     };
-    withRetries(this.runtime, request.consistency.timeoutMs, attempt, done);
+    withRetries(this.runtime, request.consistency.timeoutMs, attempt, done, this.#isShortageBrief);
   }
 
   keysHeld(): KeysHeld {
@@ -348,7 +362,7 @@ export class Entry implements NodeServices {
       const count = { database: this.database, generation: this.generation(), timeoutMs };
       this.#driver.admit(true, ended, (now) => this.#driver.keys.start(count, now, ended));
     };
-    withRetries(this.runtime, (this.config.consistency as Consistency).timeoutMs, attempt, done);
+    withRetries(this.runtime, (this.config.consistency as Consistency).timeoutMs, attempt, done, this.#isShortageBrief);
   }
 
   /** The record is read from whoever holds the write, then given to all owners. */

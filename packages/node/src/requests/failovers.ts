@@ -1,5 +1,5 @@
 /**
- * Takes over a write whose first coordinator has failed, is lost or is silent. The write goes to the next candidate
+ * Takes over a write whose first coordinator has failed, is lost or is slow. The write goes to the next candidate
  * under the same request id and with the time of its first sending. By that time, the next coordinator finds out
  * whether it may run the write (replication repeated.ts).
  *
@@ -13,7 +13,6 @@
 import {
   DeadlineQueue,
   type HybridTime,
-  type Reachability,
   restsOnHeld,
   type Wakeups,
   type WriteOperation,
@@ -23,16 +22,10 @@ import {
 } from '@kvd/replication';
 import { hasScripts } from '../shard/replica-contract.ts';
 import { Write, NO_REPLY } from './request.ts';
-import { failed, type Refusal } from './refusals.ts';
+import { failed, FORWARD_AGE_MAX_MS, type Refusal } from './refusals.ts';
 
-/** A silent coordinator is given up for the next one after this share of the request's time. */
+/** A silent coordinator that is not known to be responsive is given up after this share of the request's time. */
 const PATIENCE = 0.25;
-const PATIENCE_MAX_MS = 1000;
-/**
- * The patience with commands that write. They may change thousands of records; a second coordinator would repeat that
- * work, and the two results would have to be compared.
- */
-const PATIENCE_WITH_COMMANDS_MS = 1500;
 /**
  * How often a write is resent when its coordinator says that others have written since. After that it is run as a
  * repeated write.
@@ -40,6 +33,13 @@ const PATIENCE_WITH_COMMANDS_MS = 1500;
 const LATE_MAX = 3;
 /** A coordinator whose engine has no room is asked again after this time: it is writing out what it has taken. */
 const BUSY_MS = 25;
+
+export interface Coordinators {
+  reachable(node: string): boolean;
+  /** Whether the node is known to work as quickly as the others. Its silence then means that the request takes long. */
+  isResponsive(node: string): boolean;
+}
+
 export interface FailoverEffects extends Wakeups {
   /** Gives the attempt to that node. `answer` or `unreachable` must follow, unless the node stays silent. */
   send(node: string, attempt: Write, now: number): void;
@@ -58,6 +58,8 @@ export interface Failover {
   open: readonly string[];
   /** The node that was asked last. */
   at: string;
+  /** When that node was asked. */
+  askedAt: number;
   giveUpAt: number;
   /** A node was lost without an answer: it may have begun. */
   doubtful: boolean;
@@ -69,6 +71,8 @@ export interface Failover {
   since: HybridTime;
   /** How often it was late, and certainly not run. */
   lateCount: number;
+  /** Some node may have changed data for it. False while all have refused it or found it `unclear`. */
+  hasRun: boolean;
   /** The answer that the client will be given, once no node may run the request any more. */
   answer: WriteOutcome | undefined;
   /**
@@ -81,13 +85,13 @@ export interface Failover {
 export class Failovers {
   readonly counters = { rerouted: 0 };
   readonly #self: string;
-  readonly #reach: Reachability;
+  readonly #reach: Coordinators;
   readonly #out: FailoverEffects;
   readonly #failovers = new Map<number, Failover>();
   readonly #deadlines: DeadlineQueue;
   #lastNumber = 0;
 
-  constructor(self: string, reach: Reachability, out: FailoverEffects) {
+  constructor(self: string, reach: Coordinators, out: FailoverEffects) {
     this.#self = self;
     this.#reach = reach;
     this.#out = out;
@@ -119,6 +123,7 @@ export class Failovers {
       tried: NOBODY,
       open: NOBODY,
       at: '',
+      askedAt: deadline - write.consistency.timeoutMs,
       giveUpAt: deadline,
       doubtful: false,
       unwarned: '',
@@ -126,6 +131,7 @@ export class Failovers {
       since: 0,
       lateCount: 0,
       shortage: undefined,
+      hasRun: false,
       answer: undefined,
     };
     this.#failovers.set(failover.number, failover);
@@ -140,18 +146,33 @@ export class Failovers {
     else if (isRead(failover.write.operation)) this.#finish(failover, outcome);
     else {
       if (from !== failover.unwarned) failover.isMarked = true;
+      if (outcome.status === 'ok' || outcome.reason !== 'unclear') failover.hasRun = true;
       // Where two runs of commands differ, the second hides the first (replication rerun.ts).
       const winsTie = from !== failover.unwarned && failover.write.operation.type === 'commands';
       const gain = certainty(outcome) - certainty(failover.answer);
       if (gain > 0 || (gain === 0 && winsTie && outcome.status === 'ok')) failover.answer = outcome;
-      this.#settle(failover, now);
+      // The nodes that it had been given before have all refused it meanwhile.
+      if (from === failover.unwarned || failover.hasRun || mayHaveRun(failover)) return this.#settle(failover, now);
+      failover.answer = undefined;
+      failover.tried = without(failover.tried, from);
+      this.#next(failover, now, `${from} could not rule out an earlier run`);
     }
   }
 
   /** The node that was asked last has not answered in time. */
   silent(failover: Failover, now: number): void {
-    if (now < failover.deadline) this.#reroute(failover, now);
-    else this.#end(failover, `no coordinator answered in ${Math.round(failover.write.consistency.timeoutMs)} ms`);
+    const { deadline, open, at, write } = failover;
+    if (now >= deadline)
+      this.#end(failover, `no coordinator answered in ${Math.round(write.consistency.timeoutMs)} ms`);
+    else if (open.includes(at) && this.#reach.isResponsive(at)) this.#giveUp(failover, deadline);
+    else this.#reroute(failover, now);
+  }
+
+  /** The node has become slow. The writes that wait for it alone go to the next coordinator as well. */
+  slowed(node: string, now: number): void {
+    for (const failover of [...this.#failovers.values()])
+      if (failover.at === node && failover.open.includes(node) && failover.answer === undefined)
+        this.silent(failover, now);
   }
 
   unreachable(node: string, now: number): void {
@@ -177,12 +198,18 @@ export class Failovers {
 
   /** Certainly nothing happened at that node. */
   #failed(failover: Failover, from: string, outcome: Refusal, now: number): void {
-    const isLast = failover.at === from && failover.answer === undefined;
+    // Only the doubt about this node had kept the others from running it.
+    const wasInDoubt = failover.answer !== undefined && !failover.hasRun && !mayHaveRun(failover);
+    if (wasInDoubt) failover.answer = undefined;
+    const isLast = (failover.at === from || wasInDoubt) && failover.answer === undefined;
+    if (wasInDoubt) failover.tried = [from];
     // Other nodes never run a script that this one may have run, so its rejection ends their doubt.
     const isFinal = from === failover.unwarned && outcome.reason === 'rejected' && !failover.doubtful;
     if (isFinal && hasScripts(failover.write.operation)) return this.#finish(failover, outcome);
     if (SHORTAGES.has(outcome.reason)) failover.shortage ??= outcome;
-    if (outcome.reason === 'late' && isLast && !mayHaveRun(failover)) this.#sendAnew(failover, from, now);
+    // A coordinator that was busy for seconds refuses what has waited meanwhile. It is still the best one.
+    const isStale = outcome.reason === 'refused' && now - failover.askedAt > FORWARD_AGE_MAX_MS / 2;
+    if ((outcome.reason === 'late' || isStale) && isLast && !mayHaveRun(failover)) this.#sendAnew(failover, from, now);
     else if (isLast && isBusy(outcome) && this.#isToWaitFor(failover, now)) {
       failover.tried = without(failover.tried, from);
       this.#giveUp(failover, now + BUSY_MS);
@@ -235,11 +262,12 @@ export class Failovers {
       failover.unwarned = node;
     }
     failover.at = node;
+    failover.askedAt = now;
     failover.tried = [...failover.tried, node];
     failover.open = [...failover.open, node];
     const remainingMs = deadline - now;
     // This node answers by itself in any case; another one is given up when it is silent.
-    const patience = node === this.#self ? remainingMs : patienceWith(write.operation, remainingMs);
+    const patience = node === this.#self ? remainingMs : patienceOf(remainingMs);
     this.#giveUp(failover, now + patience);
     const operation = mayHaveBegun ? repeated(write.operation) : write.operation;
     const attempt = new Write(write.address, write.consistency, NO_REPLY, operation, write.requestId);
@@ -292,12 +320,9 @@ export class Failovers {
   }
 }
 
-/** How long a coordinator may be silent before the next one is asked. */
-export function patienceWith(operation: WriteOperation, remainingMs: number): number {
-  // The script itself may be why the coordinator is silent. It would then block each owner in turn.
-  if (isRead(operation) && hasScripts(operation)) return remainingMs;
-  if (operation.type !== 'commands' || operation.isReadOnly) return Math.min(remainingMs * PATIENCE, PATIENCE_MAX_MS);
-  return Math.min(remainingMs / 2, PATIENCE_WITH_COMMANDS_MS);
+/** How long a coordinator may be silent before its health is looked at. */
+export function patienceOf(remainingMs: number): number {
+  return remainingMs * PATIENCE;
 }
 
 const NOBODY: readonly string[] = [];

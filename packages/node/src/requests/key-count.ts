@@ -7,7 +7,7 @@
  */
 import { Buffer } from 'node:buffer';
 import { type FailureReason, isOutdated, type Millis, type ScanReplyMessage, type SlotsOfRun } from '@kvd/replication';
-import type { MachineDependencies } from './streams.ts';
+import { type MachineDependencies, slowLast } from './streams.ts';
 
 /** If an owner is silent for this long, the next one is asked. */
 const PATIENCE_MS = 500;
@@ -95,7 +95,7 @@ export class KeyCounter {
     const { ring, reachable, out, nextStream, header } = this.#deps;
     const byNode = new Map<string, SlotsOfRun[]>();
     for (const { from, to } of runs) {
-      const owners = ring().row(from);
+      const owners = slowLast(ring().row(from), this.#deps);
       const node = owners.find((each) => !count.excluded.has(each) && reachable(each));
       if (node === undefined) {
         const why = 'each is away, is being filled, or counts its keys anew; try again';

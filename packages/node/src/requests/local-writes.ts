@@ -5,10 +5,12 @@
  *   coordinate ─► refuse, or plan ─► batch ─► pre-read ─► replica runs it ─► replicate ─► origin gets each outcome
  */
 import {
+  buildsOnHeld,
   type CommandsOperation,
   hintTargetOf,
   isPart,
   type RequestHeader,
+  restsOnHeld,
   slotOfAddress,
   type WriteOutcome,
 } from '@kvd/replication';
@@ -29,6 +31,7 @@ import {
   NOT_WHOLE,
   OTHER_GENERATION,
   OTHER_RING,
+  PASSED_OVER,
   SCRIPTS_WAITING,
   type Refusal,
 } from './refusals.ts';
@@ -46,11 +49,18 @@ import type { WholeCollections } from './whole-collections.ts';
  */
 const COMPARE_WITHIN_MS = 900;
 
+/** All nodes have heard within this time that a member has become slow, or is steady again. */
+const REPORT_MS = 200;
+/** A slot is contended if another node has coordinated a write in it this recently. */
+const CONTENDED_MS = 500;
+
 interface PlannedBatch {
   readonly replicas: WriteReplicas;
   readonly plan: WritePlan;
   /** Whether coordinated-reads.ts runs the batch. */
   readonly isRead: boolean;
+  /** See PreRead. */
+  readonly isContended: boolean;
   readonly writes: Write[];
 }
 
@@ -189,10 +199,23 @@ export class LocalWrites {
         : planWrite(replicas, write, false);
     if (plan === undefined) return;
     const isRead = isSloppyRead(write);
+    const isContended = this.#isContended(write);
     for (const batch of planned)
-      if (batch.replicas === replicas && batch.plan === plan && batch.isRead === isRead)
+      if (
+        batch.replicas === replicas &&
+        batch.plan === plan &&
+        batch.isRead === isRead &&
+        batch.isContended === isContended
+      )
         return void batch.writes.push(write);
-    planned.push({ replicas, plan, isRead, writes: [write] });
+    planned.push({ replicas, plan, isRead, isContended, writes: [write] });
+  }
+
+  /** Whether a slow node may have a write in flight that this one would conflict with. */
+  #isContended({ address, operation }: Write): boolean {
+    const { status, parts } = this.#context;
+    if (status.slow.names.length === 0 || !restsOnHeld(operation)) return false;
+    return parts.replica.store.sinceOthersWroteMs(slotOfAddress(address)) < CONTENDED_MS;
   }
 
   /** Undefined if the commands are refused, or wait until their collections are up to date. */
@@ -227,8 +250,10 @@ export class LocalWrites {
     if (isFull && (!operation.isReadOnly || stale.length > 0)) return void this.#finish(write, NO_ROOM);
     write.parts = looked?.records;
     write.isWhole = looked !== undefined && looked.collections.length > 0;
-    if (stale.length > 0)
-      this.#compareFirst(stale, { replicas, plan, isRead: isSloppyRead(write), writes: [write] }, header);
+    if (stale.length > 0) {
+      const [isRead, isContended] = [isSloppyRead(write), this.#isContended(write)];
+      this.#compareFirst(stale, { replicas, plan, isRead, isContended, writes: [write] }, header);
+    }
     if (!isFull) for (const key of behind) whole.catchUp(key);
     return stale.length > 0 ? undefined : plan;
   }
@@ -262,7 +287,7 @@ export class LocalWrites {
     }
   }
 
-  #start({ replicas, plan, isRead, writes }: PlannedBatch, sent: RequestHeader, now: number): void {
+  #start({ replicas, plan, isRead, isContended, writes }: PlannedBatch, sent: RequestHeader, now: number): void {
     const { parts, status, traces } = this.#context;
     const { holders, freshness } = replicas;
     const { epoch } = parts.placement.ring;
@@ -273,15 +298,41 @@ export class LocalWrites {
       this.#deps.bypasses(first, now + header.remainingMs);
     if (!traces.isIdle) traces.coordinates(header, stream, plan === 'write' ? '' : 'asks others first');
     const isLacking = freshness === 'incomplete' || freshness === 'rebuilding';
-    for (const write of writes) write.isLacking = isLacking;
     const { consistency } = writes[0] as Write;
-    const [isApart, preRead] = [freshness !== 'current', preReadOf(plan, replicas)];
-    (isRead ? this.reads : this.batches).start({ stream, header, consistency, holders, isApart, preRead, writes }, now);
+    const rivals = isContended
+      ? holders.row.filter((node) => status.isSlow(node) && status.reachable(node))
+      : undefined;
+    const [isApart, preRead] = [freshness !== 'current', preReadOf(plan, replicas, rivals)];
+    const batch = { stream, header, consistency, holders, isApart, preRead, writes };
+    const unchecked = preRead === undefined && consistency.r > 1 && holders.row.length > 1 ? batch : undefined;
+    for (const write of writes) {
+      write.isLacking = isLacking;
+      write.unchecked = unchecked;
+    }
+    (isRead ? this.reads : this.batches).start(batch, now);
+  }
+
+  /**
+   * Refuses the writes that were routed here before their entry node heard that a member is slow, or steady again. Later
+   * ones are run, because their entry node may be unable to reach the better coordinator.
+   */
+  #refuseHandedOver({ stream, header, consistency }: WriteBatchRequest<Write>, deadline: number): void {
+    const { status, routes, parts } = this.#context;
+    const startedMs = deadline - Math.min(header.remainingMs, consistency.timeoutMs);
+    if (startedMs > status.slow.changedMs + REPORT_MS) return;
+    for (const write of this.batches.awaitingReplica(stream) ?? []) {
+      const { address, operation, sending } = write;
+      if (sending?.repeated !== false || (operation.type === 'commands' && operation.isReadOnly)) continue;
+      const { candidates, coordinator } = routes.of(slotOfAddress(address), consistency.n).owners;
+      if (coordinator !== parts.self && candidates.includes(parts.self))
+        this.batches.refused(stream, write, PASSED_OVER.reason, PASSED_OVER.detail);
+    }
   }
 
   #runOnReplica(batch: WriteBatchRequest<Write>, absentOwners: readonly string[], deadline: number): void {
     const { parts, across, traces } = this.#context;
     const { stream, consistency, isApart } = batch;
+    this.#refuseHandedOver(batch, deadline);
     // Undefined if the node has stopped meanwhile.
     const writes = this.batches.awaitingReplica(stream);
     if (writes === undefined) return;
@@ -300,6 +351,7 @@ export class LocalWrites {
       if (operation.type === 'merge') write.seen = [...write.seen, operation.record];
     }
     if (!traces.isIdle) traces.operation(stream, hintFor);
+    this.#context.status.slow.asked(parts.self, stream, true);
     parts.replica.writes.coordinate(writes, this.#listenerFor(stream, writes.length, absent));
   }
 
@@ -323,6 +375,7 @@ export class LocalWrites {
       merged: (writes) => context.run(() => this.#merged(stream, writes, absent)),
       stored: (error) =>
         context.run(() => {
+          context.status.slow.answered(context.parts.self, stream);
           if (!context.traces.isIdle) context.traces.stored(stream, error);
           batches.stored(stream, error, context.now());
         }),
@@ -331,7 +384,7 @@ export class LocalWrites {
   }
 
   #merged(stream: number, writes: readonly Write[], absent: readonly string[]): void {
-    const { parts, across, traces } = this.#context;
+    const { parts, across, traces, fence } = this.#context;
     const now = this.#context.now();
     const hasOthers = across.others.length > 0;
     const { state: first } = writes[0] as Write;
@@ -341,6 +394,7 @@ export class LocalWrites {
     for (const write of writes) this.#undeclared.release(write);
     for (const { state, address, operation, remoteStream, hintFor } of writes) {
       if (state === undefined) continue;
+      if (operation.type !== 'merge') fence.wrote(parts.self, slotOfAddress(address), now);
       if (hasOthers && operation.type !== 'merge') across.spread(remoteStream, address, state, absent);
       for (const target of hintFor) this.#deps.watch.kept(target, now);
     }
@@ -348,6 +402,9 @@ export class LocalWrites {
 
   #finish(write: Write, outcome: WriteOutcome): void {
     if (outcome.status === 'failed' && this.#undeclared.runsAgain(write)) return;
+    const { unchecked } = write;
+    write.unchecked = undefined;
+    if (unchecked !== undefined && isLocalAnswer(write, outcome)) return this.reads.confirm(write, unchecked, outcome);
     const origin = write.origin as WriteOrigin;
     this.#undeclared.release(write);
     write.hasOutcome = true;
@@ -372,6 +429,11 @@ export class LocalWrites {
     if (write.remoteStream === 0) publish(outcome);
     else context.across.settle(write.remoteStream, outcome, publish);
   }
+}
+
+/** Whether the outcome says something about the data, and no other replica has had a part in it. */
+function isLocalAnswer({ operation, state }: Write, outcome: WriteOutcome): boolean {
+  return (outcome.status === 'ok' ? state === undefined : outcome.reason === 'rejected') && buildsOnHeld(operation);
 }
 
 function isSloppyRead({ operation, consistency }: Write): boolean {

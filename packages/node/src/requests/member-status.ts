@@ -1,11 +1,13 @@
-/** What this node knows about the other members right now: whether it reaches them, and what they say of their health. */
+/** What this node knows about the other members right now: whether it reaches them, and how healthy they are. */
 import type { Membership } from '@kvd/replication';
 import { isFillingBy } from '../background/fill-watch.ts';
+import type { SlowMembers } from '../peers/slow-members.ts';
 import type { NodeParts } from './node-parts.ts';
 
 export class MemberStatus {
-  /** Rises whenever an answer of `reachable` or `saysItIsFilling` may have changed. */
+  /** Rises whenever an answer of `reachable`, `isSlow` or `saysItIsFilling` may have changed. */
   version = 0;
+  readonly slow: SlowMembers;
   readonly #parts: NodeParts;
   readonly #membership: () => Membership;
   /** Members not heard from since they last connected. They may have restarted with another disk. */
@@ -14,7 +16,8 @@ export class MemberStatus {
   readonly #calledAtMs = new Map<string, number>();
   #isStopped = false;
 
-  constructor(parts: NodeParts, membership: () => Membership) {
+  constructor(parts: NodeParts, membership: () => Membership, slow: SlowMembers) {
+    this.slow = slow;
     this.#parts = parts;
     this.#membership = membership;
   }
@@ -44,6 +47,7 @@ export class MemberStatus {
 
   stop(): void {
     this.#isStopped = true;
+    this.slow.stop();
     this.changed();
   }
 
@@ -51,6 +55,18 @@ export class MemberStatus {
   reachable(node: string): boolean {
     const { self, failed, transport } = this.#parts;
     return node === self ? !this.#isStopped && !failed() : transport.reachable(node);
+  }
+
+  isSlow(node: string): boolean {
+    return this.slow.isSlow(node);
+  }
+
+  get lateMs(): number {
+    return this.slow.lateMs;
+  }
+
+  get patienceMs(): number {
+    return this.slow.patienceMs;
   }
 
   /**

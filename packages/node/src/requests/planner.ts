@@ -32,6 +32,7 @@ export interface SlotFacts {
   readonly reachable: (node: string) => boolean;
   /** Whether the node says that its copies lack data. */
   readonly isFilling: (node: string) => boolean;
+  readonly isSlow: (node: string) => boolean;
 }
 
 export interface Coordinators {
@@ -71,13 +72,14 @@ export interface Route {
 }
 
 export function planRoute(facts: SlotFacts): Route {
-  const { self, ring, slot, n, freshness, suspects, reachable, isFilling } = facts;
+  const { self, ring, slot, n, freshness, suspects, reachable, isFilling, isSlow } = facts;
   const list = preferenceList(ring, slot, n);
   const { owners } = list;
   const { row, rows } = writeHolders(ring, slot, n);
   const fallbacks = fallbacksOfWrites({ owners: row, fallbacks: list.fallbacks }, facts);
   // An owner that lacks data comes last, because it would have to ask the others for each write.
-  const able = [...owners.filter((node) => !isFilling(node)), ...owners.filter(isFilling)];
+  const rank = (node: string): number => (isFilling(node) ? 2 : Number(isSlow(node)));
+  const able = owners.toSorted((a, b) => rank(a) - rank(b));
   const among = (candidates: readonly string[]): Coordinators => ({
     candidates,
     coordinator: candidates.find(reachable),
@@ -165,7 +167,13 @@ const OWN_COPY: Readonly<Record<Freshness, PreRead['ownCopy']>> = {
   rebuilding: 'rebuilding',
 };
 
-export function preReadOf(plan: WritePlan, { freshness, suspects }: WriteReplicas): PreRead | undefined {
+/** `rivals`: slow owners that may still be coordinating writes of the slots. */
+export function preReadOf(
+  plan: WritePlan,
+  { freshness, suspects }: WriteReplicas,
+  rivals: readonly string[] = [],
+): PreRead | undefined {
   if (plan === 'write') return undefined;
-  return { isRequired: plan === 'read-quorum-first', ownCopy: OWN_COPY[freshness], suspects };
+  const preRead = { isRequired: plan === 'read-quorum-first', ownCopy: OWN_COPY[freshness], suspects };
+  return rivals.length === 0 ? preRead : { ...preRead, suspects: [...suspects, ...rivals], isContended: true };
 }

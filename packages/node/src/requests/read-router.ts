@@ -30,7 +30,17 @@ export class ReadRouter {
     const { parts, status } = context;
     this.batches = new ReadBatches<Read>({
       self: parts.self,
-      reach: { reachable: (node) => status.reachable(node), isFilling: (node) => status.saysItIsFilling(node) },
+      reach: {
+        reachable: (node) => status.reachable(node),
+        isFilling: (node) => status.saysItIsFilling(node),
+        isSlow: (node) => status.isSlow(node),
+        get lateMs() {
+          return status.lateMs;
+        },
+        get patienceMs() {
+          return status.patienceMs;
+        },
+      },
       options: { readBytesMax: memoryShares(parts.config.maxMemoryBytes).readBytes },
       out: {
         send: (to, message) => context.send(to, message),

@@ -1,11 +1,16 @@
-/** Answers the requests that coordinators send to this node's replica: to store records, to show them, and to scan. */
+/** Answers the requests that coordinators send to this node's replica: to store records, to show them, to scan, and probes. */
 import {
+  type Consistency,
   type FetchMessage,
-  OVERTAKEN,
+  type HealthMessage,
+  type RefusedItem,
   type ReplicateMessage,
   type ScanMessage,
   type ScanReplyMessage,
+  slotOfAddress,
 } from '@kvd/replication';
+import { FENCED, isStoredDespite } from '@kvd/replication/internal';
+import { isAddress } from '../shard/known-address.ts';
 import { refusedFetch, refusedScan } from '../shard/replica-contract.ts';
 import type { PeerWatch } from './peer-watch.ts';
 import type { RequestContext } from './driver.ts';
@@ -21,12 +26,33 @@ export class ReplicaRequests {
 
   replicate(from: string, message: ReplicateMessage): void {
     const context = this.#context;
-    context.parts.replica.merges.replicate(from, message, (reason, refused) => {
-      const notStored = refused.filter((item) => item.reason !== OVERTAKEN);
+    const fenced = message.purpose === 'write' ? this.#fence(from, message) : [];
+    context.parts.replica.merges.replicate(from, message, (reason, items) => {
+      const refused = fenced.length === 0 ? items : [...fenced, ...items];
+      const notStored = items.filter((item) => !isStoredDespite(item.reason));
       this.#watch.replicated(message, notStored, context.now());
       const status = reason === '' ? 'stored' : 'refused';
       context.reply(from, { kind: 'replicate-reply', stream: message.stream, status, reason, refused });
     });
+  }
+
+  /** Notes who writes in the slots, and returns the items that the fence stops. */
+  #fence(from: string, { items }: ReplicateMessage): readonly RefusedItem[] {
+    const { fence } = this.#context;
+    const now = this.#context.now();
+    const fenced: RefusedItem[] = [];
+    items.forEach(({ address }, item) => {
+      if (!isAddress(address)) return;
+      if (fence.stops(from, slotOfAddress(address), now)) fenced.push({ item, reason: FENCED });
+      fence.wrote(from, slotOfAddress(address), now);
+    });
+    return fenced;
+  }
+
+  probe(from: string, { stream }: HealthMessage): void {
+    const context = this.#context;
+    const { durability } = context.parts.config.consistency as Consistency;
+    context.parts.replica.settled(durability, () => context.send(from, { kind: 'health-reply', stream }));
   }
 
   /** A strict reader sees only what has reached the disk. */
@@ -36,13 +62,27 @@ export class ReplicaRequests {
       header.ringEpoch,
       isBatch,
     );
-    const reply = { kind: 'fetch-reply', stream, status, reason, role, doubt, records } as const;
+    const isFenced = status === 'ok' && this.#context.status.isSlow(from) && this.#isFenced(from, addresses);
+    const reply = {
+      kind: 'fetch-reply',
+      stream,
+      status,
+      reason: isFenced ? FENCED : reason,
+      role,
+      doubt,
+      records,
+    } as const;
     if (durability === undefined || reply.status === 'refused') return this.#context.reply(from, reply);
     this.#context.parts.replica.settled(durability, (error) =>
       this.#context.run(() =>
         this.#context.reply(from, error === undefined ? reply : { ...reply, ...refusedFetch('failed') }),
       ),
     );
+  }
+
+  #isFenced(from: string, addresses: readonly Uint8Array[]): boolean {
+    const now = this.#context.now();
+    return addresses.some((address) => this.#context.fence.stops(from, slotOfAddress(address), now));
   }
 
   scan(from: string, message: ScanMessage): void {

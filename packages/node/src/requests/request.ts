@@ -15,7 +15,7 @@ import type {
   WriteOperation,
   WriteOutcome,
 } from '@kvd/replication';
-import { type BatchedRead, type BatchedWrite, MADE } from '@kvd/replication/internal';
+import { type BatchedRead, type BatchedWrite, MADE, type WriteBatchRequest } from '@kvd/replication/internal';
 import type { Failover } from './failovers.ts';
 import type { RequestOptions } from './services.ts';
 
@@ -103,6 +103,9 @@ export class Write extends Request<WriteOutcome> implements BatchedWrite, Coordi
   context: Uint8Array = NO_BYTES;
   result: OperationResult = MADE;
   isOvertaken = false;
+  isFenced = false;
+  /** Set if the write has skipped its pre-read: its batch, for a later check with another owner. */
+  unchecked: WriteBatchRequest<Write> | undefined = undefined;
 
   constructor(
     address: Uint8Array,

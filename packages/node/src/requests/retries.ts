@@ -25,11 +25,12 @@ export function withRetries<Result extends Outcome>(
   timeoutMs: number,
   attempt: (timeoutMs: number, done: (outcome: Result) => void) => void,
   done: (outcome: Result) => void,
+  isShortageBrief: () => boolean = () => false,
 ): void {
   const request = { deadline: runtime.clock.monotonicMs() + timeoutMs, tries: 0, consistency: { timeoutMs }, done };
   const again = (leftMs: number): void => {
     request.tries++;
-    attempt(leftMs, (outcome) => retryOrEnd(runtime, request, outcome, again));
+    attempt(leftMs, (outcome) => retryOrEnd(runtime, request, outcome, again, isShortageBrief));
   };
   again(timeoutMs);
 }
@@ -42,14 +43,19 @@ interface Attempt<Result> {
   readonly done: (outcome: Result) => void;
 }
 
-/** Calls `again` with the time that is left after a delay, or ends the request with the outcome. */
+/**
+ * Calls `again` with the time that is left after a delay, or ends the request with the outcome. `isShortageBrief`:
+ * whether unreachable owners are expected back at once.
+ */
 export function retryOrEnd<Result extends Outcome>(
   { clock, timers }: Pick<Runtime, 'clock' | 'timers'>,
   { deadline, tries, consistency, done }: Attempt<Result>,
   outcome: Result,
   again: (leftMs: number) => void,
+  isShortageBrief: () => boolean = () => false,
 ): void {
-  if (!isTemporary(outcome, tries)) return done(outcome);
+  const isShortage = outcome.status === 'failed' && outcome.reason === 'unreachable';
+  if (!(isShortage ? isShortageBrief() : isTemporary(outcome, tries))) return done(outcome);
   const delayMs = Math.min(FIRST_DELAY_MS * 2 ** (tries - 1), DELAY_MS_MAX);
   if (clock.monotonicMs() + delayMs + Math.min(ATTEMPT_MS_MIN, consistency.timeoutMs / 2) > deadline)
     return done(outcome);

@@ -41,7 +41,8 @@ export class Routes {
     const { placement, copies, currentSlots } = this.#parts;
     if (copies.isMissing(slot)) return copies.answer(slot) ? 'incomplete' : 'rebuilding';
     if (!copies.areWhole(slot)) return 'unverified';
-    return placement.isFirst(slot) && currentSlots.isCurrent(slot) ? 'current' : 'possibly-stale';
+    const isInCharge = placement.isFirst(slot) && !this.#status.isSlow(placement.self);
+    return isInCharge && currentSlots.isCurrent(slot) ? 'current' : 'possibly-stale';
   }
 
   /** `areMembersAsBefore`: only the freshness of slots has changed. */
@@ -65,7 +66,8 @@ export class Routes {
     if (known !== undefined) return known;
     const reachable = (node: string): boolean => this.#status.reachable(node);
     const isFilling = (node: string): boolean => this.#status.saysItIsFilling(node);
-    const planned = planRoute({ self, ring, slot, n, freshness, suspects, reachable, isFilling });
+    const isSlow = (node: string): boolean => this.#status.isSlow(node);
+    const planned = planRoute({ self, ring, slot, n, freshness, suspects, reachable, isFilling, isSlow });
     const route = { ...planned, writes: this.#share(planned.writes), reads: this.#share(planned.reads) };
     this.#planned.set(name, route);
     return route;

@@ -23,7 +23,7 @@ import {
   SLOT_MAX,
   slotOfAddress,
 } from '@kvd/replication';
-import type { MachineDependencies } from './streams.ts';
+import { type MachineDependencies, slowLast } from './streams.ts';
 
 /** If an owner is silent for this long, another one is asked. */
 const PATIENCE_MS = 500;
@@ -144,10 +144,10 @@ export class ScanReader {
     for (const [stream, page] of [...this.#pages]) this.#fail(stream, page, 'stopping', 'and the node is stopping');
   }
 
-  /** Owners of the slot that can be reached: this node first, then by row. */
-  #candidates(slot: number): string[] {
+  /** Owners of the slot that can be reached: this node first, then by row, and slow ones last. */
+  #candidates(slot: number): readonly string[] {
     const { self, reachable, ring } = this.#deps;
-    const row = ring().row(slot).filter(reachable);
+    const row = slowLast(ring().row(slot).filter(reachable), this.#deps);
     return row.includes(self) ? [self, ...row.filter((node) => node !== self)] : row;
   }
 

@@ -76,6 +76,8 @@ export interface NodeStats {
   /** Requests, repairs, hints, exchanges: flat counters, for INFO and later metrics. */
   readonly counters: Readonly<Record<string, number>>;
   readonly hintsPending: Readonly<Record<string, number>>;
+  /** The members that requests avoid because they are slow, and for how many milliseconds they have been. */
+  readonly slowMembers?: Readonly<Record<string, number>>;
   /** The other data centres; empty if there are none. */
   readonly datacenters: readonly RemoteDatacenter[];
 }

@@ -40,11 +40,16 @@ export interface MachineDependencies {
   readonly ring: () => Ring;
   readonly out: Sender & Wakeups;
   readonly reachable: (node: string) => boolean;
+  readonly isSlow?: (node: string) => boolean;
   readonly nextStream: () => number;
   readonly header: (remainingMs: number) => RequestHeader;
   readonly now: () => Millis;
   /** Runs an engine callback as a separate event. */
   readonly run: (event: () => void) => void;
+}
+
+export function slowLast(nodes: readonly string[], { isSlow }: MachineDependencies): readonly string[] {
+  return isSlow === undefined ? nodes : nodes.toSorted((a, b) => Number(isSlow(a)) - Number(isSlow(b)));
 }
 
 /** The machines that may have sent a request. */

@@ -302,8 +302,14 @@ export class WholeCollections {
     }
   }
 
-  /** Answers the requests that have enough compared nodes, once the other nodes have been silent for a while. */
+  /** Answers the requests that have enough compared nodes, once the other nodes are slow or have been silent for a while. */
   #passSilent(job: Job): void {
+    const isEnough = job.waiting.length > 0 && job.waiting.every(({ enough }) => enough <= job.compared.nodes);
+    const open = [...job.open.keys()];
+    if (isEnough && open.length > 0 && open.every((node) => this.#deps.isSlow?.(node) === true)) {
+      for (const node of open) this.#lose(job, node);
+      return;
+    }
     if (job.isOutdated || this.#hasLostData(job) || this.#deps.now() < job.begunMs + SILENT_MS) return;
     const { compared, waiting } = job;
     job.waiting = waiting.filter(({ enough }) => enough > compared.nodes);

@@ -1,6 +1,6 @@
 /**
  * The entry node's part of a write. The writes of one turn that have the same coordinator leave as one batch: in one
- * message, under one deadline. A write whose coordinator fails, is lost or stays silent goes on alone (failovers.ts).
+ * message, under one deadline. A write whose coordinator fails, is lost or is slow goes on alone (failovers.ts).
  *
  *   write ─► pending batch ─► end of the turn, or full ─┬─► local-writes.ts
  *                                                       └─► forward-batch ─► another node ─► forward-batch-reply
@@ -14,7 +14,7 @@ import {
   type WriteOutcome,
 } from '@kvd/replication';
 import { valueBytesOf } from '@kvd/replication/internal';
-import { Failovers, type Failover, patienceWith } from './failovers.ts';
+import { Failovers, type Failover, patienceOf } from './failovers.ts';
 import type { LocalWrites } from './local-writes.ts';
 import { type Batch, OpenBatches } from './open-batches.ts';
 import { failed, UNSURE_AND_ALONE, STOPPING, type Refusal } from './refusals.ts';
@@ -51,7 +51,11 @@ export class WriteRouter implements WriteOrigin {
     this.#local = local;
     this.#open = new OpenBatches(context, (batch) => this.#start(batch));
     this.#deadlines = new DeadlineQueue(context, (stream, at) => this.#sent.get(stream)?.wakeAt === at);
-    this.#failovers = new Failovers(context.parts.self, context.status, {
+    const coordinators = {
+      reachable: (node: string) => context.status.reachable(node),
+      isResponsive: (node: string) => context.status.slow.isResponsive(node),
+    };
+    this.#failovers = new Failovers(context.parts.self, coordinators, {
       send: (node, attempt, now) => this.#send(node, [attempt], attempt.deadline, now),
       finish: (write, outcome) => this.#finish(write, outcome),
       hybridNow: () => context.parts.hybridNow(),
@@ -123,11 +127,13 @@ export class WriteRouter implements WriteOrigin {
       for (const write of writes) write.origin = this;
       return context.run(() => this.#local.coordinate(header, writes));
     }
-    let patience = 0;
-    const forwarded = writes.map(({ requestId: { n }, address, operation, sending }) => {
-      patience = Math.max(patience, patienceWith(operation, deadline - now));
-      return { n, address, operation, sending: sending as Sending };
-    });
+    const patience = patienceOf(deadline - now);
+    const forwarded = writes.map(({ requestId: { n }, address, operation, sending }) => ({
+      n,
+      address,
+      operation,
+      sending: sending as Sending,
+    }));
     const stream = context.nextStream(STREAM_FORWARD);
     this.#sent.set(stream, { node, deadline, writes: [...writes], wakeAt: now + patience });
     this.#deadlines.schedule(now + patience, stream);
@@ -167,6 +173,12 @@ export class WriteRouter implements WriteOrigin {
       this.#handOver(sent);
     }
     this.#failovers.unreachable(node, now);
+  }
+
+  slowed(node: string, now: number): void {
+    if (node === this.#context.parts.self) return;
+    for (const sent of this.#sent.values()) if (sent.node === node) this.#handOver(sent);
+    this.#failovers.slowed(node, now);
   }
 
   tick(now: number): void {

@@ -81,6 +81,8 @@ export interface ReplicaDependencies extends Omit<ShardParts, 'timers' | 'backgr
   /** No member's stable time is later than this. */
   readonly settled: () => HybridTime;
   readonly probe: (name: string) => void;
+  /** Called now and then while one request blocks the event loop. */
+  readonly keepAlive?: () => void;
   /** Bytes that a value may grow to. */
   readonly maxValueBytes: number;
   /** Records that one request may write. */
@@ -167,3 +169,6 @@ export function hasScripts(operation: WriteOperation): boolean {
     ([name]) => name?.length === RUN_SCRIPT.length && String.fromCharCode(...name) === RUN_SCRIPT,
   );
 }
+
+/** A loop over the records of one request calls `keepAlive` after this many. */
+export const KEEP_ALIVE_RECORDS = 128;

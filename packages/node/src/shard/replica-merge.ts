@@ -31,7 +31,7 @@ import { hasChanged, isConflict, type Writer } from './conflicts.ts';
 import { GroupedMerge } from './grouped-merge.ts';
 import { addressProblem, isCurrent } from './known-address.ts';
 import { removedIn } from './part-ledger.ts';
-import type { ReplicaDependencies } from './replica-contract.ts';
+import { KEEP_ALIVE_RECORDS, type ReplicaDependencies } from './replica-contract.ts';
 import type { RecordStore } from './record-store.ts';
 
 export class ReplicaMerge {
@@ -170,7 +170,9 @@ export class ReplicaMerge {
     }
     if (watched.some((key) => this.#hasChanged(key))) this.#isOvertaken = true;
     const refusal = this.#deps.keeper.together(batch, () => {
+      let count = 0;
       for (const { address, record } of items) {
+        if (++count % KEEP_ALIVE_RECORDS === 0) this.#deps.keepAlive?.();
         const isSound = !isBundle(record) && slotOfAddress(address) === slot;
         const problem = isSound ? addressProblem(address, this.#deps.generations) : 'corrupt';
         const refused = problem || this.#putItem(batch, address, record, hintFor, receipt !== undefined);

@@ -14,9 +14,14 @@ export const WORK_BYTES_MAX = 1024 * MEBIBYTE;
 /** What any value in a reply or a list takes, beside its bytes. */
 const ITEM_BYTES = 8;
 
+/** The least work that stands behind one call: reading or writing a record. */
+const CALL_BYTES = 4096;
+
 export interface BudgetLimits {
   readonly memoryBytes: number;
   readonly workBytes: number;
+  /** Called after each fraction of a millisecond of work. */
+  readonly keepAlive?: (() => void) | undefined;
 }
 
 export const UNLIMITED: BudgetLimits = { memoryBytes: Infinity, workBytes: Infinity };
@@ -26,6 +31,8 @@ export class RequestBudget {
   #keptBytes = 0;
   #commandBytes = 0;
   #workBytes = 0;
+  /** The work since `keepAlive` was last called. */
+  #quietBytes = 0;
 
   constructor(limits: BudgetLimits) {
     this.#limits = limits;
@@ -34,6 +41,7 @@ export class RequestBudget {
   /** Counts memory that is needed until the request ends; a negative number gives some back. */
   keep(bytes: number): void {
     this.#keptBytes += bytes;
+    this.#count(0);
     this.#checkMemory();
   }
 
@@ -51,6 +59,7 @@ export class RequestBudget {
   /** Call it before the work is done. */
   work(bytes: number): void {
     this.#workBytes += bytes;
+    this.#count(bytes);
     if (this.#workBytes <= this.#limits.workBytes) return;
     throw new TooMuch(
       'ERR kvd: this command, or transaction, would keep other clients waiting for too long; send it in smaller parts; nothing was done',
@@ -60,6 +69,13 @@ export class RequestBudget {
   /** Ends all limits: the rest of the reply is made in pieces, between which others are served. */
   lift(): void {
     this.#limits = UNLIMITED;
+  }
+
+  #count(bytes: number): void {
+    this.#quietBytes += bytes + CALL_BYTES;
+    if (this.#quietBytes < MEBIBYTE) return;
+    this.#quietBytes = 0;
+    this.#limits.keepAlive?.();
   }
 
   #checkMemory(): void {

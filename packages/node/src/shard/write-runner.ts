@@ -45,7 +45,12 @@ import type { ReceivedRun } from './receipts.ts';
 import { Transaction, type TransactionDependencies } from './transaction.ts';
 import type { Changed } from './working-set.ts';
 import { Refused, StillCounting, tooManyChanges } from './transaction-limits.ts';
-import { isOfPipeline, type ReplicaDependencies, type UnfinishedCommands } from './replica-contract.ts';
+import {
+  isOfPipeline,
+  KEEP_ALIVE_RECORDS,
+  type ReplicaDependencies,
+  type UnfinishedCommands,
+} from './replica-contract.ts';
 import type { RecordStore } from './record-store.ts';
 
 /**
@@ -216,7 +221,8 @@ export class WriteRunner {
     const isUncounted = this.#deps.isUncounted(slot);
     const memoryBytes = Math.max(changesMax * MEMORY_BYTES_PER_CHANGE, VALUES_IN_MEMORY * valueBytesMax);
     const workBytes = isJoined ? PIPELINED_WORK_BYTES_MAX : WORK_BYTES_MAX;
-    const limits = operation.type === 'commands' ? { memoryBytes, workBytes } : UNLIMITED;
+    const limits =
+      operation.type === 'commands' ? { memoryBytes, workBytes, keepAlive: this.#deps.keepAlive } : UNLIMITED;
     const own = this.#store;
     return new Transaction(
       {
@@ -302,7 +308,9 @@ export class WriteRunner {
   ): Buffer | undefined {
     const { keeper } = this.#deps;
     const putAll = (): void => {
+      let count = 0;
       for (const { address, held, record, known } of items) {
+        if (++count % KEEP_ALIVE_RECORDS === 0) this.#deps.keepAlive?.();
         for (const target of request.hintFor) this.#store.putHint(batch, target, address, record);
         keeper.put(batch, address, held, record, known);
         if (held !== undefined && record.length < held.length) batch.countAsDeletes();

@@ -115,6 +115,8 @@ const MESSAGES: Samples<Message, 'kind'> = {
   'exchange-ranges-reply': { status: 'ok', differing: [1] },
   notify: { isFirst: true, interests: [{ topic: token, value: 3 }], notices: [{ topics: [token], args: [record] }] },
   'notify-reply': {},
+  health: { slow: ['a', 'b'] },
+  'health-reply': {},
 };
 
 function sample(name: string, kind: string, fields: object): readonly [string, Message] {

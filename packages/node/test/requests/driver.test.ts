@@ -93,11 +93,11 @@ describe('a write', () => {
     node.driver.whole.foundBehind(addressOf('h'));
     const commands = [['HINCRBY', 'h', 'f', '1'].map((word) => Buffer.from(word))];
     const asked = [1, 2, 3].map(() => {
-      cluster.said.length = 0;
+      const before = node.driver.writes.counters.preReads;
       const outcomes = node.run('h', { type: 'commands', commands, protocol: 2, isReadOnly: false, watched: [] });
       cluster.settle();
       expect(outcomes).toMatchObject([{ status: 'ok' }]);
-      return cluster.said.some(({ message }) => message.kind === 'fetch');
+      return node.driver.writes.counters.preReads > before;
     });
     expect(asked).toEqual([true, false, false]);
   });

@@ -35,8 +35,11 @@ describe('a route', async () => {
     ['the first owner is away', [0], [], 1, 1],
     ['the first owner is rebuilding', [], [0], 1, 1],
     ['only a rebuilding owner is left', [1, 2], [0], 0, 0],
+    ['the first owner is slow', [], [], 1, 1, [0]],
+    ['all owners are slow', [], [], 0, 0, [0, 1, 2]],
+    ['only a slow and a rebuilding owner are left', [2], [0], 1, 1, [1]],
     ['no owner is left', [0, 1, 2], [], undefined, 3],
-  ])('names the coordinator when %s', (_, away, filling, ofStrict, ofSloppy) => {
+  ])('names the coordinator when %s', (_, away, filling, ofStrict, ofSloppy, slow = []) => {
     const reachable = (node) => !away.includes(nodes.indexOf(node));
     const isFilling = (node) => filling.includes(nodes.indexOf(node));
     const route = planRoute({
@@ -48,6 +51,7 @@ describe('a route', async () => {
       suspects: [],
       reachable,
       isFilling,
+      isSlow: (node) => slow.includes(nodes.indexOf(node)),
     });
     expect([route.owners.coordinator, route.ownersOrFallbacks.coordinator]).toEqual([nodes[ofStrict], nodes[ofSloppy]]);
   });

@@ -36,6 +36,7 @@ const UNSURE: WriteOutcome = { status: 'indeterminate', reason: 'quorum', detail
 
 class Scene {
   readonly down = new Set<string>();
+  readonly responsive = new Set<string>();
   readonly sent: string[] = [];
   readonly ids: number[] = [];
   readonly operations: WriteOperation[] = [];
@@ -56,7 +57,7 @@ class Scene {
     let streams = 0;
     const context = {
       parts: { self, placement: { ring: { epoch: 1 } }, hybridNow: () => ++this.hybrid },
-      status: { reachable, calledAtMs: () => -Infinity },
+      status: { reachable, calledAtMs: () => -Infinity, slow: { isResponsive: (node) => this.responsive.has(node) } },
       keyspaces: { mayHaveMissedFlush: () => false },
       ids: { headerOf: (_, remainingMs) => ({ remainingMs }) },
       routes: {

@@ -3,7 +3,8 @@
  *
  * All reachable owners are asked at once, and R answers are enough. The coordinator's own copy is one of them unless it
  * lacks data, and in strict mode only if it is in sync. Suspects are nodes that may hold what none of those R holds.
- * They are waited for too, but never beyond `patientUntil`.
+ * They are waited for too, but never beyond `patientUntil`. A slow owner is not waited for if R answers show all its
+ * acknowledged writes, unless the slots are contended: its writes in flight would then conflict with these.
  *
  * R must be met in strict mode, for reads, and for a write that another coordinator may have run. Otherwise the
  * reachable owners are enough, but none of them is skipped for being slow: even a plain SET would leave the additions
@@ -12,7 +13,7 @@
 import { encodeBundle } from '../bundle.ts';
 import { remainingMs } from '../deadline-queue.ts';
 import type { Millis, Reachability } from '../effects.ts';
-import { type FetchMessage, type FetchReplyMessage, isOutdated, MIXED, type NodeId } from '../messages.ts';
+import { FENCED, type FetchMessage, type FetchReplyMessage, isOutdated, MIXED, type NodeId } from '../messages.ts';
 import { ReadTally } from '../quorum.ts';
 import { isSoundRecord } from './merge-answers.ts';
 import type { BatchedWrite, PreRead, WriteBatchRequest } from './write-batch.ts';
@@ -48,11 +49,18 @@ export class PreReadEntry<Item extends BatchedWrite> {
   /** Those that have not answered. */
   #suspects: readonly NodeId[];
   #readAgain = 0;
+  readonly #isNeeded: (suspect: NodeId) => boolean;
 
-  constructor(request: WriteBatchRequest<Item>, self: NodeId, startedAt: Millis, patienceMs: Millis) {
+  constructor(
+    request: WriteBatchRequest<Item>,
+    self: NodeId,
+    startedAt: Millis,
+    patienceMs: Millis,
+    reach: Reachability,
+  ) {
     const { header, consistency, holders } = request;
-    const { n, r, mode } = consistency;
-    const { isRequired, ownCopy, suspects } = request.preRead as PreRead;
+    const { n, r, w, mode } = consistency;
+    const { isRequired, ownCopy, suspects, isContended } = request.preRead as PreRead;
     const timeoutMs = Math.min(header.remainingMs, consistency.timeoutMs);
     const patientMs = Math.min(patienceMs, timeoutMs / 4);
     this.request = request;
@@ -65,6 +73,8 @@ export class PreReadEntry<Item extends BatchedWrite> {
     this.#owners = [...new Set(holders.rows?.[0] ?? holders.row)];
     this.#self = self;
     this.#suspects = suspects?.filter((node) => node !== self) ?? [];
+    const maySkip = isContended !== true && r + w > n;
+    this.#isNeeded = (suspect) => !(maySkip && reach.isSlow?.(suspect) === true && this.#owners.includes(suspect));
     // While the slot gets more owners than it had, those from before may be fewer than R.
     this.tally.reset({ r: n > this.#owners.length ? Math.min(r, this.#owners.length) : r, pr: 0, mode });
     if (ownCopy === 'rebuilding' || !this.#owners.includes(self)) return;
@@ -74,15 +84,15 @@ export class PreReadEntry<Item extends BatchedWrite> {
 
   get state(): PreReadState {
     const verdict = this.tally.verdict();
-    if (verdict === 'met') return this.#suspects.length > 0 ? 'wait' : 'enough';
+    if (verdict === 'met') return this.#suspects.some(this.#isNeeded) ? 'wait' : 'enough';
     // Wait for all that can answer, even if they are fewer than R. Each known record saves a sibling.
     if (this.isLenient) return this.tally.open > 0 || this.#suspects.length > 0 ? 'wait' : 'enough';
     return verdict === 'pending' ? 'wait' : 'too-few';
   }
 
-  /** Whether R owners and all suspects have answered. */
+  /** Whether R owners and all needed suspects have answered. */
   get isComplete(): boolean {
-    return this.tally.verdict() === 'met' && this.#suspects.length === 0;
+    return this.tally.verdict() === 'met' && !this.#suspects.some(this.#isNeeded);
   }
 
   /** Expects answers from the reachable owners. Returns everybody to ask: the suspects too, who may be fallbacks. */
@@ -124,6 +134,7 @@ export class PreReadEntry<Item extends BatchedWrite> {
     if (!this.tally.answer(from, reply.role, reply.doubt) && !wasSuspect) return true;
     let next = 0;
     for (const write of writes) {
+      if (reply.reason === FENCED) write.isFenced = true;
       const addresses = addressesOf(write);
       const items = addresses.flatMap((address) => {
         const record = reply.records[next++];

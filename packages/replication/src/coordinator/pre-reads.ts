@@ -8,8 +8,9 @@
 import { DeadlineQueue } from '../deadline-queue.ts';
 import type { Millis, Reachability, Sender, Wakeups } from '../effects.ts';
 import type { FailureReason, FetchReplyMessage, NodeId } from '../messages.ts';
-import { type CoordinatorOptions, resolveCoordinatorOptions } from '../options.ts';
+import type { CoordinatorOptions } from '../options.ts';
 import { PreReadEntry } from './pre-read.ts';
+import { Waits } from './waits.ts';
 import type { BatchedWrite, WriteBatchRequest } from './write-batch.ts';
 import { STILL_FILLING } from './write-failure.ts';
 
@@ -32,13 +33,13 @@ export interface PreReadsDependencies<Item extends BatchedWrite> {
 
 export class PreReads<Item extends BatchedWrite> {
   readonly #deps: PreReadsDependencies<Item>;
-  readonly #patienceMs: Millis;
+  readonly #waits: Waits;
   readonly #entries = new Map<number, PreReadEntry<Item>>();
   readonly #deadlines: DeadlineQueue;
 
   constructor(dependencies: PreReadsDependencies<Item>) {
     this.#deps = dependencies;
-    this.#patienceMs = resolveCoordinatorOptions(dependencies.options).preReadTimeoutMs;
+    this.#waits = new Waits(dependencies.options, dependencies.reach);
     this.#deadlines = new DeadlineQueue(dependencies.out, (stream, at) => this.#entries.get(stream)?.wakeAt === at);
   }
 
@@ -52,7 +53,7 @@ export class PreReads<Item extends BatchedWrite> {
 
   /** The batch must have a `preRead`. */
   start(batch: WriteBatchRequest<Item>, now: Millis, startedAt: Millis = now): void {
-    const entry = new PreReadEntry(batch, this.#deps.self, startedAt, this.#patienceMs);
+    const entry = new PreReadEntry(batch, this.#deps.self, startedAt, this.#waits.preReadMs, this.#deps.reach);
     const sources = entry.chooseSources(this.#deps.reach);
     this.#entries.set(batch.stream, entry);
     this.#reschedule(entry);
@@ -72,6 +73,11 @@ export class PreReads<Item extends BatchedWrite> {
 
   unreachable(node: NodeId, now: Millis): void {
     for (const stream of this.#entries.keys()) this.undelivered(stream, node, now);
+  }
+
+  /** Some node has become slow, so batches may no longer have to wait for it. */
+  slowed(now: Millis): void {
+    for (const entry of [...this.#entries.values()]) if (this.#isOpen(entry)) this.#judge(entry, now);
   }
 
   /** The node will not answer this batch. */

@@ -37,20 +37,13 @@ import { newReadCounters, type ReadCounters } from './counters.ts';
 import { EntryTable } from './entry-table.ts';
 import { lackedBy, mergeBatch } from './batch-answers.ts';
 import { type Asked, type BatchedRead, type ReadBatchRequest, ReadEntry } from './read-entry.ts';
+import { Waits } from './waits.ts';
 import { STILL_FILLING } from './write-failure.ts';
 import { decodeRecordContext } from '../record-codec.ts';
 import type { VersionVector } from '../version-vector.ts';
 
 /** The stream of requests whose replies nobody waits for. */
 export const NO_STREAM = 0;
-
-/**
- * An answer is late when it takes this many times the current mean. When all nodes are slow, more requests would only
- * make them slower.
- */
-const LATE = 3;
-/** The weight of the latest answer in the mean answer time. */
-const RECENT = 1 / 64;
 
 const NO_OWNER = 'no owner of the key can be reached, and those who stand in for them have not been given it';
 
@@ -86,8 +79,7 @@ export class ReadBatches<Read extends BatchedRead> {
   readonly #entries = new EntryTable(() => new ReadEntry<Read>());
   readonly #deadlines: DeadlineQueue;
   readonly #answers: ByteBudget;
-  /** How long other nodes take to answer, lately. */
-  #answerMs: Millis = 0;
+  readonly #waits: Waits;
   /** Reads that wait until others release large values. First come, first served. */
   #waiting: WaitingBatch<Read>[] = [];
   #unanswered = 0;
@@ -99,6 +91,7 @@ export class ReadBatches<Read extends BatchedRead> {
     this.#options = resolveCoordinatorOptions(dependencies.options);
     this.#answers = new ByteBudget(this.#options.readBytesMax);
     this.#reach = dependencies.reach;
+    this.#waits = new Waits(dependencies.options, dependencies.reach);
     this.#out = dependencies.out;
     this.#deadlines = new DeadlineQueue(this.#out, (stream, at) => this.#entries.get(stream)?.wakeAt === at);
   }
@@ -159,7 +152,7 @@ export class ReadBatches<Read extends BatchedRead> {
 
   #begin(request: ReadBatchRequest<Read>, now: Millis): void {
     const entry = this.#entries.take(request.stream);
-    entry.begin(request, now, this.#hedgeAfterMs, this.#options.standInAfterMs);
+    entry.begin(request, now, this.#waits.hedgeMs, this.#waits.fallbackMs);
     if (this.#stopped) return this.#fail(entry, 'stopping', 'the node is stopping');
     if (entry.deadline <= now) return this.#fail(entry, 'quorum', 'no time left when the read reached its coordinator');
     this.#chooseFirst(entry);
@@ -196,7 +189,6 @@ export class ReadBatches<Read extends BatchedRead> {
       entry.isCrowdedOut = true;
       return this.#lose(entry, asked, now);
     }
-    if (from !== this.#self) this.#answerMs += (now - asked.askedMs - this.#answerMs) * RECENT;
     asked.state = 'answered';
     asked.records = message.records.slice();
     if (message.role === 'fallback') asked.role = 'fallback';
@@ -282,12 +274,8 @@ export class ReadBatches<Read extends BatchedRead> {
     );
   }
 
-  get #hedgeAfterMs(): Millis {
-    return Math.max(this.#options.hedgeAfterMs, LATE * this.#answerMs);
-  }
-
   #hedge(entry: ReadEntry<Read>, now: Millis): void {
-    entry.hedgeAt = now + this.#hedgeAfterMs;
+    entry.hedgeAt = now + this.#waits.hedgeMs;
     if (!entry.chooseOwner(this.#self, this.#reach)) return;
     this.counters.hedges++;
     this.#ask(entry, now);
@@ -332,7 +320,6 @@ export class ReadBatches<Read extends BatchedRead> {
       const asked = entry.asked[i] as Asked;
       if (asked.state !== 'chosen') continue;
       asked.state = 'sent';
-      asked.askedMs = now;
       fetch ??= {
         kind: 'fetch',
         stream,

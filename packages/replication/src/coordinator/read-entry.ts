@@ -51,7 +51,6 @@ export type Records = readonly (Uint8Array | undefined)[];
 export interface Asked {
   readonly node: NodeId;
   state: 'chosen' | 'sent' | 'answered' | 'given' | 'lost';
-  askedMs: Millis;
   /** `owner` only if the ring says so and the node says so itself. */
   role: ReplicaRole;
   records: Records;
@@ -89,7 +88,7 @@ export class ReadEntry<Read extends BatchedRead = BatchedRead> {
   readonly tally = new ReadTally();
   asked: Asked[] = [];
   #nextOwner = 0;
-  /** Owners that are being filled were passed over: they are asked when there is nobody else. */
+  /** Owners that are slow or being filled were passed over: they are asked when there is nobody else. */
   #hasPassedOver = false;
   #nextFallback = 0;
 
@@ -161,15 +160,15 @@ export class ReadEntry<Read extends BatchedRead = BatchedRead> {
   }
 
   /**
-   * Chooses the next reachable owner: this node first, then in row order, and owners whose copies lack data last. False
-   * if there is none.
+   * Chooses the next reachable owner: this node first, then in row order, and owners that are slow or lack data
+   * last. False if there is none.
    */
   chooseOwner(self: NodeId, reach: Reachability): boolean {
     const { row } = this.request;
     while (this.#nextOwner < row.length) {
       const index = this.#nextOwner++;
       const node = index < 0 ? self : (row[index] as NodeId);
-      if (node !== self && reach.isFilling?.(node) === true) this.#hasPassedOver = true;
+      if (this.#isLastChoice(node, self, reach)) this.#hasPassedOver = true;
       else if ((node === self || reach.reachable(node)) && this.#choose(node, 'owner')) return true;
     }
     if (!this.#hasPassedOver) return false;
@@ -178,9 +177,16 @@ export class ReadEntry<Read extends BatchedRead = BatchedRead> {
     return false;
   }
 
-  /** Any owner of that row that can be reached and has no part in the read yet. False if there is none. */
+  /** The local copy answers a sloppy read without waiting for its disk. */
+  #isLastChoice(node: NodeId, self: NodeId, reach: Reachability): boolean {
+    if (node === self) return !this.sloppy && reach.isSlow?.(node) === true;
+    return reach.isFilling?.(node) === true || reach.isSlow?.(node) === true;
+  }
+
+  /** Any owner of that row that can be reached and has no part in the read yet, slow ones last. False if there is none. */
   chooseOwnerOf(row: readonly NodeId[], self: NodeId, reach: Reachability): boolean {
-    return row.some((node) => (node === self || reach.reachable(node)) && this.#choose(node, 'owner'));
+    const choose = (node: NodeId): boolean => (node === self || reach.reachable(node)) && this.#choose(node, 'owner');
+    return row.some((node) => reach.isSlow?.(node) !== true && choose(node)) || row.some(choose);
   }
 
   /** The next fallback that can be reached, in sloppy mode. False if there is none. */
@@ -196,7 +202,7 @@ export class ReadEntry<Read extends BatchedRead = BatchedRead> {
 
   #choose(node: NodeId, role: ReplicaRole): boolean {
     if (!this.tally.expect(node, role)) return false;
-    this.asked.push({ node, role, state: 'chosen', askedMs: 0, records: NONE });
+    this.asked.push({ node, role, state: 'chosen', records: NONE });
     return true;
   }
 }

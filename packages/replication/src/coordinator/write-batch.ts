@@ -26,6 +26,8 @@ export interface BatchedWrite {
   result: OperationResult;
   /** An owner held a write of another coordinator that this one has not seen. */
   isOvertaken: boolean;
+  /** A replica has answered the pre-read with FENCED. */
+  isFenced?: boolean;
 }
 
 /** How the records of R replicas are read before the writes run. */
@@ -36,6 +38,8 @@ export interface PreRead {
   readonly ownCopy: 'in-sync' | 'unverified' | 'rebuilding';
   /** Nodes that may hold what the R replicas do not. They are also asked and waited for. */
   readonly suspects: readonly NodeId[] | undefined;
+  /** Another node has coordinated writes of these slots a moment ago, and may have more in flight. */
+  readonly isContended?: boolean;
 }
 
 export interface WriteBatchRequest<Write extends BatchedWrite = BatchedWrite> {

@@ -23,7 +23,9 @@ import { DeadlineQueue } from '../deadline-queue.ts';
 import type { Millis, Reachability, Sender, Wakeups } from '../effects.ts';
 import {
   type FailureReason,
+  FENCED,
   type FetchReplyMessage,
+  isStoredDespite,
   type NodeId,
   OVERTAKEN,
   type ReplicateMessage,
@@ -37,6 +39,7 @@ import { newWriteCounters, type WriteCounters } from './counters.ts';
 import { EntryTable } from './entry-table.ts';
 import { PreReads } from './pre-reads.ts';
 import { siblingsLeft } from './siblings-left.ts';
+import { Waits } from './waits.ts';
 import type { BatchedWrite, Holders, WriteBatchRequest } from './write-batch.ts';
 import { isConditional, isCovered, isDoubted, isOnItsWay, type Place, WriteEntry } from './write-entry.ts';
 import { WHY_OVERTAKEN, WHY_UNCHECKED, whyGivenUp, whyLate, whyNotTried, whyStopped } from './write-failure.ts';
@@ -93,7 +96,8 @@ export class WriteBatches<Write extends BatchedWrite> {
     this.#self = dependencies.self;
     const options = resolveCoordinatorOptions(dependencies.options);
     const awaiting = new ByteBudget(options.awaitingBytesMax);
-    this.#entries = new EntryTable(() => new WriteEntry<Write>(awaiting, options));
+    const waits = new Waits(dependencies.options, dependencies.reach);
+    this.#entries = new EntryTable(() => new WriteEntry<Write>(awaiting, waits));
     this.#reach = dependencies.reach;
     this.#out = dependencies.out;
     this.#deadlines = new DeadlineQueue(
@@ -227,6 +231,13 @@ export class WriteBatches<Write extends BatchedWrite> {
       entry.doubt(now);
       this.#reschedule(entry);
     }
+  }
+
+  /** Some node has become slow. Writes that waited for it beyond their quorum go on. */
+  slowed(now: Millis): void {
+    this.#preReads.slowed(now);
+    for (const [stream, entry] of [...this.#entries])
+      if (entry.phase === 'merged' && now < entry.doubtUntil) this.#judge(entry, stream, now);
   }
 
   /** The connection to the node is lost. It may never have received what it has not acknowledged. */
@@ -407,8 +418,9 @@ export class WriteBatches<Write extends BatchedWrite> {
     let refusals = 0;
     for (const each of refused) {
       const write = entry.writes[each.item];
-      if (each.reason !== OVERTAKEN) refusals++;
-      else if (write !== undefined) write.isOvertaken = true;
+      const isConflict = each.reason === OVERTAKEN || (each.reason === FENCED && entry.request.preRead === undefined);
+      if (!isStoredDespite(each.reason)) refusals++;
+      else if (isConflict && write !== undefined) write.isOvertaken = true;
     }
     if (status === 'stored') this.#acknowledge(entry, from, now);
     else if (refusals > 0 && refusals < entry.writes.length) this.#resendEach(entry, now);
@@ -493,7 +505,7 @@ export class WriteBatches<Write extends BatchedWrite> {
   #succeed(entry: WriteEntry<Write>, now: Millis): void {
     const { acknowledged, hinted } = entry.tally;
     const { isUnchecked, isAwaited, startedAt } = entry;
-    const isInDoubt = now < entry.doubtUntil;
+    const isInDoubt = now < entry.doubtUntil && entry.awaitsHealthyOwner(this.#reach);
     let writes = entry.takeUnanswered();
     if (isAwaited && (isInDoubt || isUnchecked)) {
       const mustWait = (write: Write): boolean =>

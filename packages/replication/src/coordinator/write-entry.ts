@@ -5,12 +5,12 @@
  * Each owner of the row has a place. A place is settled when nobody needs to care for it any more: its owner holds the
  * write, or a hint for that owner does (here, or at a fallback that has acknowledged it).
  */
-import type { Millis } from '../effects.ts';
+import type { Millis, Reachability } from '../effects.ts';
 import type { NodeId, ReplicaItem, ReplicateMessage } from '../messages.ts';
-import type { CoordinatorOptions } from '../options.ts';
 import { restsOnHeld } from '../operation.ts';
 import { type RowPlaces, WriteTally } from '../quorum.ts';
 import type { ByteBudget } from './byte-budget.ts';
+import type { Waits } from './waits.ts';
 import type { BatchedWrite, WriteBatchRequest } from './write-batch.ts';
 
 /**
@@ -37,7 +37,6 @@ export interface Place {
  */
 export type WritePhase = 'free' | 'coordinating' | 'merged' | 'syncing';
 
-const DOUBT_MS = 500;
 const NONE: readonly never[] = Object.freeze([]);
 /** The request of a free entry. The entry must not keep the values of its last request alive. */
 const NO_REQUEST = Object.freeze({ stream: 0 }) as unknown as WriteBatchRequest<never>;
@@ -74,13 +73,13 @@ export class WriteEntry<Write extends BatchedWrite = BatchedWrite> {
   rowPlaces: readonly RowPlaces[] | undefined;
   readonly #places: Place[] = [];
   #placeCount = 0;
-  readonly #options: Required<CoordinatorOptions>;
+  readonly #waits: Waits;
   /** The budget shared by all writes that are answered and still await owners. */
   readonly #awaiting: ByteBudget;
   #awaitingBytes = 0;
 
-  constructor(awaiting: ByteBudget, options: Required<CoordinatorOptions>) {
-    this.#options = options;
+  constructor(awaiting: ByteBudget, waits: Waits) {
+    this.#waits = waits;
     this.#awaiting = awaiting;
   }
 
@@ -166,10 +165,10 @@ export class WriteEntry<Write extends BatchedWrite = BatchedWrite> {
     return this.request.consistency.mode === 'sloppy';
   }
 
-  /** Makes writes that depend on the held value wait for all owners, as long as one that is not paused may need. */
+  /** Makes writes that depend on the held value wait for all owners that are not slow, for a limited time. */
   doubt(now: Millis): void {
     if (this.unanswered.some(isDoubted))
-      this.doubtUntil = now + Math.min(DOUBT_MS, (this.deadline - this.startedAt) / 2);
+      this.doubtUntil = now + Math.min(this.#waits.fallbackMs, (this.deadline - this.startedAt) / 2);
   }
 
   /**
@@ -185,6 +184,15 @@ export class WriteEntry<Write extends BatchedWrite = BatchedWrite> {
   /** Whether an owner has been sent the write and has not replied yet. */
   get isAwaited(): boolean {
     for (let i = 0; i < this.#placeCount; i++) if (this.place(i).ownerState === 'sent') return true;
+    return false;
+  }
+
+  /** The same for an owner that is not slow. */
+  awaitsHealthyOwner(reach: Reachability): boolean {
+    for (let i = 0; i < this.#placeCount; i++) {
+      const { owner, ownerState } = this.place(i);
+      if (ownerState === 'sent' && reach.isSlow?.(owner) !== true) return true;
+    }
     return false;
   }
 
@@ -289,7 +297,7 @@ export class WriteEntry<Write extends BatchedWrite = BatchedWrite> {
     const timeoutMs = Math.min(header.remainingMs, consistency.timeoutMs);
     const mayStandIn = this.sloppy && holders.fallbacks.length > 0;
     this.deadline = this.startedAt + timeoutMs;
-    this.standInAt = mayStandIn ? this.startedAt + Math.min(this.#options.standInAfterMs, timeoutMs / 2) : Infinity;
+    this.standInAt = mayStandIn ? this.startedAt + Math.min(this.#waits.fallbackMs, timeoutMs / 2) : Infinity;
   }
 
   #addPlace(owner: NodeId): void {

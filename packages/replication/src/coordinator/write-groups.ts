@@ -19,8 +19,8 @@ import { hasReceipt } from '../bundle.ts';
 import { remainingMs } from '../deadline-queue.ts';
 import type { Millis, Wakeups } from '../effects.ts';
 import {
+  isStoredDespite,
   type NodeId,
-  OVERTAKEN,
   type RefusedItem,
   type ReplicaItem,
   type ReplicateMessage,
@@ -279,7 +279,7 @@ function replyFor({ stream, count }: Member, first: number, reply: ReplicateRepl
   const refused = reply.refused
     .filter(({ item }) => item >= first && item < first + count)
     .map(({ item, reason }): RefusedItem => ({ item: item - first, reason }));
-  const reason = refused.findLast((each) => each.reason !== OVERTAKEN)?.reason ?? '';
+  const reason = refused.findLast((each) => !isStoredDespite(each.reason))?.reason ?? '';
   return { kind: 'replicate-reply', stream, status: reason === '' ? 'stored' : 'refused', reason, refused };
 }
 

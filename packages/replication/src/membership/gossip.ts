@@ -53,8 +53,8 @@ export interface MembershipDependencies extends BackgroundDependencies {
   readonly knownLife?: (id: NodeId) => Pick<MemberDigest, 'incarnation' | 'life'> | undefined;
   /** @deprecated Use `knownLife`. The latest incarnation of a member that this node knew before it started; 0: none. */
   readonly knownIncarnation?: (id: NodeId) => number;
-  /** The nodes for which this node keeps hints. Sent with each message. */
-  readonly keeping?: () => readonly NodeId[];
+  /** The nodes for which this node keeps hints. Sent with each message; `to` is its receiver. */
+  readonly keeping?: (to: NodeId) => readonly NodeId[];
   /** A member has said for whom it keeps hints. */
   readonly onKeeping?: (from: NodeId, keeping: readonly NodeId[], now: Millis) => void;
   /** The members to ask in each round, in addition to the random ones. */
@@ -192,7 +192,7 @@ export class Membership {
   /** What this node tells a member. */
   #account(to: NodeId): Omit<GossipMessage, 'kind' | 'stream'> {
     const members = this.members().map(digestOf);
-    const keeping = this.#deps.keeping?.() ?? [];
+    const keeping = this.#deps.keeping?.(to) ?? [];
     if (keeping.includes(to)) this.#told.add(to);
     else this.#told.delete(to);
     const { keyspaces, stability } = this.#deps;

@@ -4,7 +4,7 @@ import type { ConnectionTarget } from '../connection.ts';
 import { incompleteKeyProblems } from '../incomplete-keys.ts';
 import { MemberConnections, membersOf } from '../member-connections.ts';
 import { answered, statsOfAll } from '../member-stats.ts';
-import { certificateWarnings, type ClusterView, findProblems, type Problem } from '../problems.ts';
+import { certificateWarnings, type ClusterView, findProblems, type Problem, slowWarnings } from '../problems.ts';
 import { datacentersOf, hintsOf, type MemberStatus, parseInfo, parseJson, textOf } from '../replies.ts';
 import type { ClusterState } from './cluster.ts';
 import { memberTable } from './members.ts';
@@ -33,7 +33,7 @@ export async function runStatus(context: CommandContext, target: ConnectionTarge
   const problems = found.map(({ problem }) => problem);
   const advice = found.map((problem) => problem.advice);
   const notes = changeLines(change);
-  const warnings = certificateWarnings(view);
+  const warnings = [...slowWarnings(view), ...certificateWarnings(view)];
   const told = [...lines(view, found), ...warnings.map((warning) => `warning: ${warning}`), ...notes];
   print(context, { ok: found.length === 0, problems, advice, warnings, notes, members, cluster, info, change }, told);
   return found.length === 0 ? EXIT_CODES.ok : EXIT_CODES.failed;

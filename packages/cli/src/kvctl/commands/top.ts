@@ -9,6 +9,7 @@ import { type ConnectionTarget, connect, isForbidden } from '../connection.ts';
 import { type CommandContext, durationFlag, numberFlag, print, targetOf } from '../context.ts';
 import { MemberConnections, membersOf } from '../member-connections.ts';
 import { answered, type MemberStats, statsOfAll, type StatsByMember } from '../member-stats.ts';
+import { isLastinglySlow } from '../problems.ts';
 import type { KvctlBuilder } from '../program.ts';
 import type { MemberStatus } from '../replies.ts';
 
@@ -67,9 +68,11 @@ async function runTop(
   for (let shown = 0; shown < count && terminal.isGone !== true; shown++) {
     await sleep(intervalMs);
     const now = await sample([quick, ...before.members.map(({ host, port }) => ({ ...quick, host, port }))]);
-    const rows = now.members.map(({ id, health }) =>
-      topRow(id, health, answered(before.stats, id), answered(now.stats, id)),
-    );
+    const rows = now.members.map((member) => {
+      const { id, health } = member;
+      const shown = health === 'OK' && isLastinglySlow(member) ? 'SLOW' : health;
+      return topRow(id, shown, answered(before.stats, id), answered(now.stats, id));
+    });
     const time = new Date().toISOString();
     const heading = `${terminal.isWatched === true && count > 1 ? CLEAR_SCREEN : ''}${time}  rates per second`;
     print(context, { time, members: rows }, [heading, ...topTable(rows)]);

@@ -82,6 +82,7 @@ function hot({ services, args, reply }: Call): void {
 function members(services: NodeServices): readonly object[] {
   const self = services.config.id;
   const ring = services.ring();
+  const slow = new Map(Object.entries(services.stats().slowMembers ?? {}));
   return services.members().map((member) => ({
     id: member.id,
     host: member.host,
@@ -95,6 +96,7 @@ function members(services: NodeServices): readonly object[] {
     isLost: ring.member(member.id)?.isLost === true,
     ...healthOf(member.health),
     reachable: isReachable(services, member.id),
+    slowMs: slow.get(member.id) ?? null,
     refusal: services.refusal(member.id) ?? null,
     clockAheadMs: services.clockAheadMs(member.id) ?? null,
     self: member.id === self,

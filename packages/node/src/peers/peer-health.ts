@@ -1,0 +1,255 @@
+/**
+ * Measures how quickly the members of this data centre answer, and decides which of them are slow (decision 0043).
+ *
+ *   request ─► timed, one at a time ─► late ─► probes to that member and to two witnesses ─► slow ─► steady again
+ *
+ * A late request proves nothing: it may be large, or wait for a third node. Only probes count, because they cost every
+ * member the same. A member answers a probe once its log is synced, so the reply time covers its process, its disk and
+ * the link. This node probes itself too.
+ *
+ * - A member is slow only by comparison: with the median of all members, and with a witness that has just answered.
+ * - Time in which this node did not run counts against nobody, and neither does announced long work.
+ * - While all requests are answered in time, nothing is sent.
+ */
+import { NextStep } from '../runtime/next-step.ts';
+import type { Runtime } from '../runtime/runtime.ts';
+
+/** A member is slow if a probe takes this many times the usual reply time, and at least SLOW_MIN_MS. */
+const SLOW_FACTOR = 4;
+const SLOW_MIN_MS = 40;
+/** A slow member must answer all probes in time for this long before it is used again. */
+export const STEADY_MS = 3000;
+/** The least time between two probes of one member. */
+const PROBE_EVERY_MS = 100;
+const WITNESSES = 2;
+/** A member's longest recent reply time halves in this time. */
+const HALF_LIFE_MS = 1000;
+/** An older reply time says nothing about the present. */
+const RECENT_MS = 2000;
+
+export interface PeerHealthDependencies extends Pick<Runtime, 'clock' | 'timers'> {
+  readonly self: string;
+  /** Sends a probe, and returns its stream. */
+  readonly probe: (member: string) => number;
+  /** Whether replies of the member have arrived and wait to be read. */
+  readonly hasUnread: (member: string) => boolean;
+  /** Called when `slow` has changed. */
+  readonly changed: () => void;
+}
+
+interface Pending {
+  readonly stream: number;
+  sentMs: number;
+}
+
+interface Member {
+  readonly id: string;
+  /** The request that is being timed. Its reply time is kept only if `isSample`. */
+  request: (Pending & { readonly isSample: boolean }) | undefined;
+  probe: (Pending & { readonly witnesses: readonly Member[] }) | undefined;
+  probedMs: number;
+  /** The reply time of the last probe. */
+  probeTookMs: number;
+  /** The longest recent reply time, as of `sampledMs`. */
+  peakMs: number;
+  sampledMs: number;
+  isBusy: boolean;
+  /** When it was last found slow; undefined while it is healthy. */
+  slowAtMs: number | undefined;
+}
+
+export class PeerHealth {
+  /** The connected members that this node finds slow. */
+  slow: readonly string[] = [];
+  /** The reply time above which a member is slow. It rises when most members take longer. */
+  limitMs = SLOW_MIN_MS;
+  readonly #deps: PeerHealthDependencies;
+  readonly #members = new Map<string, Member>();
+  /** Members that were slow when their connection closed. */
+  readonly #lostWhileSlow = new Set<string>();
+  readonly #timer: NextStep;
+  #dueMs = Infinity;
+  #nextWitness = 0;
+
+  constructor(dependencies: PeerHealthDependencies) {
+    this.#deps = dependencies;
+    this.#timer = new NextStep(dependencies.timers, () => this.#check());
+    this.add(dependencies.self);
+  }
+
+  /** Whether the member is connected and takes probes. */
+  has(id: string): boolean {
+    return this.#members.has(id);
+  }
+
+  get isAnyBusy(): boolean {
+    for (const { isBusy } of this.#members.values()) if (isBusy) return true;
+    return false;
+  }
+
+  add(id: string): void {
+    if (this.#members.has(id)) return;
+    const member: Member = {
+      ...{ id, request: undefined, probe: undefined, probedMs: -Infinity, probeTookMs: 0 },
+      ...{ peakMs: 0, sampledMs: -Infinity, isBusy: false, slowAtMs: undefined },
+    };
+    this.#members.set(id, member);
+    if (this.#lostWhileSlow.delete(id)) this.#setSlow(member, this.#deps.clock.monotonicMs());
+  }
+
+  remove(id: string): void {
+    const member = this.#members.get(id);
+    this.#members.delete(id);
+    if (member !== undefined) member.probe = undefined;
+    if (member?.slowAtMs === undefined) return;
+    this.#lostWhileSlow.add(id);
+    this.#setSlow(member, undefined);
+  }
+
+  /** A request was sent. `isSample`: its reply depends on that member alone. */
+  asked(id: string, stream: number, isSample: boolean): void {
+    const member = this.#members.get(id);
+    if (member === undefined || member.request !== undefined) return;
+    member.request = { stream, sentMs: this.#now(), isSample };
+    this.#arm();
+  }
+
+  /** Call it for every reply. */
+  answered(id: string, stream: number): void {
+    const member = this.#members.get(id);
+    if (member === undefined) return;
+    if (member.isBusy) this.#endBusy(member);
+    const { request, probe } = member;
+    if (request?.stream === stream) {
+      const now = this.#now();
+      member.request = undefined;
+      if (request.isSample) sample(member, now - request.sentMs, now);
+    } else if (probe?.stream === stream) {
+      const now = this.#now();
+      this.#judge(member, now);
+      member.probe = undefined;
+      member.probeTookMs = now - probe.sentMs;
+      sample(member, member.probeTookMs, now);
+    }
+  }
+
+  /** The member has announced long work, such as a script. Its next reply ends that. */
+  busy(id: string): void {
+    const member = this.#members.get(id);
+    if (member === undefined) return;
+    member.isBusy = true;
+    const now = this.#now();
+    if (member.probe === undefined) this.#probe(member, this.#witnessesFor(member, now), now);
+  }
+
+  stop(): void {
+    this.#timer.stop();
+  }
+
+  #endBusy(member: Member): void {
+    const now = this.#now();
+    member.isBusy = false;
+    for (const pending of [member.request, member.probe]) if (pending !== undefined) pending.sentMs = now;
+  }
+
+  /** The time. If the timer is overdue, this node has not run, and that time is taken off all waits. */
+  #now(): number {
+    const now = this.#deps.clock.monotonicMs();
+    const lateMs = now - this.#dueMs;
+    if (lateMs < SLOW_MIN_MS / 8) return now;
+    this.#dueMs = now;
+    for (const { request, probe } of this.#members.values()) {
+      if (request !== undefined) request.sentMs += lateMs;
+      if (probe !== undefined) probe.sentMs += lateMs;
+    }
+    sample(this.#members.get(this.#deps.self) as Member, Math.min(lateMs, this.limitMs), now);
+    return now;
+  }
+
+  #arm(): void {
+    if (this.#timer.isDue) return;
+    const delayMs = this.limitMs / 4;
+    this.#dueMs = this.#deps.clock.monotonicMs() + delayMs;
+    this.#timer.after(delayMs);
+  }
+
+  #check(): void {
+    const now = this.#now();
+    let isWaiting = false;
+    this.#dueMs = Infinity;
+    this.limitMs = Math.max(SLOW_MIN_MS, SLOW_FACTOR * this.#usualMs(now));
+    for (const member of this.#members.values()) {
+      const { request, probe, slowAtMs } = member;
+      const isLate = request !== undefined && now - request.sentMs >= this.limitMs / 3;
+      if (probe !== undefined) {
+        if (!member.isBusy && !this.#deps.hasUnread(member.id)) this.#judge(member, now);
+        // The probe or its reply may have been dropped.
+        if (now - probe.sentMs > RECENT_MS) this.#probe(member, this.#witnessesFor(member, now), now);
+      } else if (slowAtMs !== undefined && now - slowAtMs >= STEADY_MS) this.#setSlow(member, undefined);
+      else if ((isLate || slowAtMs !== undefined) && now - member.probedMs >= PROBE_EVERY_MS)
+        this.#probe(member, this.#witnessesFor(member, now), now);
+      // A request may never be answered. It must not keep later ones from being timed.
+      if (request !== undefined && now - request.sentMs > RECENT_MS) member.request = undefined;
+      isWaiting ||= request !== undefined || probe !== undefined || slowAtMs !== undefined;
+    }
+    if (isWaiting) this.#arm();
+  }
+
+  /** The median delay of the members that were asked lately. Of two, the shorter one. */
+  #usualMs(now: number): number {
+    const delays: number[] = [];
+    for (const member of this.#members.values()) {
+      const { probe, isBusy, sampledMs, id } = member;
+      if (probe !== undefined && !isBusy) delays.push(Math.max(peakOf(member, now), now - probe.sentMs));
+      else if (now - sampledMs < RECENT_MS || id === this.#deps.self) delays.push(peakOf(member, now));
+    }
+    return delays.sort((a, b) => a - b)[(delays.length - 1) >> 1] as number;
+  }
+
+  /** Other healthy peers, in turn. They are probed too, unless they just were. */
+  #witnessesFor(suspect: Member, now: number): readonly Member[] {
+    const isFit = (member: Member): boolean =>
+      member !== suspect && member.id !== this.#deps.self && member.slowAtMs === undefined;
+    const fit = [...this.#members.values()].filter(isFit);
+    const witnesses = fit.length <= WITNESSES ? fit : [];
+    while (witnesses.length < Math.min(WITNESSES, fit.length))
+      witnesses.push(fit[this.#nextWitness++ % fit.length] as Member);
+    for (const witness of witnesses)
+      if (witness.probe === undefined && now - witness.probedMs >= SLOW_MIN_MS / 4)
+        this.#probe(witness, [suspect], now);
+    return witnesses;
+  }
+
+  #probe(member: Member, witnesses: readonly Member[], now: number): void {
+    member.probedMs = now;
+    member.probe = { stream: this.#deps.probe(member.id), sentMs: now, witnesses };
+    this.#arm();
+  }
+
+  /** Judges the member by how long its probe has taken so far. */
+  #judge(member: Member, now: number): void {
+    const { sentMs, witnesses } = member.probe as NonNullable<Member['probe']>;
+    const tookMs = now - sentMs;
+    const isQuicker = ({ probe, probeTookMs }: Member): boolean =>
+      SLOW_FACTOR * Math.max(probeTookMs, now - (probe?.sentMs ?? now)) < tookMs;
+    if (tookMs > this.limitMs && (witnesses.length === 0 || witnesses.some(isQuicker))) this.#setSlow(member, now);
+  }
+
+  #setSlow(member: Member, atMs: number | undefined): void {
+    const wasSlow = member.slowAtMs !== undefined;
+    member.slowAtMs = atMs;
+    if (wasSlow === (atMs !== undefined)) return;
+    this.slow = wasSlow ? this.slow.filter((id) => id !== member.id) : [...this.slow, member.id];
+    this.#arm();
+    this.#deps.changed();
+  }
+}
+
+function peakOf({ peakMs, sampledMs }: Member, now: number): number {
+  return peakMs * 0.5 ** ((now - sampledMs) / HALF_LIFE_MS);
+}
+
+function sample(member: Member, tookMs: number, now: number): void {
+  member.peakMs = Math.max(peakOf(member, now), tookMs);
+  member.sampledMs = now;
+}

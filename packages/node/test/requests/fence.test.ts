@@ -1,0 +1,45 @@
+/** A primary was passed over, and gets a request before it hears of that. */
+import { expect, it } from 'vitest';
+import { DriverCluster } from '../driver-cluster.ts';
+
+const put = (condition) => ({ type: 'put', value: Buffer.from('v'), supersedes: 'held', condition });
+
+/** The second owner has written `{k}new` as the primary's substitute. The primary gets nothing but replies. */
+async function afterTakeover() {
+  const cluster = await DriverCluster.start(3);
+  cluster.agree();
+  const [first, second, third] = cluster.rowOf('k');
+  cluster.isLate = ({ to, message }) => to === first && !message.kind.endsWith('-reply');
+  const report = { kind: 'health', stream: 1, slow: [first] };
+  cluster.wire.push({ from: second, to: third, message: report }, { from: third, to: second, message: report });
+  cluster.settle();
+  const written = cluster.node(second).write('{k}new', '1');
+  cluster.settle();
+  expect(written).toMatchObject([{ status: 'ok' }]);
+  expect(cluster.node(first).local.read('{k}new')).toBeUndefined();
+  return { cluster, primary: cluster.node(first) };
+}
+
+it('does not say that a key is absent which its substitute has written', async () => {
+  const { cluster, primary } = await afterTakeover();
+  const outcomes = primary.run('{k}new', put('present'));
+  cluster.advance(2000);
+  expect(outcomes).toMatchObject([{ status: 'ok', result: { applied: true } }]);
+});
+
+it('does not acknowledge a conditional write of the slot, which may have read the missing key', async () => {
+  const { cluster, primary } = await afterTakeover();
+  const outcomes = primary.run('{k}other', put('absent'));
+  cluster.settle();
+  expect(outcomes).toMatchObject([{ status: 'indeterminate' }]);
+});
+
+it('acknowledges writes of a slot that nobody has taken over', async () => {
+  const { cluster, primary } = await afterTakeover();
+  const key = Array.from({ length: 50 }, (_, i) => `x${i}`).find(
+    (each) => cluster.rowOf(each)[0] === primary.local.self,
+  );
+  const outcomes = [primary.run(key, put('present')), primary.run(key, put('absent'))];
+  cluster.settle();
+  expect(outcomes.flat().map(({ result }) => result.applied)).toEqual([false, true]);
+});
