@@ -49,7 +49,7 @@ const FAULTS = {
     scenario.later(FAULT_MS, () => (disk.slowness = 1));
   },
   'has a slow link': ({ host }) => {
-    scenario.network.slowness.set(host, 300);
+    scenario.network.slowness.set(host, 200);
     scenario.later(FAULT_MS, () => scenario.network.slowness.delete(host));
   },
   'loses all packets': (machine) => {

@@ -51,8 +51,6 @@ const COMPARE_WITHIN_MS = 900;
 
 /** All nodes have heard within this time that a member has become slow, or is steady again. */
 const REPORT_MS = 200;
-/** A slot is contended if another node has coordinated a write in it this recently. */
-const CONTENDED_MS = 500;
 
 interface PlannedBatch {
   readonly replicas: WriteReplicas;
@@ -211,11 +209,11 @@ export class LocalWrites {
     planned.push({ replicas, plan, isRead, isContended, writes: [write] });
   }
 
-  /** Whether a slow node may have a write in flight that this one would conflict with. */
+  /** Whether a slow node may have a conflicting write in flight, because it has written in the slot a moment ago. */
   #isContended({ address, operation }: Write): boolean {
     const { status, parts } = this.#context;
     if (status.slow.names.length === 0 || !restsOnHeld(operation)) return false;
-    return parts.replica.store.sinceOthersWroteMs(slotOfAddress(address)) < CONTENDED_MS;
+    return parts.replica.store.sinceOthersWroteMs(slotOfAddress(address)) < status.patienceMs;
   }
 
   /** Undefined if the commands are refused, or wait until their collections are up to date. */

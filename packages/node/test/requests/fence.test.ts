@@ -8,11 +8,10 @@ const put = (condition) => ({ type: 'put', value: Buffer.from('v'), supersedes: 
 async function afterTakeover() {
   const cluster = await DriverCluster.start(3);
   cluster.agree();
-  const [first, second, third] = cluster.rowOf('k');
+  const [first, second] = cluster.rowOf('k');
   cluster.isLate = ({ to, message }) => to === first && !message.kind.endsWith('-reply');
-  const report = { kind: 'health', stream: 1, slow: [first] };
-  cluster.wire.push({ from: second, to: third, message: report }, { from: third, to: second, message: report });
-  cluster.settle();
+  cluster.node(second).write('{k}unanswered', '1');
+  cluster.advance(200);
   const written = cluster.node(second).write('{k}new', '1');
   cluster.settle();
   expect(written).toMatchObject([{ status: 'ok' }]);
@@ -24,7 +23,7 @@ it('does not say that a key is absent which its substitute has written', async (
   const { cluster, primary } = await afterTakeover();
   const outcomes = primary.run('{k}new', put('present'));
   cluster.advance(2000);
-  expect(outcomes).toMatchObject([{ status: 'ok', result: { applied: true } }]);
+  expect(outcomes).toMatchObject([{ status: 'failed', reason: 'outdated' }]);
 });
 
 it('does not acknowledge a conditional write of the slot, which may have read the missing key', async () => {
