@@ -5,7 +5,8 @@
  *                             │ FIFO of entries                  │
  *   socket ◄─ one write ◄─ flush: the finished ones at its head ◄┘
  *
- * While clients are paused (client-pause.ts) a command that has been read is held, and nothing behind it is read.
+ * While clients are paused (client-pause.ts), or the node is overloaded (admission.ts), a command that has been read is
+ * held, and nothing behind it is read.
  *
  * Many clients send a whole pipeline before they read the first reply. Even when the replies fill the buffers, such a
  * client reads only after the node has taken all its requests. So while a client reads no replies, its requests are
@@ -16,7 +17,7 @@
  *
  * Invariants: Replies are in request order. Commands on one slot take effect in that order too (slot-queues.ts). A
  * command that is `alone` takes effect after all earlier commands and before all later ones. At most IN_FLIGHT_MAX
- * commands are unanswered, and fewer while all clients together send more than is answered in time (command-gauge.ts).
+ * commands are unanswered, and fewer while all clients together send more than is answered in time (admission.ts).
  * Nothing more is started while OUTPUT_PAUSE_BYTES wait to be sent. The commands limit the size of their replies. A
  * reply within that limit is delivered to a client that reads it, unless the replies of all clients together are too
  * large (byte-gauge.ts). A client is disconnected if it reads nothing for OUTPUT_STALL_MS while it has more than
@@ -54,9 +55,9 @@ import {
 } from '../resp/limits.ts';
 import { type Command, RespDecoder } from '../resp/decoder.ts';
 import type { ByteGauge } from '../sessions/byte-gauge.ts';
-import { loadOf } from '../sessions/command-gauge.ts';
+import { loadOf } from '../sessions/admission.ts';
 import { isLarge, type Place } from '../sessions/large-requests.ts';
-import { resolveFor } from './queued-commands.ts';
+import { isOnKeys, resolveFor } from './queued-commands.ts';
 import { hasLostAccess } from '../commands/access/authorization.ts';
 import { Fifo } from './fifo.ts';
 import { ReplyInPieces } from './reply-in-pieces.ts';
@@ -99,6 +100,9 @@ const LINGER_LOOKS = 40;
  */
 const GIVEN_UP_MS = 100;
 
+/** A connection that has waited for admission may start this many commands, so that pipelines still form batches. */
+const ADMITTED_AT_ONCE = 16;
+
 const HTTP_REFUSAL = failure('ERR kvd: this port speaks the Redis protocol (RESP), not HTTP; try redis-cli or kvctl');
 
 /** A value that answers no command. It leaves after the replies to the commands that were taken before it. */
@@ -138,9 +142,13 @@ export class Connection {
   readonly #entries = new Fifo<RunningCommand>();
   #expectedBytes = FIRST_EXPECTED_BYTES;
   #pumping = false;
-  /** A command that was read and is held back by CLIENT PAUSE. */
+  /** A command that was read and is held back, by CLIENT PAUSE or until it is admitted. */
   #held: Command | undefined;
   readonly #goOn = (): void => this.#pump();
+  #awaitsAdmission = false;
+  /** Commands that may still start ahead of the connections that wait for admission. */
+  #admitted = 0;
+  readonly #onAdmitted = (): void => this.#takeAdmitted();
   /** True while received commands wait: for room, for a turn, or for the end of CLIENT PAUSE. */
   #waits = false;
   /** Bytes read ahead while commands wait; empty when nothing waits. */
@@ -172,7 +180,7 @@ export class Connection {
   #countedBytes = 0;
   /** Commands that have no reply yet. */
   #unanswered = 0;
-  /** The load of the unanswered commands, as reported to the node's gauge. */
+  /** The load of the unanswered commands, as reported to admission. */
   #load = 0;
   /** The command that runs alone, or waits for all earlier ones. No later command is taken until it is answered. */
   #alone: RunningCommand | undefined;
@@ -235,8 +243,7 @@ export class Connection {
     const entry = this.#alone;
     if (entry === undefined || this.#closed || this.#inputEnded || this.#isStopping || this.session.closing)
       return false;
-    this.#countLoad(this.#load - entry.load);
-    entry.load = 0;
+    this.#endLoad(entry);
     entry.hasBlocked = true;
     return true;
   }
@@ -257,6 +264,10 @@ export class Connection {
   /** From now on, answers commands with an error instead of starting them. */
   refuseCommands(): void {
     this.#isStopping = true;
+    if (!this.#awaitsAdmission) return;
+    this.#awaitsAdmission = false;
+    this.session.clients.admission.forget(this.#onAdmitted);
+    this.#owner.flushLater(this);
   }
 
   /** Answers the running commands with an error instead of waiting for them. Call `refuseCommands` first. */
@@ -287,7 +298,7 @@ export class Connection {
     if (error !== undefined) this.session.clients.countError(error);
     entry.mayHoldError = error !== undefined || entry.resolved.name === 'exec';
     this.#unanswered--;
-    this.#countLoad(this.#load - entry.load);
+    this.#endLoad(entry);
     this.#unmeasured.push(entry);
     if (this.#closed || !entry.hasKeys) this.#measure();
     if (this.#closed) return this.#forgetInput();
@@ -359,7 +370,8 @@ export class Connection {
     this.#inputEnded = true;
     const quietMs = this.#owner.services.runtime.clock.monotonicMs() - this.#receivedMs;
     // Commands that have not started are refused: the client may have written their keys over another connection since.
-    if (this.#unanswered > 0 && quietMs >= GIVEN_UP_MS) this.session.isClientGone = true;
+    const isUnanswered = this.#unanswered > 0 || this.#awaitsAdmission;
+    if (isUnanswered && quietMs >= GIVEN_UP_MS) this.session.isClientGone = true;
     if (this.session.blocked !== undefined) this.session.isClientGone = true;
     this.session.blocked?.unblock(NO_ARRAY);
     // Hundreds of clients may leave at once.
@@ -369,12 +381,13 @@ export class Connection {
 
   #gone(): void {
     this.#closed = true;
-    for (const { pieces, hasBegun, load } of this.#entries.toArray()) {
-      pieces?.drop();
+    for (const entry of this.#entries.toArray()) {
+      entry.pieces?.drop();
       // A started command keeps running and counts until it is answered. Otherwise clients that give up and reconnect
       // could exceed the bound each time.
-      if (!hasBegun) this.#countLoad(this.#load - load);
+      if (!entry.hasBegun) this.#endLoad(entry);
     }
+    this.session.clients.admission.forget(this.#onAdmitted);
     this.session.clients.large.forget(this.session);
     this.#entries.clear();
     this.#pushes.clear();
@@ -421,7 +434,7 @@ export class Connection {
       const args = this.#held ?? this.#next();
       if (args === undefined) return false;
       if (isHttp(args)) this.#refuse(HTTP_REFUSAL);
-      else if (this.#isHeldBack(args)) return false;
+      else if (this.#isHeldBack(args) || this.#waitsForAdmission(args)) return false;
       else this.#take(args);
     } catch (error) {
       if (!(error instanceof NodeError) || error.code !== 'NODE_BAD_RESP') throw error;
@@ -470,8 +483,30 @@ export class Connection {
     return isHeld;
   }
 
+  /** Commands without keys never wait here, so PING, INFO and administration work under any load. */
+  #waitsForAdmission(args: Command): boolean {
+    if (this.#load > 0 || this.#admitted > 0 || this.#isAdmitted) return false;
+    if (!this.#isAuthenticated || this.session.isClientGone || !isOnKeys(this.session, args)) return false;
+    this.#held = args;
+    this.#awaitsAdmission = true;
+    this.session.clients.admission.wait(this.#onAdmitted, this.#owner.services);
+    return true;
+  }
+
+  get #isAdmitted(): boolean {
+    const { admission } = this.session.clients;
+    return admission.admits(this.#load) || (this.#admitted > 0 && admission.hasRoom) || this.#isStopping;
+  }
+
+  #takeAdmitted(): void {
+    this.#awaitsAdmission = false;
+    this.#admitted = ADMITTED_AT_ONCE;
+    this.#takeTurn();
+    this.#admitted = 0;
+  }
+
   #hasRoom(): boolean {
-    if (this.#alone !== undefined) return false;
+    if (this.#alone !== undefined || this.#awaitsAdmission) return false;
     const { inFlight } = this;
     const waiting = this.#output.bytes;
     if (!this.#isAuthenticated) return inFlight === 0 && waiting <= UNAUTHENTICATED_OUTPUT_BYTES;
@@ -483,7 +518,7 @@ export class Connection {
         (inFlight * this.#expectedBytes <= EXPECTED_BYTES_MAX &&
           this.#requestBytes <= REQUESTS_PAUSE_BYTES &&
           !this.session.clients.requests.isTooLarge(this.#requestBytes) &&
-          !this.session.clients.commands.isTooMuch(this.#load)))
+          (this.#load === 0 || this.#isAdmitted)))
     );
   }
 
@@ -511,7 +546,9 @@ export class Connection {
     entry.classify();
     if (entry.mayWrite) this.#recentWrites++;
     entry.load = loadOf(entry);
-    this.#countLoad(this.#load + entry.load);
+    this.session.clients.admission.start(entry, this.#load, session.lastActiveMs);
+    this.#load += entry.load;
+    if (this.#admitted > 0) this.#admitted--;
     if (entry.alone) {
       this.#alone = entry;
       this.#aloneWaits = this.#unanswered > 1;
@@ -552,9 +589,9 @@ export class Connection {
     this.#countedBytes = bytes;
   }
 
-  #countLoad(load: number): void {
-    this.session.clients.commands.change(this.#load, load);
-    this.#load = load;
+  #endLoad(entry: RunningCommand): void {
+    this.#load -= entry.load;
+    this.session.clients.admission.end(entry, this.#load);
   }
 
   /**

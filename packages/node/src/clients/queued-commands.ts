@@ -3,6 +3,7 @@
  * pipelined commands arrive faster than they run.
  */
 import { Buffer } from 'node:buffer';
+import { takesKeys } from '../commands/command-spec.ts';
 import { nameOf } from '../commands/common/arguments.ts';
 import { resolve, type Resolved } from '../commands/dispatch.ts';
 import { TOO_MANY_REQUESTS } from '../commands/common/reply-errors.ts';
@@ -25,6 +26,13 @@ const TOO_MANY_WATCHED = failure(`ERR kvd: the watched keys exceed ${REQUEST_BYT
 const WATCHED_KEY_BYTES = 400;
 /** These commands run at once and are not queued. */
 const ABOUT_IT: ReadonlySet<string> = new Set(['multi', 'discard', 'watch', 'reset', 'quit']);
+
+/** Whether the command would start work on keys now. Within a transaction, only EXEC does. */
+export function isOnKeys(session: Session, args: Command): boolean {
+  const { spec, name } = resolve(args);
+  if (session.queued !== undefined) return name === 'exec';
+  return spec !== undefined && takesKeys(spec);
+}
 
 /** Decides what to run for the command. `bytes`: the size of its arguments, overhead included. */
 export function resolveFor(services: NodeServices, session: Session, args: Command, bytes: number): Resolved {

@@ -11,6 +11,7 @@ import { errorOf, type RespValue } from '../resp/value.ts';
 import type { NodeServices } from '../requests/services.ts';
 import type { ConsistencyOverrides } from '../keyspaces/consistency.ts';
 import type { ReplyInPieces } from './reply-in-pieces.ts';
+import type { Admitted, Cohort } from '../sessions/admission.ts';
 import type { Place } from '../sessions/large-requests.ts';
 import type { Session } from '../sessions/session.ts';
 import type { Grouping, PipelinedCall } from '../commands/execution/pipeline.ts';
@@ -28,7 +29,7 @@ export interface CommandOwner {
   answered(entry: RunningCommand, value: RespValue): void;
 }
 
-export class RunningCommand implements PipelinedCall, QueuedCommand<RunningCommand> {
+export class RunningCommand implements PipelinedCall, QueuedCommand<RunningCommand>, Admitted {
   readonly #connection: CommandOwner;
   readonly services: NodeServices;
   readonly session: Session;
@@ -58,8 +59,9 @@ export class RunningCommand implements PipelinedCall, QueuedCommand<RunningComma
   weight = 0;
   /** Bytes of the command's arguments, overhead included. */
   requestBytes = 0;
-  /** What the command counts in the gauge of all clients' commands. */
+  /** What the command counts towards the limit on all clients' commands. */
   load = 0;
+  cohort: Cohort | undefined = undefined;
   /** The room that a large write holds once it has started. */
   place: Place | undefined = undefined;
   /** When the command arrived, or for a large one when it started; monotonic ms. */
@@ -88,6 +90,10 @@ export class RunningCommand implements PipelinedCall, QueuedCommand<RunningComma
   /** Unlike `writes`, also true for writes without keys, such as FLUSHDB. */
   get mayWrite(): boolean {
     return this.writes || (!this.hasKeys && this.resolved.spec?.flags.includes('write') === true);
+  }
+
+  get isTimed(): boolean {
+    return this.hasKeys && !this.mayBlock;
   }
 
   /** Whether a part of its reply may have been sent. */
@@ -135,8 +141,8 @@ const SECRET_COMMANDS = new Set(['auth', 'hello', 'config|set', 'acl|setuser', '
 export function measure(entry: RunningCommand, nowMs: number): void {
   const { session, services } = entry;
   const elapsedMs = entry.hasBlocked ? 0 : nowMs - entry.startedMs;
-  const { times, slowLog, commandStats, commands } = session.clients;
-  if (entry.hasKeys) commands.answered(elapsedMs, nowMs);
+  const { times, slowLog, commandStats, admission } = session.clients;
+  admission.answered(entry, elapsedMs);
   const { name } = entry.resolved;
   if (name !== '') {
     if (entry.resolved.spec === undefined) commandStats.reject(name);

@@ -4,7 +4,7 @@ import { type LiveSettings, liveSettings } from '../settings/live-settings.ts';
 import { ClientPause } from './client-pause.ts';
 import { CommandStats } from '../stats/command-stats.ts';
 import { ByteGauge } from './byte-gauge.ts';
-import { CommandGauge } from './command-gauge.ts';
+import { Admission } from './admission.ts';
 import { DenialLog } from '../stats/denial-log.ts';
 import { LoginLimit } from './login-limit.ts';
 import { LargeRequests } from './large-requests.ts';
@@ -45,7 +45,7 @@ export class ClientRegistry {
   readonly output: ByteGauge;
   /** Bytes of commands that are unanswered, queued by MULTI, or incomplete. */
   readonly requests: ByteGauge;
-  readonly commands = new CommandGauge();
+  readonly admission = new Admission();
   /** Writes of large values that are running or wait for their turn. */
   readonly large: LargeRequests;
   readonly warnings = new LimitedWarnings();

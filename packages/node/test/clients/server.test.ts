@@ -501,6 +501,54 @@ describe('bounds', () => {
     for (const client of clients) expect(client.take()).toBe('$-1\r\n'.repeat(500));
   });
 
+  describe('while the node admits no more commands', () => {
+    /** Returns the clients of which some wait. Time hardly passes, so no command counts as stalled. */
+    function overload(): Client[] {
+      const clients = Array.from({ length: 150 }, () => new Client());
+      services.time.advance(10);
+      services.hold = true;
+      for (const [i, { socket }] of clients.entries()) socket.write(Buffer.from(`MGET${` {${i}}k`.repeat(10)}\r\n`));
+      services.time.advance(10);
+      expect(server.clients.admission.waiting).toBeGreaterThan(10);
+      return clients;
+    }
+
+    function answerAll(): void {
+      services.hold = false;
+      services.releaseAll();
+      services.time.advance(1000);
+    }
+
+    test('commands on keys wait, and others are answered', () => {
+      const [other, transaction] = [new Client(), new Client()];
+      const clients = overload();
+      other.socket.write(Buffer.from('PING\r\nGET k\r\nPING\r\n'));
+      transaction.socket.write(Buffer.from('MULTI\r\nSET k v\r\nEXEC\r\n'));
+      const { waiting } = server.clients.admission;
+      services.time.advance(10);
+      expect([other.received, transaction.received]).toEqual(['+PONG\r\n', '+OK\r\n+QUEUED\r\n']);
+      expect(server.clients.admission.waiting).toBe(waiting + 2);
+      answerAll();
+      expect([other.take(), transaction.take()]).toEqual([
+        '+PONG\r\n$-1\r\n+PONG\r\n',
+        '+OK\r\n+QUEUED\r\n*1\r\n+OK\r\n',
+      ]);
+      for (const client of clients) expect(client.take()).toBe(`*10\r\n${'$-1\r\n'.repeat(10)}`);
+    });
+
+    test('a node that stops answers the commands that wait', async () => {
+      const clients = overload();
+      const stopped = server.stop();
+      for (let i = 0; i < 40; i++) {
+        services.time.advance(100);
+        await Promise.resolve();
+      }
+      await stopped;
+      for (const client of clients) expect(client.take()).toMatch(/^-.*stop/);
+      expect(server.clients.admission.waiting).toBe(0);
+    });
+  });
+
   test('a client that sends all before it reads anything gets all, however much each way', () => {
     const value = 'v'.repeat(50_000);
     const client = new Client();
@@ -603,16 +651,16 @@ describe('bounds', () => {
       return clients.map((client) => client.send([...slots.values()].slice(0, 1000).join('')));
     };
     const first = wave();
-    const { bound } = server.clients.commands;
+    const { limit } = server.clients.admission;
     const begun = services.requests.length;
-    expect(begun).toBeGreaterThanOrEqual(bound);
+    expect(begun).toBeGreaterThanOrEqual(limit);
     for (const client of first) client.socket.destroy();
     services.time.advance(1000);
     const second = wave();
     expect(services.requests).toHaveLength(begun + second.length);
     services.releaseAll();
     // The late answers say that the node has too much to do, though nobody hears them.
-    expect(server.clients.commands.bound).toBeLessThan(bound);
+    expect(server.clients.admission.limit).toBeLessThan(limit);
     services.hold = false;
     services.releaseAll();
     services.time.advance(1000);

@@ -83,6 +83,8 @@ function clients({ session, services }: Call): Fields {
     ['maxclients', session.clients.most],
     // As in Redis, clients held back by CLIENT PAUSE count too.
     ['blocked_clients', services.waitingClients.size + session.clients.pause.heldCount],
+    ['kvd_admission_limit', session.clients.admission.limit],
+    ['kvd_admission_waiting_clients', session.clients.admission.waiting],
   ];
 }
 

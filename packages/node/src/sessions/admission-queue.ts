@@ -1,0 +1,64 @@
+/** The connections that wait for admission (admission.ts). They are resumed first come, first served, as room appears. */
+import { NextStep } from '../runtime/next-step.ts';
+import type { Runtime } from '../runtime/runtime.ts';
+import type { TurnBudget } from '../runtime/turn-budget.ts';
+
+/** Room can also appear without an answer, when running commands begin to count as stalled. */
+const LOOK_EVERY_MS = 25;
+
+export interface AdmissionQueueDependencies {
+  readonly runtime: Pick<Runtime, 'clock' | 'timers'>;
+  readonly budget: Pick<TurnBudget, 'isSpent' | 'later'>;
+}
+
+export class AdmissionQueue {
+  readonly #deps: AdmissionQueueDependencies;
+  readonly #hasRoom: (nowMs: number) => boolean;
+  readonly #waiting = new Set<() => void>();
+  readonly #look: NextStep;
+  #isResumePlanned = false;
+
+  constructor(dependencies: AdmissionQueueDependencies, hasRoom: (nowMs: number) => boolean) {
+    this.#deps = dependencies;
+    this.#hasRoom = hasRoom;
+    this.#look = new NextStep(dependencies.runtime.timers, () => this.#resume());
+  }
+
+  get size(): number {
+    return this.#waiting.size;
+  }
+
+  add(resume: () => void): void {
+    this.#waiting.add(resume);
+    this.#lookLater();
+  }
+
+  delete(resume: () => void): void {
+    if (this.#waiting.delete(resume) && this.size === 0) this.#look.cancel();
+  }
+
+  /** Waits for a later turn, so that the room that this turn frees is filled in one batch. */
+  resumeSoon(): void {
+    if (this.#isResumePlanned || this.size === 0) return;
+    this.#isResumePlanned = true;
+    this.#deps.budget.later(() => {
+      this.#isResumePlanned = false;
+      this.#resume();
+    });
+  }
+
+  #resume(): void {
+    const nowMs = this.#deps.runtime.clock.monotonicMs();
+    for (const resume of this.#waiting) {
+      if (!this.#hasRoom(nowMs)) break;
+      this.delete(resume);
+      resume();
+      if (this.#deps.budget.isSpent) return this.resumeSoon();
+    }
+    this.#lookLater();
+  }
+
+  #lookLater(): void {
+    if (this.size > 0 && !this.#look.isDue) this.#look.after(LOOK_EVERY_MS);
+  }
+}
