@@ -87,6 +87,12 @@ export class Load {
     return (1000 * this.#latenciesMs.length) / (performance.now() - startMs);
   }
 
+  /** Gives up the requests that have not been sent, and waits for the answers to the others. */
+  async drain(): Promise<void> {
+    this.dropBacklog();
+    while (this.#clients.some(({ socket, dueMs }) => dueMs.length > 0 && !socket.destroyed)) await sleep(10);
+  }
+
   /** Gives up the requests that have not been sent. */
   dropBacklog(): void {
     this.#backlog = [];

@@ -86,13 +86,18 @@ async function measure({ connections, depth }: Clients, data: string): Promise<b
   const probeMs = Math.min(5000, overloadMs / 4);
   await load.saturate(PEAK_IN_FLIGHT[0] as number, 5000);
   let peak = 0;
-  for (const inFlight of PEAK_IN_FLIGHT) peak = Math.max(peak, await load.saturate(inFlight, probeMs));
+  for (const inFlight of PEAK_IN_FLIGHT) {
+    await load.drain();
+    peak = Math.max(peak, await load.saturate(inFlight, probeMs));
+  }
+  await load.drain();
   await load.offer(NORMAL * peak, 1000);
   const normal = await load.offer(NORMAL * peak, probeMs);
   const mibBefore = residentMib(data);
   const [overload, pingMs] = await Promise.all([load.offer(2 * peak, overloadMs), slowestPingMs(overloadMs)]);
   load.dropBacklog();
   const recoveredMs = await recoveryMs(load, NORMAL * peak, normal.p99Ms);
+  await load.drain();
   load.close();
   const errors = [...load.errors.values()].reduce((sum, count) => sum + count, 0);
   const share = overload.perSecond / peak;
