@@ -45,6 +45,7 @@ const SLOW = [
   'test/simulation/ring-changes.test.ts',
   'test/simulation/schedule.test.ts',
   'test/simulation/scripts.test.ts',
+  'test/simulation/slow-member.test.ts',
   'test/simulation/streams.test.ts',
 ];
 /** It replaces a built-in module, which needs Vite's module runner and a process of its own. */
