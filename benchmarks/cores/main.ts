@@ -1,64 +1,138 @@
 /**
- * What a message to another core and its answer cost: by a local socket, and by TCP over loopback. Processor time of both
- * processes, in rounds that alternate. Linux only.
+ * `npm run bench:cores`: the CPU time that a node takes for a request of a cluster client, with one core, with two
+ * cores behind the shared port, and with two cores at direct ports. The nodes are loaded in turns. Linux only.
+ *
+ * `--rounds N` and `--requests N` make a run shorter, and `--clients N` sets the requests in flight. The nodes listen
+ * on the 30 ports from `--port N`. `--round-trip` also measures a message between two cores.
  */
-import { fork } from 'node:child_process';
-import { once } from 'node:events';
-import { NodeNetwork } from '../../packages/node/src/runtime/node-network.ts';
-import type { Socket, SocketHandlers } from '../../packages/node/src/runtime/runtime.ts';
+import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { parseArgs } from 'node:util';
+import { Cluster } from 'ioredis';
+import { describeMachine, machineLine } from '../machine.ts';
+import { removeDataAtExit, rootDirectory, withDirectory } from '../places.ts';
+import { run, type Service, serve, sourceArguments } from '../processes.ts';
+import { table } from '../report.ts';
 import { median } from '../results.ts';
 
-const ROUNDS = 15;
-const ROUND_TRIPS = 10_000;
-const MESSAGE = Buffer.alloc(200);
 const HOST = '127.0.0.1';
+const KEYS = 10_000;
+const VALUE = 'x'.repeat(100);
+/** A node's ports: the shared one, then the direct ones, and from PEER_PORT_OFFSET those for peers. */
+const PORTS_PER_NODE = 10;
+const PEER_PORT_OFFSET = 5;
+const START_TIMEOUT_MS = 180_000;
+/** Rounds that are not counted, because the nodes are still compiling their hot code. */
+const WARM_UP_ROUNDS = 2;
+const COMMANDS = ['SET', 'GET'] as const;
+type Command = (typeof COMMANDS)[number];
 
-const network = new NodeNetwork({ port: 1, take: () => {}, settings: { tell: () => {}, take: () => {} } });
-const { local } = network;
-if (local === undefined) throw new Error('this system has no local sockets; the cores of a node use TCP');
+type Subject = readonly [name: string, flags: (port: number) => string];
+const SUBJECTS: readonly Subject[] = [
+  ['one core', (port) => `--initial-members a=${HOST}:${port}@${port + PEER_PORT_OFFSET}`],
+  ['two cores, shared port', () => '--cores 2'],
+  ['two cores, direct ports', (port) => `--cores 2 --direct-port ${port + 1}`],
+];
 
-function processorUs(): number {
-  const { user, system } = process.cpuUsage();
-  return user + system;
+interface Node {
+  readonly name: string;
+  readonly service: Service;
+  readonly client: Cluster;
+  /** CPU time per request, for each round. */
+  readonly us: Record<Command, number[]>;
 }
 
-function echo(socket: Socket): void {
-  socket.handle({ data: (chunk) => void socket.write(Buffer.from(chunk)), closed: () => {} });
+const { values } = parseArgs({
+  options: {
+    rounds: { type: 'string', default: '7' },
+    requests: { type: 'string', default: '40000' },
+    clients: { type: 'string', default: '50' },
+    port: { type: 'string', default: '21700' },
+    'round-trip': { type: 'boolean', default: false },
+  },
+});
+const [rounds, requests, clients] = [positive('rounds'), positive('requests'), positive('clients')];
+const firstPort = positive('port');
+
+function positive(flag: 'rounds' | 'requests' | 'clients' | 'port'): number {
+  if (!/^[1-9]\d*$/.test(values[flag])) throw new RangeError(`--${flag} must be a positive integer`);
+  return Number(values[flag]);
 }
 
-function roundTrips(connect: (handlers: SocketHandlers) => Socket): Promise<void> {
-  return new Promise((resolve, reject) => {
-    let left = ROUND_TRIPS;
-    const next = (): void => void (left-- > 0 ? socket.write(MESSAGE) : socket.end());
-    const socket = connect({ connected: next, data: next, closed: (error) => (error ? reject(error) : resolve()) });
-  });
-}
-
-if (process.send !== undefined) {
-  process.on('message', () => process.send?.(processorUs())).on('disconnect', () => process.exit());
-  local.listen(`kvd-benchmark/${process.pid}`, echo, () =>
-    network.listen({ host: HOST, port: 0 }, echo, (_, listener) => process.send?.(listener?.port)),
-  );
-} else {
-  const other = fork(import.meta.filename);
-  const [port] = (await once(other, 'message')) as [number];
-  const bothUs = async (): Promise<number> => {
-    other.send('time');
-    return ((await once(other, 'message')) as [number])[0] + processorUs();
-  };
-  const measure = async (connect: (handlers: SocketHandlers) => Socket): Promise<number> => {
-    const beforeUs = await bothUs();
-    await roundTrips(connect);
-    return ((await bothUs()) - beforeUs) / ROUND_TRIPS;
-  };
-  const [byTcp, byLocal]: [number[], number[]] = [[], []];
-  for (let round = 0; round < ROUNDS; round++) {
-    byTcp.push(await measure((handlers) => network.connect({ host: HOST, port }, handlers)));
-    byLocal.push(await measure((handlers) => local.connect(`kvd-benchmark/${other.pid}`, handlers)));
+async function start([name, flags]: Subject, port: number, directory: string): Promise<Node> {
+  const kvd = sourceArguments(join(rootDirectory, 'packages/cli/src/bin/kvd.ts'), false);
+  const ports = `--port ${port} --peer-port ${port + PEER_PORT_OFFSET} --admin-port 0`;
+  const settings = `--supervised --id a ${ports} ${flags(port)}`.split(' ');
+  const service = serve(process.execPath, [...kvd, 'start', ...settings, '--data', join(directory, `${port}`)]);
+  const deadline = Date.now() + START_TIMEOUT_MS;
+  // The lines of single cores go to stderr.
+  while (!service.hasPrinted('a ready')) {
+    if (service.hasEnded() || Date.now() > deadline) {
+      await service.stop();
+      throw new Error(`${name} did not start: ${service.output()}`);
+    }
+    await sleep(100);
   }
-  other.disconnect();
-  const line = (name: string, us: readonly number[]): string =>
-    `${name.padEnd(14)}${median(us).toFixed(1)} µs a round trip (${Math.min(...us).toFixed(1)} to ${Math.max(...us).toFixed(1)})`;
-  console.log(`${line('TCP', byTcp)}\n${line('local socket', byLocal)}`);
-  console.log(`local / TCP   ${(median(byLocal) / median(byTcp)).toFixed(2)}`);
+  return { name, service, client: new Cluster([{ host: HOST, port }]), us: { SET: [], GET: [] } };
+}
+
+/** Resolves to the CPU time per request of all the node's processes. */
+async function load({ service, client }: Node, command: Command): Promise<number> {
+  let left = requests;
+  const loop = async (): Promise<void> => {
+    while (left-- > 0) {
+      const key = `key:${Math.floor(Math.random() * KEYS)}`;
+      await (command === 'SET' ? client.set(key, VALUE) : client.get(key));
+    }
+  };
+  const beforeUs = service.processorUs();
+  await Promise.all(Array.from({ length: clients }, loop));
+  return (service.processorUs() - beforeUs) / requests;
+}
+
+function report(nodes: readonly Node[]): string {
+  const cells = ({ us }: Node, command: Command): readonly string[] => {
+    const ratios = us[command].map((each, round) => each / (nodes[0]?.us[command][round] ?? Number.NaN));
+    const range = `${Math.min(...ratios).toFixed(2)}–${Math.max(...ratios).toFixed(2)}`;
+    return [median(us[command]).toFixed(1), us === nodes[0]?.us ? '' : `${median(ratios).toFixed(2)} (${range})`];
+  };
+  return table(
+    [
+      `ioredis Cluster, ${clients} in flight`,
+      'ports',
+      ...COMMANDS.flatMap((command) => [`${command}, µs`, '÷ one core']),
+    ],
+    nodes.map((node) => [
+      node.name,
+      `${node.client.nodes().length}`,
+      ...COMMANDS.flatMap((command) => cells(node, command)),
+    ]),
+  );
+}
+
+console.log(machineLine(describeMachine()));
+removeDataAtExit();
+await withDirectory(async (directory) => {
+  const nodes: Node[] = [];
+  try {
+    for (const [i, subject] of SUBJECTS.entries()) {
+      nodes.push(await start(subject, firstPort + i * PORTS_PER_NODE, directory));
+    }
+    for (let round = -WARM_UP_ROUNDS; round < rounds; round++) {
+      for (const command of COMMANDS) {
+        for (const node of nodes) {
+          const us = await load(node, command);
+          if (round >= 0) node.us[command].push(us);
+        }
+      }
+    }
+    console.log(report(nodes));
+  } finally {
+    for (const { client } of nodes) client.disconnect();
+    await Promise.all(nodes.map(({ service }) => service.stop()));
+  }
+});
+if (values['round-trip']) {
+  const roundTrip = sourceArguments(join(import.meta.dirname, 'round-trip.ts'), false);
+  console.log(await run(process.execPath, [...roundTrip, `${firstPort}`], { timeoutMs: 300_000 }));
 }
