@@ -300,10 +300,13 @@ export class Copies implements Filling {
   waitsFor(peer: string): boolean {
     if (this.#missing + this.#coming + this.#leaving === 0) return false;
     this.#afar.look();
-    for (let slot = 0; slot < SLOT_COUNT; slot++) {
+    const states = this.#states;
+    // This runs for every peer after every round, and in a large cluster a node holds few of the slots.
+    for (let slot = states.indexOf(MISSING); slot >= 0; slot = states.indexOf(MISSING, slot + 1)) {
       if (this.lacks(peer, slot)) return true;
-      const isToHandOver = this.#states[slot] === LEFT && !this.#handedOver.has(slot);
-      if (isToHandOver && this.#deps.placement.near.isOwner(slot, peer)) return true;
+    }
+    for (let slot = states.indexOf(LEFT); slot >= 0; slot = states.indexOf(LEFT, slot + 1)) {
+      if (!this.#handedOver.has(slot) && this.#deps.placement.near.isOwner(slot, peer)) return true;
     }
     return false;
   }
