@@ -156,7 +156,7 @@ export function nodeBinary() {
 }
 
 /** Installs if needed and runs a TypeScript entry unbuilt, as `npm run sim` and `npm run bench` do. Ends the process. */
-export function runSource(entry, args) {
+export function runSource(entry, args, nodeFlags = []) {
   ensureInstalled();
-  process.exit(run(nodeBinary(), ['--conditions=source', join(rootDirectory, entry), ...args]));
+  process.exit(run(nodeBinary(), ['--conditions=source', ...nodeFlags, join(rootDirectory, entry), ...args]));
 }
