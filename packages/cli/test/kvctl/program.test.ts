@@ -105,6 +105,29 @@ test('status says what is wrong and exits with 1', async () => {
   ]);
 });
 
+test('status warns about a member that has been slow for four seconds, and exits with 0', async () => {
+  const statusAt = (slowMs: number | null) =>
+    run({ ...statusAnswers([{ ...alive, slowMs }]), 'KVD.STATS': bulk('{}') }, 'status');
+  const { exitCode, output } = await statusAt(4000);
+  expect([exitCode, output.at(-1)]).toEqual([
+    0,
+    expect.stringMatching(/^warning: node-1 has been slow for 4 s.*disk, CPU and network of 127\.0\.0\.1$/),
+  ]);
+  for (const slowMs of [3999, null]) expect((await statusAt(slowMs)).output.at(-1)).toBe('all is well');
+});
+
+test.each([
+  { slowMs: 4000, health: 'OK', shown: 'SLOW' },
+  { slowMs: 3999, health: 'OK', shown: 'OK' },
+  { slowMs: null, health: 'OK', shown: 'OK' },
+  { slowMs: 4000, health: 'READ_ONLY', shown: 'READ_ONLY' },
+])('top shows $shown for a member with health $health and slowMs $slowMs', async ({ slowMs, health, shown }) => {
+  const stats = { version: '1', uptimeMs: 1, incarnation: 1, hintsPending: {}, engine: {}, clients: { connected: 1 } };
+  const answers = { ...statusAnswers([{ ...alive, health, slowMs }]), 'KVD.STATS': bulk(JSON.stringify(stats)) };
+  const { output } = await run(answers, 'top', '--count', '1', '--interval', '1ms');
+  expect(output.at(-1)?.split(/ +/, 2)).toEqual(['node-1', shown]);
+});
+
 test('cluster status says whom a change waits for, and what to do when that one is gone', async () => {
   const change = {
     state: 'moving',

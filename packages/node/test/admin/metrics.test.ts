@@ -34,6 +34,18 @@ test('counters, gauges and labels are told, and the process besides', async () =
   expect(told.some((line) => line.startsWith('process_resident_memory_bytes '))).toBe(true);
 });
 
+test('kvd_peer_slow is 1 for each slow member, this node included, and 0 for the other peers', async () => {
+  const stats = { ...new MemoryServices().stats(), slowMembers: { n1: 5000, n3: 0 } };
+  const peers = () => ['n2', 'n3'].map((id) => ({ id, reachable: true }));
+  const sources = { stats: () => stats, clients: new ClientRegistry(), peers, clockAheadMs: () => 0 };
+  const lines = (await new Metrics(() => sources).text()).split('\n');
+  expect(lines.filter((line) => line.startsWith('kvd_peer_slow')).sort()).toEqual([
+    'kvd_peer_slow{peer="n1"} 1',
+    'kvd_peer_slow{peer="n2"} 0',
+    'kvd_peer_slow{peer="n3"} 1',
+  ]);
+});
+
 test('buckets of a histogram hold what is below them too', async () => {
   const { text, clients } = metrics();
   for (const ms of [0.05, 0.2, 7, 60_000]) clients.times.read.observe(ms);
