@@ -40,16 +40,19 @@ export function run(program: string, args: readonly string[], options: RunOption
 export interface Service {
   /** What it has written, for the message when it does not come up. */
   readonly output: () => string;
+  /** Everything that it has written to stdout and stderr. */
+  readonly log: () => string;
   readonly hasPrinted: (text: string) => boolean;
   readonly hasEnded: () => boolean;
   /** Microseconds of processor time that it and all its children have taken, by /proc; NaN where there is none. */
   readonly processorUs: () => number;
+  signal(name: NodeJS.Signals): void;
   /** Asks it to stop, ends it when it does not. */
   stop(): Promise<void>;
 }
 
-export function serve(program: string, args: readonly string[]): Service {
-  const child = start(program, args);
+export function serve(program: string, args: readonly string[], environment?: RunOptions['environment']): Service {
+  const child = start(program, args, environment);
   const output = collect(child);
   let isEnded = false;
   const ended = new Promise<void>((resolve) => {
@@ -68,7 +71,15 @@ export function serve(program: string, args: readonly string[]): Service {
   };
   const processorUs = () => processorUsOf(child.pid ?? 0);
   const hasPrinted = (text: string) => output.stdout().includes(text);
-  return { output: () => lastLines(output.all()), hasPrinted, hasEnded: () => isEnded, processorUs, stop };
+  return {
+    output: () => lastLines(output.all()),
+    log: output.all,
+    hasPrinted,
+    hasEnded: () => isEnded,
+    processorUs,
+    signal: (name) => void child.kill(name),
+    stop,
+  };
 }
 
 /** /proc counts in ticks of a hundredth of a second on every Linux that Node.js runs on. */

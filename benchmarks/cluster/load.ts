@@ -6,6 +6,7 @@ import { run } from '../processes.ts';
 export const HOST = '127.0.0.1';
 export const VALUE_BYTES = 100;
 const TIMEOUT_MS = 300_000;
+const GRPC_HEADER_BYTES = 5;
 
 export interface Load {
   readonly clients: number;
@@ -47,13 +48,8 @@ export async function respLoad(
 
 /** Sends one prepared gRPC message again and again with h2load, so all requests name the same key. */
 export async function etcdLoad(port: number, method: 'Put' | 'Range', load: Load, directory: string): Promise<Figures> {
-  const key = protobufField(1, Buffer.from('key:000000054321'));
-  const message = method === 'Range' ? key : Buffer.concat([key, protobufField(2, Buffer.alloc(VALUE_BYTES, 'x'))]);
-  // A gRPC frame: not compressed, the length, the message.
-  const head = Buffer.alloc(5);
-  head.writeUInt32BE(message.length, 1);
   const [data, log] = [join(directory, 'message'), join(directory, 'latencies')];
-  writeFileSync(data, Buffer.concat([head, message]));
+  writeFileSync(data, etcdRequest(method, 'key:000000054321'));
   writeFileSync(log, '');
   const counts = ['-n', `${load.requests}`, '-c', `${load.clients}`, '-m', '1', '-t', '1'];
   const headers = ['-H', 'content-type: application/grpc', '-H', 'te: trailers'];
@@ -62,13 +58,22 @@ export async function etcdLoad(port: number, method: 'Put' | 'Range', load: Load
   const output = await run('h2load', args, { timeoutMs: TIMEOUT_MS });
   // A gRPC error has HTTP status 200 too, but no data.
   const dataBytes = Number(/\((\d+)\) data/.exec(output)?.[1]);
-  if (!output.includes(` ${load.requests} succeeded`) || !(dataBytes > load.requests * head.length))
+  if (!output.includes(` ${load.requests} succeeded`) || !(dataBytes > load.requests * GRPC_HEADER_BYTES))
     throw new Error(`h2load reported failures: ${output}`);
   // Start, status, duration. The times are in microseconds.
   const lines = readFileSync(log, 'latin1').trim().split('\n');
   const timesMs = lines.map((line) => Number(line.split('\t')[2]) / 1000).sort((a, b) => a - b);
   const at = (share: number): number => timesMs[Math.floor(timesMs.length * share)] as number;
   return { perSecond: Number(/finished in .*?, ([\d.]+) req\/s/.exec(output)?.[1]), p50Ms: at(0.5), p99Ms: at(0.99) };
+}
+
+/** The body of a gRPC request: a zero for "not compressed", the length, the message. */
+export function etcdRequest(method: 'Put' | 'Range', name: string): Buffer {
+  const key = protobufField(1, Buffer.from(name));
+  const message = method === 'Range' ? key : Buffer.concat([key, protobufField(2, Buffer.alloc(VALUE_BYTES, 'x'))]);
+  const header = Buffer.alloc(GRPC_HEADER_BYTES);
+  header.writeUInt32BE(message.length, 1);
+  return Buffer.concat([header, message]);
 }
 
 /** `value` must be shorter than 128 bytes. */

@@ -115,7 +115,7 @@ export const ETCD: System = {
     return isInstalled('h2load') ? undefined : 'it needs h2load (Debian: nghttp2-client)';
   },
   serve(port, directory) {
-    const url = (i: number, offset: number): string => `http://${HOST}:${port + 2 * i + offset}`;
+    const url = (i: number, offset: number): string => `http://${HOST}:${etcdClientPort(port, i) + offset}`;
     const settingsOf = (i: number) => ({
       name: `m${i}`,
       'data-dir': join(directory, `m${i}`),
@@ -128,20 +128,30 @@ export const ETCD: System = {
     });
     return MEMBERS.map((i) => serve('etcd', flags(settingsOf(i))));
   },
-  async prepare({ port, directory, services }) {
-    const isLeader = async (at: number): Promise<boolean> =>
-      /^etcd_server_is_leader 1$/m.test(await (await fetch(`http://${HOST}:${at}/metrics`)).text());
+  async prepare(place) {
+    // The leader is the fastest member to ask, and may change between two runs.
     return async (operation, load) => {
-      // The leader is the fastest member to ask, and may change between two runs.
-      let leader = port;
-      await until(services, 'etcd', () => {
-        leader = port + ((leader - port + 2) % PORTS);
-        return isLeader(leader);
-      });
-      return etcdLoad(leader, operation === 'write' ? 'Put' : 'Range', load, directory);
+      const port = etcdClientPort(place.port, await etcdLeader(place));
+      return etcdLoad(port, operation === 'write' ? 'Put' : 'Range', load, place.directory);
     };
   },
 };
+
+/** Waits until etcd has a leader. Returns its index in `services`. */
+export async function etcdLeader({ port, services }: Place): Promise<number> {
+  let index = 0;
+  await until(services, 'etcd', async () => {
+    index = (index + 1) % MEMBERS.length;
+    const metrics = await fetch(`http://${HOST}:${etcdClientPort(port, index)}/metrics`);
+    return /^etcd_server_is_leader 1$/m.test(await metrics.text());
+  });
+  return index;
+}
+
+/** The member's peer port is the next one. */
+export function etcdClientPort(first: number, index: number): number {
+  return first + 2 * index;
+}
 
 /** Writes two values per key at random, so that 86 % of the reads find one. This also warms the server up. */
 async function prefilled(port: number, load: Load): ReturnType<System['prepare']> {
@@ -149,7 +159,7 @@ async function prefilled(port: number, load: Load): ReturnType<System['prepare']
   return (operation, load) => respLoad('redis-benchmark', port, load, TESTS[operation]);
 }
 
-function flags(settings: Readonly<Record<string, string | number>>): string[] {
+export function flags(settings: Readonly<Record<string, string | number>>): string[] {
   return Object.entries(settings).flatMap(([name, value]) => [`--${name}`, `${value}`]);
 }
 
@@ -157,7 +167,11 @@ function ask(port: number, ...command: string[]): Promise<string> {
   return run('redis-cli', ['-h', HOST, '-p', `${port}`, ...command], { timeoutMs: READY_MS });
 }
 
-async function until(services: readonly Service[], name: string, isReady: () => Promise<boolean>): Promise<void> {
+export async function until(
+  services: readonly Service[],
+  name: string,
+  isReady: () => Promise<boolean>,
+): Promise<void> {
   const deadline = Date.now() + READY_MS;
   while (!(await isReady().catch(() => false))) {
     const failed = Date.now() > deadline ? services[0] : services.find((each) => each.hasEnded());
