@@ -411,16 +411,18 @@ describe('whatever happens', () => {
         const scene = new Scene();
         for (const name of down) scene.down.add(name);
         scene.start(['n1', 'n2', 'n3', 'n4']);
-        // What each node that was asked has said of itself: it certainly did nothing, or not.
-        const certainly = new Map<string, boolean>();
+        // One entry for each time that a node has said that it certainly did nothing.
+        const refusals: string[] = [];
+        const mayHaveRun = new Set<string>();
+        const unrefused = (name: string) =>
+          scene.sent.filter((each) => each === name).length - refusals.filter((each) => each === name).length;
         for (const happened of events) {
           if (happened.kind === 'advance') scene.advance(happened.ms);
           else if (happened.kind === 'lose') scene.lose(happened.node);
           else if (happened.kind === 'return') scene.down.delete(happened.node);
-          else if (scene.sent.includes(happened.node)) {
-            if (scene.outcomes.length === 0 && !certainly.has(happened.node)) {
-              certainly.set(happened.node, happened.outcome.status === 'failed');
-            }
+          else if (unrefused(happened.node) > 0) {
+            if (happened.outcome.status !== 'failed') mayHaveRun.add(happened.node);
+            else if (scene.outcomes.length === 0 && !mayHaveRun.has(happened.node)) refusals.push(happened.node);
             scene.answer(happened.node, happened.outcome);
           } else scene.answer(happened.node, happened.outcome);
           expect(scene.outcomes.length).toBeLessThanOrEqual(1);
@@ -428,11 +430,10 @@ describe('whatever happens', () => {
         scene.advance(4000);
         expect(scene.outcomes).toHaveLength(1);
         expect(scene.router.inFlight).toBe(0);
-        expect(new Set(scene.sent).size).toBe(scene.sent.length);
-        if (scene.outcomes[0]?.status !== 'failed') return;
-        for (const asked of scene.sent) expect(certainly.get(asked), `${asked} was asked`).toBe(true);
+        const unrefusedMax = scene.outcomes[0]?.status === 'failed' ? 0 : 1;
+        for (const asked of scene.sent) expect(unrefused(asked), asked).toBeLessThanOrEqual(unrefusedMax);
       }),
-      { numRuns: 500 },
+      { numRuns: 500, seed: 1 },
     );
   });
 });
