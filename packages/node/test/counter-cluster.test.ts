@@ -18,6 +18,11 @@ const step = fc.oneof(
   { weight: 1, arbitrary: fc.record({ what: fc.constantFrom('first' as const, 'second' as const, 'join' as const) }) },
   { weight: 1, arbitrary: fc.record({ what: fc.constant('advance' as const), ms: fc.constantFrom(300, 1100) }) },
 );
+const LOST_COORDINATOR = [
+  ...NODES.map((node) => ({ what: 'add' as const, node })),
+  { what: 'deliver' },
+  { what: 'first' },
+];
 const ADD: WriteOperation = { type: 'add', delta: 1n };
 
 class Scene {
@@ -87,7 +92,7 @@ it('counts every acknowledged addition once, and no other that is not in doubt',
       expect(value).toBeLessThanOrEqual(scene.count('ok') + scene.count('indeterminate'));
       for (const { driver } of scene.cluster.nodes.values()) rerouted += driver.router.counters.rerouted;
     }),
-    { numRuns: sized({ full: 30, short: 10 }) },
+    { numRuns: sized({ full: 30, short: 10 }), examples: [[LOST_COORDINATOR, true]] },
   );
   expect(rerouted).toBeGreaterThan(0);
 });
@@ -118,6 +123,7 @@ it.each(Object.entries(HUNDRED))(
     const consistency = entry.consistency({}) as Consistency;
     entry.write(Buffer.from('hits'), operation, consistency, ({ status }) => void outcomes.push(status));
     cluster.deliver();
+    cluster.time.advance(0);
     expect(cluster.node(first).local.read('hits')).toBe('100');
     cluster.cut(first);
     cluster.advance(2000);

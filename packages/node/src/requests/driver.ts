@@ -559,6 +559,7 @@ export class Driver {
     this.writes.stop(this.now());
     this.preReads.stop();
     this.readRouter.stop(this.now());
+    this.#forwarded.start();
     this.#forwarded.flush();
     this.scans.stop();
     this.keys.stop();
@@ -612,6 +613,7 @@ export class Driver {
     if (this.inFlight > 0) this.parts.background.noteRequest(this.now());
     this.#events.run(() => {
       this.router.flush();
+      this.#forwarded.start();
       this.readRouter.flush();
     });
     // A second event: it must come after all that the first has caused.

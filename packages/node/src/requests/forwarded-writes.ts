@@ -1,19 +1,21 @@
 /**
- * Takes the batches of writes that other nodes forward to this one, and replies with their outcomes. Outcomes that are
- * known in the same turn share a reply.
+ * Takes the batches of writes that other nodes forward to this one, and replies with their outcomes. The batches of one
+ * turn start together at its end. Outcomes that are known in the same turn share a reply.
  */
 import {
   checkConsistency,
   type ForwardBatchMessage,
   type ForwardedOutcome,
   type HybridTime,
+  type RequestHeader,
   wallMsOf,
   type WriteOutcome,
 } from '@kvd/replication';
 import { CLOCKS_APART_MS } from '../peers/agreed-clock.ts';
 import { isAddress } from '../shard/known-address.ts';
 import { hasScripts } from '../shard/replica-contract.ts';
-import type { LocalWrites } from './local-writes.ts';
+import { afterWait, type LocalWrites } from './local-writes.ts';
+import { BATCH_REQUESTS_MAX } from './open-batches.ts';
 import { NOT_UNDERSTOOD, STOPPING, FORWARD_AGE_MAX_MS, refusalOfAll } from './refusals.ts';
 import type { RequestContext } from './driver.ts';
 import { RecentRequests } from './request-ids.ts';
@@ -35,6 +37,12 @@ interface ReceivedBatch {
   bytes: number;
 }
 
+interface WaitingBatch {
+  readonly header: RequestHeader;
+  readonly writes: readonly Write[];
+  readonly receivedMs: number;
+}
+
 export class ForwardedWrites {
   /** Whether forwarded writes are refused, so that they go to the next owner. */
   isLeaving = false;
@@ -43,6 +51,8 @@ export class ForwardedWrites {
   readonly #recent = new RecentRequests();
   /** Batches that have unsent outcomes, and wait for more. */
   readonly #partlyDone = new Set<ReceivedBatch>();
+  #waiting: WaitingBatch[] = [];
+  #waitingWrites = 0;
 
   constructor(context: RequestContext, local: LocalWrites) {
     this.#context = context;
@@ -108,7 +118,20 @@ export class ForwardedWrites {
     });
     if (header.traceId !== 0)
       context.traces.begin(header, (writes[0] as Write).address, new Trace(() => context.now()));
-    this.#local.coordinate(header, writes);
+    this.#waiting.push({ header, writes, receivedMs: now });
+    this.#waitingWrites += writes.length;
+    if (this.#waitingWrites >= BATCH_REQUESTS_MAX) this.start();
+    else context.flushSoon();
+  }
+
+  /** Starts the batches that have arrived in this turn. */
+  start(): void {
+    if (this.#waiting.length === 0) return;
+    const [waiting, now] = [this.#waiting, this.#context.now()];
+    this.#waiting = [];
+    this.#waitingWrites = 0;
+    for (const { header, writes, receivedMs } of waiting)
+      this.#local.coordinate(now - receivedMs < 1 ? header : afterWait(header, now - receivedMs), writes);
   }
 
   #coordinated(batch: ReceivedBatch, write: Write, outcome: WriteOutcome): void {

@@ -1,12 +1,14 @@
 /**
  * Coordinates writes on this node, for its own clients and for other nodes. It sorts them into batches by their
- * replicas and their plan (planner.ts), and joins the batch coordinator to the local replica.
+ * replicas and their plan (planner.ts), and joins the batch coordinator to the local replica. The batches of one turn
+ * share a commit (shared-commit.ts), and a message to each peer (WriteGroups).
  *
  *   coordinate ─► refuse, or plan ─► batch ─► pre-read ─► replica runs it ─► replicate ─► origin gets each outcome
  */
 import {
   buildsOnHeld,
   type CommandsOperation,
+  type Durability,
   hintTargetOf,
   isPart,
   type RequestHeader,
@@ -38,6 +40,7 @@ import {
 import type { RequestContext } from './driver.ts';
 import type { LookedAt } from './node-parts.ts';
 import type { Write, WriteOrigin } from './request.ts';
+import { sharedListener } from './shared-commit.ts';
 import { STREAM_WRITE } from './streams.ts';
 import { UndeclaredKeys } from './undeclared-keys.ts';
 import { UnreadAnswers } from './unread-answers.ts';
@@ -62,6 +65,13 @@ interface PlannedBatch {
   readonly writes: Write[];
 }
 
+/** A batch that the local replica is about to run. */
+interface ReadyBatch {
+  readonly batch: WriteBatchRequest<Write>;
+  readonly absentOwners: readonly string[];
+  readonly deadline: number;
+}
+
 export interface LocalWritesDependencies {
   readonly whole: WholeCollections;
   readonly watch: PeerWatch;
@@ -79,6 +89,7 @@ export class LocalWrites {
   readonly #context: RequestContext;
   readonly #deps: LocalWritesDependencies;
   readonly #undeclared: UndeclaredKeys;
+  #ready: ReadyBatch[] = [];
 
   constructor(context: RequestContext, dependencies: LocalWritesDependencies) {
     this.#context = context;
@@ -96,7 +107,9 @@ export class LocalWrites {
       out: {
         send: (to, message) => context.send(to, message),
         wakeAt: (at) => context.wakeAt(at),
-        coordinate: (batch, hintFor, deadline) => context.run(() => this.#runOnReplica(batch, hintFor, deadline)),
+        coordinate: (batch, absentOwners, deadline) => {
+          if (this.#ready.push({ batch, absentOwners, deadline }) === 1) context.run(() => this.#runOnReplica());
+        },
         keepHint: (target, address, record) => {
           if (!traces.isIdle) traces.hint(target, address);
           dependencies.watch.keepHint(target, address, record);
@@ -327,7 +340,23 @@ export class LocalWrites {
     }
   }
 
-  #runOnReplica(batch: WriteBatchRequest<Write>, absentOwners: readonly string[], deadline: number): void {
+  /** Runs the batches that have become ready, in one commit for each durability. */
+  #runOnReplica(): void {
+    const ready = this.#ready;
+    const commits = new Map<Durability, Map<Write, WriteListener<Write>>>();
+    this.#ready = [];
+    for (const each of ready) {
+      const durability = localDurability(each.batch.consistency);
+      if (!commits.has(durability)) commits.set(durability, new Map());
+      this.#prepare(each, commits.get(durability) as Map<Write, WriteListener<Write>>);
+    }
+    for (const listeners of commits.values())
+      if (listeners.size > 0)
+        this.#context.parts.replica.writes.coordinate([...listeners.keys()], sharedListener(listeners));
+  }
+
+  /** Tells the writes of the batch how to run, and adds them to the commit. */
+  #prepare({ batch, absentOwners, deadline }: ReadyBatch, commit: Map<Write, WriteListener<Write>>): void {
     const { parts, across, traces } = this.#context;
     const { stream, consistency, isApart } = batch;
     this.#refuseHandedOver(batch, deadline);
@@ -337,8 +366,10 @@ export class LocalWrites {
     const { absent } = across;
     const hintFor = absent.length === 0 ? absentOwners : [...absentOwners, ...absent.map(hintTargetOf)];
     const [durability, now] = [localDurability(consistency), this.#context.now()];
+    const listener = this.#listenerFor(stream, writes.length, absent);
     for (const write of writes) {
       const { operation } = write;
+      commit.set(write, listener);
       write.durability = durability;
       write.deadline = deadline;
       write.isApart = isApart;
@@ -350,7 +381,6 @@ export class LocalWrites {
     }
     if (!traces.isIdle) traces.operation(stream, hintFor);
     this.#context.status.slow.asked(parts.self, stream, true);
-    parts.replica.writes.coordinate(writes, this.#listenerFor(stream, writes.length, absent));
   }
 
   /** The replica may call back synchronously, so the coordinator is told through the event queue. */
@@ -439,6 +469,6 @@ function isSloppyRead({ operation, consistency }: Write): boolean {
 }
 
 /** The header with the remaining time. A write that runs after that time could replace the client's later writes. */
-function afterWait(header: RequestHeader, waitedMs: number): RequestHeader {
+export function afterWait(header: RequestHeader, waitedMs: number): RequestHeader {
   return { ...header, remainingMs: Math.max(0, Math.floor(header.remainingMs - waitedMs)) };
 }
