@@ -7,7 +7,7 @@
  * member the same. A member answers a probe once its log is synced, so the reply time covers its process, its disk and
  * the link. This node probes itself too.
  *
- * - A member is slow only by comparison: with the median of all members, and with a witness that has just answered.
+ * - A member is slow only by comparison: with the usual delay of all members, and with a witness that has just answered.
  * - Time in which this node did not run counts against nobody, and neither does announced long work.
  * - While all requests are answered in time, nothing is sent.
  */
@@ -22,8 +22,10 @@ export const STEADY_MS = 3000;
 /** The least time between two probes of one member. */
 const PROBE_EVERY_MS = 100;
 const WITNESSES = 2;
+/** Without a witness, the limit is this many times higher. */
+const UNWITNESSED_FACTOR = 10;
 /** A member's longest recent reply time halves in this time. */
-const HALF_LIFE_MS = 1000;
+const HALF_LIFE_MS = 2000;
 /** An older reply time says nothing about the present. */
 const RECENT_MS = 2000;
 
@@ -195,15 +197,22 @@ export class PeerHealth {
     if (isWaiting) this.#arm();
   }
 
-  /** The median delay of the members that were asked lately. Of two, the shorter one. */
+  /**
+   * The usual delay of the members that were asked lately. The median includes unanswered probes, so it rises when most
+   * members stop answering. The upper quartile rises when members take turns at being late, as they do under overload.
+   */
   #usualMs(now: number): number {
     const delays: number[] = [];
+    const healthyPeaks: number[] = [];
     for (const member of this.#members.values()) {
-      const { probe, isBusy, sampledMs, id } = member;
-      if (probe !== undefined && !isBusy) delays.push(Math.max(peakOf(member, now), now - probe.sentMs));
-      else if (now - sampledMs < RECENT_MS || id === this.#deps.self) delays.push(peakOf(member, now));
+      const { probe, isBusy, sampledMs, slowAtMs, id } = member;
+      const isAwaited = probe !== undefined && !isBusy;
+      if (!isAwaited && now - sampledMs >= RECENT_MS && id !== this.#deps.self) continue;
+      const peakMs = peakOf(member, now);
+      delays.push(isAwaited ? Math.max(peakMs, now - probe.sentMs) : peakMs);
+      if (slowAtMs === undefined) healthyPeaks.push(peakMs);
     }
-    return delays.sort((a, b) => a - b)[(delays.length - 1) >> 1] as number;
+    return Math.max(quantile(delays, 0.5), quantile(healthyPeaks, 0.75));
   }
 
   /** Other healthy peers, in turn. They are probed too, unless they just were. */
@@ -232,7 +241,11 @@ export class PeerHealth {
     const tookMs = now - sentMs;
     const isQuicker = ({ probe, probeTookMs }: Member): boolean =>
       SLOW_FACTOR * Math.max(probeTookMs, now - (probe?.sentMs ?? now)) < tookMs;
-    if (tookMs > this.limitMs && (witnesses.length === 0 || witnesses.some(isQuicker))) this.#setSlow(member, now);
+    const isProven =
+      witnesses.length > 0
+        ? witnesses.some(isQuicker)
+        : member.slowAtMs !== undefined || tookMs > UNWITNESSED_FACTOR * this.limitMs;
+    if (tookMs > this.limitMs && isProven) this.#setSlow(member, now);
   }
 
   #setSlow(member: Member, atMs: number | undefined): void {
@@ -243,6 +256,11 @@ export class PeerHealth {
     this.#arm();
     this.#deps.changed();
   }
+}
+
+/** Between two values it takes the lower one. Sorts the array. */
+function quantile(values: number[], share: number): number {
+  return values.sort((a, b) => a - b)[Math.floor(share * (values.length - 1))] ?? 0;
 }
 
 function peakOf({ peakMs, sampledMs }: Member, now: number): number {

@@ -194,11 +194,13 @@ export class CurrentSlots {
    */
   suspects(slot: number): string[] {
     const row = this.#owners(slot);
-    const upsetMs = this.#upsetMsOf(slot, row);
+    const isOwner = row.includes(this.#self);
+    if (this.#troubled.length === 0 && (!isOwner || this.#earliestOf(slot, row) > this.#upsetMs)) return [];
+    const upsetMs = isOwner ? this.#upsetMsOf(slot, row) : Infinity;
     const found: string[] = [];
     for (const peer of this.#peers.values()) {
       if (!peer.to) continue;
-      const isOld = row.includes(this.#self) && !(this.#agreedWith(slot, row, peer.id) > upsetMs);
+      const isOld = isOwner && !(this.#agreedWith(slot, row, peer.id) > upsetMs);
       if (isOld || keepsFor(peer, row)) found.push(peer.id);
     }
     return found;
