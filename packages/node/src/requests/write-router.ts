@@ -25,6 +25,8 @@ import { STREAM_FORWARD } from './streams.ts';
 /** Nodes that can reach each other reconnect within this time. */
 const RECONNECT_MS = 400;
 const RECONNECT_POLL_MS = 10;
+/** After a pause, this node learns within this time which of its connections the peers have closed. */
+const RESUME_MS = 50;
 
 interface SentBatch {
   readonly node: string;
@@ -87,7 +89,11 @@ export class WriteRouter implements WriteOrigin {
         : { candidates: [at], coordinator: status.reachable(at) ? at : undefined };
     write.candidates = candidates;
     write.ringEpoch = this.#context.parts.placement.ring.epoch;
-    if (coordinator === undefined || (coordinator !== candidates[0] && this.#awaitsFirstOwner(write)))
+    if (
+      coordinator === undefined ||
+      this.#hasJustResumed() ||
+      (coordinator !== candidates[0] && this.#awaitsFirstOwner(write))
+    )
       this.#routeAlone(write);
     else this.#open.add(write, coordinator, write.address.length + valueBytesOf(operation));
   }
@@ -213,6 +219,13 @@ export class WriteRouter implements WriteOrigin {
     write.end(outcome);
   }
 
+  /** A write that is sent on a closed connection would have an unknown outcome. */
+  #hasJustResumed(): boolean {
+    const now = this.#context.now();
+    const sinceMs = now - this.#context.noticePause(now);
+    return sinceMs < RESUME_MS || (sinceMs < RECONNECT_MS && this.#context.parts.transport.isBehind);
+  }
+
   /**
    * Whether the write should wait for its first owner, which is only briefly disconnected: this node was paused, or that
    * owner has just dialled in. It still coordinates for other nodes, and a second coordinator would not see its writes.
@@ -224,7 +237,7 @@ export class WriteRouter implements WriteOrigin {
     return now - Math.max(this.#context.noticePause(now), status.calledAtMs(first)) < RECONNECT_MS;
   }
 
-  /** For a write that cannot go to its coordinator now. It may wait a little for the first owner. */
+  /** For a write that cannot go to its coordinator now. It may wait a little for connections. */
   #routeAlone(write: Write): void {
     const context = this.#context;
     const { timeoutMs } = write.consistency;
@@ -235,7 +248,8 @@ export class WriteRouter implements WriteOrigin {
       if (this.#isStopped) this.#finish(write, STOPPING);
       else if (now >= write.deadline)
         this.#finish(write, failed('unreachable', `${write.candidates[0]} was waited for`));
-      else if (now >= untilMs || !this.#awaitsFirstOwner(write)) this.#failovers.start(write, now);
+      else if (now >= untilMs || !(this.#hasJustResumed() || this.#awaitsFirstOwner(write)))
+        this.#failovers.start(write, now);
       else context.parts.runtime.timers.set(RECONNECT_POLL_MS, () => context.run(poll));
     };
     context.run(poll);
