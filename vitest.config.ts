@@ -86,7 +86,7 @@ export default defineConfig({
       project('integration', ['test/integration/**/*.test.ts', ...SLOW], SMOKE, true),
       { extends: true, test: { name: 'mocking', include: MOCKING } },
     ],
-    setupFiles: ['test/quick-buffers.ts'],
+    setupFiles: ['test/quick-buffers.ts', 'test/seeded-properties.ts'],
     // Most tests make short-lived garbage: a larger young generation is collected less often.
     execArgv: ['--conditions=source', '--min-semi-space-size=32', '--max-semi-space-size=64'],
     pool: 'forks',

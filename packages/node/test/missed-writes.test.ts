@@ -269,9 +269,11 @@ describe('a write that another node coordinates though the first owner can be re
     const { cluster, first, row, run } = await scene(3);
     const said = (kind: string): Sent[] =>
       cluster.said.filter(({ to, message }) => to === first && message.kind === kind);
-    cluster.isLate = ({ to, message: { kind } }) => to === first && (kind === 'forward-batch' || kind === 'replicate');
+    cluster.isLate = ({ to, message: { kind } }) =>
+      to === first && ['forward-batch', 'replicate', 'health'].includes(kind);
     const outcomes = cluster.node(row[1] as string).run('a', NX);
     while (said('replicate').length === 0) {
+      expect(outcomes).toEqual([]);
       cluster.time.advance(10);
       cluster.settle();
     }

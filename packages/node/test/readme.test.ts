@@ -6,10 +6,10 @@ import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { expect, test, vi } from 'vitest';
 
-/** A port that is free now, and whose port for peers is free too. */
+/** A port that is free now, with its peer and admin ports. All are below the range of outgoing connections. */
 async function freePort(): Promise<number> {
-  for (let port = 21_000 + Math.floor(Math.random() * 9000); ; port++) {
-    if ((await isFree(port)) && (await isFree(port + 10_000))) return port;
+  for (let port = 10_100 + Math.floor(Math.random() * 2000); ; port++) {
+    if ((await isFree(port)) && (await isFree(port + 10_000)) && (await isFree(port + 20_000))) return port;
   }
 }
 

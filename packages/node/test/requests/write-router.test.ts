@@ -433,7 +433,7 @@ describe('whatever happens', () => {
         const unrefusedMax = scene.outcomes[0]?.status === 'failed' ? 0 : 1;
         for (const asked of scene.sent) expect(unrefused(asked), asked).toBeLessThanOrEqual(unrefusedMax);
       }),
-      { numRuns: 500, seed: 1 },
+      { numRuns: 500 },
     );
   });
 });
