@@ -139,6 +139,16 @@ it('every node names a slow member, until it has been steady for some seconds', 
   for (const machine of [entry, other, slow]) expect(await slowAt(machine)).toBe('');
 });
 
+it('a restarted member is passed over until it has been steady', async () => {
+  const [entry, , restarted] = await boot(1);
+  scenario.cluster.crash(restarted, 'kill', false);
+  scenario.cluster.startLater(restarted, 500);
+  await scenario.wait(2000);
+  expect(await slowAt(entry)).toBe(restarted.id);
+  await scenario.wait(5000);
+  expect(await slowAt(entry)).toBe('');
+});
+
 it('nobody is passed over when all are slow', async () => {
   const machines = await boot(1);
   for (const { host } of machines) scenario.network.slowness.set(host, 10);

@@ -89,14 +89,15 @@ export class PeerHealth {
     return false;
   }
 
-  add(id: string): void {
+  /** `hasRestarted`: the member begins as slow, because its code is not compiled yet and it has to catch up. */
+  add(id: string, hasRestarted = false): void {
     if (this.#members.has(id)) return;
     const member: Member = {
       ...{ id, request: undefined, probe: undefined, probedMs: -Infinity, probeTookMs: 0 },
       ...{ peakMs: 0, sampledMs: -Infinity, isBusy: false, slowAtMs: undefined },
     };
     this.#members.set(id, member);
-    if (this.#lostWhileSlow.delete(id)) this.#setSlow(member, this.#deps.clock.monotonicMs());
+    if (this.#lostWhileSlow.delete(id) || hasRestarted) this.#setSlow(member, this.#deps.clock.monotonicMs());
   }
 
   remove(id: string): void {

@@ -45,6 +45,8 @@ export class SlowMembers {
   readonly #deps: SlowMembersDependencies;
   readonly #health: PeerHealth;
   readonly #peers = new Set<string>();
+  /** The incarnation with which each peer last connected. */
+  readonly #incarnations = new Map<string, number | undefined>();
   readonly #reports = new Map<string, Report>();
   readonly #sinceMs = new Map<string, number>();
   readonly #repeat: NextStep;
@@ -95,9 +97,11 @@ export class SlowMembers {
   }
 
   /** For members of this data centre. */
-  connected(peer: string): void {
+  connected(peer: string, incarnation: number | undefined): void {
+    const hasRestarted = (this.#incarnations.get(peer) ?? incarnation) !== incarnation;
+    this.#incarnations.set(peer, incarnation);
     this.#peers.add(peer);
-    this.#health.add(peer);
+    this.#health.add(peer, hasRestarted && this.#deps.isSupported());
     if (this.names.length > 0) this.#report(peer);
   }
 

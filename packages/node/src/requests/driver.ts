@@ -404,7 +404,7 @@ export class Driver {
     this.#events.run(() => {
       this.#watch.connected(node, this.now());
       const datacenter = this.#datacenterOf(node);
-      if (datacenter === undefined) this.status.slow.connected(node);
+      if (datacenter === undefined) this.status.slow.connected(node, this.parts.transport.incarnation(node));
       else this.handoff.reachable(hintTargetOf(datacenter), this.now());
       this.keyspaces.connected(node);
       this.scripts.connected(node);

@@ -4,7 +4,7 @@
  * and the rest after each slice keeps them to their share of the time:
  *
  *   no request in the last QUIET_MS   all of the time
- *   otherwise                         half of the time that requests leave unused, and at least SHARE_MIN
+ *   otherwise                         a quarter of the time that requests leave unused, and at least SHARE_MIN
  *
  * Invariants: a step never runs within the call that queued it. A slice has at least one step. The event loop handles
  * input between two slices.
@@ -104,7 +104,7 @@ export class BackgroundScheduler {
       this.#spare = Math.min(1, (idleMs - idleBeforeMs + stepsMs) / (nowMs - startMs));
       this.#window = { startMs: nowMs, idleMs, stepsMs: 0 };
     }
-    return nowMs - this.#requestMs >= QUIET_MS ? 1 : Math.max(SHARE_MIN, this.#spare / 2);
+    return nowMs - this.#requestMs >= QUIET_MS ? 1 : Math.max(SHARE_MIN, this.#spare / 4);
   }
 }
 

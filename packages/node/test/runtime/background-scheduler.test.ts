@@ -45,9 +45,9 @@ test('an idle node gives background work all of its time, in short slices', () =
   expect(shareUnder({ stepMs: 0.5 })).toEqual({ share: 1, sliceMs: 2 });
 });
 
-test('beside requests, background work gets half of the time that they leave', () => {
-  expect(shareUnder({ stepMs: 1, requestMs: 0 }).share).toBeCloseTo(0.5, 1);
-  expect(shareUnder({ stepMs: 1, requestMs: 4 }).share).toBeCloseTo(0.3, 1);
+test('beside requests, background work gets a quarter of the time that they leave', () => {
+  expect(shareUnder({ stepMs: 1, requestMs: 0 }).share).toBeCloseTo(0.25, 1);
+  expect(shareUnder({ stepMs: 1, requestMs: 4 }).share).toBeCloseTo(0.15, 1);
 });
 
 test.each([0.5, 2, 20])('requests that need all of the time leave steps of %d ms the least share', (stepMs) => {
