@@ -141,7 +141,7 @@ it('every node names a slow member, until it has been steady for some seconds', 
 
 it('a restarted member is passed over until it has been steady', async () => {
   const [entry, , restarted] = await boot(1);
-  scenario.cluster.crash(restarted, 'kill', false);
+  scenario.cluster.crash(restarted, 'keep-all', false);
   scenario.cluster.startLater(restarted, 500);
   await scenario.wait(2000);
   expect(await slowAt(entry)).toBe(restarted.id);
