@@ -9,7 +9,7 @@ export const REQUEST_TIMEOUT_MS = 20_000;
 const KEYS = 20_000;
 const VALUE = 'v'.repeat(VALUE_BYTES);
 const CONNECTIONS = 400;
-const WARM_UP = { clients: 20, flatOutMs: 5000, scheduledMs: 2000 };
+const WARM_UP = { clients: 20, flatOutMs: 20_000, scheduledMs: 5000 };
 
 const ARGUMENTS = {
   SET: () => [randomKey('key'), VALUE],
@@ -38,14 +38,21 @@ export function randomKey(prefix: string): string {
   return `${prefix}:${Math.floor(Math.random() * KEYS)}`;
 }
 
+/** Every second request is a GET, if that is among the commands. */
+function orderOf(commands: readonly Command[]): readonly Command[] {
+  const writes = commands.filter((command) => command !== 'GET');
+  return writes.length > 0 && commands.includes('GET') ? writes.flatMap((write) => [write, 'GET'] as const) : commands;
+}
+
 /** Sends the commands in turn for the duration, and waits for all replies. */
 export async function offer(send: Send, commands: readonly Command[], durationMs: number): Promise<Sample[]> {
   const startMs = performance.now();
   const elapsedMs = (): number => performance.now() - startMs;
   const samples: Promise<Sample>[] = [];
+  const order = orderOf(commands);
   for (let i = 0; i < (durationMs * REQUESTS_PER_SECOND) / 1000; i++) {
     const dueMs = (i * 1000) / REQUESTS_PER_SECOND;
-    const command = commands[i % commands.length] as Command;
+    const command = order[i % order.length] as Command;
     while (elapsedMs() < dueMs) await sleep(1);
     const sample = (error?: Error): Sample => ({
       command,

@@ -19,7 +19,7 @@ const PHASE_NAMES = PHASES.map(({ name }) => name);
 const HELP = `npm run bench:slow-node -- [flags]
   --phases A,B     of ${PHASE_NAMES.join(', ')} (default: all)
                    healthy always runs, and killed runs before returning
-  --commands A,B   of ${COMMANDS.join(', ')} (default: all); they share ${REQUESTS_PER_SECOND} requests a second
+  --commands A,B   of ${COMMANDS.join(', ')} (default: all); of ${REQUESTS_PER_SECOND} requests a second, half are GETs
   --seconds N      the length of a phase, at least ${PAUSE_MS / 1000} (default 15)
   --json           print JSON, with p50, the maximum and the nodes' log lines
   --plot FILE      also draw p99 over time for kvd and etcd with a paused member, as SVG; needs etcd on the PATH

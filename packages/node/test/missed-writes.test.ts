@@ -66,6 +66,16 @@ const fetchesOf = (cluster: DriverCluster, run: () => void) => {
   return cluster.said.filter(({ message }) => message.kind === 'fetch').length;
 };
 
+/** A write is held for a moment after a pause. No comparison ends meanwhile. */
+const fetchesAfterPause = (cluster: DriverCluster, run: () => void) =>
+  fetchesOf(cluster, () => {
+    cluster.isLate = ({ message }) => message.kind.startsWith('exchange');
+    run();
+    cluster.advance(60);
+    cluster.wire.push(...cluster.said.filter(cluster.isLate));
+    cluster.isLate = () => false;
+  });
+
 describe('an acknowledged write that the first owner has missed in a partition', () => {
   it('makes SET NX fail there', async () => {
     const { first, run, read } = await missed();
@@ -214,7 +224,7 @@ describe('a node that stood still', () => {
     cluster.advance(5000);
     expect(fetchesOf(cluster, () => write(first, '1'))).toBe(0);
     cluster.time.standStill(2000);
-    expect(fetchesOf(cluster, () => write(first, '2'))).toBe(2);
+    expect(fetchesAfterPause(cluster, () => write(first, '2'))).toBe(2);
     cluster.advance(5000);
     expect(fetchesOf(cluster, () => write(first, '3'))).toBe(0);
   });
@@ -243,7 +253,7 @@ describe('a node that stood still', () => {
     cluster.advance(5000);
     cluster.time.standStill(1100);
     cluster.advance(20);
-    expect(fetchesOf(cluster, () => write(first, '1'))).toBe(2);
+    expect(fetchesAfterPause(cluster, () => write(first, '1'))).toBe(2);
   });
 });
 

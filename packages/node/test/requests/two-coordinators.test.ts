@@ -76,5 +76,6 @@ it.each([
   cluster.ageMs = given.ageMs;
   second.run('a', SET);
   cluster.deliver();
+  cluster.time.advance(0);
   expect(first.local.replica.read(addressOf('a'))?.equals(before as Buffer)).toBe(!given.isRun);
 });
