@@ -28,6 +28,8 @@ const KEPT_BYTES = 2 * 1024 * 1024;
 /** What a kept bundle takes in the heap, beside its bytes. */
 const ENTRY_BYTES = 256;
 const BUNDLE_BYTES_MAX = 256 * 1024;
+/** This many of the node's own runs are recognized when another coordinator replicates them again. */
+const OWN_RUNS_MAX = 8192;
 /** Keys that share a bucket only make each other's requests unsure. */
 const KEY_BUCKETS = 1024;
 
@@ -49,6 +51,8 @@ export class Receipts {
   readonly #now: () => HybridTime;
   /** By slot, the request number of the last receipt that this node has issued. */
   readonly #issued = new Map<number, number>();
+  /** By request, the hash of the bundle that this node has made of it; oldest first. */
+  readonly #ownRuns = new Map<string, number>();
   readonly #slots = new Map<number, SlotLog>();
   /** When a key last changed without a receipt. */
   readonly #changedAt = new Float64Array(KEY_BUCKETS);
@@ -72,6 +76,18 @@ export class Receipts {
     return { entry, n, previous, reply };
   }
 
+  /** Call it with the bundle that carries a receipt of this node. */
+  ran(receipt: Receipt, bundle: Uint8Array): void {
+    if (this.#ownRuns.size >= OWN_RUNS_MAX)
+      for (const name of [...this.#ownRuns.keys()].slice(0, OWN_RUNS_MAX / 2)) this.#ownRuns.delete(name);
+    this.#ownRuns.set(nameOf(receipt), hashOf(bundle));
+  }
+
+  isOwnRun(receipt: Receipt, bundle: Uint8Array): boolean {
+    const hash = this.#ownRuns.get(nameOf(receipt));
+    return hash !== undefined && hash === hashOf(bundle);
+  }
+
   /** Call it when the bundle of a client's write has been merged. It copies the bundle. */
   received(coordinator: string, slot: number, receipt: Receipt, bundle: Uint8Array, isOvertaken: boolean): void {
     const log = this.#slots.get(slot) ?? { last: new Map(), unsureUntil: 0 };
@@ -93,6 +109,7 @@ export class Receipts {
 
   /** Call it when merged records may not have reached the engine. */
   clear(): void {
+    this.#ownRuns.clear();
     this.#forgetOlder();
     this.#forgetOlder();
   }
@@ -124,6 +141,10 @@ function nameOf({ entry, n }: Pick<RequestId, 'entry' | 'n'>): string {
   return `${entry} ${n}`;
 }
 
+function hashOf(bytes: Uint8Array): number {
+  return murmur3(bytes, bytes.length, 0)[0] >>> 0;
+}
+
 function bucketOf(keyAddress: Uint8Array): number {
-  return (murmur3(keyAddress, keyAddress.length, 0)[0] >>> 0) % KEY_BUCKETS;
+  return hashOf(keyAddress) % KEY_BUCKETS;
 }

@@ -180,8 +180,10 @@ export class ReplicaMerge {
       }
       return '';
     });
-    if (refusal === '' && coordinator !== undefined && receipt !== undefined)
-      receipts.received(coordinator, slot, receipt, bundle.record, this.#isOvertaken);
+    if (refusal !== '' || coordinator === undefined || receipt === undefined) return refusal;
+    // This node's own run comes back from its substitute.
+    if (receipts.isOwnRun(receipt, bundle.record)) this.#isOvertaken = false;
+    receipts.received(coordinator, slot, receipt, bundle.record, this.#isOvertaken);
     return refusal;
   }
 

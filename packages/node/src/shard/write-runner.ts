@@ -295,7 +295,9 @@ export class WriteRunner {
     if (results !== undefined && 'goOn' in results) return { unfinished: results, context };
     const result = { applied: items.length > 0, value: results && encodeResults(results) };
     const receipt = result.applied && result.value ? this.#store.receipts.issue(request, result.value) : undefined;
-    return { state: this.#putChanges(batch, request, items, transaction.watched, receipt), context, result };
+    const state = this.#putChanges(batch, request, items, transaction.watched, receipt);
+    if (receipt !== undefined && state !== undefined) this.#store.receipts.ran(receipt, state);
+    return { state, context, result };
   }
 
   /** Returns the state to send to the other owners; undefined if nothing changed. */
