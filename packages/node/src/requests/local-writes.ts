@@ -129,7 +129,7 @@ export class LocalWrites {
 
   /** The writes have one consistency. Each one's `origin` gets its outcome. Call it within an event. */
   coordinate(header: RequestHeader, writes: readonly Write[]): void {
-    const { parts, across } = this.#context;
+    const { parts, across, fence } = this.#context;
     const now = this.#context.now();
     const ofAll = parts.failed() ? ENGINE_FAILED : this.#deps.isOverloaded() ? OVERLOADED : undefined;
     const planned: PlannedBatch[] = [];
@@ -141,6 +141,7 @@ export class LocalWrites {
       write.hasOutcome = false;
       // A record from another data centre is never late here, whoever has written since.
       if (operation.type === 'merge') write.sending = undefined;
+      if (write.sending?.repeated === true && !isReadOnly(operation)) fence.repeated(slotOfAddress(address), now);
       const refusal = ofAll ?? this.#refusalOf(write);
       if (refusal !== undefined) this.#finish(write, refusal);
       else if (operation.type === 'merge' || !across.crosses('write', consistency, address))
@@ -222,11 +223,16 @@ export class LocalWrites {
     planned.push({ replicas, plan, isRead, isContended, writes: [write] });
   }
 
-  /** Whether a slow node may have a conflicting write in flight, because it has written in the slot a moment ago. */
+  /** Whether a slow node may have a conflicting write in flight: a moment ago it wrote in the slot, or was asked to. */
   #isContended({ address, operation }: Write): boolean {
-    const { status, parts } = this.#context;
+    const { status, parts, fence } = this.#context;
     if (status.slow.names.length === 0 || !restsOnHeld(operation)) return false;
-    return parts.replica.store.sinceOthersWroteMs(slotOfAddress(address)) < status.patienceMs;
+    const slot = slotOfAddress(address);
+    const sinceMs = Math.min(
+      parts.replica.store.sinceOthersWroteMs(slot),
+      fence.sinceRepeatMs(slot, this.#context.now()),
+    );
+    return sinceMs < status.patienceMs;
   }
 
   /** Undefined if the commands are refused, or wait until their collections are up to date. */
@@ -333,7 +339,7 @@ export class LocalWrites {
     if (startedMs > status.slow.changedMs + REPORT_MS) return;
     for (const write of this.batches.awaitingReplica(stream) ?? []) {
       const { address, operation, sending } = write;
-      if (sending?.repeated !== false || (operation.type === 'commands' && operation.isReadOnly)) continue;
+      if (sending?.repeated !== false || isReadOnly(operation)) continue;
       const { candidates, coordinator } = routes.of(slotOfAddress(address), consistency.n).owners;
       if (coordinator !== parts.self && candidates.includes(parts.self))
         this.batches.refused(stream, write, PASSED_OVER.reason, PASSED_OVER.detail);
@@ -464,8 +470,12 @@ function isLocalAnswer({ operation, state }: Write, outcome: WriteOutcome): bool
   return (outcome.status === 'ok' ? state === undefined : outcome.reason === 'rejected') && buildsOnHeld(operation);
 }
 
+function isReadOnly(operation: Write['operation']): boolean {
+  return operation.type === 'commands' && operation.isReadOnly;
+}
+
 function isSloppyRead({ operation, consistency }: Write): boolean {
-  return operation.type === 'commands' && operation.isReadOnly && consistency.mode === 'sloppy';
+  return isReadOnly(operation) && consistency.mode === 'sloppy';
 }
 
 /** The header with the remaining time. A write that runs after that time could replace the client's later writes. */
