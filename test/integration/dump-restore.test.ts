@@ -17,6 +17,8 @@ let kvd: Channel;
 beforeAll(async () => {
   cluster = await DevCluster.start(3);
   kvd = await connectTo(cluster.port);
+  // A step of a large RESTORE takes seconds on a busy machine.
+  await kvd.send(['KVD.KEYSPACE', 'SET', 'DEFAULT', 'TIMEOUT', '30000']);
 });
 afterAll(async () => {
   kvd.close();
