@@ -32,8 +32,10 @@ async function lostWith(reached, ...scripts) {
   const waits = [];
   for (const script of scripts) {
     waits.push(begin(script));
-    await scenario.wait(100);
+    // All are sent before the coordinator is found slow.
+    await scenario.wait(5);
   }
+  await scenario.wait(20);
   scenario.cluster.crash(first, 'keep-all', true);
   const replies = [];
   for (const wait of waits) replies.push(await wait());

@@ -81,7 +81,7 @@ export class DeadlineQueue {
     let hole = from;
     while (hole > 0) {
       const parent = (hole - 1) >> 1;
-      if ((this.#ats[parent] as number) <= at) break;
+      if (this.#isBefore(parent, at, stream)) break;
       this.#move(parent, hole);
       hole = parent;
     }
@@ -93,7 +93,7 @@ export class DeadlineQueue {
     let hole = 0;
     for (;;) {
       const child = this.#smallerChild(hole);
-      if (child === undefined || (this.#ats[child] as number) >= at) break;
+      if (child === undefined || !this.#isBefore(child, at, stream)) break;
       this.#move(child, hole);
       hole = child;
     }
@@ -105,7 +105,14 @@ export class DeadlineQueue {
     const left = parent * 2 + 1;
     if (left >= this.#ats.length) return undefined;
     const right = left + 1;
-    return right < this.#ats.length && (this.#ats[right] as number) < (this.#ats[left] as number) ? right : left;
+    if (right === this.#ats.length) return left;
+    return this.#isBefore(right, this.#ats[left] as Millis, this.#streams[left] as number) ? right : left;
+  }
+
+  /** Equal deadlines go by stream, so that requests that began in one instant keep their order. */
+  #isBefore(index: number, at: Millis, stream: number): boolean {
+    const own = this.#ats[index] as Millis;
+    return own < at || (own === at && (this.#streams[index] as number) < stream);
   }
 
   #move(from: number, to: number): void {
