@@ -126,6 +126,31 @@ describe.each(SEEDS)('seed %i', (seed) => {
       expect(replies.toSorted((a, b) => a - b)).toEqual(replies.map((_, i) => i + 1));
     },
   );
+
+  it('clients that compete for a lock get no error from short pauses of any node', async () => {
+    const machines = await boot(seed);
+    const pauses = [80, 150, 400, 100, 250, 60];
+    const untilMs = scenario.nowMs + 4000 * pauses.length;
+    const unlock = ['EVAL', "return redis.call('del', KEYS[1])", '1', 'ulock'];
+    const errors = [];
+    let [clients, holders] = [machines.length, 0];
+    const compete = (machine, words = ['SET', 'ulock', 'x', 'NX']) =>
+      request(machine, words, (reply) => {
+        const hasLock = words !== unlock && textOf(reply).includes('OK');
+        if (!isOk(reply)) errors.push([words[0], reply]);
+        if (hasLock && ++holders > 1) errors.push('two holders');
+        if (scenario.nowMs >= untilMs) return void clients--;
+        scenario.later(hasLock ? 5 : 40, () => {
+          if (hasLock) holders--;
+          compete(machine, hasLock ? unlock : undefined);
+        });
+      });
+    for (const machine of machines) compete(machine);
+    const [primary, second] = await ownersOf('ulock');
+    pauses.forEach((ms, i) => void scenario.later(200 + 4000 * i, () => pause(i === 3 ? second : primary, ms)));
+    await scenario.until(() => clients === 0);
+    expect(errors).toEqual([]);
+  });
 });
 
 it('every node names a slow member, until it has been steady for some seconds', async () => {

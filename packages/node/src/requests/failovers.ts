@@ -146,7 +146,12 @@ export class Failovers {
     else if (isRead(failover.write.operation)) this.#finish(failover, outcome);
     else {
       if (from !== failover.unwarned) failover.isMarked = true;
-      if (outcome.status === 'ok' || outcome.reason !== 'unclear') failover.hasRun = true;
+      const isRun = outcome.status === 'ok' || outcome.reason !== 'unclear';
+      // A node that could not rule out an earlier run has done nothing. That run's own answer settles the matter.
+      if (!failover.doubtful && !isRun && failover.hasRun && !failover.open.includes(failover.unwarned))
+        return this.#settle(failover, now);
+      if (!failover.doubtful && !failover.hasRun && from === failover.unwarned) failover.answer = undefined;
+      failover.hasRun ||= isRun;
       // Where two runs of commands differ, the second hides the first (replication rerun.ts).
       const winsTie = from !== failover.unwarned && failover.write.operation.type === 'commands';
       const gain = certainty(outcome) - certainty(failover.answer);

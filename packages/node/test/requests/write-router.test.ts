@@ -238,6 +238,17 @@ describe('a routed write', () => {
     expect(outcomeOf((scene) => scene.answer('n2', nothing))).toEqual(nothing);
   });
 
+  it.each([
+    ['n1', 'n2'],
+    ['n2', 'n1'],
+  ])('is known when the first found nothing to do, and the next did not run it: %s answers before %s', (...order) => {
+    const nothing: WriteOutcome = { ...OK, result: { applied: false, value: undefined } };
+    const scene = new Scene().start();
+    scene.advance(1000);
+    for (const node of order) scene.answer(node, node === 'n1' ? nothing : { ...UNSURE, reason: 'unclear' });
+    expect(scene.outcomes).toEqual([nothing]);
+  });
+
   it('tells no client ok while the stand-in may still run the write over what the client writes next', () => {
     const scene = new Scene().start();
     scene.advance(1000);
