@@ -63,6 +63,7 @@ export function runTestMutant(mutant: TestMutant): Promise<readonly string[]> {
     const besides = [
       'vitest.config.ts',
       'test/quick-buffers.ts',
+      'test/seeded-properties.ts',
       'test/size.ts',
       'packages/node/test',
       'packages/replication/test',
