@@ -264,3 +264,24 @@ describe('a collection without elements', () => {
     expect([await send(one, 'DBSIZE'), await send(one, 'HGET', 'uh0', 'f')]).toEqual(['1', '1']);
   });
 });
+
+test.each([
+  ['HSET uhash a 7', '1'],
+  ['HINCRBY uhash a 2; HGET uhash a', '2'],
+  ['HINCRBYFLOAT uhash a 2.5', '2.5'],
+  ['MULTI; HSET uhash b 1; HINCRBY uhash a 2; HGET uhash a; EXEC', '1,2,2'],
+])('%s finds no deleted value in a field that was a counter under another coordinator', async (script, expected) => {
+  const machines = await begin({ nodes: 3, n: 3, r: 2, w: 2, datacenters: undefined });
+  const { row } = JSON.parse(textOf(await scenario.send(machines[0], 'KVD.LOCATE', 'uhash')));
+  const [first, second] = row.map((id) => machines.find((machine) => machine.id === id));
+  const connection = scenario.connect(second);
+  const run = async (lines) => {
+    let reply;
+    for (const line of lines.split('; ')) reply = await connection(line.split(' '));
+    return textOf(reply);
+  };
+  await run('HINCRBY uhash a 1; DEL uhash');
+  scenario.cluster.crash(first, 'keep-all', false);
+  await scenario.wait(500);
+  expect(await run(`HSET uhash a 5; DEL uhash; ${script}`)).toBe(expected);
+});

@@ -374,5 +374,5 @@ function notRemoved(key: TouchedKey, address: Buffer, record: DottedRecord | und
 
 /** The record without what was removed. Its context is kept if it has seen more than what was removed. */
 function baseOfElement(record: DottedRecord, removed: VersionVector): DottedRecord | undefined {
-  return partShown(record, removed) ?? (removed.includes(record.context) ? undefined : record);
+  return partShown(record, removed) ?? (removed.includes(record.context) ? undefined : { ...record, values: [] });
 }
