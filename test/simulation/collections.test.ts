@@ -276,9 +276,9 @@ test.each([
   const [first, second] = row.map((id) => machines.find((machine) => machine.id === id));
   const connection = scenario.connect(second);
   const run = async (lines) => {
-    let reply;
-    for (const line of lines.split('; ')) reply = await connection(line.split(' '));
-    return textOf(reply);
+    let text = '';
+    for (const line of lines.split('; ')) text = textOf(await connection(line.split(' ')));
+    return text;
   };
   await run('HINCRBY uhash a 1; DEL uhash');
   scenario.cluster.crash(first, 'keep-all', false);
