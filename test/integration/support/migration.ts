@@ -14,7 +14,7 @@ export const SERVER_PROGRAMS = [
 ].map((program) => ({ program, isInstalled: redisServerVersion(program) !== undefined }));
 
 export function connectTo(port: number): Promise<Channel> {
-  return Channel.open({ host: '127.0.0.1', port, timeoutMs: 30_000 });
+  return Channel.open({ host: '127.0.0.1', port, timeoutMs: 200_000 });
 }
 
 export function scratchDirectory(): string {

@@ -15,6 +15,7 @@ import {
   restsOnHeld,
   slotOfAddress,
   type WriteOutcome,
+  wallMsOf,
 } from '@kvd/replication';
 import { localDurability, WriteBatches, type WriteBatchRequest } from '@kvd/replication/internal';
 import { fitted } from '../keyspaces/consistency.ts';
@@ -330,20 +331,16 @@ export class LocalWrites {
   }
 
   /**
-   * Refuses the writes that were routed here before their entry node heard that a member is slow, or steady again. Later
-   * ones are run, because their entry node may be unable to reach the better coordinator.
+   * Refuses a write that was sent here before its entry node heard that a member is slow, or steady again. Later ones are
+   * run, because their entry node may be unable to reach the better coordinator.
    */
-  #refuseHandedOver({ stream, header, consistency }: WriteBatchRequest<Write>, deadline: number): void {
+  #refusalIfHandedOver({ address, operation, sending, consistency }: Write): Refusal | undefined {
     const { status, routes, parts } = this.#context;
-    const startedMs = deadline - Math.min(header.remainingMs, consistency.timeoutMs);
-    if (startedMs > status.slow.changedMs + REPORT_MS) return;
-    for (const write of this.batches.awaitingReplica(stream) ?? []) {
-      const { address, operation, sending } = write;
-      if (sending?.repeated !== false || isReadOnly(operation)) continue;
-      const { candidates, coordinator } = routes.of(slotOfAddress(address), consistency.n).owners;
-      if (coordinator !== parts.self && candidates.includes(parts.self))
-        this.batches.refused(stream, write, PASSED_OVER.reason, PASSED_OVER.detail);
-    }
+    if (sending?.repeated !== false || isReadOnly(operation)) return undefined;
+    const { candidates, coordinator } = routes.of(slotOfAddress(address), consistency.n).owners;
+    if (coordinator === parts.self || !candidates.includes(parts.self)) return undefined;
+    const sentMs = this.#context.now() - Math.max(0, parts.clock.wallMs() - wallMsOf(sending.since));
+    return sentMs > status.slow.changedMs + REPORT_MS + status.lateMs ? undefined : PASSED_OVER;
   }
 
   /** Runs the batches that have become ready, in one commit for each durability. */
@@ -365,7 +362,10 @@ export class LocalWrites {
   #prepare({ batch, absentOwners, deadline }: ReadyBatch, commit: Map<Write, WriteListener<Write>>): void {
     const { parts, across, traces } = this.#context;
     const { stream, consistency, isApart } = batch;
-    this.#refuseHandedOver(batch, deadline);
+    for (const write of this.batches.awaitingReplica(stream) ?? []) {
+      const refusal = this.#refusalIfHandedOver(write);
+      if (refusal !== undefined) this.batches.refused(stream, write, refusal.reason, refusal.detail);
+    }
     // Undefined if the node has stopped meanwhile.
     const writes = this.batches.awaitingReplica(stream);
     if (writes === undefined) return;
@@ -377,6 +377,7 @@ export class LocalWrites {
       const { operation } = write;
       commit.set(write, listener);
       write.durability = durability;
+      write.refusalAfterWait = () => this.#refusalIfHandedOver(write);
       write.deadline = deadline;
       write.isApart = isApart;
       write.unanswered = this.additions.idsToRemember(write, now);

@@ -2,6 +2,7 @@
  * One attempt at a read or a write of one key, from the entry to its outcome. Every stage reads and fills the same
  * object. What a whole batch has in common is not stored here.
  */
+import type { Refusal } from './refusals.ts';
 import type {
   ConflictRule,
   Consistency,
@@ -106,6 +107,8 @@ export class Write extends Request<WriteOutcome> implements BatchedWrite, Coordi
   isFenced = false;
   /** Set if the write has skipped its pre-read: its batch, for a later check with another owner. */
   unchecked: WriteBatchRequest<Write> | undefined = undefined;
+  /** Why the coordinator no longer wants to run the write, once it has waited at the replica. */
+  refusalAfterWait: (() => Refusal | undefined) | undefined = undefined;
 
   constructor(
     address: Uint8Array,

@@ -38,6 +38,10 @@ const ABANDONED = { refused: 'refused', detail: 'the coordinator was paused whil
 export type LocalWrite = CoordinateRequest &
   Pick<BatchedWrite, 'state' | 'context' | 'result'> & {
     readonly origin?: { isAbandoned?(operation: CoordinateRequest['operation']): boolean } | undefined;
+    /** The coordinator's own reason not to run a write that has waited here. */
+    readonly refusalAfterWait?:
+      | (() => { readonly reason: FailureReason; readonly detail: string } | undefined)
+      | undefined;
   };
 
 /** One batch while it runs, and until it is durable. */
@@ -90,8 +94,10 @@ export class ReplicaWrites {
     for (const write of writes) {
       const isLate = this.#deps.clock.monotonicMs() >= write.deadline;
       const refusal = isLate ? TOO_LATE : this.#runner.refusalAfterWait(write, epoch);
+      const other = write.refusalAfterWait?.();
       if (error !== undefined) this.#refuse(write, listener, reasonOfRefusal(error), error.message);
       else if (refusal !== undefined) this.#refuse(write, listener, refusal.refused, refusal.detail);
+      else if (other !== undefined) this.#refuse(write, listener, other.reason, other.detail);
       else ready.push(write);
     }
     if (ready.length > 0) this.#run(ready, listener);
