@@ -1,7 +1,7 @@
 /** DUMP and RESTORE between kvd and real servers, in both directions. */
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import type { Channel } from '../../packages/cli/src/kvctl/transfer/channel.ts';
-import { DevCluster } from './support/dev-cluster.ts';
+import { DevCluster, PATIENT } from './support/dev-cluster.ts';
 import {
   connectTo,
   contentsOf,
@@ -15,7 +15,7 @@ let cluster: DevCluster;
 let kvd: Channel;
 
 beforeAll(async () => {
-  cluster = await DevCluster.start(3);
+  cluster = await DevCluster.start(3, PATIENT);
   kvd = await connectTo(cluster.port);
   // A step of a large RESTORE takes seconds on a busy machine.
   await kvd.send(['KVD.KEYSPACE', 'SET', 'DEFAULT', 'TIMEOUT', '30000']);

@@ -107,6 +107,7 @@ const scriptMemory = size(MEBIBYTE, 512 * MEBIBYTE, 'memory that a running Lua s
 const gossip = milliseconds(10, 60_000, 'time between two rounds of gossip');
 const antiEntropy = milliseconds(100, 86_400_000, 'time between two comparisons with another owner');
 const deleteGrace = milliseconds(60_000, 2_592_000_000, 'time for which deletes are remembered at least');
+const slowMember = milliseconds(10, 1000, 'least reply time at which requests avoid a member');
 const linkBytes = size(
   0,
   2 ** 40,
@@ -188,6 +189,7 @@ const sharedSettings = {
   'gossip-interval-ms': gossip.schema.default(1000).meta({ ...gossip.meta }),
   'anti-entropy-interval-ms': antiEntropy.schema.default(60_000).meta({ ...antiEntropy.meta }),
   'delete-grace-ms': deleteGrace.schema.default(600_000).meta({ ...deleteGrace.meta }),
+  'slow-member-ms': slowMember.schema.default(40).meta({ ...slowMember.meta }),
   'link-bytes-per-second': linkBytes.schema.default(0).meta({ ...linkBytes.meta }),
 };
 

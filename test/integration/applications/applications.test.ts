@@ -6,7 +6,7 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { rootDirectory } from '../../tidy/sources.ts';
-import { DevCluster } from '../support/dev-cluster.ts';
+import { DevCluster, PATIENT } from '../support/dev-cluster.ts';
 import { isInstalled, Programs, withTable } from './application.ts';
 import { jobQueues } from './job-queues.ts';
 import { webApplications } from './web.ts';
@@ -15,7 +15,7 @@ const applications = [...webApplications, ...jobQueues];
 let cluster: DevCluster;
 
 beforeAll(async () => {
-  cluster = await DevCluster.start(3, ['--single-slot-databases', '1-5']);
+  cluster = await DevCluster.start(3, ['--single-slot-databases', '1-5', ...PATIENT]);
   const { code, output } = await cluster.kvctl(2, 'database', 'set', '6', '--single-slot');
   expect([code, output]).toEqual([
     0,

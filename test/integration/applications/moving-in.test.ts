@@ -2,11 +2,11 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Queue, Worker } from 'bullmq';
 import { afterAll, expect, onTestFinished, test } from 'vitest';
-import { DevCluster } from '../support/dev-cluster.ts';
+import { DevCluster, PATIENT } from '../support/dev-cluster.ts';
 import { connectTo, range, SERVER_PROGRAMS, startRedis } from '../support/migration.ts';
 import { fromSources, Program } from '../support/program.ts';
 
-const cluster = await DevCluster.start(3);
+const cluster = await DevCluster.start(3, PATIENT);
 afterAll(() => cluster.stop());
 
 /** Returns the function that stops it. */

@@ -150,6 +150,7 @@ function toNodeConfig(settings: NodeSettings): Parameters<typeof startNode>[0] {
     gossipIntervalMs: settings['gossip-interval-ms'],
     antiEntropyIntervalMs: settings['anti-entropy-interval-ms'],
     deleteGraceMs: settings['delete-grace-ms'],
+    slowMemberMs: settings['slow-member-ms'],
     linkBytesPerSecond: settings['link-bytes-per-second'],
   };
 }

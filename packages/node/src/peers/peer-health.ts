@@ -14,9 +14,12 @@
 import { NextStep } from '../runtime/next-step.ts';
 import type { Runtime } from '../runtime/runtime.ts';
 
-/** A member is slow if a probe takes this many times the usual reply time, and at least SLOW_MIN_MS. */
+/** A member is slow if a probe takes this many times the usual reply time. */
 const SLOW_FACTOR = 4;
-const SLOW_MIN_MS = 40;
+/** A timer that is this late shows that this node has not run. */
+const OWN_PAUSE_MS = 5;
+/** A witness is probed again only after this time. */
+const WITNESS_EVERY_MS = 10;
 /** A slow member must answer all probes in time for this long before it is used again. */
 export const STEADY_MS = 3000;
 /** The least time between two probes of one member. */
@@ -31,6 +34,8 @@ const RECENT_MS = 2000;
 
 export interface PeerHealthDependencies extends Pick<Runtime, 'clock' | 'timers'> {
   readonly self: string;
+  /** No member is slow below this reply time. */
+  readonly limitMinMs: number;
   /** Sends a probe, and returns its stream. */
   readonly probe: (member: string) => number;
   /** Whether replies of the member have arrived and wait to be read. */
@@ -64,7 +69,7 @@ export class PeerHealth {
   /** The connected members that this node finds slow. */
   slow: readonly string[] = [];
   /** The reply time above which a member is slow. It rises when most members take longer. */
-  limitMs = SLOW_MIN_MS;
+  limitMs: number;
   readonly #deps: PeerHealthDependencies;
   readonly #members = new Map<string, Member>();
   /** Members that were slow when their connection closed. */
@@ -75,6 +80,7 @@ export class PeerHealth {
 
   constructor(dependencies: PeerHealthDependencies) {
     this.#deps = dependencies;
+    this.limitMs = dependencies.limitMinMs;
     this.#timer = new NextStep(dependencies.timers, () => this.#check());
     this.add(dependencies.self);
   }
@@ -159,7 +165,7 @@ export class PeerHealth {
   #now(): number {
     const now = this.#deps.clock.monotonicMs();
     const lateMs = now - this.#dueMs;
-    if (lateMs < SLOW_MIN_MS / 8) return now;
+    if (lateMs < OWN_PAUSE_MS) return now;
     this.#dueMs = now;
     for (const { request, probe } of this.#members.values()) {
       if (request !== undefined) request.sentMs += lateMs;
@@ -180,7 +186,7 @@ export class PeerHealth {
     const now = this.#now();
     let isWaiting = false;
     this.#dueMs = Infinity;
-    this.limitMs = Math.max(SLOW_MIN_MS, SLOW_FACTOR * this.#usualMs(now));
+    this.limitMs = Math.max(this.#deps.limitMinMs, SLOW_FACTOR * this.#usualMs(now));
     for (const member of this.#members.values()) {
       const { request, probe, slowAtMs } = member;
       const isLate = request !== undefined && now - request.sentMs >= this.limitMs / 3;
@@ -225,7 +231,7 @@ export class PeerHealth {
     while (witnesses.length < Math.min(WITNESSES, fit.length))
       witnesses.push(fit[this.#nextWitness++ % fit.length] as Member);
     for (const witness of witnesses)
-      if (witness.probe === undefined && now - witness.probedMs >= SLOW_MIN_MS / 4)
+      if (witness.probe === undefined && now - witness.probedMs >= WITNESS_EVERY_MS)
         this.#probe(witness, [suspect], now);
     return witnesses;
   }

@@ -147,7 +147,7 @@ export class Driver {
     const { self, runtime, placement, transport } = parts;
     this.parts = parts;
     const slow = new SlowMembers({
-      ...{ self, clock: runtime.clock, log: runtime.log },
+      ...{ self, clock: runtime.clock, log: runtime.log, limitMinMs: parts.config.slowMemberMs },
       timers: {
         defer: (event) => runtime.timers.defer(event),
         clear: (timer) => runtime.timers.clear(timer),

@@ -192,6 +192,11 @@ export interface NodeConfig {
    */
   readonly deleteGraceMs?: number;
   /**
+   * The least reply time at which a member is slow. Raise it on busy machines, where short delays are normal.
+   * @default 40
+   */
+  readonly slowMemberMs?: number;
+  /**
    * Bytes that the node sends to other data centres in a second at most; 0: as many as the links take. Lower: room for others on the link. Costs: the other data
    * centres hear of writes later, and requests that they must answer take longer.
    * @default 0
@@ -261,6 +266,7 @@ export const DEFAULTS = Object.freeze({
   gossipIntervalMs: 1000,
   antiEntropyIntervalMs: 60_000,
   deleteGraceMs: 600_000,
+  slowMemberMs: 40,
   linkBytesPerSecond: 0,
 });
 
@@ -375,6 +381,7 @@ function check(config: Required<NodeConfig>): void {
   checkRange('gossip-interval-ms', config.gossipIntervalMs, 10, 60_000);
   checkRange('anti-entropy-interval-ms', config.antiEntropyIntervalMs, 100, 86_400_000);
   checkRange('delete-grace-ms', config.deleteGraceMs, 1000, 30 * 86_400_000);
+  checkRange('slow-member-ms', config.slowMemberMs, 10, 1000);
   if (config.linkBytesPerSecond !== 0) {
     checkRange('link-bytes-per-second', config.linkBytesPerSecond, LINK_BYTES_PER_SECOND_LEAST, 2 ** 40);
   }
