@@ -141,7 +141,7 @@ export const MUTANTS: readonly Mutant[] = [
       },
     ],
     foundBy: ['I8', 'I7', 'I4', 'I13'],
-    seed: 5,
+    seed: 7,
   },
   {
     name: 'leaf-not-in-the-batch',
@@ -361,7 +361,7 @@ export const MUTANTS: readonly Mutant[] = [
       },
     ],
     foundBy: ['I28', 'I29'],
-    seed: 28,
+    seed: 12,
   },
   {
     name: 'counted-twice',
