@@ -2,7 +2,7 @@
 import { spawnSync } from 'node:child_process';
 import { connect, createServer } from 'node:net';
 import { afterAll, beforeAll, beforeEach, expect, onTestFinished, test } from 'vitest';
-import { DevCluster } from './support/dev-cluster.ts';
+import { DevCluster, PATIENT } from './support/dev-cluster.ts';
 import {
   connectTo,
   contentsOf,
@@ -22,7 +22,7 @@ const FROM_DISK = ['--repl-diskless-sync', 'no'];
 let cluster: DevCluster;
 
 beforeAll(async () => {
-  cluster = await DevCluster.start(3, ['--restart-delay', '2s']);
+  cluster = await DevCluster.start(3, ['--restart-delay', '2s', ...PATIENT]);
 });
 beforeEach(() => expect.poll(() => askKvd('FLUSHALL')).toBe('OK'));
 afterAll(() => cluster?.stop());

@@ -4,7 +4,7 @@ import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, describe, expect, onTestFinished, test } from 'vitest';
 import type { Channel } from '../../packages/cli/src/kvctl/transfer/channel.ts';
-import { DevCluster } from './support/dev-cluster.ts';
+import { DevCluster, PATIENT } from './support/dev-cluster.ts';
 import { freeBasePort } from './support/free-ports.ts';
 import {
   connectTo,
@@ -21,7 +21,7 @@ let cluster: DevCluster;
 let kvd: Channel;
 
 beforeAll(async () => {
-  cluster = await DevCluster.start(3);
+  cluster = await DevCluster.start(3, PATIENT);
   kvd = await connectTo(cluster.port);
 });
 beforeEach(() => expect.poll(() => kvd.send(['FLUSHALL'])).toBe('OK'));

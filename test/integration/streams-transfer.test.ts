@@ -3,7 +3,7 @@ import { spawnSync } from 'node:child_process';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import type { Channel } from '../../packages/cli/src/kvctl/transfer/channel.ts';
-import { DevCluster } from './support/dev-cluster.ts';
+import { DevCluster, PATIENT } from './support/dev-cluster.ts';
 import { connectTo, range, scratchDirectory, startRedis } from './support/migration.ts';
 import { fromSources, Program } from './support/program.ts';
 import { redisServerVersion } from './support/redis-server.ts';
@@ -15,7 +15,7 @@ let cluster: DevCluster;
 let kvd: Channel;
 
 beforeAll(async () => {
-  cluster = await DevCluster.start(3);
+  cluster = await DevCluster.start(3, PATIENT);
   kvd = await connectTo(cluster.port);
 });
 afterAll(async () => {

@@ -6,7 +6,7 @@ import { spawnSync } from 'node:child_process';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { DevCluster } from '../support/dev-cluster.ts';
+import { DevCluster, PATIENT } from '../support/dev-cluster.ts';
 import { python } from '../support/python.ts';
 import { RedisServer, redisServerVersion } from '../support/redis-server.ts';
 import { rootDirectory } from '../../tidy/sources.ts';
@@ -47,7 +47,7 @@ describe('on three nodes', () => {
   };
 
   beforeAll(async () => {
-    cluster = await DevCluster.start(3);
+    cluster = await DevCluster.start(3, PATIENT);
   });
   afterAll(() => cluster?.stop());
 

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { freeBasePort } from './free-ports.ts';
 import { fromSources, type Installation, Program, run } from './program.ts';
 
-/** For tests with hot keys and no faults: a busy machine must not make their coordinators change. */
+/** For tests with hot keys and no pauses: a busy machine must not make their coordinators change. */
 export const PATIENT = ['--slow-member-ms', '1000'];
 
 /** `kvd dev` with a data directory of its own, and `kvctl` for it. */
