@@ -9,6 +9,7 @@ test('a default that help shows is the default of the node', () => {
   const node = resolveConfig({ id: 'node-1', dataDirectory: './d', initialMembers: flags.initialMembers });
   expect(shown).toEqual({
     'admin-host': node.adminHost,
+    'slow-member-ms': node.slowMemberMs,
     'tls-clients': node.tlsClients,
     'tls-peers': node.tlsPeers,
     weight: node.weight,

@@ -60,6 +60,7 @@ test('the flags that a node is given are understood by kvd start, and give every
     'unsafe-no-auth': false,
     'max-value-bytes': 8 * 1024 * 1024,
     'script-max-steps': 500_000_000,
+    'slow-member-ms': 40,
     'script-max-memory-bytes': 64 * 1024 * 1024,
     'max-memory-bytes': 512 * 1024 * 1024,
     'gossip-interval-ms': 1000,
