@@ -42,24 +42,6 @@ export const MUTANTS: readonly Mutant[] = [
     seed: 1,
   },
   {
-    name: 'tenure-kept-after-loss',
-    bug: 'B16: a node that has lost the end of its log goes on writing as the same actor',
-    edits: [
-      {
-        file: 'packages/replication/src/tenure.ts',
-        find: '    if (reason !== undefined) this.retire(slot, reason);\n',
-        replace: '',
-      },
-      {
-        file: 'packages/replication/src/tenure.ts',
-        find: '    if (era < this.#era) this.retire(slot, this.#eraReason);\n',
-        replace: '',
-      },
-    ],
-    foundBy: ['I4', 'I13', 'I16'],
-    seed: 16,
-  },
-  {
     name: 'hint-overwrites',
     bug: 'B19: a delivered hint takes the place of what the owner holds, instead of being merged',
     edits: [
@@ -362,24 +344,6 @@ export const MUTANTS: readonly Mutant[] = [
     ],
     foundBy: ['I28', 'I29'],
     seed: 12,
-  },
-  {
-    name: 'counted-twice',
-    bug: 'ONCE: the same of an INCR, run again when the counter remembers it no more, it counts twice',
-    edits: [
-      {
-        file: 'packages/replication/src/repeated.ts',
-        find: "    if (isNamed) return 'new';\n",
-        replace: "    return 'new';\n",
-      },
-      {
-        file: 'packages/node/src/requests/unread-answers.ts',
-        find: 'Math.max(open, this.#since(slot, nowMs))',
-        replace: 'open',
-      },
-    ],
-    foundBy: ['I16'],
-    seed: 59,
   },
   {
     name: 'well-while-being-filled',

@@ -5,6 +5,7 @@ import { ENGINE_MUTANTS, type EngineMutant } from './engine/engine-mutants.ts';
 import { runEngineMutant } from './engine/run-engine-mutant.ts';
 import type { Edit } from './edit.ts';
 import { MUTANTS, type Mutant } from './mutants.ts';
+import { REPLICATION_MUTANTS } from './replication-mutants.ts';
 import { RING_MUTANTS, type TestMutant } from './ring-mutants.ts';
 import { runMutant, runTestMutant } from './run-mutant.ts';
 import { SLOW_MEMBER_MUTANTS } from './slow-member-mutants.ts';
@@ -24,7 +25,13 @@ export interface PlantedBug {
 
 export const CLUSTER_BUGS: readonly PlantedBug[] = [
   ...MUTANTS.map(foundBySeed),
-  ...[...RING_MUTANTS, ...DATACENTER_MUTANTS, ...COLLECTION_MUTANTS, ...SLOW_MEMBER_MUTANTS].map(foundByTest),
+  ...[
+    ...RING_MUTANTS,
+    ...DATACENTER_MUTANTS,
+    ...COLLECTION_MUTANTS,
+    ...SLOW_MEMBER_MUTANTS,
+    ...REPLICATION_MUTANTS,
+  ].map(foundByTest),
 ];
 export const ENGINE_BUGS: readonly PlantedBug[] = ENGINE_MUTANTS.map(foundByCampaign);
 export const PLANTED_BUGS: readonly PlantedBug[] = [...CLUSTER_BUGS, ...ENGINE_BUGS];

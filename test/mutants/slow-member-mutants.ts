@@ -20,7 +20,7 @@ export const SLOW_MEMBER_MUTANTS: readonly TestMutant[] = [
       },
     ],
     test: 'test/simulation/slow-member.test.ts',
-    only: 'requests stay quick while one node of 3 has a slow disk',
+    only: 'every node names a slow member',
   },
   {
     name: 'no-fence',

@@ -1,0 +1,39 @@
+/** Bugs of replication that few seeds meet. Unit tests find them. */
+import type { TestMutant } from './ring-mutants.ts';
+
+export const REPLICATION_MUTANTS: readonly TestMutant[] = [
+  {
+    name: 'tenure-kept-after-loss',
+    bug: 'B16: a node that has lost the end of its log goes on writing as the same actor',
+    edits: [
+      {
+        file: 'packages/replication/src/tenure.ts',
+        find: '    if (reason !== undefined) this.retire(slot, reason);\n',
+        replace: '',
+      },
+      {
+        file: 'packages/replication/src/tenure.ts',
+        find: '    if (era < this.#era) this.retire(slot, this.#eraReason);\n',
+        replace: '',
+      },
+    ],
+    test: 'packages/replication/test/tenure.test.ts',
+  },
+  {
+    name: 'counted-twice',
+    bug: 'ONCE: the same of an INCR, run again when the counter remembers it no more, it counts twice',
+    edits: [
+      {
+        file: 'packages/replication/src/repeated.ts',
+        find: "    if (isNamed) return 'new';\n",
+        replace: "    return 'new';\n",
+      },
+      {
+        file: 'packages/node/src/requests/unread-answers.ts',
+        find: 'Math.max(open, this.#since(slot, nowMs))',
+        replace: 'open',
+      },
+    ],
+    test: 'packages/replication/test/repeated.test.ts',
+  },
+];
