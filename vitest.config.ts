@@ -1,5 +1,5 @@
 /**
- * The tests by project. `npm test` runs all projects but `integration`, within five minutes on two cores. A new test
+ * The tests by project. `npm test` runs all projects but `integration*`, within five minutes on two cores. A new test
  * file belongs to `npm test` unless it is in test/integration or listed in SLOW.
  */
 import { configDefaults, defineConfig, type TestProjectInlineConfiguration } from 'vitest/config';
@@ -87,7 +87,8 @@ export default defineConfig({
       project('unit', ['packages/*/test/**/*.test.ts'], [...MOCKING, ...SLOW], false),
       project('system', ['test/**/*.test.ts'], ['test/integration/**', 'test/deploy/**', ...SLOW], false),
       project('smoke', SMOKE, [], true),
-      project('integration', ['test/integration/**/*.test.ts', ...SLOW], SMOKE, true),
+      project('integration', ['test/integration/**/*.test.ts'], SMOKE, true),
+      project('integration-long', SLOW, [], true),
       { extends: true, test: { name: 'mocking', include: MOCKING } },
     ],
     setupFiles: ['test/quick-buffers.ts', 'test/seeded-properties.ts'],

@@ -41,7 +41,7 @@ const vitest = join(rootDirectory, 'node_modules/vitest/vitest.mjs');
 // Hundreds of processes are started from the same sources: compiled once, they cost half as much.
 const env = { NODE_COMPILE_CACHE: join(directory, 'compiled') };
 // One more worker than cores uses the time in which a test waits for a disk or a process.
-const fast = ['--project=!integration', `--maxWorkers=${availableParallelism() + 1}`];
+const fast = ['--project=!integration*', `--maxWorkers=${availableParallelism() + 1}`];
 const chosen = process.argv.length > 2 ? process.argv.slice(2) : fast;
 const status = run(nodeBinary(), [vitest, 'run', ...reporters, ...chosen], { env });
 const counts = readCounts(reportPath) ?? { slowest: [], passed: 0, failed: 1, skipped: 0 };
