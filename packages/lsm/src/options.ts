@@ -92,7 +92,8 @@ export interface EngineOptions {
    */
   readonly level1SizeBytes?: number;
   /**
-   * Growth of the targets from level to level. Larger: fewer levels, more writing per level.
+   * The most that the targets grow from level to level. Larger: fewer levels, more writing per level. The engine uses a
+   * smaller ratio, down to 4, while four levels can hold the data with it.
    * @default 10
    */
   readonly levelSizeRatio?: number;

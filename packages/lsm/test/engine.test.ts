@@ -537,3 +537,14 @@ describe('on the real disk', () => {
     await again.close();
   });
 });
+
+it('counts partly empty memtables by their bytes before it refuses a batch', async () => {
+  await using engine = await new Machine().open({ memtableSizeBytes: 65_536, sealedMemtablesMax: 3 });
+  let accepted = 0;
+  for (let i = 0; i < 20; i++) {
+    const key = Buffer.from(`key ${i}`);
+    engine.commit(new WriteBatch().put(key, Buffer.alloc(20_000)), 'memory', () => {});
+    if (engine.getSync(key) !== undefined) accepted++;
+  }
+  expect(accepted).toBe(8);
+});

@@ -1,6 +1,6 @@
 /**
  * Which tables to compact next: a pure look at a version. Leveled: level 0 by its number of tables, each deeper level by
- * its size against a target that grows by a constant ratio. The level furthest over its bound goes first; within a level
+ * its size against a target that grows from level to level. The level furthest over its bound goes first; within a level
  * the choice goes round, from where it left off.
  *
  * When no level is over its bound, tables that keep deleted data alive go: those with many deletes, or range deletes
@@ -47,6 +47,14 @@ const OVERLAP_TABLES_MAX = 10;
  * be thousands of tables.
  */
 const SMALLER_PLANS_MAX = 200;
+/** A compaction below level 0 takes further tables while its inputs stay within this many tables' worth. */
+export const COMPACTION_TABLES = 25;
+/** A compaction opens all its inputs at once, and ingestion can put thousands of tables into level 0. */
+const LEVEL0_INPUTS_MAX = 128;
+/** About the ratio between levels that writes least. */
+const RATIO_LEAST = 4;
+/** The ratio rises so that this level could hold all data, because each further level slows reads down. */
+const FITTED_LEVEL = 4;
 
 /** `undefined` when no level is over its bound. `pointers[level]` is where the last compaction of the level ended. */
 export function pickCompaction(
@@ -55,11 +63,59 @@ export function pickCompaction(
   options: PickerOptions,
   quarantine: Quarantine = NOTHING_DAMAGED,
 ): CompactionPlan | undefined {
-  const level = quarantine.isUrgent(version) ? 0 : worstLevel(version, options, quarantine);
+  const fitted = { ...options, levelSizeRatio: fittedRatio(version, options) };
+  const level = quarantine.isUrgent(version) ? 0 : worstLevel(version, fitted, quarantine);
   if (level === undefined) return undefined;
   const movable = quarantine.movable(version, level);
-  const upper = level === 0 ? movable : [nextTable(movable, pointers[level])];
-  return planOf(version, { level, upper, outputLevel: level + 1 }, options, quarantine);
+  const upper = level === 0 ? movable.slice(-LEVEL0_INPUTS_MAX) : [nextTable(movable, pointers[level])];
+  // The quarantine expects a table to go down by exactly one level, and its neighbours may be corrupt.
+  if (level === 0 || quarantine.tables.size > 0)
+    return planOf(version, { level, upper, outputLevel: level + 1 }, options, quarantine);
+  const descent = { level, upper, outputLevel: outputLevelOf(version, level, fitted) };
+  return planOf(version, withNeighbours(version, descent, fitted), options);
+}
+
+/** The ratio between the targets of two levels. It rises with the data, up to `levelSizeRatio`. */
+function fittedRatio(version: Version, { level1SizeBytes, levelSizeRatio }: PickerOptions): number {
+  const needed = (bytesBelow(version, 0) / level1SizeBytes) ** (1 / (FITTED_LEVEL - 1));
+  return Math.min(levelSizeRatio, Math.max(RATIO_LEAST, needed));
+}
+
+/**
+ * Skips empty levels if all data below them would fit into the first. Ingested tables lie deeper than their size
+ * requires: newer values would otherwise gather above them, and never replace the old ones.
+ */
+function outputLevelOf(version: Version, level: number, options: PickerOptions): number {
+  const occupied = version.levels.findIndex((tables, other) => other > level && tables.length > 0);
+  return occupied !== -1 && bytesBelow(version, level) <= levelTargetBytes(level + 1, options) ? occupied : level + 1;
+}
+
+/**
+ * Adds the following tables of the level while it stays over its target. Two neighbours usually share a table of the
+ * output level, which separate compactions would write twice.
+ */
+function withNeighbours(version: Version, descent: Descent, options: PickerOptions): Descent {
+  const { level, outputLevel } = descent;
+  const lowerOf = (tables: readonly TableMeta[]): TableMeta[] => {
+    const { smallest, largest } = rangeOf(tables);
+    return version.overlapping(outputLevel, smallest, largest);
+  };
+  const tables = version.level(level);
+  const excessBytes = sizeOf(tables) - levelTargetBytes(level, options);
+  let { upper } = descent;
+  const from = tables.indexOf(upper[0] as TableMeta) + 1;
+  for (const next of tables.slice(from, from + COMPACTION_TABLES)) {
+    const shared = lowerOf(upper).at(-1);
+    if (sizeOf(upper) > excessBytes || shared === undefined || shared !== lowerOf([next])[0]) break;
+    const wider = [...upper, next];
+    if (sizeOf(wider) + sizeOf(lowerOf(wider)) > COMPACTION_TABLES * options.tableSizeBytes) break;
+    upper = wider;
+  }
+  return { ...descent, upper };
+}
+
+function bytesBelow(version: Version, level: number): number {
+  return version.levels.slice(level + 1).reduce((sum, tables) => sum + sizeOf(tables), 0);
 }
 
 /**
@@ -95,7 +151,8 @@ export function levelTargetBytes(level: number, options: PickerOptions): number 
 
 /**
  * Bytes that stand above the targets of their levels, level 0 above its trigger included. What damage keeps where it is
- * does not count: no compaction could bring it down.
+ * does not count: no compaction could bring it down. The targets are those of the full `levelSizeRatio`, so that writes
+ * are not delayed when the fitted ratio falls.
  */
 export function compactionDebtBytes(
   version: Version,

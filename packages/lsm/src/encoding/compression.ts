@@ -32,6 +32,8 @@ export const CODEC_ZSTD = 2;
 
 /** A block must shrink by an eighth, or decoding it at each read costs more than the bytes are worth. */
 const SAVING_SHIFT = 3;
+/** After this many blocks in a row that did not shrink, only one in this many is tried. */
+const SAMPLE_BLOCKS = 16;
 /**
  * The densest element of snappy makes 64 bytes of 3, so no honest block claims more than this many bytes per stored
  * byte: the bound on what a damaged length can make us allocate.
@@ -58,6 +60,25 @@ export function compress(codec: CodecName, bytes: Buffer): Compressed | undefine
   const compressed = compressedBy(codec, bytes);
   if (compressed === undefined) return undefined;
   return compressed.bytes.length <= bytes.length - (bytes.length >>> SAVING_SHIFT) ? compressed : undefined;
+}
+
+/** Compresses the data blocks of one table. While they do not shrink, it tries only a sample of them. */
+export class BlockCompressor {
+  readonly #codec: CodecName;
+  /** Blocks since the last one that shrank. */
+  #misses = 0;
+
+  constructor(codec: CodecName) {
+    this.#codec = codec;
+  }
+
+  /** As `compress`. */
+  compress(bytes: Buffer): Compressed | undefined {
+    const isTried = this.#misses < SAMPLE_BLOCKS || this.#misses % SAMPLE_BLOCKS === 0;
+    const compressed = isTried ? compress(this.#codec, bytes) : undefined;
+    this.#misses = compressed === undefined ? this.#misses + 1 : 0;
+    return compressed;
+  }
 }
 
 function compressedBy(codec: CodecName, bytes: Buffer): Compressed | undefined {

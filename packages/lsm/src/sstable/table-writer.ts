@@ -5,7 +5,7 @@
 import { Buffer } from 'node:buffer';
 import { crc32 } from '../encoding/checksum.ts';
 import type { TableSalt } from '../compaction/job.ts';
-import { CODEC_NONE, compress } from '../encoding/compression.ts';
+import { BlockCompressor, CODEC_NONE, compress, type Compressed } from '../encoding/compression.ts';
 import { copyBytes } from '../encoding/copy-bytes.ts';
 import { LsmError } from '../errors.ts';
 import type { File } from '../file-system/file-system.ts';
@@ -75,6 +75,7 @@ export class TableWriter {
   readonly #options: TableWriterOptions;
   readonly #output: Output;
   readonly #block = new BlockBuilder(DATA_RESTART_INTERVAL);
+  readonly #compressor: BlockCompressor;
   readonly #index: IndexBuilder;
   readonly #filter: FilterBuilder;
   readonly #totals = { entries: 0, deletes: 0, merges: 0, blocks: 0, keyBytes: 0, valueBytes: 0 };
@@ -92,6 +93,7 @@ export class TableWriter {
   constructor(file: File, options: TableWriterOptions) {
     this.#options = options;
     this.#output = new Output(file, options);
+    this.#compressor = new BlockCompressor(options.codec);
     this.#index = new IndexBuilder(options.indexBlockSizeBytes ?? INDEX_BLOCK_BYTES);
     this.#filter = new FilterBuilder(options.bloomBitsPerKey);
   }
@@ -138,11 +140,11 @@ export class TableWriter {
     const bounds = tableBounds(ends, this.#fragments);
     if (bounds === undefined) throw new RangeError('a table needs at least one entry');
     const filterBlock = this.#filter.finish();
-    const filter = filterBlock === undefined ? NO_BLOCK : this.#output.writeBlock(filterBlock, 'none');
+    const filter = filterBlock === undefined ? NO_BLOCK : this.#output.writeBlock(filterBlock);
     const hasRangeDeletes = this.#fragments.length > 0;
     const rangeDeletes = hasRangeDeletes ? this.#writeRangeDeletes() : undefined;
     const bag = properties.encodeProperties(this.#properties(bounds, rangeDeletes));
-    const propertiesHandle = this.#output.writeBlock(bag, 'none');
+    const propertiesHandle = this.#output.writeBlock(bag);
     const { index, indexLevels } = ends === undefined ? NO_INDEX : this.#writeIndex();
     const { salt } = this.#options;
     const footer = { salt, index, filter, properties: propertiesHandle, indexLevels, hasRangeDeletes };
@@ -160,7 +162,11 @@ export class TableWriter {
   }
 
   #writeRangeDeletes(): BlockHandle {
-    return this.#output.writeBlock(encodeRangeDeletes(this.#fragments), this.#options.codec);
+    return this.#writeCompressed(encodeRangeDeletes(this.#fragments));
+  }
+
+  #writeCompressed(bytes: Buffer): BlockHandle {
+    return this.#output.writeBlock(bytes, compress(this.#options.codec, bytes));
   }
 
   #checkOrder(key: Buffer): void {
@@ -194,16 +200,18 @@ export class TableWriter {
   }
 
   #finishBlock(isLone = false): void {
-    this.#unindexed = { ...this.#output.writeBlock(this.#block.finish(), this.#options.codec), isLone };
+    const bytes = this.#block.finish();
+    const { offset, length } = this.#output.writeBlock(bytes, this.#compressor.compress(bytes));
+    this.#unindexed = { offset, length, isLone };
     this.#block.reset();
     this.#totals.blocks++;
   }
 
   #writeIndex(): { index: BlockHandle; indexLevels: 1 | 2 } {
     const partitions = this.#index.finish();
-    const handles = partitions.map(({ bytes }) => this.#output.writeBlock(bytes, this.#options.codec));
+    const handles = partitions.map(({ bytes }) => this.#writeCompressed(bytes));
     if (handles.length === 1) return { index: handles[0] as BlockHandle, indexLevels: 1 };
-    return { index: this.#output.writeBlock(buildTopIndex(partitions, handles), this.#options.codec), indexLevels: 2 };
+    return { index: this.#writeCompressed(buildTopIndex(partitions, handles)), indexLevels: 2 };
   }
 
   #properties({ smallest, largest }: KeyBounds, rangeDeletes: BlockHandle | undefined): properties.PropertyBag {
@@ -266,8 +274,7 @@ class Output {
     return this.#checksum;
   }
 
-  writeBlock(bytes: Buffer, codec: CodecName): BlockHandle {
-    const compressed = compress(codec, bytes);
+  writeBlock(bytes: Buffer, compressed?: Compressed): BlockHandle {
     const stored = compressed?.bytes ?? bytes;
     const framed = this.#roomFor(stored.length + BLOCK_TRAILER_BYTES);
     framed.set(stored);

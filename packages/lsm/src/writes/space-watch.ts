@@ -9,6 +9,7 @@
  * log writes less than that between two looks. On a small disk a memtable is flushed before it is full, while there is still
  * room for its table.
  */
+import { COMPACTION_TABLES } from '../compaction/picker.ts';
 import type { EngineLog } from '../engine-log.ts';
 import { LsmError } from '../errors.ts';
 import type { EventHub } from '../event-hub.ts';
@@ -20,8 +21,6 @@ import type { WriteBatch } from './write-batch.ts';
 const LOOK_MS = 1000;
 /** At most this share of the disk is kept free, however much a compaction may need. */
 const DISK_SHARE = 10;
-/** Output of a compaction of one table with all that it overlaps, in tables. */
-const COMPACTION_TABLES = 25;
 const LOOK_BYTES_MAX = 8 * 1024 * 1024;
 /** Deletes leave this share of the reserve free, their flush included; compactions leave twice as much. */
 const KEPT_SHARE = 4;

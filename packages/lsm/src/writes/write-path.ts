@@ -140,7 +140,10 @@ export class WritePath {
     const { isEmpty } = active;
     if (fits && !(isLarge && !isEmpty)) return undefined;
     if (isEmpty) return this.#guard(() => tree.enlargeEmpty(bytes + EMPTY_ARENA_BYTES));
-    if (tree.sealed.length >= options.sealedMemtablesMax + overdraft)
+    // Large batches seal memtables that are partly empty. Their unused space does not count against the bound.
+    const unusedBytes = tree.sealed.reduce((sum, { memtable }) => sum + memtable.bytesFree, 0);
+    const waiting = tree.sealed.length - Math.trunc(unusedBytes / options.memtableSizeBytes);
+    if (waiting >= options.sealedMemtablesMax + overdraft)
       return new LsmError('LSM_BUSY', 'too many memtables wait for their flush; try again later');
     return this.#rotate(bytes + EMPTY_ARENA_BYTES);
   }

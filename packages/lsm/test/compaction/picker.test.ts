@@ -84,6 +84,43 @@ describe('the compaction picker', () => {
     expect(pickCompaction(version, NO_POINTERS, OPTIONS)?.level).toBe(1);
   });
 
+  it('lets the ratio between levels rise with the data, from 4 to levelSizeRatio', () => {
+    const isDue = (level2Bytes: number, level6Bytes: number): boolean => {
+      const version = versionOf({ 2: [table(2, 'a', 'z', level2Bytes)], 6: [table(1, 'a', 'z', level6Bytes)] });
+      return pickCompaction(version, NO_POINTERS, OPTIONS) !== undefined;
+    };
+    expect([isDue(3900, 1), isDue(4100, 1)]).toEqual([false, true]);
+    expect([isDue(5900, 210_000), isDue(6100, 210_000)]).toEqual([false, true]);
+    expect([isDue(9900, 1e9), isDue(10_100, 1e9)]).toEqual([false, true]);
+  });
+
+  it('takes neighbours that share a lower table, while the level is over its target and the job is small', () => {
+    const version = versionOf({
+      1: [table(5, 'a', 'c'), table(6, 'd', 'f'), table(7, 'g', 'i'), table(8, 'x', 'z')],
+      2: [table(1, 'a', 'h', 10), table(2, 'm', 'n', 10), table(3, 'x', 'z', 10)],
+    });
+    const runs = (more: Partial<typeof OPTIONS>) =>
+      pickCompaction(version, NO_POINTERS, { ...OPTIONS, ...more })?.runs.map(numbers);
+    expect(runs({})).toEqual([[5, 6], [1]]);
+    expect(runs({ level1SizeBytes: 100 })).toEqual([[5, 6, 7], [1]]);
+    expect(runs({ tableSizeBytes: 20 })).toEqual([[5], [1]]);
+  });
+
+  it('merges across empty levels into ingested tables, unless those need a level in between', () => {
+    const pick = (ingestedBytes: number) => {
+      const version = versionOf({ 1: [table(2, 'a', 'z', 2000)], 6: [table(1, 'a', 'z', ingestedBytes)] });
+      return pickCompaction(version, NO_POINTERS, OPTIONS);
+    };
+    expect(pick(3000)).toMatchObject({ outputLevel: 6, isMove: false, bottommost: true });
+    expect(pick(30_000)).toMatchObject({ outputLevel: 2, isMove: true, bottommost: false });
+  });
+
+  it('takes only the oldest of very many tables in level 0', () => {
+    const tables = Array.from({ length: 1000 }, (_, i) => table(i + 1, `k${i}`, `k${i}`));
+    const plan = pickCompaction(versionOf({ 0: tables }), NO_POINTERS, OPTIONS);
+    expect(numbers(plan?.upper ?? [])).toEqual(numbers(tables.slice(0, 128)).reverse());
+  });
+
   it('takes only what there is room for: the oldest tables of level 0, or one of level 1 (the same plan failed for ever)', () => {
     const version = versionOf({
       0: [table(7, 'a', 'z'), table(8, 'a', 'z'), table(9, 'a', 'z')],

@@ -1,10 +1,20 @@
 import { compressSync } from 'snappy';
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { CODEC_SNAPPY, CODEC_ZSTD, compress, uncompress } from '../../src/encoding/compression.ts';
+import { BlockCompressor, CODEC_SNAPPY, CODEC_ZSTD, compress, uncompress } from '../../src/encoding/compression.ts';
 import { LsmError } from '../../src/errors.ts';
 
 const corrupt = expect.objectContaining({ code: 'LSM_CORRUPTION' });
+
+test('after many blocks that do not shrink only a sample is tried, until one shrinks', () => {
+  const [noise, zeros] = [Buffer.from(Array.from({ length: 256 }, (_, i) => i)), Buffer.alloc(256)];
+  const skippedAfter = (misses: number): number => {
+    const compressor = new BlockCompressor('snappy');
+    for (let i = 0; i < misses; i++) compressor.compress(noise);
+    return Array.from({ length: 100 }, () => compressor.compress(zeros)).filter((block) => !block).length;
+  };
+  expect([15, 17, 1000].map(skippedAfter)).toEqual([0, 15, 8]);
+});
 
 describe('snappy', () => {
   test('compressible bytes come back', () => {
