@@ -129,6 +129,7 @@ export class Cluster {
       data: join(this.#directory, name),
       'initial-members': NAMES.map((each, i) => `${each}=${isProxied ? 'localhost' : HOST}:${port + i}`).join(','),
       'admin-port': 0,
+      'max-memory-bytes': 2 ** 29,
       'log-level': 'info',
     };
     const slowSyncs = {

@@ -228,7 +228,7 @@ export const nodeSettings = z.strictObject({
   'log-level': logLevel.default('info'),
   ...sharedSettings,
   'max-memory-bytes': sharedSettings['max-memory-bytes'].describe(
-    `${maxMemoryBytes.description}; in a container, the default is 80 % of its limit`,
+    `${maxMemoryBytes.description}; the default grows with the memory of the machine or container`,
   ),
 });
 export type NodeSettings = z.infer<typeof nodeSettings>;

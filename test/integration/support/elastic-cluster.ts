@@ -130,7 +130,7 @@ export class ElasticCluster {
   #spawn(number: number): Program {
     const own = ['--id', nameOf(number), '--port', `${this.portOf(number)}`, '--data', this.folderOf(number)];
     const cluster = this.#clusterFlags.get(number) ?? [];
-    const flags = ['--supervised', '--log-level', 'warn', '--admin-port', '0'];
+    const flags = ['--supervised', '--log-level', 'warn', '--admin-port', '0', '--max-memory-bytes', `${2 ** 29}`];
     const program = new Program([...this.installation.kvd, 'start', ...own, ...cluster, ...flags, ...this.flags]);
     this.#programs.set(number, program);
     return program;

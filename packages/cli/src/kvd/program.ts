@@ -7,7 +7,7 @@ import type { Terminal } from '../terminal.ts';
 import { packageVersion } from '../version.ts';
 import { addCertsCommand } from './certs.ts';
 import { recordedClusterState } from './cluster-state-file.ts';
-import { containerMemoryBytes } from './container-memory.ts';
+import { defaultMemoryBytes } from './default-memory.ts';
 import { addDatabaseCommands } from './db/program.ts';
 import { beginWithHeapFlags } from './heap-limit.ts';
 
@@ -24,7 +24,7 @@ export function createKvdProgram(terminal: Terminal, environment: NodeJS.Process
     .action(async () => {
       const files = new InputFiles(environment);
       const settings = settingsOf(start, nodeSettings, environment, files, {
-        'max-memory-bytes': ({ cores }) => containerMemoryBytes(cores as number),
+        'max-memory-bytes': ({ cores }) => defaultMemoryBytes(cores as number),
         'cluster-state': (earlier) => recordedClusterState(earlier['cluster-state-file'] as string | undefined),
       });
       const supervised = start.opts()['supervised'] === true;

@@ -75,12 +75,15 @@ export async function openDirectory<Loaded>(node: NodeContext, opening: Opening<
 
 async function openEngine(node: NodeContext, openTablesMax: number): Promise<Engine> {
   const { running, runtime, config } = node;
+  const { memtableSizeBytes, sealedMemtablesMax, ...caches } = memoryShares(config.maxMemoryBytes).engine;
   running.engine = await openNodeEngine(
     { fileSystem: runtime.fileSystem, path: config.dataDirectory },
     {
       mergeOperatorName: MERGE_OPERATOR,
       level0CompactionTables: LEVEL_0_TABLES,
-      ...memoryShares(config.maxMemoryBytes).engine,
+      ...caches,
+      // So few memtables are enough only at this size.
+      ...(config.engine.memtableSizeBytes === undefined && { memtableSizeBytes, sealedMemtablesMax }),
       ...config.engine,
       openTablesMax,
     },

@@ -9,10 +9,16 @@ export const MAX_MEMORY_BYTES = 512 * MEBIBYTE;
 /** With less memory, the heap would be too small for the state of a busy node. */
 export const MAX_MEMORY_BYTES_LEAST = 384 * MEBIBYTE;
 
-/** Shares, in 128ths. The engine keeps seventeen memtables at most, and nine for long. */
+/** Shares, in 128ths. */
 const HEAP = 40;
 const THREAD_HEAP = 12;
-const MEMTABLE = 1;
+/**
+ * Few large memtables cause less compaction than many small ones. The engine fills five at most, and three for long.
+ * Their share is of the memory beyond `MEMTABLE_FROM_BYTES`, because the program itself takes much of a small budget.
+ */
+const MEMTABLE = 8;
+const MEMTABLE_FROM_BYTES = 256 * MEBIBYTE;
+const SEALED_MEMTABLES = 2;
 /** Larger memtables save little work, and each flush and compaction takes longer. */
 const MEMTABLE_BYTES_MAX = 64 * MEBIBYTE;
 const BLOCK_CACHE = 8;
@@ -64,12 +70,15 @@ export interface MemoryShares {
   /** The most records that are written as one. Until the write, all are in the heap of their coordinator. */
   readonly changesMax: number;
   readonly engine: Required<
-    Pick<EngineOptions, 'memtableSizeBytes' | 'blockCacheSizeBytes' | 'openTablesMax' | 'openTablesSizeBytes'>
+    Pick<
+      EngineOptions,
+      'memtableSizeBytes' | 'sealedMemtablesMax' | 'blockCacheSizeBytes' | 'openTablesMax' | 'openTablesSizeBytes'
+    >
   >;
 }
 
 export function memoryShares(maxMemoryBytes: number): MemoryShares {
-  const share = (parts: number) => Math.floor((maxMemoryBytes / 128) * parts);
+  const share = (parts: number, ofBytes = maxMemoryBytes) => Math.floor((ofBytes / 128) * parts);
   return {
     heapBytes: share(HEAP),
     threadHeapBytes: share(THREAD_HEAP),
@@ -80,7 +89,8 @@ export function memoryShares(maxMemoryBytes: number): MemoryShares {
     awaitingBytes: share(AWAITING),
     changesMax: Math.min(CHANGES_MAX, Math.floor(share(HEAP) / CHANGE_BYTES)),
     engine: {
-      memtableSizeBytes: Math.min(MEMTABLE_BYTES_MAX, share(MEMTABLE)),
+      memtableSizeBytes: Math.min(MEMTABLE_BYTES_MAX, share(MEMTABLE, maxMemoryBytes - MEMTABLE_FROM_BYTES)),
+      sealedMemtablesMax: SEALED_MEMTABLES,
       blockCacheSizeBytes: share(BLOCK_CACHE),
       openTablesMax: Math.min(OPEN_TABLES_MAX, Math.floor(share(OPEN_TABLES) / OPEN_TABLE_BYTES_LEAST)),
       openTablesSizeBytes: share(OPEN_TABLES),
