@@ -18,6 +18,7 @@ const BENCHMARKS: Readonly<Record<string, string>> = {
   pauses: 'the longest turns of the event loop',
   'large-collections': 'writes and reads of a million elements',
   'large-slot': 'peak memory with a large single-slot database',
+  'big-data': 'speed and bytes written as the data grows, and one node beside Kvrocks',
   rebuild: 'rebuilding a node that has lost its disk',
   elastic: 'nodes that join and leave under load',
   autoscale: 'the autoscaler under a load peak',

@@ -46,6 +46,8 @@ export interface Service {
   readonly hasEnded: () => boolean;
   /** Microseconds of processor time that it and all its children have taken, by /proc; NaN where there is none. */
   readonly processorUs: () => number;
+  /** Its process and all that descend from it. */
+  readonly pids: () => number[];
   signal(name: NodeJS.Signals): void;
   /** Asks it to stop, ends it when it does not. */
   stop(): Promise<void>;
@@ -69,7 +71,7 @@ export function serve(program: string, args: readonly string[], environment?: Ru
     await ended;
     clearTimeout(timer);
   };
-  const processorUs = () => processorUsOf(child.pid ?? 0);
+  const processorUs = () => familyOf(child.pid ?? 0).reduce((sum, { us }) => sum + us, 0);
   const hasPrinted = (text: string) => output.stdout().includes(text);
   return {
     output: () => lastLines(output.all()),
@@ -77,6 +79,7 @@ export function serve(program: string, args: readonly string[], environment?: Ru
     hasPrinted,
     hasEnded: () => isEnded,
     processorUs,
+    pids: () => familyOf(child.pid ?? 0).map(({ pid }) => pid),
     signal: (name) => void child.kill(name),
     stop,
   };
@@ -85,8 +88,13 @@ export function serve(program: string, args: readonly string[], environment?: Ru
 /** /proc counts in ticks of a hundredth of a second on every Linux that Node.js runs on. */
 const TICK_US = 10_000;
 
-/** Of a process and all that descend from it: user and system time, all threads. */
-function processorUsOf(root: number): number {
+interface ProcessTime {
+  readonly pid: number;
+  readonly us: number;
+}
+
+/** A process and all that descend from it, each with the user and system time of all its threads. */
+function familyOf(root: number): ProcessTime[] {
   const children = new Map<number, number[]>();
   const ticks = new Map<number, number>();
   for (const name of processNames()) {
@@ -101,9 +109,11 @@ function processorUsOf(root: number): number {
       // It has ended meanwhile.
     }
   }
-  const sumOf = (pid: number): number =>
-    (children.get(pid) ?? []).reduce((sum, child) => sum + sumOf(child), ticks.get(pid) ?? Number.NaN);
-  return sumOf(root) * TICK_US;
+  const from = (pid: number): ProcessTime[] => [
+    { pid, us: (ticks.get(pid) ?? Number.NaN) * TICK_US },
+    ...(children.get(pid) ?? []).flatMap(from),
+  ];
+  return from(root);
 }
 
 function processNames(): readonly string[] {

@@ -107,18 +107,22 @@ export const REDIS: System = {
   },
 };
 
-export const KVROCKS: System = {
-  name: 'Kvrocks',
-  program: 'kvrocks',
-  missing: () => (isInstalled('kvrocks') ? undefined : 'it needs kvrocks (conda-forge: kvrocks)'),
-  serve: (port, dir) => [serve('kvrocks', flags({ port, bind: HOST, dir, 'rocksdb.write_options.sync': 'yes' }))],
-  async prepare({ port, services }, load) {
-    await whenReady(services[0], [port]);
-    const setting = await ask(port, 'CONFIG', 'GET', 'rocksdb.write_options.sync');
-    if (!setting.trim().endsWith('yes')) throw new Error(`Kvrocks does not sync its writes: ${setting}`);
-    return prefilled(port, load);
-  },
-};
+export function kvrocks(more: Readonly<Record<string, number>> = {}): System {
+  return {
+    name: 'Kvrocks',
+    program: 'kvrocks',
+    missing: () => (isInstalled('kvrocks') ? undefined : 'it needs kvrocks (conda-forge: kvrocks)'),
+    serve: (port, dir) => [
+      serve('kvrocks', flags({ port, bind: HOST, dir, 'rocksdb.write_options.sync': 'yes', ...more })),
+    ],
+    async prepare({ port, services }, load) {
+      await whenReady(services[0], [port]);
+      const setting = await ask(port, 'CONFIG', 'GET', 'rocksdb.write_options.sync');
+      if (!setting.trim().endsWith('yes')) throw new Error(`Kvrocks does not sync its writes: ${setting}`);
+      return prefilled(port, load);
+    },
+  };
+}
 
 export const ETCD: System = {
   name: 'etcd, 3 members',

@@ -14,7 +14,7 @@ import { median } from '../shared/results.ts';
 import { freePort, isInstalled } from '../shared/server-subjects.ts';
 import { type Figures, type Load, respLoad } from '../shared/load.ts';
 import { type Cost, draw, type Results, type Throughput, tables } from './report.ts';
-import { ETCD, kvd, KVROCKS, type Place, PORTS, REDIS, type System, VALKEY } from '../shared/systems.ts';
+import { ETCD, kvd, kvrocks, type Place, PORTS, REDIS, type System, VALKEY } from '../shared/systems.ts';
 import { writeDocs } from './write-docs.ts';
 
 const HELP = `npm run bench -- throughput [flags]
@@ -36,7 +36,7 @@ Then compares the CPU time of kvd's commands. A system that is not on the PATH i
 /** Each kvd cluster, followed by the systems that it is compared with. */
 const COMPARISONS: readonly (readonly [System, ...System[]])[] = [
   [kvd(3), VALKEY, ETCD],
-  [kvd(1), KVROCKS, REDIS],
+  [kvd(1), kvrocks(), REDIS],
 ];
 
 /** redis-benchmark's own tests, which use one collection each. RPOP takes what LPUSH has added. */
