@@ -43,6 +43,7 @@ const HELP = `npm run sim -- [flags]
   --drills A,B         what an operator does at the end: restore, new-disks (drawn)
   --replace-disks      at the end of each seed an operator replaces disks, one after the other
   --forget-deletes     deletes are forgotten while the faults go on, as in some of the seeds
+  --cold-reads         reads miss the caches, and wait for the disk off the main thread
   --same-members       nobody joins or leaves
   --datacenters N      the nodes are in so many data centres, 40 ms apart
   --consistent         the clients use a consistent database, which must be strictly serializable
@@ -68,6 +69,7 @@ const world = {
   ...(values.drills === undefined ? {} : { drills: names('drills', Object.keys(DRILLS)) }),
   ...(values['replace-disks'] ? { replacesDisks: true } : {}),
   ...(values['forget-deletes'] ? { forgetsDeletes: true } : {}),
+  ...(values['cold-reads'] ? { coldReads: true } : {}),
   ...(values.consistent ? { consistent: true } : {}),
   ...(values['same-members'] ? { changesRing: false } : {}),
   ...(values.datacenters === undefined ? {} : { datacenters: whole('datacenters', 1, 4) }),
@@ -148,9 +150,17 @@ function take(totals: Totals, { report, againHash }: SeedResult): void {
 }
 
 function replayArguments(seed: number): string {
-  const { changesRing = true, replacesDisks = false, forgetsDeletes = false, consistent = false, ...named } = world;
+  const {
+    changesRing = true,
+    replacesDisks = false,
+    forgetsDeletes = false,
+    consistent = false,
+    coldReads,
+    ...named
+  } = world;
   const flags = Object.entries(named).map(([name, value]) => `--${name} ${value}`);
   if (!changesRing) flags.push('--same-members');
+  if (coldReads) flags.push('--cold-reads');
   if (consistent) flags.push('--consistent');
   if (replacesDisks) flags.push('--replace-disks');
   if (forgetsDeletes) flags.push('--forget-deletes');
@@ -235,6 +245,7 @@ function readFlags() {
         drills: { type: 'string' },
         'replace-disks': { type: 'boolean', default: false },
         'forget-deletes': { type: 'boolean', default: false },
+        'cold-reads': { type: 'boolean', default: false },
         'same-members': { type: 'boolean', default: false },
         datacenters: { type: 'string' },
         consistent: { type: 'boolean', default: false },

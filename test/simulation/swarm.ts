@@ -56,6 +56,8 @@ export interface Settings {
   readonly distanceMs?: number;
   /** Database 1 is consistent, and the clients use it instead of `workloads`. */
   readonly consistent?: boolean;
+  /** Reads miss the caches, and wait for the disk off the main thread. */
+  readonly coldReads?: boolean;
 }
 
 export interface SettingsOverrides {
@@ -74,6 +76,8 @@ export interface SettingsOverrides {
   /** The nodes are in so many data centres, 40 ms apart. */
   readonly datacenters?: number;
   readonly consistent?: boolean;
+  /** Reads miss the caches, and wait for the disk off the main thread. */
+  readonly coldReads?: boolean;
 }
 
 /** One of a knob's extremes is taken with this probability. */
@@ -100,6 +104,14 @@ const ENGINE_KNOBS: readonly (readonly [keyof EngineKnobs, readonly (number | st
 ];
 
 export function drawSettings(random: RandomStream, overrides: SettingsOverrides = {}): Settings {
+  if (overrides.coldReads) {
+    const warm = drawSettings(random, { ...overrides, coldReads: false });
+    return {
+      ...warm,
+      coldReads: true,
+      engine: { ...warm.engine, memtableSizeBytes: 16_384, blockCacheSizeBytes: 8192 },
+    };
+  }
   if (overrides.consistent) return drawConsistent(random, overrides);
   const nodes = overrides.nodes ?? random.pick([1, 2, 3, 3, 3, 4, 5, 5, 5, 5, 6, 7, 9]);
   const n = Math.min(nodes, random.pick([1, 2, 3, 3, 3, 3, 4, 5]));

@@ -7,6 +7,8 @@ import type { EngineLog } from './engine-log.ts';
 import { Rewrites } from './compaction/rewrites.ts';
 import { EventHub } from './event-hub.ts';
 import { LeakWatch } from './reads/leak-watch.ts';
+import { Prefetcher } from './reads/prefetcher.ts';
+import { ReadLatency } from './reads/read-latency.ts';
 import { RowCache } from './cache/row-cache.ts';
 import { hasRoomToOpen, SpaceWatch } from './writes/space-watch.ts';
 import { LsmError } from './errors.ts';
@@ -59,6 +61,8 @@ export interface EngineParts {
   readonly tables: TableCache;
   readonly blocks: BlockCache;
   readonly counters: ReadCounters;
+  readonly latency: ReadLatency;
+  readonly prefetcher: Prefetcher;
   readonly tree: Tree;
   readonly logs: Logs;
   readonly stall: WriteStall;
@@ -146,7 +150,8 @@ async function openLocked(locked: Locked): Promise<EngineParts> {
   const counters = createReadCounters();
   const rewrites = new Rewrites();
   const onFilterDamaged = (number: number) => rewrites.add(number);
-  const cache = { fileSystem, directory, counters, blockCache: blocks, onFilterDamaged };
+  const latency = new ReadLatency(dependencies.timers);
+  const cache = { fileSystem, directory, counters, latency, blockCache: blocks, onFilterDamaged };
   const openTablesMax = Math.min(options.openTablesMax, openTableShares(fileSystem).cache);
   const tables = new TableCache(cache, openTablesMax, options.openTablesSizeBytes);
   const open: OpenTableOf = (table) => tables.get(table);
@@ -156,7 +161,8 @@ async function openLocked(locked: Locked): Promise<EngineParts> {
     new SnapshotList(),
   ];
   health.onFailure((error) => events.emit({ type: 'error', error }));
-  const kept = { blocks, tables, counters, open, rewrites, health, events, snapshots };
+  const prefetcher = new Prefetcher(tables, openTablesMax);
+  const kept = { blocks, tables, counters, latency, prefetcher, open, rewrites, health, events, snapshots };
   const base = { ...locked, ...kept, fileNumberMin: 1 };
   try {
     return await openOnce(base).catch((error) => openFull(base, error));
@@ -179,6 +185,8 @@ interface Base extends Locked {
   readonly blocks: BlockCache;
   readonly tables: TableCache;
   readonly counters: ReadCounters;
+  readonly latency: ReadLatency;
+  readonly prefetcher: Prefetcher;
   readonly open: OpenTableOf;
   readonly rewrites: Rewrites;
   readonly health: Health;

@@ -45,6 +45,7 @@ import {
 import { called, problemOf, releaseAll } from './promises.ts';
 import type { RecoveryReport } from './recovery/recovery.ts';
 import type { Snapshot } from './reads/snapshot.ts';
+import type { TreeView } from './reads/tree.ts';
 import { WorkerRunner } from './task-runner/worker-runner.ts';
 import { WriteBatch } from './writes/write-batch.ts';
 
@@ -139,11 +140,61 @@ export class Engine implements AsyncDisposable {
     this.#parts.health.onFailure(listener);
   }
 
-  /** The value of `key`, `undefined` when absent. Rejects with LSM_CLOSED, LSM_IO, LSM_CORRUPTION. */
+  /** True while reads miss the page cache so often that they are better done off the main thread. */
+  get isDiskSlow(): boolean {
+    return this.#parts.latency.isSlow && this.#parts.health.status !== 'closed';
+  }
+
+  /**
+   * Calls `done` when `getSync` of these keys is unlikely to wait for the disk: within this call, unless `isDiskSlow` and
+   * a block is not cached. It leaves read errors to `getSync`. `done` must not throw.
+   */
+  prefetch(keys: readonly Data[], done: () => void): void {
+    if (!Array.isArray(keys)) throw new TypeError('keys must be a list');
+    if (typeof done !== 'function') throw new TypeError('done must be a function');
+    const { prefetcher, tree } = this.#parts;
+    const userKeys = keys.map(keyBytesOf);
+    if (this.isDiskSlow) prefetcher.prefetch(tree, tree.lastSequence, userKeys, () => done());
+    else done();
+  }
+
+  /**
+   * The value of `key` at the time of the call, `undefined` when absent. While `isDiskSlow`, it waits for the disk off the
+   * main thread. Rejects with LSM_CLOSED, LSM_IO, LSM_CORRUPTION.
+   */
   get(key: Data, options: ReadOptions & TextOptions): Promise<string | undefined>;
   get(key: Data, options?: ReadOptions): Promise<Buffer | undefined>;
   async get(key: Data, options?: ReadOptions): Promise<Buffer | string | undefined> {
-    return this.getSync(key, options);
+    return this.isDiskSlow ? (await this.#getFromDisk([key], options))[0] : this.getSync(key, options);
+  }
+
+  #getFromDisk(keys: readonly Data[], options: ReadOptions | undefined): Promise<(Buffer | string | undefined)[]> {
+    checkCallOptions('read', options);
+    const { reads } = this.#parts;
+    const isText = wantsText(options ?? null);
+    return this.#readFromDisk(keys, options?.snapshot, (key, view) => {
+      const value = reads.get(key, view.sequence, view);
+      return isText ? value?.toString() : value;
+    });
+  }
+
+  /** The caller may change its keys, release its snapshot or close the engine before the result is there. */
+  #readFromDisk<T>(
+    keys: readonly Data[],
+    snapshot: Snapshot | undefined,
+    read: (key: Buffer, view: TreeView) => T,
+  ): Promise<T[]> {
+    const { prefetcher, tree } = this.#parts;
+    const userKeys = Array.from(keys, (key) => Buffer.from(keyBytesOf(key)));
+    return new Promise((resolve, reject) =>
+      prefetcher.prefetch(tree, sequenceOf(snapshot, this.#parts), userKeys, (view) => {
+        try {
+          resolve(userKeys.map((key) => read(key, view)));
+        } catch (error) {
+          reject(error);
+        }
+      }),
+    );
   }
 
   /** Like `get`, but synchronous. Reads the disk if it must. */
@@ -169,7 +220,11 @@ export class Engine implements AsyncDisposable {
     checkCallOptions('read', options);
     const { health, reads } = this.#parts;
     health.assertReadable();
-    return reads.has(userKey, sequenceOf(options?.snapshot, this.#parts));
+    if (!this.isDiskSlow) return reads.has(userKey, sequenceOf(options?.snapshot, this.#parts));
+    const [isThere] = await this.#readFromDisk([userKey], options?.snapshot, (own, view) =>
+      reads.has(own, view.sequence, view),
+    );
+    return isThere === true;
   }
 
   /** The values of `keys`, in their order, all as of one state. Rejects as `get`; then there are none. */
@@ -179,9 +234,11 @@ export class Engine implements AsyncDisposable {
     if (!Array.isArray(keys)) throw new TypeError('keys must be a list');
     using own = options?.snapshot === undefined && keys.length > ENTRIES_PER_TURN ? this.snapshot() : undefined;
     const read = own === undefined ? options : { ...options, snapshot: own };
-    const values: (Buffer | undefined)[] = [];
-    for (const key of keys) {
-      values.push(this.getSync(key, read));
+    const values: (Buffer | string | undefined)[] = [];
+    for (let at = 0, count = keys.length; at < Math.min(count, keys.length); at = values.length) {
+      const turnEnd = at - (at % ENTRIES_PER_TURN) + ENTRIES_PER_TURN;
+      if (this.isDiskSlow) values.push(...(await this.#getFromDisk(keys.slice(at, turnEnd), read)));
+      else values.push(this.getSync(keys[at] as Data, read));
       if (values.length % ENTRIES_PER_TURN === 0) await this.#turn();
     }
     return values;
@@ -469,6 +526,7 @@ export class Engine implements AsyncDisposable {
     const wasFull = health.status === 'full';
     this.#parts.patientWrites.refuse(new LsmError('LSM_CLOSED', 'the engine is closed'));
     health.close();
+    this.#parts.prefetcher.finishAll();
     if (resumption !== undefined) await resumption.stop();
     const { background, logs, stall, versions, tables, lock, remover } = this.#parts;
     this.#parts.space.close();

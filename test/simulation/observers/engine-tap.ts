@@ -3,6 +3,7 @@
  * one place; its keys and its sequence numbers begin before they end. And counts the entries that are walked over.
  */
 import { Cursor } from '../../../packages/lsm/src/reads/cursor.ts';
+import { ReadLatency } from '../../../packages/lsm/src/reads/read-latency.ts';
 import { Version } from '../../../packages/lsm/src/version/version.ts';
 import { examined } from './examined.ts';
 import { InvariantViolation } from '../invariant.ts';
@@ -15,7 +16,15 @@ export function installEngineTap(onViolation: (violation: InvariantViolation) =>
   report = onViolation;
   return () => {
     report = undefined;
+    Object.defineProperty(ReadLatency.prototype, 'isSlow', realIsSlow);
   };
+}
+
+const realIsSlow = Object.getOwnPropertyDescriptor(ReadLatency.prototype, 'isSlow') as PropertyDescriptor;
+
+/** No virtual time passes in a synchronous read, so no engine would find its disk slow. This ends with the tap. */
+export function declareDisksSlow(): void {
+  Object.defineProperty(ReadLatency.prototype, 'isSlow', { get: () => true });
 }
 
 Version.prototype.apply = function apply(this: Version, added, removed) {

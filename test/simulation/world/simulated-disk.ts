@@ -27,6 +27,8 @@ export class SimulatedDisk {
   readonly node: number;
   /** So many times slower than it should be. */
   slowness = 1;
+  /** The mean duration of an asynchronous read. */
+  readMs = 0.05;
   /** The share of syncs that take 10 to 200 ms longer, as on a healthy disk. */
   stallChance = 0.001;
   /** Syncs that failed so far. */
@@ -257,7 +259,7 @@ export class SimulatedDisk {
   }
 
   #latencyMs(call: FileCall): number {
-    const meanMs = call.operation === 'sync' ? 0.4 : 0.05;
+    const meanMs = call.operation === 'sync' ? 0.4 : call.operation === 'read' ? this.readMs : 0.05;
     const stallMs = this.#random.chance(this.stallChance) ? this.#random.between(10, 200) : 0;
     const waitMs = Math.max(0, this.#stalledUntilMs - this.#scheduler.nowMs);
     return (0.05 + this.#random.exponential(meanMs)) * this.slowness + stallMs + waitMs;

@@ -6,10 +6,10 @@ import { heapFlags } from '@kvd/node/memory-shares';
 
 /**
  * Settings for glibc. Without them, it keeps the memory of large buffers after it has seen the first ones, and gives
- * each thread its own arena. Values of a few megabytes would then cost several times their size permanently. Variables
- * that the user has set take precedence.
+ * each thread its own arena. Values of a few megabytes would then cost several times their size permanently. The thread
+ * pool has room for 16 disk reads beside the syncs. Variables that the user has set take precedence.
  */
-export const ALLOCATOR_VARIABLES = { MALLOC_MMAP_THRESHOLD_: '262144', MALLOC_ARENA_MAX: '2' };
+export const PROCESS_VARIABLES = { MALLOC_MMAP_THRESHOLD_: '262144', MALLOC_ARENA_MAX: '2', UV_THREADPOOL_SIZE: '20' };
 
 /**
  * Does not return if the process is executed again; it then also gets `variables`. A heap size that the user has given
@@ -23,7 +23,7 @@ export function beginWithHeapFlags(maxMemoryBytes: number, variables: Readonly<R
     return;
   const flags = [...heapFlags(maxMemoryBytes), ...process.execArgv];
   process.execve?.(process.execPath, [process.execPath, ...flags, ...process.argv.slice(1)], {
-    ...ALLOCATOR_VARIABLES,
+    ...PROCESS_VARIABLES,
     ...process.env,
     ...variables,
   });

@@ -4,7 +4,7 @@ import { extname } from 'node:path';
 import type { Socket } from 'node:net';
 import { createInterface } from 'node:readline';
 import { fileURLToPath } from 'node:url';
-import { ALLOCATOR_VARIABLES } from './heap-limit.ts';
+import { PROCESS_VARIABLES } from './heap-limit.ts';
 import type { CoreMessage, NodeMessage } from './start.ts';
 import type { NodeProcess, NodeProcessEvents } from './supervisor.ts';
 
@@ -48,7 +48,7 @@ export function spawnNode(
     {
       stdio: ['ignore', 'pipe', 'pipe', 'ipc'],
       detached: true,
-      env: { ...ALLOCATOR_VARIABLES, ...withoutSettings(process.env), ...variables },
+      env: { ...PROCESS_VARIABLES, ...withoutSettings(process.env), ...variables },
     },
   );
   /**

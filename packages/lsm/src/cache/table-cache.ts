@@ -7,6 +7,8 @@ import type { TableSalt } from '../compaction/job.ts';
 import { tableFileName } from '../file-system/file-names.ts';
 import type { FileSystem } from '../file-system/file-system.ts';
 import type { ReadCounters } from '../sstable/read-counters.ts';
+import type { ReadLatency } from '../reads/read-latency.ts';
+import { type Loaded, TableFile, type TableFileDependencies } from '../sstable/table-file.ts';
 import { TableReader } from '../sstable/table-reader.ts';
 import type { BlockCache } from './block-cache.ts';
 import { ClockCache, CacheNode } from './clock-cache.ts';
@@ -23,6 +25,7 @@ export interface TableCacheDependencies {
   readonly fileSystem: FileSystem;
   readonly directory: string;
   readonly counters: ReadCounters;
+  readonly latency?: ReadLatency;
   readonly blockCache?: BlockCache;
   /** Called with the number of a table whose filter cannot be read. */
   readonly onFilterDamaged?: (tableNumber: number) => void;
@@ -57,12 +60,27 @@ export class TableCache {
 
   /** The reader of a table, opened if need be. Throws LSM_CORRUPTION, LSM_INCOMPATIBLE_FORMAT, LSM_IO. */
   get(table: TableIdentity): TableReader {
+    return this.getIfOpen(table) ?? this.#openTable(table);
+  }
+
+  getIfOpen(table: TableIdentity): TableReader | undefined {
     const known = this.#tables.get(table.number);
-    if (known?.reader !== undefined) {
-      known.isUsed = true;
-      return known.reader;
+    if (known !== undefined) known.isUsed = true;
+    return known?.reader;
+  }
+
+  /** Waits for the table's metadata off the main thread, with a descriptor outside the bound. Keeping it opens the table. */
+  load(table: TableIdentity, done: Loaded): void {
+    const file = new TableFile(this.#fileOf(table));
+    try {
+      file.warmMetadata(() => {
+        file.close();
+        done(() => this.get(table).isOpen);
+      });
+    } catch (error) {
+      file.close();
+      throw error;
     }
-    return this.#openTable(table);
   }
 
   /** Closes a table that will not be read again, and gives up its cached blocks. */
@@ -76,17 +94,19 @@ export class TableCache {
     for (const table of [...this.#tables.values()]) this.#drop(table);
   }
 
-  #openTable({ number, sizeBytes, salt, globalSequence = 0 }: TableIdentity): TableReader {
-    const { fileSystem, directory, counters, blockCache, onFilterDamaged } = this.#dependencies;
+  #fileOf({ number, sizeBytes, salt }: TableIdentity): TableFileDependencies {
+    const { fileSystem, directory, counters, latency } = this.#dependencies;
+    return { fileSystem, path: `${directory}/${tableFileName(number)}`, sizeBytes, salt, counters, latency };
+  }
+
+  #openTable(identity: TableIdentity): TableReader {
+    const { number, globalSequence = 0 } = identity;
+    const { blockCache, onFilterDamaged } = this.#dependencies;
     const table = new OpenTable(number);
     try {
       const reader = TableReader.openSync({
-        fileSystem,
-        path: `${directory}/${tableFileName(number)}`,
-        sizeBytes,
-        salt,
+        ...this.#fileOf(identity),
         globalSequence,
-        counters,
         ...(blockCache === undefined ? {} : { blockCache }),
         onOpen: () => table.reader && this.#opened(table),
         ...(onFilterDamaged === undefined ? {} : { onFilterDamaged: () => onFilterDamaged(number) }),

@@ -14,7 +14,7 @@ export interface NodeFileSystemOptions {
   /**
    * Asynchronous reads in the thread pool at once. More: quicker cold reads; at the pool's size (4 unless
    * UV_THREADPOOL_SIZE says otherwise) reads delay commits.
-   * @default 2
+   * @default UV_THREADPOOL_SIZE less 4, and at least 2
    */
   readonly asyncReadsMax?: number;
   /**
@@ -24,6 +24,8 @@ export interface NodeFileSystemOptions {
   readonly abstractSockets?: boolean;
 }
 
+/** Threads of the pool that are left to syncs, removals and name lookups. */
+const THREADS_RESERVED = 4;
 const FLAGS: Readonly<Record<OpenMode, string>> = { read: 'r', create: 'wx+', 'read-write': 'r+' };
 
 export class NodeFileSystem implements FileSystem {
@@ -32,7 +34,7 @@ export class NodeFileSystem implements FileSystem {
   #openFiles: { readonly most: number | undefined } | undefined;
 
   constructor(options: NodeFileSystemOptions = {}) {
-    this.#reads = new CallLimit(options.asyncReadsMax ?? 2);
+    this.#reads = new CallLimit(options.asyncReadsMax ?? Math.max(2, threadPoolSize() - THREADS_RESERVED));
     this.#abstractSockets = options.abstractSockets ?? process.platform === 'linux';
   }
 
@@ -126,6 +128,11 @@ export class NodeFileSystem implements FileSystem {
 export function diskSpaceOf(stats: Record<'bsize' | 'bavail' | 'blocks', number> & { frsize?: number }): DiskSpace {
   const unitBytes = stats.frsize || stats.bsize;
   return { freeBytes: unitBytes * stats.bavail, totalBytes: unitBytes * stats.blocks };
+}
+
+/** libuv's default and its limit. */
+function threadPoolSize(): number {
+  return Math.min(1024, Number(process.env['UV_THREADPOOL_SIZE']) || 4);
 }
 
 function readOpenFilesMax(): number | undefined {

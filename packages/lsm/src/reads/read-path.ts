@@ -51,24 +51,24 @@ export class ReadPath {
     this.deadSpans = new DeadSpans(() => tree.lastSequence);
   }
 
-  /** The value of a key at a sequence, as a copy; `undefined` when absent. */
-  get(userKey: Buffer, sequence: number): Buffer | undefined {
+  /** The value of a key at a sequence, as a copy; `undefined` when absent. Without a view, it reads the present tree. */
+  get(userKey: Buffer, sequence: number, view?: TreeView): Buffer | undefined {
     const hash = filterHash(userKey);
     // The row cache holds only the newest state.
-    const rows = sequence === this.#tree.lastSequence ? this.#rows : undefined;
+    const rows = view === undefined && sequence === this.#tree.lastSequence ? this.#rows : undefined;
     const cached = rows?.get(hash, userKey);
     if (cached !== undefined) return cached;
     const lookup = new Lookup(userKey, sequence, hash);
-    this.#find(lookup);
+    this.#find(lookup, view);
     const value = lookup.operands === undefined ? lookup.value : this.resolve(lookup.value, lookup.operands);
     if (value !== undefined) rows?.add(hash, userKey, value);
     return value;
   }
 
   /** True when `get` would give a value. Nothing is copied or merged. */
-  has(userKey: Buffer, sequence: number): boolean {
+  has(userKey: Buffer, sequence: number, view?: TreeView): boolean {
     const lookup = new Lookup(userKey, sequence, filterHash(userKey), false);
-    this.#find(lookup);
+    this.#find(lookup, view);
     return lookup.value !== undefined || lookup.operands !== undefined;
   }
 
@@ -94,7 +94,11 @@ export class ReadPath {
     return new VisibleIterator(source, { gte, gt, lte, lt, sequence: view.sequence, resolve, covers, deadSpans });
   }
 
-  #find(lookup: Lookup): void {
+  #find(lookup: Lookup, view: TreeView | undefined): void {
+    if (view !== undefined) {
+      for (const { memtable } of view.memtables) if (memtable.find(lookup)) return;
+      return this.#findInTables(view.version, lookup);
+    }
     const tree = this.#tree;
     if (tree.active.find(lookup)) return;
     for (const { memtable } of tree.sealed) if (memtable.find(lookup)) return;
@@ -158,6 +162,16 @@ const NO_RANGE_DELETES = new FragmentList();
 
 function coverSource(age: number, fragments: FragmentList): CoverSource {
   return { age, spanAt: (key, keyLength, sequence, span) => fragments.spanAt(key, keyLength, sequence, span) };
+}
+
+/** The tables that may hold the key, newest first. A read takes the same ones, without making a list. */
+export function tablesFor(version: Version, userKey: Buffer): TableMeta[] {
+  const tables = version.level(0).filter((table) => covers(table, userKey));
+  for (let level = 1; level < LEVELS; level++) {
+    const table = version.tableFor(level, userKey);
+    if (table !== undefined) tables.push(table);
+  }
+  return tables;
 }
 
 function covers(table: TableMeta, userKey: Buffer): boolean {

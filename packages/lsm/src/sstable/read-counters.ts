@@ -3,6 +3,8 @@ export interface ReadCounters {
   /** Blocks read from files, of any kind. */
   blocksRead: number;
   bytesRead: number;
+  /** Reads that ran off the main thread, because the disk was slow. */
+  asyncReads: number;
   /** Data blocks and index partitions found in, or missing from, the block cache. */
   cacheHits: number;
   cacheMisses: number;
@@ -17,6 +19,7 @@ export function createReadCounters(): ReadCounters {
   return {
     blocksRead: 0,
     bytesRead: 0,
+    asyncReads: 0,
     cacheHits: 0,
     cacheMisses: 0,
     filterProbes: 0,

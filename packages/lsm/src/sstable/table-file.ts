@@ -10,6 +10,7 @@ import { LsmError } from '../errors.ts';
 import { errorCode } from '../file-system/file-error.ts';
 import type { File, FileSystem } from '../file-system/file-system.ts';
 import { ioError } from '../file-system/io-error.ts';
+import type { ReadLatency } from '../reads/read-latency.ts';
 import {
   BLOCK_TRAILER_BYTES,
   type BlockHandle,
@@ -29,16 +30,25 @@ export interface TableFileDependencies {
   readonly sizeBytes: number;
   readonly salt: TableSalt;
   readonly counters: ReadCounters;
+  /** Gets the duration of each read. */
+  readonly latency?: ReadLatency | undefined;
   /** For callers that read the whole file once, such as compactions. */
   readonly readsAhead?: boolean;
   /** Called each time that the file has been opened. */
   readonly onOpen?: () => void;
 }
 
+/**
+ * Ends an asynchronous load. `keep` checks what was read and puts it into its cache. It returns false or throws if that
+ * is not possible.
+ */
+export type Loaded = (keep: () => boolean) => void;
+
 /** Blocks up to this size are read and decoded in memory that all tables share. Reads are synchronous, so that is safe. */
 const SCRATCH_BYTES = 64 * 1024;
 const stored = new Scratch(SCRATCH_BYTES);
 const decoded = new Scratch(SCRATCH_BYTES);
+const PAGE_BYTES = 4096;
 
 export class TableFile {
   readonly path: string;
@@ -85,18 +95,72 @@ export class TableFile {
     return decodedLength < 0 ? this.#unpack(raw, handle) : decoded.bytes.subarray(0, decodedLength);
   }
 
-  /** The block as it is stored, with its trailer. */
-  #readChecked({ offset, length }: BlockHandle): Buffer {
+  /** Reads a block off the main thread. `done` gets it as it is stored, for `decodeBlock`, or nothing after an error. */
+  readBlockAsync(handle: BlockHandle, done: (raw: Buffer | undefined) => void): void {
+    this.#readAsync(handle.offset, this.#storedBytes(handle), done);
+  }
+
+  /** Throws LSM_CORRUPTION. */
+  decodeBlock(raw: Buffer, handle: BlockHandle): Buffer {
+    this.#check(raw, handle);
+    return raw[handle.length] === CODEC_NONE ? raw.subarray(0, handle.length) : this.#unpack(raw, handle);
+  }
+
+  /** Brings what opening the table reads into the page cache, off the main thread. Throws if the file cannot be opened. */
+  warmMetadata(done: () => void): void {
+    const footerAt = this.#dependencies.sizeBytes - FOOTER_BYTES;
+    this.#readAsync(footerAt, FOOTER_BYTES, (bytes) => {
+      let handles: readonly BlockHandle[] = [];
+      try {
+        const footer = bytes && decodeFooter(bytes, this.path);
+        if (footer !== undefined) handles = [footer.filter, footer.index, footer.properties];
+      } catch {
+        // Opening the table reports it.
+      }
+      // The footer's own page is cached now.
+      const pageStart = footerAt - (footerAt % PAGE_BYTES);
+      const cold = handles.filter(
+        ({ offset, length }) => length > 0 && offset < pageStart && offset + length < footerAt,
+      );
+      let left = cold.length;
+      if (left === 0) done();
+      for (const handle of cold) this.readBlockAsync(handle, () => --left === 0 && done());
+    });
+  }
+
+  #readAsync(position: number, length: number, done: (bytes: Buffer | undefined) => void): void {
+    const { counters, latency } = this.#dependencies;
+    const bytes = Buffer.allocUnsafeSlow(length);
+    counters.asyncReads++;
+    latency?.noteAsyncRead();
+    this.#opened().readAsync(bytes, position, (error, count) => {
+      if (error || count !== length) return done(undefined);
+      counters.bytesRead += count;
+      done(bytes);
+    });
+  }
+
+  #storedBytes({ offset, length }: BlockHandle): number {
     const total = length + BLOCK_TRAILER_BYTES;
     if (offset + total > this.#dependencies.sizeBytes) throw this.#damaged('block', 'has a block past its end', offset);
+    return total;
+  }
+
+  /** The block as it is stored, with its trailer. */
+  #readChecked(handle: BlockHandle): Buffer {
+    const total = this.#storedBytes(handle);
     const raw = total <= SCRATCH_BYTES ? stored.bytes.subarray(0, total) : Buffer.allocUnsafeSlow(total);
-    this.#read(raw, offset);
+    this.#read(raw, handle.offset);
+    this.#check(raw, handle);
+    return raw;
+  }
+
+  #check(raw: Buffer, { offset, length }: BlockHandle): void {
     const expected = raw.readUInt32LE(length + 1);
     const found = blockChecksum(this.#saltChecksum, offset, raw.subarray(0, length + 1));
     if (found !== expected)
       throw this.#damaged('block', `has a block with checksum ${found}, expected ${expected}`, offset);
     this.#dependencies.counters.blocksRead++;
-    return raw;
   }
 
   /** Closes the descriptor; the next read opens it again. Nothing was written by it, so nothing is lost when that fails. */
@@ -157,12 +221,15 @@ export class TableFile {
 
   #read(target: Buffer, position: number): void {
     const file = this.#opened();
+    const { latency } = this.#dependencies;
+    const startedMs = latency?.nowMs() ?? 0;
     let count: number;
     try {
       count = this.#ahead?.read(file, target, position) ?? file.read(target, position);
     } catch (cause) {
       throw ioError(cause, 'read', this.path);
     }
+    latency?.noteSyncRead(startedMs, count);
     this.#dependencies.counters.bytesRead += count;
     if (count === target.length) return;
     const what = `read ${count} of ${target.length} bytes of ${this.path} at ${position}`;

@@ -24,14 +24,14 @@ import { GlobalSequenceIterator } from '../iterator/global-sequence-iterator.ts'
 import type { InternalIterator } from '../iterator/iterator.ts';
 import type { Lookup } from '../reads/lookup.ts';
 import { FragmentList } from '../range-delete/fragment-list.ts';
-import { Block, damagedBlock, FIND_CONTINUES, FIND_ENDED, findInBlock } from './block.ts';
+import { Block, damagedBlock, FIND_CONTINUES, FIND_DONE, FIND_ENDED, findInBlock } from './block.ts';
 import type { BlockHandle, Footer } from './format.ts';
 import { decodeHandle } from './index-builder.ts';
 import { IndexCursor } from './index-cursor.ts';
 import { keyDirectoryOf, searchStart } from './key-directory.ts';
 import * as properties from './properties.ts';
 import { countSequences, decodeRangeDeletes } from './range-delete-block.ts';
-import { TableFile, type TableFileDependencies } from './table-file.ts';
+import { type Loaded, TableFile, type TableFileDependencies } from './table-file.ts';
 import { type BlockSource, TableIterator } from './table-iterator.ts';
 
 export interface TableReaderDependencies extends TableFileDependencies {
@@ -71,6 +71,8 @@ export interface TableIteratorOptions {
 
 /** The approximate memory of an open table's objects and descriptor. */
 const READER_BYTES = 8 * 1024;
+/** Many larger blocks in flight would take too much memory. */
+const LOADED_BLOCK_BYTES_MAX = 1024 * 1024;
 
 /** Where point reads put the key they seek; they are synchronous, it is never in use twice. */
 let seekBuffer = Buffer.allocUnsafeSlow(1024);
@@ -132,6 +134,38 @@ export class TableReader implements BlockSource {
     if (lookup.sequence < this.#globalSequence) return false;
     if (this.rangeDeletes !== undefined) return this.#findUnderRanges(this.rangeDeletes, lookup);
     return this.#findEntries(lookup);
+  }
+
+  /**
+   * Predicts `find` without reading the file: its result, or the first block that is worth a `load`. It looks at one data
+   * block, though the versions of a key may fill several.
+   */
+  findCached(lookup: Lookup): boolean | BlockHandle {
+    let block = this.#index;
+    if (block === undefined || this.#filter?.mayContain(lookup.filterHash) === false) return false;
+    const seekKey = seekKeyOf(lookup);
+    for (let level = 0; level < this.#indexLevels; level++) {
+      const cursor: IndexCursor = new IndexCursor(block, undefined);
+      cursor.seek(seekKey);
+      if (!cursor.valid || (cursor.isLone && !userKeyOf(cursor.key).equals(lookup.userKey))) return false;
+      block = this.#cached?.get(cursor.offset);
+      if (block === undefined) return cursor.length > LOADED_BLOCK_BYTES_MAX || cursor;
+    }
+    return findInBlock(block, searchStart(block, seekKey), seekKey, lookup) === FIND_DONE;
+  }
+
+  /** Reads a block for the block cache, off the main thread. */
+  load(handle: BlockHandle, done: Loaded): void {
+    const isCached = (): boolean => this.#cached?.get(handle.offset) !== undefined;
+    this.#file.readBlockAsync(handle, (raw) =>
+      done(() => {
+        // A reader that was closed meanwhile has given up its part of the cache.
+        if (raw === undefined || !this.isOpen) return false;
+        this.#dependencies.counters.cacheMisses++;
+        if (!isCached()) this.#keep(new Block(this.#file.decodeBlock(raw, handle)), handle);
+        return isCached();
+      }),
+    );
   }
 
   /** A range delete hides what is older, in this table and in all that lie below it. */
@@ -205,14 +239,18 @@ export class TableReader implements BlockSource {
 
   #readBlock(handle: BlockHandle, fillCache: boolean): Block {
     const block = this.#parse(this.#file.readBlock(handle), handle.offset);
-    if (!fillCache || this.#cached === undefined) return block;
+    if (fillCache) this.#keep(block, handle);
+    return block;
+  }
+
+  #keep(block: Block, handle: BlockHandle): void {
+    if (this.#cached === undefined) return;
     try {
       block.directory = keyDirectoryOf(block);
     } catch (error) {
       throw this.#located(error, handle.offset);
     }
     this.#cached.put(handle.offset, block);
-    return block;
   }
 
   /** How far into the data a key is, in bytes, roughly: where the block begins that would hold it. */

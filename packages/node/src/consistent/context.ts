@@ -25,6 +25,8 @@ export interface Execution {
 export interface LeaderCommands {
   /** Returns the encoded replies. An exception aborts the transaction. */
   run(store: PagedStore, execution: Execution): readonly Buffer[];
+  /** The keys that the command names. */
+  keysOf(command: Command): readonly Buffer[];
   /** The encoded reply for such an exception. Throws it again if it is a bug. */
   replyOfError(error: unknown): Buffer;
   /** Whether a blocked client goes on waiting after this reply. */

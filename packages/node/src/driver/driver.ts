@@ -238,6 +238,7 @@ export class Driver {
     this.#takesRequests = false;
     // First, so that a write that fails here is not sent to another node.
     machines.router.stop();
+    machines.prefetches.stop();
     machines.across.stop();
     machines.collectionSync.stop();
     machines.writes.stop(this.now());

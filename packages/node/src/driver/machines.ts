@@ -32,6 +32,7 @@ import { CopyCounter } from '../quorum/writes/copy-counter.ts';
 import { ForwardedWrites } from '../quorum/writes/forwarded-writes.ts';
 import { WriteCoordination } from '../quorum/writes/write-coordination.ts';
 import { WriteRouter } from '../quorum/writes/write-router.ts';
+import { PrefetchQueue } from '../requests/prefetch-queue.ts';
 import type { RequestEffects } from '../requests/effects.ts';
 import { IN_FLIGHT_MAX } from '../requests/refusals.ts';
 import { RequestTraces } from '../requests/request-traces.ts';
@@ -55,6 +56,7 @@ export class Machines {
   readonly status: MemberStatus;
   readonly routes: Routes;
   readonly fence: Fence;
+  readonly prefetches: PrefetchQueue;
   readonly ids: RequestIds;
   readonly traces: RequestTraces;
   readonly membership: Membership;
@@ -209,7 +211,8 @@ export class Machines {
     };
     const { status, routes, fence, ids, traces, across, changes, collectionSync, watch, keyspaces: spread } = this;
     const { messages, failed, lookedAt, hybridNow, stable, clusterState, forced } = parts;
-    const stage = { ...effects, self, config, runtime, placement, status };
+    this.prefetches = new PrefetchQueue(parts.engine, runtime.timers, effects);
+    const stage = { ...effects, self, config, runtime, placement, status, prefetches: this.prefetches };
     const isOverloaded = (): boolean => this.inFlight > IN_FLIGHT_MAX;
     this.local = new WriteCoordination({
       ...{

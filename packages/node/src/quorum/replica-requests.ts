@@ -3,7 +3,9 @@ import {
   type Consistency,
   type FetchMessage,
   type HealthMessage,
+  itemsOf,
   type RefusedItem,
+  type ReplicaItem,
   type ReplicateMessage,
   type ScanMessage,
   type ScanReplyMessage,
@@ -15,6 +17,7 @@ import { isAddress } from '../replica/records/known-address.ts';
 import { refusedFetch, refusedScan } from '../replica/replica-contract.ts';
 import type { Replica } from '../replica/replica.ts';
 import type { RequestEffects } from '../requests/effects.ts';
+import type { PrefetchQueue } from '../requests/prefetch-queue.ts';
 import type { NodeConfig } from '../settings/config.ts';
 import type { Fence } from './routing/fence.ts';
 import type { MemberStatus } from './routing/member-status.ts';
@@ -26,6 +29,7 @@ export interface ReplicaRequestsDependencies extends RequestEffects {
   readonly replica: Replica;
   readonly status: MemberStatus;
   readonly fence: Fence;
+  readonly prefetches: PrefetchQueue;
 }
 
 export class ReplicaRequests {
@@ -38,6 +42,15 @@ export class ReplicaRequests {
   }
 
   replicate(from: string, message: ReplicateMessage): void {
+    const { prefetches } = this.#deps;
+    // Background work must stay within the step that the scheduler has given it.
+    if (!prefetches.isNeeded || message.purpose === 'handoff' || message.purpose === 'exchange')
+      return this.#replicate(from, message);
+    const bytes = message.items.reduce((sum, { record }) => sum + record.length, 0);
+    prefetches.add(message.items.flatMap(addressesIn), bytes, () => this.#replicate(from, message));
+  }
+
+  #replicate(from: string, message: ReplicateMessage): void {
     const deps = this.#deps;
     const fenced = message.purpose === 'write' ? this.#fence(from, message) : [];
     deps.replica.merges.replicate(from, message, (reason, items) => {
@@ -68,8 +81,14 @@ export class ReplicaRequests {
     deps.replica.settled(durability, () => deps.send(from, { kind: 'health-reply', stream }));
   }
 
+  fetch(from: string, message: FetchMessage): void {
+    const { prefetches } = this.#deps;
+    if (prefetches.isNeeded) prefetches.add(message.addresses, 0, () => this.#fetch(from, message));
+    else this.#fetch(from, message);
+  }
+
   /** A strict reader sees only what has reached the disk. */
-  fetch(from: string, { stream, header, addresses, durability, isBatch }: FetchMessage): void {
+  #fetch(from: string, { stream, header, addresses, durability, isBatch }: FetchMessage): void {
     const { status, reason, role, doubt, records } = this.#deps.replica.fetch(addresses, header.ringEpoch, isBatch);
     const isFenced = status === 'ok' && this.#deps.status.isSlow(from) && this.#isFenced(from, addresses);
     const reply = {
@@ -104,5 +123,14 @@ export class ReplicaRequests {
     if (runs.some(({ from, to }) => placement.isAnyOutdated(from, to, message.header.ringEpoch)))
       return refusedScan('epoch');
     return message.counted === undefined ? replica.scan(message) : replica.countKeys(message, message.counted);
+  }
+}
+
+function addressesIn(item: ReplicaItem): readonly Uint8Array[] {
+  try {
+    return itemsOf(item).map(({ address }) => address);
+  } catch {
+    // The merge refuses the malformed bundle.
+    return [];
   }
 }

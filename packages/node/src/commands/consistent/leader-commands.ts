@@ -4,7 +4,7 @@ import { bytesIn, encodeReply, failure, RespWriter, TooMuch, weightOf } from '@k
 import type { Execution, LeaderCommands } from '../../consistent/context.ts';
 import type { PagedStore } from '../../consistent/store/paged-store.ts';
 import type { NodeServices } from '../../driver/services.ts';
-import { type CommandSpec, isReadOnly } from '../command-spec.ts';
+import { type CommandSpec, isReadOnly, keysOf } from '../command-spec.ts';
 import { isNothing } from '../common/encoded-replies.ts';
 import { replyOfError } from '../common/reply-errors.ts';
 import { resolve } from '../dispatch.ts';
@@ -30,6 +30,11 @@ export function commandsAtLeader(services: () => NodeServices): LeaderCommands {
         writer.write(reply, execution.protocol);
         return writer.take();
       });
+    },
+    keysOf: (command) => {
+      const { args } = unwrapped(command);
+      const spec = internalSpec(args) ?? resolve(args).spec;
+      return spec === undefined ? [] : keysOf(spec, args);
     },
     replyOfError: (error) => encodeReply(replyOfError(error), 2),
     isNothing: (reply) => isNothing(encoded(reply)),

@@ -7,13 +7,13 @@
  * One batch gathers while the one before is under way. This object is dropped with the leadership, and so is every
  * effect that was not committed.
  */
-import type { Engine } from '@kvd/lsm';
+import { type Engine, KEY_BYTES_MAX } from '@kvd/lsm';
 import type { Command } from '@kvd/redis';
 import { fields } from '@kvd/replication/internal';
 import { Fifo } from '../../runtime/fifo.ts';
 import type { GroupContext } from '../context.ts';
-import { HEADER_ADDRESS } from '../pages/addresses.ts';
-import { bufferOf } from '../pages/binary.ts';
+import { generationPrefix, HEADER_ADDRESS, keyAddress } from '../pages/addresses.ts';
+import { binaryOf, bufferOf } from '../pages/binary.ts';
 import type { Header } from '../pages/records.ts';
 import type { OpenRequests, Request, Requests, Result, WaitRequest } from '../protocol.ts';
 import { Executor } from './executor.ts';
@@ -31,6 +31,7 @@ const PIPELINE_MS = 100;
 const GATHERING_TURNS = 6;
 /** A batch of this size does not wait for the one before. */
 const LARGE_BATCH_BYTES = 512 * 1024;
+const PREFETCHED_KEYS_MAX = 1024;
 
 /** The Raft group, as the leader uses it. */
 export interface Consensus {
@@ -178,10 +179,39 @@ export class Leader {
       if (session.isClosed(id)) return;
       task = new Task(session, id, request.kind);
       session.tasks.set(id, task);
-      this.#queue.push([task, request]);
+      this.#enqueue(task, request);
     } else if (task.state === 'done') this.#finish(task);
     else if (request.kind === 'cancel' && task.state !== 'held') this.#hold(task, []);
     else if (task.state === 'waiting') this.#answer(task);
+  }
+
+  /**
+   * On a slow disk, transactions join the queue once their keys are loaded. Others may overtake them, as they may when a
+   * message is lost: a client's next request is sent only after the answer.
+   */
+  #enqueue(task: Task, request: Request): void {
+    const { engine } = this.#consensus;
+    if (!engine.isDiskSlow || (request.kind !== 'read' && request.kind !== 'write'))
+      return this.#queue.push([task, request]);
+    engine.prefetch(this.#addressesOf(request.transactions.flatMap(({ commands }) => commands)), () => {
+      this.#queue.push([task, request]);
+      this.#context.soon();
+    });
+  }
+
+  #addressesOf(commands: readonly Command[]): readonly Buffer[] {
+    try {
+      const header = this.executor.cache.get(HEADER_ADDRESS) as Header | undefined;
+      const generation = generationPrefix(header?.generation ?? 0);
+      return commands
+        .flatMap((command) => this.#context.commands.keysOf(command))
+        .slice(0, PREFETCHED_KEYS_MAX)
+        .map((key) => bufferOf(keyAddress(generation, binaryOf(key))))
+        .filter(({ length }) => length <= KEY_BYTES_MAX);
+    } catch {
+      // The transaction meets the same error, and reports it.
+      return [];
+    }
   }
 
   #run(task: Task, request: Request): void {

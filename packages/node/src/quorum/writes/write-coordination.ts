@@ -3,7 +3,7 @@
  * replicas and their plan (planner.ts), and joins the batch coordinator to the local replica. The batches of one turn
  * share a commit (shared-commit.ts), and a message to each peer (WriteGroups).
  *
- *   coordinate ─► refuse, or plan ─► batch ─► pre-read ─► replica runs it ─► replicate ─► origin gets each outcome
+ *   coordinate ─► prefetch ─► refuse, or plan ─► batch ─► pre-read ─► replica runs it ─► replicate ─► origin gets each outcome
  */
 import {
   buildsOnHeld,
@@ -17,10 +17,11 @@ import {
   type WriteOutcome,
   wallMsOf,
 } from '@kvd/replication';
-import { localDurability, WriteBatches, type WriteBatchRequest } from '@kvd/replication/internal';
+import { localDurability, valueBytesOf, WriteBatches, type WriteBatchRequest } from '@kvd/replication/internal';
 import { fitted } from '../../keyspaces/consistency.ts';
 import type { KeyspaceRegistry } from '../../keyspaces/registry.ts';
 import type { AgreedClock } from '../../peers/agreed-clock.ts';
+import type { PrefetchQueue } from '../../requests/prefetch-queue.ts';
 import type { RequestTraces } from '../../requests/request-traces.ts';
 import type { NodeConfig } from '../../settings/config.ts';
 import { memoryShares } from '../../settings/memory-shares.ts';
@@ -86,6 +87,7 @@ export interface WriteCoordinationDependencies extends CoordinatedReadsDependenc
   readonly messages: WriteMessages;
   readonly routes: Routes;
   readonly fence: Fence;
+  readonly prefetches: PrefetchQueue;
   readonly traces: RequestTraces;
   readonly across: AcrossDatacenters;
   readonly failed: () => boolean;
@@ -145,6 +147,21 @@ export class WriteCoordination {
 
   /** The writes have one consistency. Each one's `origin` gets its outcome. Call it within an event. */
   coordinate(header: RequestHeader, writes: readonly Write[]): void {
+    const { prefetches, lookedAt } = this.#deps;
+    if (!prefetches.isNeeded) return this.#coordinate(header, writes);
+    const addresses = writes.flatMap(({ address, operation }) =>
+      operation.type === 'commands' ? [address, ...lookedAt(operation, address).records] : [address],
+    );
+    const bytes = writes.reduce((sum, { operation }) => sum + valueBytesOf(operation), 0);
+    const begunMs = this.#deps.now();
+    this.inFlight += writes.length;
+    prefetches.add(addresses, bytes, () => {
+      this.inFlight -= writes.length;
+      this.#coordinate(afterWait(header, this.#deps.now() - begunMs), writes);
+    });
+  }
+
+  #coordinate(header: RequestHeader, writes: readonly Write[]): void {
     const { failed, across, fence } = this.#deps;
     const now = this.#deps.now();
     const ofAll = failed() ? ENGINE_FAILED : this.#deps.isOverloaded() ? OVERLOADED : undefined;

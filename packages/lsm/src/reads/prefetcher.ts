@@ -1,0 +1,133 @@
+/**
+ * Loads what point reads will need into the caches, off the main thread.
+ *
+ *   key ─► search the caches ─► a table or block is missing ─► load it ─► search again … ─► done
+ *
+ * No answer depends on it. After any problem it gives the key up, and the synchronous read that follows meets the
+ * problem and reports it. A request holds a view, so no compaction removes a table under it.
+ */
+import type { Buffer } from 'node:buffer';
+import type { TableCache } from '../cache/table-cache.ts';
+import { filterHash } from '../encoding/filter.ts';
+import type { Loaded } from '../sstable/table-file.ts';
+import { Lookup } from './lookup.ts';
+import { tablesFor } from './read-path.ts';
+import type { Tree, TreeView } from './tree.ts';
+
+/** Each load holds a buffer, and may hold a descriptor. */
+export const LOADS_MAX = 32;
+/** In a small cache, the loads of one key could evict each other for ever. */
+const LOADS_PER_KEY_MAX = 16;
+
+interface Request {
+  readonly tree: Tree;
+  readonly view: TreeView;
+  readonly done: (view: TreeView) => void;
+  keysLeft: number;
+}
+
+interface Search {
+  readonly request: Request;
+  readonly key: Buffer;
+  loads: number;
+}
+
+type Load = (done: Loaded) => void;
+
+export class Prefetcher {
+  readonly #tables: TableCache;
+  readonly #loadsMax: number;
+  readonly #requests = new Set<Request>();
+  /** A queue of two stacks: searches enter the first and leave the second. */
+  #arrived: Search[] = [];
+  #next: Search[] = [];
+  #loads = 0;
+
+  constructor(tables: TableCache, openTablesMax: number) {
+    this.#tables = tables;
+    this.#loadsMax = Math.min(LOADS_MAX, Math.ceil(openTablesMax / 4));
+  }
+
+  /** `done` gets the state at the time of this call. It runs within the call if nothing is missing. */
+  prefetch(tree: Tree, sequence: number, keys: readonly Buffer[], done: Request['done']): void {
+    const view = tree.view(sequence);
+    const missing = keys.filter((key) => this.#loadFor(view, key) !== undefined);
+    const request: Request = { tree, view, done, keysLeft: missing.length };
+    this.#requests.add(request);
+    if (missing.length === 0) return this.#finish(request);
+    for (const key of missing) this.#arrived.push({ request, key, loads: 0 });
+    this.#startLoads();
+  }
+
+  /** Calls all requests back now, without waiting for their loads. */
+  finishAll(): void {
+    for (const request of this.#requests) this.#finish(request);
+  }
+
+  #startLoads(): void {
+    while (this.#loads < this.#loadsMax) {
+      if (this.#next.length === 0) [this.#next, this.#arrived] = [this.#arrived.reverse(), this.#next];
+      const search = this.#next.pop();
+      if (search === undefined) return;
+      this.#advance(search);
+    }
+  }
+
+  #advance(search: Search): void {
+    const { request, key } = search;
+    if (!this.#requests.has(request)) return;
+    const load = search.loads++ < LOADS_PER_KEY_MAX ? this.#loadFor(request.view, key) : undefined;
+    if (load === undefined) return this.#endSearch(request);
+    this.#loads++;
+    try {
+      load((keep) => this.#loaded(search, keep));
+    } catch {
+      this.#loads--;
+      this.#endSearch(request);
+    }
+  }
+
+  #loaded(search: Search, keep: Parameters<Loaded>[0]): void {
+    let isKept = false;
+    try {
+      isKept = this.#requests.has(search.request) && keep();
+    } catch {
+      // The read reports it.
+    }
+    this.#loads--;
+    if (isKept) this.#advance(search);
+    else this.#endSearch(search.request);
+    this.#startLoads();
+  }
+
+  /** The first thing that a read of the key would take from the disk. */
+  #loadFor(view: TreeView, key: Buffer): Load | undefined {
+    const lookup = new Lookup(key, view.sequence, filterHash(key), false);
+    try {
+      if (view.memtables.some(({ memtable }) => memtable.find(lookup))) return undefined;
+      for (const table of tablesFor(view.version, key)) {
+        const reader = this.#tables.getIfOpen(table);
+        if (reader === undefined) return (done) => this.#tables.load(table, done);
+        const found = reader.findCached(lookup);
+        if (found === true) return undefined;
+        if (found !== false) return (done) => reader.load(found, done);
+      }
+    } catch {
+      // The read reports it.
+    }
+    return undefined;
+  }
+
+  #endSearch(request: Request): void {
+    if (--request.keysLeft === 0) this.#finish(request);
+  }
+
+  #finish(request: Request): void {
+    if (!this.#requests.delete(request)) return;
+    try {
+      request.done(request.view);
+    } finally {
+      request.tree.release(request.view);
+    }
+  }
+}

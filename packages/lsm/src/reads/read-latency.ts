@@ -1,0 +1,48 @@
+/**
+ * Decides whether reads should go through the thread pool. A read from the page cache takes microseconds, far less than
+ * that trip. Node.js cannot ask whether a page is cached, so the synchronous reads are timed.
+ *
+ * The time that they take beyond an allowance adds up, and quick reads reduce the sum. Over a limit, the disk counts as
+ * slow for a number of asynchronous reads. Their duration includes the wait for the event loop and says little, so
+ * synchronous reads are then tried again. One or two slow ones exceed the limit anew.
+ */
+import type { Timers } from '../runtime/timers.ts';
+
+/** About the processor time of an asynchronous read. */
+const ALLOWANCE_MS = 0.03;
+const COPIED_BYTES_PER_MS = 1024 * 1024;
+/** No read counts for more, because the thread may have been descheduled during it. */
+const READ_MS_MAX = 1;
+const EXCESS_MS_MAX = 4;
+export const ASYNC_READS_PER_TRIAL = 2048;
+
+export class ReadLatency {
+  readonly #timers: Pick<Timers, 'monotonicMs'>;
+  #excessMs = 0;
+  #asyncReadsLeft = 0;
+
+  constructor(timers: Pick<Timers, 'monotonicMs'>) {
+    this.#timers = timers;
+  }
+
+  get isSlow(): boolean {
+    return this.#asyncReadsLeft > 0;
+  }
+
+  nowMs(): number {
+    return this.#timers.monotonicMs();
+  }
+
+  noteSyncRead(startedMs: number, bytes: number): void {
+    if (this.isSlow) return;
+    const tookMs = Math.min(READ_MS_MAX, Math.max(0, this.nowMs() - startedMs - bytes / COPIED_BYTES_PER_MS));
+    this.#excessMs = Math.max(0, this.#excessMs + tookMs - ALLOWANCE_MS);
+    if (this.#excessMs <= EXCESS_MS_MAX) return;
+    this.#excessMs = EXCESS_MS_MAX;
+    this.#asyncReadsLeft = ASYNC_READS_PER_TRIAL;
+  }
+
+  noteAsyncRead(): void {
+    if (this.isSlow) this.#asyncReadsLeft--;
+  }
+}
