@@ -19,7 +19,6 @@ import { Health } from './health.ts';
 import { directoryKind } from './checks/inspection.ts';
 import { isNoSpace, isPassing } from './file-system/io-error.ts';
 import { openTableShares } from './file-system/open-files.ts';
-import { ArenaPool } from './memtable/arena-pool.ts';
 import type { ResolvedOptions } from './options.ts';
 import { PatientWrites } from './writes/patient-writes.ts';
 import { called, problemOf } from './promises.ts';
@@ -211,7 +210,7 @@ async function openOnce(base: Base): Promise<EngineParts> {
   }
   try {
     const recovery = { fileSystem, directory, random, tasks, timers, options, open, fileNumberMin };
-    return await build(base, await recover(recovery));
+    return await build(base, await recover({ ...recovery, wasDiskFull: base.health.status === 'full' }));
   } catch (error) {
     if (!isPassing(error) || options.readOnly) throw error;
     base.namesBefore = before;
@@ -321,7 +320,7 @@ function readersOnly({ directory, dependencies, lock, health }: Base, { state, m
 
 async function startWriters(
   { directory, dependencies, options, lock, tables, health, features }: Base,
-  { state, report }: Recovered,
+  { state, carried, report }: Recovered,
 ): Promise<Writers> {
   const { fileSystem, timers } = dependencies;
   const stall = new WriteStall(timers);
@@ -339,6 +338,7 @@ async function startWriters(
     const { syncIntervalMs } = options;
     const queue = { fileSystem, directory, timers, health, stall, remover, syncIntervalMs };
     logs = new LogQueue(queue, versions.newFileNumber());
+    if (carried.length > 0) await called((done) => logs?.carry(carried, done));
     await applied(versions, { lastSequence: state.lastSequence, logs: logs.liveLogs(0) });
     return { health, stall, remover, versions, logs };
   } catch (error) {
@@ -348,13 +348,15 @@ async function startWriters(
   }
 }
 
-function assemble(base: Base, writers: Writers, { state, memtables, report }: Recovered): EngineParts {
+function assemble(base: Base, writers: Writers, recovered: Recovered): EngineParts {
+  const { state, memtables, arenas, carried, report } = recovered;
   const { directory, options, open, tables, rewrites, events, snapshots } = base;
   const { fileSystem, timers, random, tasks } = base.dependencies;
   const { health, versions, logs } = writers;
-  const arenas = new ArenaPool(options.memtableSizeBytes, options.sealedMemtablesMax + 1);
+  const firstLogNumber = logs.currentNumber;
+  if (carried.length > 0) logs.rotate(versions.newFileNumber());
   const tree = new Tree({ versions, arenas }, state.lastSequence, logs.currentNumber);
-  tree.adopt(memtables);
+  tree.adopt(memtables, firstLogNumber);
   snapshots.onOldestReleased = () => background.poke();
   const rows = options.rowCacheSizeBytes === 0 ? undefined : new RowCache(options.rowCacheSizeBytes);
   const reads = new ReadPath(tree, open, options.mergeOperatorName, rows);

@@ -97,9 +97,9 @@ export class Tree {
     this.#leave(empty);
   }
 
-  /** Takes memtables that were filled elsewhere, oldest first, as sealed ones that stay. For reading only. */
-  adopt(memtables: readonly Memtable[]): void {
-    this.#sealed = memtables.map((memtable) => ({ memtable, logNumber: 0, holders: 1 })).reverse();
+  /** Takes memtables that were filled elsewhere, oldest first, as sealed ones. If they are to be flushed, there is at most one. */
+  adopt(memtables: readonly Memtable[], logNumber: number): void {
+    this.#sealed = memtables.map((memtable) => ({ memtable, logNumber, holders: 1 })).reverse();
   }
 
   /** The oldest sealed memtable is in tables now. */

@@ -1,25 +1,32 @@
 /**
  * From the files of a directory to a state that may be served, in this order:
  *
- *   CURRENT → MANIFEST → every table is there, of its size, with its footer → logs, judged and replayed in order
- *   → what they held is flushed to synced tables → a new log → a new MANIFEST, put in force → old logs and orphans go
+ *   CURRENT → MANIFEST → every table is there, of its size → logs, judged and replayed in order
+ *   → what they held goes to synced tables or the new log → a new MANIFEST, put in force → old logs and orphans go
  *
- * Nothing is removed before its successor is durable. What was read from a log counts only when it is in a table: bytes
- * that a read returns may be in the page cache alone (the re-persist rule of docs/reference/formats.md).
+ * Nothing is removed before its successor is durable. What was read from a log counts only when it is synced again:
+ * bytes that a read returns may be in the page cache alone (the re-persist rule of docs/reference/formats.md).
  */
 import { Buffer } from 'node:buffer';
 import { LsmError } from '../errors.ts';
 import { CURRENT_FILE, manifestFileName, parseFileName, tableFileName } from '../file-system/file-names.ts';
 import type { FileSystem } from '../file-system/file-system.ts';
 import { openToRead } from '../file-system/io-error.ts';
+import type { ArenaPool } from '../memtable/arena-pool.ts';
 import type { Memtable } from '../memtable/memtable.ts';
 import { nextTurn } from '../promises.ts';
+import { PROPERTY_DAMAGE } from '../sstable/properties.ts';
 import { decodeCurrent } from '../version/current-file.ts';
 import { EMPTY_STATE, type EngineState, stateOf } from '../version/engine-state.ts';
 import { readManifest } from '../version/manifest.ts';
 import type { TableMeta } from '../version/version.ts';
 import { type RecoveryDependencies, Replay } from './replay.ts';
 import { assertNoLogWritten, type LogHistory, readLogs } from '../wal/log-history.ts';
+import type { LogRecord } from '../wal/log-reader.ts';
+
+/** A crash is most likely to have harmed the newest tables. The others are opened by their first read. */
+export const TABLES_OPENED_MAX = 32;
+const SIZES_PER_TURN = 128;
 
 export interface RecoveryReport {
   /** The directory was empty. */
@@ -42,8 +49,11 @@ export interface RecoveryReport {
 export interface Recovered {
   /** Tables of replayed logs included; its `logs` are replaced by the caller's new one. */
   readonly state: EngineState;
-  /** The replayed memtables, oldest first, when nothing may be written. */
+  /** The replayed memtables, oldest first, if they were not flushed. */
   readonly memtables: readonly Memtable[];
+  readonly arenas: ArenaPool;
+  /** Their batches, which must be durable in the new log before a MANIFEST lists it. */
+  readonly carried: readonly LogRecord[];
   readonly manifestNumber: number;
   readonly report: RecoveryReport;
 }
@@ -58,17 +68,21 @@ export async function recover(dependencies: RecoveryDependencies): Promise<Recov
     dependencies.fileNumberMin ?? 1,
   );
   const state = { ...found.state, nextFileNumber };
-  for (const table of state.version.tables()) {
-    checkTable(dependencies, table);
-    await nextTurn(dependencies.timers);
-  }
+  await checkTables(dependencies, state.version.tables());
   if (state.logs.length === 0) assertNoLogWritten(dependencies.fileSystem, dependencies.directory, names);
   const history = readLogs(dependencies.fileSystem, dependencies.directory, names, state.logs);
   const replay = new Replay(dependencies, state);
   await replay.run(history);
-  const { memtables } = replay;
+  const { memtables, arenas, carried } = replay;
   const report = reportOf(found, history, replay, state);
-  return { state: replay.stateAfter(history), memtables, manifestNumber: found.manifestNumber, report };
+  return {
+    state: replay.stateAfter(history),
+    memtables,
+    arenas,
+    carried,
+    manifestNumber: found.manifestNumber,
+    report,
+  };
 }
 
 /** Name of the merge operator to use: the one recorded, or the first one given. */
@@ -135,7 +149,20 @@ function readCurrent(fileSystem: FileSystem, directory: string): number {
   }
 }
 
-function checkTable({ fileSystem, directory, open }: RecoveryDependencies, table: TableMeta): void {
+async function checkTables(dependencies: RecoveryDependencies, tables: readonly TableMeta[]): Promise<void> {
+  const numberMin =
+    Float64Array.from(tables, ({ number }) => number)
+      .sort()
+      .at(-TABLES_OPENED_MAX) ?? 0;
+  for (const [index, table] of tables.entries()) {
+    checkSize(dependencies, table);
+    const opens = table.number >= numberMin || table.properties.has(PROPERTY_DAMAGE);
+    if (opens) dependencies.open(table);
+    if (opens || index % SIZES_PER_TURN === 0) await nextTurn(dependencies.timers);
+  }
+}
+
+function checkSize({ fileSystem, directory }: RecoveryDependencies, table: TableMeta): void {
   const file = tableFileName(table.number);
   const size = fileSystem.size(`${directory}/${file}`);
   if (size === undefined) throw missing(file);
@@ -143,7 +170,6 @@ function checkTable({ fileSystem, directory, open }: RecoveryDependencies, table
     const message = `${file} has ${size} bytes, the MANIFEST says ${table.sizeBytes}`;
     throw new LsmError('LSM_CORRUPTION', message, { file, kind: 'missing' });
   }
-  open(table);
 }
 
 function missing(file: string): LsmError {

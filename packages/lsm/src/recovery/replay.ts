@@ -1,6 +1,10 @@
 /**
- * Replays logs: their batches go into memtables, and each full memtable into a table, so that what a log held is served
- * from a synced table only (the re-persist rule of docs/reference/formats.md).
+ * Replays logs into memtables. What a log held must be synced again before it is served (the re-persist rule of
+ * docs/reference/formats.md), in one of two ways:
+ *
+ * - It is carried over: the caller copies the batches into its new log, and one memtable with all of them is flushed in
+ *   the background. That takes a fraction of the time of a flush.
+ * - Each full memtable is flushed at once. This is for logs that are short, or too long for the memory or the disk.
  */
 import { runChecked } from '../compaction/checked-run.ts';
 import { expectedOf } from '../compaction/job-check.ts';
@@ -17,7 +21,8 @@ import type { TaskRunner } from '../task-runner/task-runner.ts';
 import type { EngineState } from '../version/engine-state.ts';
 import type { TableMeta } from '../version/version.ts';
 import type { LogHistory } from '../wal/log-history.ts';
-import { isBatch } from '../wal/log-reader.ts';
+import { isBatch, type LogRecord } from '../wal/log-reader.ts';
+import { hasRoomToOpen } from '../writes/space-watch.ts';
 import { BatchReader, memtableBytesMax } from '../writes/write-batch.ts';
 
 /** After an unclean end the sequence goes on far beyond whatever was issued and lost: it is never issued twice. */
@@ -26,7 +31,10 @@ export const SEQUENCE_GAP = 2 ** 30;
 /** About a millisecond of work. */
 const ENTRIES_PER_TURN = 500;
 
-/** Puts the batches of the logs into memtables, and each full memtable into a table. */
+export const CARRIED_BYTES_MIN = 256 * 1024;
+const CARRIED_BYTES_MAX = 512 * 1024 * 1024;
+const CARRIED_MEMTABLES_MAX = 4;
+
 export interface RecoveryDependencies {
   readonly fileSystem: FileSystem;
   readonly directory: string;
@@ -37,16 +45,20 @@ export interface RecoveryDependencies {
   readonly open: OpenTableOf;
   /** No file gets a lower number, because an earlier attempt used those numbers. */
   readonly fileNumberMin?: number;
+  /** An earlier attempt found no space. */
+  readonly wasDiskFull?: boolean;
 }
 
 export class Replay {
   readonly #dependencies: RecoveryDependencies;
   readonly #maker: JobMaker;
-  readonly #arenas: ArenaPool;
+  readonly arenas: ArenaPool;
   readonly #reader = new BatchReader();
   readonly #tables: TableMeta[] = [];
-  /** When nothing may be written: what was replayed, oldest first. */
+  /** What was replayed and is in no table, oldest first. */
   readonly memtables: Memtable[] = [];
+  /** The batches that the caller must copy into its log. */
+  carried: readonly LogRecord[] = [];
   #state: EngineState;
   #memtable: Memtable | undefined;
   #nextFileNumber: number;
@@ -60,11 +72,17 @@ export class Replay {
     this.#state = state;
     this.#nextFileNumber = state.nextFileNumber;
     this.#lastSequence = state.lastSequence;
-    this.#arenas = new ArenaPool(options.memtableSizeBytes, 1);
+    this.arenas = new ArenaPool(options.memtableSizeBytes, options.sealedMemtablesMax + 1);
     this.#maker = new JobMaker({ directory, options, random, newFileNumber: () => this.#nextFileNumber++ });
   }
 
   async run(history: LogHistory): Promise<void> {
+    const batches = history.logs.flatMap(({ records }) => records.filter(isBatch));
+    const bytes = batches.reduce((sum, { payload, count }) => sum + memtableBytesMax(payload, count), 0);
+    if (this.#shouldCarry(batches, bytes)) {
+      this.carried = batches;
+      this.#memtable = new Memtable(this.arenas.take(bytes + EMPTY_ARENA_BYTES));
+    }
     let before = 0;
     let pausedAt = 0;
     for (const log of history.logs) {
@@ -72,7 +90,8 @@ export class Replay {
         if (!isBatch(record)) continue;
         if (record.firstSequence <= before) throw outOfOrder(log.file, record.offset);
         before = record.firstSequence + record.count - 1;
-        await this.#replay(record.payload, record.firstSequence, record.count);
+        if (this.carried.length === 0) await this.#makeSpace(memtableBytesMax(record.payload, record.count));
+        this.#replay(this.#memtable as Memtable, record);
         if (this.entries < pausedAt + ENTRIES_PER_TURN) continue;
         pausedAt = this.entries;
         await nextTurn(this.#dependencies.timers);
@@ -90,13 +109,25 @@ export class Replay {
     return { ...this.#state, version, nextFileNumber: this.#nextFileNumber, lastSequence: this.#lastSequence + gap };
   }
 
-  async #replay(payload: Buffer, firstSequence: number, count: number): Promise<void> {
-    const bytes = memtableBytesMax(payload, count);
+  /** `arenaBytes` is an upper bound. It is far too high for additions, but unused pages of an arena cost nothing. */
+  #shouldCarry(batches: readonly LogRecord[], arenaBytes: number): boolean {
+    const { fileSystem, directory, options, wasDiskFull } = this.#dependencies;
+    const bytes = batches.reduce((sum, { payload }) => sum + payload.length, 0);
+    if (options.readOnly || wasDiskFull || bytes < CARRIED_BYTES_MIN) return false;
+    if (bytes > CARRIED_MEMTABLES_MAX * options.memtableSizeBytes || arenaBytes > CARRIED_BYTES_MAX) return false;
+    const space = fileSystem.space?.(directory);
+    return space === undefined || hasRoomToOpen(space, 2 * arenaBytes);
+  }
+
+  async #makeSpace(bytes: number): Promise<void> {
     if (this.#memtable !== undefined && this.#memtable.bytesFree < bytes) await this.#flush();
-    this.#memtable ??= new Memtable(this.#arenas.take(bytes + EMPTY_ARENA_BYTES));
+    this.#memtable ??= new Memtable(this.arenas.take(bytes + EMPTY_ARENA_BYTES));
+  }
+
+  #replay(memtable: Memtable, { payload, firstSequence, count }: LogRecord): void {
     const reader = this.#reader.reset(payload);
     let sequence = firstSequence;
-    for (; reader.next(); sequence++) this.#memtable.add(payload, reader.key, reader.value, sequence, reader.kind);
+    for (; reader.next(); sequence++) memtable.add(payload, reader.key, reader.value, sequence, reader.kind);
     if (sequence !== firstSequence + count) {
       throw new LsmError('LSM_CORRUPTION', `a batch holds ${sequence - firstSequence} entries, not ${count}`, {
         kind: 'batch',
@@ -111,7 +142,7 @@ export class Replay {
     const memtable = this.#memtable;
     if (memtable === undefined) return;
     this.#memtable = undefined;
-    if (this.#dependencies.options.readOnly) {
+    if (this.#dependencies.options.readOnly || this.carried.length > 0) {
       this.memtables.push(memtable);
       return;
     }
@@ -125,7 +156,7 @@ export class Replay {
       });
     });
     this.#tables.push(...tables);
-    this.#arenas.give(memtable.arena);
+    this.arenas.give(memtable.arena);
   }
 }
 

@@ -18,6 +18,7 @@ import type { TimerHandle, Timers } from '../runtime/timers.ts';
 import type { LogState } from '../version/version-edit.ts';
 import type { WriteStall } from '../writes/write-stall.ts';
 import { RECORD_CLEAN_SHUTDOWN, RECORD_MARKER, RECORD_SEAL } from './log-format.ts';
+import type { LogRecord } from './log-reader.ts';
 import { GROUP_BYTES_MAX, GroupBuffer, LogWriter } from './log-writer.ts';
 
 /** If no record follows a sync, a marker records the sync within this time. */
@@ -129,6 +130,21 @@ export class LogQueue {
     this.#countWrite(writtenBefore);
     if (this.#current.groupLength > GROUP_BYTES_MAX) this.#writeGroup();
     this.#scheduleTurn();
+  }
+
+  /**
+   * Copies replayed batches into the first log, and syncs it. No marker follows: until the MANIFEST lists this log, a record
+   * of its sync would vouch for the old logs too (log-history.ts). Throws what the disk throws.
+   */
+  carry(batches: readonly LogRecord[], done: Done): void {
+    const writer = this.#current;
+    for (const { payload, firstSequence, count } of batches) {
+      writer.appendBatch(payload, firstSequence, count);
+      this.#nextSequence = firstSequence + count;
+      if (writer.groupLength > GROUP_BYTES_MAX) writer.writeGroup();
+    }
+    writer.writeGroup();
+    writer.sync(done);
   }
 
   /** Calls `done` once all that was appended is as durable as asked. */

@@ -1,0 +1,81 @@
+import { expect, test } from 'vitest';
+import type { Engine } from '../../src/engine.ts';
+import { TABLES_OPENED_MAX } from '../../src/recovery/recovery.ts';
+import { CARRIED_BYTES_MIN } from '../../src/recovery/replay.ts';
+import { WriteBatch } from '../../src/writes/write-batch.ts';
+import { DIRECTORY, Machine, turns } from '../machine.ts';
+
+const OPTIONS = { memtableSizeBytes: CARRIED_BYTES_MIN, mergeOperatorName: 'uint32-add' } as const;
+const BATCHES = 12;
+const VALUE = Buffer.alloc(CARRIED_BYTES_MIN / 8, 'v');
+
+/** A killed process has left two logs. Each batch counts itself, so one that is replayed twice shows. */
+async function killed(): Promise<Machine> {
+  const machine = new Machine();
+  const engine = await machine.open(OPTIONS);
+  machine.onJob = () => {};
+  for (let i = 0; i < BATCHES; i++) {
+    const batch = new WriteBatch().put(`key${i}`, VALUE).merge('count', Buffer.of(1, 0, 0, 0));
+    await engine.write(batch, { durability: 'sync' });
+  }
+  machine.crash('keep-all');
+  return machine;
+}
+
+function expectAllBatches(engine: Engine): void {
+  expect(engine.getSync('count')?.readUInt32LE()).toBe(BATCHES);
+  for (let i = 0; i < BATCHES; i++) expect(engine.getSync(`key${i}`)?.equals(VALUE)).toBe(true);
+}
+
+test('long logs are served before they are flushed, and survive a power failure then', async () => {
+  const machine = await killed();
+  expectAllBatches(await machine.open(OPTIONS));
+  machine.crash('drop-all');
+  machine.onJob = undefined;
+  await using engine = await machine.open(OPTIONS);
+  await engine.settled();
+  expectAllBatches(engine);
+  await expect.poll(() => machine.disk.readdir(DIRECTORY).filter((name) => name.endsWith('.log'))).toHaveLength(1);
+});
+
+test.each(['drop-all', 'keep-all', 'random'] as const)(
+  'a crash at any call of that open loses nothing: %s',
+  async (mode) => {
+    const { disk } = await killed();
+    for (let call = 0, isSettled = false; !isSettled; call++) {
+      const machine = new Machine(call, disk);
+      const settled = machine.open(OPTIONS).then((engine) => engine.settled());
+      machine.crashAtCall(call, mode, call);
+      settled.then(
+        () => (isSettled = true),
+        () => {},
+      );
+      while (!isSettled && !machine.processIsDead) await turns(1);
+      if (!machine.processIsDead) machine.crash(mode);
+      await using engine = await machine.open(OPTIONS);
+      expectAllBatches(engine);
+    }
+  },
+);
+
+test('an open reads only the newest tables, and a bad footer of another fails its reads and can be mended', async () => {
+  const machine = new Machine();
+  const options = { level0CompactionTables: 100, level0TablesMax: 300 };
+  const first = await machine.open(options);
+  for (let i = 0; i <= TABLES_OPENED_MAX; i++) {
+    await first.put(`key${i}`, 'value');
+    await first.flush();
+  }
+  await first.close();
+  const oldest = machine.disk.readdir(DIRECTORY).find((name) => name.endsWith('.sst'));
+  const file = machine.disk.open(`${DIRECTORY}/${oldest}`, 'read-write');
+  file.write(Buffer.from('corrupt'), file.size() - 30);
+  file.close();
+  await using engine = await machine.open(options);
+  expect(String(engine.getSync('key1'))).toBe('value');
+  await expect(engine.get('key0')).rejects.toMatchObject({ code: 'LSM_CORRUPTION' });
+  await engine.verify();
+  const lost: string[] = [];
+  await engine.mend(async (ranges) => void lost.push(...ranges.map(({ gte }) => Buffer.from(gte).toString())));
+  expect([lost, engine.stats().damagedTables]).toEqual([['key0'], []]);
+});
