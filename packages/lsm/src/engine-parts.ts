@@ -160,7 +160,7 @@ async function openLocked(locked: Locked): Promise<EngineParts> {
     new SnapshotList(),
   ];
   health.onFailure((error) => events.emit({ type: 'error', error }));
-  const prefetcher = new Prefetcher(tables, openTablesMax);
+  const prefetcher = new Prefetcher(tables, latency, openTablesMax);
   const kept = { blocks, tables, counters, latency, prefetcher, open, rewrites, health, events, snapshots };
   const base = { ...locked, ...kept, fileNumberMin: 1 };
   try {

@@ -11,6 +11,7 @@ import type { TableCache } from '../cache/table-cache.ts';
 import { filterHash } from '../encoding/filter.ts';
 import type { Loaded } from '../sstable/table-file.ts';
 import { Lookup } from './lookup.ts';
+import type { ReadLatency } from './read-latency.ts';
 import { tablesFor } from './read-path.ts';
 import type { Tree, TreeView } from './tree.ts';
 
@@ -36,6 +37,7 @@ type Load = (done: Loaded) => void;
 
 export class Prefetcher {
   readonly #tables: TableCache;
+  readonly #latency: ReadLatency;
   readonly #loadsMax: number;
   readonly #requests = new Set<Request>();
   /** A queue of two stacks: searches enter the first and leave the second. */
@@ -43,13 +45,15 @@ export class Prefetcher {
   #next: Search[] = [];
   #loads = 0;
 
-  constructor(tables: TableCache, openTablesMax: number) {
+  constructor(tables: TableCache, latency: ReadLatency, openTablesMax: number) {
+    this.#latency = latency;
     this.#tables = tables;
     this.#loadsMax = Math.min(LOADS_MAX, Math.ceil(openTablesMax / 4));
   }
 
   /** `done` gets the state at the time of this call. It runs within the call if nothing is missing. */
   prefetch(tree: Tree, sequence: number, keys: readonly Buffer[], done: Request['done']): void {
+    this.#latency.notePrefetch(keys.length);
     const view = tree.view(sequence);
     const missing = keys.filter((key) => this.#loadFor(view, key) !== undefined);
     const request: Request = { tree, view, done, keysLeft: missing.length };

@@ -3,7 +3,7 @@
  * that trip. Node.js cannot ask whether a page is cached, so the synchronous reads are timed.
  *
  * The time that they take beyond an allowance adds up, and quick reads reduce the sum. Over a limit, the disk counts as
- * slow for a number of asynchronous reads. Their duration includes the wait for the event loop and says little, so
+ * slow for a number of prefetched keys. The duration of their loads includes the wait for the event loop, so
  * synchronous reads are then tried again. One or two slow ones exceed the limit anew.
  */
 import type { Timers } from '../runtime/timers.ts';
@@ -14,19 +14,19 @@ const COPIED_BYTES_PER_MS = 1024 * 1024;
 /** No read counts for more, because the thread may have been descheduled during it. */
 const READ_MS_MAX = 1;
 const EXCESS_MS_MAX = 4;
-export const ASYNC_READS_PER_TRIAL = 2048;
+export const KEYS_PER_TRIAL = 4096;
 
 export class ReadLatency {
   readonly #timers: Pick<Timers, 'monotonicMs'>;
   #excessMs = 0;
-  #asyncReadsLeft = 0;
+  #keysLeft = 0;
 
   constructor(timers: Pick<Timers, 'monotonicMs'>) {
     this.#timers = timers;
   }
 
   get isSlow(): boolean {
-    return this.#asyncReadsLeft > 0;
+    return this.#keysLeft > 0;
   }
 
   nowMs(): number {
@@ -39,10 +39,11 @@ export class ReadLatency {
     this.#excessMs = Math.max(0, this.#excessMs + tookMs - ALLOWANCE_MS);
     if (this.#excessMs <= EXCESS_MS_MAX) return;
     this.#excessMs = EXCESS_MS_MAX;
-    this.#asyncReadsLeft = ASYNC_READS_PER_TRIAL;
+    this.#keysLeft = KEYS_PER_TRIAL;
   }
 
-  noteAsyncRead(): void {
-    if (this.isSlow) this.#asyncReadsLeft--;
+  /** Cached keys count too. Otherwise data that fits into the cache would be searched twice for ever. */
+  notePrefetch(keys: number): void {
+    this.#keysLeft -= keys;
   }
 }

@@ -129,10 +129,9 @@ export class TableFile {
   }
 
   #readAsync(position: number, length: number, done: (bytes: Buffer | undefined) => void): void {
-    const { counters, latency } = this.#dependencies;
+    const { counters } = this.#dependencies;
     const bytes = Buffer.allocUnsafeSlow(length);
     counters.asyncReads++;
-    latency?.noteAsyncRead();
     this.#opened().readAsync(bytes, position, (error, count) => {
       if (error || count !== length) return done(undefined);
       counters.bytesRead += count;

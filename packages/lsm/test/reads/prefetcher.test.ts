@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import type { Engine } from '../../src/engine.ts';
 import type { EngineOptions } from '../../src/options.ts';
 import { LOADS_MAX } from '../../src/reads/prefetcher.ts';
-import { ASYNC_READS_PER_TRIAL, ReadLatency } from '../../src/reads/read-latency.ts';
+import { KEYS_PER_TRIAL, ReadLatency } from '../../src/reads/read-latency.ts';
 import { DIRECTORY, Machine, turns } from '../machine.ts';
 
 const KEYS = Array.from({ length: 3000 }, (_, i) => `key${String(i).padStart(5, '0')}`);
@@ -61,6 +61,8 @@ test('many reads wait for a slow disk at once, while writes and cached reads go 
   let calls = 0;
   engine.prefetch(SOME, () => calls++);
   expect(calls).toBe(1);
+  engine.prefetch(new Array<string>(KEYS_PER_TRIAL).fill('new'), () => {});
+  expect(engine.isDiskSlow).toBe(false);
 });
 
 test('a waiting read keeps its state through a delete, a compaction and the release of its snapshot', async () => {
@@ -132,7 +134,7 @@ test('rare pauses do not make the disk slow, and a slow disk is tried again', ()
   expect(latency.isSlow).toBe(false);
   for (let i = 0; i < 30; i++) latency.noteSyncRead(-0.2, 4096);
   expect(latency.isSlow).toBe(true);
-  for (let i = 0; i < ASYNC_READS_PER_TRIAL; i++) latency.noteAsyncRead();
+  latency.notePrefetch(KEYS_PER_TRIAL);
   expect(latency.isSlow).toBe(false);
   latency.noteSyncRead(-0.2, 4096);
   expect(latency.isSlow).toBe(true);

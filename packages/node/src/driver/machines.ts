@@ -32,7 +32,7 @@ import { CopyCounter } from '../quorum/writes/copy-counter.ts';
 import { ForwardedWrites } from '../quorum/writes/forwarded-writes.ts';
 import { WriteCoordination } from '../quorum/writes/write-coordination.ts';
 import { WriteRouter } from '../quorum/writes/write-router.ts';
-import { PrefetchQueue } from '../requests/prefetch-queue.ts';
+import { PrefetchQueue } from '../quorum/prefetch-queue.ts';
 import type { RequestEffects } from '../requests/effects.ts';
 import { IN_FLIGHT_MAX } from '../requests/refusals.ts';
 import { RequestTraces } from '../requests/request-traces.ts';

@@ -17,7 +17,7 @@ import { isAddress } from '../replica/records/known-address.ts';
 import { refusedFetch, refusedScan } from '../replica/replica-contract.ts';
 import type { Replica } from '../replica/replica.ts';
 import type { RequestEffects } from '../requests/effects.ts';
-import type { PrefetchQueue } from '../requests/prefetch-queue.ts';
+import type { PrefetchQueue } from './prefetch-queue.ts';
 import type { NodeConfig } from '../settings/config.ts';
 import type { Fence } from './routing/fence.ts';
 import type { MemberStatus } from './routing/member-status.ts';

@@ -6,14 +6,14 @@ const ENGINE = { memtableSizeBytes: 32 * 1024, blockCacheSizeBytes: 32 * 1024, b
 
 test.each([
   [0, ['STRLEN', 'key5'], 1000],
-  [0, ['APPEND', 'key5', 'x'], 1001],
-  [1, ['APPEND', 'key5', 'x'], 1001],
+  [0, ['SET', 'key5', 'new'], 3],
+  [1, ['SET', 'key5', 'new'], 3],
 ])('in database %i, %j waits for the disk while another client is served', async (database, command, length) => {
   const scenario = await DatabaseScenario.start({ coldReads: true, engine: ENGINE });
   const { machines } = scenario.cluster;
   const send = async (...commands: string[][]): Promise<unknown> =>
     (await scenario.client(machines[0], (link) => link.send([['SELECT', `${database}`], ...commands]))).at(-1);
-  await scenario.finish(send(...Array.from({ length: 100 }, (_, i) => ['SET', `key${i}`, 'v'.repeat(1000)])));
+  await scenario.finish(send(...Array.from({ length: 100 }, (_, i) => ['SET', `key${i}`, `${i}`.padEnd(1000, 'v')])));
   // A new leader has no records in its own cache.
   if (database === 1) await scenario.restart(scenario.voters[0]);
   await scenario.settle();

@@ -21,7 +21,7 @@ import { localDurability, valueBytesOf, WriteBatches, type WriteBatchRequest } f
 import { fitted } from '../../keyspaces/consistency.ts';
 import type { KeyspaceRegistry } from '../../keyspaces/registry.ts';
 import type { AgreedClock } from '../../peers/agreed-clock.ts';
-import type { PrefetchQueue } from '../../requests/prefetch-queue.ts';
+import type { PrefetchQueue } from '../prefetch-queue.ts';
 import type { RequestTraces } from '../../requests/request-traces.ts';
 import type { NodeConfig } from '../../settings/config.ts';
 import { memoryShares } from '../../settings/memory-shares.ts';

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { EventQueue } from '../../src/driver/event-queue.ts';
-import { PREFETCH_WAIT_MS_MAX, PrefetchQueue, WAITING_BYTES_MAX } from '../../src/requests/prefetch-queue.ts';
+import { PREFETCH_WAIT_MS_MAX, PrefetchQueue, WAITING_BYTES_MAX } from '../../src/quorum/prefetch-queue.ts';
 import { ManualTime } from '../fakes/manual-time.ts';
 import { addressOf } from '../replica/local-node.ts';
 
