@@ -40,17 +40,18 @@ const uint32Add: MergeOperator = {
     if (first === undefined) throw new RangeError('uint32-add needs at least one operand');
     const sum = Buffer.alloc(first.length);
     const parts = base === undefined ? operands : [base, ...operands];
-    for (const part of parts) addLanes(sum, part);
+    const lanes = new DataView(sum.buffer, sum.byteOffset, sum.length);
+    for (const part of parts) addLanes(lanes, part);
     return sum;
   },
 };
 
-function addLanes(sum: Buffer, part: Uint8Array): void {
-  if (part.length !== sum.length)
-    throw new RangeError(`uint32-add: operand of ${part.length} bytes, expected ${sum.length}`);
-  const view = Buffer.from(part.buffer, part.byteOffset, part.byteLength);
-  for (let at = 0; at + 4 <= sum.length; at += 4)
-    sum.writeUInt32LE((sum.readUInt32LE(at) + view.readUInt32LE(at)) >>> 0, at);
+function addLanes(sum: DataView, part: Uint8Array): void {
+  if (part.length !== sum.byteLength)
+    throw new RangeError(`uint32-add: operand of ${part.length} bytes, expected ${sum.byteLength}`);
+  const view = new DataView(part.buffer, part.byteOffset, part.byteLength);
+  for (let at = 0; at + 4 <= part.length; at += 4)
+    sum.setInt32(at, (sum.getInt32(at, true) + view.getInt32(at, true)) | 0, true);
 }
 
 const operators = new Map<string, MergeOperator>([[uint32Add.name, uint32Add]]);
