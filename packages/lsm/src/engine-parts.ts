@@ -300,6 +300,8 @@ async function build(base: Base, recovered: Recovered): Promise<EngineParts> {
   } catch (error) {
     logs.close();
     versions.close();
+    // The next attempt must not list a log that is about to be removed.
+    await called((done) => remover.whenIdle(done));
     throw error;
   }
 }

@@ -13,6 +13,8 @@ const VALUE = Buffer.alloc(CARRIED_BYTES_MIN / 8, 'v');
 async function killed(): Promise<Machine> {
   const machine = new Machine();
   const engine = await machine.open(OPTIONS);
+  await engine.put('in a table', VALUE);
+  await engine.flush();
   machine.onJob = () => {};
   for (let i = 0; i < BATCHES; i++) {
     const batch = new WriteBatch().put(`key${i}`, VALUE).merge('count', Buffer.of(1, 0, 0, 0));
@@ -57,6 +59,20 @@ test.each(['drop-all', 'keep-all', 'random'] as const)(
     }
   },
 );
+
+test('the logs are served, whichever write of that open finds the disk full', async () => {
+  const { disk } = await killed();
+  for (let writes = 0, isFull = true; isFull; writes++) {
+    const machine = new Machine(1, disk);
+    let left = writes;
+    machine.disk.onCall = ({ operation }) =>
+      operation === 'write' && left-- <= 0 ? Object.assign(new Error('full'), { code: 'ENOSPC' }) : undefined;
+    const engine = await machine.open(OPTIONS);
+    expectAllBatches(engine);
+    isFull = engine.state === 'full';
+    machine.crash('keep-all');
+  }
+});
 
 test('an open reads only the newest tables, and a bad footer of another fails its reads and can be mended', async () => {
   const machine = new Machine();
