@@ -8,12 +8,12 @@
  */
 import type { Timers } from '../runtime/timers.ts';
 
-/** About the processor time of an asynchronous read. */
-const ALLOWANCE_MS = 0.03;
+/** A quicker disk costs less to wait for than a prefetch costs in processor time. */
+const ALLOWANCE_MS = 0.15;
 const COPIED_BYTES_PER_MS = 1024 * 1024;
 /** No read counts for more, because the thread may have been descheduled during it. */
 const READ_MS_MAX = 1;
-const EXCESS_MS_MAX = 4;
+const EXCESS_MS_MAX = 8;
 export const KEYS_PER_TRIAL = 4096;
 
 export class ReadLatency {

@@ -34,6 +34,7 @@ class SlowDisk extends Machine {
     await Promise.all(KEYS.map((key) => engine.put(key, valueFor(key))));
     await engine.compactRange();
     await engine.settled();
+    for (const key of KEYS.slice(-20, -1)) engine.getSync(key);
     expect(engine.isDiskSlow).toBe(true);
     this.syncReads = 0;
     return engine;
@@ -132,10 +133,10 @@ test('rare pauses do not make the disk slow, and a slow disk is tried again', ()
   const latency = new ReadLatency({ monotonicMs: () => 0 });
   for (let i = 0; i < 1000; i++) latency.noteSyncRead(i % 100 === 0 ? -50 : -0.003, 4096);
   expect(latency.isSlow).toBe(false);
-  for (let i = 0; i < 30; i++) latency.noteSyncRead(-0.2, 4096);
+  for (let i = 0; i < 30; i++) latency.noteSyncRead(-0.5, 4096);
   expect(latency.isSlow).toBe(true);
   latency.notePrefetch(KEYS_PER_TRIAL);
   expect(latency.isSlow).toBe(false);
-  latency.noteSyncRead(-0.2, 4096);
+  latency.noteSyncRead(-0.5, 4096);
   expect(latency.isSlow).toBe(true);
 });
