@@ -14,6 +14,8 @@ import { type NodeContext, pause, reportHealth, throwIfStopped } from './node-co
 export const DISK_RETRY_MS = 500;
 /** Twice the engine's default. Keys are spread by their hash, so each compaction of level 0 rewrites all of level 1. */
 const LEVEL_0_TABLES = 8;
+/** Twice the engine's default, so that the open tables cover twice the data. */
+const TABLE_BYTES = 8 * 1024 * 1024;
 const DATABASE_TABLES_MAX = 2048;
 /** Data that is unreadable for this long counts as corrupt. A shorter failure may be a cable or a controller reset. */
 const UNREADABLE_MS = 10_000;
@@ -76,14 +78,15 @@ export async function openDirectory<Loaded>(node: NodeContext, opening: Opening<
 async function openEngine(node: NodeContext, openTablesMax: number): Promise<Engine> {
   const { running, runtime, config } = node;
   const { memtableSizeBytes, sealedMemtablesMax, ...caches } = memoryShares(config.maxMemoryBytes).engine;
+  const sizes = { memtableSizeBytes, sealedMemtablesMax, tableSizeBytes: TABLE_BYTES };
   running.engine = await openNodeEngine(
     { fileSystem: runtime.fileSystem, path: config.dataDirectory },
     {
       mergeOperatorName: MERGE_OPERATOR,
       level0CompactionTables: LEVEL_0_TABLES,
       ...caches,
-      // So few memtables are enough only at this size.
-      ...(config.engine.memtableSizeBytes === undefined && { memtableSizeBytes, sealedMemtablesMax }),
+      // A caller who sizes the memtable gets the engine's defaults for the related sizes.
+      ...(config.engine.memtableSizeBytes === undefined && sizes),
       ...config.engine,
       openTablesMax,
     },
