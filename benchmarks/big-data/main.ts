@@ -76,7 +76,10 @@ async function measure(service: Service, ports: readonly number[], directory: st
   for (const megabytes of sizes) {
     const from = keys;
     keys = Math.ceil((megabytes * 1e6) / valueBytes);
-    await phase(`SET up to ${megabytes} MB`, load({ from, to: keys }));
+    // Only the second half is timed: by then the server is warm, and compacts as it does at this size.
+    const half = Math.max(from, Math.floor(keys / 2));
+    await drive({ ports, clients, valueBytes }, load({ from, to: half }));
+    await phase(`SET at ${megabytes} MB`, load({ from: half, to: keys }));
     record(`bytes written ÷ stored at ${megabytes} MB`, writtenBytes(service) / storedBytes(directory));
     const anyKey = (): number => Math.floor(Math.random() * keys);
     await phase(`GET at ${megabytes} MB`, mix(anyKey, 0));
