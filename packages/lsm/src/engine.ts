@@ -165,7 +165,8 @@ export class Engine implements AsyncDisposable {
   get(key: Data, options: ReadOptions & TextOptions): Promise<string | undefined>;
   get(key: Data, options?: ReadOptions): Promise<Buffer | undefined>;
   async get(key: Data, options?: ReadOptions): Promise<Buffer | string | undefined> {
-    return this.isDiskSlow ? (await this.#getFromDisk([key], options))[0] : this.getSync(key, options);
+    // An `await` in this function would slow cached reads down too.
+    return this.isDiskSlow ? this.#getFromDisk([key], options).then(([value]) => value) : this.getSync(key, options);
   }
 
   #getFromDisk(keys: readonly Data[], options: ReadOptions | undefined): Promise<(Buffer | string | undefined)[]> {
@@ -221,10 +222,8 @@ export class Engine implements AsyncDisposable {
     const { health, reads } = this.#parts;
     health.assertReadable();
     if (!this.isDiskSlow) return reads.has(userKey, sequenceOf(options?.snapshot, this.#parts));
-    const [isThere] = await this.#readFromDisk([userKey], options?.snapshot, (own, view) =>
-      reads.has(own, view.sequence, view),
-    );
-    return isThere === true;
+    const found = this.#readFromDisk([userKey], options?.snapshot, (own, view) => reads.has(own, view.sequence, view));
+    return found.then(([isThere]) => isThere === true);
   }
 
   /** The values of `keys`, in their order, all as of one state. Rejects as `get`; then there are none. */
