@@ -137,6 +137,8 @@ export function heapFlags(maxMemoryBytes: number): readonly string[] {
     `--max-old-space-size=${heapMebibytes}`,
     `--initial-old-space-size=${Math.floor((heapMebibytes * 3) / 4)}`,
     `--max-semi-space-size=${Math.min(SEMI_SPACE_MEBIBYTES_MAX, semiSpaceMebibytes)}`,
+    // Large buffers start a full collection whenever the old heap is near its current limit.
+    '--heap-growing-percent=200',
     '--no-parallel-scavenge',
     '--no-allocation-site-pretenuring',
     '--v8-pool-size=1',

@@ -29,6 +29,7 @@ describe('the shares of a node’s memory', () => {
       '--max-old-space-size=160',
       '--initial-old-space-size=120',
       '--max-semi-space-size=16',
+      '--heap-growing-percent=200',
       '--no-parallel-scavenge',
       '--no-allocation-site-pretenuring',
       '--v8-pool-size=1',
