@@ -31,6 +31,7 @@ const SLOW = [
   'test/mutants/caught.test.ts',
   'test/simulation/checkers.test.ts',
   'test/simulation/scenarios/commands/collections.test.ts',
+  'test/simulation/scenarios/cluster/bootstrap-by-tables.test.ts',
   'test/simulation/scenarios/cluster/crash-at-each-message.test.ts',
   'test/simulation/scenarios/cluster/datacenters.test.ts',
   'test/simulation/scenarios/commands/deletes.test.ts',

@@ -1,216 +1,156 @@
 /**
- * `npm run bench -- rebuild`: a node of three loses its disk while clients go on. Printed is how long it takes until
- * its copies are whole again, how much came in a second, and how long requests to the other nodes took meanwhile. With `--kill` this is
- * done again, and a second node is killed while the first is being rebuilt. In the end every key is read: what was acknowledged must be there.
+ * `npm run bench -- rebuild`: how long a wiped node of three, and a joining fourth, take to get their data. The peers are
+ * a plain copy of the files, and an earlier commit on the same data.
  */
-import { readFileSync, rmSync } from 'node:fs';
-import { join } from 'node:path';
+import { execFileSync } from 'node:child_process';
+import { renameSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
 import { Redis } from 'ioredis';
-import { withCluster } from '../shared/dev-cluster.ts';
+import { checkOut } from '../../test/integration/support/earlier-commit.ts';
+import { ElasticCluster } from '../../test/integration/support/elastic-cluster.ts';
+import { fromSources } from '../../test/integration/support/program.ts';
+import { SteadyLoad } from '../../test/integration/support/steady-load.ts';
 import { describeMachine, machineLine } from '../shared/machine.ts';
+import { removeDataAtExit, withDirectory } from '../shared/places.ts';
+import { table } from '../shared/report.ts';
 
-const HELP = `npm run bench -- rebuild [flags], after npm run build
-  --keys N     keys that are there (default 1000000)
-  --bytes N    of each value (default 100)
-  --rate N     requests a second meanwhile, half of them writes (default 1000)
-  --kill       then once more, and a second node is killed meanwhile; its supervisor starts it again
-  --port N     the first of three ports (default 7479)`;
+const HELP = `npm run bench -- rebuild [flags]
+  --keys N         (default 1000000)
+  --bytes N        of each value (default 100)
+  --rate N         requests a second, half of them writes (default 1000)
+  --beside COMMIT  measure that commit under load too; it also writes the data
+  --kill           one more rebuild, during which a source is killed and restarted
+  --port N         the first of four ports (default 7479)
+It ends with code 1 if a key is missing or wrong.`;
 
-const PAGE = 500;
-const CONNECTIONS = 4;
-const RESTART_SECONDS = 2;
-/** An odd number, so that each of them reads and writes. */
+const NODES = [1, 2, 3];
 const CLIENTS = 49;
-/** After the keys were written: compactions go on for a while. */
+/** For compactions to end, and for code to be optimized. */
 const SETTLE_MS = 10_000;
-const BEFORE_MS = 10_000;
-const REASONS_MAX = 8;
 
 const { values: flags } = parseArgs({
   options: {
     keys: { type: 'string', default: '1000000' },
     bytes: { type: 'string', default: '100' },
     rate: { type: 'string', default: '1000' },
+    beside: { type: 'string' },
     kill: { type: 'boolean', default: false },
     port: { type: 'string', default: '7479' },
     help: { type: 'boolean', default: false },
   },
 });
-const [keys, bytes, rate, port] = [flags.keys, flags.bytes, flags.rate, flags.port].map(Number) as [
-  number,
-  number,
-  number,
-  number,
-];
+const rate = Number(flags.rate);
+const rows: string[][] = [];
 
-const nameOf = (i: number): string => `key:${i}`;
-const contentOf = (i: number): string => `${i}:`.padEnd(bytes, String(i * 7919));
-
-function connect(node: number): Redis {
-  const client = new Redis({ host: '127.0.0.1', port: port + node - 1, retryStrategy: () => 100 });
-  client.on('error', () => {});
-  return client;
+function newLoad(): SteadyLoad {
+  return new SteadyLoad({ keys: Number(flags.keys), valueBytes: Number(flags.bytes), rate, underWayMax: rate });
 }
 
-/** Every key once, through as many connections as keep the node busy; how many answers are not as they should be. */
-async function overAll(node: number, command: 'set' | 'get'): Promise<number> {
-  let next = 0;
-  const run = async (): Promise<number> => {
-    const client = connect(node);
-    let wrong = 0;
-    for (let from = next; from < keys; from = next) {
-      next = from + PAGE;
-      const pipeline = client.pipeline();
-      for (let i = from; i < Math.min(keys, next); i++) {
-        if (command === 'set') pipeline.set(nameOf(i), contentOf(i));
-        else pipeline.get(nameOf(i));
-      }
-      const answers = (await pipeline.exec()) ?? [];
-      answers.forEach(([error, answer], j) => {
-        if (error !== null || answer !== (command === 'set' ? 'OK' : contentOf(from + j))) wrong++;
-      });
-    }
-    client.disconnect();
-    return wrong;
-  };
-  const wrong = await Promise.all(Array.from({ length: CONNECTIONS }, run));
-  return wrong.reduce((sum, each) => sum + each, 0);
+function connect(cluster: ElasticCluster, node: number): Redis & Disposable {
+  const client = new Redis({ host: '127.0.0.1', port: cluster.portOf(node) }).on('error', () => {});
+  return Object.assign(client, { [Symbol.dispose]: () => client.disconnect() });
 }
 
-interface Served {
-  /** Of each read, and of each write, ascending. */
-  readonly readsMs: readonly number[];
-  readonly writesMs: readonly number[];
-  readonly failures: readonly Failure[];
-  /** By the second in which they were answered. */
-  readonly slowestMs: readonly number[];
+async function timed(what: string, load: SteadyLoad | undefined, work: () => unknown): Promise<void> {
+  const [startMs, failedBefore] = [performance.now(), load?.failures.length ?? 0];
+  await work();
+  const seconds = (performance.now() - startMs) / 1000;
+  const times = load?.answered.flatMap(({ atMs, tookMs }) => (atMs >= startMs ? tookMs : [])).sort((a, b) => a - b);
+  const p99 = times?.[Math.floor(times.length * 0.99)]?.toFixed(0) ?? '';
+  rows.push([what, seconds.toFixed(1), p99, load === undefined ? '' : `${load.failures.length - failedBefore}`]);
+  console.error(rows.at(-1)?.join('  '));
 }
 
-interface Failure {
-  /** Without numbers. */
-  readonly reason: string;
-  readonly atMs: number;
+async function wipe(cluster: ElasticCluster): Promise<void> {
+  await cluster.kill(1);
+  cluster.loseDisk(1);
+  await cluster.startNode(1);
 }
 
-/** Requests at an even pace until it is stopped, of clients that each wait for their answers in order. */
-function load(clients: readonly Redis[]): () => Served {
-  const readsMs: number[] = [];
-  const writesMs: number[] = [];
-  const failures: Failure[] = [];
-  const slowestMs: number[] = [];
-  let sent = 0;
-  const beganMs = performance.now();
-  const timer = setInterval(() => {
-    for (const due = ((performance.now() - beganMs) / 1000) * rate; sent < due; sent++) {
-      const i = Math.floor(Math.random() * keys);
-      const at = performance.now();
-      const isRead = sent % 2 === 0;
-      const client = clients[sent % clients.length] as Redis;
-      const answer = isRead ? client.get(nameOf(i)) : client.set(nameOf(i), contentOf(i));
-      answer.then(
-        () => {
-          const now = performance.now();
-          (isRead ? readsMs : writesMs).push(now - at);
-          const second = Math.floor((now - beganMs) / 1000);
-          slowestMs[second] = Math.max(slowestMs[second] ?? 0, now - at);
-        },
-        ({ message }: Error) =>
-          failures.push({ reason: message.replace(/\d+(?:\.\d+)?/g, 'N'), atMs: performance.now() - beganMs }),
-      );
-    }
-  }, 1);
-  return () => {
-    clearInterval(timer);
-    for (const timesMs of [readsMs, writesMs]) timesMs.sort((a, b) => a - b);
-    return { readsMs, writesMs, failures, slowestMs };
-  };
+async function rebuilt(cluster: ElasticCluster): Promise<void> {
+  using client = connect(cluster, 1);
+  while (JSON.parse(String(await client.call('KVD.STATS'))).copies.left > 0) await sleep(100);
 }
 
-interface Member {
-  readonly id: string;
-  readonly health: string;
-  readonly reachable: boolean;
-}
-
-async function healthOf(client: Redis, id: string): Promise<string> {
-  const members = JSON.parse(String(await client.call('KVD.MEMBERS'))) as readonly Member[];
-  const member = members.find((each) => each.id === id);
-  return member?.reachable === true ? member.health : 'AWAY';
-}
-
-/** The most memory that each node has taken since it was started, MiB. Where nobody says, nothing. */
-function memoryOf(data: string): readonly number[] {
-  return [1, 2, 3].flatMap((node) => {
-    try {
-      const id = readFileSync(join(data, `node-${node}/kvd.pid`), 'utf8').trim();
-      const [, kibibytes] = /^VmHWM:\s+(\d+) kB/m.exec(readFileSync(`/proc/${id}/status`, 'latin1')) ?? [];
-      return kibibytes === undefined ? [] : [Math.round(Number(kibibytes) / 1024)];
-    } catch {
-      return [];
-    }
-  });
-}
-
-function tell(when: string, { readsMs, writesMs, failures, slowestMs }: Served): void {
-  const of = (timesMs: readonly number[]): string => {
-    const quantile = (share: number): string => (timesMs[Math.floor(timesMs.length * share)] ?? 0).toFixed(1);
-    return `p50 ${quantile(0.5)} ms, p99 ${quantile(0.99)} ms`;
-  };
-  const count = readsMs.length + writesMs.length;
-  console.log(`${when}: ${count} requests, ${failures.length} failed; reads ${of(readsMs)}; writes ${of(writesMs)}`);
-  console.log(`  the slowest of each second, ms: ${Array.from(slowestMs, (ms = 0) => ms.toFixed(0)).join(' ')}`);
-  const byReason = Map.groupBy(failures, ({ reason }) => reason);
-  for (const [reason, all] of [...byReason].sort(([, a], [, b]) => b.length - a.length).slice(0, REASONS_MAX)) {
-    const [from, to] = [all[0], all.at(-1)].map((failure) => ((failure?.atMs ?? 0) / 1000).toFixed(1));
-    console.log(`  ${all.length}, from ${from} s to ${to} s: ${reason}`);
+async function measureUnderLoad(cluster: ElasticCluster, name: string): Promise<void> {
+  const load = newLoad();
+  using stack = new DisposableStack();
+  load.begin(Array.from({ length: CLIENTS }, () => stack.use(connect(cluster, 2))));
+  await sleep(SETTLE_MS);
+  await timed(`${name}: load alone`, load, () => sleep(SETTLE_MS));
+  await wipe(cluster);
+  await timed(`${name}: rebuild`, load, () => rebuilt(cluster));
+  if (flags.kill) {
+    await wipe(cluster);
+    await timed(`${name}: rebuild, with a source killed`, load, async () => {
+      await sleep(1000);
+      await cluster.kill(3);
+      await cluster.startNode(3);
+      await rebuilt(cluster);
+    });
   }
+  await cluster.apply(2, 4);
+  await cluster.operate(2, 'join', 'node-4');
+  await cluster.operate(2, 'commit');
+  const client = stack.use(connect(cluster, 2));
+  await timed(`${name}: join`, load, async () => {
+    while (JSON.parse(String(await client.call('KVD.CLUSTER', 'STATUS'))).change !== undefined) await sleep(200);
+  });
+  await load.end();
+  // The joined node reads from its own replicas where it has them.
+  const wrong = [...load.wrong, ...(await load.missing(stack.use(connect(cluster, 4)), 'KVD.WITH', 'R', '1'))];
+  console.log(`${name}: ${wrong.length} keys missing or wrong`, ...wrong.slice(0, 3), ...load.failures.slice(0, 3));
+  if (wrong.length > 0) process.exitCode = 1;
+}
+
+async function restart(cluster: ElasticCluster, whileStopped: (node: number) => unknown): Promise<void> {
+  await Promise.all(NODES.map((node) => cluster.kill(node, 'SIGTERM')));
+  execFileSync('sync');
+  for (const node of NODES) await whileStopped(node);
+  await Promise.all(NODES.map((node) => cluster.startNode(node)));
 }
 
 async function measure(data: string): Promise<void> {
-  const missed = await overAll(2, 'set');
-  if (missed > 0) throw new Error(`${missed} of ${keys} writes failed before anything was done`);
-  await replaceDisk(data, false);
-  if (flags.kill) {
-    console.log('once more, with a second node killed after a second:');
-    await replaceDisk(data, true);
+  const earlier = flags.beside === undefined ? undefined : checkOut(flags.beside, data);
+  const cluster = await ElasticCluster.start(NODES.length, {
+    ...{ data, port: Number(flags.port), flags: ['--max-memory-bytes', '512MiB'] },
+    installation: earlier ?? fromSources,
+  });
+  try {
+    using client = connect(cluster, 2);
+    await newLoad().fill(client);
+    await sleep(SETTLE_MS);
+    const copyOf = (node: number): string => `${cluster.folderOf(node)}.copy`;
+    cluster.installation = fromSources;
+    await restart(cluster, (node) =>
+      timed(`cp -r and sync of node ${node}`, undefined, () => {
+        execFileSync('cp', ['-r', cluster.folderOf(node), copyOf(node)]);
+        execFileSync('sync');
+      }),
+    );
+    await sleep(SETTLE_MS);
+    await wipe(cluster);
+    await timed('kvd: rebuild without load', undefined, () => rebuilt(cluster));
+    await measureUnderLoad(cluster, 'kvd');
+    if (earlier === undefined) return;
+    await cluster.kill(4);
+    cluster.loseDisk(4);
+    cluster.installation = earlier;
+    await restart(cluster, (node) => {
+      cluster.loseDisk(node);
+      renameSync(copyOf(node), cluster.folderOf(node));
+    });
+    await measureUnderLoad(cluster, flags.beside as string);
+  } finally {
+    await cluster.stop();
   }
-  const wrong = await overAll(2, 'get');
-  console.log(`${wrong} of ${keys} keys are missing or wrong`);
-  if (wrong > 0) process.exitCode = 1;
-}
-
-/** Empties node 1 under load, and waits until its copies are whole again. */
-async function replaceDisk(data: string, killsAnother: boolean): Promise<void> {
-  const kill = (node: number): boolean =>
-    process.kill(Number(readFileSync(join(data, `node-${node}/kvd.pid`), 'utf8')), 'SIGKILL');
-  await sleep(SETTLE_MS);
-  const client = connect(2);
-  const clients = Array.from({ length: CLIENTS }, () => connect(2));
-  const stopBefore = load(clients);
-  await sleep(BEFORE_MS);
-  tell('before', stopBefore());
-  const stop = load(clients);
-  kill(1);
-  rmSync(join(data, 'node-1'), { recursive: true, force: true });
-  while ((await healthOf(client, 'node-1')) !== 'FILLING') await sleep(20);
-  const beganMs = performance.now();
-  if (killsAnother) {
-    await sleep(1000);
-    kill(3);
-  }
-  while ((await healthOf(client, 'node-1')) !== 'OK') await sleep(100);
-  const seconds = (performance.now() - beganMs) / 1000;
-  const served = stop();
-  console.log(`filled in ${seconds.toFixed(1)} s: ${Math.round(keys / seconds)} records of ${bytes} bytes a second`);
-  tell('meanwhile', served);
-  console.log(`most memory of each node, MiB: ${memoryOf(data).join(', ')}`);
-  await Promise.all([client, ...clients].map((each) => each.quit()));
 }
 
 if (flags.help) console.log(HELP);
 else {
   console.log(machineLine(describeMachine()));
-  await withCluster(port, ['--restart-delay', `${RESTART_SECONDS}s`], measure);
+  removeDataAtExit();
+  await withDirectory(measure);
+  console.log(table(['', 'seconds', 'p99, ms', 'failed requests'], rows));
 }

@@ -1,10 +1,11 @@
 /** A rolling upgrade from an earlier commit to these sources. It needs the git history. */
-import { execFileSync, spawnSync } from 'node:child_process';
-import { mkdirSync, mkdtempSync, readdirSync, rmSync, symlinkSync } from 'node:fs';
+import { spawnSync } from 'node:child_process';
+import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createClient } from 'redis';
 import { expect, onTestFinished, test } from 'vitest';
+import { checkOut } from './support/earlier-commit.ts';
 import { ElasticCluster } from './support/elastic-cluster.ts';
 import { connectTo } from './support/migration.ts';
 import { fromSources } from './support/program.ts';
@@ -16,25 +17,14 @@ const RELEASE_BEFORE = '9c4df096';
 const EARLY_BUILD = 'dbfe5d2c';
 const hasHistory = spawnSync('git', ['cat-file', '-e', EARLY_BUILD], { cwd: rootDirectory }).status === 0;
 
-/** Its own packages, with the libraries of this checkout. */
-function checkOut(commit) {
+function install(commit) {
   const root = mkdtempSync(join(tmpdir(), 'kvd-earlier-'));
   onTestFinished(() => rmSync(root, { recursive: true }));
-  const archive = execFileSync('git', ['archive', commit, 'packages'], { cwd: rootDirectory, maxBuffer: 2 ** 28 });
-  execFileSync('tar', ['-x', '-C', root], { input: archive });
-  mkdirSync(join(root, 'node_modules'));
-  for (const name of readdirSync(join(rootDirectory, 'node_modules'))) {
-    symlinkSync(
-      name === '@kvd' ? join(root, 'packages') : join(rootDirectory, 'node_modules', name),
-      join(root, 'node_modules', name),
-    );
-  }
-  const program = (name) => ['--conditions=source', join(root, `packages/cli/src/bin/${name}.ts`)];
-  return { kvd: program('kvd'), kvctl: program('kvctl') };
+  return checkOut(commit, root);
 }
 
 async function startCluster(commit) {
-  const cluster = await ElasticCluster.start(3, { installation: checkOut(commit) });
+  const cluster = await ElasticCluster.start(3, { installation: install(commit) });
   onTestFinished(() => cluster.stop());
   const say = async (number, line, ...more) => {
     const channel = await connectTo(cluster.portOf(number));

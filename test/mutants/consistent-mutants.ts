@@ -56,8 +56,8 @@ export const CONSISTENT_MUTANTS: readonly TestMutant[] = [
     edits: [
       {
         file: `${SRC}/log/outgoing-snapshots.ts`,
-        find: 'records.push(',
-        replace: "if (!key.toString().startsWith('r')) records.push(",
+        find: 'builder.put(',
+        replace: "if (!key.toString().startsWith('r')) builder.put(",
       },
     ],
     test,

@@ -1,4 +1,5 @@
 /** All planted bugs in one form, whatever finds them: a seed of the simulator, a test, or a campaign of the engine. */
+import { BOOTSTRAP_MUTANTS } from './bootstrap-mutants.ts';
 import { COLLECTION_MUTANTS } from './collection-mutants.ts';
 import { CONSISTENT_MUTANTS } from './consistent-mutants.ts';
 import { DATACENTER_MUTANTS } from './datacenter-mutants.ts';
@@ -29,6 +30,7 @@ export const CLUSTER_BUGS: readonly PlantedBug[] = [
   ...MUTANTS.map(foundBySeed),
   ...[
     ...RING_MUTANTS,
+    ...BOOTSTRAP_MUTANTS,
     ...DATACENTER_MUTANTS,
     ...COLLECTION_MUTANTS,
     ...SLOW_MEMBER_MUTANTS,

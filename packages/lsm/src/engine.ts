@@ -77,7 +77,14 @@ const BYTES_PER_TURN = 1024 * 1024;
 const EMPTY = Buffer.alloc(0);
 const ZERO = Buffer.alloc(1);
 
+/** For the internal calls in transfer/. */
+export let partsOf: (engine: Engine) => EngineParts;
+
 export class Engine implements AsyncDisposable {
+  static {
+    partsOf = (engine) => engine.#parts;
+  }
+
   /** Replaced at most once: when the disk was full at open and later has room. */
   #parts: EngineParts;
   /** Made by the engine itself, so closed by it. */

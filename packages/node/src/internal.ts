@@ -5,3 +5,4 @@ export { FORMAT_FILE, parseFormat } from './replica/directory/directory-format.t
 export { LOADING_PREFIX, loadingMarkerOf } from './keyspaces/loading-markers.ts';
 export { SLOT_COUNT, slotOf } from '@kvd/ring';
 export type { DatabaseStatus } from './consistent/group/status.ts';
+export type { TransferProgress } from './maintenance/bootstrap/transfer-meter.ts';

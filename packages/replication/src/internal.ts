@@ -37,3 +37,5 @@ export {
   type RaftVote,
   type SnapshotPoint,
 } from './raft/storage.ts';
+export type { TableRequest, TableTransfer } from './anti-entropy/context.ts';
+export type { TablePage } from './wire/messages.ts';

@@ -16,6 +16,7 @@ export const PROBES: readonly string[] = [
   'stale-forward',
   'datacenter-came',
   'datacenter-went',
+  'table-ingested',
   'tenure-lost',
   'tenure-drop',
   'tenure-failed-read',

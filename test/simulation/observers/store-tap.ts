@@ -152,7 +152,22 @@ export class StoreTap {
     if (holdings.isCorrupt) this.#keptIfRead(engine, holdings);
     else if (engine.state !== 'full') this.#kept(engine, holdings);
     else engine.events.subscribe(({ type }) => type === 'resumption' && this.#keptIfRead(engine, holdings));
+    engine.events.subscribe(({ type }) => type === 'ingestion' && this.#ingested(engine, holdings));
     expected.opened(engine);
+  }
+
+  /** Ingested records pass no commit. All that the engine shows now is durable with the latest one. */
+  #ingested(engine: Engine, holdings: Holdings): void {
+    try {
+      for (const { address, bytes } of records(engine)) {
+        const [at, context] = [latin1(address), this.#contextOf(address, bytes)];
+        if (isCollection(nameOfAddress(address)) && !isElement(address))
+          this.#removed.set(`${holdings.node} ${at}`, removedIn(decodeRecord(bytes)));
+        holdings.pending.push({ order: this.#order, address: at, context, hint: undefined });
+      }
+    } catch (error) {
+      if (!(error instanceof LsmError)) throw error;
+    }
   }
 
   /** Of a disk that gives errors, or has rotted, less is known. */

@@ -117,6 +117,12 @@ export class Scenario {
     this.#clients.command(machine, words, () => {});
   }
 
+  /** Flips bits in one of the machine's tables. */
+  corrupt(machine: Machine, where: number): void {
+    machine.disk.rot(1, where);
+    this.cluster.damaged(machine, this.#acknowledgements);
+  }
+
   /** Nobody on one side hears the other. */
   cut(one: readonly Machine[], other: readonly Machine[]): void {
     for (const a of one) {

@@ -1,9 +1,13 @@
 /** What each member says of itself (`KVD.STATS`). */
-import type { DatabaseStatus } from '@kvd/node/internal';
+import type { DatabaseStatus, TransferProgress } from '@kvd/node/internal';
 import { CliError } from '../errors.ts';
-import { type Connection, isLoginRefused } from './connection.ts';
-import type { MemberConnections } from './member-connections.ts';
+import { formatSize } from '../size.ts';
+import { type Connection, type ConnectionTarget, isLoginRefused } from './connection.ts';
+import { MemberConnections } from './member-connections.ts';
 import { type CertificateReport, type MemberStatus, parseInfo, parseJson, textOf } from './replies.ts';
+
+/** How long a report waits for each member. */
+const BRIEF_TIMEOUT_MS = 1000;
 
 /** The optional fields are missing in the replies of earlier builds. */
 export interface MemberStats {
@@ -14,6 +18,7 @@ export interface MemberStats {
   readonly members?: unknown;
   readonly keys?: number;
   readonly consistent?: readonly DatabaseStatus[];
+  readonly transfer?: TransferProgress;
   readonly uptimeMs: number;
   readonly incarnation: number;
   readonly hintsPending: Readonly<Record<string, number>>;
@@ -48,6 +53,26 @@ export async function statsOfAll(
     return fetched instanceof CliError ? direct : (parseJson(fetched) as MemberStats);
   };
   return new Map(await Promise.all(members.map(async ({ id }) => [id, await ask(id)] as const)));
+}
+
+/** For a report that must not wait for a silent member. */
+export async function quickStats(target: ConnectionTarget, members: readonly MemberStatus[]): Promise<StatsByMember> {
+  const timeoutMs = Math.min(target.timeoutMs, BRIEF_TIMEOUT_MS);
+  using connections = await MemberConnections.open({ ...target, timeoutMs }, members);
+  return await statsOfAll(connections, members);
+}
+
+/** The sum over all members that are bootstrapping. Undefined if none is. */
+export function totalTransfer(stats: StatsByMember): TransferProgress | undefined {
+  const all = [...stats.keys()].flatMap((id) => answered(stats, id)?.transfer ?? []);
+  const sum = (name: keyof TransferProgress): number => all.reduce((total, each) => total + each[name], 0);
+  if (all.length === 0) return undefined;
+  return { bytes: sum('bytes'), bytesPerSecond: sum('bytesPerSecond'), slotsPerSecond: sum('slotsPerSecond') };
+}
+
+/** A clause with a leading comma, or nothing. */
+export function transferClause(transfer: TransferProgress | undefined): string {
+  return transfer ? `, ${formatSize(transfer.bytes)} moved at ${formatSize(transfer.bytesPerSecond)}/s` : '';
 }
 
 /** Undefined if the member has not answered. */

@@ -1,4 +1,5 @@
 /** What is wrong with a cluster and what to do about it, in sentences: pure, from the answers of one node. */
+import { transferClause } from './member-stats.ts';
 import { formatAddress } from '../address.ts';
 import type { MemberStatus, RemoteDatacenter } from './replies.ts';
 
@@ -254,12 +255,12 @@ function firstStartProblem(id: string): Problem {
 }
 
 function fillProblem(
-  { id, damagedSlots }: MemberStatus,
+  { id, damagedSlots, transfer }: MemberStatus,
   { percent, secondsLeft }: NonNullable<MemberStatus['filling']>,
 ): Problem {
   const time = secondsLeft === undefined ? '' : `, about ${secondsLeft} s`;
   const why = damagedSlots === undefined ? '' : ` because data in slots ${damagedSlots} was corrupt`;
-  const problem = `${id} is being rebuilt${why}, ${percent} %${time}; do not stop another node`;
+  const problem = `${id} is being rebuilt${why}, ${percent} %${transferClause(transfer)}${time}; do not stop another node`;
   return {
     problem,
     advice: 'wait: it is fetching the missing data from the others, and serves reads again when it has finished',

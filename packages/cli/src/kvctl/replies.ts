@@ -1,4 +1,5 @@
 /** Reads what nodes answer to the commands of kvctl. Every reader throws CliError CLI_BAD_REPLY on another shape. */
+import type { TransferProgress } from '@kvd/node/internal';
 import { Buffer } from 'node:buffer';
 import { CliError } from '../errors.ts';
 import type { Reply } from './connection.ts';
@@ -36,6 +37,7 @@ export interface MemberStatus {
   readonly version?: string | undefined;
   readonly certificateExpiresAtMs?: number | undefined;
   readonly certificates?: CertificateReport | undefined;
+  readonly transfer?: TransferProgress | undefined;
 }
 
 export interface CertificateReport {

@@ -9,7 +9,7 @@ export const CURRENT_TEMPORARY_FILE = 'CURRENT.tmp';
 export const TRASH_DIRECTORY = 'trash';
 
 export type FileName =
-  | { readonly type: 'table' | 'log' | 'manifest'; readonly number: number }
+  | { readonly type: 'table' | 'log' | 'manifest' | 'marker'; readonly number: number }
   | { readonly type: 'current' | 'temporary' | 'unknown' };
 
 export function tableFileName(number: number): string {
@@ -24,12 +24,19 @@ export function manifestFileName(number: number): string {
   return `MANIFEST-${pad(number)}`;
 }
 
+/** An empty file. It says that the MANIFEST has durably issued the number. */
+export function markerFileName(number: number): string {
+  return `INGESTED-${pad(number)}`;
+}
+
 /** What a name stands for. Names that the engine does not make are `unknown`, and are left alone. */
 export function parseFileName(name: string): FileName {
   if (name === CURRENT_FILE) return { type: 'current' };
   if (name.endsWith('.tmp')) return { type: 'temporary' };
   const manifest = /^MANIFEST-(\d{6,16})$/.exec(name);
   if (manifest !== null) return numbered('manifest', manifest[1] as string, name);
+  const marker = /^INGESTED-(\d{6,16})$/.exec(name);
+  if (marker !== null) return numbered('marker', marker[1] as string, name);
   const numberedFile = /^(\d{6,16})\.(sst|log)$/.exec(name);
   if (numberedFile === null) return { type: 'unknown' };
   return numbered(numberedFile[2] === 'sst' ? 'table' : 'log', numberedFile[1] as string, name);
@@ -41,9 +48,11 @@ export function numberOfTable(path: string | undefined): number | undefined {
   return name.type === 'table' ? name.number : undefined;
 }
 
-function numbered(type: 'table' | 'log' | 'manifest', digits: string, name: string): FileName {
+function numbered(type: 'table' | 'log' | 'manifest' | 'marker', digits: string, name: string): FileName {
   const number = Number(digits);
-  const canonical = { table: tableFileName, log: logFileName, manifest: manifestFileName }[type](number);
+  const canonical = { table: tableFileName, log: logFileName, manifest: manifestFileName, marker: markerFileName }[
+    type
+  ](number);
   return canonical === name ? { type, number } : { type: 'unknown' };
 }
 

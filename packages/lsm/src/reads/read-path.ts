@@ -85,10 +85,14 @@ export class ReadPath {
     return bytes;
   }
 
+  /** All entries and range deletes of the view, the hidden ones too. */
+  entries(view: TreeView): { readonly source: MergingIterator; readonly covers: SpanCover | undefined } {
+    return { source: new MergingIterator(this.#sources(view)), covers: this.#covers(view) };
+  }
+
   /** A walk over what `view` holds. */
   walk(view: TreeView, bounds: Bounds): VisibleIterator {
-    const source = new MergingIterator(this.#sources(view));
-    const covers = this.#covers(view);
+    const { source, covers } = this.entries(view);
     const { resolve, deadSpans } = this;
     const { gte, gt, lte, lt } = bounds;
     return new VisibleIterator(source, { gte, gt, lte, lt, sequence: view.sequence, resolve, covers, deadSpans });

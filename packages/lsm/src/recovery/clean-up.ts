@@ -65,6 +65,7 @@ function isSuperfluous(file: ReturnType<typeof parseFileName>, live: LiveFiles):
       return file.number !== live.logNumber;
     case 'manifest':
       return file.number !== live.manifestNumber;
+    case 'marker':
     case 'temporary':
       return true;
     default:

@@ -17,7 +17,7 @@ import type { Memtable } from '../memtable/memtable.ts';
 import { nextTurn } from '../promises.ts';
 import { PROPERTY_DAMAGE } from '../sstable/properties.ts';
 import { decodeCurrent } from '../version/current-file.ts';
-import { EMPTY_STATE, type EngineState, stateOf } from '../version/engine-state.ts';
+import { assertHasIngestions, EMPTY_STATE, type EngineState, stateOf } from '../version/engine-state.ts';
 import { readManifest } from '../version/manifest.ts';
 import type { TableMeta } from '../version/version.ts';
 import { type RecoveryDependencies, Replay } from './replay.ts';
@@ -121,6 +121,7 @@ function readState({ fileSystem, directory, options }: RecoveryDependencies, nam
   try {
     const { edits, features, bytesTruncated } = readManifest(file, name, number);
     const state = stateOf(edits, features);
+    assertHasIngestions(state, name, names);
     const mergeOperatorName = agreeOnMergeOperator(state.mergeOperatorName, options.mergeOperatorName);
     return { state: { ...state, mergeOperatorName }, isNew: false, manifestNumber: number, bytesTruncated };
   } finally {

@@ -21,7 +21,7 @@ import { createReadCounters } from '../sstable/read-counters.ts';
 import { footerOf } from '../sstable/table-check.ts';
 import { TableReader } from '../sstable/table-reader.ts';
 import { decodeCurrent } from '../version/current-file.ts';
-import { type EngineState, stateOf } from '../version/engine-state.ts';
+import { assertHasIngestions, type EngineState, stateOf } from '../version/engine-state.ts';
 import { readManifest } from '../version/manifest.ts';
 import type { TableMeta } from '../version/version.ts';
 import { assertNoLogWritten } from '../wal/log-history.ts';
@@ -83,6 +83,7 @@ export class SalvageSource {
         const state = stateOf(edits, features);
         if (state.logs.length === 0) assertNoLogWritten(this.#fileSystem, this.#directory, names);
         assertNotOutdated(state, name, names);
+        assertHasIngestions(state, name, names);
         return state;
       } finally {
         file.close();

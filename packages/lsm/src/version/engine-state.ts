@@ -1,5 +1,7 @@
 /** What the MANIFEST keeps, as a value: the sum of its edits. */
 import { strict as assert } from 'node:assert';
+import { LsmError } from '../errors.ts';
+import { parseFileName } from '../file-system/file-names.ts';
 import type { LogState, VersionEdit } from './version-edit.ts';
 import { LEVELS, type TableMeta, Version } from './version.ts';
 
@@ -71,4 +73,14 @@ export function snapshotEdit(state: EngineState): VersionEdit {
     added: state.version.levels.flatMap((tables, level) => tables.map((table) => ({ level, table }))),
     pointers: state.pointers.flatMap((key, level) => (key === undefined ? [] : [{ level, key }])),
   };
+}
+
+/** Throws LSM_CORRUPTION if a marker among the directory's names shows that the MANIFEST has lost an ingestion. */
+export function assertHasIngestions(state: EngineState, manifest: string, names: readonly string[]): void {
+  for (const name of names) {
+    const file = parseFileName(name);
+    if (file.type !== 'marker' || file.number < state.nextFileNumber) continue;
+    const message = `${manifest} has lost its end: it is older than ${name}`;
+    throw new LsmError('LSM_CORRUPTION', message, { file: manifest, kind: 'manifest' });
+  }
 }

@@ -128,7 +128,11 @@ export class SpaceWatch {
   }
 
   /** Why the batch is not taken; `undefined` when it is. */
-  refusal({ byteLength: bytes, isOnlyDeletes, isEssential }: WriteBatch): LsmError | undefined {
+  refusal({
+    byteLength: bytes,
+    isOnlyDeletes,
+    isEssential,
+  }: Partial<WriteBatch> & { readonly byteLength: number }): LsmError | undefined {
     this.#takenBytes += bytes;
     if (this.#takenBytes > this.#bytesToLook || this.#isStale()) this.look();
     const free = this.#freeBytes - bytes;

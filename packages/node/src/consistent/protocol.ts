@@ -121,7 +121,8 @@ export interface SnapshotChunk {
   readonly type: 'chunk';
   readonly transfer: number;
   readonly number: number;
-  readonly records: readonly { readonly key: Buffer; readonly value: Buffer }[];
+  /** A table image. It is empty if no record was left. */
+  readonly table: Buffer;
   readonly isLast: boolean;
   /** For the Raft machine, once all chunks are stored. */
   readonly message: RaftMessage;
@@ -224,7 +225,7 @@ export const ENVELOPE = structure<Envelope>({
     chunk: {
       transfer: number,
       number,
-      records: list(structure({ key: buffer, value: buffer })),
+      table: buffer,
       isLast: flag,
       message,
     },

@@ -114,6 +114,12 @@ export function backgroundMachines(parts: NodeParts, needs: BackgroundNeeds) {
     ownSlots: () => ownSlots(placement.ring, self),
     options: { intervalMs: config.antiEntropyIntervalMs, pauseMs: 0 },
     filling: copies,
+    onFetched: (page) => parts.transferMeter.add(page),
+    tables: {
+      isSupported: () => parts.tables.isSupported(),
+      read: (request, done) => parts.tables.read(request, (page) => needs.inBackground(() => done(page))),
+      merge: (page, done, spans) => parts.tables.merge(page, (error) => needs.inBackground(() => done(error)), spans),
+    },
     isFar: (peer) => placement.near.member(peer) === undefined,
     lanesTo: (peer) => lanesFor(parts.transport.roundTripMs(peer)),
     fillBytesPerSecond: () => (placement.ring.change?.mibPerSecond ?? 0) * MEBIBYTE,
@@ -151,6 +157,8 @@ export function isBackgroundWork(message: Message): boolean {
     case 'exchange-leaves-reply':
     case 'exchange-keys':
     case 'exchange-keys-reply':
+    case 'exchange-table':
+    case 'exchange-table-reply':
     case 'exchange-ranges':
     case 'exchange-ranges-reply':
       return streamKind(message.stream) === STREAM_BACKGROUND;

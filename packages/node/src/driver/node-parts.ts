@@ -1,5 +1,6 @@
 /** The parts of a running node that the driver joins. */
 import type { CommandsOperation, HybridTime, ReplicaStore } from '@kvd/replication';
+import type { TableTransfer } from '@kvd/replication/internal';
 import type { Interpreter } from '@kvd/redis';
 import type { ConsistentDatabases } from '../consistent/databases.ts';
 import type { BackgroundScheduler } from '../maintenance/scheduler.ts';
@@ -13,6 +14,7 @@ import type { ClusterState } from '../membership/cluster-state.ts';
 import type { EmptiedCollections } from '../maintenance/expiry/emptied-collections.ts';
 import type { Expiry } from '../maintenance/expiry/tombstones-and-expiry.ts';
 import type { Recount } from '../maintenance/scrub/recount.ts';
+import type { TransferMeter } from '../maintenance/bootstrap/transfer-meter.ts';
 import type { FormerSlots } from '../maintenance/bootstrap/former-slots.ts';
 import type { GenerationSweeper } from '../maintenance/expiry/generation-sweeper.ts';
 import type { KnownIncarnations } from '../membership/known-incarnations.ts';
@@ -48,6 +50,8 @@ export interface NodeParts extends Pick<ReplicaParts, OfReplica> {
   readonly store: ReplicaStore;
   /** The same store, but its merges run under the background scheduler. */
   readonly backgroundStore: ReplicaStore;
+  readonly transferMeter: TransferMeter;
+  readonly tables: TableTransfer;
   readonly clusterState: ClusterState;
   readonly currentSlots: CurrentSlots;
   readonly stable: StableTime;

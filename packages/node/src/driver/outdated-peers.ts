@@ -35,6 +35,8 @@ export function withoutOutdatedData(reply: Message): Message {
       return { ...reply, status: 'refused', differing: [] };
     case 'exchange-keys-reply':
       return { ...reply, status: 'refused', wanted: [], items: [], covered: NOTHING };
+    case 'exchange-table-reply':
+      return { ...reply, page: undefined };
     default:
       return reply;
   }

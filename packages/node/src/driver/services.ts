@@ -14,6 +14,7 @@ import type {
   WriteOutcome,
 } from '@kvd/replication';
 import type { Ring } from '@kvd/ring';
+import type { TransferProgress } from '../maintenance/bootstrap/transfer-meter.ts';
 import type { Interpreter } from '@kvd/redis';
 import type { ConsistentDatabases } from '../consistent/databases.ts';
 import type { DatabaseStatus } from '../consistent/group/status.ts';
@@ -59,6 +60,8 @@ export interface NodeStats {
   /** Requests, repairs, hints, exchanges: flat counters, for INFO and later metrics. */
   readonly counters: Readonly<Record<string, number>>;
   readonly hintsPending: Readonly<Record<string, number>>;
+  /** What this node has fetched in the bootstrap that is under way. */
+  readonly transfer?: TransferProgress | undefined;
   /** The members that requests avoid because they are slow, and for how many milliseconds they have been. */
   readonly slowMembers?: Readonly<Record<string, number>>;
   /** The consistent databases. */

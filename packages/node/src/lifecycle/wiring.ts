@@ -6,6 +6,8 @@ import { commandsAtLeader } from '../commands/consistent/leader-commands.ts';
 import { TICK_MS } from '../consistent/context.ts';
 import { ConsistentDatabases } from '../consistent/databases.ts';
 import { RebuildWatch } from '../maintenance/bootstrap/rebuild-progress.ts';
+import { BootstrapTables } from '../maintenance/bootstrap/table-transfer.ts';
+import { TransferMeter } from '../maintenance/bootstrap/transfer-meter.ts';
 import { CorruptionRepair } from '../maintenance/scrub/corruption-repair.ts';
 import { featureVersionOf } from '../peers/compat/feature-version.ts';
 import type { ReplicaParts } from '../replica/dependencies.ts';
@@ -233,6 +235,7 @@ export function buildParts(node: NodeContext, host: Host, engine: Engine, state:
   });
   const storeParts = { ...shard, replica, stable: () => stable.now, old: () => stable.old };
   const store = new LocalReplicaStore(storeParts);
+  const backgroundStore = new LocalReplicaStore({ ...storeParts, isBackground: true });
   const formerSlots = new FormerSlots({ ...shard, replica, store });
   running.jobs = [background, sweeper, counting, expiry, emptiedCollections, formerSlots, openReads];
   placement.onPrepare((change, batch) => copies.prepare(change.near, batch));
@@ -285,7 +288,12 @@ export function buildParts(node: NodeContext, host: Host, engine: Engine, state:
     messages: new TransactionMessages(() => host.services()),
     lua: interpreterFor(config, () => running.transport?.keepAlive()),
     store,
-    backgroundStore: new LocalReplicaStore({ ...storeParts, isBackground: true }),
+    backgroundStore,
+    transferMeter: new TransferMeter(runtime.clock),
+    tables: new BootstrapTables({
+      ...{ ...storeParts, store: backgroundStore, counting, isUncounted, versions },
+      probe: (name) => runtime.probe?.(name),
+    }),
     copies,
     clusterState,
     currentSlots: new CurrentSlots(placement.near, self),

@@ -26,6 +26,8 @@ const IN_SYNC = 0;
 const POSSIBLY_STALE = 1;
 const MISSING = 2;
 const LEFT = 3;
+/** Only on disk: missing, but fetched from an owner in sync. After a restart it is compared, and not fetched again. */
+const FETCHED = 4;
 
 // On disk.
 const KEY = localKey(FAMILY.nodeState, Buffer.from('copies'));
@@ -53,7 +55,9 @@ export function noteTakenOver(batch: WriteBatch): WriteBatch {
 
 function statesAfter(engine: Engine, loss: Loss): Uint8Array {
   const least = { nothing: IN_SYNC, doubtful: POSSIBLY_STALE, missing: MISSING }[loss];
-  return loadStates(engine).map((state) => (state === LEFT ? LEFT : Math.max(state, least)));
+  return loadStates(engine).map((state) =>
+    state === FETCHED && loss === 'missing' ? MISSING : Math.max(state, least),
+  );
 }
 
 export interface ReplicaStatesDependencies {
@@ -120,6 +124,7 @@ export class ReplicaStates implements Filling {
       // A slot that no other node holds cannot be compared, and a slot that this node does not hold is not a copy.
       const isHeld = this.#holds(from);
       for (let slot = from; slot <= to; slot++) {
+        if (this.#states[slot] === FETCHED) [this.#states[slot], this.#confirmed[slot]] = [MISSING, Number(isHeld)];
         const isLeft = this.#states[slot] === LEFT;
         const isCopy = isHeld && this.#isElsewhere(slot);
         if (isCopy && isLeft) this.#states[slot] = MISSING;
@@ -261,6 +266,10 @@ export class ReplicaStates implements Filling {
     return this.#states[slot] === MISSING && this.#confirmed[slot] === 0 && !this.#isAllThereIs(slot);
   }
 
+  isConfirmed(slot: number): boolean {
+    return this.#confirmed[slot] === 1;
+  }
+
   /** Whether reads may be answered from the copies, though only sloppy ones where one is not in sync. */
   answer(fromSlot: number, toSlot = fromSlot): boolean {
     if (this.#missing === 0) return true;
@@ -348,7 +357,9 @@ export class ReplicaStates implements Filling {
     let isNews = false;
     for (const slot of slots) {
       if (!this.#holds(slot) || (this.#others(slot) === 0 && !this.#remote.isAny)) continue;
-      isNews = this.#lose(slot) || isNews;
+      // The disk may say FETCHED, also after a ring change has reset that here.
+      isNews = true;
+      this.#lose(slot);
     }
     if (isNews) this.#save('sync', done);
     else done();
@@ -361,14 +372,15 @@ export class ReplicaStates implements Filling {
 
   /** Uses the ring that is being written, because it reaches the disk before anything written now. */
   #statesToStore(): Uint8Array {
-    return this.#change === undefined ? Uint8Array.from(this.#states) : this.#statesBy(this.#change);
+    const states = this.#change === undefined ? this.#states : this.#statesBy(this.#change);
+    return states.map((state, slot) => (state === MISSING && this.isConfirmed(slot) ? FETCHED : state));
   }
 
-  #lose(slot: number): boolean {
+  #lose(slot: number): void {
     const before = this.#states[slot];
     const wasUntouched = this.#merged[slot] === 0;
     this.#forgetMerges(slot, slot);
-    if (before === MISSING && wasUntouched) return false;
+    if (before === MISSING && wasUntouched) return;
     if (this.#missing === 0) this.#begun = 0;
     this.#states[slot] = MISSING;
     if (this.#deps.placement.near.isOwner(slot, this.#self)) {
@@ -379,7 +391,6 @@ export class ReplicaStates implements Filling {
       }
       this.#untouched++;
     } else if (before === IN_SYNC) this.#coming++;
-    return before !== MISSING;
   }
 
   #forgetMerges(fromSlot: number, toSlot: number): void {
@@ -389,7 +400,10 @@ export class ReplicaStates implements Filling {
 
   #merge(peer: string, slot: number, isInSync: boolean): void {
     const position = this.#holders(slot).indexOf(peer);
-    if (isInSync && this.#deps.placement.ring.isOwner(slot, peer)) this.#confirmed[slot] = 1;
+    if (isInSync && !this.isConfirmed(slot) && this.#deps.placement.ring.isOwner(slot, peer)) {
+      this.#confirmed[slot] = 1;
+      if (this.isMissing(slot)) this.#unsaved++;
+    }
     if (position >= 0) {
       const before = this.#merged[slot] as number;
       this.#merged[slot] = before | (1 << position);

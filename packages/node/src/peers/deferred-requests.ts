@@ -13,7 +13,13 @@ export interface DeferredRequest {
 
 /** True for requests that are answered with records or lists of records. All other answers are a few bytes. */
 export function isAnsweredAtLength({ kind }: Message): boolean {
-  return kind === 'fetch' || kind === 'scan' || kind === 'exchange-leaves' || kind === 'exchange-keys';
+  return (
+    kind === 'fetch' ||
+    kind === 'scan' ||
+    kind === 'exchange-leaves' ||
+    kind === 'exchange-keys' ||
+    kind === 'exchange-table'
+  );
 }
 
 /** The most requests held per connection. Beyond that, the oldest are discarded. */

@@ -107,6 +107,12 @@ export class Receipts {
     if (hasReceipts(address)) this.#changedAt[bucketOf(keyAddressOf(address))] = this.#now();
   }
 
+  /** Call it when any key of the slot may have changed without a receipt. */
+  changedAll(slot: number): void {
+    const log = this.#slots.get(slot);
+    if (log !== undefined) log.unsureUntil = this.#now();
+  }
+
   /** Call it when merged records may not have reached the engine. */
   clear(): void {
     this.#ownRuns.clear();

@@ -117,6 +117,10 @@ const MESSAGES: Samples<Message, 'kind'> = {
   'notify-reply': {},
   health: { slow: ['a', 'b'] },
   'health-reply': {},
+  'exchange-table': { ringEpoch: 2, group: 3, slots: [4, 5], after: address, bytesMax: 6 },
+  'exchange-table-reply': {
+    page: { items: [{ address, record }], covered: address, slotsDone: 1, records: 2, derived: token, table: record },
+  },
 };
 
 function sample(name: string, kind: string, fields: object): readonly [string, Message] {

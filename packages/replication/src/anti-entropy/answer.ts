@@ -10,7 +10,9 @@ import type {
   ExchangeKeysReplyMessage,
   ExchangeLeavesMessage,
   ExchangeLeavesReplyMessage,
+  ExchangeTableMessage,
   NodeId,
+  TablePage,
 } from '../wire/messages.ts';
 import type { AntiEntropyContext } from './context.ts';
 import { type RebuildPage, readRebuildPage } from './rebuild.ts';
@@ -52,6 +54,22 @@ export function answerKeys(
   context.counters.answered++;
   context.counters.recordsAnswered += comparison.items.length;
   return { kind: 'exchange-keys-reply', stream, status: 'ok', ...comparison };
+}
+
+/** The only answer here that takes several steps. */
+export function answerTable(context: AntiEntropyContext, from: NodeId, message: ExchangeTableMessage): void {
+  const { deps, counters } = context;
+  const reply = (read?: TablePage): void => {
+    // Under a later ring, this node may have dropped the slots between two steps.
+    const page = deps.ringEpoch() === message.ringEpoch ? read : undefined;
+    counters[page === undefined ? 'refused' : 'answered']++;
+    if (page !== undefined) counters.recordsAnswered += page.records + page.items.length;
+    deps.out.send(from, { kind: 'exchange-table-reply', stream: message.stream, page });
+  };
+  const shared = sharedWith(context, from, message);
+  const isShared = shared !== undefined && message.slots.every((slot) => hasSlot(shared.runs, slot));
+  if (isShared && deps.tables !== undefined) deps.tables.read(message, reply);
+  else reply();
 }
 
 /** Sends whatever this node holds, even if its own copy is not whole. */

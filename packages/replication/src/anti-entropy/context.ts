@@ -2,7 +2,8 @@
 import type { Alarm } from '../alarm.ts';
 import type { RecordSenderDependencies } from '../background.ts';
 import type { Millis, Reachability } from '../effects.ts';
-import type { NodeId } from '../wire/messages.ts';
+import type { SlotSpan } from '../replica-store.ts';
+import type { ExchangeTableMessage, NodeId, TablePage } from '../wire/messages.ts';
 import type { SharedSlots, SlotRun } from './leaves.ts';
 import type { AntiEntropyOptions } from './options.ts';
 
@@ -30,6 +31,10 @@ export interface AntiEntropyDependencies extends RecordSenderDependencies {
   readonly onCompared?: (peer: NodeId, sinceMs: Millis) => void;
   /** What this node's own copies have yet to be filled with. Absent: nothing. */
   readonly filling?: Filling;
+  /** A page for missing copies has arrived. `slots`: how many it completes. */
+  readonly onFetched?: (page: { readonly bytes: number; readonly slots: number }) => void;
+  /** Absent: slots are fetched and sent only as records. */
+  readonly tables?: TableTransfer;
   /** The most bytes per second that are fetched to fill copies. 0 or absent: no limit. */
   readonly fillBytesPerSecond?: () => number;
   /**
@@ -55,10 +60,24 @@ export interface AntiEntropyDependencies extends RecordSenderDependencies {
   readonly options?: AntiEntropyOptions;
 }
 
+export type TableRequest = Pick<ExchangeTableMessage, 'slots' | 'after' | 'bytesMax'>;
+
+/** Moves pages of whole slots as storage files. */
+export interface TableTransfer {
+  /** Whether all peers answer `exchange-table`. */
+  isSupported(): boolean;
+  /** Gives undefined if the first slot cannot be read. */
+  read(request: TableRequest, done: (page: TablePage | undefined) => void): void;
+  /** Has the effect of `ReplicaStore.merge` on all records of the page. */
+  merge(page: TablePage, done: (error?: Error) => void, spans: readonly SlotSpan[]): void;
+}
+
 /** Copies that are not whole: they are fetched by whole slots, and not compared key by key before that. */
 export interface Filling {
   /** The copy of the slot is not whole, and lacks what that peer holds. */
   lacks(peer: NodeId, slot: number): boolean;
+  /** The copy has all that an owner in sync held, so other such owners need to send only their differences. */
+  isConfirmed?(slot: number): boolean;
   /** Some copy of a slot lacks what some peer holds. */
   isAnyMissing(): boolean;
   /** Whether the peer's copies are whole. With a slot: whether it has a whole copy of it. A future owner has none. */
@@ -105,11 +124,22 @@ export interface AntiEntropyCounters {
   recordsAnswered: number;
 }
 
+/** What the fetches of all rounds share. */
+export interface RebuildState {
+  /** The slots that are being fetched. No two peers send the same one. */
+  readonly claimed: Set<number>;
+  /** When the rate limit has paid for all pages so far. */
+  paidMs: Millis;
+  /** The bytes of tables that may be on their way from one peer. It shrinks if a link is too slow for them. */
+  windowBytes: number;
+}
+
 export interface AntiEntropyContext {
   readonly deps: AntiEntropyDependencies;
   readonly options: Required<AntiEntropyOptions>;
   readonly counters: AntiEntropyCounters;
   readonly alarm: Alarm;
+  readonly rebuild: RebuildState;
   /** The latest time passed in. Callbacks of the store use it. */
   now: Millis;
 }

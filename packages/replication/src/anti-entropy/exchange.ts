@@ -10,9 +10,15 @@
  */
 import { Alarm } from '../alarm.ts';
 import type { Millis } from '../effects.ts';
-import type { ExchangeKeysMessage, ExchangeLeavesMessage, ExchangeRangesMessage, NodeId } from '../wire/messages.ts';
+import type {
+  ExchangeKeysMessage,
+  ExchangeLeavesMessage,
+  ExchangeRangesMessage,
+  ExchangeTableMessage,
+  NodeId,
+} from '../wire/messages.ts';
 import { below } from '../random.ts';
-import { answerKeys, answerLeaves } from './answer.ts';
+import { answerKeys, answerLeaves, answerTable } from './answer.ts';
 import {
   type AntiEntropyContext,
   type AntiEntropyCounters,
@@ -23,19 +29,26 @@ import {
 import type { SharedSlots } from './leaves.ts';
 import { resolveAntiEntropyOptions } from './options.ts';
 import { RangeAnswers } from './range-answers.ts';
+import { newRebuildState } from './rebuild.ts';
 import { type ExchangeReply, Round } from './round.ts';
 
 /** A round that left something to be fetched is tried again after this time. */
 const REBUILD_RETRY_MS = 1000;
+/** The most peers that missing copies are fetched from at once. */
+const SOURCES_MAX = 3;
 
-export type ExchangeMessage = ExchangeLeavesMessage | ExchangeKeysMessage | ExchangeRangesMessage | ExchangeReply;
+export type ExchangeMessage =
+  | ExchangeLeavesMessage
+  | ExchangeKeysMessage
+  | ExchangeRangesMessage
+  | ExchangeTableMessage
+  | ExchangeReply;
 
 export class AntiEntropy {
   readonly #context: AntiEntropyContext;
   /** Peer → the earliest time to begin a round with it. */
   readonly #due = new Map<NodeId, Millis>();
-  /** The rounds under way: one with a near peer, and one with a far one. */
-  readonly #rounds = new Map<'near' | 'far', Round>();
+  readonly #rounds = new Map<NodeId, Round>();
   readonly #rangeAnswers: RangeAnswers;
   #nextIntervalMs: Millis | undefined;
 
@@ -45,6 +58,7 @@ export class AntiEntropy {
       options: resolveAntiEntropyOptions(dependencies.options),
       counters: newCounters(),
       alarm: new Alarm(dependencies.out),
+      rebuild: newRebuildState(),
       now: 0,
     };
     this.#rangeAnswers = new RangeAnswers(this.#context);
@@ -54,9 +68,10 @@ export class AntiEntropy {
     return this.#context.counters;
   }
 
-  /** @deprecated Two rounds can run at once. The peer of a round in progress, the one in this data centre first. */
+  /** @deprecated Several rounds can run at once. The peer of a round in progress, the one in this data centre first. */
   get peer(): NodeId | undefined {
-    return (this.#rounds.get('near') ?? this.#rounds.get('far'))?.peer;
+    const peers = [...this.#rounds.keys()];
+    return peers.find((peer) => !this.#isFar(peer)) ?? peers[0];
   }
 
   /** A peer can be reached again: compare with it soon. */
@@ -99,10 +114,12 @@ export class AntiEntropy {
         return context.deps.out.send(from, answerLeaves(context, from, message));
       case 'exchange-keys':
         return context.deps.out.send(from, answerKeys(context, from, message));
+      case 'exchange-table':
+        return answerTable(context, from, message);
       case 'exchange-ranges':
         return this.#rangeAnswers.receive(from, message);
       default:
-        for (const round of this.#rounds.values()) if (round.peer === from) round.receive(message);
+        this.#rounds.get(from)?.receive(message);
     }
   }
 
@@ -123,17 +140,22 @@ export class AntiEntropy {
     return earliest;
   }
 
-  #lineOf(peer: NodeId): 'near' | 'far' {
-    return this.#context.deps.isFar?.(peer) === true ? 'far' : 'near';
+  #isFar(peer: NodeId): boolean {
+    return this.#context.deps.isFar?.(peer) === true;
   }
 
-  /** While copies here are filled there is one round at a time: far peers are asked for what no near one has, and there is a limit for all that is fetched. */
+  /**
+   * Usually one near and one far round may run. While copies are missing, either several near rounds run, or one far
+   * round, which asks for what no near peer has.
+   */
   #mustWait(peer: NodeId): boolean {
     if (this.#rounds.size === 0) return false;
-    return this.#rounds.has(this.#lineOf(peer)) || this.#context.deps.filling?.isAnyMissing() === true;
+    const running = [...this.#rounds.keys()];
+    if (this.#context.deps.filling?.isAnyMissing() !== true)
+      return running.some((other) => this.#isFar(other) === this.#isFar(peer));
+    return this.#rounds.has(peer) || running.length >= SOURCES_MAX || [peer, ...running].some((id) => this.#isFar(id));
   }
 
-  /** Begins the rounds that are due: at most one with a near peer and one with a far peer. */
   #begin(now: Millis): void {
     const { deps, counters } = this.#context;
     for (const [peer, at] of this.#due) {
@@ -143,15 +165,14 @@ export class AntiEntropy {
       if (peer === deps.self || shared.length === 0 || !deps.reach.reachable(peer)) continue;
       counters.rounds++;
       const failed = counters.slotsFailed;
-      const line = this.#lineOf(peer);
       const ended = (end: RoundEnd): void => {
-        // The failed slot may belong to the other round. In that case the next comparison counts.
+        // The failed slot may belong to another round. In that case the next comparison counts.
         if (end === 'complete' && counters.slotsFailed === failed) deps.onCompared?.(peer, now);
-        this.#rounds.delete(line);
+        this.#rounds.delete(peer);
         this.#ended(end);
       };
       const round = new Round(this.#context, { peer, shared, ended });
-      this.#rounds.set(line, round);
+      this.#rounds.set(peer, round);
       round.tick();
     }
   }

@@ -2,13 +2,20 @@
  * Fetching whole slots: what a node asks for where its own copy is not whole (a new or replaced disk, corruption). It lists no keys
  * and takes everything, many slots to a page; what came is merged like any other record.
  *
- * The question is `exchange-keys` without keys, which names all slots that are wanted.
+ * An owner that is in sync is asked for a table (`exchange-table`). Any other peer, and one of an older release, is asked
+ * for records: `exchange-keys` without keys.
  */
 import { slotOfAddress } from '../records/address.ts';
 import type { Millis } from '../effects.ts';
-import type { ExchangeKeysMessage, ExchangeKeysReplyMessage, NodeId, ReplicaItem } from '../wire/messages.ts';
+import type {
+  ExchangeKeysMessage,
+  ExchangeKeysReplyMessage,
+  NodeId,
+  ReplicaItem,
+  TablePage,
+} from '../wire/messages.ts';
 import type { ReplicaStore, SlotSpan } from '../replica-store.ts';
-import type { AntiEntropyContext, RoundEnd } from './context.ts';
+import type { AntiEntropyContext, RebuildState, RoundEnd } from './context.ts';
 import { compareAddresses, isOfSlot, NO_BYTES } from './keys.ts';
 import type { Lane, LaneReply } from './slot-exchange.ts';
 
@@ -27,8 +34,14 @@ const GIVE_WAY_MS_MAX = 250;
 /** The crowding that a fill causes itself: flushes and compactions of the fetched data take a processor at times. */
 const CROWDING_OF_ITS_OWN = 0.25;
 
+const WINDOW_BYTES = { min: 256 * 1024, max: 8 * 1024 * 1024, step: 16 * 1024 };
+
 /** After this many refusals in a row, the peer is assumed to refuse everything. */
 const REFUSALS_MAX = 8;
+
+export function newRebuildState(): RebuildState {
+  return { claimed: new Set(), paidMs: 0, windowBytes: WINDOW_BYTES.max };
+}
 
 export interface RebuildPlan {
   readonly peer: NodeId;
@@ -36,7 +49,7 @@ export interface RebuildPlan {
   readonly group: number;
   /** Ascending, at least one. */
   readonly slots: readonly number[];
-  /** This fill's share of the bytes per second. Other fills run at the same time. */
+  /** This fetch's share of what may be on its way from the peer. */
   readonly share: number;
   /** Why the peer cannot be asked any more. */
   readonly problem: () => RoundEnd | undefined;
@@ -46,8 +59,10 @@ export interface RebuildPlan {
   readonly ended: (problem: RoundEnd | undefined) => void;
 }
 
+type Page = TablePage | ExchangeKeysReplyMessage;
+
 interface FetchedPage {
-  readonly items: readonly ReplicaItem[];
+  readonly page: Page;
   /** Slots that this page completes. */
   readonly ends: readonly number[];
   /** The slot in which the page ends early. */
@@ -82,6 +97,7 @@ export class SlotRebuild implements Lane {
   constructor(context: AntiEntropyContext, plan: RebuildPlan) {
     this.#context = context;
     this.#plan = plan;
+    for (const slot of plan.slots) context.rebuild.claimed.add(slot);
   }
 
   /** When `tick` is due. */
@@ -91,8 +107,10 @@ export class SlotRebuild implements Lane {
 
   tick(): void {
     if (this.#isOver || this.#context.now < this.atMs) return;
-    if (this.#isPaced) this.next();
-    else this.end('timeout');
+    if (this.#isPaced) return this.next();
+    const { rebuild } = this.#context;
+    rebuild.windowBytes = Math.max(WINDOW_BYTES.min, rebuild.windowBytes / 4);
+    this.end('timeout');
   }
 
   /** Starts fetching, or goes on with the next page. */
@@ -114,18 +132,24 @@ export class SlotRebuild implements Lane {
   }
 
   end(problem: RoundEnd | undefined): void {
-    this.#isOver = true;
+    this.stop();
     this.#plan.ended(problem);
   }
 
   stop(): void {
+    if (!this.#isOver) for (const slot of this.#plan.slots) this.#context.rebuild.claimed.delete(slot);
     this.#isOver = true;
   }
 
   receive(reply: LaneReply): void {
-    if (this.#isOver || reply.stream !== this.#stream || reply.kind !== 'exchange-keys-reply') return;
+    if (this.#isOver || reply.stream !== this.#stream) return;
+    if (reply.kind === 'exchange-table-reply') this.#received(reply.page);
+    else if (reply.kind === 'exchange-keys-reply') this.#received(reply.status === 'ok' ? reply : undefined);
+  }
+
+  #received(page: Page | undefined): void {
     this.#stream = 0;
-    if (reply.status === 'refused') {
+    if (page === undefined) {
       if (++this.#refusals >= REFUSALS_MAX) return this.end('refused');
       // The slot at hand cannot be fetched from this peer now.
       this.#context.counters.slotsFailed++;
@@ -134,34 +158,44 @@ export class SlotRebuild implements Lane {
       return this.next();
     }
     this.#refusals = 0;
-    this.#fetched = this.#pageOf(reply);
+    this.#fetched = this.#pageOf(page);
     if (this.#fetched === undefined) return this.end('protocol');
-    this.#context.counters.recordsReceived += reply.items.length;
-    this.#pace(reply.items);
+    const { deps, counters, rebuild } = this.#context;
+    const tableBytes = 'table' in page ? page.table.length + page.derived.length : 0;
+    const bytes = page.items.reduce((sum, { address, record }) => sum + address.length + record.length, tableBytes);
+    counters.recordsReceived += page.items.length + ('table' in page ? page.records : 0);
+    deps.onFetched?.({ bytes, slots: this.#fetched.ends.length });
+    rebuild.windowBytes = Math.min(WINDOW_BYTES.max, rebuild.windowBytes + WINDOW_BYTES.step);
+    this.#pace(bytes);
     this.next();
   }
 
-  #pace(items: readonly ReplicaItem[]): void {
-    const { deps, options, now } = this.#context;
+  #pace(bytes: number): void {
+    const { deps, options, rebuild, now } = this.#context;
     const lateMs = Math.max(0, now - this.#askedMs - (deps.distanceMs?.(this.#plan.peer) ?? 0) - PAGE_MS);
     const crowding = Math.max(0, (deps.crowding?.() ?? 0) - CROWDING_OF_ITS_OWN);
     const restMs = lateMs + (PAGE_MS * crowding) / (1 - crowding);
     if (options.pauseMs > 0) this.#paceMs = Math.max(this.#paceMs, now + Math.min(restMs, GIVE_WAY_MS_MAX));
-    const bytesPerSecond = (deps.fillBytesPerSecond?.() ?? 0) * this.#plan.share;
+    const bytesPerSecond = deps.fillBytesPerSecond?.() ?? 0;
     if (bytesPerSecond === 0) return;
-    const bytes = items.reduce((sum, { address, record }) => sum + address.length + record.length, 0);
-    this.#paceMs = Math.max(this.#paceMs, this.#context.now) + (bytes / bytesPerSecond) * 1000;
+    rebuild.paidMs = Math.max(rebuild.paidMs, this.#askedMs) + (bytes / bytesPerSecond) * 1000;
+    this.#paceMs = Math.max(this.#paceMs, rebuild.paidMs);
   }
 
   #ask(): void {
-    const [slot, ...slots] = this.#asked();
+    const slots = this.#asked();
+    const [slot] = slots;
     if (slot === undefined) return;
-    const { peer, ringEpoch, group } = this.#plan;
-    const { out, nextStream } = this.#context.deps;
+    const { peer, ringEpoch, group, share } = this.#plan;
+    const { out, nextStream, tables, filling, fillBytesPerSecond } = this.#context.deps;
     this.#stream = nextStream();
     this.#askedMs = this.#context.now;
-    const range = { slot, slots, after: this.#after, until: NO_BYTES, keys: [] };
-    out.send(peer, { kind: 'exchange-keys', stream: this.#stream, ringEpoch, group, ...range });
+    const question = { stream: this.#stream, ringEpoch, group, after: this.#after };
+    if (tables?.isSupported() && slots.every((each) => filling?.isWhole(peer, each))) {
+      const windowBytes = Math.min(this.#context.rebuild.windowBytes, (fillBytesPerSecond?.() || Infinity) / 2);
+      out.send(peer, { kind: 'exchange-table', ...question, slots, bytesMax: Math.ceil(windowBytes * share) });
+    } else
+      out.send(peer, { kind: 'exchange-keys', ...question, slot, slots: slots.slice(1), until: NO_BYTES, keys: [] });
   }
 
   #asked(): readonly number[] {
@@ -169,11 +203,8 @@ export class SlotRebuild implements Lane {
   }
 
   /** Advances past the page. Undefined if the page breaks the rules, makes no progress, or has unrequested data. */
-  #pageOf({
-    items,
-    covered,
-    slotsDone = covered.length === 0 ? 1 : 0,
-  }: ExchangeKeysReplyMessage): FetchedPage | undefined {
+  #pageOf(page: Page): FetchedPage | undefined {
+    const { items, covered, slotsDone = covered.length === 0 ? 1 : 0 } = page;
     const asked = this.#asked();
     if (slotsDone > asked.length) return undefined;
     const next = asked[slotsDone];
@@ -189,10 +220,10 @@ export class SlotRebuild implements Lane {
     if (begins !== undefined) spans.push({ slot: begins, after: after(slotsDone), until: covered });
     this.#at += slotsDone;
     this.#after = covered;
-    return { items, ends, begins, spans };
+    return { page, ends, begins, spans };
   }
 
-  #merge({ items, ends, begins, spans }: FetchedPage): void {
+  #merge({ page, ends, begins, spans }: FetchedPage): void {
     const merged = (error?: Error): void => {
       this.#isMerging = false;
       if (this.#isOver) return;
@@ -211,12 +242,12 @@ export class SlotRebuild implements Lane {
       this.next();
     };
     this.#isMerging = true;
-    const { store, filling } = this.#context.deps;
-    store.merge(
-      items,
-      merged,
-      spans.filter(({ slot }) => filling?.isWhole(this.#plan.peer, slot)),
-    );
+    const { store, tables, filling } = this.#context.deps;
+    const confirmed = spans.filter(({ slot }) => filling?.isWhole(this.#plan.peer, slot));
+    if (!('table' in page)) store.merge(page.items, merged, confirmed);
+    // The peer has turned out not to be in sync. The next round asks it for records.
+    else if (confirmed.length < spans.length) this.end('refused');
+    else tables?.merge(page, merged, spans);
   }
 }
 

@@ -5,7 +5,7 @@
  *   all shared slots:                   sums of leaves ──► differing spans
  *     for each chunk of their slots:    leaves ──► differing slots
  *       the slots that this node has yet to be filled with, in pages of many: everything ──► merge, durably (rebuild.ts)
- *     then the leaves of the others once more, a little later: where a write was on its way, they are equal now
+ *     then the leaves of the others once more: where a write was on its way, or another round has fetched, they are equal now
  *       for each slot that still differs: its keys, or in a large slot those of the ranges that differ (slot-exchange.ts)
  *
  * As long as this node has yet to be filled with anything, it does nothing else: a copy that is not whole keeps requests waiting, a difference does not.
@@ -29,11 +29,14 @@ export type ExchangeReply = ExchangeLeavesReplyMessage | LaneReply;
 /** After this many slots are refused in a row, the peer is assumed to refuse everything. */
 const REFUSED_SLOTS_MAX = 8;
 /**
- * A member compares this many of the slots that it has left at a time, because it is waiting to go. It compares one at
- * a time while requests wait for a processor.
+ * A member that waits to leave, or for its missing copies, compares this many slots at a time. It compares one at a
+ * time while requests wait for a processor.
  */
-const LEFT_AT_ONCE = 4;
+const URGENT_AT_ONCE = 4;
 const CROWDED = 0.2;
+/** A fetch claims at most this many slots at a time, so that other rounds can take the next ones. */
+const CLAIMED_SLOTS = 512;
+const CLAIM_CHECK_MS = 10;
 
 export class Round {
   readonly peer: NodeId;
@@ -155,6 +158,7 @@ export class Round {
 
   /** Compares the slots that differed again. They are all that remains of the group. */
   #confirm(group: number): void {
+    if (this.#toConfirm.some((slot) => this.#context.rebuild.claimed.has(slot))) return this.#proceed(CLAIM_CHECK_MS);
     const runs = this.#toConfirm.sort((a, b) => a - b).map((slot) => [slot, slot] as const);
     this.#toConfirm = [];
     this.#parts = [{ peer: this.peer, group, runs }];
@@ -214,7 +218,7 @@ export class Round {
     const mayDiffer = (slot: number): boolean => asked(slot) && (chunk.group !== LEFT_SLOTS || named.has(slot));
     const differing = new Set(reply.differing.filter(mayDiffer));
     const { filling } = this.#context.deps;
-    const lacked = [...differing].filter((slot) => filling?.lacks(this.peer, slot)).sort((a, b) => a - b);
+    const lacked = [...differing].filter((slot) => filling?.lacks(this.peer, slot)).sort((a, b) => b - a);
     const isPassedOver = filling?.isAnyMissing() === true;
     const others = isPassedOver ? [] : [...differing].filter((slot) => !filling?.lacks(this.peer, slot));
     if (isPassedOver) this.#context.counters.slotsFailed += differing.size - lacked.length;
@@ -228,8 +232,7 @@ export class Round {
     for (const [from, to] of runsWithout(chunk.runs, new Set([...differing, ...chunk.unreadable]))) {
       this.#agreed(chunk.group, from, to);
     }
-    if (lacked.length > 0) this.#fetch(lacked, chunk.group);
-    else this.#proceed();
+    this.#fetch(lacked, chunk.group, Math.min(CLAIMED_SLOTS, Math.ceil(lacked.length / this.#lanesMax)));
   }
 
   /** A far peer is asked several questions at once, so that the link does not stand idle. */
@@ -237,38 +240,48 @@ export class Round {
     return this.#context.deps.lanesTo?.(this.peer) ?? 1;
   }
 
-  /** Fetches the slots that this node has yet to be filled with. */
-  #fetch(slots: readonly number[], group: number): void {
+  /** Fetches the slots, which descend, `count` to a lane. */
+  #fetch(slots: number[], group: number, count: number): void {
     this.#phase = 'slots';
-    const length = Math.ceil(slots.length / this.#lanesMax);
-    const parts = Array.from({ length: Math.ceil(slots.length / length) }, (_, i) =>
-      slots.slice(i * length, (i + 1) * length),
-    );
-    const fills = parts.map((part) => {
-      const fill: SlotRebuild = new SlotRebuild(this.#context, {
-        peer: this.peer,
-        ringEpoch: this.#epoch,
-        group,
-        slots: part,
-        share: 1 / parts.length,
+    while (this.#phase === 'slots' && this.#lanes.length < this.#lanesMax) {
+      const part = this.#takeToFetch(slots, count);
+      if (part.length === 0) break;
+      const fetch: SlotRebuild = new SlotRebuild(this.#context, {
+        ...{ peer: this.peer, ringEpoch: this.#epoch, group, slots: part, share: 1 / this.#lanesMax },
         problem: () => this.#problem(),
         merged: (slot) => this.#agreed(group, slot, slot),
         ended: (problem) => {
           if (problem !== undefined) return this.#end(problem);
-          this.#lanes = this.#lanes.filter((lane) => lane !== fill);
-          if (this.#lanes.length === 0) this.#proceed();
+          this.#lanes = this.#lanes.filter((lane) => lane !== fetch);
+          this.#fetch(slots, group, count);
         },
       });
-      return fill;
-    });
-    this.#lanes = fills;
-    for (const fill of fills) fill.next();
+      this.#lanes = [...this.#lanes, fetch];
+      fetch.next();
+    }
+    if (this.#phase === 'slots' && this.#lanes.length === 0) this.#proceed();
+  }
+
+  /** Takes slots off the list. Those that another peer sends, or has sent, are compared later instead. */
+  #takeToFetch(slots: number[], count: number): readonly number[] {
+    const { deps, rebuild, counters } = this.#context;
+    const taken: number[] = [];
+    while (taken.length < count && slots.length > 0) {
+      const slot = slots.pop() as number;
+      const isFetched = deps.filling?.isConfirmed?.(slot) === true && deps.filling.isWhole(this.peer, slot);
+      if (!isFetched && !rebuild.claimed.has(slot)) taken.push(slot);
+      else if (!this.#isConfirming) this.#toConfirm.push(slot);
+      else if (isFetched) this.#differing.push(slot);
+      else counters.slotsFailed++;
+    }
+    return taken;
   }
 
   /** Goes through the slots that differ, a limited number at a time. */
   #exchange(group: number, isAfterOther: boolean): void {
-    const isUrgent = group === LEFT_SLOTS && (this.#context.deps.crowding?.() ?? 0) < CROWDED;
-    const lanesMax = isUrgent ? Math.max(LEFT_AT_ONCE, this.#lanesMax) : this.#lanesMax;
+    const { filling, crowding } = this.#context.deps;
+    const isUrgent = (group === LEFT_SLOTS || filling?.isAnyMissing() === true) && (crowding?.() ?? 0) < CROWDED;
+    const lanesMax = isUrgent ? Math.max(URGENT_AT_ONCE, this.#lanesMax) : this.#lanesMax;
     while (this.#lanes.length < lanesMax) {
       const slot = this.#differing.pop();
       if (slot === undefined) break;

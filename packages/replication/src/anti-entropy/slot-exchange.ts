@@ -11,6 +11,7 @@ import type { Millis } from '../effects.ts';
 import type {
   ExchangeKeysReplyMessage,
   ExchangeRangesReplyMessage,
+  ExchangeTableReplyMessage,
   NodeId,
   ReplicaItem,
   ReplicateReplyMessage,
@@ -21,7 +22,11 @@ import { type KeyPage, NO_BYTES, readPage } from './keys.ts';
 import { packRanges, type Reading, readSome, type SummedRange, splitSpan } from './ranges.ts';
 import { SlotRepair } from './slot-repair.ts';
 
-export type LaneReply = ExchangeKeysReplyMessage | ExchangeRangesReplyMessage | ReplicateReplyMessage;
+export type LaneReply =
+  | ExchangeKeysReplyMessage
+  | ExchangeTableReplyMessage
+  | ExchangeRangesReplyMessage
+  | ReplicateReplyMessage;
 
 /** A part of a round that runs independently of the other parts. */
 export interface Lane {

@@ -305,6 +305,20 @@ const MESSAGES: Variants<Message, 'kind'> = {
   health: { stream: number, slow: list(nodeId) },
   'health-reply': { stream: number },
   consistent: { stream: number, payload: bytes },
+  'exchange-table': {
+    stream: number,
+    ringEpoch: number,
+    group: number,
+    slots: list(short),
+    after: bytes,
+    bytesMax: number,
+  },
+  'exchange-table-reply': {
+    stream: number,
+    page: optional(
+      structure({ items, covered: bytes, slotsDone: short, records: number, derived: bytes, table: bytes }),
+    ),
+  },
 };
 
 /** Types 1 to 15 are free. Types from 0xF0 on belong to the connection. */

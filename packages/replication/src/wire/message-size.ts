@@ -1,5 +1,5 @@
 /** How long a message will probably be in bytes, before it is encoded. */
-import type { Message, WriteOperation } from './messages.ts';
+import type { Message, TablePage, WriteOperation } from './messages.ts';
 
 const LEAF_BYTES = 19;
 const SMALL_MESSAGE_BYTES = 256;
@@ -32,6 +32,8 @@ export function sizeHint(message: Message): number {
       return SMALL_MESSAGE_BYTES + (message.record?.length ?? 0);
     case 'exchange-keys-reply':
       return SMALL_MESSAGE_BYTES + itemsBytes(message.items);
+    case 'exchange-table-reply':
+      return SMALL_MESSAGE_BYTES + (message.page === undefined ? 0 : tablePageBytes(message.page));
     case 'exchange-leaves':
       return SMALL_MESSAGE_BYTES + message.leaves.length * LEAF_BYTES;
     case 'ring-vote':
@@ -54,6 +56,10 @@ export function valueBytesOf(operation: WriteOperation): number {
   if (operation.type === 'commands')
     return operation.commands.reduce((all, words) => words.reduce((sum, word) => sum + word.length + 2, all), 0);
   return 'value' in operation ? operation.value.length : 0;
+}
+
+function tablePageBytes({ items, covered, table, derived }: TablePage): number {
+  return itemsBytes(items) + covered.length + table.length + derived.length;
 }
 
 function itemsBytes(items: readonly { readonly address: Uint8Array; readonly record: Uint8Array }[]): number {

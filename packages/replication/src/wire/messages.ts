@@ -411,6 +411,35 @@ export interface ExchangeKeysReplyMessage {
   readonly slotsDone?: number;
 }
 
+/** Asks for the next page of whole slots as a table, from protocol 5 on. See anti-entropy/rebuild.ts. */
+export interface ExchangeTableMessage {
+  readonly kind: 'exchange-table';
+  readonly stream: number;
+  readonly ringEpoch: number;
+  readonly group: number;
+  /** Ascending. The page begins in the first one, after the address `after`. */
+  readonly slots: readonly number[];
+  readonly after: Uint8Array;
+  /** An approximate limit. */
+  readonly bytesMax: number;
+}
+
+/** Each record of the page is either in `table` or in `items`. */
+export interface TablePage extends Required<Pick<ExchangeKeysReplyMessage, 'items' | 'covered' | 'slotsDone'>> {
+  readonly table: Uint8Array;
+  /** The number of records in the table. */
+  readonly records: number;
+  /** The sums, counts and index entries of the table's records. */
+  readonly derived: Uint8Array;
+}
+
+export interface ExchangeTableReplyMessage {
+  readonly kind: 'exchange-table-reply';
+  readonly stream: number;
+  /** Undefined: refused. */
+  readonly page: TablePage | undefined;
+}
+
 /** Sums of the record hashes in consecutive ranges of one large slot. See anti-entropy/ranges.ts. */
 export interface ExchangeRangesMessage {
   readonly kind: 'exchange-ranges';
@@ -652,6 +681,8 @@ export type Message =
   | ExchangeLeavesReplyMessage
   | ExchangeKeysMessage
   | ExchangeKeysReplyMessage
+  | ExchangeTableMessage
+  | ExchangeTableReplyMessage
   | ExchangeRangesMessage
   | ExchangeRangesReplyMessage
   | RingVoteMessage

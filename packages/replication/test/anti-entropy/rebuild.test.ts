@@ -2,7 +2,7 @@
 import { expect, it } from 'vitest';
 import { Alarm } from '../../src/alarm.ts';
 import { type AntiEntropyContext, type AntiEntropyDependencies, newCounters } from '../../src/anti-entropy/context.ts';
-import { SlotRebuild } from '../../src/anti-entropy/rebuild.ts';
+import { newRebuildState, SlotRebuild } from '../../src/anti-entropy/rebuild.ts';
 import { resolveAntiEntropyOptions } from '../../src/anti-entropy/options.ts';
 import type { Message } from '../../src/wire/messages.ts';
 
@@ -30,6 +30,7 @@ function threeSlots(deps: Partial<AntiEntropyDependencies>) {
     options: resolveAntiEntropyOptions(),
     counters: newCounters(),
     alarm: new Alarm(out),
+    rebuild: newRebuildState(),
     now: 0,
   } as unknown as AntiEntropyContext;
   const merged: number[] = [];

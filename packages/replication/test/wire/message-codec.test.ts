@@ -257,6 +257,16 @@ const FIELDS: { readonly [K in Message['kind']]: { readonly [field: string]: fc.
     ranges: list(fc.record({ shared: count, rest: bytes, sum: hash })),
   },
   'exchange-ranges-reply': { status, differing: list(count) },
+  'exchange-table': { ringEpoch: count, group: count, slots: list(u16), after: bytes, bytesMax: count },
+  'exchange-table-reply': {
+    page: fc.option(
+      fc.record({
+        ...{ table: bytes, records: count, derived: bytes, covered: bytes, slotsDone: count },
+        items: list(fc.record({ address: bytes, record: bytes })),
+      }),
+      { nil: undefined },
+    ),
+  },
   'forward-batch': {
     header,
     consistency,

@@ -9,6 +9,8 @@ import { suggestOrList } from '../../suggest.ts';
 import type { ConnectionTarget } from '../connection.ts';
 import { forcedVotersLine, plannedVotersLine, type VoterChange } from '../consistent.ts';
 import { type CommandContext, type KvctlBuilder, print, targetOf } from '../context.ts';
+import { membersOf } from '../member-connections.ts';
+import { type MemberStats, quickStats, totalTransfer, transferClause } from '../member-stats.ts';
 import { roughly } from '../problems.ts';
 import { parseJson } from '../replies.ts';
 import { runAdvise } from './advise.ts';
@@ -132,7 +134,7 @@ async function runCluster(
     case 'plan':
       return printPlan(context, (await ask('PLAN')) as Plan);
     case 'watch':
-      return watch(context);
+      return watch(context, target);
     case 'join': {
       let state: unknown;
       for (const name of names) state = await ask('JOIN', name);
@@ -289,7 +291,7 @@ function dangersOf({ members, replicas = 0, slotsSharingZone = 0 }: Plan): reado
 }
 
 /** Shows progress until the change is over: redrawn in a terminal, otherwise printed every few seconds. */
-async function watch(context: CommandContext): Promise<number> {
+async function watch(context: CommandContext, target: ConnectionTarget): Promise<number> {
   const { terminal, json } = context;
   const beganMs = Date.now();
   let first: number | undefined;
@@ -303,7 +305,8 @@ async function watch(context: CommandContext): Promise<number> {
     }
     const left = change.left ?? 0;
     first = Math.max(first ?? 0, left, 1);
-    const line = progressLine({ moved: first - left, all: first, elapsedMs: Date.now() - beganMs, change });
+    const transfer = json ? undefined : totalTransfer(await quickStats(target, await membersOf(context.connection)));
+    const line = progressLine({ moved: first - left, all: first, elapsedMs: Date.now() - beganMs, change, transfer });
     if (!json && line !== told) terminal.err(line);
     told = line;
     await sleep(LOOK_EVERY_MS);
@@ -315,10 +318,11 @@ interface Progress {
   readonly moved: number;
   readonly all: number;
   readonly elapsedMs: number;
+  readonly transfer?: MemberStats['transfer'];
   readonly change: NonNullable<ClusterState['change']>;
 }
 
-export function progressLine({ moved, all, elapsedMs, change }: Progress): string {
+export function progressLine({ moved, all, elapsedMs, change, transfer }: Progress): string {
   const share = moved / all;
   const done = Math.round(share * BAR_WIDTH);
   const bar = `${'█'.repeat(done)}${'░'.repeat(BAR_WIDTH - done)}`;
@@ -326,7 +330,7 @@ export function progressLine({ moved, all, elapsedMs, change }: Progress): strin
   const left =
     share > 0.02 ? `, ${Math.round(perSecond)} slots/s, about ${Math.ceil((all - moved) / perSecond)} s left` : '';
   const waits = change.waitsFor.length === 0 ? '' : `, waits for ${awaited(change)}`;
-  return `${bar} ${Math.floor(share * 100)} %${change.state === 'paused' ? ', paused until kvctl cluster resume' : `${left}${waits}`}`;
+  return `${bar} ${Math.floor(share * 100)} %${change.state === 'paused' ? ', paused until kvctl cluster resume' : `${transferClause(transfer)}${left}${waits}`}`;
 }
 
 function mebibytes(bytes: number): string {

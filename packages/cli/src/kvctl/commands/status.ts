@@ -3,16 +3,20 @@ import { databaseProblems, databaseTable } from '../consistent.ts';
 import { type CommandContext, print } from '../context.ts';
 import type { ConnectionTarget } from '../connection.ts';
 import { incompleteKeyProblems } from '../incomplete-keys.ts';
-import { MemberConnections, membersOf } from '../member-connections.ts';
-import { answered, type MemberStats, type StatsByMember, statsOfAll } from '../member-stats.ts';
+import { membersOf } from '../member-connections.ts';
+import {
+  answered,
+  type MemberStats,
+  quickStats,
+  type StatsByMember,
+  totalTransfer,
+  transferClause,
+} from '../member-stats.ts';
 import { certificateWarnings, type ClusterView, findProblems, type Problem, slowWarnings } from '../problems.ts';
 import { datacentersOf, hintsOf, type MemberStatus, parseInfo, parseJson, textOf } from '../replies.ts';
 import { type ClusterState, clusterStateOf, type MemberOfRing } from './cluster-state.ts';
 import { memberTable } from './members.ts';
 import { percentOfSlots } from './ring.ts';
-
-/** A member that does not answer in this time is shown without its version. */
-const MEMBER_TIMEOUT_MS = 1000;
 
 /** `kvctl status`: exits with 1 if something is wrong, so that a script need not parse the output. */
 export async function runStatus(context: CommandContext, target: ConnectionTarget): Promise<number> {
@@ -40,7 +44,7 @@ export async function runStatus(context: CommandContext, target: ConnectionTarge
   ];
   const problems = found.map(({ problem }) => problem);
   const advice = found.map((problem) => problem.advice);
-  const notes = changeLines(change);
+  const notes = changeLines(change, statsByMember);
   const warnings = [...slowWarnings(view), ...certificateWarnings(view), ...placementWarnings(state)];
   const told = [
     ...lines(view, databaseTable(consistent), found),
@@ -60,14 +64,10 @@ async function withVersions(
   members: readonly MemberStatus[],
   target: ConnectionTarget,
 ): Promise<{ readonly members: readonly MemberStatus[]; readonly statsByMember: StatsByMember }> {
-  using connections = await MemberConnections.open(
-    { ...target, timeoutMs: Math.min(target.timeoutMs, MEMBER_TIMEOUT_MS) },
-    members,
-  );
-  const stats = await statsOfAll(connections, members);
+  const stats = await quickStats(target, members);
   const described = members.map((member) => {
-    const { version, certificateExpiresAtMs, certificates } = answered(stats, member.id) ?? {};
-    return { ...member, version, certificateExpiresAtMs, certificates };
+    const { version, certificateExpiresAtMs, certificates, transfer } = answered(stats, member.id) ?? {};
+    return { ...member, version, certificateExpiresAtMs, certificates, transfer };
   });
   return { members: described, statsByMember: stats };
 }
@@ -98,10 +98,13 @@ function placementWarnings({ slotsSharingNode, change, members, replicas }: Clus
 }
 
 /** A running change is not a problem: each copy stays where it is until the new one is whole. */
-function changeLines(change: ClusterState['change']): readonly string[] {
+function changeLines(change: ClusterState['change'], stats: StatsByMember): readonly string[] {
   if (change === undefined || change.state === 'staged') return [];
   const how = change.state === 'paused' ? 'paused' : 'under way';
+  const transfer = change.state === 'paused' ? undefined : totalTransfer(stats);
+  const left = change.left ?? 0;
+  const time = transfer?.slotsPerSecond ? `, about ${Math.ceil(left / transfer.slotsPerSecond)} s left` : '';
   return [
-    `a membership change is ${how}: ${change.left ?? 0} copies of slots are still to move; next: kvctl cluster status`,
+    `a membership change is ${how}: ${left} copies of slots are still to move${transferClause(transfer)}${time}; next: kvctl cluster status`,
   ];
 }

@@ -5,7 +5,8 @@
  *   promises that it has forgotten. Its successor gets a new member id.
  * - Data is removed only after a leader has announced a committed membership without it.
  */
-import { type Engine, LsmError, WriteBatch } from '@kvd/lsm';
+import { type Engine, LsmError } from '@kvd/lsm';
+import { ingestBehind, TableImage } from '@kvd/lsm/internal';
 import { type MemberId, memberId, nodeOf } from '@kvd/replication/internal';
 import { badState, hasCode, isCausedBy, NodeError } from '../../errors.ts';
 import { CONSISTENT_FORMAT, recordFormat } from '../../replica/directory/directory-format.ts';
@@ -148,7 +149,7 @@ export class LocalReplica {
 
   receiveChunk(from: string, chunk: SnapshotChunk): void {
     this.#step(async () => {
-      const [{ member }, { transfer, number, records, isLast, message }] = [this, chunk];
+      const [{ member }, { transfer, number, table, isLast, message }] = [this, chunk];
       if (member?.id !== message.to || message.term < member.log.vote.term) return;
       if (number === 0) {
         this.#incoming = { transfer, chunks: 0, silentMs: 0 };
@@ -157,8 +158,8 @@ export class LocalReplica {
       if (this.#incoming?.transfer !== transfer || this.#incoming.chunks !== number) return;
       this.#incoming = { transfer, chunks: number + 1, silentMs: 0 };
       const engine = this.#engines.get(this.#spare) as Engine;
-      const batch = records.reduce((all, { key, value }) => all.put(key, value), new WriteBatch());
-      await engine.write(batch, { durability: isLast ? 'sync' : 'memory' });
+      if (table.length > 0 && !(await ingestBehind(engine, { image: new TableImage(table), ranges: [] })))
+        return this.#dropSpare();
       if (isLast && member.install(engine, message)) {
         await member.log.durable();
         this.#save({ ...(this.#identity as ReplicaIdentity), folder: this.#spare });

@@ -1,11 +1,11 @@
 /**
  * Sends the applied state to members that the log no longer serves. It is read through a cursor, which checks every
- * block, so corruption does not spread. Each chunk waits for the one before. A broken transfer starts again.
+ * block, so corruption does not spread. Each chunk is a table, and waits for the one before. A broken transfer starts again.
  */
 import type { Cursor, Engine } from '@kvd/lsm';
+import { TableImageBuilder, tableSizeBytesOf } from '@kvd/lsm/internal';
 import { nodeOf, type RaftMessage, type SnapshotPoint, type SnapshotRequest } from '@kvd/replication/internal';
 import { type GroupContext, randomId, TICK_MS } from '../context.ts';
-import type { SnapshotChunk } from '../protocol.ts';
 import { FIRST_LOCAL_KEY } from './log-store.ts';
 
 const CHUNK_BYTES = 2 * 1024 * 1024;
@@ -15,6 +15,7 @@ export const SNAPSHOT_SILENCE_MS = 20_000;
 interface Transfer {
   readonly request: SnapshotRequest;
   readonly message: RaftMessage;
+  readonly engine: Engine;
   readonly cursor: Cursor;
   chunks: number;
   isSent: boolean;
@@ -36,7 +37,7 @@ export class OutgoingSnapshots {
     const id = randomId(this.#context.runtime);
     const message: RaftMessage = { ...request, body: { type: 'snapshot', point } };
     const cursor = engine.cursor({ lt: FIRST_LOCAL_KEY });
-    this.#transfers.set(id, { request, message, cursor, chunks: 0, isSent: false, silentMs: 0 });
+    this.#transfers.set(id, { request, message, engine, cursor, chunks: 0, isSent: false, silentMs: 0 });
     this.sendNext(id);
   }
 
@@ -44,17 +45,24 @@ export class OutgoingSnapshots {
     const transfer = this.#transfers.get(id);
     if (transfer === undefined) return;
     if (transfer.isSent) return this.#end(id, transfer);
-    const { cursor, message } = transfer;
-    const records: SnapshotChunk['records'][number][] = [];
-    for (let bytes = 0; bytes < CHUNK_BYTES && records.length < CHUNK_RECORDS; ) {
+    const { engine, cursor, message } = transfer;
+    const builder = new TableImageBuilder(engine);
+    const bytesMax = Math.min(CHUNK_BYTES, tableSizeBytesOf(engine));
+    for (let bytes = 0, records = 0; bytes < bytesMax && records < CHUNK_RECORDS; records++) {
       transfer.isSent = !cursor.next();
       if (transfer.isSent) break;
-      const { key, value } = cursor;
-      records.push({ key, value });
-      bytes += key.length + value.length;
+      const { key, valueView } = cursor;
+      builder.put(key, valueView);
+      bytes += key.length + valueView.length;
     }
     transfer.silentMs = 0;
-    const chunk = { transfer: id, number: transfer.chunks++, records, isLast: transfer.isSent, message };
+    const chunk = {
+      transfer: id,
+      number: transfer.chunks++,
+      table: builder.finish(),
+      isLast: transfer.isSent,
+      message,
+    };
     if (!this.#context.send(nodeOf(message.to), { type: 'chunk', ...chunk })) this.#end(id, transfer);
   }
 

@@ -67,13 +67,15 @@ export class LocalReplicaStore implements ReplicaStore {
   }
 
   merge(items: readonly ReplicaItem[], done: (error?: Error) => void, spans: readonly SlotSpan[] = []): void {
-    const merge = (error?: Error): void => {
-      if (error === undefined) this.#inSteps(items, (some, end) => this.#deps.replica.merges.merge(some, end), done);
-      else done(error);
-    };
+    const merge = (error?: Error): void => (error === undefined ? this.mergeConfirmed(items, done) : done(error));
     if (this.#deps.stable() === 0) merge();
     else if (spans.length > 0) this.#dropLeftOvers(items, spans, merge);
     else this.#inSteps(items, (some, end) => this.#mergeUnconfirmed(some, end), done);
+  }
+
+  /** Merges records of an owner that is in sync, old values included. */
+  mergeConfirmed(items: readonly ReplicaItem[], done: (error?: Error) => void): void {
+    this.#inSteps(items, (some, end) => this.#deps.replica.merges.merge(some, end), done);
   }
 
   /** Queues all steps at once. So they share syncs, and a job that drops their slot later also runs after them. */

@@ -39,6 +39,8 @@ export class Recount {
   readonly #deps: RecountDependencies;
   /** Slots that must be recounted. */
   readonly #again = new Set<number>();
+  /** Slots that the next start must recount, if the node stops now. */
+  readonly #marked = new Set<readonly number[]>();
   readonly #next: BackgroundJob;
   #isHeld = false;
   #isRebuilding = false;
@@ -75,6 +77,18 @@ export class Recount {
     for (const slot of slots) this.#again.add(slot);
     this.#deps.engine.commit(this.#noteAgain(new WriteBatch().useReserve()), 'os', () => {});
     this.wake();
+  }
+
+  /** Call it before records arrive apart from their counts. Until `unmark`, a restart recounts the slots. */
+  mark(slots: readonly number[], batch: WriteBatch): void {
+    this.#marked.add(slots);
+    this.#noteAgain(batch);
+  }
+
+  /** Takes the array that `mark` has got. Returns a new batch, to which the caller adds the counts. */
+  unmark(slots: readonly number[]): WriteBatch {
+    this.#marked.delete(slots);
+    return this.#noteAgain(new WriteBatch().useReserve());
   }
 
   /** Pauses counting while corrupt tables are removed: parts of them are still readable, but will soon be gone. */
@@ -159,9 +173,10 @@ export class Recount {
   }
 
   #noteAgain(batch: WriteBatch): WriteBatch {
-    if (this.#again.size === 0) return batch.delete(RECOUNT);
+    if (this.#again.size + this.#marked.size === 0) return batch.delete(RECOUNT);
     const bits = Buffer.alloc((SLOT_MAX + 1) / 8);
-    for (const slot of this.#again) bits[slot >> 3] = (bits[slot >> 3] as number) | (1 << (slot & 7));
+    for (const slots of [this.#again, ...this.#marked])
+      for (const slot of slots) bits[slot >> 3] = (bits[slot >> 3] as number) | (1 << (slot & 7));
     return batch.put(RECOUNT, bits);
   }
 

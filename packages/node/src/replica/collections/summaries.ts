@@ -236,6 +236,18 @@ export class Summaries {
     this.#deps.gone.put(batch, { address: keyAddress, atMs: AT_ONCE, endsKey: false });
   }
 
+  /** Whether a background job has yet to sweep the collection, or to check its header. */
+  hasPendingWork(keyAddress: Uint8Array): boolean {
+    return this.#deps.gone.has(keyAddress, AT_ONCE) || this.#deps.emptied.has(keyAddress, AT_ONCE);
+  }
+
+  /** Called when a key without records has been ingested together with its summary. */
+  forgetEmpty(keyAddress: Uint8Array): void {
+    this.keyDropped(keyAddress);
+    this.orders.forget(keyAddress);
+    this.searches.endAll(keyAddress);
+  }
+
   /** The key's record was dropped. */
   keyDropped(keyAddress: Uint8Array): void {
     this.#cache.deleteIfEmpty(cacheNameOf(keyAddress));

@@ -1,0 +1,161 @@
+/**
+ * Ingests a table as the oldest data of an engine, like RocksDB's `ingest_behind`. It needs no flush and stops no write.
+ *
+ *   write and sync the file ─► between two compactions: choose a level ─► MANIFEST ─► `installed` ─► marker file
+ *
+ * - The entries keep sequence 0, and go below every table that overlaps them. So any stored entry of a key, a delete
+ *   too, masks the ingested one.
+ * - No key gets two entries at sequence 0.
+ * - Open snapshots see the table too. That is why this is not a public call.
+ */
+import { Buffer } from 'node:buffer';
+import { levelTargetBytes } from '../compaction/picker.ts';
+import { factsOf } from '../compaction/table-facts.ts';
+import type { TableWork } from '../compaction/work-picker.ts';
+import { userKeyOf } from '../encoding/internal-key.ts';
+import { type Engine, partsOf } from '../engine.ts';
+import type { EngineParts } from '../engine-parts.ts';
+import { markerFileName, tableFileName } from '../file-system/file-names.ts';
+import { typed } from '../file-system/io-error.ts';
+import { called, nextTurn } from '../promises.ts';
+import { numberProperty, PROPERTY_KEY_BYTES, PROPERTY_VALUE_BYTES } from '../sstable/properties.ts';
+import { INGESTED_SEQUENCE } from '../sstable/table-builder.ts';
+import { LEVELS, type TableMeta, type Version } from '../version/version.ts';
+import { type KeyRange, type Mask, masksIn } from './masks.ts';
+import type { TableImage } from './table-image.ts';
+
+const WRITE_BYTES_PER_TURN = 512 * 1024;
+/** The caller handles all masks in one turn. */
+const MASKS_MAX = 1024;
+/** Level 1 is rewritten by each compaction of level 0. */
+const LEVEL_MIN = 2;
+
+export interface Ingestion {
+  readonly image: TableImage;
+  /** Where masks are sought: ascending ranges with all keys of the table that the engine may have too. */
+  readonly ranges: readonly KeyRange[];
+  /** The last chance to decline. It may be called more than once. */
+  readonly accepts?: (masks: readonly Mask[]) => boolean;
+  /**
+   * Runs in the turn in which the table becomes visible, and must not throw. `masks` reads the present ones, and
+   * returns undefined if a range delete has come since `accepts`.
+   */
+  readonly installed?: (masks: () => readonly Mask[] | undefined) => void;
+}
+
+/** The name of each engine's latest marker file. */
+const markers = new WeakMap<EngineParts, string>();
+
+/** The size at which the engine ends its own tables. */
+export function tableSizeBytesOf(engine: Engine): number {
+  return partsOf(engine).options.tableSizeBytes;
+}
+
+/**
+ * Returns false, and changes nothing, if the caller declines, no level is free, or the ranges have many entries, a range
+ * delete or ingested entries. After a rejection, the next open may find the table although `installed` has not run.
+ */
+export async function ingestBehind(engine: Engine, ingestion: Ingestion): Promise<boolean> {
+  const parts = partsOf(engine);
+  const { versions, health, directory } = parts;
+  const refusal = health.refusal ?? parts.space.refusal({ byteLength: ingestion.image.file.length });
+  if (refusal !== undefined) throw refusal;
+  const table = metaOf(ingestion.image, versions.newFileNumber());
+  if (levelFor(parts, versions.current, table, ingestion) === undefined) return false;
+  let marker: number | undefined;
+  try {
+    await writeFile(parts, tableFileName(table.number), ingestion.image.file);
+    await install(parts, table, ingestion, (number) => void (marker = number));
+    if (marker !== undefined) await replaceMarker(parts, markerFileName(marker));
+    return marker !== undefined;
+  } catch (error) {
+    throw typed(error, 'ingest into', directory);
+  } finally {
+    // After a failure or a close, the next open decides by the MANIFEST.
+    if (marker === undefined && health.refusal === undefined) parts.remover.remove(tableFileName(table.number));
+  }
+}
+
+function metaOf({ file, salt, checksum, properties }: TableImage, number: number): TableMeta {
+  const { bag, entries, smallest, largest } = properties;
+  const dataBytes = numberProperty(bag, PROPERTY_KEY_BYTES) + numberProperty(bag, PROPERTY_VALUE_BYTES);
+  return {
+    ...{ number, salt, checksum, entries, sizeBytes: file.length },
+    ...{ smallest: Buffer.from(smallest), largest: Buffer.from(largest) },
+    ...{ smallestSequence: INGESTED_SEQUENCE, largestSequence: INGESTED_SEQUENCE, globalSequence: 0 },
+    properties: factsOf({ deletes: 0, rangeDeletes: 0, dataBytes }),
+  };
+}
+
+/** The first level below all overlapping tables that the table does not bring near a compaction. */
+function levelFor(parts: EngineParts, version: Version, table: TableMeta, ingestion: Ingestion): number | undefined {
+  const [first, last] = [userKeyOf(table.smallest), userKeyOf(table.largest)];
+  const deepest = version.levels.findLastIndex((_, level) => version.overlapping(level, first, last).length > 0);
+  if (deepest === LEVELS - 1) return undefined;
+  const masks = masksIn(parts, ingestion.ranges, { masksMax: MASKS_MAX });
+  if (masks === undefined || ingestion.accepts?.(masks) === false) return undefined;
+  let level = Math.max(LEVEL_MIN, deepest + 1);
+  const isFull = (): boolean =>
+    version.levelSizeBytes(level) + table.sizeBytes > levelTargetBytes(level, parts.options) / 2;
+  while (level < LEVELS - 1 && isFull()) level++;
+  return level;
+}
+
+async function writeFile(parts: EngineParts, name: string, bytes: Buffer): Promise<void> {
+  const { fileSystem, timers } = parts.dependencies;
+  if (parts.health.refusal !== undefined) throw parts.health.refusal;
+  const file = fileSystem.open(`${parts.directory}/${name}`, 'create');
+  try {
+    for (let at = 0; at < bytes.length; at += WRITE_BYTES_PER_TURN) {
+      await nextTurn(timers);
+      file.write(bytes.subarray(at, at + WRITE_BYTES_PER_TURN), at);
+    }
+    if (bytes.length > 0) await called((done) => file.sync(done));
+  } finally {
+    file.close();
+  }
+  await called((done) => fileSystem.syncDirectoryAsync(parts.directory, done));
+}
+
+/** `onInstalled` gets a file number that only a MANIFEST with this edit has issued. */
+async function install(
+  parts: EngineParts,
+  table: TableMeta,
+  ingestion: Ingestion,
+  onInstalled: (marker: number) => void,
+): Promise<void> {
+  let isInstalled = false;
+  let failure: unknown;
+  const editFor = (level: number, marker: number): TableWork => ({
+    type: 'edit',
+    edit: { added: [{ level, table }] },
+    installed: () => {
+      isInstalled = true;
+      onInstalled(marker);
+      // Open cursors do not see the table, so the runs of deleted keys that they find must not count.
+      parts.tree.advance(1);
+      parts.reads.deadSpans.clear();
+      ingestion.installed?.(() => masksIn(parts, ingestion.ranges, { without: { level, number: table.number } }));
+      parts.events.emit({ type: 'ingestion', tables: 1, level });
+    },
+  });
+  const pick = (version: Version): TableWork | undefined => {
+    try {
+      const level = isInstalled ? undefined : levelFor(parts, version, table, ingestion);
+      return level === undefined ? undefined : editFor(level, parts.versions.newFileNumber());
+    } catch (error) {
+      failure = error;
+      return undefined;
+    }
+  };
+  await called((done) => parts.background.ask({ pick, done }));
+  if (failure !== undefined) throw failure;
+}
+
+/** No log knows of an ingested table. The marker reveals a MANIFEST that has lost the edit. */
+async function replaceMarker(parts: EngineParts, name: string): Promise<void> {
+  const previous = markers.get(parts);
+  markers.set(parts, name);
+  await writeFile(parts, name, Buffer.alloc(0));
+  if (previous !== undefined && parts.health.refusal === undefined) parts.remover.remove(previous);
+}

@@ -1,0 +1,92 @@
+import { expect, test } from 'vitest';
+import { ingestBehind, TableImage, TableImageBuilder } from '../../src/internal.ts';
+import { SeededRandom } from '../../src/testing/seeded-random.ts';
+import { DIRECTORY, Machine } from '../machine.ts';
+import { readFile, writeFile } from '../memory-disk.ts';
+
+const SMALL = { memtableSizeBytes: 4096, tableSizeBytes: 1024, level1SizeBytes: 2048, blockSizeBytes: 128 };
+
+function bytesOf(engine, keys) {
+  const builder = new TableImageBuilder(engine);
+  for (const key of keys) builder.put(Buffer.from(key), Buffer.from('ingested'));
+  return builder.finish();
+}
+
+function ingest(engine, keys, hooks = {}) {
+  const ranges = [{ gte: Buffer.from(keys[0]), lt: Buffer.from(`${keys.at(-1)}\0`) }];
+  return ingestBehind(engine, { image: new TableImage(bytesOf(engine, keys)), ranges, ...hooks });
+}
+
+const contentOf = (engine, reverse = false) => Array.fromAsync(engine.iterate({ encoding: 'utf8', reverse }));
+
+test('stored entries mask the table and are reported, also those written during the ingestion', async () => {
+  await using engine = await new Machine().open();
+  await engine.put('a', 'own');
+  await engine.flush();
+  let masks = [];
+  const ingested = ingest(engine, ['a', 'b', 'c'], { installed: (read) => void (masks = read()) });
+  await engine.delete('b');
+  expect(await ingested).toBe(true);
+  expect(masks.map(({ key, isDelete }) => `${key} ${isDelete}`)).toEqual(['a false', 'b true']);
+  expect(Object.fromEntries(await contentOf(engine))).toEqual({ a: 'own', c: 'ingested' });
+});
+
+test.each([
+  ['a range delete', (engine) => engine.deleteRange('b', 'bb')],
+  ['ingested entries', (engine) => ingest(engine, ['b'])],
+  ['many entries', (engine) => Promise.all(Array.from({ length: 1100 }, (_, i) => engine.put(`b${i}`, '')))],
+])('a table is declined over %s', async (_, prepare) => {
+  await using engine = await new Machine().open();
+  await prepare(engine);
+  expect(await ingest(engine, ['a', 'c'])).toBe(false);
+  expect(engine.getSync('a')).toBeUndefined();
+});
+
+test('an image with any changed byte is refused', async () => {
+  await using engine = await new Machine().open();
+  const bytes = bytesOf(engine, ['a']);
+  for (const at of bytes.keys())
+    expect(() => new TableImage(Buffer.from(bytes.with(at, bytes[at] ^ 1)))).toThrow('does not match its checksum');
+});
+
+test('a MANIFEST that has lost the ingestion is refused', async () => {
+  const machine = new Machine();
+  const engine = await machine.open();
+  const path = `${DIRECTORY}/${machine.disk.readdir(DIRECTORY).find((name) => name.startsWith('MANIFEST'))}`;
+  const before = readFile(machine.disk, path);
+  await ingest(engine, ['a']);
+  machine.crash('drop-all');
+  machine.disk.unlink(path);
+  writeFile(machine.disk, path, before);
+  await expect(machine.open()).rejects.toThrow('has lost its end');
+});
+
+test.each([1, 2, 3])('seed %i: ingestions among writes, compactions and crashes agree with a map', async (seed) => {
+  const [machine, random, model] = [new Machine(seed), new SeededRandom(seed), new Map()];
+  const keyOf = (i) => `${i}`.padStart(4, '0');
+  let engine = await machine.open(SMALL);
+  for (let page = 0; page < 20; page++) {
+    const keys = Array.from({ length: 20 }, (_, i) => keyOf(((page * 7) % 20) * 20 + i));
+    const ingested = ingest(engine, keys, {
+      installed: (masks) => {
+        const masked = masks().map(({ key }) => String(key));
+        for (const key of keys) if (!masked.includes(key)) model.set(key, 'ingested');
+      },
+    });
+    for (let i = 0; i < 30; i++) {
+      const [key, value] = [keyOf(random.uint32() % 400), `${random.uint32()}`.repeat(5)];
+      if (i % 4 === 0) model.delete(key);
+      else model.set(key, value);
+      await (i % 4 === 0 ? engine.delete(key, { durability: 'sync' }) : engine.put(key, value, { durability: 'sync' }));
+    }
+    expect(await ingested).toBe(true);
+    if (page % 6 === 5) {
+      machine.crash('random', page);
+      engine = await machine.open(SMALL);
+    }
+    expect(await contentOf(engine)).toEqual([...model].sort());
+    expect(await contentOf(engine, true)).toEqual([...model].sort().reverse());
+    expect(await engine.getMany(keys, { encoding: 'utf8' })).toEqual(keys.map((key) => model.get(key)));
+  }
+  await engine.close();
+});
