@@ -1,9 +1,13 @@
 /**
- * CRC-32 (polynomial 0xEDB88320, as in zlib and gzip), as an unsigned 32-bit integer. Two implementations of the same
- * function: crc-32 in JavaScript for short input, where a call into zlib costs more than the work, and zlib above that.
+ * CRC-32 (polynomial 0xEDB88320, as in zlib and gzip), as an unsigned 32-bit integer. Short input is handled in
+ * JavaScript, because a native call would cost more than the work.
  */
-import { crc32 as nativeCrc32 } from 'node:zlib';
+import { crc32 as zlibCrc32 } from 'node:zlib';
 import jsCrc32 from 'crc-32';
+import { loadAddon } from './addons.ts';
+
+/** The addon uses vector instructions, and is several times as fast as Node.js's zlib. */
+const nativeCrc32 = loadAddon<typeof import('@node-rs/crc32')>('@node-rs/crc32')?.crc32 ?? zlibCrc32;
 
 /** Measured crossover: 400 to 512 bytes. */
 const NATIVE_FROM_BYTES = 448;

@@ -6,24 +6,14 @@
  * then each call pays for fresh pages.
  */
 import { Buffer } from 'node:buffer';
-import { createRequire } from 'node:module';
 import zlib from 'node:zlib';
+import { loadAddon } from './addons.ts';
 import { readVarint, varintLength, writeVarint } from './encoding.ts';
 import { LsmError } from '../errors.ts';
 import type { CodecName } from '../options.ts';
 
 /** An addon: where it cannot be loaded, blocks are stored as they are, and only its own old blocks cannot be read. */
-const snappy = loadSnappy();
-
-function loadSnappy(): typeof import('snappy') | undefined {
-  try {
-    // Loaded this way, `require` of this package works too, and bundlers leave the addon alone. A CommonJS bundle has
-    // no `import.meta`.
-    return createRequire(import.meta.url ?? __filename)('snappy');
-  } catch {
-    return undefined;
-  }
-}
+const snappy = loadAddon<typeof import('snappy')>('snappy');
 
 /** On disk. */
 export const CODEC_NONE = 0;
