@@ -5,6 +5,7 @@ import { TableCache } from './cache/table-cache.ts';
 import { cleanUp, takeBack } from './recovery/clean-up.ts';
 import type { EngineLog } from './engine-log.ts';
 import { Rewrites } from './compaction/rewrites.ts';
+import { SeekBudget } from './compaction/seek-budget.ts';
 import { EventHub } from './event-hub.ts';
 import { LeakWatch } from './reads/leak-watch.ts';
 import { Prefetcher } from './reads/prefetcher.ts';
@@ -361,7 +362,7 @@ function assemble(base: Base, writers: Writers, recovered: Recovered): EnginePar
   tree.adopt(memtables, firstLogNumber);
   snapshots.onOldestReleased = () => background.poke();
   const rows = options.rowCacheSizeBytes === 0 ? undefined : new RowCache(options.rowCacheSizeBytes);
-  const reads = new ReadPath(tree, open, options.mergeOperatorName, rows);
+  const reads = new ReadPath(tree, open, options.mergeOperatorName, rows, new SeekBudget(rewrites));
   // What a filter drops reads as deleted from then on.
   if (options.compactionFilterName !== '') events.subscribe(({ type }) => type === 'compaction' && rows?.clear());
   const leaks = new LeakWatch(base.dependencies.log, options.leakWarningMs);

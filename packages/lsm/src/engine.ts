@@ -154,13 +154,16 @@ export class Engine implements AsyncDisposable {
 
   /**
    * Calls `done` when `getSync` of these keys is unlikely to wait for the disk: within this call, unless `isDiskSlow` and
-   * a block is not cached. It leaves read errors to `getSync`. `done` must not throw.
+   * a block is not cached. Of a range, it loads the first blocks that a cursor would read. It leaves read errors to the
+   * reads. `done` must not throw.
    */
-  prefetch(keys: readonly Data[], done: () => void): void {
+  prefetch(keys: readonly (Data | { readonly gte: Data; readonly lt: Data })[], done: () => void): void {
     if (!Array.isArray(keys)) throw new TypeError('keys must be a list');
     if (typeof done !== 'function') throw new TypeError('done must be a function');
     const { prefetcher, tree } = this.#parts;
-    const userKeys = keys.map(keyBytesOf);
+    const userKeys = keys.map((key) =>
+      key instanceof Object && 'gte' in key ? { gte: keyBytesOf(key.gte), lt: keyBytesOf(key.lt) } : keyBytesOf(key),
+    );
     if (this.isDiskSlow) prefetcher.prefetch(tree, tree.lastSequence, userKeys, () => done());
     else done();
   }

@@ -46,6 +46,12 @@ export interface EngineOptions {
    */
   readonly tableSizeBytes?: number;
   /**
+   * Compaction prefers to end tables where this many leading bytes of the key change. `deleteRange` over whole prefixes
+   * then removes tables without rewriting them. 0 ends tables by size alone.
+   * @default 0
+   */
+  readonly tablePrefixBytes?: number;
+  /**
    * Memory for decompressed blocks. 0 caches none. Larger: fewer reads and decompressions.
    * @default 33554432
    */
@@ -75,7 +81,8 @@ export interface EngineOptions {
    */
   readonly codec?: CodecName | readonly CodecName[];
   /**
-   * Level-0 tables that start a compaction. Larger: less writing; each read looks at more tables.
+   * Level-0 tables that start a compaction. Larger: less writing; each read looks at more tables. Many cursors start it
+   * earlier, from four tables on.
    * @default 4
    */
   readonly level0CompactionTables?: number;
@@ -178,6 +185,7 @@ export const DEFAULTS: ResolvedOptions = Object.freeze({
   sealedMemtablesMax: 8,
   blockSizeBytes: 4096,
   tableSizeBytes: 4_194_304,
+  tablePrefixBytes: 0,
   blockCacheSizeBytes: 33_554_432,
   openTablesMax: 2048,
   openTablesSizeBytes: 67_108_864,
@@ -207,6 +215,7 @@ const RANGES = {
   sealedMemtablesMax: [1, 1024],
   blockSizeBytes: [64, 0x1000000],
   tableSizeBytes: [1024, 0x40000000],
+  tablePrefixBytes: [0, 1024],
   blockCacheSizeBytes: [0, 2 ** 40],
   openTablesMax: [1, 1_000_000],
   openTablesSizeBytes: [0, 2 ** 40],
@@ -255,8 +264,8 @@ const CALL_OPTIONS = {
   write: ['durability'],
   verify: ['bytesPerSecond', 'onProgress'],
   table: ['codec', 'blockSizeBytes', 'bloomBitsPerKey'],
-  range: ['gte', 'gt', 'lte', 'lt', 'reverse', 'limit', 'snapshot', 'keys', 'values'],
-  iterate: ['gte', 'gt', 'lte', 'lt', 'reverse', 'limit', 'snapshot', 'keys', 'values', 'encoding'],
+  range: ['gte', 'gt', 'lte', 'lt', 'reverse', 'limit', 'snapshot', 'fillCache', 'keys', 'values'],
+  iterate: ['gte', 'gt', 'lte', 'lt', 'reverse', 'limit', 'snapshot', 'fillCache', 'keys', 'values', 'encoding'],
 } as const;
 
 /**

@@ -55,9 +55,12 @@ export class JobMaker {
   compact(plan: CompactionPlan, snapshots: readonly number[], generosity: number, mends = false): CompactJob {
     const tables = plan.runs.flat();
     const bytes = tables.reduce((sum, table) => sum + uncompressedBytes(table), 0);
-    const { compactionFilterName, compactionBytesPerSecond } = this.#dependencies.options;
+    const { compactionFilterName, compactionBytesPerSecond, tableSizeBytes, tablePrefixBytes } =
+      this.#dependencies.options;
     const cuts = plan.cutKeys.length;
-    const outputs = (Math.ceil(bytes / this.#dependencies.options.tableSizeBytes) + 2 * cuts + 4) * generosity;
+    // With prefixes, a short table may follow each full one.
+    const bySize = Math.ceil(bytes / tableSizeBytes) * (tablePrefixBytes > 0 ? 2 : 1);
+    const outputs = (bySize + 2 * cuts + 4) * generosity;
     return {
       ...this.#base(snapshots, outputs, plan.outputLevel),
       type: 'compact',
@@ -74,11 +77,12 @@ export class JobMaker {
 
   #base(snapshots: readonly number[], outputs: number, level: number) {
     const { directory, options } = this.#dependencies;
-    const { codec, blockSizeBytes, bloomBitsPerKey, tableSizeBytes, mergeOperatorName, extensionModules } = options;
+    const { codec, blockSizeBytes, bloomBitsPerKey, tableSizeBytes, tablePrefixBytes } = options;
+    const { mergeOperatorName, extensionModules } = options;
     return {
       id: ++this.#jobs,
       directory,
-      output: { codec: codecOfLevel(codec, level), blockSizeBytes, bloomBitsPerKey, tableSizeBytes },
+      output: { codec: codecOfLevel(codec, level), blockSizeBytes, bloomBitsPerKey, tableSizeBytes, tablePrefixBytes },
       snapshots,
       extensionModules,
       mergeOperatorName: mergeOperatorName === '' ? undefined : mergeOperatorName,

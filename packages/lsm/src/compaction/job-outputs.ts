@@ -11,6 +11,7 @@ import { ioError } from '../file-system/io-error.ts';
 import { compareUserKeys, type Fragment } from '../range-delete/fragment.ts';
 import { TableWriter } from '../sstable/table-writer.ts';
 import type { WritingJob, TableOutput } from './job.ts';
+import { TableEnds } from './table-ends.ts';
 
 type Pace = (bytes: number, bytesPerSecond: number) => void;
 /** Bytes between two checks of the rate. */
@@ -46,6 +47,8 @@ export class JobOutputs {
   #bytesToLook = 0;
   readonly #cutKeys: readonly Buffer[];
   #nextCut = 0;
+  /** A flush writes one table. */
+  readonly #ends: TableEnds | undefined;
   /** The file that the last call was about: an error names it. */
   #path: string;
 
@@ -53,6 +56,7 @@ export class JobOutputs {
     this.#bytesPerSecond = job.type === 'compact' ? job.bytesPerSecond : 0;
     this.#pace = this.#bytesPerSecond > 0 ? pace : undefined;
     this.#job = job;
+    this.#ends = job.type === 'compact' ? new TableEnds(job.output) : undefined;
     this.#fileSystem = fileSystem;
     this.#path = job.directory;
     this.#cutKeys = job.type === 'compact' ? job.cutKeys.map((key) => Buffer.from(key)) : [];
@@ -107,7 +111,7 @@ export class JobOutputs {
   betweenKeys(userKey: Buffer): void {
     this.#lastKind = undefined;
     if (this.#nextFragment < this.#fragments.length || this.#nextCut < this.#cutKeys.length) this.#advance(userKey);
-    if (this.#isFull()) this.#cut(userKey);
+    this.#cutIfDue(userKey);
   }
 
   /** Finishes the last table and makes all names durable. */
@@ -129,7 +133,7 @@ export class JobOutputs {
         this.#cut(cut);
       } else if (fragment !== undefined && isUpTo(fragment.start, userKey)) {
         this.#nextFragment++;
-        if (this.#isFull()) this.#cut(fragment.start);
+        this.#cutIfDue(fragment.start);
         this.#begin(fragment);
       } else return;
     }
@@ -141,9 +145,8 @@ export class JobOutputs {
     this.#last = fragment;
   }
 
-  #isFull(): boolean {
-    if (this.#current === undefined || this.#job.type === 'flush') return false;
-    return this.#current.writer.sizeBytesEstimate >= this.#job.output.tableSizeBytes;
+  #cutIfDue(userKey: Buffer): void {
+    if (this.#ends?.endsBefore(userKey, this.#current?.writer.sizeBytesEstimate ?? 0)) this.#cut(userKey);
   }
 
   /** Ends the table before the user key. A range delete across it goes on in the next one. */

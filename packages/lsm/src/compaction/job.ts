@@ -25,6 +25,7 @@ export interface OutputOptions {
   readonly blockSizeBytes: number;
   readonly bloomBitsPerKey: number;
   readonly tableSizeBytes: number;
+  readonly tablePrefixBytes?: number;
 }
 
 interface JobBase {

@@ -1,6 +1,6 @@
 /**
- * Tables to write anew where they are: all that they hold can be read, but something beside it is spoilt, such as the
- * filter, without which each read of an absent key costs a block.
+ * Tables to rewrite because they slow reads down: those with a corrupt filter, and those of level 0 that cursors seek
+ * in often.
  */
 import type { Version } from '../version/version.ts';
 import { type CompactionPlan, type PickerOptions, planOf } from './picker.ts';

@@ -22,6 +22,8 @@ export interface RangeOptions {
   readonly limit?: number;
   /** Read from this state. @default the state when the walk begins */
   readonly snapshot?: Snapshot | undefined;
+  /** With false, a long walk does not push other data out of the block cache. @default true */
+  readonly fillCache?: boolean;
 }
 
 export interface CursorDependencies {
@@ -75,7 +77,7 @@ export class Cursor implements Disposable {
     const { tree, reads } = dependencies;
     this.#view = tree.view(sequenceOf(snapshot, dependencies));
     try {
-      this.#walk = reads.walk(this.#view, bounds);
+      this.#walk = reads.walk(this.#view, bounds, options.fillCache !== false);
     } catch (error) {
       tree.release(this.#view);
       throw error;

@@ -1,5 +1,5 @@
 /**
- * Loads what point reads will need into the caches, off the main thread.
+ * Loads what reads will need into the caches, off the main thread.
  *
  *   key ─► search the caches ─► a table or block is missing ─► load it ─► search again … ─► done
  *
@@ -10,6 +10,8 @@ import type { Buffer } from 'node:buffer';
 import type { TableCache } from '../cache/table-cache.ts';
 import { filterHash } from '../encoding/filter.ts';
 import type { Loaded } from '../sstable/table-file.ts';
+import type { KeyRange } from './key-range.ts';
+import type { TableMeta } from '../version/version.ts';
 import { Lookup } from './lookup.ts';
 import type { ReadLatency } from './read-latency.ts';
 import { tablesFor } from './read-path.ts';
@@ -19,21 +21,25 @@ import type { Tree, TreeView } from './tree.ts';
 export const LOADS_MAX = 32;
 /** In a small cache, the loads of one key could evict each other for ever. */
 const LOADS_PER_KEY_MAX = 16;
+/** For a longer range, the kernel's read-ahead takes over. */
+const RANGE_BLOCKS = 8;
 
 interface Request {
   readonly tree: Tree;
   readonly view: TreeView;
   readonly done: (view: TreeView) => void;
-  keysLeft: number;
+  searchesLeft: number;
 }
 
 interface Search {
   readonly request: Request;
-  readonly key: Buffer;
+  readonly missing: Missing;
   loads: number;
 }
 
 type Load = (done: Loaded) => void;
+/** Returns the first thing that a read would take from the disk. */
+type Missing = () => Load | undefined;
 
 export class Prefetcher {
   readonly #tables: TableCache;
@@ -52,14 +58,14 @@ export class Prefetcher {
   }
 
   /** `done` gets the state at the time of this call. It runs within the call if nothing is missing. */
-  prefetch(tree: Tree, sequence: number, keys: readonly Buffer[], done: Request['done']): void {
+  prefetch(tree: Tree, sequence: number, keys: readonly (Buffer | KeyRange)[], done: Request['done']): void {
     this.#latency.notePrefetch(keys.length);
     const view = tree.view(sequence);
-    const missing = keys.filter((key) => this.#loadFor(view, key) !== undefined);
-    const request: Request = { tree, view, done, keysLeft: missing.length };
+    const searches = keys.flatMap((key) => this.#searchesFor(view, key)).filter((missing) => quietly(missing));
+    const request: Request = { tree, view, done, searchesLeft: searches.length };
     this.#requests.add(request);
-    if (missing.length === 0) return this.#finish(request);
-    for (const key of missing) this.#arrived.push({ request, key, loads: 0 });
+    if (searches.length === 0) return this.#finish(request);
+    for (const missing of searches) this.#arrived.push({ request, missing, loads: 0 });
     this.#startLoads();
   }
 
@@ -78,9 +84,9 @@ export class Prefetcher {
   }
 
   #advance(search: Search): void {
-    const { request, key } = search;
+    const { request, missing } = search;
     if (!this.#requests.has(request)) return;
-    const load = search.loads++ < LOADS_PER_KEY_MAX ? this.#loadFor(request.view, key) : undefined;
+    const load = search.loads++ < LOADS_PER_KEY_MAX ? quietly(missing) : undefined;
     if (load === undefined) return this.#endSearch(request);
     this.#loads++;
     try {
@@ -104,26 +110,37 @@ export class Prefetcher {
     this.#startLoads();
   }
 
-  /** The first thing that a read of the key would take from the disk. */
-  #loadFor(view: TreeView, key: Buffer): Load | undefined {
+  /** A cursor starts in one table of each sorted run. */
+  #searchesFor(view: TreeView, wanted: Buffer | KeyRange): readonly Missing[] {
+    if (!('gte' in wanted)) return [() => this.#loadForKey(view, wanted)];
+    const { version } = view;
+    return version.levels
+      .flatMap((_, level) => version.overlapping(level, wanted.gte, wanted.lt).slice(0, level === 0 ? undefined : 1))
+      .map((table) => () => this.#loadForRange(table, wanted));
+  }
+
+  #loadForKey(view: TreeView, key: Buffer): Load | undefined {
     const lookup = new Lookup(key, view.sequence, filterHash(key), false);
-    try {
-      if (view.memtables.some(({ memtable }) => memtable.find(lookup))) return undefined;
-      for (const table of tablesFor(view.version, key)) {
-        const reader = this.#tables.getIfOpen(table);
-        if (reader === undefined) return (done) => this.#tables.load(table, done);
-        const found = reader.findCached(lookup);
-        if (found === true) return undefined;
-        if (found !== false) return (done) => reader.load(found, done);
-      }
-    } catch {
-      // The read reports it.
+    if (view.memtables.some(({ memtable }) => memtable.find(lookup))) return undefined;
+    for (const table of tablesFor(view.version, key)) {
+      const reader = this.#tables.getIfOpen(table);
+      if (reader === undefined) return (done) => this.#tables.load(table, done);
+      const found = reader.findCached(lookup);
+      if (found === true) return undefined;
+      if (found !== false) return (done) => reader.load(found, done);
     }
     return undefined;
   }
 
+  #loadForRange(table: TableMeta, { gte, lt }: KeyRange): Load | undefined {
+    const reader = this.#tables.getIfOpen(table);
+    if (reader === undefined) return (done) => this.#tables.load(table, done);
+    const block = reader.firstUncached(gte, lt, RANGE_BLOCKS);
+    return block && ((done) => reader.load(block, done));
+  }
+
   #endSearch(request: Request): void {
-    if (--request.keysLeft === 0) this.#finish(request);
+    if (--request.searchesLeft === 0) this.#finish(request);
   }
 
   #finish(request: Request): void {
@@ -133,5 +150,14 @@ export class Prefetcher {
     } finally {
       request.tree.release(request.view);
     }
+  }
+}
+
+function quietly(missing: Missing): Load | undefined {
+  try {
+    return missing();
+  } catch {
+    // The read reports it.
+    return undefined;
   }
 }

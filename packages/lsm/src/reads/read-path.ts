@@ -3,6 +3,7 @@
  * deeper level. A read stops at the first entry that decides; one that cannot be read is an error, never "absent".
  */
 import type { RowCache } from '../cache/row-cache.ts';
+import type { SeekBudget } from '../compaction/seek-budget.ts';
 import { filterHash } from '../encoding/filter.ts';
 import type { InternalIterator } from '../iterator/iterator.ts';
 import { DeadSpans } from '../iterator/dead-spans.ts';
@@ -28,7 +29,7 @@ import {
 /** What the read path needs of an open table. */
 export interface OpenTable {
   find(lookup: Lookup): boolean;
-  iterator(): InternalIterator;
+  iterator(options?: { readonly fillCache: boolean }): InternalIterator;
   offsetOf(userKey: Buffer): number;
   /** Undefined when it has none. */
   readonly rangeDeletes: FragmentList | undefined;
@@ -40,10 +41,12 @@ export class ReadPath {
   readonly #tree: Tree;
   readonly #open: OpenTableOf;
   readonly #rows: RowCache | undefined;
+  readonly #seeks: SeekBudget;
   readonly resolve: Resolve;
   readonly deadSpans: DeadSpans;
 
-  constructor(tree: Tree, open: OpenTableOf, mergeOperatorName: string, rows: RowCache | undefined) {
+  constructor(tree: Tree, open: OpenTableOf, mergeOperatorName: string, rows: RowCache | undefined, seeks: SeekBudget) {
+    this.#seeks = seeks;
     this.#tree = tree;
     this.#rows = rows;
     this.#open = open;
@@ -86,13 +89,17 @@ export class ReadPath {
   }
 
   /** All entries and range deletes of the view, the hidden ones too. */
-  entries(view: TreeView): { readonly source: MergingIterator; readonly covers: SpanCover | undefined } {
-    return { source: new MergingIterator(this.#sources(view)), covers: this.#covers(view) };
+  entries(
+    view: TreeView,
+    fillCache = true,
+  ): { readonly source: MergingIterator; readonly covers: SpanCover | undefined } {
+    return { source: new MergingIterator(this.#sources(view, fillCache)), covers: this.#covers(view) };
   }
 
   /** A walk over what `view` holds. */
-  walk(view: TreeView, bounds: Bounds): VisibleIterator {
-    const { source, covers } = this.entries(view);
+  walk(view: TreeView, bounds: Bounds, fillCache = true): VisibleIterator {
+    if (fillCache) this.#seeks.noteCursor(view.version);
+    const { source, covers } = this.entries(view, fillCache);
     const { resolve, deadSpans } = this;
     const { gte, gt, lte, lt } = bounds;
     return new VisibleIterator(source, { gte, gt, lte, lt, sequence: view.sequence, resolve, covers, deadSpans });
@@ -120,22 +127,23 @@ export class ReadPath {
     }
   }
 
-  #sources(view: TreeView): InternalIterator[] {
+  #sources(view: TreeView, fillCache: boolean): InternalIterator[] {
+    const iteratorOf = (table: TableMeta): InternalIterator => this.#iteratorOf(table, fillCache);
     const sources: InternalIterator[] = [];
     for (const { memtable } of view.memtables) sources.push(memtable.iterator());
-    for (const table of view.version.level(0)) sources.push(this.#iteratorOf(table));
+    for (const table of view.version.level(0)) sources.push(iteratorOf(table));
     for (let level = 1; level < LEVELS; level++) {
       const tables = view.version.level(level);
-      if (tables.length > 0) sources.push(new LevelIterator(tables, this.#iteratorOf));
+      if (tables.length > 0) sources.push(new LevelIterator(tables, iteratorOf));
     }
     return sources;
   }
 
   /** With range deletes a table may begin before its first entry. */
-  readonly #iteratorOf = (table: TableMeta): InternalIterator => {
-    const iterator = this.#open(table).iterator();
+  #iteratorOf(table: TableMeta, fillCache: boolean): InternalIterator {
+    const iterator = this.#open(table).iterator({ fillCache });
     return hasRangeDeletes(table) ? iterator : new LateIterator(iterator, table.smallest);
-  };
+  }
 
   /** The range deletes of the same sources, with the same ages. */
   #covers({ memtables, version, sequence }: TreeView): SpanCover | undefined {

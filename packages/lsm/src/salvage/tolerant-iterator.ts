@@ -34,7 +34,7 @@ export class TolerantIterator implements InternalIterator {
     this.#reader = reader;
     this.#file = file;
     this.#onLoss = onLoss;
-    this.#index = reader.indexCursor(false);
+    this.#index = reader.indexCursor();
   }
 
   valid(): boolean {

@@ -19,7 +19,7 @@ export const BLOCK_TRAILER_BYTES = 5;
 export const DATA_RESTART_INTERVAL = 16;
 export const INDEX_RESTART_INTERVAL = 1;
 /** An index that grows over this is cut into partitions below a top index. */
-export const INDEX_BLOCK_BYTES = 32 * 1024;
+export const INDEX_BLOCK_BYTES = 4 * 1024;
 
 const MAGIC = Buffer.from('kvdtable', 'latin1');
 /** Incompatible feature bit: the table holds range deletes, and perhaps nothing else. */

@@ -85,6 +85,13 @@ export class TableFile {
     return this.#unpack(this.#readChecked(handle), handle);
   }
 
+  /** Like `readBlock`, for a block that is soon dropped. It may share its memory with other buffers. */
+  readPassingBlock(handle: BlockHandle): Buffer {
+    const raw = Buffer.allocUnsafe(this.#storedBytes(handle));
+    this.#read(raw, handle.offset);
+    return this.decodeBlock(raw, handle);
+  }
+
   /** Like `readBlock`, but the bytes are valid only until the next read of any table. */
   borrowBlock(handle: BlockHandle): Buffer {
     const raw = this.#readChecked(handle);

@@ -14,7 +14,7 @@ import type { IndexCursor } from './index-cursor.ts';
 /** What an iterator needs of its table. */
 export interface BlockSource {
   block(handle: BlockHandle, fillCache: boolean): Block;
-  indexCursor(fillCache: boolean): IndexCursor;
+  indexCursor(): IndexCursor;
 }
 
 export class TableIterator implements InternalIterator {
@@ -34,7 +34,7 @@ export class TableIterator implements InternalIterator {
   constructor(source: BlockSource, fillCache: boolean) {
     this.#source = source;
     this.#fillCache = fillCache;
-    this.#index = source.indexCursor(fillCache);
+    this.#index = source.indexCursor();
   }
 
   valid(): boolean {

@@ -25,6 +25,7 @@ import type { InternalIterator } from '../iterator/iterator.ts';
 import type { Lookup } from '../reads/lookup.ts';
 import { FragmentList } from '../range-delete/fragment-list.ts';
 import { Block, damagedBlock, FIND_CONTINUES, FIND_DONE, FIND_ENDED, findInBlock } from './block.ts';
+import { BlockIterator } from './block-iterator.ts';
 import type { BlockHandle, Footer } from './format.ts';
 import { decodeHandle } from './index-builder.ts';
 import { IndexCursor } from './index-cursor.ts';
@@ -108,7 +109,7 @@ export class TableReader implements BlockSource {
     this.memoryBytes =
       READER_BYTES + (this.#index?.bytes.length ?? 0) + footer.filter.length + footer.properties.length;
     this.rangeDeletes = footer.hasRangeDeletes ? this.#openRangeDeletes() : undefined;
-    this.#findCursor = this.indexCursor(true);
+    this.#findCursor = this.indexCursor();
   }
 
   /**
@@ -152,6 +153,26 @@ export class TableReader implements BlockSource {
       if (block === undefined) return cursor.length > LOADED_BLOCK_BYTES_MAX || cursor;
     }
     return findInBlock(block, searchStart(block, seekKey), seekKey, lookup) === FIND_DONE;
+  }
+
+  /** The first block at the start of a range that is worth a `load`. It looks at one partition of the index. */
+  firstUncached(gte: Buffer, lt: Buffer, blocksMax: number): BlockHandle | undefined {
+    const seekKey = makeInternalKey(gte, SEQUENCE_MAX, KIND_SEEK);
+    let cursor = new IndexCursor(this.#index, undefined);
+    cursor.seek(seekKey);
+    if (this.#indexLevels === 2 && cursor.valid) {
+      const partition = this.#cached?.get(cursor.offset);
+      if (partition === undefined) return cursor;
+      cursor = new IndexCursor(partition, undefined);
+      cursor.seek(seekKey);
+    }
+    for (let blocks = 0; cursor.valid && blocks < blocksMax; blocks++, cursor.next()) {
+      const block = this.#cached?.get(cursor.offset);
+      if (block === undefined && !cursor.isLone) return cursor;
+      // A walk ends at the first entry beyond its range, which may be in the next block.
+      if (userKeyOf(block === undefined ? cursor.key : lastKeyOf(block)).compare(lt) >= 0) break;
+    }
+    return undefined;
   }
 
   /** Reads a block for the block cache, off the main thread. */
@@ -210,10 +231,10 @@ export class TableReader implements BlockSource {
     return this.#globalSequence === 0 ? stored : new GlobalSequenceIterator(stored, this.#globalSequence);
   }
 
-  indexCursor(fillCache: boolean): IndexCursor {
+  indexCursor(): IndexCursor {
     return new IndexCursor(
       this.#index,
-      this.#indexLevels === 1 ? undefined : (handle) => this.block(handle, fillCache),
+      this.#indexLevels === 1 ? undefined : (handle) => this.block(handle, this.#cached !== undefined),
     );
   }
 
@@ -238,8 +259,9 @@ export class TableReader implements BlockSource {
   }
 
   #readBlock(handle: BlockHandle, fillCache: boolean): Block {
+    if (!fillCache) return this.#parse(this.#file.readPassingBlock(handle), handle.offset);
     const block = this.#parse(this.#file.readBlock(handle), handle.offset);
-    if (fillCache) this.#keep(block, handle);
+    this.#keep(block, handle);
     return block;
   }
 
@@ -255,7 +277,7 @@ export class TableReader implements BlockSource {
 
   /** How far into the data a key is, in bytes, roughly: where the block begins that would hold it. */
   offsetOf(userKey: Buffer): number {
-    const cursor = this.indexCursor(true);
+    const cursor = this.indexCursor();
     cursor.seek(makeInternalKey(userKey, SEQUENCE_MAX, KIND_SEEK));
     return cursor.valid ? cursor.offset : this.#dependencies.sizeBytes;
   }
@@ -321,6 +343,13 @@ export class TableReader implements BlockSource {
       kind,
     });
   }
+}
+
+function lastKeyOf(block: Block): Buffer {
+  const entries = new BlockIterator();
+  entries.reset(block);
+  entries.seekToLast();
+  return entries.key();
 }
 
 function seekKeyOf(lookup: Lookup): Buffer {

@@ -21,7 +21,8 @@ import { called, nextTurn } from '../promises.ts';
 import { numberProperty, PROPERTY_KEY_BYTES, PROPERTY_VALUE_BYTES } from '../sstable/properties.ts';
 import { INGESTED_SEQUENCE } from '../sstable/table-builder.ts';
 import { LEVELS, type TableMeta, type Version } from '../version/version.ts';
-import { type KeyRange, type Mask, masksIn } from './masks.ts';
+import type { KeyRange } from '../reads/key-range.ts';
+import { type Mask, masksIn } from './masks.ts';
 import type { TableImage } from './table-image.ts';
 
 const WRITE_BYTES_PER_TURN = 512 * 1024;

@@ -4,13 +4,9 @@ import type { TablePlace } from '../compaction/garbage-picker.ts';
 import * as keys from '../encoding/internal-key.ts';
 import type { EngineParts } from '../engine-parts.ts';
 import type { SpanCover } from '../range-delete/span-cover.ts';
+import type { KeyRange } from '../reads/key-range.ts';
 import { INGESTED_SEQUENCE } from '../sstable/table-builder.ts';
 import { compareToUserKey } from '../version/version.ts';
-
-export interface KeyRange {
-  readonly gte: Buffer;
-  readonly lt: Buffer;
-}
 
 /** The newest stored entry of a key. */
 export interface Mask {

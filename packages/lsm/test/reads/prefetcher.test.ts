@@ -66,6 +66,18 @@ test('many reads wait for a slow disk at once, while writes and cached reads go 
   expect(engine.isDiskSlow).toBe(false);
 });
 
+test('a cursor over a prefetched range does not wait for the disk', async () => {
+  const machine = new SlowDisk();
+  await using engine = await machine.filled();
+  const range = { gte: KEYS[100], lt: KEYS[106] };
+  const loaded = new Promise((resolve) => engine.prefetch([range], resolve));
+  await machine.release();
+  await loaded;
+  using cursor = engine.cursor(range);
+  expect(cursor.nextMany(10)).toHaveLength(6);
+  expect(machine.syncReads).toBe(0);
+});
+
 test('a waiting read keeps its state through a delete, a compaction and the release of its snapshot', async () => {
   const machine = new SlowDisk();
   await using engine = await machine.filled();

@@ -259,7 +259,7 @@ describe('reading', () => {
     const entries = Array.from({ length: 200 }, (_, i) => entry(`key-${String(i).padStart(5, '0')}`, 7, 'a value'));
     writeTable(disk, entries, { codec: 'none', bloomBitsPerKey: 0 });
     const bytes = fileBytes(disk);
-    const index = openTable(disk).indexCursor(false);
+    const index = openTable(disk).indexCursor();
     index.seekToFirst();
     const first = { offset: index.offset, length: index.length };
     index.next();
