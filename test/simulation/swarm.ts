@@ -71,6 +71,8 @@ export interface SettingsOverrides {
   readonly replacesDisks?: boolean;
   /** Deletes are forgotten in each seed, not in some. */
   readonly forgetsDeletes?: boolean;
+  /** Tables are so small that every bootstrap ingests them. */
+  readonly smallTables?: boolean;
   /** False: the members stay those of the beginning. @default true */
   readonly changesRing?: boolean;
   /** The nodes are in so many data centres, 40 ms apart. */
@@ -104,6 +106,10 @@ const ENGINE_KNOBS: readonly (readonly [keyof EngineKnobs, readonly (number | st
 ];
 
 export function drawSettings(random: RandomStream, overrides: SettingsOverrides = {}): Settings {
+  if (overrides.smallTables) {
+    const drawn = drawSettings(random, { ...overrides, smallTables: false });
+    return { ...drawn, engine: { ...drawn.engine, tableSizeBytes: 1024 } };
+  }
   if (overrides.coldReads) {
     const warm = drawSettings(random, { ...overrides, coldReads: false });
     return {

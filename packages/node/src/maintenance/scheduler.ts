@@ -4,7 +4,8 @@
  * and the rest after each slice keeps them to their share of the time:
  *
  *   no request in the last QUIET_MS   all of the time
- *   otherwise                         a quarter of the time that requests leave unused, and at least SHARE_MIN
+ *   tables are being transferred      most of the time that requests leave unused, and at least SHARE_MIN
+ *   otherwise                         a quarter of that time, and at least SHARE_MIN
  *
  * Invariants: a step never runs within the call that queued it. A slice has at least one step. The event loop handles
  * input between two slices.
@@ -14,8 +15,17 @@ import type { DatabaseEngine } from '../replica/records/databases-in-use.ts';
 import { NextStep } from '../runtime/next-step.ts';
 import type { Runtime, Timers } from '../runtime/runtime.ts';
 
-/** The last step of a slice may exceed this. */
-const SLICE_MS = 2;
+interface Pace {
+  /** The last step of a slice may exceed this. */
+  readonly sliceMs: number;
+  /** The share of the unused time. It is below 1, so that the work backs off when the event loop is never idle. */
+  readonly ofSpare: number;
+}
+
+const USUAL: Pace = { sliceMs: 2, ofSpare: 1 / 4 };
+/** Until a bootstrap ends, data has too few replicas or the cluster too few nodes. */
+const TRANSFER: Pace = { sliceMs: 5, ofSpare: 7 / 8 };
+const TRANSFER_LASTS_MS = 1000;
 /** The share of the time that background work gets under any load. */
 export const SHARE_MIN = 1 / 8;
 /** A step counts at least this long, for the work that follows it: a commit, a message, an answer. */
@@ -39,6 +49,7 @@ export class BackgroundScheduler {
   #nextSliceMs = -Infinity;
   #sliceStartMs = 0;
   #requestMs = -Infinity;
+  #transferMs = -Infinity;
   /** The share of the last window in which the event loop was idle or ran steps. */
   #spare = 1;
   #window: { readonly startMs: number; readonly idleMs: number; stepsMs: number };
@@ -51,7 +62,16 @@ export class BackgroundScheduler {
 
   /** True if the running step should end, and leave the rest to another step. */
   get isSliceSpent(): boolean {
-    return this.#runtime.clock.monotonicMs() - this.#sliceStartMs >= SLICE_MS;
+    return this.#runtime.clock.monotonicMs() - this.#sliceStartMs >= this.#pace.sliceMs;
+  }
+
+  get #pace(): Pace {
+    return this.#sliceStartMs - this.#transferMs < TRANSFER_LASTS_MS ? TRANSFER : USUAL;
+  }
+
+  /** Call this when the node sends or receives a table. */
+  noteTransfer(): void {
+    this.#transferMs = this.#runtime.clock.monotonicMs();
   }
 
   /** Call this when the node works for a client, its own or that of a peer. */
@@ -86,7 +106,7 @@ export class BackgroundScheduler {
     let nowMs = (this.#sliceStartMs = clock.monotonicMs());
     const share = this.#share(nowMs);
     let countedMs = 0;
-    while (this.#steps.length > 0 && countedMs < SLICE_MS) {
+    while (this.#steps.length > 0 && countedMs < this.#pace.sliceMs) {
       const startMs = nowMs;
       this.#steps.shift()?.();
       nowMs = clock.monotonicMs();
@@ -106,7 +126,7 @@ export class BackgroundScheduler {
       this.#spare = Math.min(1, (idleMs - idleBeforeMs + stepsMs) / (nowMs - startMs));
       this.#window = { startMs: nowMs, idleMs, stepsMs: 0 };
     }
-    return nowMs - this.#requestMs >= QUIET_MS ? 1 : Math.max(SHARE_MIN, this.#spare / 4);
+    return nowMs - this.#requestMs >= QUIET_MS ? 1 : Math.max(SHARE_MIN, this.#spare * this.#pace.ofSpare);
   }
 }
 

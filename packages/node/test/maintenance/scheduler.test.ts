@@ -7,10 +7,11 @@ interface Load {
   readonly stepMs: number;
   /** Requests arrive every 10 ms, and take this long. */
   readonly requestMs?: number;
+  readonly isTransfer?: boolean;
 }
 
 /** Runs an endless job on a model of one event loop for a minute. Returns its share, and its longest slice. */
-function shareUnder({ stepMs, requestMs }: Load): { readonly share: number; readonly sliceMs: number } {
+function shareUnder({ stepMs, requestMs, isTransfer }: Load): { readonly share: number; readonly sliceMs: number } {
   let [nowMs, idleMs, stepsMs, sliceMs] = [0, 0, 0, 0];
   let slice: { readonly atMs: number; readonly run: () => void } | undefined;
   const set = (delayMs: number, run: () => void): object => (slice = { atMs: nowMs + delayMs, run });
@@ -22,6 +23,7 @@ function shareUnder({ stepMs, requestMs }: Load): { readonly share: number; read
   const step = (): void => {
     nowMs += stepMs;
     stepsMs += stepMs;
+    if (isTransfer) scheduler.noteTransfer();
     scheduler.run(step);
   };
   scheduler.run(step);
@@ -52,6 +54,11 @@ test('beside requests, background work gets a quarter of the time that they leav
 
 test.each([0.5, 2, 20])('requests that need all of the time leave steps of %d ms the least share', (stepMs) => {
   expect(shareUnder({ stepMs, requestMs: 10 }).share).toBeCloseTo(SHARE_MIN, 2);
+});
+
+test('a transfer takes most of the unused time, and none that requests need', () => {
+  expect(shareUnder({ stepMs: 1, requestMs: 4, isTransfer: true }).share).toBeGreaterThan(0.4);
+  expect(shareUnder({ stepMs: 1, requestMs: 10, isTransfer: true }).share).toBeCloseTo(SHARE_MIN, 2);
 });
 
 function manual(): { readonly timers: ManualTime; readonly background: BackgroundScheduler } {

@@ -37,6 +37,8 @@ const CROWDED = 0.2;
 /** A fetch claims at most this many slots at a time, so that other rounds can take the next ones. */
 const CLAIMED_SLOTS = 512;
 const CLAIM_CHECK_MS = 10;
+/** A peer that bootstraps removes most differences by itself, so its leaves are compared again after this many slots. */
+const SLOTS_BETWEEN_CHECKS = 16;
 
 export class Round {
   readonly peer: NodeId;
@@ -55,13 +57,14 @@ export class Round {
   #parts: readonly SharedSlots[] = [];
   #partIndex = 0;
   #nextSlot = 0;
+  /** Where the comparison goes on after a confirmation. */
+  #resumeAt: readonly [parts: readonly SharedSlots[], partIndex: number, nextSlot: number] | undefined;
   #chunk: LeafChunk | undefined;
   /** When the sums or leaves were asked for. */
   #askedMs: Millis = 0;
   /** Slots that differed. They are compared again after all chunks, but not before the time for that has come. */
   #toConfirm: number[] = [];
   #confirmMs: Millis = 0;
-  #isConfirming = false;
   /** Differing slots of the chunk still to be gone through, descending. */
   #differing: number[] = [];
   /** Parts of the chunk that are being fetched, or slots that are being gone through. */
@@ -152,24 +155,40 @@ export class Round {
     this.#parts = parts;
     this.#partIndex = 0;
     this.#nextSlot = 0;
-    this.#isConfirming = false;
     this.#proceed();
   }
 
-  /** Compares the slots that differed again. They are all that remains of the group. */
+  get #isConfirming(): boolean {
+    return this.#resumeAt !== undefined;
+  }
+
+  /** The slots to compare again that no other round is still fetching. */
+  get #confirmable(): number[] {
+    return this.#toConfirm.filter((slot) => !this.#context.rebuild.claimed.has(slot));
+  }
+
+  /** Compares the slots that differed again. */
   #confirm(group: number): void {
-    if (this.#toConfirm.some((slot) => this.#context.rebuild.claimed.has(slot))) return this.#proceed(CLAIM_CHECK_MS);
-    const runs = this.#toConfirm.sort((a, b) => a - b).map((slot) => [slot, slot] as const);
-    this.#toConfirm = [];
+    const runs = this.#confirmable.sort((a, b) => a - b).map((slot) => [slot, slot] as const);
+    if (runs.length === 0) return this.#proceed(CLAIM_CHECK_MS);
+    this.#toConfirm = this.#toConfirm.filter((slot) => this.#context.rebuild.claimed.has(slot));
+    this.#resumeAt = [this.#parts, this.#partIndex, this.#nextSlot];
     this.#parts = [{ peer: this.peer, group, runs }];
     this.#partIndex = 0;
     this.#nextSlot = 0;
-    this.#isConfirming = true;
     this.#proceed(Math.max(this.#context.options.pauseMs, this.#confirmMs - this.#context.now));
   }
 
   #askLeaves(): void {
-    const chunk = this.#nextChunk();
+    // Missing replicas come into sync as the bootstrap goes on, and not all at its end.
+    const isEarly =
+      !this.#isConfirming && this.#context.deps.filling?.isAnyMissing() && this.#confirmable.length >= CLAIMED_SLOTS;
+    const chunk = isEarly ? undefined : this.#nextChunk();
+    if (chunk === undefined && this.#resumeAt !== undefined) {
+      [this.#parts, this.#partIndex, this.#nextSlot] = this.#resumeAt;
+      this.#resumeAt = undefined;
+      return this.#askLeaves();
+    }
     if (chunk === undefined && this.#toConfirm.length > 0 && this.#chunk !== undefined)
       return this.#confirm(this.#chunk.group);
     if (chunk === undefined) return this.#askSums();
@@ -228,6 +247,8 @@ export class Round {
       this.#confirmMs = this.#context.now + this.#context.options.confirmAfterMs;
     }
     this.#differing = isToConfirm ? [] : others.sort((a, b) => b - a);
+    if (this.#isConfirming && this.#differing.some((slot) => filling?.isWhole(this.peer, slot) === false))
+      this.#toConfirm.push(...this.#differing.splice(0, this.#differing.length - SLOTS_BETWEEN_CHECKS));
     this.#context.counters.slotsFailed += chunk.unreadable.size;
     for (const [from, to] of runsWithout(chunk.runs, new Set([...differing, ...chunk.unreadable]))) {
       this.#agreed(chunk.group, from, to);

@@ -261,7 +261,7 @@ const FIELDS: { readonly [K in Message['kind']]: { readonly [field: string]: fc.
   'exchange-table-reply': {
     page: fc.option(
       fc.record({
-        ...{ table: bytes, records: count, derived: bytes, covered: bytes, slotsDone: count },
+        ...{ table: bytes, records: count, derived: bytes, covered: bytes, slotsDone: u16 },
         items: list(fc.record({ address: bytes, record: bytes })),
       }),
       { nil: undefined },
@@ -309,8 +309,8 @@ describe('the message codec', () => {
   it('has a type of its own for each kind, which never changes', () => {
     const types = KINDS.map((kind) => messageType({ ...SAMPLE, kind } as Message));
     expect(types).toEqual([
-      16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 31, 50, 51, 32, 33, 34, 35, 36, 37, 38, 39, 40, 41,
-      42, 43, 44,
+      16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 31, 50, 51, 32, 33, 34, 35, 36, 37, 38, 39, 40, 48,
+      49, 41, 42, 43, 44,
     ]);
   });
 

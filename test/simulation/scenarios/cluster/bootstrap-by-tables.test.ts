@@ -103,7 +103,9 @@ class Bootstrap extends Scenario {
     for (let i = 0; i < KEYS; i++)
       sizes.push(await this.send(this.receiver, 'KVD.WITH', 'R', '1', 'W', '1', TYPES[i % TYPES.length][1], keyOf(i)));
     expect(sizes).toEqual(this.sizes);
-    expect(this.receiver.node.services.stats().keys).toBe(this.sizes.filter(Boolean).length);
+    expect(JSON.parse(textOf(await this.send(this.receiver, 'KVD.STATS'))).keys).toBe(
+      this.sizes.filter(Boolean).length,
+    );
   }
 }
 
@@ -121,15 +123,15 @@ function indexesOf({ engine }) {
     .map((key) => key.toString('hex'));
 }
 
-test('a wiped node gets each record once, in tables from both other owners', async () => {
+test('a wiped node gets a part of its records from each other owner, in tables', async () => {
   const scenario = await Bootstrap.start(1);
   await scenario.wipe();
   await scenario.settle();
   const { receiver } = scenario;
-  expect(scenario.counter(receiver, 'exchange_records_received')).toBe(records(receiver.engine).length);
+  const sent = [0, 1].map((source) => scenario.counter(scenario.machine(source), 'exchange_records_answered'));
+  expect(Math.min(...sent)).toBeGreaterThan(100);
+  expect(sent[0] + sent[1]).toBeLessThan(1.2 * records(receiver.engine).length);
   expect(scenario.counter(receiver, 'replica_merges')).toBe(0);
-  for (const source of [0, 1])
-    expect(scenario.counter(scenario.machine(source), 'exchange_records_answered')).toBeGreaterThan(0);
   expect(receiver.node.services.stats().transfer.bytes).toBeGreaterThan(10_000);
   await scenario.verify();
 });

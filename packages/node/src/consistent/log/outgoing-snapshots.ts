@@ -36,7 +36,7 @@ export class OutgoingSnapshots {
   start(request: SnapshotRequest, engine: Engine, point: SnapshotPoint): void {
     const id = randomId(this.#context.runtime);
     const message: RaftMessage = { ...request, body: { type: 'snapshot', point } };
-    const cursor = engine.cursor({ lt: FIRST_LOCAL_KEY });
+    const cursor = engine.cursor({ lt: FIRST_LOCAL_KEY, fillCache: false });
     this.#transfers.set(id, { request, message, engine, cursor, chunks: 0, isSent: false, silentMs: 0 });
     this.sendNext(id);
   }

@@ -10,7 +10,7 @@ import type { JobDependencies } from '../scheduler.ts';
 import { PageBuilder, type PageDependencies } from './page-builder.ts';
 
 const NOTHING = Buffer.alloc(0);
-const RECORDS_PER_STEP = 1024;
+const RECORDS_PER_STEP = 2048;
 /** After this many unwanted entries in a row, a seek is quicker than going on. */
 const SKIPPED_MAX = 8;
 /** A page that is this full ends with its slot. Before a slot that was not asked for, it ends sooner. */
@@ -37,6 +37,7 @@ export class OutgoingPage {
 
   /** Queues the next step. */
   run(): void {
+    this.#deps.background.noteTransfer();
     this.#deps.background.run(() => {
       let page: TablePage | undefined;
       try {
@@ -68,7 +69,7 @@ export class OutgoingPage {
     const first = this.#places[this.#at];
     if (first === undefined) return this.#finish(NOTHING);
     const last = builder.lastKey ?? (after.length === 0 ? first : storageKey(after, FAMILY.records));
-    using cursor = engine.cursor({ gt: last, lt: slotPrefix((slots.at(-1) as number) + 1) });
+    using cursor = engine.cursor({ gt: last, lt: slotPrefix((slots.at(-1) as number) + 1), fillCache: false });
     for (let records = 0, skipped = 0; ; ) {
       const key = cursor.next() ? cursor.key : undefined;
       if (!this.#advanceTo(key)) return this.#finish(NOTHING);

@@ -45,7 +45,7 @@ const SETTLED_MS = 1000;
 /** This long after the last ring, a member resumes a decision that was not announced to everyone. */
 const UNFINISHED_MS = 2000;
 /** How long ready slots wait for the other slots of their step. Each new ring restarts all running fetches. */
-const STEP_WAIT_MS = 3000;
+const STEP_WAIT_MS = 10_000;
 /** A member is told of the same ring again after this. */
 const RESEND_MS = 500;
 /** After this time a write for another data centre has come there, or there is a hint for it (datacenters/remote-writes.ts). */

@@ -11,7 +11,7 @@
  * index and the length of the whole message, so that a lost, repeated or foreign part is detected at once.
  */
 import { Buffer } from 'node:buffer';
-import { crc32 } from 'node:zlib';
+import { crc32 } from '@kvd/lsm/internal';
 import { NodeError } from '../../errors.ts';
 
 /** 'kv'. */
