@@ -1,5 +1,6 @@
 /** Passes each incoming message to its machine, unless it is stale or has to wait for a ring. */
 import {
+  type ExchangeKeysMessage,
   type GossipMessage,
   type GossipReplyMessage,
   hintTargetOf,
@@ -7,9 +8,10 @@ import {
   type ReplicateReplyMessage,
 } from '@kvd/replication';
 import { isReply } from '../peers/transport.ts';
+import { spanReads } from '../quorum/further-reads.ts';
 import type { RequestEffects } from '../requests/effects.ts';
 import { refusalOfAll, STALE } from '../requests/refusals.ts';
-import { STREAM_GROUP, STREAM_READ, STREAM_WRITE, streamKind } from '../requests/stream-ids.ts';
+import { STREAM_BACKGROUND, STREAM_GROUP, STREAM_READ, STREAM_WRITE, streamKind } from '../requests/stream-ids.ts';
 import type { Machines } from './machines.ts';
 import type { NodeParts } from './node-parts.ts';
 import { refusalOfOutdated, withoutOutdatedData } from './outdated-peers.ts';
@@ -98,6 +100,8 @@ export class Inbox {
         if (machines.preReads.has(message.stream)) return machines.preReads.receive(from, message, now);
         if (streamKind(message.stream) === STREAM_WRITE) return machines.writes.receive(from, message, now);
         return machines.reads.receive(from, message, now);
+      case 'exchange-keys':
+        return this.#compareKeys(from, message);
       case 'exchange-keys-reply':
       case 'exchange-leaves-reply':
         if (message.kind === 'exchange-leaves-reply' && machines.slotComparison.receive(message)) return;
@@ -147,6 +151,20 @@ export class Inbox {
       default:
         return machines.antiEntropy.receive(from, message, now);
     }
+  }
+
+  /** A command on a collection may be waiting for it. Background work must stay within its step. */
+  #compareKeys(from: string, message: ExchangeKeysMessage): void {
+    const { prefetches, antiEntropy } = this.#machines;
+    const answer = (): void => antiEntropy.receive(from, message, this.#effects.now());
+    if (!prefetches.isNeeded || streamKind(message.stream) === STREAM_BACKGROUND) answer();
+    else
+      prefetches.add(
+        message.keys.slice(0, 1).map(({ address }) => address),
+        0,
+        answer,
+        spanReads(message),
+      );
   }
 
   /** The node answers for itself, or for its data centre. */

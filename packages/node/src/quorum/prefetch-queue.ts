@@ -14,6 +14,7 @@ import { isAddress } from '../replica/records/known-address.ts';
 import { NextStep } from '../runtime/next-step.ts';
 import type { Timers } from '../runtime/runtime.ts';
 import type { RequestEffects } from '../requests/effects.ts';
+import type { FurtherReads } from './further-reads.ts';
 
 /** Well below the time after which an entry node gives a write to another coordinator. */
 export const PREFETCH_WAIT_MS_MAX = 250;
@@ -35,7 +36,7 @@ interface Waiting {
 }
 
 export class PrefetchQueue {
-  readonly #engine: Pick<Engine, 'isDiskSlow' | 'prefetch'>;
+  readonly #engine: Pick<Engine, 'isDiskSlow' | 'prefetch' | 'getSync'>;
   readonly #effects: Pick<RequestEffects, 'now' | 'run'>;
   readonly #timeout: NextStep;
   /** Oldest first. */
@@ -44,7 +45,7 @@ export class PrefetchQueue {
   #bytes = 0;
 
   constructor(
-    engine: Pick<Engine, 'isDiskSlow' | 'prefetch'>,
+    engine: Pick<Engine, 'isDiskSlow' | 'prefetch' | 'getSync'>,
     timers: Timers,
     effects: Pick<RequestEffects, 'now' | 'run'>,
   ) {
@@ -58,8 +59,11 @@ export class PrefetchQueue {
     return (this.#waiting.size > 0 || this.#engine.isDiskSlow) && !this.#timeout.isStopped;
   }
 
-  /** Call it within an event. `run` is called once, within an event. `valueBytes`: the size of the request's values. */
-  add(addresses: readonly Uint8Array[], valueBytes: number, run: () => void): void {
+  /**
+   * Call it within an event. `run` is called once, within an event. `valueBytes`: the size of the request's values.
+   * `further` is asked once the records are loaded.
+   */
+  add(addresses: readonly Uint8Array[], valueBytes: number, run: () => void, further?: FurtherReads): void {
     const valid = addresses.filter((address) => address.length < KEY_BYTES_MAX && isAddress(address));
     const keys = valid.slice(0, RECORDS_MAX).map((address) => storageKey(address, FAMILY.records));
     const slots = new Set(valid.map((address) => slotOfAddress(address)));
@@ -75,7 +79,7 @@ export class PrefetchQueue {
     }
     this.#waiting.add(request);
     this.#bytes += bytes;
-    this.#engine.prefetch(keys, () => this.#endWait(request));
+    this.#engine.prefetch(keys, () => this.#loadFurther(request, further));
     this.#runOverdue();
   }
 
@@ -83,6 +87,11 @@ export class PrefetchQueue {
   stop(): void {
     this.#timeout.stop();
     for (const request of this.#waiting) this.#run(request);
+  }
+
+  #loadFurther(request: Waiting, further: FurtherReads | undefined): void {
+    if (further === undefined || !this.#waiting.has(request)) return this.#endWait(request);
+    this.#engine.prefetch(further(this.#engine), () => this.#endWait(request));
   }
 
   #endWait(request: Waiting): void {

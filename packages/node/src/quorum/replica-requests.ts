@@ -17,6 +17,7 @@ import { isAddress } from '../replica/records/known-address.ts';
 import { refusedFetch, refusedScan } from '../replica/replica-contract.ts';
 import type { Replica } from '../replica/replica.ts';
 import type { RequestEffects } from '../requests/effects.ts';
+import { scanReads } from './further-reads.ts';
 import type { PrefetchQueue } from './prefetch-queue.ts';
 import type { NodeConfig } from '../settings/config.ts';
 import type { Fence } from './routing/fence.ts';
@@ -114,6 +115,12 @@ export class ReplicaRequests {
   }
 
   scan(from: string, message: ScanMessage): void {
+    const { prefetches } = this.#deps;
+    if (!prefetches.isNeeded || message.counted !== undefined) this.#scan(from, message);
+    else prefetches.add([], 0, () => this.#scan(from, message), scanReads(message));
+  }
+
+  #scan(from: string, message: ScanMessage): void {
     this.#deps.reply(from, { kind: 'scan-reply', stream: message.stream, ...this.#scanned(message) });
   }
 

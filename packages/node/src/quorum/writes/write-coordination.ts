@@ -21,6 +21,7 @@ import { localDurability, valueBytesOf, WriteBatches, type WriteBatchRequest } f
 import { fitted } from '../../keyspaces/consistency.ts';
 import type { KeyspaceRegistry } from '../../keyspaces/registry.ts';
 import type { AgreedClock } from '../../peers/agreed-clock.ts';
+import { collectionReads } from '../further-reads.ts';
 import type { PrefetchQueue } from '../prefetch-queue.ts';
 import type { RequestTraces } from '../../requests/request-traces.ts';
 import type { NodeConfig } from '../../settings/config.ts';
@@ -149,16 +150,18 @@ export class WriteCoordination {
   coordinate(header: RequestHeader, writes: readonly Write[]): void {
     const { prefetches, lookedAt } = this.#deps;
     if (!prefetches.isNeeded) return this.#coordinate(header, writes);
-    const addresses = writes.flatMap(({ address, operation }) =>
-      operation.type === 'commands' ? [address, ...lookedAt(operation, address).records] : [address],
+    const reads = writes.flatMap(({ address, operation }) =>
+      operation.type === 'commands' ? lookedAt(operation, address) : [],
     );
+    const addresses = [...writes.map(({ address }) => address), ...reads.flatMap(({ records }) => records)];
     const bytes = writes.reduce((sum, { operation }) => sum + valueBytesOf(operation), 0);
     const begunMs = this.#deps.now();
     this.inFlight += writes.length;
-    prefetches.add(addresses, bytes, () => {
+    const run = (): void => {
       this.inFlight -= writes.length;
       this.#coordinate(afterWait(header, this.#deps.now() - begunMs), writes);
-    });
+    };
+    prefetches.add(addresses, bytes, run, collectionReads(reads.flatMap(({ collections }) => collections)));
   }
 
   #coordinate(header: RequestHeader, writes: readonly Write[]): void {
