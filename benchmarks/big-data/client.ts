@@ -2,7 +2,7 @@
  * A load generator with one request in flight on each connection. redis-benchmark cannot be used: it repeats one value,
  * which compresses, and it neither writes each key once nor draws keys as YCSB does.
  */
-import { randomBytes } from 'node:crypto';
+import { createHash } from 'node:crypto';
 import { connect } from 'node:net';
 import { HOST } from '../shared/load.ts';
 
@@ -22,7 +22,7 @@ export interface ClientOptions {
 
 export const VALUE_BYTES_MAX = 2 ** 20;
 /** Values are slices of this, so they do not compress and each reply can be checked. */
-const NOISE = randomBytes(16 * VALUE_BYTES_MAX);
+const NOISE = createHash('shake128', { outputLength: 16 * VALUE_BYTES_MAX }).digest();
 const OK = Buffer.from('+OK\r\n');
 const LINE_END = Buffer.from('\r\n');
 

@@ -42,7 +42,7 @@ export class MeasuredCluster {
     const execArgv = [
       '--conditions=source',
       '--disable-warning=ExperimentalWarning',
-      ...heapFlags(MAX_MEMORY_BYTES),
+      ...heapFlags(MAX_MEMORY_BYTES, process.versions.v8),
       ...profile,
     ];
     const child = fork(program, [JSON.stringify(config)], { execArgv });

@@ -70,7 +70,7 @@ function supervise(
       spawn: (id, events) =>
         spawnNode(
           nodes.find((node) => node.id === id)?.flags ?? [],
-          heapFlags(settings['max-memory-bytes']),
+          heapFlags(settings['max-memory-bytes'], process.versions.v8),
           secretVariables(settings),
           events,
         ),

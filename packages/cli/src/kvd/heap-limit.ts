@@ -9,7 +9,7 @@ import { heapFlags } from '@kvd/node/memory-shares';
  * each thread its own arena. Values of a few megabytes would then cost several times their size permanently. The thread
  * pool has room for 16 disk reads beside the syncs. Variables that the user has set take precedence.
  */
-export const PROCESS_VARIABLES = { MALLOC_MMAP_THRESHOLD_: '262144', MALLOC_ARENA_MAX: '2', UV_THREADPOOL_SIZE: '20' };
+export const PROCESS_VARIABLES = { MALLOC_MMAP_THRESHOLD_: '327680', MALLOC_ARENA_MAX: '2', UV_THREADPOOL_SIZE: '20' };
 
 /**
  * Does not return if the process is executed again; it then also gets `variables`. A heap size that the user has given
@@ -21,7 +21,7 @@ export function beginWithHeapFlags(maxMemoryBytes: number, variables: Readonly<R
   // Windows has no exec.
   if (/max[-_]old[-_]space|--cpu-prof/.test(given) || process.send !== undefined || process.platform === 'win32')
     return;
-  const flags = [...heapFlags(maxMemoryBytes), ...process.execArgv];
+  const flags = [...heapFlags(maxMemoryBytes, process.versions.v8), ...process.execArgv];
   process.execve?.(process.execPath, [process.execPath, ...flags, ...process.argv.slice(1)], {
     ...PROCESS_VARIABLES,
     ...process.env,

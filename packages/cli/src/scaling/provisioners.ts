@@ -56,7 +56,8 @@ export class LocalNodes implements Provisioner {
     const supervisor = new Supervisor(
       { ids: [id], first: id, restartDelayMs, stopTimeoutMs: STOP_TIMEOUT_MS },
       {
-        spawn: (_, events) => spawnNode(flags, heapFlags(memoryBytes), secretVariables(this.#settings), events),
+        spawn: (_, events) =>
+          spawnNode(flags, heapFlags(memoryBytes, process.versions.v8), secretVariables(this.#settings), events),
         after: startTimer,
         report: this.#report,
         allReady: () => {},

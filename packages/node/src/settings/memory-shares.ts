@@ -130,7 +130,7 @@ export function consistentShares(maxMemoryBytes: number, count: number): Consist
  * for each other. It would also take requests that wait for a disk for long-lived, and allocate all later ones in the
  * old heap. And when a failure sends requests down new paths, its four compiler threads would take the cores from them.
  */
-export function heapFlags(maxMemoryBytes: number): readonly string[] {
+export function heapFlags(maxMemoryBytes: number, v8Version = ''): readonly string[] {
   const heapMebibytes = Math.floor(memoryShares(maxMemoryBytes).heapBytes / MEBIBYTE);
   const semiSpaceMebibytes = Math.floor((maxMemoryBytes / 128 / MEBIBYTE) * SEMI_SPACE);
   return [
@@ -139,6 +139,8 @@ export function heapFlags(maxMemoryBytes: number): readonly string[] {
     `--max-semi-space-size=${Math.min(SEMI_SPACE_MEBIBYTES_MAX, semiSpaceMebibytes)}`,
     // Large buffers start a full collection whenever the old heap is near its current limit.
     '--heap-growing-percent=200',
+    // Otherwise each 64 MiB of short-lived buffers starts one too. Other versions of V8 may not know the flag.
+    ...(v8Version.startsWith('14.') ? ['--external-memory-accounted-in-global-limit'] : []),
     '--no-parallel-scavenge',
     '--no-allocation-site-pretenuring',
     '--v8-pool-size=1',
