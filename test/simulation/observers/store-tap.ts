@@ -238,10 +238,12 @@ export class StoreTap {
 
   #observe(engine: Engine, holdings: Holdings, batch: WriteBatch, order: number): void {
     const reader = this.#reader.reset(batch.payload());
-    const dropped = new Set<string>();
+    const dropped: string[][] = [];
     while (reader.next()) {
       if (reader.kind === KIND_RANGE_DELETE)
-        dropped.add(latin1(reader.source.subarray(reader.key.start, reader.key.start + reader.key.length)));
+        dropped.push(
+          [reader.key, reader.value].map(({ start, length }) => latin1(reader.source.subarray(start, start + length))),
+        );
       if (reader.kind !== KIND_PUT && reader.kind !== KIND_DELETE) continue;
       const key = reader.source.subarray(reader.key.start, reader.key.start + reader.key.length);
       const value = reader.source.subarray(reader.value.start, reader.value.start + reader.value.length);
@@ -261,7 +263,7 @@ export class StoreTap {
         this.#state(holdings, parseHintKey(key).address, value.subarray(HINT_ID_BYTES), { order, hint: latin1(key) });
       }
     }
-    if (dropped.size > 0) holdings.dropRecords((address) => dropped.has(recordsPrefix(address)));
+    if (dropped.length > 0) holdings.dropRecords((address) => areAllRecordsIn(dropped, address));
   }
 
   /** It was over for so long, and is not in what is written now: the node has taken it for dropped. */
@@ -516,9 +518,10 @@ function found(engine: Engine, family: number, make: (key: Buffer, value: Buffer
   return all;
 }
 
-/** Of the records of its slot and database: a range that is dropped begins with it. */
-function recordsPrefix(address: string): string {
-  return latin1(storageKey(Buffer.from(address, 'latin1'), FAMILY.records).subarray(0, FAMILY_AT + 1));
+/** Whether one of the ranges covers all records of the address's slot and database. */
+function areAllRecordsIn(ranges: readonly string[][], address: string): boolean {
+  const prefix = latin1(storageKey(Buffer.from(address, 'latin1'), FAMILY.records).subarray(0, FAMILY_AT + 1));
+  return ranges.some(([gte = '', lt = '']) => gte <= prefix && prefix < lt);
 }
 
 function latin1(bytes: Uint8Array): string {

@@ -12,10 +12,13 @@ import { type FileShares, shareOpenFiles } from '../runtime/open-files.ts';
 import { type NodeContext, pause, reportHealth, throwIfStopped } from './node-context.ts';
 
 export const DISK_RETRY_MS = 500;
-/** Twice the engine's default. Keys are spread by their hash, so each compaction of level 0 rewrites all of level 1. */
+/** Keys are spread by their hash, so each compaction of level 0 rewrites all of level 1. A tall level 0 makes that rare. */
+const TIERED_LEVEL_0 = { level0CompactionTables: 16, level0TablesMax: 64 };
 const LEVEL_0_TABLES = 8;
 /** Twice the engine's default, so that the open tables cover twice the data. */
 const TABLE_BYTES = 8 * 1024 * 1024;
+/** Every key begins with its slot. */
+const SLOT_BYTES = 2;
 const DATABASE_TABLES_MAX = 2048;
 /** Data that is unreadable for this long counts as corrupt. A shorter failure may be a cable or a controller reset. */
 const UNREADABLE_MS = 10_000;
@@ -79,14 +82,16 @@ async function openEngine(node: NodeContext, openTablesMax: number): Promise<Eng
   const { running, runtime, config } = node;
   const { memtableSizeBytes, sealedMemtablesMax, ...caches } = memoryShares(config.maxMemoryBytes).engine;
   const sizes = { memtableSizeBytes, sealedMemtablesMax, tableSizeBytes: TABLE_BYTES };
+  const hasOwnLevel0 = (config.engine.level0CompactionTables ?? config.engine.level0TablesMax) !== undefined;
   running.engine = await openNodeEngine(
     { fileSystem: runtime.fileSystem, path: config.dataDirectory },
     {
       mergeOperatorName: MERGE_OPERATOR,
       level0CompactionTables: LEVEL_0_TABLES,
+      tablePrefixBytes: SLOT_BYTES,
       ...caches,
       // A caller who sizes the memtable gets the engine's defaults for the related sizes.
-      ...(config.engine.memtableSizeBytes === undefined && sizes),
+      ...(config.engine.memtableSizeBytes === undefined && { ...sizes, ...(!hasOwnLevel0 && TIERED_LEVEL_0) }),
       ...config.engine,
       openTablesMax,
     },

@@ -8,9 +8,9 @@
  *
  * A member is out of the ring only once nothing of this is left.
  */
-import { WriteBatch } from '@kvd/lsm';
+import { type Cursor, WriteBatch } from '@kvd/lsm';
 import { datacenterOf, FAMILY, type Hint, LOCAL_SLOT, prefixEnd, slotOfAddress, slotPrefix } from '@kvd/replication';
-import { forgetSummaries, recountSlot } from '../../replica/records/slot-recount.ts';
+import { recountSlot } from '../../replica/records/slot-recount.ts';
 import { BackgroundJob, type JobDependencies } from '../scheduler.ts';
 import type { Replica } from '../../replica/replica.ts';
 import type { LocalReplicaStore } from '../anti-entropy/local-replica-store.ts';
@@ -66,7 +66,7 @@ export class FormerSlots {
   }
 
   #drop(slots: readonly number[], done: (isBusy: boolean) => void): void {
-    const { engine, copies, databases, generations, keeper, dots, hints } = this.#deps;
+    const { engine, copies, keeper, dots, hints } = this.#deps;
     // Use the reserve: this frees space, and a member with a full disk must be able to leave.
     const batch = new WriteBatch().useReserve();
     const failed = (): void => {
@@ -79,13 +79,10 @@ export class FormerSlots {
     try {
       using cursor = engine.cursor({ lt: slotPrefix(LOCAL_SLOT) });
       for (const slot of slots) {
-        for (const prefix of databases.prefixes(slot, FAMILY.records, generations)) {
-          batch.deleteRange(prefix, prefixEnd(prefix) as Buffer);
-        }
+        this.#deleteAllButHints(slot, batch, cursor);
         recountSlot(keeper, batch, slot, undefined);
-        forgetSummaries(keeper, batch, slot, cursor);
         hints.dropReferences(slot, batch);
-        dots.retire(slot, 'drop', batch);
+        dots.forget(slot, batch);
       }
     } catch {
       return failed();
@@ -97,6 +94,19 @@ export class FormerSlots {
       this.counters.slotsDropped += slots.length;
       done(true);
     });
+  }
+
+  /** The ranges of neighbouring slots leave no gap, so the engine removes their tables without rewriting them. */
+  #deleteAllButHints(slot: number, batch: WriteBatch, cursor: Cursor): void {
+    const { databases, generations } = this.#deps;
+    let from = slotPrefix(slot);
+    for (const prefix of databases.prefixes(slot, FAMILY.hints, generations)) {
+      cursor.seek(prefix);
+      if (!cursor.next() || !prefix.equals(cursor.key.subarray(0, prefix.length))) continue;
+      batch.deleteRange(from, prefix);
+      from = prefixEnd(prefix) as Buffer;
+    }
+    batch.deleteRange(from, slotPrefix(slot + 1));
   }
 
   /** Whether the change under way removes this node from the ring. */

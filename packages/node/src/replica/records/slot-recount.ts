@@ -60,7 +60,7 @@ export function recountSlot(keeper: RecordKeeper, batch: WriteBatch, slot: numbe
 }
 
 /** Drops the slot's collection summaries, which may describe lost records. `cursor` ranges over all slots. */
-export function forgetSummaries(keeper: RecordKeeper, batch: WriteBatch, slot: number, cursor: Cursor): void {
+function forgetSummaries(keeper: RecordKeeper, batch: WriteBatch, slot: number, cursor: Cursor): void {
   const { databases, generations, summaries } = keeper.stores;
   summaries.forget(slot);
   for (const keyspace of databases.list) {

@@ -1,7 +1,7 @@
 /** Goal: what a node keeps for others is not lost when the slots get other owners. */
 import { LsmError, WriteBatch } from '@kvd/lsm';
 import { expect, it } from 'vitest';
-import { decodeRecord, slotOfAddress } from '@kvd/replication';
+import { decodeRecord, FAMILY, slotOfAddress, storageKey } from '@kvd/replication';
 import { FormerSlots } from '../../../src/maintenance/bootstrap/former-slots.ts';
 import type { Placement } from '../../../src/membership/placement.ts';
 import { DriverCluster } from '../../driver-cluster.ts';
@@ -146,4 +146,35 @@ it('who leaves keeps nothing for a data centre that is away, and an owner has it
   pass();
   formerSlots.stop();
   expect(hints.targets()).toEqual(['n2']);
+});
+
+it('dropping a run of slots removes their tables unread, and keeps the hints', async () => {
+  const node = await LocalNode.start({ members: 3 });
+  const { engine, replica } = node;
+  const slotOfKey = (key) => slotOfAddress(addressOf(key));
+  const keys = Array.from({ length: 2000 }, (_, i) => `k${i}`).filter((key) => slotOfKey(key) < 200);
+  const [first, ...others] = keys.sort((a, b) => slotOfKey(a) - slotOfKey(b));
+  node.coordinate(first, 'v');
+  node.settle();
+  const record = replica.read(addressOf(first));
+  const hint = new WriteBatch();
+  node.hints.put(hint, 'n2', addressOf(first), record);
+  engine.commit(hint, 'os', () => {});
+  await node.run(engine.flush());
+  for (const key of others)
+    engine.commit(new WriteBatch().put(storageKey(addressOf(key), FAMILY.records), record), 'os', () => {});
+  await node.run(engine.flush());
+  const events = [];
+  engine.events.subscribe(({ type }) => events.push(type));
+  const slots = Array.from({ length: 200 }, (_, slot) => slot);
+  const copies = { leaving: 0, toDrop: () => slots.splice(0), drop: () => () => {} };
+  const formerSlots = new FormerSlots({ ...node, copies, generations: node.keyspaces, timers: node.time });
+  formerSlots.wake();
+  node.time.advance(5);
+  node.settle();
+  formerSlots.stop();
+  await node.run(engine.flush().then(() => engine.settled()));
+  expect(events).toContain('excision');
+  expect(keys.filter((key) => replica.read(addressOf(key)))).toEqual([]);
+  expect(node.hintsFor('n2', { count: 9, bytes: 9999 }).map((each) => textOf(each.record))).toEqual(['v']);
 });
