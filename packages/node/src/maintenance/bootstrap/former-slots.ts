@@ -32,6 +32,7 @@ export class FormerSlots {
   readonly #next: BackgroundJob;
   /** A step is under way. */
   #isBusy = false;
+  #hasUnflushedDrops = false;
 
   constructor(dependencies: FormerSlotsDependencies) {
     this.#deps = dependencies;
@@ -59,6 +60,7 @@ export class FormerSlots {
       if (isMore) this.#next.soon();
       else if (this.#isLeaving || this.#deps.copies.leaving > 0 || this.#misplaced() !== undefined)
         this.#next.after(LOOK_EVERY_MS);
+      else if (this.#deps.placement.near.change === undefined) this.#flushDrops();
     };
     const slots = this.#deps.copies.toDrop(SLOTS_PER_STEP);
     if (slots.length > 0) this.#drop(slots, again);
@@ -91,9 +93,17 @@ export class FormerSlots {
     engine.commit(batch, 'os', (error) => {
       if (error !== undefined) return failed();
       dropped();
+      this.#hasUnflushedDrops = true;
       this.counters.slotsDropped += slots.length;
       done(true);
     });
+  }
+
+  /** Range deletes free no space before they are in a table, and a quiet node may not fill its memtable for days. */
+  #flushDrops(): void {
+    // The engine logs a failed flush, and retries it.
+    if (this.#hasUnflushedDrops) this.#deps.engine.flush().catch(() => {});
+    this.#hasUnflushedDrops = false;
   }
 
   /** The ranges of neighbouring slots leave no gap, so the engine removes their tables without rewriting them. */

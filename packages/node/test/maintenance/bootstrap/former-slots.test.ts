@@ -170,10 +170,12 @@ it('dropping a run of slots removes their tables unread, and keeps the hints', a
   const copies = { leaving: 0, toDrop: () => slots.splice(0), drop: () => () => {} };
   const formerSlots = new FormerSlots({ ...node, copies, generations: node.keyspaces, timers: node.time });
   formerSlots.wake();
-  node.time.advance(5);
-  node.settle();
+  for (let i = 0; i < 4; i++) {
+    node.time.advance(5);
+    node.settle();
+  }
   formerSlots.stop();
-  await node.run(engine.flush().then(() => engine.settled()));
+  await node.run(engine.settled());
   expect(events).toContain('excision');
   expect(keys.filter((key) => replica.read(addressOf(key)))).toEqual([]);
   expect(node.hintsFor('n2', { count: 9, bytes: 9999 }).map((each) => textOf(each.record))).toEqual(['v']);
