@@ -193,6 +193,7 @@ test('cluster watch tells how much moves in a second, and the time that is left'
     ' 25 %, 500 slots/s, about 6 s left',
   );
   const transfer = { bytes: 300 * 2 ** 20, bytesPerSecond: 150 * 2 ** 20, slotsPerSecond: 500 };
+  expect(progressLine({ moved: 0, all: 4000, elapsedMs: 2000, change, transfer })).toContain('about 8 s left');
   expect(progressLine({ moved: 1000, all: 4000, elapsedMs: 2000, change, transfer })).toMatch(
     / 25 %, 300(\.0)? MiB moved at 150(\.0)? MiB\/s, 500 slots/,
   );

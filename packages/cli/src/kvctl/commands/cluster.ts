@@ -326,9 +326,10 @@ export function progressLine({ moved, all, elapsedMs, change, transfer }: Progre
   const share = moved / all;
   const done = Math.round(share * BAR_WIDTH);
   const bar = `${'█'.repeat(done)}${'░'.repeat(BAR_WIDTH - done)}`;
-  const perSecond = (1000 * moved) / elapsedMs;
+  // Slots count as moved only in large steps. Before the first, the receivers' own rate is the better estimate.
+  const perSecond = share > 0.02 ? (1000 * moved) / elapsedMs : (transfer?.slotsPerSecond ?? 0);
   const left =
-    share > 0.02 ? `, ${Math.round(perSecond)} slots/s, about ${Math.ceil((all - moved) / perSecond)} s left` : '';
+    perSecond > 0 ? `, ${Math.round(perSecond)} slots/s, about ${Math.ceil((all - moved) / perSecond)} s left` : '';
   const waits = change.waitsFor.length === 0 ? '' : `, waits for ${awaited(change)}`;
   return `${bar} ${Math.floor(share * 100)} %${change.state === 'paused' ? ', paused until kvctl cluster resume' : `${transferClause(transfer)}${left}${waits}`}`;
 }
