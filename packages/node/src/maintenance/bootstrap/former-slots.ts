@@ -86,7 +86,8 @@ export class FormerSlots {
         hints.dropReferences(slot, batch);
         dots.forget(slot, batch);
       }
-    } catch {
+    } catch (error) {
+      this.#deps.engine.report(error);
       return failed();
     }
     const dropped = copies.drop(slots, batch);

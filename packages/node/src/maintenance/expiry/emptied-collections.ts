@@ -76,7 +76,8 @@ export class EmptiedCollections {
     let due: readonly DueRecord[];
     try {
       due = databases.list.flatMap((database) => emptied.due(database, untilMs, KEYS_PER_STEP));
-    } catch {
+    } catch (error) {
+      this.#deps.engine.report(error);
       return this.#idle();
     }
     if (due.length === 0) return this.#idle();

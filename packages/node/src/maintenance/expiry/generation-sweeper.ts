@@ -83,7 +83,8 @@ export class GenerationSweeper {
       const pass = this.#currentPass();
       if (pass === undefined) return;
       this.#commit(pass, this.#removalsOf(pass));
-    } catch {
+    } catch (error) {
+      this.#deps.engine.report(error);
       this.#failed();
     }
   }

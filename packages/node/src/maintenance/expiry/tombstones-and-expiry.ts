@@ -118,7 +118,8 @@ export class Expiry {
     let work: Work | undefined;
     try {
       work = this.#work();
-    } catch {
+    } catch (error) {
+      this.#deps.engine.report(error);
       return this.#failed([]);
     }
     if (work === undefined) return this.#next.after(LOOK_EVERY_MS);

@@ -166,7 +166,8 @@ export class Recount {
         this.#again.delete(slot);
         if (records >= ENTRIES_PER_STEP || slots.length === SLOTS_PER_STEP) break;
       }
-    } catch {
+    } catch (error) {
+      this.#deps.engine.report(error);
       return failed();
     }
     engine.commit(this.#noteAgain(batch), 'os', (error) => (error === undefined ? this.wake() : failed()));
@@ -193,7 +194,8 @@ export class Recount {
     };
     try {
       keeper.frontier = countRecords(keeper, frontier, batch, slots);
-    } catch {
+    } catch (error) {
+      this.#deps.engine.report(error);
       // What cannot be read now is counted once it has been repaired.
       return failed();
     }

@@ -180,3 +180,20 @@ it('dropping a run of slots removes their tables unread, and keeps the hints', a
   expect(keys.filter((key) => replica.read(addressOf(key)))).toEqual([]);
   expect(node.hintsFor('n2', { count: 9, bytes: 9999 }).map((each) => textOf(each.record))).toEqual(['v']);
 });
+
+it('corruption that stops a drop is reported, so that its repair does not wait for the scrub', async () => {
+  const node = await LocalNode.start({ members: 3 });
+  const error = new LsmError('LSM_CORRUPTION', 'bad block', { file: '000009.sst', kind: 'block' });
+  const reported = [];
+  node.engine.report = (each) => reported.push(each);
+  node.engine.cursor = () => {
+    throw error;
+  };
+  const copies = { leaving: 1, toDrop: () => [7] };
+  const formerSlots = new FormerSlots({ ...node, copies, generations: node.keyspaces, timers: node.time });
+  formerSlots.wake();
+  node.time.advance(5);
+  node.settle();
+  formerSlots.stop();
+  expect(reported).toContain(error);
+});
