@@ -52,7 +52,7 @@ test('three disks are replaced, each as soon as status says that all is well, an
 });
 
 test('a table in which a bit has turned over is never read wrongly, and is healed from the others', async () => {
-  const { cluster, ledger } = await clusterWith(15_000, 400);
+  const { cluster, ledger } = await clusterWith(6000, 4000);
   const pid = cluster.pid(2);
   process.kill(pid, 'SIGTERM');
   await processGone(pid);
