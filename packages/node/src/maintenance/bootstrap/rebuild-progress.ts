@@ -131,8 +131,8 @@ export function corruptHealth(runs: readonly SlotsOfRun[]): string {
 }
 
 function textOfRuns(runs: readonly SlotsOfRun[]): string {
-  const named = runs.slice(0, CORRUPT_RUNS_MAX).map(({ from, to }) => (from === to ? `${from}` : `${from}-${to}`));
-  return `${named.join(',')}${runs.length > CORRUPT_RUNS_MAX ? ',…' : ''}`;
+  const named = [...new Set(runs.map(({ from, to }) => (from === to ? `${from}` : `${from}-${to}`)))];
+  return `${named.slice(0, CORRUPT_RUNS_MAX).join(',')}${named.length > CORRUPT_RUNS_MAX ? ',…' : ''}`;
 }
 
 /** What a member's health says of its copies. */

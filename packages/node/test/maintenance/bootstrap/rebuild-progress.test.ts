@@ -55,3 +55,8 @@ describe('the time that is left', () => {
     });
   });
 });
+
+it('names a corrupt slot once', () => {
+  const slot = { from: 7, to: 7 };
+  expect(watched().watch.health([slot, slot])).toBe('FILLING 0% damaged 7');
+});
