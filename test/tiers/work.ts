@@ -14,6 +14,8 @@ export const SIMULATIONS: readonly SeedRange[] = [
   { script: 'sim', flags: ['--same-members'], seeds: 60 },
   { script: 'sim', flags: ['--datacenters', '2'], seeds: 20 },
   { script: 'sim', flags: ['--datacenters', '3'], seeds: 10 },
+  // Every bootstrap ingests tables.
+  { script: 'sim', flags: ['--small-tables', '--replace-disks'], seeds: 20 },
   // A consistent database is strictly serializable under all faults.
   { script: 'sim', flags: ['--consistent'], seeds: 500 },
   // Workers compete for jobs and values while nodes pause.
