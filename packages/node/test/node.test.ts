@@ -437,7 +437,7 @@ describe('a node', () => {
     const emptied = world.newDisk();
     const amnesiac = await world.start(members, 'n1', emptied);
     expect(amnesiac.services.stats()).toMatchObject({ incarnation: 3 });
-    world.time.advance(3000);
+    await world.run(new Promise((resolve) => world.time.set(3000, resolve)));
     expect(amnesiac.services.stats()).toMatchObject({ incarnation: 3, health: 'OK' });
     expect(readHere(amnesiac, 'a')).toBe('1');
     expect(world.write(amnesiac, 'a', '2')).toMatchObject([{ status: 'ok' }]);

@@ -88,7 +88,7 @@ let count = 0;
 
 test('without a crash, the change has votes, rings and pages', async () => {
   const kinds = await join(Number.POSITIVE_INFINITY);
-  expect(kinds).toEqual(expect.arrayContaining(['ring-vote', 'ring-vote-reply', 'ring', 'exchange-keys-reply']));
+  expect(kinds).toEqual(expect.arrayContaining(['ring-vote', 'ring-vote-reply', 'ring', 'exchange-table-reply']));
   count = kinds.length;
   console.log(`${count} messages`);
 });
