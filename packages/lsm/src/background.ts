@@ -139,6 +139,7 @@ export class Background {
     this.#picker = new WorkPicker({
       ...{ snapshots, options, open, rewrites, quarantine: this.#quarantine },
       bytesMax: () => this.#compactionBytesMax(),
+      freeBytes: () => space.freeBytes,
       isLow: () => space.isLow,
     });
     this.#quarantine.recall(tree.versions.current);

@@ -36,7 +36,10 @@ export interface CompactionPlan {
 export type PickerOptions = Pick<
   ResolvedOptions,
   'level0CompactionTables' | 'level1SizeBytes' | 'levelSizeRatio' | 'tableSizeBytes'
->;
+> & {
+  /** The free space of the disk, if it is known. */
+  readonly freeBytes?: number;
+};
 
 const NOTHING_DAMAGED = new Quarantine();
 
@@ -49,6 +52,8 @@ const OVERLAP_TABLES_MAX = 10;
 const SMALLER_PLANS_MAX = 200;
 /** A compaction below level 0 takes further tables while its inputs stay within this many tables' worth. */
 export const COMPACTION_TABLES = 25;
+/** They must also stay within this share of the free space, because they are removed only at the end. */
+const FREE_SHARE = 1 / 16;
 /** A compaction opens all its inputs at once, and ingestion can put thousands of tables into level 0. */
 const LEVEL0_INPUTS_MAX = 128;
 /** About the ratio between levels that writes least. */
@@ -102,13 +107,14 @@ function withNeighbours(version: Version, descent: Descent, options: PickerOptio
   };
   const tables = version.level(level);
   const excessBytes = sizeOf(tables) - levelTargetBytes(level, options);
+  const bytesMax = Math.min(COMPACTION_TABLES * options.tableSizeBytes, (options.freeBytes ?? Infinity) * FREE_SHARE);
   let { upper } = descent;
   const from = tables.indexOf(upper[0] as TableMeta) + 1;
   for (const next of tables.slice(from, from + COMPACTION_TABLES)) {
     const shared = lowerOf(upper).at(-1);
     if (sizeOf(upper) > excessBytes || shared === undefined || shared !== lowerOf([next])[0]) break;
     const wider = [...upper, next];
-    if (sizeOf(wider) + sizeOf(lowerOf(wider)) > COMPACTION_TABLES * options.tableSizeBytes) break;
+    if (sizeOf(wider) + sizeOf(lowerOf(wider)) > bytesMax) break;
     upper = wider;
   }
   return { ...descent, upper };

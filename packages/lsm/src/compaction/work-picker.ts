@@ -35,6 +35,7 @@ export interface WorkPickerDependencies {
   readonly rewrites: Rewrites;
   /** What the outputs of a compaction may take. */
   readonly bytesMax: () => number;
+  readonly freeBytes: () => number;
   /** The disk is nearly full. */
   readonly isLow: () => boolean;
 }
@@ -57,7 +58,7 @@ export class WorkPicker {
 
   pick(state: EngineState): TableWork | undefined {
     const { version } = state;
-    const { snapshots, options, quarantine, rewrites, bytesMax } = this.#dependencies;
+    const { snapshots, options, quarantine, rewrites, bytesMax, freeBytes } = this.#dependencies;
     const isLow = this.#dependencies.isLow();
     const isAsBefore = this.#idleSnapshot === snapshots.oldest && this.#wasLow === isLow;
     if (this.#idleVersion === version && isAsBefore) return undefined;
@@ -75,7 +76,7 @@ export class WorkPicker {
     if (tables === undefined) return { type: 'look' };
     if (tables.length > 0) return { type: 'excise', tables };
     const plan =
-      pickFitting(state, options, quarantine, bytesMax()) ??
+      pickFitting(state, { ...options, freeBytes: freeBytes() }, quarantine, bytesMax()) ??
       rewrites.pick(version, options, quarantine) ??
       pickRewrite(context);
     if (plan !== undefined) return { type: 'compact', plan };

@@ -159,6 +159,7 @@ describe('with range deletes in hundreds of tables, a pick', () => {
       return { rangeDeletes: new FragmentList([{ start, end, sequences: [largestSequence] }]) } as never;
     };
     const picker = new WorkPicker({
+      freeBytes: () => Infinity,
       ...{ snapshots: new SnapshotList(), options: { ...OPTIONS, level1SizeBytes: 1e9 }, open },
       ...{ quarantine: new Quarantine(), rewrites: new Rewrites(), bytesMax: () => Number.POSITIVE_INFINITY },
       isLow: () => false,
