@@ -24,6 +24,6 @@ export const BOOTSTRAP_MUTANTS: readonly TestMutant[] = [
     bug: 'a crash leaves an ingested table without its sums',
     edits: [{ file, find: 'counting.mark(this.#slots, before);', replace: '' }],
     test,
-    only: 'both sides crash',
+    only: 'is recounted',
   },
 ];

@@ -178,7 +178,7 @@ export const MUTANTS: readonly Mutant[] = [
       },
     ],
     foundBy: ['I8'],
-    seed: 68,
+    seed: 5,
   },
   {
     name: 'dead-stays-dead',
@@ -318,7 +318,7 @@ export const MUTANTS: readonly Mutant[] = [
       },
     ],
     foundBy: ['I24', 'I11'],
-    seed: 39,
+    seed: 5,
     flags: '--workloads registers,flushes --nodes 4 --drills='.split(' '),
   },
   {

@@ -16,7 +16,7 @@ export const RECOVERY_MUTANTS: readonly Mutant[] = [
       },
     ],
     foundBy: ['I31'],
-    seed: 2,
+    seed: 13,
     flags: RESTORE,
   },
   {

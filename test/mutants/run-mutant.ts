@@ -92,7 +92,7 @@ function failuresOf({ testResults }: TestReport): readonly string[] {
   return testResults
     .flatMap(({ assertionResults }) => assertionResults)
     .filter(({ failureMessages }) =>
-      failureMessages.some((text) => /^(?:AssertionError|Error: Property failed)/.test(text)),
+      failureMessages.some((text) => /^(?:AssertionError|InvariantViolation|Error: Property failed)/.test(text)),
     )
     .map(({ title }) => title);
 }

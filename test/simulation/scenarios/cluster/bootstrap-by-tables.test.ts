@@ -185,6 +185,18 @@ test('after a crash, only the differences of the fetched slots are sent', async 
   expect(scenario.counter(receiver, 'exchange_records_received')).toBeLessThan(KEYS / 2);
 });
 
+test('a table whose derived data a crash has lost is recounted', async () => {
+  const scenario = await Bootstrap.start(9);
+  const { receiver, cluster } = scenario;
+  await scenario.wipe();
+  let isIngested = false;
+  receiver.engine.events.subscribe(({ type }) => void (isIngested ||= type === 'ingestion'));
+  await scenario.until(() => isIngested);
+  cluster.crash(receiver, 'drop-all', false);
+  cluster.start(receiver);
+  await scenario.verify();
+});
+
 test.each([5, 6, 7, 8])('seed %i: both sides crash and files are corrupted, under writes and deletes', async (seed) => {
   const scenario = await Bootstrap.start(seed);
   const { receiver, random } = scenario;
