@@ -79,7 +79,7 @@ export const RECOVERY_MUTANTS: readonly Mutant[] = [
       },
     ],
     foundBy: ['I35'],
-    seed: 55,
+    seed: 60,
     flags: ['--nodes', '3', '--workloads', 'numbers', ...PAUSES],
   },
 ];
