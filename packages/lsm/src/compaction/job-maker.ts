@@ -2,6 +2,7 @@
 import type { Memtable } from '../memtable/memtable.ts';
 import { codecOfLevel, type ResolvedOptions } from '../options.ts';
 import type { Random } from '../runtime/timers.ts';
+import { indexBlockBytesOf } from '../sstable/format.ts';
 import type { CompactJob, FlushJob, TableInput, TableSalt } from './job.ts';
 import type { TableMeta } from '../version/version.ts';
 import type { SpaceWatch } from '../writes/space-watch.ts';
@@ -82,7 +83,14 @@ export class JobMaker {
     return {
       id: ++this.#jobs,
       directory,
-      output: { codec: codecOfLevel(codec, level), blockSizeBytes, bloomBitsPerKey, tableSizeBytes, tablePrefixBytes },
+      output: {
+        codec: codecOfLevel(codec, level),
+        blockSizeBytes,
+        bloomBitsPerKey,
+        tableSizeBytes,
+        tablePrefixBytes,
+        indexBlockSizeBytes: indexBlockBytesOf(level),
+      },
       snapshots,
       extensionModules,
       mergeOperatorName: mergeOperatorName === '' ? undefined : mergeOperatorName,

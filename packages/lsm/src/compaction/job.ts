@@ -26,6 +26,7 @@ export interface OutputOptions {
   readonly bloomBitsPerKey: number;
   readonly tableSizeBytes: number;
   readonly tablePrefixBytes?: number;
+  readonly indexBlockSizeBytes?: number;
 }
 
 interface JobBase {

@@ -19,7 +19,13 @@ export const BLOCK_TRAILER_BYTES = 5;
 export const DATA_RESTART_INTERVAL = 16;
 export const INDEX_RESTART_INTERVAL = 1;
 /** An index that grows over this is cut into partitions below a top index. */
-export const INDEX_BLOCK_BYTES = 4 * 1024;
+export const INDEX_BLOCK_BYTES = 32 * 1024;
+/** The indexes of deep levels may not fit into the cache, so their partitions must be cheap to read. */
+const DEEP_INDEX = { level: 3, blockBytes: 4 * 1024 };
+
+export function indexBlockBytesOf(level: number): number {
+  return level < DEEP_INDEX.level ? INDEX_BLOCK_BYTES : DEEP_INDEX.blockBytes;
+}
 
 const MAGIC = Buffer.from('kvdtable', 'latin1');
 /** Incompatible feature bit: the table holds range deletes, and perhaps nothing else. */

@@ -38,7 +38,7 @@ export interface TableWriterOptions {
   readonly bloomBitsPerKey: number;
   /**
    * Size at which the index is cut into partitions.
-   * @default 4 KiB
+   * @default 32 KiB
    */
   readonly indexBlockSizeBytes?: number;
 }

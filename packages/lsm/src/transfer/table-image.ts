@@ -10,7 +10,7 @@ import { type Engine, partsOf } from '../engine.ts';
 import { LsmError } from '../errors.ts';
 import type { File, FileSystem } from '../file-system/file-system.ts';
 import { codecOfLevel } from '../options.ts';
-import { decodeFooter, FOOTER_BYTES, type Footer } from '../sstable/format.ts';
+import { decodeFooter, FOOTER_BYTES, type Footer, indexBlockBytesOf } from '../sstable/format.ts';
 import { createReadCounters } from '../sstable/read-counters.ts';
 import { INGESTED_SEQUENCE } from '../sstable/table-builder.ts';
 import { type TableProperties, TableReader } from '../sstable/table-reader.ts';
@@ -35,7 +35,8 @@ export class TableImageBuilder {
       syncNow: () => {},
     };
     const codec = codecOfLevel(options.codec, LEVELS - 1);
-    this.#writer = new TableWriter(file as File, { codec, blockSizeBytes, bloomBitsPerKey, salt });
+    const indexBlockSizeBytes = indexBlockBytesOf(LEVELS - 1);
+    this.#writer = new TableWriter(file as File, { codec, blockSizeBytes, indexBlockSizeBytes, bloomBitsPerKey, salt });
   }
 
   get sizeBytes(): number {
