@@ -382,7 +382,7 @@ export const MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: 'packages/node/src/replica/records/record-keeper.ts',
-        find: '    const { sums, expiry } = this.stores;\n    let [keys, expiring] = [0, 0];\n',
+        find: '    const { sums, expiry, summaries } = this.stores;\n    let [keys, expiring] = [0, 0];\n',
         replace:
           '    const { sums, expiry, engine } = this.stores;\n    using cursor = engine.cursor();\n    while (cursor.next());\n    let [keys, expiring] = [0, 0];\n',
       },

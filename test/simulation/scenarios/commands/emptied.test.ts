@@ -42,3 +42,23 @@ it('a header whose elements are on an absent owner is not deleted as an emptied 
   await scenario.wait(4000);
   expect(textOf(await scenario.send(second, 'HKEYS', 'uh'))).toContain('kept');
 });
+
+it('DBSIZE leaves out emptied collections while their other owners are down', async () => {
+  scenario = new Scenario(1, { nodes: 3, n: 3, r: 1, w: 1, mode: 'sloppy', gossipIntervalMs: 1000 });
+  await scenario.boot();
+  await scenario.wait(3000);
+  const [survivor, ...others] = scenario.cluster.machines;
+  const send = (line) => scenario.send(survivor, ...line.split(' '));
+  for (const line of ['SADD us a', 'HSET uh f v', 'HPEXPIRE uh 5000 FIELDS 1 f', 'SADD ukept a b'])
+    await send(`KVD.WITH W 3 ${line}`);
+  for (const machine of others) scenario.cluster.crash(machine, 'keep-all', false);
+  await scenario.wait(8000);
+  for (const line of ['SREM us a', 'SREM ukept a']) expect(await send(line)).toBe(1);
+  expect(await send('EXISTS us uh ukept')).toBe(1);
+  expect(await send('DBSIZE')).toBe(1);
+  await scenario.wait(5000);
+  await send('SADD us b');
+  expect(await send('DBSIZE')).toBe(2);
+  await send('SREM us b');
+  expect(await send('DBSIZE')).toBe(1);
+});

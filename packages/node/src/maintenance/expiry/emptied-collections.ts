@@ -1,5 +1,5 @@
 /**
- * Deletes collections whose header has outlived their last element, so that they leave DBSIZE and the disk. That
+ * Deletes collections whose header has outlived their last element, so that they leave the disk. That
  * happens when the last field of a hash expires, or when two nodes each remove one of the last two elements.
  *
  *   summaries.ts notes the key in the index `emptied/` ─► still empty here? ─► a command that changes no element

@@ -13,6 +13,7 @@ import {
   decodeTrustedRecord,
   type DottedRecord,
   FAMILY,
+  FOREVER_MS,
   keyAddressOf,
   KEY_TYPES,
   prefixEnd,
@@ -130,6 +131,22 @@ export class Summaries {
     using cursor = this.#deps.engine.cursor({ gte: prefix, lt: prefixEnd(prefix) });
     while (cursor.next()) if (elementValue(decodeTrustedRecord(cursor.valueView), removed, nowMs)) return false;
     return true;
+  }
+
+  /**
+   * The keys with a live header and no live element. Such a header stays while one of its owners is absent.
+   * Throws what the engine throws.
+   */
+  emptiedKeys(database: number, nowMs: number, limit: number): { address: Uint8Array; header: DottedRecord }[] {
+    const noted = this.#deps.emptied.due(database, FOREVER_MS, limit);
+    const addresses = new Map(noted.map(({ address }) => [cacheNameOf(address), address]));
+    return [...addresses.values()].flatMap((address) => {
+      const held = this.#deps.engine.getSync(storageKey(address, FAMILY.records));
+      const header = held && decodeTrustedRecord(held);
+      const value = header && winner(header, nowMs);
+      if (header === undefined || value?.collection !== 'mark') return [];
+      return this.liveOf(address, value.bytes[0] as number) === 0 ? [{ address, header }] : [];
+    });
   }
 
   #mayBeEmptied(batch: WriteBatch, keyAddress: Uint8Array): void {

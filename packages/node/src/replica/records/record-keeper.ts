@@ -16,10 +16,12 @@ import {
   decodeTrustedRecord,
   type DottedRecord,
   FAMILY,
+  FOREVER_MS,
   type HashedRecord,
   hashedRecord,
   isCounter,
   isElement,
+  shownUntilMs,
   SLOT_MAX,
   type SlotsOfRun,
   slotOfAddress,
@@ -32,7 +34,7 @@ import type { Summaries } from '../collections/summaries.ts';
 import { NO_SHARE, type Share, shareOf, shareOfOver, uncounted } from './record-share.ts';
 import { EXPIRING_LANE, type KeyCount, KEYS_LANE, newSums, type SlotSums } from './slot-sums.ts';
 
-/** The most expired but still stored keys that a count leaves out. Any more count until expiry processes them. */
+/** The most expired keys, and the most emptied collections, that a count leaves out. Any more count until they are removed. */
 const DUE_MAX = 1000;
 
 /** Records that are already decoded. They must match their bytes exactly. */
@@ -157,22 +159,25 @@ export class RecordKeeper {
    * incomplete, it is extrapolated from the counted part.
    */
   keys(database: number, runs: readonly SlotsOfRun[], nowMs: number): KeyCount {
-    const { sums, expiry } = this.stores;
+    const { sums, expiry, summaries } = this.stores;
     let [keys, expiring] = [0, 0];
     for (const { from, to } of runs) {
       const counted = sums.count(database, from, to);
       keys += counted.keys;
       expiring += counted.expiring;
     }
+    const isCounted = ({ address }: { address: Uint8Array }): boolean => {
+      const slot = slotOfAddress(address);
+      return runs.some(({ from, to }) => from <= slot && slot <= to);
+    };
     if (expiring > 0) {
-      let over = 0;
-      for (const { address, endsKey } of expiry.due(database, nowMs, DUE_MAX)) {
-        const slot = slotOfAddress(address);
-        if (endsKey && runs.some(({ from, to }) => from <= slot && slot <= to)) over++;
-      }
+      const over = expiry.due(database, nowMs, DUE_MAX).filter((due) => due.endsKey && isCounted(due)).length;
       keys -= over;
       expiring -= over;
     }
+    const emptied = keys > 0 ? summaries.emptiedKeys(database, nowMs, DUE_MAX).filter(isCounted) : [];
+    keys -= emptied.length;
+    expiring -= emptied.filter(({ header }) => shownUntilMs(header) < FOREVER_MS).length;
     const { progress } = this;
     const expected = (count: number): number => (progress === 0 ? 0 : Math.round(count / progress));
     return progress === 1 ? { keys, expiring } : { keys: expected(keys), expiring: expected(expiring) };
