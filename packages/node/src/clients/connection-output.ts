@@ -65,9 +65,11 @@ export class ConnectionOutput {
     this.#unsentBytes += piece.length;
   }
 
-  send(lastPiece: Uint8Array): void {
+  /** Returns whether the operating system has taken all pieces, so that their memory may be reused. */
+  send(lastPiece: Uint8Array): boolean {
     this.add(lastPiece);
     this.writeOn();
+    return this.#unsent.length === 0 && this.#socket.bufferedBytes === 0;
   }
 
   drained(): void {

@@ -700,7 +700,8 @@ export class Connection {
     bytes += writer.lengthBytes;
     if (bytes === 0) return false;
     this.session.clients.bytesSent += bytes;
-    this.#output.send(writer.take());
+    const last = writer.take();
+    if (this.#output.send(last)) writer.release(last);
     return true;
   }
 

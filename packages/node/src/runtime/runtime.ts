@@ -82,7 +82,7 @@ export interface Socket {
   /** Sets or replaces the handlers. An accepted socket delivers nothing before it; called within `accept`. */
   handle(handlers: SocketHandlers): void;
   /**
-   * Takes all of `bytes` (which must not be changed until `drained`, or ever, if they are not copied first).
+   * Takes all of `bytes` (which must never be changed, unless `bufferedBytes` is 0 when the call returns).
    * False: more than the socket's high-water mark waits; go on after `drained`. After the end it is ignored.
    */
   write(bytes: Uint8Array): boolean;

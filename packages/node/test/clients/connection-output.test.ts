@@ -42,6 +42,13 @@ describe('the output of a connection', () => {
     expect([gauge.bytes, out.bytes, socket.writes]).toEqual([0, 0, [WRITE_BYTES, 100]]);
   });
 
+  it('may be reused only if the socket holds none of it', () => {
+    const { socket, out } = output();
+    expect(out.send(Buffer.alloc(100))).toBe(true);
+    socket.bufferedBytes = 1;
+    expect(out.send(Buffer.alloc(100))).toBe(false);
+  });
+
   it('counts for nothing once the client has gone', () => {
     const { gauge, socket, out } = output();
     socket.takes = false;

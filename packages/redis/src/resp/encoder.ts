@@ -1,7 +1,7 @@
 /**
  * Replies as bytes, in RESP2 and RESP3 (docs/reference/protocol.md "RESP"). One writer serves all connections of a server: it appends to
- * a chunk, and `take` hands out what was written since the last `take`. Bytes once handed out are never written again (a
- * socket may still hold them), so a chunk is used up and then replaced.
+ * a chunk, and `take` hands out what was written since the last `take`. A socket may still hold those bytes, so they are
+ * not written again unless the caller releases them. A chunk that is used up is replaced.
  */
 import { Buffer } from 'node:buffer';
 import { isArray, NOTHING, type RespValue } from './value.ts';
@@ -25,7 +25,7 @@ export class RespWriter {
     return this.#end - this.#start;
   }
 
-  /** What was written since the last time, never to be touched by the writer again. */
+  /** What was written since the last time. It stays unchanged until `release`. */
   take(): Buffer {
     const taken = this.#chunk.subarray(this.#start, this.#end);
     this.#start = this.#end;
@@ -35,6 +35,12 @@ export class RespWriter {
       this.#start = this.#end = 0;
     }
     return taken;
+  }
+
+  /** Reuses the memory of the last `take`, which nobody holds any more. That saves allocations and cache misses. */
+  release(taken: Buffer): void {
+    if (taken.byteOffset + taken.length === this.#end && taken.buffer === this.#chunk.buffer)
+      this.#start = this.#end = taken.byteOffset;
   }
 
   /** Writes only the header. The caller sends the bytes and then calls `endBulk`, so a large value is not copied. */

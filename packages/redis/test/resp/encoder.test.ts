@@ -77,3 +77,16 @@ test('a long reply that is written in parts is the same bytes', () => {
     expect(Buffer.concat(parts).toString()).toBe(encodeReply(value, protocol).toString());
   }
 });
+
+test('released memory is reused, unless something was written after it', () => {
+  const writer = new RespWriter();
+  const take = (value) => {
+    writer.write(value, 2);
+    return writer.take();
+  };
+  const [early, kept, last] = [take(1), take(2), take(3)];
+  writer.release(last);
+  writer.release(early);
+  expect(take(4444).byteOffset).toBe(last.byteOffset);
+  expect(String(kept)).toBe(':2\r\n');
+});
