@@ -4,7 +4,13 @@
  */
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { converse } from './support/conversation.ts';
-import { BLOCKING_CASES, CASES_OF_74, PUBSUB_CASES, SCRIPTED_CASES } from './support/messaging-cases.ts';
+import {
+  BLOCKING_CASES,
+  CASES_OF_74,
+  PUBSUB_CASES,
+  SCRIPTED_CASES,
+  TRACKING_CASES,
+} from './support/messaging-cases.ts';
 import { RedisServer, referenceServer } from './support/redis-server.ts';
 import { KINDS, startSingleNode } from './support/single-node.ts';
 
@@ -24,13 +30,12 @@ describe.runIf(reference.isPresent).each(KINDS)('a %s database, as redis-server'
   afterAll(() => Promise.all([redis?.stop(), node?.stop()]));
 
   describe.each([2, 3] as const)('RESP%i', (protocol) => {
-    test.each(Object.entries({ ...BLOCKING_CASES, ...PUBSUB_CASES, ...(reference.is74 && CASES_OF_74) }))(
-      '%s',
-      async (_, steps) => {
-        const expected = await converse(redis.port, protocol, steps);
-        expect(await converse(node.port, protocol, steps)).toEqual(expected);
-      },
-    );
+    test.each(
+      Object.entries({ ...BLOCKING_CASES, ...PUBSUB_CASES, ...TRACKING_CASES, ...(reference.is74 && CASES_OF_74) }),
+    )('%s', async (_, steps) => {
+      const expected = await converse(redis.port, protocol, steps);
+      expect(await converse(node.port, protocol, steps)).toEqual(expected);
+    });
 
     test.each(SCRIPTED_CASES)('%s do not wait in a script', async (_, ours, theirs) => {
       const replies = (transcript: string[]) => transcript.map((line) => line.split(' => ')[1]);

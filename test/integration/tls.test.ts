@@ -5,6 +5,7 @@ import net from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import tls from 'node:tls';
+import { Redis } from 'ioredis';
 import { createClient } from 'redis';
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
 import { makeCertificate } from '../../packages/cli/src/kvd/certificates.ts';
@@ -71,6 +72,21 @@ test('status and safe-to-stop object to a renewed certificate with the wrong nam
   expect(await cluster.kvctl(1, 'cluster', 'safe-to-stop', 'node-2', ...TRUST)).toMatchObject(objection);
   await makeCertificates(ours);
   await cluster.until(1, 'status', ...TRUST);
+});
+
+test('a Sentinel client finds its node over TLS, as a user', async () => {
+  const tls = { ca: readFileSync(join(ours, 'ca.crt')) };
+  const sentinels = [1, 2, 3].map((node) => ({ host: '127.0.0.1', port: cluster.portOf(node) }));
+  const admin = new Redis({ ...sentinels[0], tls });
+  onTestFinished(() => admin.disconnect());
+  await admin.acl('SETUSER', ...'app on >secret ~* &* +@all -@admin -@dangerous +info +role'.split(' '));
+  const client = new Redis({
+    ...{ sentinels, name: 'db2', db: 2, tls, sentinelTLS: tls, enableTLSForSentinelMode: true },
+    ...{ username: 'app', password: 'secret', sentinelUsername: 'app', sentinelPassword: 'secret' },
+  });
+  onTestFinished(() => client.disconnect());
+  expect(await client.client('INFO')).toMatch(/ db=2 .* user=app /);
+  expect(client.stream.encrypted).toBe(true);
 });
 
 test("kvctl --tls trusts the system's authorities", async () => {

@@ -117,6 +117,16 @@ const sharedSettings = {
     ['one-slot', 'per-slot'],
     'EXEC on keys of several slots: refused (one-slot), or one transaction for each slot (per-slot)',
   ).default('one-slot'),
+  'client-mode': choice(
+    ['auto', 'standalone'],
+    'what INFO tells tools: a cluster in database 0 only (auto), or never (standalone)',
+  ).default('auto'),
+  'notify-keyspace-events': text(
+    /^[Ag$lshzxetdnKE]*$/,
+    'some of the characters Ag$lshzxetdnKE, such as KEA for all events or Ex for expired keys',
+    'flags',
+    'keyspace notifications to publish, as in Redis',
+  ).optional(),
   'consistent-databases': list(
     /^(\d|1[0-5])([,-](\d|1[0-5]))*$/,
     'numbers from 0 to 15, as in 1,2 or 1-15',

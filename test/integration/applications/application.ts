@@ -26,7 +26,7 @@ export interface Application {
   /** The single-slot database that it needs. Absent: it works in any database. */
   readonly database?: number;
   /** Debian's package, and a command that succeeds where it is installed. */
-  readonly needs?: { readonly debian: string; readonly probe: readonly string[] };
+  readonly needs?: { readonly debian: string; readonly probe: readonly string[] } | undefined;
   /** Rejects when the application does not behave as on Redis. */
   readonly run: (urls: Urls, programs: Programs) => Promise<void>;
 }

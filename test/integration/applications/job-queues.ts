@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { FlowProducer, type Job, Queue, QueueEvents, Worker } from 'bullmq';
 import { type Application, npmName, type Programs, PYTHON } from './application.ts';
 
-const pythonModule = (name: string, debian: string) => ({ debian, probe: [PYTHON, '-c', `import ${name}`] });
+export const pythonModule = (name: string, debian: string) => ({ debian, probe: [PYTHON, '-c', `import ${name}`] });
 
 /** A queue whose jobs write their numbers into the ledger of `Programs`. */
 export interface LedgerQueue extends Pick<Application, 'needs'> {
@@ -25,6 +25,14 @@ export const CELERY: LedgerQueue = {
   startWorker: (programs, url, name) =>
     programs.start([PYTHON, ...`-m celery -A celery_jobs worker -c 2 -n ${name}`.split(' ')], url, 'ready.'),
   submit: (programs, url, count) => programs.run([PYTHON, 'celery_jobs.py', `${count}`], url),
+};
+
+export const SIDEKIQ: LedgerQueue = {
+  name: 'Sidekiq',
+  needs: { debian: 'ruby-sidekiq', probe: ['ruby', '-e', 'require "sidekiq"'] },
+  startWorker: (programs, url) =>
+    programs.start('sidekiq -r ./sidekiq_jobs.rb -q urgent -q default -c 3 -v'.split(' '), url, 'Booting Sidekiq'),
+  submit: (programs, url, count) => programs.run(['ruby', 'sidekiq_jobs.rb', `${count}`], url),
 };
 
 async function expectEachOnce(programs: Programs, count: number): Promise<void> {
@@ -74,10 +82,9 @@ export const jobQueues: readonly Application[] = [
     name: 'Sidekiq 6.4',
     does: 'Jobs on two queues, a bulk push and a scheduled job',
     database: 1,
-    needs: { debian: 'ruby-sidekiq', probe: ['ruby', '-e', 'require "sidekiq"'] },
+    needs: SIDEKIQ.needs,
     run: async ({ url, otherUrl }, programs) => {
-      const worker = 'sidekiq -r ./sidekiq_jobs.rb -q urgent -q default -c 3 -v'.split(' ');
-      await programs.start(worker, otherUrl, 'Booting Sidekiq');
+      await SIDEKIQ.startWorker(programs, otherUrl, 'worker');
       await programs.run(['ruby', 'sidekiq_jobs.rb'], url);
       await expectEachOnce(programs, 20);
       assert.doesNotMatch(programs.output, /ERROR|WARN/);

@@ -83,8 +83,6 @@ export const caches: readonly Example[] = [
   {
     library: 'redis',
     does: '`createClient` with `clientSideCache`',
-    failsWith: 'CLIENT TRACKING ON is not available',
-    note: 'The client emits `error` and keeps retrying, so **`connect()` never resolves**. Omit the option',
     async run({ port }) {
       const clientSideCache = { ttl: 0, maxEntries: 0, evictPolicy: 'LRU' } as const;
       const client = createClient({ url: `redis://127.0.0.1:${port}`, RESP: 3, clientSideCache });
@@ -93,6 +91,12 @@ export const caches: readonly Example[] = [
         await Promise.race([client.connect(), failed]);
         await client.set('cached', '1');
         expect([await client.get('cached'), await client.get('cached')]).toEqual(['1', '1']);
+        await expect
+          .poll(() => client.get('cached').then(() => client.clientSideCache.stats().hitCount))
+          .toBeGreaterThan(0);
+        const other = await createClient({ url: `redis://127.0.0.1:${port + 1}` }).connect();
+        await other.set('cached', '2').finally(() => other.destroy());
+        await expect.poll(() => client.get('cached')).toBe('2');
       } finally {
         client.destroy();
       }

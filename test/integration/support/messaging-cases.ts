@@ -199,3 +199,32 @@ export const CASES_OF_74: Readonly<Record<string, readonly string[]>> = {
   ],
   'a stream without an ID': ['c: XREAD STREAMS s {s}b 0; XREADGROUP GROUP g a STREAMS s {s}b >'],
 };
+
+export const TRACKING_CASES: Readonly<Record<string, readonly string[]>> = {
+  'a read key is invalidated once': [
+    'a: CLIENT TRACKING on; MGET k l',
+    'b: SET k 1',
+    'b: SET k 2',
+    'a:',
+    'b: FLUSHDB',
+    'a:',
+  ],
+  'reads in a transaction are tracked until RESET': [
+    ...['a: CLIENT TRACKING on; MULTI; GET {t}k; LLEN {t}l; EXEC', 'b: RPUSH {t}l 1', 'a:'],
+    ...['a: RESET; CLIENT TRACKINGINFO', 'b: SET {t}k 1', 'a:'],
+  ],
+  'CLIENT CACHING applies to one command': [
+    'a: CLIENT TRACKING on OPTIN; GET k; CLIENT CACHING yes; CLIENT TRACKINGINFO; GET l; GET m; CLIENT CACHING no',
+    'b: CLIENT TRACKING on OPTOUT; CLIENT CACHING no; GET k; GET m; CLIENT TRACKING on OPTIN',
+    ...['c: MSET k 1 l 1 m 1', 'a:', 'b:'],
+  ],
+  'prefixes are broadcast to another connection': [
+    ...['r: SUBSCRIBE __redis__:invalidate', 'a: CLIENT TRACKING on BCAST PREFIX k PREFIX l NOLOOP REDIRECT $r'],
+    ...['a: SET k1 1', 'b: SET m 1', 'b: SET l1 1', 'r:'],
+  ],
+  'wrong options of tracking are refused': [
+    'a: CLIENT TRACKING on PREFIX a; CLIENT TRACKING on BCAST OPTIN; CLIENT TRACKING on BCAST PREFIX a PREFIX ab',
+    'a: CLIENT TRACKING on BCAST PREFIX ab; CLIENT TRACKING on BCAST PREFIX a; CLIENT TRACKING on; CLIENT TRACKING x',
+    'a: CLIENT TRACKING on OPTIN OPTOUT BCAST; CLIENT TRACKINGINFO; CLIENT GETREDIR; CLIENT TRACKING on PREFIX',
+  ],
+};

@@ -15,7 +15,7 @@ export interface SocketPlace {
   readonly clients: ClientRegistry;
 }
 
-/** It speaks RESP2. */
+/** It speaks RESP2, and knows the nulls and pushes of RESP3. */
 export class ClientSocket {
   readonly session: Session;
   /** All replies and messages so far. */

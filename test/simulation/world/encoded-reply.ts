@@ -70,6 +70,10 @@ class Reader {
       }
       case '*':
         return text === '-1' ? null : Array.from({ length: Number(text) }, () => this.next());
+      case '_':
+        return null;
+      case '>':
+        return { kind: 'push', items: Array.from({ length: Number(text) }, () => this.next()) };
       default:
         throw new Error(`no reply: ${line}`);
     }

@@ -142,6 +142,8 @@ function toNodeConfig(settings: NodeSettings): Parameters<typeof startNode>[0] {
     tlsPeers: settings['tls-peers'],
     flush: settings.flush,
     transactions: settings.transactions,
+    clientMode: settings['client-mode'],
+    notifyKeyspaceEvents: settings['notify-keyspace-events'] ?? '',
     consistentDatabases: settings['consistent-databases'] ?? '',
     singleSlotDatabases: settings['single-slot-databases'] ?? '',
     maxValueBytes: settings['max-value-bytes'],

@@ -79,6 +79,7 @@ import type { Socket } from '../runtime/runtime.ts';
 import type { NodeServices } from '../driver/services.ts';
 import type { Session } from '../sessions/session.ts';
 import { SlotQueues } from './slot-queues.ts';
+import { trackCommand } from './tracked-commands.ts';
 import { runPipeline } from '../commands/execution/pipeline.ts';
 
 /**
@@ -169,6 +170,7 @@ export class Connection {
   /** Writes that were taken since the connection was last idle. They may all belong to one pipeline. */
   #recentWrites = 0;
   #receivedMs = 0;
+  #answeredMs = 0;
   /** The time at which this pump's commands on keys count as taken; undefined until it is read. */
   #takenMs: number | undefined;
   #outputEnded = false;
@@ -303,6 +305,7 @@ export class Connection {
     if (this.#closed) return this.#forgetInput();
     this.#output.addAnswered(entry.weight);
     this.#expectedBytes = Math.max(weight, this.#expectedBytes * 0.75);
+    entry.onAnswered?.();
     if (entry.entries.length > 0) this.queues.leave(entry);
     if (this.#alone !== undefined) this.#settleAlone(entry);
     if (!this.#pumping) this.#owner.flushLater(this);
@@ -311,6 +314,7 @@ export class Connection {
   #measure(): void {
     if (this.#unmeasured.length === 0) return;
     const nowMs = this.#owner.services.runtime.clock.monotonicMs();
+    this.#answeredMs = nowMs;
     while (this.#unmeasured.length > 0) measure(this.#unmeasured.shift() as RunningCommand, nowMs);
   }
 
@@ -397,6 +401,7 @@ export class Connection {
     this.session.isClientGone = true;
     this.session.blocked?.unblock(NO_ARRAY);
     this.session.subscriber?.removeAll();
+    this.session.stopTracking();
     this.#measure();
     this.session.clients.pause.forget(this.#goOn);
     this.#owner.closed(this);
@@ -548,6 +553,7 @@ export class Connection {
     this.session.clients.admission.start(entry, this.#load, session.lastActiveMs);
     this.#load += entry.load;
     if (this.#admitted > 0) this.#admitted--;
+    if (session.tracker !== undefined) entry.onAnswered = trackCommand(session.tracker, entry, queued?.commands);
     if (entry.alone) {
       this.#alone = entry;
       this.#aloneWaits = this.#unanswered > 1;
@@ -800,6 +806,7 @@ export class Connection {
   look(nowMs: number): void {
     if (this.#closed) return;
     if (hasLostAccess(this.#owner.services, this.session)) return this.#cutOff('client-lost-access', {});
+    if (this.#hasTimedOut(nowMs)) return this.destroy();
     // What is read ahead waits for the node, not for the client.
     const isAsked = !this.#paused && !this.#waits && !this.#inputEnded && !this.session.closing;
     if (this.#output.isStalled(nowMs, this.#isAheadFull ? 0 : OUTPUT_BYTES_MAX, OUTPUT_STALL_MS)) {
@@ -808,6 +815,15 @@ export class Connection {
     } else if (this.#stall.isOver(isAsked && this.#decoder.isWithinCommand, nowMs)) {
       this.#cutOff('client-request-stalled', {});
     }
+  }
+
+  /** As in Redis, a client that waits for a reply or for messages is not idle. */
+  #hasTimedOut(nowMs: number): boolean {
+    const { clients, subscriber, createdMs } = this.session;
+    const { idleSeconds } = clients.settings;
+    if (idleSeconds === 0 || this.inFlight > 0 || this.#waits || this.#output.bytes > 0) return false;
+    if (subscriber?.isSubscribed || clients.monitors.has(this.session)) return false;
+    return nowMs - Math.max(createdMs, this.#receivedMs, this.#answeredMs) > idleSeconds * 1000;
   }
 
   #cutOff(event: string, fields: Readonly<Record<string, number>>): void {

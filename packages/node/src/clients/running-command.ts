@@ -74,6 +74,8 @@ export class RunningCommand implements PipelinedCall, QueuedCommand<RunningComma
   rest: LongReply | undefined = undefined;
   /** A long reply that comes in pieces. */
   pieces: ReplyInPieces | undefined = undefined;
+  /** Set for a client with tracking. */
+  onAnswered: (() => void) | undefined = undefined;
 
   constructor(connection: CommandOwner, services: NodeServices, args: Command, resolved: Resolved) {
     this.#connection = connection;

@@ -26,6 +26,8 @@ const TURNED_AWAY_MS = 250;
 const TURNED_AWAY_MAX = 32;
 const CROWD_AWAY_MS = 5;
 
+/** Client IDs differ between members, so a REDIRECT through a load balancer cannot name the wrong client. */
+const IDS_PER_MEMBER = 1_000_000_000;
 const TOO_MANY = encodeReply(failure('ERR max number of clients reached'), 2);
 /** The first two sentences are those of Redis, which clients match on. The advice is kvd's own. */
 const DENIED = encodeReply(
@@ -179,8 +181,9 @@ export class RespServer implements ConnectionOwner {
     const { access, runtime } = this.services;
     if (access.isDenied(socket.remoteAddress)) return this.#turnAway(socket, DENIED);
     if (access.needsPassword && this.#unauthenticated.size >= UNAUTHENTICATED_MAX) this.#endOldestUnauthenticated();
+    const memberNumber = this.services.ring().member(this.services.config.id)?.number ?? 1;
     const session = new Session({
-      id: socket.number,
+      id: (memberNumber - 1) * IDS_PER_MEMBER + (socket.number ?? this.clients.nextId()),
       address: socket.remoteAddress,
       clients: this.clients,
       nowMs: runtime.clock.monotonicMs(),

@@ -25,6 +25,7 @@ import { EXPLAIN_COMMANDS } from './cluster/explain.ts';
 import { SCRIPT_COMMANDS } from './scripts/scripts.ts';
 import { flagsOf } from './scripts/bodies.ts';
 import { digestOf, isScript } from './scripts/shipping.ts';
+import { SENTINEL_COMMAND } from './sentinel/sentinel.ts';
 import { SESSION_COMMANDS } from './connection/session.ts';
 import { TRANSACTION_COMMANDS } from './connection/transactions.ts';
 import { VERSION_COMMANDS } from './keys/versions.ts';
@@ -61,6 +62,7 @@ const SPECS = [
   MONITOR_COMMAND,
   MEMORY_COMMAND,
   CLUSTER_COMMAND,
+  SENTINEL_COMMAND,
   ...KVD_COMMANDS,
   KEYSPACE_COMMAND,
   DATABASE_COMMAND,

@@ -4,6 +4,7 @@
  */
 import docs from './docs.json' with { type: 'json' };
 import scriptDocs from './scripts/docs.json' with { type: 'json' };
+import sentinelDocs from './sentinel/docs.json' with { type: 'json' };
 import streamDocs from './stream-docs.json' with { type: 'json' };
 
 export type ArgumentType =
@@ -47,7 +48,9 @@ const HELP: CommandDocs = {
   since: '5.0.0',
   complexity: 'O(1)',
 };
-const DOCS = new Map(Object.entries({ ...docs, ...scriptDocs, ...streamDocs }) as [string, CommandDocs][]);
+const DOCS = new Map(
+  Object.entries({ ...docs, ...scriptDocs, ...sentinelDocs, ...streamDocs }) as [string, CommandDocs][],
+);
 
 /** Throws for a command that is not documented. */
 export function commandDocs(name: string): CommandDocs {

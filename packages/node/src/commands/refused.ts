@@ -17,7 +17,7 @@ function because(reason: string, names: string, parent?: string): readonly (read
 const COMMANDS: ReadonlyMap<string, string> = new Map([
   ...because(
     'every node takes writes, and there is no primary to follow; CLUSTER NODES lists the members',
-    'sync psync replicaof slaveof replconf failover sentinel',
+    'sync psync replicaof slaveof replconf failover',
   ),
   ...because(
     'every write is on disk when it is answered; kvctl backup makes a backup of the running cluster',
@@ -41,6 +41,11 @@ const COMMANDS: ReadonlyMap<string, string> = new Map([
 ]);
 
 const SUBCOMMANDS: ReadonlyMap<string, string> = new Map([
+  ...because(
+    'nodes choose the masters db0 to db15 by themselves; stop a node to move its clients',
+    'failover monitor remove reset set config flushconfig',
+    'sentinel',
+  ),
   ...because(NO_MODULES, 'load loadex unload', 'module'),
   ...because(EXPLICIT_RING, 'addslots addslotsrange delslots delslotsrange flushslots setslot', 'cluster'),
   ...because(EXPLICIT_RING, 'meet forget replicate failover reset bumpepoch set-config-epoch saveconfig', 'cluster'),

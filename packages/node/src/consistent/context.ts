@@ -2,6 +2,8 @@
 import type { Engine, EngineOptions } from '@kvd/lsm';
 import type { Command, RespProtocol } from '@kvd/redis';
 import type { Ring } from '@kvd/ring';
+import type { KeyspaceEvents } from '../messaging/keyspace-events.ts';
+import type { Invalidations } from '../messaging/tracking/invalidations.ts';
 import type { Log, Runtime } from '../runtime/runtime.ts';
 import type { NodeConfig } from '../settings/config.ts';
 import type { ConsistentShares } from '../settings/memory-shares.ts';
@@ -42,6 +44,8 @@ export interface NodeFacilities {
   /** It changes when the data directory is found to be an old copy. */
   readonly directoryNumber: number;
   readonly commands: LeaderCommands;
+  readonly events: () => KeyspaceEvents;
+  readonly invalidations: () => Invalidations;
   readonly ring: () => Ring;
   /** The time on which the members agree. */
   readonly nowMs: () => number;

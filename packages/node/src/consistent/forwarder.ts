@@ -85,6 +85,11 @@ export class Forwarder {
     return pending;
   }
 
+  /** The `name` of the request's task at the leader. */
+  nameOf({ id }: Pending): string {
+    return `${this.#session} ${id}`;
+  }
+
   /** Ends a `wait` request. Its outcome tells whether the client was served first. */
   cancel(pending: Pending): void {
     pending.request = { kind: 'cancel' };

@@ -69,6 +69,8 @@ export class Entry implements NodeServices {
   readonly denials: DenialLog;
   readonly hot: HotKeys;
   readonly subscriptions: NodeServices['subscriptions'];
+  readonly events: NodeServices['events'];
+  readonly tracking: NodeServices['tracking'];
   readonly waitingClients: NodeServices['waitingClients'];
   readonly checkpoints: Checkpoints;
   readonly applicants: Applicants;
@@ -96,6 +98,8 @@ export class Entry implements NodeServices {
     this.access = parts.access;
     this.applicants = parts.applicants;
     this.subscriptions = driver.machines.messaging.subscriptions;
+    this.events = driver.machines.messaging.events;
+    this.tracking = driver.machines.messaging.tracking;
     this.waitingClients = driver.machines.messaging.waitingClients;
     this.scripts = driver.machines.scripts;
     this.lua = parts.lua;

@@ -1,8 +1,18 @@
 /** Builds the broker of a node with its users, and connects them to the node's store. */
 import { Buffer } from 'node:buffer';
-import { decodeTrustedRecord, encodeAddress, isLive } from '@kvd/replication';
+import {
+  decodeAddress,
+  decodeTrustedRecord,
+  type DottedRecord,
+  encodeAddress,
+  isElement,
+  isLive,
+  shownUntilMs,
+} from '@kvd/replication';
 import { slotIn } from '../keyspaces/database-layout.ts';
-import { Broker } from '../messaging/broker.ts';
+import { Broker, textOf } from '../messaging/broker.ts';
+import { KeyspaceEvents } from '../messaging/keyspace-events.ts';
+import { TrackingTable } from '../messaging/tracking/tracking-table.ts';
 import { Subscriptions } from '../messaging/subscriptions.ts';
 import { WaitingClients } from '../messaging/waiting-clients.ts';
 import { MemberReports } from '../messaging/member-reports.ts';
@@ -11,15 +21,25 @@ import type { NodeParts } from './node-parts.ts';
 import { STREAM_BACKGROUND } from '../requests/stream-ids.ts';
 
 const NO_SUBKEY = Buffer.alloc(0);
+/** The share of `maxMemoryBytes` for tracked keys. */
+const TRACKING_SHARE = 1 / 8;
+
+type Reach = (node: string) => boolean;
 
 export interface Messaging {
   readonly broker: Broker;
   readonly reports: MemberReports;
   readonly subscriptions: Subscriptions;
+  readonly events: KeyspaceEvents;
+  readonly tracking: TrackingTable;
   readonly waitingClients: WaitingClients;
 }
 
-export function nodeMessaging(parts: NodeParts, { now, wakeAt, flushSoon, nextStream }: RequestEffects): Messaging {
+export function nodeMessaging(
+  parts: NodeParts,
+  { now, wakeAt, flushSoon, nextStream }: RequestEffects,
+  reaches: Reach,
+): Messaging {
   const { self, budget, hybridNow, runtime } = parts;
   const broker = new Broker({
     self,
@@ -32,10 +52,49 @@ export function nodeMessaging(parts: NodeParts, { now, wakeAt, flushSoon, nextSt
   });
   const holds = (database: number, key: Buffer): boolean => mayHold(parts, database, key);
   const waitingClients = new WaitingClients({ broker, timers: runtime.timers, budget, hybridNow, holds });
-  parts.keeper.onPut = (address) => waitingClients.stored(address);
-  parts.keyspaces.onGeneration(() => waitingClients.wakeAll());
+  const subscriptions = new Subscriptions(broker);
+  const events = new KeyspaceEvents(broker, subscriptions, parts.config.notifyKeyspaceEvents);
+  const bytesMax = parts.config.maxMemoryBytes * TRACKING_SHARE;
+  const tracking = new TrackingTable({ broker, timers: runtime.timers, bytesMax, view: () => viewOf(parts, reaches) });
+  parts.keeper.onPut = (address, state) => {
+    waitingClients.stored(address);
+    tracking.invalidations.stored(address, state);
+  };
+  parts.keeper.onRemove = (address) => tracking.invalidations.stored(address, undefined);
+  parts.keeper.onReplaceExpiring = expiryReporter(parts, events, reaches);
+  parts.keyspaces.onGeneration(() => {
+    waitingClients.wakeAll();
+    tracking.invalidateAll();
+  });
   const reports = new MemberReports({ broker, timers: runtime.timers, hybridNow });
-  return { broker, reports, subscriptions: new Subscriptions(broker), waitingClients };
+  return { broker, reports, subscriptions, events, tracking, waitingClients };
+}
+
+function viewOf({ placement: { ring }, consistent }: NodeParts, reaches: Reach): string | undefined {
+  const leaders = consistent.numbers.map((database) => consistent.group(database)?.forwarder.leader);
+  if (leaders.some((leader) => leader !== undefined && !reaches(leader.node))) return undefined;
+  const terms = leaders.map((leader) => leader?.announcement.term);
+  return [ring.epoch, ring.members.map(({ id }) => reaches(id)), terms].join();
+}
+
+/** Only the first reachable owner reports an expiry. It coordinates the key's writes, so it knows the latest TTL. */
+function expiryReporter(
+  { placement, self, replica, runtime }: NodeParts,
+  events: KeyspaceEvents,
+  reaches: Reach,
+): (address: Uint8Array, record: DottedRecord) => void {
+  const startedMs = runtime.clock.monotonicMs();
+  return (address, record) => {
+    if (!events.isOn) return;
+    const untilMs = shownUntilMs(record);
+    const agoMs = replica.nowMs() - untilMs;
+    // While this node was down, another owner has reported the expiry, or has changed the TTL.
+    if (agoMs < 0 || agoMs > runtime.clock.monotonicMs() - startedMs) return;
+    const { slot, keyspace, key } = decodeAddress(address);
+    if (placement.ring.row(slot).find(reaches) !== self) return;
+    const event = isElement(address) ? { flag: 'h', name: 'hexpired', key } : { flag: 'x', name: 'expired', key };
+    events.publish(keyspace, event, `${event.name} ${keyspace} ${untilMs} ${textOf(key)}`);
+  };
 }
 
 function mayHold({ keyspaces, replica }: NodeParts, database: number, key: Buffer): boolean {

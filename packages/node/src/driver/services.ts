@@ -26,6 +26,8 @@ import type { TableChange } from '../keyspaces/registry.ts';
 import type { ConsistencyOverrides } from '../keyspaces/consistency.ts';
 import type { FlushOutcome } from '../keyspaces/flush.ts';
 import type { SpreadDone } from '../keyspaces/spread.ts';
+import type { KeyspaceEvents } from '../messaging/keyspace-events.ts';
+import type { TrackingTable } from '../messaging/tracking/tracking-table.ts';
 import type { Subscriptions } from '../messaging/subscriptions.ts';
 import type { WaitingClients } from '../messaging/waiting-clients.ts';
 import type { MemberVersions } from '../peers/member-versions.ts';
@@ -110,6 +112,8 @@ export interface NodeServices {
   readonly denials: DenialLog;
   readonly reports: MemberReports;
   readonly subscriptions: Subscriptions;
+  readonly events: KeyspaceEvents;
+  readonly tracking: TrackingTable;
   /** The clients of this node that are blocked. */
   readonly waitingClients: WaitingClients;
   /** The checkpoints that backups are reading. */

@@ -18,7 +18,7 @@ const FIRST_GENERATIONS = { spread: 0, 'single-slot': 2 ** 30, consistent: 2 ** 
  * On disk and on the wire: the slot of each single-slot database. In the first ring of two, three or five nodes,
  * consecutive databases have different first owners until every node has one.
  */
-const SLOT_OF_DATABASE: readonly number[] = [
+export const SLOT_OF_DATABASE: readonly number[] = [
   0, 200, 1120, 7104, 8479, 5760, 4672, 13494, 4214, 13216, 11050, 12219, 3612, 15068, 6688, 14224,
 ];
 

@@ -257,6 +257,8 @@ export function buildParts(node: NodeContext, host: Host, engine: Engine, state:
     facilities: {
       ...{ config, runtime, clusterId: identity.clusterId.toString('hex'), directoryNumber: votes.directory },
       commands: commandsAtLeader(host.services),
+      events: () => host.services().events,
+      invalidations: () => host.services().tracking.invalidations,
       ring: () => placement.ring,
       nowMs: () => clock.wallMs(),
       keepAlive: () => running.transport?.keepAlive(TICK_MS),

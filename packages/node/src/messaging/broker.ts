@@ -1,5 +1,5 @@
 /**
- * Passes notices between nodes, for pub/sub and for blocked clients. Each node announces to all others the topics that
+ * Passes notices between nodes, for pub/sub, tracking and blocked clients. Each node announces to all others the topics that
  * interest it, each with a number, and a notice goes only to interested nodes. Nothing is stored.
  *
  *   announce(topic, value) ─► every connected node ─► its table of interests

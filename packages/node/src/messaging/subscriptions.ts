@@ -1,6 +1,6 @@
 /** The subscribers of this node. For each channel and pattern, the broker tells all nodes how many there are. */
 import { Buffer } from 'node:buffer';
-import type { RespValue } from '@kvd/redis';
+import { Glob, type RespValue } from '@kvd/redis';
 import type { Broker, Interested } from './broker.ts';
 
 /** The kinds of topic. On the wire. */
@@ -10,6 +10,8 @@ export const SHARD_CHANNEL = 's';
 export type SubscriptionKind = typeof CHANNEL | typeof PATTERN | typeof SHARD_CHANNEL;
 
 const KINDS: readonly SubscriptionKind[] = [CHANNEL, PATTERN, SHARD_CHANNEL];
+/** The compiled patterns. Each lives as long as its pattern has a subscriber. */
+const GLOBS = new WeakMap<Interested, Glob>();
 
 export interface Publishing {
   /** The nodes that the message goes to are added to it. */
@@ -58,12 +60,24 @@ export class Subscriptions {
 
   constructor(broker: Broker) {
     this.#broker = broker;
-    for (const kind of KINDS) broker.handle(kind, { received: (topic, args) => this.#deliver(topic, args) });
+    for (const kind of KINDS) broker.handle(kind, { received: (topic, args) => this.deliver(topic, args) });
   }
 
   /** The topics of this kind in the whole cluster, each with its number of subscribers by node. */
   topics(kind: SubscriptionKind): ReadonlyMap<string, Interested> {
     return this.#broker.topics(kind);
+  }
+
+  /** The topics with a subscriber that a message to the channel goes to. */
+  topicsOf(channel: Buffer): readonly string[] {
+    const own = CHANNEL + channel.toString('latin1');
+    const topics = this.topics(CHANNEL).has(own) ? [own] : [];
+    for (const [topic, interested] of this.topics(PATTERN)) {
+      const glob = GLOBS.get(interested) ?? new Glob(Buffer.from(topic.slice(1), 'latin1'));
+      GLOBS.set(interested, glob);
+      if (glob.matches(channel)) topics.push(topic);
+    }
+    return topics;
   }
 
   /** What each node has announced for a topic of any kind. */
@@ -121,7 +135,8 @@ export class Subscriptions {
     this.#broker.announce(topic, subscribers.size);
   }
 
-  #deliver(topic: string, args: readonly Uint8Array[]): void {
+  /** Gives the channel and the message to the subscribers of this node. */
+  deliver(topic: string, args: readonly Uint8Array[]): void {
     const subscribers = this.#subscribers.get(topic);
     if (subscribers === undefined) return;
     const head = topic.startsWith(PATTERN)

@@ -82,6 +82,8 @@ export const KEEP_ALIVE_RECORDS = 128;
 /** The replica sets `state`, `context` and `result`. */
 export type LocalWrite = CoordinateRequest &
   Pick<BatchedWrite, 'state' | 'context' | 'result'> & {
+    /** Whether the key had a value before an operation on it. */
+    keyExisted?: boolean;
     readonly origin?: { isAbandoned?(operation: CoordinateRequest['operation']): boolean } | undefined;
     /** The coordinator may have its own reason not to run a write that has waited here. */
     readonly coordinator?:

@@ -164,6 +164,7 @@ export class ReplicaWrites {
       write.state = ran.state;
       write.context = ran.context;
       write.result = ran.result;
+      write.keyExisted = ran.keyExisted === true;
       run.uncommitted.push(write);
     } else if ('refused' in ran) this.#refuse(write, listener, ran.refused, ran.detail);
     else if ('unfinished' in ran) {

@@ -20,6 +20,7 @@ import {
   encodeResults,
   encodeSeen,
   type HybridTime,
+  isLive,
   itemsOf,
   type SequenceResult,
   type Stamp,
@@ -69,7 +70,12 @@ const VALUES_IN_MEMORY = 5;
 export type Ran =
   | { readonly isToRunAgain: true }
   | { readonly unfinished: UnfinishedCommands; readonly context: Buffer }
-  | { readonly state: Buffer | undefined; readonly context: Buffer; readonly result: OperationResult }
+  | {
+      readonly state: Buffer | undefined;
+      readonly context: Buffer;
+      readonly result: OperationResult;
+      readonly keyExisted?: boolean;
+    }
   | Refusal;
 
 interface Refusal {
@@ -167,17 +173,18 @@ export class WriteRunner {
     const now = record ?? found;
     const context =
       now === undefined ? VersionVector.EMPTY.encode() : encodeSeen(seenByWriter(request.operation, base, now));
+    const keyExisted = base !== undefined && isLive(base, this.#deps.clock.wallMs());
     if (isHolder && base !== undefined && record !== undefined && this.#endsCounters(request.address, base, record)) {
       // It is already decided whether the write may be run again.
       const { sending: _, ...once } = request;
       const { records } = this.#transactionOf(once, batch);
       records.replace(records.key(request.address), record);
-      return { state: this.#putChanges(batch, request, records.changes()), context, result };
+      return { state: this.#putChanges(batch, request, records.changes()), context, result, keyExisted };
     }
     const state = record === undefined ? newlySeen(request, held, found) : encodeRecord(record);
     if (state !== undefined && isHolder) this.#storeAsOwner(batch, request, held, state, { before: mine, state: now });
     else if (state !== undefined) this.#storeAsFallback(batch, request, state);
-    return { state, context, result };
+    return { state, context, result, keyExisted };
   }
 
   /** A collection whose last element has expired no longer exists: string operations find no key there. */

@@ -103,6 +103,7 @@ export class Write extends Request<WriteOutcome> implements BatchedWrite, Coordi
   state: Uint8Array | undefined = undefined;
   context: Uint8Array = NO_BYTES;
   result: OperationResult = MADE;
+  keyExisted = false;
   isOvertaken = false;
   isFenced = false;
   /** Set if the write has skipped its pre-read: its batch, for a later check with another owner. */

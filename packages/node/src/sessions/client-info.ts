@@ -9,13 +9,16 @@ export function clientInfo(services: NodeServices, session: Session): string {
   const { clock } = services.runtime;
   const { host, port } = services.config;
   const seconds = (sinceMs: number): number => Math.floor((clock.monotonicMs() - sinceMs) / 1000);
-  const { queued, noEvict, noTouch, subscriber, blocked } = session;
+  const { queued, noEvict, noTouch, subscriber, blocked, tracker } = session;
   const isMonitor = session.clients.monitors.has(session);
   const flags = [
     isMonitor && 'O',
     subscriber?.isSubscribed && 'P',
     queued && 'x',
     blocked && 'b',
+    tracker && 't',
+    tracker?.isRedirectBroken && 'R',
+    tracker?.options.mode === 'bcast' && 'B',
     noEvict && 'e',
     noTouch && 'T',
   ]
@@ -36,7 +39,7 @@ export function clientInfo(services: NodeServices, session: Session): string {
     `qbuf=0 qbuf-free=0 argv-mem=0 multi-mem=${queued?.bytes ?? 0}`,
     'rbs=0 rbp=0 obl=0 oll=0 omem=0 tot-mem=0 events=r',
     `cmd=${session.lastCommand}`,
-    `user=${session.userName} redir=-1`,
+    `user=${session.userName} redir=${tracker?.options.redirect ?? -1}`,
     `resp=${session.protocol}`,
     `lib-name=${session.libraryName}`,
     `lib-ver=${session.libraryVersion}`,

@@ -3,6 +3,7 @@ import type { Consistency, Keyspace } from '@kvd/replication';
 import type { RespProtocol, RespValue } from '@kvd/redis';
 import type { CausalSession } from './causal-session.ts';
 import type { Subscriber } from '../messaging/subscriptions.ts';
+import type { Tracker } from '../messaging/tracking/tracker.ts';
 import type { NodeServices } from '../driver/services.ts';
 import type { ConsistencyOverrides } from '../keyspaces/consistency.ts';
 import { ConnectionWrites } from './connection-writes.ts';
@@ -84,6 +85,9 @@ export class Session {
   mayWait: () => boolean = () => true;
   /** Set by the first subscription. */
   subscriber: Subscriber | undefined;
+  /** Set by CLIENT TRACKING ON, as is `stopTracking`. */
+  tracker: Tracker | undefined;
+  stopTracking: () => void = () => {};
   /** No command is taken after this one; its reply is sent, then the connection ends. */
   closing = false;
   /**
@@ -143,6 +147,7 @@ export class Session {
     this.user = undefined;
     this.clients.monitors.delete(this);
     this.subscriber?.removeAll();
+    this.stopTracking();
     this.protocol = 2;
     this.replies = 'on';
     this.name = '';

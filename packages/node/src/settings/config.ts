@@ -5,6 +5,7 @@
 import type { EngineOptions } from '@kvd/lsm';
 import { type Consistency, checkConsistency, DATABASES, type MemberAddress } from '@kvd/replication';
 import { isDatacenterName, isZoneName, parseInitialMembers, parseReplicas, type Ring, RingError } from '@kvd/ring';
+import { EVENT_FLAGS, readEventFlags } from './event-flags.ts';
 import { NodeError } from '../errors.ts';
 import { isLoopback } from '../runtime/address.ts';
 import { MAX_MEMORY_BYTES, MAX_MEMORY_BYTES_LEAST } from './memory-shares.ts';
@@ -113,6 +114,17 @@ export interface NodeConfig {
    * @default 'one-slot'
    */
   readonly transactions?: 'one-slot' | 'per-slot';
+  /**
+   * What INFO tells tools that choose their mode by it. `auto`: a cluster in database 0, and a standalone server in the
+   * others. `standalone`: a standalone server in all.
+   * @default 'auto'
+   */
+  readonly clientMode?: 'auto' | 'standalone';
+  /**
+   * The keyspace notifications to publish, as in Redis. The same at all members. CONFIG SET overrides it.
+   * @default ''
+   */
+  readonly notifyKeyspaceEvents?: string;
   /**
    * The single-slot databases of a new cluster, such as `1,2` or `1-15`. The same at all initial members. Read at the
    * first start only.
@@ -263,6 +275,8 @@ export const DEFAULTS = Object.freeze({
   adminHost: '127.0.0.1',
   flush: 'yes' as const,
   transactions: 'one-slot' as const,
+  clientMode: 'auto' as const,
+  notifyKeyspaceEvents: '',
   singleSlotDatabases: '',
   consistentDatabases: '',
   maxValueBytes: 8 * 1024 * 1024,
@@ -378,6 +392,9 @@ function check(config: Required<NodeConfig>): void {
   checkOneOf('log-format', config.logFormat, ['text', 'json']);
   if (config.flush !== 'yes' && config.flush !== 'no') bad('flush', String(config.flush), 'yes or no');
   checkOneOf('transactions', config.transactions, ['one-slot', 'per-slot']);
+  checkOneOf('client-mode', config.clientMode, ['auto', 'standalone']);
+  if (readEventFlags(config.notifyKeyspaceEvents) === undefined)
+    bad('notify-keyspace-events', config.notifyKeyspaceEvents, `some of the characters ${EVENT_FLAGS}`);
   const consistent = databasesOf(config.consistentDatabases, 'consistent-databases');
   if (databasesOf(config.singleSlotDatabases).some((database) => consistent.includes(database)))
     bad('consistent-databases', config.consistentDatabases, 'other numbers than in --single-slot-databases');

@@ -7,10 +7,21 @@ export interface LiveSettings {
   slowLogLengthMax: number;
   /** Commands that take longer, in milliseconds, are latency events; 0: none. */
   latencyThresholdMs: number;
+  /** A client that is idle for longer is disconnected; 0: none is. */
+  idleSeconds: number;
+  /** The most keys that are tracked for client-side caching; 0: only memory limits them. */
+  trackedKeysMax: number;
 }
 
 export function liveSettings(): LiveSettings {
-  return { keysMax: 100_000, slowLogSlowerThanUs: 10_000, slowLogLengthMax: 128, latencyThresholdMs: 0 };
+  return {
+    keysMax: 100_000,
+    slowLogSlowerThanUs: 10_000,
+    slowLogLengthMax: 128,
+    latencyThresholdMs: 0,
+    idleSeconds: 0,
+    trackedKeysMax: 1_000_000,
+  };
 }
 
 /** Maps each CONFIG name to its setting and bounds. */
@@ -22,4 +33,6 @@ export const LIVE_SETTINGS: ReadonlyMap<
   ['slowlog-log-slower-than', { field: 'slowLogSlowerThanUs', least: -1, most: Number.MAX_SAFE_INTEGER }],
   ['slowlog-max-len', { field: 'slowLogLengthMax', least: 0, most: 10_000 }],
   ['latency-monitor-threshold', { field: 'latencyThresholdMs', least: 0, most: Number.MAX_SAFE_INTEGER }],
+  ['timeout', { field: 'idleSeconds', least: 0, most: 2 ** 31 - 1 }],
+  ['tracking-table-max-keys', { field: 'trackedKeysMax', least: 0, most: Number.MAX_SAFE_INTEGER }],
 ]);

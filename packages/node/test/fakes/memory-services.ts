@@ -29,6 +29,8 @@ import {
 } from '@kvd/replication';
 import { parseInitialMembers, Ring, slotOf } from '@kvd/ring';
 import { Broker } from '../../src/messaging/broker.ts';
+import { KeyspaceEvents } from '../../src/messaging/keyspace-events.ts';
+import { TrackingTable } from '../../src/messaging/tracking/tracking-table.ts';
 import { Subscriptions } from '../../src/messaging/subscriptions.ts';
 import { HotKeys } from '../../src/stats/hot-keys.ts';
 import { Applicants } from '../../src/membership/applicants.ts';
@@ -148,8 +150,11 @@ export class MemoryServices implements NodeServices {
       ...options.runtime,
     };
     this.budget = of?.first.budget ?? new TurnBudget(this.runtime);
-    this.subscriptions =
-      of?.first.subscriptions ?? new Subscriptions(new Broker({ self: 'n1', timers: this.time, flushSoon: () => {} }));
+    const broker = new Broker({ self: 'n1', timers: this.time, flushSoon: () => {} });
+    this.subscriptions = of?.first.subscriptions ?? new Subscriptions(broker);
+    this.events = of?.first.events ?? new KeyspaceEvents(broker, this.subscriptions, '');
+    this.tracking =
+      of?.first.tracking ?? new TrackingTable({ broker, timers: this.time, bytesMax: 1e6, view: () => '' });
     this.lua = of?.first.lua ?? interpreterFor(this.config);
     this.access = of?.first.access ?? new Access(this.config, this.runtime);
     this.#ring = Ring.initial(parseInitialMembers(this.config.initialMembers), { replicas: 2 });

@@ -4,7 +4,10 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { Queue, Worker } from 'bullmq';
 
 const { REDIS_URL, LEDGER, JOB_INTERVAL_MS } = process.env;
-const connection = { url: REDIS_URL };
+const urls = REDIS_URL.split(';').map((url) => new URL(url));
+const sentinels = urls.map(({ hostname, port }) => ({ host: hostname, port: Number(port) }));
+const db = Number(urls[0].pathname.slice(1));
+const connection = urls[0].protocol === 'sentinel:' ? { sentinels, name: `db${db}`, db } : { url: REDIS_URL };
 const AT_ONCE = 16;
 
 /** A job counts as submitted only when the call has succeeded. Its id makes a second call harmless. */

@@ -6,7 +6,9 @@ import time
 from celery import Celery, chord, signals
 
 app = Celery('celery_jobs', broker=os.environ['REDIS_URL'], backend=os.environ['REDIS_URL'])
-app.conf.broker_transport_options = {'visibility_timeout': 10}
+sentinel = {'master_name': 'db' + os.environ['REDIS_URL'].split('/')[-1]}
+app.conf.broker_transport_options = {'visibility_timeout': 10, **sentinel}
+app.conf.result_backend_transport_options = sentinel
 app.conf.task_acks_late = True
 
 

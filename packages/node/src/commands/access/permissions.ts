@@ -34,6 +34,10 @@ export class Permissions {
     this.#selectors = [user.root, ...user.selectors].map((selector) => new CompiledSelector(selector));
   }
 
+  mayRead(database: number, key: Buffer): boolean {
+    return this.#selectors.some((selector) => selector.mayRead(database, key));
+  }
+
   /** Undefined if the user may run it, or if it cannot be run at all. A prefix such as KVD.WITH gives no rights. */
   denialOf(args: readonly Buffer[], database: number): Denial | undefined {
     for (const [command, own] of commandChain(args)) {
@@ -88,6 +92,10 @@ class CompiledSelector {
     if (denial !== undefined) return denial;
     const mayReadAll = (): boolean => this.#keys.some(({ pattern, access }) => pattern === '*' && access !== 'W');
     return readsKeysByPattern(name, args) && !mayReadAll() ? { reason: 'key', object: '*' } : undefined;
+  }
+
+  mayRead(database: number, key: Buffer): boolean {
+    return this.#databases?.includes(database) !== false && this.#mayAccess(key, ['access']);
   }
 
   #allows(command: FoundSpec, args: readonly Buffer[]): boolean {

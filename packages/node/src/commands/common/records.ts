@@ -1,7 +1,16 @@
 /** Makes the requests of commands: chooses their consistency, reads and writes keys, and checks sizes. */
-import type { Consistency, DottedRecord, ReadOutcome, WriteOperation, WriteOutcome } from '@kvd/replication';
-import { decodeRecordContext, decodeTrustedRecord, VersionVector } from '@kvd/replication';
+import type {
+  Consistency,
+  DottedRecord,
+  PutOperation,
+  ReadOutcome,
+  WriteOperation,
+  WriteOutcome,
+} from '@kvd/replication';
+import { decodeRecordContext, decodeSeen, decodeTrustedRecord, VersionVector } from '@kvd/replication';
 import { errorOf, failure, type RespValue, valueTooLarge } from '@kvd/redis';
+import { textOf } from '../../messaging/broker.ts';
+import type { Tracker } from '../../messaging/tracking/tracker.ts';
 import type { RequestOptions } from '../../requests/request.ts';
 import { KEY_BYTES_MAX } from '../../settings/config.ts';
 import { noteRead, type WatchedKey, watchName } from '../../sessions/queued.ts';
@@ -68,19 +77,35 @@ export function sendRead(
   else causal.read(call, key, consistency, done, options);
 }
 
-/** Starts a write, or read-only commands. `done` should call `settleWrite` for a write. */
+/** Starts a write, or read-only commands. `onOutcome` should call `settleWrite` for a write. */
 export function sendWrite(
   call: Call,
   key: Buffer,
   operation: WriteOperation,
   consistency: Consistency,
-  done: (outcome: WriteOutcome) => void,
+  onOutcome: (outcome: WriteOutcome) => void,
   options?: RequestOptions,
 ): void {
-  const { causal, isClientGone } = call.session;
+  const { causal, isClientGone, tracker } = call.session;
+  const done =
+    tracker?.options.noLoop && operation.type === 'put' ? notingOwn(tracker, key, operation, onOutcome) : onOutcome;
   if (isClientGone && !(operation.type === 'commands' && operation.isReadOnly)) done(CLIENT_GONE);
   else if (causal === undefined) (call.via ?? call.services).write(key, operation, consistency, done, options);
   else causal.write(call, key, operation, consistency, done, options);
+}
+
+/** NOLOOP skips only a value that replaces all others. Any other write may build on changes that the client has not seen. */
+function notingOwn(
+  tracker: Tracker,
+  key: Buffer,
+  { supersedes }: PutOperation,
+  done: (outcome: WriteOutcome) => void,
+): (outcome: WriteOutcome) => void {
+  return (outcome) => {
+    if (outcome.status === 'ok' && outcome.result.applied && supersedes === 'held')
+      tracker.noteOwn(textOf(decodeSeen(outcome.context).vector.encode()), textOf(key));
+    done(outcome);
+  };
 }
 
 /** Notes the write for WAIT. Returns the error reply if the write has not succeeded. */

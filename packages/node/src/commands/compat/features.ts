@@ -7,6 +7,8 @@ import { resolve } from '../command-table.ts';
 
 export const FEATURES = {
   scripts: { name: 'scripts', version: 4 },
+  tracking: { name: 'client-side caching', version: 5 },
+  notifications: { name: 'keyspace notifications', version: 5 },
   streams: { name: 'streams', version: 4 },
   lastEntry: { name: 'XREAD with the ID +', version: 5 },
   singleSlot: { name: 'single-slot databases', version: 4 },

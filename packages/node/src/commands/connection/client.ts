@@ -1,16 +1,13 @@
 /** CLIENT: names and configures the connection, and lists and pauses the other clients. */
 import {
   failure,
-  fieldMap,
   nameOf,
   NO_ARRAY,
   NOT_AN_INTEGER,
-  notAvailable,
   OK,
   optionName,
   readDecimal,
   Refused,
-  setOf,
   SYNTAX,
   timeoutOf,
   verbatim,
@@ -23,6 +20,7 @@ import type { Call, CommandSpec, Handler } from '../command-spec.ts';
 import { SYNTAX_ERROR } from '../common/reply-errors.ts';
 import { container, family } from '../spec-builders.ts';
 import { checkedName } from './connection.ts';
+import { TRACKING_SUBCOMMANDS } from './tracking.ts';
 
 function setName(call: Call): void {
   call.session.name = checkedName('Client names', call.args[2] as Buffer);
@@ -118,29 +116,6 @@ function unpause(call: Call): void {
   call.reply(OK);
 }
 
-const NO_TRACKING = notAvailable(
-  'CLIENT TRACKING ON',
-  'nodes send no invalidation messages; cache values with a TTL instead',
-);
-const NOT_TRACKING = failure(
-  'ERR CLIENT CACHING can be called only when the client is in tracking mode with OPTIN or OPTOUT mode enabled',
-);
-const TRACKING_INFO = fieldMap({ flags: setOf(['off']), redirect: -1, prefixes: [] });
-const SWITCHES = new Set(['bcast', 'optin', 'optout', 'noloop']);
-const WITH_VALUE = new Set(['redirect', 'prefix']);
-
-/** A node never notifies clients of changes. So OFF changes nothing, and ON, with options that Redis knows, is refused. */
-function tracking(call: Call): void {
-  const words = call.args.slice(2).map((word) => word.toString('latin1', 0, 16).toLowerCase());
-  for (let i = 1; i < words.length; i++) {
-    const word = words[i] as string;
-    if (WITH_VALUE.has(word) && i + 1 < words.length) i++;
-    else if (!SWITCHES.has(word)) return call.reply(SYNTAX_ERROR);
-  }
-  if (words[0] === 'off') return call.reply(OK);
-  call.reply(words[0] === 'on' ? NO_TRACKING : SYNTAX_ERROR);
-}
-
 const anyone = family({ group: 'connection', flags: ['noscript', 'loading', 'stale'] });
 const admin = family({ group: 'connection', flags: ['admin', 'noscript', 'loading', 'stale'] });
 
@@ -154,10 +129,7 @@ export const CLIENT_COMMAND: CommandSpec = container('client', [
   admin('kill', -3, kill),
   anyone('reply', 3, reply),
   admin('unblock', -3, unblock),
-  anyone('tracking', -3, tracking),
-  anyone('caching', 3, (call) => call.reply(NOT_TRACKING)),
-  anyone('getredir', 2, (call) => call.reply(-1)),
-  anyone('trackinginfo', 2, (call) => call.reply(TRACKING_INFO)),
+  ...TRACKING_SUBCOMMANDS,
   admin('pause', -3, pause),
   admin('unpause', 2, unpause),
   admin('no-evict', 3, toggle('noEvict')),

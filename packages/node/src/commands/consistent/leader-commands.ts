@@ -1,5 +1,5 @@
 /** The leader's side: runs the commands and scripts of one transaction, and encodes their replies. */
-import type { Command, DataCommand, RespProtocol, RespValue } from '@kvd/redis';
+import type { Command, DataCommand, RespProtocol, RespValue, Run } from '@kvd/redis';
 import { bytesIn, encodeReply, failure, RespWriter, TooMuch, weightOf } from '@kvd/redis';
 import type { Execution, LeaderCommands } from '../../consistent/context.ts';
 import type { PagedStore } from '../../consistent/store/paged-store.ts';
@@ -9,6 +9,7 @@ import { isNothing } from '../common/encoded-replies.ts';
 import { replyOfError } from '../common/reply-errors.ts';
 import { resolve } from '../dispatch.ts';
 import { internalSpec, unwrapped } from '../execution/internal-commands.ts';
+import { hasEvents, runWithEvents } from '../notifications/command-events.ts';
 import { deferPublish, isPublish, publish } from '../pubsub/publish.ts';
 import { runScript, type Surroundings, WORK_BYTES_PER_STEP } from '../scripts/script-run.ts';
 import { decodeShipped, isShipped } from '../scripts/shipping.ts';
@@ -70,7 +71,7 @@ class LeaderTransaction implements Surroundings {
       return internal === undefined ? refusal : this.#store.execute(internal as DataCommand, args);
     }
     if (isPublish(spec)) return deferPublish(args, this);
-    if (attempt !== undefined) return this.#store.execute({ run: spec.runAgain } as DataCommand, args);
+    if (attempt !== undefined) return this.#run(spec, { run: spec.runAgain } as DataCommand, args);
     return this.#execute(spec, args, isReadOnly(spec) ? this.protocol : undefined);
   }
 
@@ -87,13 +88,20 @@ class LeaderTransaction implements Surroundings {
     this.#execution.messages.push(args);
   }
 
-  #execute({ paged, flags, name }: CommandSpec, args: Command, protocol: RespProtocol | undefined): RespValue {
+  #execute(spec: CommandSpec, args: Command, protocol: RespProtocol | undefined): RespValue {
+    const { paged, flags, name } = spec;
     if (this.#execution.isDiskFull && flags.includes('denyoom')) throw new TooMuch(DISK_FULL);
     if (name === 'flushdb') {
       const { runtime, database } = this.services;
       runtime.log('warn', 'flush', { command: 'FLUSHDB', database, keys: this.#store.keyCount });
     }
-    return paged === undefined ? NOT_ON_KEYS : this.#store.execute(paged, args, protocol);
+    return paged === undefined ? NOT_ON_KEYS : this.#run(spec, paged, args, protocol);
+  }
+
+  #run(spec: CommandSpec, command: DataCommand, args: Command, protocol?: RespProtocol): RespValue {
+    if (!hasEvents(this, spec)) return this.#store.execute(command, args, protocol);
+    const execute = (run: Run): RespValue => this.#store.execute({ run } as DataCommand, args);
+    return runWithEvents(this, args, { run: command.run, execute });
   }
 
   #runScript(command: Command): RespValue {

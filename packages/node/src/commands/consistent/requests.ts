@@ -35,7 +35,14 @@ export function toLeader(call: Call, request: Request, done: (outcome: Outcome) 
   const problem = optionProblem(call);
   if (problem !== undefined || group === undefined) return void done(errorOf(problem ?? STOPPING) as string);
   const { timeoutMs } = services.config.consistency as Consistency;
-  return group.forwarder.request(request, overrides?.timeoutMs ?? session.overrides.timeoutMs ?? timeoutMs, done);
+  const pending = group.forwarder.request(
+    request,
+    overrides?.timeoutMs ?? session.overrides.timeoutMs ?? timeoutMs,
+    done,
+  );
+  if (session.tracker?.options.noLoop && request.kind !== 'read')
+    session.tracker.noteOwn(group.forwarder.nameOf(pending));
+  return pending;
 }
 
 export function encoded(bytes: Buffer): RespValue {

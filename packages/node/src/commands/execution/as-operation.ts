@@ -36,7 +36,8 @@ export function operationOf(
   return requestToken === undefined ? operation : ({ ...operation, requestToken } as SingleOperation);
 }
 
-function checkedOperation(
+/** Throws Refused. */
+export function checkedOperation(
   command: KeyOperation,
   args: readonly Buffer[],
   clock: Pick<Store, 'livesFromMs'>,

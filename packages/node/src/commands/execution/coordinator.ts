@@ -11,7 +11,8 @@ import type { OpenRead, OpenReads } from '../../replica/transactions/open-reads.
 import type { UnfinishedCommands } from '../../replica/replica-contract.ts';
 import { changedSince } from '../../replica/transactions/transaction-limits.ts';
 import type { ReplicatedStore } from '../../replica/store/replicated-store.ts';
-import { keysOf } from '../command-spec.ts';
+import { type CommandSpec, keysOf } from '../command-spec.ts';
+import { type Execution, hasEvents, type Publisher, runWithEvents } from '../notifications/command-events.ts';
 import { isNothing } from '../common/encoded-replies.ts';
 import { resolve } from '../dispatch.ts';
 import { removeSome } from './large-removals.ts';
@@ -35,17 +36,16 @@ export function commandsAtCoordinator(
       transaction.budget.keep(2 * bytesIn(args));
       published.push(resultOfMessage(args));
     };
-    const replyToScript = operation.commands.some(isShipped)
-      ? scriptsOn(transaction, services(), protocol, publishLater)
-      : undefined;
+    const publisher = { services: services().inDatabase(transaction.database), publishLater };
+    const replyToScript = operation.commands.some(isShipped) ? scriptsOn(transaction, protocol, publisher) : undefined;
     for (const command of operation.commands) {
       const args = argumentsOf(command);
       if (spells(args[0] as Buffer, NEXT_PIECE)) return nextPiece(openReads, args);
       if (spells(args[0] as Buffer, PIPELINED)) break;
       let reply: ReturnType<Run>;
       if (replyToScript !== undefined && isShipped(args)) reply = replyToScript(args);
-      else if (isPublishCommand(args)) reply = deferPublish(args, { services: services(), publishLater });
-      else reply = replyTo(transaction, args);
+      else if (isPublishCommand(args)) reply = deferPublish(args, publisher);
+      else reply = replyTo(transaction, args, publisher);
       if (reply instanceof LongRead) {
         transaction.budget.lift();
         return inPieces(reply, protocol, (open) => `${services().config.id} ${openReads.put(open)}`);
@@ -66,16 +66,15 @@ export function commandsAtCoordinator(
 /** Returns the function that runs a script of the request. Throws Refused. */
 function scriptsOn(
   transaction: ReplicatedStore,
-  node: NodeServices,
   protocol: RespProtocol,
-  publishLater: Surroundings['publishLater'],
+  publisher: Publisher,
 ): (command: readonly Buffer[]) => RespValue {
   // Other commands find out from their keys whether they have run before. A script may use other keys each time.
   if (transaction.records.isRepeated) throw new Refused('another node may have run the script', true);
   transaction.records.hasScripts = true;
-  const services = node.inDatabase(transaction.database);
-  const runOnKeys: Surroundings['runOnKeys'] = ({ run }, args) =>
-    runCommand(transaction, () => (run as Run<ReplicatedStore>)(transaction, args)) as RespValue;
+  const { services, publishLater } = publisher;
+  const runOnKeys: Surroundings['runOnKeys'] = (spec, args) =>
+    runSpec(transaction, publisher, { spec, args, run: spec.run as Run<ReplicatedStore> }) as RespValue;
   const surroundings = { services, protocol, nowMs: transaction.nowMs, runOnKeys, publishLater };
   let countedSteps = services.lua.stepsTaken;
   return (command) => {
@@ -111,17 +110,33 @@ function argumentsOf(command: readonly Uint8Array[]): readonly Buffer[] {
   return command.every(Buffer.isBuffer) ? (command as readonly Buffer[]) : command.map((each) => Buffer.from(each));
 }
 
-function replyTo(transaction: ReplicatedStore, command: readonly Buffer[]): ReturnType<Run> {
+function replyTo(transaction: ReplicatedStore, command: readonly Buffer[], publisher: Publisher): ReturnType<Run> {
   const { args, progress, attempt } = unwrapped(command);
   const spec = internalSpec(args) ?? resolve(args).spec;
   if (spec?.run === undefined) return resolve(args).refusal ?? failure('ERR kvd: the command does not run on keys');
   const { removal } = spec;
   const run = (attempt?.isFirst === false && spec.runAgain) || spec.run;
-  return runCommand(transaction, () =>
-    progress !== undefined && removal !== undefined
-      ? removeSome(transaction, removal, args, progress)
-      : run(transaction, args),
-  );
+  if (progress === undefined || removal === undefined) return runSpec(transaction, publisher, { spec, args, run });
+  return runSpec(transaction, publisher, {
+    ...{ spec, args, run: () => removeSome(transaction, removal, args, progress) },
+    clientReply: (reply) => Number((reply as readonly RespValue[])[0]),
+  });
+}
+
+interface Runnable extends Pick<Execution<ReplicatedStore>, 'clientReply'> {
+  readonly spec: CommandSpec;
+  readonly args: readonly Buffer[];
+  readonly run: Run<ReplicatedStore>;
+}
+
+function runSpec(
+  transaction: ReplicatedStore,
+  publisher: Publisher,
+  { spec, args, run, clientReply }: Runnable,
+): ReturnType<Run> {
+  const execute = (each: Run<ReplicatedStore>): RespValue =>
+    runCommand(transaction, () => each(transaction, args)) as RespValue;
+  return hasEvents(publisher, spec) ? runWithEvents(publisher, args, { run, execute, clientReply }) : execute(run);
 }
 
 /** An error of the command becomes its reply. One that ends the whole request is thrown. */

@@ -1,15 +1,11 @@
 /** PUBLISH and SPUBLISH: finds the topics that a channel's message goes to. */
-import { Buffer } from 'node:buffer';
-import { Glob, refuse, Refused, type RespValue, spells, valueTooLarge } from '@kvd/redis';
-import type { Interested } from '../../messaging/broker.ts';
-import { CHANNEL, PATTERN, type Publishing, SHARD_CHANNEL } from '../../messaging/subscriptions.ts';
+import { refuse, Refused, type RespValue, spells, valueTooLarge } from '@kvd/redis';
+import { type Publishing, SHARD_CHANNEL } from '../../messaging/subscriptions.ts';
 import type { NodeServices } from '../../driver/services.ts';
 import { KEY_BYTES_MAX } from '../../settings/config.ts';
 import type { Call, CommandSpec } from '../command-spec.ts';
 import { replyOfError } from '../common/reply-errors.ts';
 
-/** The compiled patterns. Each lives as long as its pattern has a subscriber. */
-const GLOBS = new WeakMap<Interested, Glob>();
 /** For each client, the nodes that may not have received its latest messages yet. */
 const UNCONFIRMED = new WeakMap<Call['session'], Set<string>>();
 
@@ -74,11 +70,5 @@ export function deferPublish(
 function topicsOf({ subscriptions }: NodeServices, args: readonly Buffer[]): readonly string[] {
   const [command, channel] = args as readonly [Buffer, Buffer];
   if (spells(command, 'spublish')) return [SHARD_CHANNEL + channel.toString('latin1')];
-  const topics = [CHANNEL + channel.toString('latin1')];
-  for (const [topic, interested] of subscriptions.topics(PATTERN)) {
-    const glob = GLOBS.get(interested) ?? new Glob(Buffer.from(topic.slice(1), 'latin1'));
-    GLOBS.set(interested, glob);
-    if (glob.matches(channel)) topics.push(topic);
-  }
-  return topics;
+  return subscriptions.topicsOf(channel);
 }

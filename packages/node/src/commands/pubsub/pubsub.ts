@@ -7,6 +7,7 @@ import type { NodeServices } from '../../driver/services.ts';
 import type { Session } from '../../sessions/session.ts';
 import { currentPermissions } from '../access/permissions.ts';
 import type { Call, CommandSpec, Handler } from '../command-spec.ts';
+import { watchMasters } from '../sentinel/switch-events.ts';
 import { container, family } from '../spec-builders.ts';
 import { channelName, checkedPublish, publishAtEntry } from './publish.ts';
 
@@ -42,6 +43,7 @@ function subscribe(kind: SubscriptionKind): Handler {
       if (mayReceive(services, session, topic)) session.push(message);
     }));
     confirm(call, kind, names, (name) => subscriber.add(kind, name));
+    watchMasters(services, names);
   };
 }
 

@@ -1,6 +1,6 @@
 /**
- * Publishes the messages of transactions and scripts at their coordinator, in the order in which the writes of the slot
- * have run. The outcomes of writes come in any order, so each waits in its slot's queue.
+ * Publishes keyspace events and the messages of transactions at their coordinator, in the order in which the writes of
+ * the slot have run. The outcomes of writes come in any order, so each waits in its slot's queue.
  *
  *   the write runs ─► queue ─► it and all earlier ones have an outcome ─► publish if ok ─► delivered ─► reply
  *
@@ -8,13 +8,14 @@
  * coordinator takes over publishes under the same IDs, so subscribers get each message once.
  */
 import type { SequenceResult, WriteOutcome } from '@kvd/replication';
-import { encodeResults, sequenceResults, slotOfAddress } from '@kvd/replication';
+import { decodeAddress, encodeResults, sequenceResults, slotOfAddress } from '@kvd/replication';
 import { type Command, encodeReply } from '@kvd/redis';
 import { DELIVER_MS } from '../../messaging/broker.ts';
 import { hasScripts } from '../../requests/internal-operations.ts';
 import type { Write, WriteMessages } from '../../requests/request.ts';
 import type { NodeServices } from '../../driver/services.ts';
 import { bulkStrings, bytesOfReply } from '../common/encoded-replies.ts';
+import { operationEvents } from '../notifications/operation-events.ts';
 import { isPublishCommand, publish } from './publish.ts';
 
 /** A PUBLISH follows the replies of its request as a result that is not `applied`. So a receipt includes it. */
@@ -33,7 +34,10 @@ export function splitResults(results: readonly SequenceResult[]): {
   return { replies: results.slice(0, end), messages };
 }
 
-interface Queued extends ReturnType<typeof splitResults> {
+interface Queued {
+  readonly messages: readonly Command[];
+  /** Set if the write's result also holds the messages. */
+  readonly replies?: readonly SequenceResult[];
   /** Set once the write has its outcome. */
   release?: () => void;
 }
@@ -48,13 +52,28 @@ export class TransactionMessages implements WriteMessages {
   }
 
   ran(write: Write): void {
-    const { operation, result, address } = write;
-    if (operation.type !== 'commands' || result.value === undefined) return;
-    if (!hasScripts(operation) && !operation.commands.some(isPublishCommand)) return;
-    const queued = splitResults(sequenceResults(result));
-    if (queued.messages.length === 0) return;
-    const slot = slotOfAddress(address);
+    const queued = this.#messagesOf(write);
+    if (queued === undefined || queued.messages.length === 0) return;
+    const slot = slotOfAddress(write.address);
     this.#queues.set(slot, (this.#queues.get(slot) ?? new Map()).set(write, queued));
+  }
+
+  #messagesOf({ operation, result, address, keyExisted }: Write): Queued | undefined {
+    const services = this.#services();
+    const { events } = services;
+    if (operation.type === 'commands') {
+      const mayPublish =
+        (events.isOn && !operation.isReadOnly) || hasScripts(operation) || operation.commands.some(isPublishCommand);
+      return mayPublish && result.value !== undefined ? splitResults(sequenceResults(result)) : undefined;
+    }
+    if (!events.isOn || operation.type === 'merge') return undefined;
+    const { key, keyspace } = decodeAddress(address);
+    const context = { key, existed: keyExisted, nowMs: services.nowMs() };
+    const made =
+      operation.type === 'sequence'
+        ? operationEvents(operation.operations, sequenceResults(result), context)
+        : operationEvents([operation], [result], context);
+    return { messages: made.flatMap((event) => events.messagesOf(keyspace, event)) };
   }
 
   has(write: Write): boolean {
@@ -66,7 +85,7 @@ export class TransactionMessages implements WriteMessages {
     const queue = this.#queues.get(slot) as Map<Write, Queued>;
     const queued = queue.get(write) as Queued;
     if (outcome.status === 'ok') {
-      const result = { ...outcome.result, value: encodeResults(queued.replies) };
+      const result = queued.replies ? { ...outcome.result, value: encodeResults(queued.replies) } : outcome.result;
       const done = this.#inTime(write, () => reply({ ...outcome, result }));
       queued.release = () => this.#publish(write, queued.messages, done);
     } else {

@@ -1,7 +1,7 @@
 /**
  * CONFIG. Redis clients and tools read a few settings, and get kvd's values under the Redis names. kvd's own settings
  * have their own names. A change by CONFIG SET lasts until the node ends, and applies only to this node (all of its
- * processes).
+ * processes). The exception is `notify-keyspace-events`, which applies to the cluster.
  */
 import { Buffer } from 'node:buffer';
 import { DATABASES } from '@kvd/replication';
@@ -23,6 +23,8 @@ import {
 import { PASSWORD_CHARACTERS_MAX } from '../../settings/config.ts';
 import type { ClientRegistry } from '../../sessions/client-registry.ts';
 import { ENCODING_THRESHOLDS, type EncodingThreshold, readSize } from '../../settings/encoding-thresholds.ts';
+import { EVENT_FLAGS, readEventFlags, shortEventFlags } from '../../settings/event-flags.ts';
+import { FEATURES, requireFeature } from '../compat/features.ts';
 import { LIVE_SETTINGS } from '../../settings/live-settings.ts';
 import type { NodeServices } from '../../driver/services.ts';
 import type { Call, CommandSpec } from '../command-spec.ts';
@@ -33,6 +35,7 @@ import { container, family } from '../spec-builders.ts';
 const NOT_WHILE_RUNNING =
   'settings are flags of kvd start, KVD_* variables or the config file, and are read when it starts';
 
+const EVENTS = 'notify-keyspace-events';
 const PATTERN = /[*?[]/;
 const NAME_CHARACTERS_SHOWN = 128;
 const NOT_AN_INTEGER = "argument couldn't be parsed into an integer";
@@ -56,9 +59,8 @@ function settings(services: NodeServices, clients: ClientRegistry): ReadonlyMap<
     ['maxmemory', '0'],
     ['maxmemory-policy', 'noeviction'],
     ['maxclients', String(clients.most)],
-    ['timeout', '0'],
     ['proto-max-bulk-len', String(BULK_BYTES_MAX)],
-    ['notify-keyspace-events', ''],
+    [EVENTS, shortEventFlags(services.events.flags)],
     ['requirepass', access.password],
     ['protected-mode', config.unsafeNoAuth ? 'no' : 'yes'],
     ['cluster-enabled', 'no'],
@@ -73,6 +75,7 @@ function settings(services: NodeServices, clients: ClientRegistry): ReadonlyMap<
     ['kvd-datacenter', services.ring().member(config.id)?.datacenter ?? ''],
     ['kvd-zone', services.ring().member(config.id)?.zone ?? ''],
     ['kvd-peer-port', String(config.peerPort)],
+    ['kvd-client-mode', config.clientMode],
     ['kvd-flush', config.flush],
     ['kvd-transactions', config.transactions],
     ['kvd-max-value-bytes', String(config.maxValueBytes)],
@@ -126,11 +129,12 @@ function set(call: Call): void {
   }
   for (const change of changes) change();
   const names = args.filter((_, i) => i >= 2 && i % 2 === 0).map(String);
-  const { runtime } = call.services;
+  const { runtime, subscriptions } = call.services;
   runtime.log('info', 'settings-changed', { client: session.described, names: names.join(' ') });
-  if (runtime.sharedSettings === undefined) return call.reply(OK);
+  const done = (): void => (named.has(EVENTS) ? subscriptions.whenKnown(() => call.reply(OK)) : call.reply(OK));
+  if (runtime.sharedSettings === undefined) return done();
   const changed = names.map((name, i) => [name.toLowerCase(), (args[3 + 2 * i] as Buffer).toString('utf8')] as const);
-  runtime.sharedSettings.tell(Object.fromEntries(changed), () => call.reply(OK));
+  runtime.sharedSettings.tell(Object.fromEntries(changed.filter(([name]) => name !== EVENTS)), done);
 }
 
 /** Applies settings that were changed in another process of this node. */
@@ -157,6 +161,7 @@ interface Place {
 function changeOf(place: Place, word: string, value: Buffer): Change {
   const name = word.toLowerCase();
   if (name === 'requirepass') return passwordChange(place, value);
+  if (name === EVENTS) return eventsChange(place, value);
   const threshold = ENCODING_THRESHOLDS.get(name);
   if (threshold !== undefined) return thresholdChange(place, name, threshold, value);
   const { settings: live } = place.clients;
@@ -168,7 +173,15 @@ function changeOf(place: Place, word: string, value: Buffer): Change {
   if (number < least || number > most) refuse(outOfRange(name, setting));
   return () => {
     live[field] = number;
+    place.services.tracking.evict(live.trackedKeysMax);
   };
+}
+
+function eventsChange({ services }: Place, value: Buffer): Change {
+  const flags = readEventFlags(value.toString('latin1'));
+  if (flags === undefined) refuse(badValue(EVENTS, `Invalid event class character. Use '${EVENT_FLAGS}'.`));
+  if (flags !== '') requireFeature(services, FEATURES.notifications);
+  return () => services.events.set(flags, services.mark());
 }
 
 function thresholdChange({ clients }: Place, name: string, threshold: EncodingThreshold, value: Buffer): Change {
@@ -222,7 +235,7 @@ const admin = family({ flags: ['admin', 'noscript', 'loading', 'stale'], group: 
 
 export const CONFIG_COMMAND: CommandSpec = container('config', [
   admin('get', -3, get),
-  admin('set', -4, set),
+  admin('set', -4, set, { alone: true }),
   admin('resetstat', 2, resetStat),
   admin('rewrite', 2, (call) => call.reply(NO_REWRITE)),
 ]);

@@ -37,7 +37,7 @@ const SECTIONS: ReadonlyMap<string, Section> = new Map([
   ['commandstats', { title: 'Commandstats', fields: commandStats, isExtra: true }],
   ['errorstats', { title: 'Errorstats', fields: errorStats }],
   ['latencystats', { title: 'Latencystats', fields: latencyStats, isExtra: true }],
-  ['cluster', { title: 'Cluster', fields: () => [['cluster_enabled', 1]] }],
+  ['cluster', { title: 'Cluster', fields: cluster }],
   ['keyspace', { title: 'Keyspace', fields: keyspace }],
   ['kvd', { title: 'kvd', fields: kvd }],
 ]);
@@ -79,6 +79,11 @@ function server({ services }: Call, stats: NodeStats): Fields {
   ];
 }
 
+/** Tools that find a cluster here reconnect as cluster clients, which can use only database 0. */
+function cluster({ services }: Call): Fields {
+  return [['cluster_enabled', Number(services.database === 0 && services.config.clientMode === 'auto')]];
+}
+
 function clients({ session, services }: Call): Fields {
   return [
     ['connected_clients', session.clients.size],
@@ -88,6 +93,7 @@ function clients({ session, services }: Call): Fields {
       'blocked_clients',
       services.waitingClients.size + services.consistent.blockedClients + session.clients.pause.heldCount,
     ],
+    ['tracking_clients', services.tracking.counts.clients],
     ['kvd_admission_limit', session.clients.admission.limit],
     ['kvd_admission_waiting_clients', session.clients.admission.waiting],
   ];
@@ -143,6 +149,7 @@ function persistence({ services }: Call): Fields {
 function statistics({ session, services }: Call, stats: NodeStats): Fields {
   const { c: channels, p: patterns, s: shardChannels } = services.subscriptions.topicsHere;
   const { clients } = session;
+  const tracked = services.tracking.counts;
   return [
     ['total_connections_received', clients.connectionsReceived],
     ['total_commands_processed', clients.commandsProcessed],
@@ -159,6 +166,9 @@ function statistics({ session, services }: Call, stats: NodeStats): Fields {
     ['keyspace_misses', clients.keyMisses],
     ['pubsub_channels', channels],
     ['pubsub_patterns', patterns],
+    ['tracking_total_keys', tracked.keys],
+    ['tracking_total_items', tracked.items],
+    ['tracking_total_prefixes', tracked.prefixes],
     ['pubsubshard_channels', shardChannels],
     ['total_error_replies', clients.errorReplies],
     ['acl_access_denied_auth', clients.denials.byReason.get('auth') ?? 0],

@@ -1,6 +1,6 @@
 /**
  * Runs the leader's transactions on its cache, one at a time. It owns the database's time, and passes the changed keys
- * on to watches and blocked clients.
+ * on to watches, blocked clients and tracking clients.
  */
 import { Buffer } from 'node:buffer';
 import type { Engine } from '@kvd/lsm';
@@ -32,6 +32,8 @@ export class Executor {
   readonly cache: RecordCache;
   readonly waiters = new Waiters();
   readonly longReplies: LongReplies;
+  /** The keyspace notifications of the expiries in the open batch. */
+  readonly expiryMessages: Command[] = [];
   /** The voters' disk space for new data. */
   spareBytes = Infinity;
   readonly #context: GroupContext;
@@ -86,7 +88,7 @@ export class Executor {
       const store = this.#begin();
       store.takesPieces = takesPieces;
       const replies = this.#context.commands.run(store, execution);
-      if (this.#commit(store) && task.kind !== 'read') task.hasEffects = true;
+      if (this.#commit(store, task) && task.kind !== 'read') task.hasEffects = true;
       if (store.unfinished !== undefined) return this.longReplies.begin(store, protocol, replies[0] as Buffer);
       if (messages.length > 0) [task.messages, task.hasEffects] = [[...task.messages, ...messages], true];
       return { status: 'ok', replies };
@@ -140,7 +142,9 @@ export class Executor {
 
   #begin(): PagedStore {
     const store = new PagedStore(this.cache, this.#options);
-    if (this.#watched.size > 0 || !this.waiters.isEmpty) store.keys.changed = new Set();
+    const isTracked = this.#context.invalidations().isWanted;
+    if (this.#watched.size > 0 || !this.waiters.isEmpty || isTracked) store.keys.changed = new Set();
+    if (isTracked || this.#context.events().isOn) store.keys.expiries = [];
     return store;
   }
 
@@ -152,10 +156,11 @@ export class Executor {
   }
 
   /** Adds the changes to the open batch, and returns whether there are any. A store that never gets here has no effect. */
-  #commit(store: PagedStore): boolean {
+  #commit(store: PagedStore, task?: Task): boolean {
     if (store.keys.changes.changes.size === 0) return false;
     this.cache.add(store.keys.changes);
     this.#signal(store);
+    this.#notify(store, task);
     return true;
   }
 
@@ -168,6 +173,19 @@ export class Executor {
     if (!keys.isCleared) return;
     this.#watched.deleteWhere((_, { exists }) => exists);
     this.waiters.wakeAll();
+  }
+
+  /** Invalidations need not wait for the commit, because the reads that follow them do. */
+  #notify({ keys: { expiries, changed, isCleared } }: PagedStore, task: Task | undefined): void {
+    if (expiries === undefined) return;
+    const { database } = this.#context;
+    for (const event of expiries) this.expiryMessages.push(...this.#context.events().messagesOf(database, event));
+    const invalidations = this.#context.invalidations();
+    if (!invalidations.isWanted) return;
+    if (isCleared) return invalidations.invalidateAll();
+    // An expiry is not the client's own change.
+    const tag = expiries.length === 0 ? (task?.name ?? '') : '';
+    for (const address of changed ?? []) invalidations.add({ database, key: splitAddress(address)[1], tag });
   }
 
   #aborted(error: unknown): Result {

@@ -11,7 +11,7 @@ import { type Engine, KEY_BYTES_MAX } from '@kvd/lsm';
 import type { Command } from '@kvd/redis';
 import { fields } from '@kvd/replication/internal';
 import { Fifo } from '../../runtime/fifo.ts';
-import type { GroupContext } from '../context.ts';
+import { type GroupContext, randomId } from '../context.ts';
 import { generationPrefix, HEADER_ADDRESS, keyAddress } from '../pages/addresses.ts';
 import { binaryOf, bufferOf } from '../pages/binary.ts';
 import type { Header } from '../pages/records.ts';
@@ -47,6 +47,7 @@ export interface Consensus {
 
 interface Batch {
   readonly tasks: Task[];
+  expiryMessages: readonly Command[];
   replyBytes: number;
   /** The turns of the event loop for which it has waited for more requests. */
   turns: number;
@@ -55,7 +56,7 @@ interface Batch {
   readId: number;
 }
 
-const newBatch = (): Batch => ({ tasks: [], replyBytes: 0, turns: 0, index: 0, readId: 0 });
+const newBatch = (): Batch => ({ tasks: [], expiryMessages: [], replyBytes: 0, turns: 0, index: 0, readId: 0 });
 
 export class Leader {
   readonly executor: Executor;
@@ -148,6 +149,8 @@ export class Leader {
       if (batch.index > commitIndex || batch.readId > readId) break;
       this.#sealed.shift();
       this.#heldBytes -= batch.replyBytes;
+      if (batch.expiryMessages.length > 0)
+        this.#context.commands.publish(batch.expiryMessages, String(randomId(this.#context.runtime)), () => {});
       for (const task of batch.tasks) this.#finish(task);
       this.#context.soon();
     }
@@ -274,6 +277,7 @@ export class Leader {
       const stamp = fields.encode(STAMP, { nowMs, epoch: this.#consensus.epoch });
       const effects = cache.seal([[STAMP_ADDRESS, stamp], ...this.#sessions.changesFor(batch.tasks)]);
       batch.index = this.#consensus.propose(effects as Buffer);
+      batch.expiryMessages = this.executor.expiryMessages.splice(0);
     } else if (batch.tasks.length > 0) {
       batch.readId = ++this.#lastReadId;
       this.#consensus.read(batch.readId);
@@ -284,10 +288,10 @@ export class Leader {
 
   /** The answer waits for the task's messages, because the client's next message may leave from another node. */
   #finish(task: Task): void {
-    const { session, id, messages } = task;
+    const { messages } = task;
     if (messages.length > 0) {
       task.messages = [];
-      return this.#context.commands.publish(messages, `${session.id} ${id}`, () => {
+      return this.#context.commands.publish(messages, task.name, () => {
         this.#finish(task);
         this.#context.soon();
       });

@@ -54,6 +54,11 @@ export class Task {
     this.id = id;
     this.kind = kind;
   }
+
+  /** Unique in the cluster. */
+  get name(): string {
+    return `${this.session.id} ${this.id}`;
+  }
 }
 
 export class Session {

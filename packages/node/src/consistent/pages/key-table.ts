@@ -4,6 +4,7 @@
  */
 import type { ValueType } from '@kvd/redis';
 import { NodeError } from '../../errors.ts';
+import type { KeyEvent } from '../../messaging/keyspace-events.ts';
 import { addressIn, generationPrefix, HEADER_ADDRESS, keyAddress, splitAddress } from './addresses.ts';
 import { type Binary, binaryOfNumber, NUMBER_BYTES, numberAt } from './binary.ts';
 import type { Changes } from './changes.ts';
@@ -20,6 +21,8 @@ export class KeyTable {
   readonly changes: Changes;
   /** If set, it collects the addresses of the keys that finished commands have changed. */
   changed: Set<Binary> | undefined = undefined;
+  /** If set, it collects the events of expired keys and fields. */
+  expiries: KeyEvent[] | undefined = undefined;
   isCleared = false;
   #generation: Binary;
   /** The keys that the current command has changed, by address, as they were before it. */
@@ -126,6 +129,7 @@ export class KeyTable {
   /** Runs one command. If it throws, its changes are undone. */
   run<Result>(command: () => Result): Result {
     const generation = this.#generation;
+    const expiries = this.expiries?.length ?? 0;
     this.changes.beginCommand();
     try {
       const result = command();
@@ -133,6 +137,7 @@ export class KeyTable {
       return result;
     } catch (error) {
       this.#generation = generation;
+      this.expiries?.splice(expiries);
       this.changes.undoCommand();
       throw error;
     } finally {

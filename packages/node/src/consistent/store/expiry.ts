@@ -1,7 +1,9 @@
 /** Expiry is a change like any other: a command removes what it finds expired, and a sweep removes the rest. */
 import { Refused } from '@kvd/redis';
 import { KEY_BYTES_MAX } from '../../settings/config.ts';
-import type { Binary } from '../pages/binary.ts';
+import type { KeyEvent } from '../../messaging/keyspace-events.ts';
+import { splitAddress } from '../pages/addresses.ts';
+import { type Binary, bufferOf } from '../pages/binary.ts';
 import { isEmptied } from '../pages/key-table.ts';
 import { PagedHash } from './hash.ts';
 import type { Scope } from './scope.ts';
@@ -35,5 +37,11 @@ function removeExpired(scope: Scope, address: Binary, most: number): number {
   const isKeyExpired = (keys.get(address)?.deadlineMs ?? Infinity) <= nowMs;
   const count = isKeyExpired ? 1 : new PagedHash(scope, address, 'hash').removeExpired(most);
   if (isKeyExpired || isEmptied(keys.get(address))) keys.replace(address, undefined);
+  keys.expiries?.push(...eventsOf(bufferOf(splitAddress(address)[1]), isKeyExpired, keys.get(address) === undefined));
   return count;
+}
+
+function eventsOf(key: Buffer, isKeyExpired: boolean, isGone: boolean): readonly KeyEvent[] {
+  if (isKeyExpired) return [{ flag: 'x', name: 'expired', key }];
+  return [{ flag: 'h', name: 'hexpired', key }, ...(isGone ? [{ flag: 'g', name: 'del', key }] : [])];
 }

@@ -56,7 +56,11 @@ export interface RecordKeeperDependencies extends DatabaseEngine {
 
 export class RecordKeeper {
   /** Called with the address of each record that is put into a batch. */
-  onPut: (address: Uint8Array) => void = () => {};
+  onPut: (address: Uint8Array, state?: Uint8Array) => void = () => {};
+  /** Called when values of a record expire, or it is dropped. */
+  onRemove: (address: Uint8Array) => void = () => {};
+  /** Called with a record that has a TTL when a write or expiry replaces it. */
+  onReplaceExpiring: (address: Uint8Array, record: DottedRecord) => void = () => {};
   /** Called by `forget`. */
   onForget: (slot: number) => void = () => {};
   /** The storage key up to which records are counted, itself included; undefined: all are. */
@@ -85,7 +89,7 @@ export class RecordKeeper {
     const key = storageKey(address, FAMILY.records);
     databases.use(databaseOfAddress(address), batch);
     batch.put(key, state);
-    this.onPut(address);
+    this.onPut(address, state);
     const isPlain = this.#new.read(state) && (before === undefined || this.#old.read(before));
     if (isPlain && this.isCounted(key)) return this.#movePlain(batch, address, before && this.#old, known);
     const old = before === undefined ? undefined : hashedRecord(seed, address, before, known.before);
@@ -146,6 +150,7 @@ export class RecordKeeper {
     const old = hashedRecord(this.stores.seed, address, held);
     this.move(batch, address, this.isCounted(key) ? this.#heldShare(address, old) : uncounted(old), NO_SHARE);
     batch.delete(key);
+    this.onRemove(address);
   }
 
   /** How much of the data is counted: 1 is all. */
@@ -216,6 +221,7 @@ export class RecordKeeper {
   /** Replaces the share of a record in all sums and indexes. */
   move(batch: WriteBatch, address: Uint8Array, before: Share | undefined, after: Share): void {
     const { sums, expiry, over, summaries } = this.stores;
+    if (before?.expiring && before.record !== undefined) this.onReplaceExpiring(address, before.record);
     // An element counts only in its collection, not as a key.
     const ofElement = isElement(address);
     if (ofElement) summaries.elementChanged(batch, address, before, after);

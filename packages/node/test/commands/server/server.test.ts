@@ -254,16 +254,12 @@ describe('small answers', () => {
     expect(wire('MEMORY MALLOC-STATS')).toBe('$45 Stats not supported for the current allocator');
   });
 
-  test.each([
-    'SHUTDOWN',
-    'DEBUG SLEEP 1',
-    'CLIENT TRACKING on',
-    'CLIENT TRACKING on REDIRECT 7 PREFIX a BCAST NOLOOP',
-    'ACL LOAD',
-    'FCALL f 0',
-  ])('%s is refused, with a reason and a way', (words) => {
-    expect(wire(words)).toMatch(/^-ERR kvd: [A-Z ]+ is not available: ./);
-  });
+  test.each(['SHUTDOWN', 'DEBUG SLEEP 1', 'SENTINEL FAILOVER db0', 'ACL LOAD', 'FCALL f 0'])(
+    '%s is refused, with a reason and a way',
+    (words) => {
+      expect(wire(words)).toMatch(/^-ERR kvd: [A-Z ]+ is not available: ./);
+    },
+  );
 });
 
 describe('CLIENT', () => {

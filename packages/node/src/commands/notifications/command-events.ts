@@ -1,0 +1,93 @@
+/** Runs a command of a transaction, and publishes its keyspace events with the transaction's other messages. */
+import type { Command, KeyArguments, KeyOperation, Read, RespValue, Run, Store } from '@kvd/redis';
+import { errorOf, Refused, TooMuch } from '@kvd/redis';
+import { textOf } from '../../messaging/broker.ts';
+import type { KeyEvent } from '../../messaging/keyspace-events.ts';
+import { type CommandSpec, keysOf } from '../command-spec.ts';
+import { resolve } from '../command-table.ts';
+import { checkedOperation } from '../execution/as-operation.ts';
+import type { Surroundings } from '../scripts/script-run.ts';
+import { EVENT_RULES, type Observed, type Rule } from './event-rules.ts';
+import { operationEvents } from './operation-events.ts';
+
+export type Publisher = Pick<Surroundings, 'services' | 'publishLater'>;
+
+export function hasEvents({ services }: Publisher, { flags }: CommandSpec): boolean {
+  return services.events.isOn && flags.includes('write');
+}
+
+export interface Execution<On> {
+  /** What the command does, unless it is one operation on its key. */
+  readonly run: Run<On> | undefined;
+  /** Runs the function as one command of the store, and turns its error into a reply. */
+  readonly execute: (run: Run<On>) => RespValue;
+  /** The reply that a client would get, if `run` returns something else. */
+  readonly clientReply?: ((reply: RespValue) => RespValue) | undefined;
+}
+
+export function runWithEvents<On extends Store>(publisher: Publisher, args: Command, how: Execution<On>): RespValue {
+  const { spec, name } = resolve(args) as { readonly spec: CommandSpec; readonly name: string };
+  const rule = EVENT_RULES.get(name);
+  let finish: ReturnType<Rule> = () => [];
+  const reply = how.execute((store) => {
+    const command = { store, spec, args, keys: keysOf(spec, args) };
+    if (spec.operation !== undefined) {
+      const [result, events] = runOperation(spec.operation, command);
+      finish = () => events;
+      return result;
+    }
+    if (rule !== undefined && command.keys.length > 0) finish = observe(rule, command);
+    return (how.run as Run<On>)(store, args);
+  });
+  if (errorOf(reply) !== undefined) return reply;
+  const { events, database } = publisher.services;
+  for (const event of finish(how.clientReply?.(reply) ?? reply))
+    for (const message of events.messagesOf(database, event)) publisher.publishLater(message);
+  return reply;
+}
+
+function runOperation(
+  command: KeyOperation,
+  { store, spec, args }: Observed,
+): readonly [RespValue, readonly KeyEvent[]] {
+  const operation = checkedOperation(command, args, store, store.valueBytesMax);
+  const key = args[1] as Buffer;
+  const context = { key, existed: store.typeOf(key) !== undefined, nowMs: store.nowMs };
+  const result = command.write(store.write, args as KeyArguments, store);
+  if (operation === undefined || result === undefined) return [(spec.read as Read)(store, args), []];
+  return [command.reply(result, args), operationEvents([operation], [result], context)];
+}
+
+function observe(rule: Rule, command: Observed): ReturnType<Rule> {
+  const existing = (): Map<string, Buffer> =>
+    new Map(command.keys.filter((key) => command.store.typeOf(key)).map((key) => [textOf(key), key]));
+  try {
+    const [before, finish] = [existing(), rule(command)];
+    return (reply) => withNewAndDel(finish(reply), before, existing());
+  } catch (error) {
+    // The command reports a wrong type itself, after the errors in its arguments.
+    if (error instanceof Refused && !(error instanceof TooMuch) && !error.isUnclear) return () => [];
+    throw error;
+  }
+}
+
+function withNewAndDel(
+  own: readonly KeyEvent[],
+  before: Map<string, Buffer>,
+  after: ReadonlyMap<string, Buffer>,
+): readonly KeyEvent[] {
+  const events: KeyEvent[] = [];
+  const lastOf = new Map(own.map((event) => [textOf(event.key), event]));
+  for (const event of own) {
+    const { key } = event;
+    const name = textOf(key);
+    if (!before.has(name)) events.push({ flag: 'n', name: 'new', key });
+    before.set(name, key as Buffer);
+    events.push(event);
+    if (!after.has(name) && lastOf.get(name) === event && event.name !== 'rename_from')
+      events.push({ flag: 'g', name: 'del', key });
+  }
+  for (const [name, key] of before)
+    if (!after.has(name) && !lastOf.has(name)) events.push({ flag: 'g', name: 'del', key });
+  return events;
+}

@@ -1,0 +1,89 @@
+/** Keyspace notifications and Sentinel events on whole nodes. Keys begin with u: see key-names.ts. */
+import { describe, expect, test } from 'vitest';
+import { commandTable } from '../../../../packages/node/src/commands/dispatch.ts';
+import { EVENT_RULES } from '../../../../packages/node/src/commands/notifications/event-rules.ts';
+import { textOf } from '../../workloads/kind.ts';
+import { DatabaseScenario } from '../consistent/database-scenario.ts';
+
+async function start(database = 0) {
+  const scenario = await DatabaseScenario.start({ nodes: 4, mode: 'sloppy', datacenters: undefined });
+  await scenario.wait(5000);
+  const open = async (machine, ...lines) => {
+    const socket = scenario.open(machine);
+    socket.session.database = database;
+    socket.send(...lines.map((line) => line.split(' ')));
+    await scenario.until(() => socket.received.length >= lines.length);
+    return socket;
+  };
+  const say = async (machine, ...lines) => textOf((await open(machine, ...lines)).received.at(-1));
+  /** Returns a function that takes the messages so far. */
+  const listen = async (machine, line) => {
+    const { received } = await open(machine, line);
+    return () => received.splice(1).map((each) => textOf(each.at(-1)));
+  };
+  return { scenario, machines: scenario.cluster.machines, say, listen };
+}
+
+test('every command that writes has its events', () => {
+  const all = commandTable().specs.flatMap(
+    (spec) => spec.subcommands?.map((each) => ({ ...each, name: `${spec.name}|${each.name}` })) ?? spec,
+  );
+  const silent = all.filter(
+    ({ flags, run, operation, name }) => flags.includes('write') && run && !operation && !EVENT_RULES.has(name),
+  );
+  expect(silent.map(({ name }) => name)).toEqual(['xack']);
+});
+
+describe.each([
+  ['spread', 0],
+  ['consistent', 1],
+])('in a %s database', (_, database) => {
+  test('each change through any node is published once', async () => {
+    const { scenario, machines, say, listen } = await start(database);
+    const heard = await listen(machines[3], `SUBSCRIBE __keyspace@${database}__:ua`);
+    await say(machines[1], 'SET ua 1', 'DEL ua');
+    await say(machines[0], 'CONFIG SET notify-keyspace-events KA');
+    for (const machine of machines) {
+      await say(machine, 'INCR ua', 'INCR ua', 'SETNX ua 1', 'DEL ua');
+      await say(machine, 'MULTI', 'RPUSH ua x', 'LPOP ua', 'EXEC');
+      await say(machine, "EVAL redis.call('hset',KEYS[1],'f',1,'g',1) 1 ua", 'HPEXPIRE ua 300 FIELDS 1 f');
+      await scenario.wait(3000);
+      await say(machine, 'SET ua 1 PX 300');
+      await scenario.wait(3000);
+      expect(heard().join(' ')).toBe('incrby incrby del rpush lpop del hset hexpire hexpired set expire expired');
+    }
+  });
+
+  test('keys expire once while a node is down, and it learns the setting when it returns', async () => {
+    const { scenario, machines, say, listen } = await start(database);
+    const keys = [...'abcdefghijkl'].map((letter) => `u${letter}`);
+    const [lost, other] = scenario.voters;
+    const heard = await listen(other, `SUBSCRIBE __keyevent@${database}__:expired`);
+    await say(machines[1], 'CONFIG SET notify-keyspace-events Ex', ...keys.map((key) => `SET ${key} 1 EX 10`));
+    scenario.kill(lost);
+    await scenario.wait(15_000);
+    await scenario.boot();
+    await scenario.wait(15_000);
+    expect(heard().sort()).toEqual(keys);
+    expect(await say(lost, 'CONFIG GET notify-keyspace-events')).toBe('notify-keyspace-events,xE');
+  });
+});
+
+test('SENTINEL leads to the leader, reports its successor once, and names nobody on a node that is cut off', async () => {
+  const { scenario, machines, say, listen } = await start();
+  const hostOf = async (machine, name) =>
+    (await say(machine, `SENTINEL GET-MASTER-ADDR-BY-NAME ${name}`)).split(',')[0];
+  const [leader, follower] = scenario.voters;
+  for (const machine of machines) expect(await hostOf(machine, 'db1')).toBe(leader.host);
+  const [switches, all] = [await listen(follower, 'SUBSCRIBE +switch-master'), await listen(follower, 'PSUBSCRIBE *')];
+  scenario.isolate(leader);
+  await scenario.wait(30_000);
+  const [next] = scenario.voters;
+  expect(switches().filter((line) => line.startsWith('db1 '))).toEqual([
+    expect.stringMatching(`^db1 ${leader.host} \\d+ ${next.host} \\d+$`),
+  ]);
+  expect(all()).toEqual([]);
+  expect(await say(follower, 'SENTINEL MASTERS')).not.toContain(`ip,${leader.host},`);
+  for (const name of ['db0', 'db1']) expect(await hostOf(leader, name)).toBe(textOf(null));
+  expect(await say(follower, 'SENTINEL MASTER mymaster')).toContain('named db0 to db15');
+});
