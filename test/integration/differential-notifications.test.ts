@@ -33,8 +33,8 @@ async function observe(server) {
   return async (commands) => {
     await client.pipeline(commands);
     await subscriber.ping();
-    // Keys of different slots are written side by side.
-    return /^(mset|del|unlink)$/i.test(commands[0][0]) ? events.splice(0).sort() : events.splice(0);
+    // Keys of different slots are written side by side, and a repeated key only once.
+    return /^(mset|del|unlink)$/i.test(commands[0][0]) ? [...new Set(events.splice(0))].sort() : events.splice(0);
   };
 }
 

@@ -9,8 +9,6 @@ const MEMORY_LIMIT = missing('`maxmemory`, eviction and access times.');
 const DATABASES = missing('Moving keys between databases: `MOVE`, `SWAPDB`, `COPY` with `DB`.');
 const DEBUG = missing('`DEBUG`, `PFDEBUG`, and encoding settings.');
 const FILES = missing('RDB and AOF files: `SAVE`, `BGSAVE`, `BGREWRITEAOF`.');
-const NOTIFICATIONS = missing('Keyspace notifications.');
-const TRACKING = missing('`CLIENT TRACKING`.');
 const MIGRATE = missing('`MIGRATE`.');
 const SETTINGS = missing('Settings that kvd lacks, or reads only at startup.');
 const FIGURES = missing('`INFO` fields that kvd does not measure.');
@@ -45,6 +43,7 @@ export const UNITS: readonly string[] = [
   'unit/scripting',
   'unit/pubsub',
   'unit/pubsubshard',
+  'unit/tracking',
   'unit/sort',
   'unit/expire',
   'unit/scan',
@@ -72,24 +71,8 @@ export const EXPECTED: readonly Difference[] = [
   ...STREAM_DIFFERENCES,
   {
     unit: 'unit/pubsub',
-    reason: NOTIFICATIONS,
-    tests: [
-      'Keyspace notifications: we receive keyspace notifications',
-      'Keyspace notifications: we receive keyevent notifications',
-      'Keyspace notifications: we can receive both kind of events',
-      'Keyspace notifications: we are able to mask events',
-      'Keyspace notifications: general events test',
-      'Keyspace notifications: list events test',
-      'Keyspace notifications: set events test',
-      'Keyspace notifications: zset events test',
-      'Keyspace notifications: hash events test',
-      'Keyspace notifications: stream events test',
-      'Keyspace notifications: expired events (triggered expire)',
-      'Keyspace notifications: expired events (background expire)',
-      'Keyspace notifications: evicted events',
-      'Keyspace notifications: test CONFIG GET/SET of event flags',
-      'Keyspace notifications: new key test',
-    ],
+    reason: MEMORY_LIMIT,
+ tests: ['Keyspace notifications: evicted events'],
   },
   {
     unit: 'unit/type/list',
@@ -281,7 +264,6 @@ export const EXPECTED: readonly Difference[] = [
       'Perform a final SAVE to leave a clean DB on disk',
     ],
   },
-  { unit: 'unit/other', reason: TRACKING, tests: ['RESET clears client state'] },
   { unit: 'unit/introspection', reason: MIGRATE, tests: ['MONITOR supports redacting command arguments'] },
   { unit: 'unit/dump', reason: MIGRATE, tests: ['MIGRATE cached connections are released after some time'] },
   { unit: 'unit/slowlog', reason: MIGRATE, tests: ['SLOWLOG - Some commands can redact sensitive fields'] },

@@ -6,7 +6,7 @@ import { RandomStream } from '../../world/random.ts';
 import { DatabaseScenario } from '../consistent/database-scenario.ts';
 
 const SEEDS = Number(process.env['TRACKING_SEEDS'] ?? sized({ full: 30, short: 3 }));
-const SETTINGS = { nodes: 4, mode: 'sloppy', datacenters: undefined } as const;
+const SETTINGS = { nodes: 4, mode: 'sloppy', datacenters: undefined, antiEntropyIntervalMs: 5000 } as const;
 const KEYS = ['ua', 'ub', 'uc', 'ud', 'ue', 'uf'];
 const READS = KEYS.flatMap((key) => [`GET ${key}`, `HGET ${key}h f`]);
 
@@ -70,6 +70,8 @@ describe.each([
     const scenario = await DatabaseScenario.start(SETTINGS);
     await scenario.wait(5000);
     const client = new CachingClient(scenario, scenario.machine(0), database, options);
+    await scenario.wait(1000);
+    client.invalidations.length = 0;
     /** The invalidations that the action causes in a full cache. */
     const causedBy = async (action) => {
       client.readMissing();
@@ -174,9 +176,8 @@ describe.each([
         network.mendAll();
         for (const { process } of cluster.machines) process?.heal();
         await scenario.boot();
-        await pass(20, 2000);
-        await scenario.heal();
-        await pass(5, 2000);
+        await pass(40, 2000);
+ await scenario.settle();
         for (const line of READS) {
           const stored = await say(scenario, scenario.machine(0), database, line);
           for (const { cache, isOpen, options } of clients)

@@ -10,6 +10,9 @@ import type { Surroundings } from '../scripts/script-run.ts';
 import { EVENT_RULES, type Observed, type Rule } from './event-rules.ts';
 import { operationEvents } from './operation-events.ts';
 
+/** As in Redis, the key of these events is new even if it replaces one. */
+const CREATING: readonly string[] = ['rename_to', 'copy_to', 'restore'];
+
 export type Publisher = Pick<Surroundings, 'services' | 'publishLater'>;
 
 export function hasEvents({ services }: Publisher, { flags }: CommandSpec): boolean {
@@ -76,12 +79,13 @@ function withNewAndDel(
   before: Map<string, Buffer>,
   after: ReadonlyMap<string, Buffer>,
 ): readonly KeyEvent[] {
-  const events: KeyEvent[] = [];
+  const created = own.find(({ name }) => CREATING.includes(name));
+  const events: KeyEvent[] = created === undefined ? [] : [{ flag: 'n', name: 'new', key: created.key }];
   const lastOf = new Map(own.map((event) => [textOf(event.key), event]));
   for (const event of own) {
     const { key } = event;
     const name = textOf(key);
-    if (!before.has(name)) events.push({ flag: 'n', name: 'new', key });
+    if (!before.has(name) && event !== created) events.push({ flag: 'n', name: 'new', key });
     before.set(name, key as Buffer);
     events.push(event);
     if (!after.has(name) && lastOf.get(name) === event && event.name !== 'rename_from')

@@ -92,7 +92,8 @@ function consumerEvent(name: string, groupAt: number): Rule {
     const [group, consumer] = args.slice(groupAt) as readonly Buffer[] as readonly [Buffer, Buffer];
     const exists = (key: Buffer): boolean =>
       store.collection(key, 'stream').group(group)?.hasConsumer(consumer) === true;
-    return keys.map((key) =>
+    const distinct = new Map(keys.map((key) => [key.toString('latin1'), key]));
+    return Array.from(distinct.values(), (key) =>
       event(
         't',
         name,

@@ -44,7 +44,7 @@ export class Invalidations {
       received: (_, args) => (args.length === 0 ? listener.invalidateAll() : listener.changed(changesIn(args))),
       announced: (_, node, value) => {
         if (value === 0 || node === broker.self) return;
-        // The announcement may have come late. Otherwise this signal precedes its acknowledgement, and finds no client.
+        // The announcement may have come late. Otherwise this signal travels with its acknowledgement, and finds no cached key.
         broker.signal(node, TOPIC);
         broker.flush();
       },
