@@ -72,7 +72,34 @@ export const EXPECTED: readonly Difference[] = [
   {
     unit: 'unit/pubsub',
     reason: MEMORY_LIMIT,
- tests: ['Keyspace notifications: evicted events'],
+    tests: ['Keyspace notifications: evicted events'],
+  },
+  {
+    unit: 'unit/tracking',
+    reason: different(
+      'Scripts and blocked commands cause [more or earlier invalidations](notifications.md#client-side-caching).',
+    ),
+    isSkipped: true,
+    tests: [
+      'Invalid keys should not be tracked for scripts in NOLOOP mode',
+      'Tracking only occurs for scripts when a command calls a read-only command',
+      'Unblocked BLMOVE gets notification after response',
+    ],
+  },
+  {
+    unit: 'unit/tracking',
+    reason: DEBUG,
+    isSkipped: true,
+    tests: [
+      'Tracking gets notification of lazy expired keys',
+      'Tracking invalidation message is not interleaved with multiple keys response',
+      'Regression test for #11715',
+    ],
+  },
+  {
+    unit: 'unit/tracking',
+    reason: MEMORY_LIMIT,
+    tests: ['Tracking invalidation message of eviction keys should be before response'],
   },
   {
     unit: 'unit/type/list',

@@ -33,6 +33,7 @@ test('a default that help shows is the default of the node', () => {
     'anti-entropy-interval-ms': node.antiEntropyIntervalMs,
     'delete-grace-ms': node.deleteGraceMs,
     'link-bytes-per-second': node.linkBytesPerSecond,
+    'client-mode': node.clientMode,
     flush: node.flush,
     transactions: node.transactions,
   });

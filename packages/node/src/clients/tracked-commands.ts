@@ -21,17 +21,19 @@ export function trackCommand(
   if (spec === undefined) return undefined;
   const [read, written] = [new Set<string>(), new Set<string>()];
   for (const [{ spec }, own] of (name === 'exec' ? queued : [args]).flatMap((each) => commandChain(each).slice(-1))) {
-    const isRead = isReadOnly(spec) || spec.group === 'scripting';
-    // Changes of a key are held back during a write to it, and a blocked one may never end.
-    if (isRead ? !tracksReads : mayBlock || !spec.flags.includes('write')) continue;
-    for (const key of keysOf(spec, own)) (isRead ? read : written).add(textOf(key));
+    const isScript = spec.group === 'scripting';
+    for (const key of keysOf(spec, own)) {
+      if (tracksReads && (isScript || isReadOnly(spec))) read.add(textOf(key));
+      if (isScript ? !isReadOnly(spec) : spec.flags.includes('write')) written.add(textOf(key));
+    }
   }
   const trackReads = (): void => {
     for (const key of read) tracking.track(tracker, key);
     tracking.evict(session.clients.settings.trackedKeysMax);
   };
   trackReads();
-  for (const key of written) tracker.beginWrite(key);
+  // Changes of a key are held back during a write to it, and a blocked one may never end.
+  if (!mayBlock) for (const key of written) tracker.beginWrite(key);
   return () => {
     // Here an invalidation can overtake the reply.
     if (tracker.options.redirect !== 0 || mayBlock) trackReads();

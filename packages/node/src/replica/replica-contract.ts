@@ -84,6 +84,8 @@ export type LocalWrite = CoordinateRequest &
   Pick<BatchedWrite, 'state' | 'context' | 'result'> & {
     /** Whether the key had a value before an operation on it. */
     keyExisted?: boolean;
+    /** The time with which that operation compared deadlines. */
+    ranAtMs?: number;
     readonly origin?: { isAbandoned?(operation: CoordinateRequest['operation']): boolean } | undefined;
     /** The coordinator may have its own reason not to run a write that has waited here. */
     readonly coordinator?:

@@ -165,6 +165,7 @@ export class ReplicaWrites {
       write.context = ran.context;
       write.result = ran.result;
       write.keyExisted = ran.keyExisted === true;
+      write.ranAtMs = ran.ranAtMs ?? 0;
       run.uncommitted.push(write);
     } else if ('refused' in ran) this.#refuse(write, listener, ran.refused, ran.detail);
     else if ('unfinished' in ran) {

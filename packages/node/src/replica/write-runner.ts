@@ -75,6 +75,7 @@ export type Ran =
       readonly context: Buffer;
       readonly result: OperationResult;
       readonly keyExisted?: boolean;
+      readonly ranAtMs?: number;
     }
   | Refusal;
 
@@ -165,7 +166,8 @@ export class WriteRunner {
     const found = this.#baseOf(request, mine, batch);
     const base = this.#withoutEmptied(request, found, batch);
     if (this.#store.isLate(request)) return LATE;
-    const applied = this.#apply(request, base, batch);
+    const ranAtMs = this.#deps.clock.wallMs();
+    const applied = this.#apply(request, base, batch, ranAtMs);
     if ('rejected' in applied) return { refused: applied.unclear ? 'unclear' : 'rejected', detail: applied.rejected };
     const result = this.#findsNoKey(request, found, batch) ? NO_KEY : applied.result;
     if (base !== undefined && applied.record === base) this.#deps.probe('request-found-by-id');
@@ -173,18 +175,18 @@ export class WriteRunner {
     const now = record ?? found;
     const context =
       now === undefined ? VersionVector.EMPTY.encode() : encodeSeen(seenByWriter(request.operation, base, now));
-    const keyExisted = base !== undefined && isLive(base, this.#deps.clock.wallMs());
+    const keyExisted = base !== undefined && isLive(base, ranAtMs);
     if (isHolder && base !== undefined && record !== undefined && this.#endsCounters(request.address, base, record)) {
       // It is already decided whether the write may be run again.
       const { sending: _, ...once } = request;
       const { records } = this.#transactionOf(once, batch);
       records.replace(records.key(request.address), record);
-      return { state: this.#putChanges(batch, request, records.changes()), context, result, keyExisted };
+      return { state: this.#putChanges(batch, request, records.changes()), context, result, keyExisted, ranAtMs };
     }
     const state = record === undefined ? newlySeen(request, held, found) : encodeRecord(record);
     if (state !== undefined && isHolder) this.#storeAsOwner(batch, request, held, state, { before: mine, state: now });
     else if (state !== undefined) this.#storeAsFallback(batch, request, state);
-    return { state, context, result, keyExisted };
+    return { state, context, result, keyExisted, ranAtMs };
   }
 
   /** A collection whose last element has expired no longer exists: string operations find no key there. */
@@ -374,6 +376,7 @@ export class WriteRunner {
     { address, operation, requestId, sending, isApart, unanswered }: CoordinateRequest,
     base: DottedRecord | undefined,
     batch: WriteBatch,
+    nowMs: number = this.#deps.clock.wallMs(),
   ): Applied {
     const { dots, rules, maxValueBytes } = this.#deps;
     const slot = slotOfAddress(address);
@@ -381,7 +384,7 @@ export class WriteRunner {
     if (seen !== undefined) dots.observeClient(slot, seen.vector, base?.context, batch);
     return applyOperation(base, rules.fitted(address, operation, base), {
       stamp: () => dots.issue(slot, batch, rules.timeBefore(address, base)),
-      nowMs: this.#deps.clock.wallMs(),
+      nowMs,
       requestId,
       sending,
       isApart,

@@ -104,6 +104,7 @@ export class Write extends Request<WriteOutcome> implements BatchedWrite, Coordi
   context: Uint8Array = NO_BYTES;
   result: OperationResult = MADE;
   keyExisted = false;
+  ranAtMs = Number.NaN;
   isOvertaken = false;
   isFenced = false;
   /** Set if the write has skipped its pre-read: its batch, for a later check with another owner. */

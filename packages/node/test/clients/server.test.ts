@@ -1222,3 +1222,20 @@ test('CLIENT LIST shows watched keys and queued commands', () => {
   new Client().send('WATCH a b\r\nMULTI\r\nPING\r\n');
   expect(new Client().send('CLIENT LIST\r\n').take()).toMatch(/flags=x .* multi=1 watch=2 /);
 });
+
+test('CONFIG SET timeout disconnects idle clients, but not active ones or subscribers', () => {
+  const clients = ['CONFIG SET timeout 20', 'PING', 'SUBSCRIBE news'].map((line) => new Client().send(`${line}\r\n`));
+  services.time.advance(15_000);
+  clients[1].send('PING\r\n');
+  expect(clients[0].isClosed).toBe(false);
+  services.time.advance(15_000);
+  expect(clients.map(({ isClosed }) => isClosed)).toEqual([true, false, false]);
+});
+
+test('INFO reports a cluster only in database 0, and never in standalone mode', () => {
+  const modeIn = (database) =>
+    /cluster_enabled:(.)/.exec(new Client().send(`SELECT ${database}\r\nINFO cluster\r\n`).take())[1];
+  expect([modeIn(0), modeIn(2)]).toEqual(['1', '0']);
+  services.config = { ...services.config, clientMode: 'standalone' };
+  expect(modeIn(0)).toBe('0');
+});

@@ -11,6 +11,7 @@ import { Session } from '../../src/sessions/session.ts';
 import { MemoryServices } from '../fakes/memory-services.ts';
 import documented from '../../src/commands/docs.json' with { type: 'json' };
 import scriptDocs from '../../src/commands/scripts/docs.json' with { type: 'json' };
+import sentinelDocs from '../../src/commands/sentinel/docs.json' with { type: 'json' };
 import streamDocs from '../../src/commands/stream-docs.json' with { type: 'json' };
 
 const services = new MemoryServices();
@@ -47,7 +48,9 @@ describe('specs', () => {
       name,
       ...subcommands.filter((sub) => sub.name !== 'help').map((sub) => `${name}|${sub.name}`),
     ]);
-    expect(Object.keys({ ...documented, ...scriptDocs, ...streamDocs }).toSorted()).toEqual(names.toSorted());
+    expect(Object.keys({ ...documented, ...scriptDocs, ...sentinelDocs, ...streamDocs }).toSorted()).toEqual(
+      names.toSorted(),
+    );
     expect(() => commandDocs('nosuch')).toThrow('docs.json');
   });
 

@@ -161,6 +161,8 @@ export class LocalEntry {
       consistency: () => ({ mode: 'sloppy', r: 1, w: 1, ...this.consistency }) as Consistency,
       livesFromMs: () => this.node.wallMs,
       hot: { note: () => {} },
+      events: { isOn: false },
+      inDatabase: () => services,
       read,
       write,
     };

@@ -1,6 +1,7 @@
 /** Two nodes coordinate writes of one key at the same time, although all nodes are connected. */
 import { hybridTimeOf, type WriteOperation } from '@kvd/replication';
 import { expect, it } from 'vitest';
+import { bareServices } from '../fakes/bare-services.ts';
 import { commandsAtCoordinator } from '../../src/commands/execution/coordinator.ts';
 import { addressOf, DriverCluster, type DriverNode } from '../driver-cluster.ts';
 
@@ -86,7 +87,7 @@ it('a push whose coordinator is slow to answer is popped once (a second run brou
   cluster.agree();
   cluster.tickAll();
   const [first, second, third] = cluster.rowOf('a') as [string, string, string];
-  for (const { local } of cluster.nodes.values()) local.commands = commandsAtCoordinator();
+  for (const { local } of cluster.nodes.values()) local.commands = commandsAtCoordinator(bareServices);
   const run = (node: string, line: string) => {
     const commands = [line.split(' ').map((word) => Buffer.from(word))];
     const operation = { type: 'commands', commands, protocol: 2, isReadOnly: false, watched: [] };

@@ -11,8 +11,8 @@ import {
   type Sending,
 } from '@kvd/replication';
 import { beforeEach, expect, test } from 'vitest';
+import { bareServices } from '../fakes/bare-services.ts';
 import { commandsAtCoordinator } from '../../src/commands/execution/coordinator.ts';
-import type { NodeServices } from '../../src/driver/services.ts';
 import { OpenReads } from '../../src/replica/transactions/open-reads.ts';
 import { AT_ONCE } from '../../src/replica/collections/summaries.ts';
 import { addressOf, LocalNode } from './local-node.ts';
@@ -24,7 +24,7 @@ async function begin(): Promise<void> {
   [a, b] = await Promise.all([LocalNode.start(), LocalNode.start({ self: 'n2' })]);
   for (const node of [a, b]) {
     const openReads = new OpenReads({ timers: node.time, clock: node.time });
-    node.commands = commandsAtCoordinator(() => ({}) as NodeServices, openReads);
+    node.commands = commandsAtCoordinator(bareServices, openReads);
     node.agree();
   }
 }

@@ -11,8 +11,8 @@ import {
 } from '@kvd/replication';
 import { slotOf } from '@kvd/ring';
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
+import { bareServices } from '../fakes/bare-services.ts';
 import { commandsAtCoordinator, lookedAt } from '../../src/commands/execution/coordinator.ts';
-import type { NodeServices } from '../../src/driver/services.ts';
 import { OpenReads } from '../../src/replica/transactions/open-reads.ts';
 import { addressOf, type Coordinated, LocalNode } from './local-node.ts';
 
@@ -22,7 +22,7 @@ beforeEach(async () => {
   [whole, partial] = await Promise.all([LocalNode.start({ self: 'n1' }), LocalNode.start({ self: 'n2' })]);
   for (const node of [whole, partial]) {
     const openReads = new OpenReads({ timers: node.time, clock: node.time });
-    node.commands = commandsAtCoordinator(() => ({}) as NodeServices, openReads);
+    node.commands = commandsAtCoordinator(bareServices, openReads);
   }
 });
 afterEach(() => Promise.all([whole.stop(), partial.stop()]));

@@ -51,6 +51,9 @@ describe.each([
       await say(machine, 'SET ua 1 PX 300');
       await scenario.wait(3000);
       expect(heard().join(' ')).toBe('incrby incrby del rpush lpop del hset hexpire hexpired set expire expired');
+      await say(machine, 'SET ua 1 PX 1');
+      await scenario.wait(2000);
+      expect(heard().join(' ')).toBe('set expire expired');
     }
   });
 

@@ -177,7 +177,7 @@ describe.each([
         for (const { process } of cluster.machines) process?.heal();
         await scenario.boot();
         await pass(40, 2000);
- await scenario.settle();
+        await scenario.settle();
         for (const line of READS) {
           const stored = await say(scenario, scenario.machine(0), database, line);
           for (const { cache, isOpen, options } of clients)

@@ -10,7 +10,6 @@ import type {
 import { decodeRecordContext, decodeSeen, decodeTrustedRecord, VersionVector } from '@kvd/replication';
 import { errorOf, failure, type RespValue, valueTooLarge } from '@kvd/redis';
 import { textOf } from '../../messaging/broker.ts';
-import type { Tracker } from '../../messaging/tracking/tracker.ts';
 import type { RequestOptions } from '../../requests/request.ts';
 import { KEY_BYTES_MAX } from '../../settings/config.ts';
 import { noteRead, type WatchedKey, watchName } from '../../sessions/queued.ts';
@@ -88,7 +87,7 @@ export function sendWrite(
 ): void {
   const { causal, isClientGone, tracker } = call.session;
   const done =
-    tracker?.options.noLoop && operation.type === 'put' ? notingOwn(tracker, key, operation, onOutcome) : onOutcome;
+    tracker?.options.noLoop && operation.type === 'put' ? notingOwn(call, key, operation, onOutcome) : onOutcome;
   if (isClientGone && !(operation.type === 'commands' && operation.isReadOnly)) done(CLIENT_GONE);
   else if (causal === undefined) (call.via ?? call.services).write(key, operation, consistency, done, options);
   else causal.write(call, key, operation, consistency, done, options);
@@ -96,14 +95,15 @@ export function sendWrite(
 
 /** NOLOOP skips only a value that replaces all others. Any other write may build on changes that the client has not seen. */
 function notingOwn(
-  tracker: Tracker,
+  { session, services }: Call,
   key: Buffer,
-  { supersedes }: PutOperation,
+  { supersedes, deadline }: PutOperation,
   done: (outcome: WriteOutcome) => void,
 ): (outcome: WriteOutcome) => void {
   return (outcome) => {
-    if (outcome.status === 'ok' && outcome.result.applied && supersedes === 'held')
-      tracker.noteOwn(textOf(decodeSeen(outcome.context).vector.encode()), textOf(key));
+    const hasExpired = typeof deadline === 'number' && deadline <= services.nowMs();
+    if (outcome.status === 'ok' && outcome.result.applied && supersedes === 'held' && !hasExpired)
+      session.tracker?.noteOwn(textOf(decodeSeen(outcome.context).vector.encode()), textOf(key));
     done(outcome);
   };
 }

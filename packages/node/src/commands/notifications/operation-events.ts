@@ -37,7 +37,11 @@ export function operationEvents(
       if (!exists) add('n', 'new');
       exists = true;
       add('$', STRING_EVENTS[operation.type]);
-      if (operation.type === 'put' && typeof operation.deadline === 'number') add('g', 'expire');
+      if (operation.type !== 'put' || typeof operation.deadline !== 'number') continue;
+      add('g', 'expire');
+      // A value whose deadline has passed is never stored, so expiry will not find it.
+      exists = operation.deadline > nowMs;
+      if (!exists) add('x', 'expired');
     }
   }
   return events;

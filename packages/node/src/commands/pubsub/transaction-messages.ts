@@ -58,9 +58,8 @@ export class TransactionMessages implements WriteMessages {
     this.#queues.set(slot, (this.#queues.get(slot) ?? new Map()).set(write, queued));
   }
 
-  #messagesOf({ operation, result, address, keyExisted }: Write): Queued | undefined {
-    const services = this.#services();
-    const { events } = services;
+  #messagesOf({ operation, result, address, keyExisted, ranAtMs }: Write): Queued | undefined {
+    const { events } = this.#services();
     if (operation.type === 'commands') {
       const mayPublish =
         (events.isOn && !operation.isReadOnly) || hasScripts(operation) || operation.commands.some(isPublishCommand);
@@ -68,7 +67,7 @@ export class TransactionMessages implements WriteMessages {
     }
     if (!events.isOn || operation.type === 'merge') return undefined;
     const { key, keyspace } = decodeAddress(address);
-    const context = { key, existed: keyExisted, nowMs: services.nowMs() };
+    const context = { key, existed: keyExisted, nowMs: ranAtMs };
     const made =
       operation.type === 'sequence'
         ? operationEvents(operation.operations, sequenceResults(result), context)

@@ -66,7 +66,7 @@ export class Tracker {
   /** Returns whether to invalidate the key. A client must see its own write, even if no replica has reported it yet. */
   endWrite(key: string): boolean {
     const write = this.#writes.get(key);
-    if (write === undefined) return false;
+    if (write === undefined) return !this.options.noLoop;
     const hasForeign = [...write.heard].some((tag) => !this.#isSkipped(key, tag));
     write.heard.clear();
     if (--write.count === 0) this.#writes.delete(key);

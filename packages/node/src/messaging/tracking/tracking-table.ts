@@ -35,6 +35,7 @@ export class TrackingTable implements ChangeListener {
   readonly #byKey = new Map<string, Set<Tracker>>();
   readonly #check: NextStep;
   #bytes = 0;
+  #isFlushDue = false;
   #view: string | undefined;
 
   constructor(dependencies: TrackingDependencies) {
@@ -112,7 +113,15 @@ export class TrackingTable implements ChangeListener {
     }
   }
 
+  /** The calls of one turn make one message. */
   invalidateAll(): void {
+    if (this.#isFlushDue || !this.#trackers.values().some(({ isActive }) => isActive)) return;
+    this.#isFlushDue = true;
+    this.#deps.timers.defer(() => this.#flush());
+  }
+
+  #flush(): void {
+    this.#isFlushDue = false;
     this.#byKey.clear();
     this.#bytes = 0;
     for (const tracker of this.#trackers) tracker.keys.clear();

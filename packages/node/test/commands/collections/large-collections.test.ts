@@ -9,8 +9,8 @@ import {
   winner,
 } from '@kvd/replication';
 import { beforeAll, expect, test } from 'vitest';
+import { bareServices } from '../../fakes/bare-services.ts';
 import { commandsAtCoordinator } from '../../../src/commands/execution/coordinator.ts';
-import type { NodeServices } from '../../../src/driver/services.ts';
 import { OpenReads } from '../../../src/replica/transactions/open-reads.ts';
 import { addressOf, type Coordinated, LocalNode } from '../../replica/local-node.ts';
 import fc from 'fast-check';
@@ -50,10 +50,7 @@ function transact(...all: string[][]): string {
 
 beforeAll(async () => {
   node = await LocalNode.start({ members: 1, replicas: 1 });
-  node.commands = commandsAtCoordinator(
-    () => ({}) as NodeServices,
-    new OpenReads({ timers: node.time, clock: node.time }),
-  );
+  node.commands = commandsAtCoordinator(bareServices, new OpenReads({ timers: node.time, clock: node.time }));
   for (let i = 0; i < ELEMENTS; i += 1000) run('RPUSH', 'l', ...Array.from({ length: 1000 }, (_, at) => `${i + at}`));
 });
 

@@ -2,8 +2,8 @@
 import { type CommandsOperation, FAMILY, hybridTimeOf, prefixEnd, storageKey } from '@kvd/replication';
 import { LsmError } from '@kvd/lsm';
 import { beforeEach, expect, test } from 'vitest';
+import { bareServices } from '../../fakes/bare-services.ts';
 import { commandsAtCoordinator } from '../../../src/commands/execution/coordinator.ts';
-import type { NodeServices } from '../../../src/driver/services.ts';
 import { OpenReads } from '../../../src/replica/transactions/open-reads.ts';
 import { addressOf, LocalNode } from '../../replica/local-node.ts';
 
@@ -11,7 +11,7 @@ let node: LocalNode;
 beforeEach(async () => {
   node = await LocalNode.start();
   const openReads = new OpenReads({ timers: node.time, clock: node.time });
-  node.commands = commandsAtCoordinator(() => ({}) as NodeServices, openReads);
+  node.commands = commandsAtCoordinator(bareServices, openReads);
 });
 
 function run(key: string, ...words: string[]): void {

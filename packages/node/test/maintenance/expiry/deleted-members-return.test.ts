@@ -2,8 +2,8 @@
 import { type CommandsOperation, hybridTimeOf, itemsOf } from '@kvd/replication';
 import { LsmError } from '@kvd/lsm';
 import { expect, test } from 'vitest';
+import { bareServices } from '../../fakes/bare-services.ts';
 import { commandsAtCoordinator } from '../../../src/commands/execution/coordinator.ts';
-import type { NodeServices } from '../../../src/driver/services.ts';
 import { OpenReads } from '../../../src/replica/transactions/open-reads.ts';
 import { addressOf, LocalNode } from '../../replica/local-node.ts';
 
@@ -12,7 +12,7 @@ const latin1 = (address: Uint8Array): string => Buffer.from(address).toString('l
 async function start(self: string): Promise<LocalNode> {
   const node = await LocalNode.start({ self });
   const openReads = new OpenReads({ timers: node.time, clock: node.time });
-  node.commands = commandsAtCoordinator(() => ({}) as NodeServices, openReads);
+  node.commands = commandsAtCoordinator(bareServices, openReads);
   return node;
 }
 

@@ -1,6 +1,7 @@
 /** Commands that only read run at the coordinator after a pre-read, and never enter the write coordinator or the log. */
 import { sequenceResults } from '@kvd/replication';
 import { expect, it, vi } from 'vitest';
+import { bareServices } from '../../fakes/bare-services.ts';
 import { commandsAtCoordinator } from '../../../src/commands/execution/coordinator.ts';
 import { DriverCluster } from '../../driver-cluster.ts';
 
@@ -16,7 +17,7 @@ const commands = (line, isReadOnly) => ({
 async function start() {
   const cluster = await DriverCluster.start(3);
   cluster.agree();
-  for (const id of ['n1', 'n2', 'n3']) cluster.node(id).local.commands = commandsAtCoordinator();
+  for (const id of ['n1', 'n2', 'n3']) cluster.node(id).local.commands = commandsAtCoordinator(bareServices);
   const key = Array.from({ length: 50 }, (_, i) => `k${i}`).find((each) => cluster.rowOf(each)[0] === 'n1');
   cluster.node('n1').run(key, commands(`HSET ${key} a 1 b 2`, false));
   cluster.settle();
