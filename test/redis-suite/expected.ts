@@ -88,6 +88,11 @@ export const EXPECTED: readonly Difference[] = [
   },
   {
     unit: 'unit/tracking',
+    reason: missing('`FLUSHDB` in a transaction, except in a consistent database.'),
+    tests: ['flushdb tracking invalidation message is not interleaved with transaction response'],
+  },
+  {
+    unit: 'unit/tracking',
     reason: DEBUG,
     isSkipped: true,
     tests: [

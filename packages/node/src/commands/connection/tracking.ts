@@ -107,7 +107,7 @@ function sendInvalidation(session: Session, keys: RespValue): void {
   if (tracker === undefined) return;
   const { redirect } = tracker.options;
   const target = redirect === 0 ? session : session.clients.get(redirect);
-  if (target === undefined) {
+  if (target === undefined || target.closing) {
     tracker.isRedirectBroken = true;
     if (session.protocol === 3) session.push({ kind: 'push', items: ['tracking-redir-broken', redirect] });
   } else if (target.protocol === 3) target.push({ kind: 'push', items: ['invalidate', keys] });

@@ -115,7 +115,7 @@ export class TrackingTable implements ChangeListener {
 
   /** The calls of one turn make one message. */
   invalidateAll(): void {
-    if (this.#isFlushDue || !this.#trackers.values().some(({ isActive }) => isActive)) return;
+    if (this.#isFlushDue || ![...this.#trackers].some(({ isActive }) => isActive)) return;
     this.#isFlushDue = true;
     this.#deps.timers.defer(() => this.#flush());
   }
