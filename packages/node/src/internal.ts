@@ -6,3 +6,5 @@ export { LOADING_PREFIX, loadingMarkerOf } from './keyspaces/loading-markers.ts'
 export { SLOT_COUNT, slotOf } from '@kvd/ring';
 export type { DatabaseStatus } from './consistent/group/status.ts';
 export type { TransferProgress } from './maintenance/bootstrap/transfer-meter.ts';
+export type { ConsoleHandler, ConsoleRequest } from './admin/admin-server.ts';
+export type { HttpAnswer } from './runtime/real/node-http.ts';

@@ -31,7 +31,7 @@ import {
 } from './replica/directory/local-state.ts';
 import { Applicants } from './membership/applicants.ts';
 import { dialledHost, whoIsThere } from './membership/member-addresses.ts';
-import type { Runtime } from './runtime/runtime.ts';
+import type { Runtime, Socket } from './runtime/runtime.ts';
 import type { FileShares } from './runtime/open-files.ts';
 import { TurnBudget } from './runtime/turn-budget.ts';
 import { RespServer } from './clients/server.ts';
@@ -185,6 +185,14 @@ export class KvdNode {
       await this.stop().catch((also: Error) => this.#runtime.log('warn', 'stop-failed', { error: also.message }));
       throw error;
     }
+  }
+
+  /** Serves a connection as if the client port had accepted it. Throws NODE_NOT_STARTED unless the node is ready. */
+  acceptClient(socket: Socket): void {
+    const { server } = this.#running;
+    if (server === undefined || this.#phase !== 'ready')
+      throw new NodeError('NODE_NOT_STARTED', `the node is ${this.#phase}`);
+    server.accept(socket);
   }
 
   /** Takes no more commands of clients, and answers those that it has. Other members are served as before. */

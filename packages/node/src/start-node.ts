@@ -9,7 +9,7 @@ import { NodeEventLoop } from './runtime/real/node-event-loop.ts';
 import type { HandedConnections } from './runtime/real/node-network.ts';
 import { createRealRuntime } from './runtime/real/real-runtime.ts';
 import { PauseWatch } from './stats/pause-watch.ts';
-import type { TimeHistogram } from './stats/histograms.ts';
+import type { AdminDependencies, ConsoleHandler } from './admin/admin-server.ts';
 import type { HttpListener } from './runtime/real/node-http.ts';
 import type { Log } from './runtime/runtime.ts';
 
@@ -43,6 +43,8 @@ export interface StartOptions {
   readonly handed?: HandedConnections | undefined;
   /** Called as long as the node waits to be taken in by its cluster, again and again. */
   readonly waitsToJoin?: () => void;
+  /** Serves the web console on the admin port. The program `kvd` supplies it. */
+  readonly webConsole?: ConsoleHandler;
 }
 
 /** How long other members are still served normally after the last client. */
@@ -54,7 +56,7 @@ const OTHERS_MS = 150;
  */
 export async function startNode(
   config: NodeConfig,
-  { stopped, handed, waitsToJoin }: StartOptions = {},
+  { stopped, handed, waitsToJoin, webConsole }: StartOptions = {},
 ): Promise<RunningNode> {
   const resolved = resolveConfig(config);
   Buffer.poolSize = POOLED_BYTES;
@@ -89,7 +91,7 @@ export async function startNode(
   };
   try {
     await checkPorts(runtime.network, resolved);
-    admin = await startAdminOf(node, resolved.adminPort, pauses.times);
+    admin = await startAdminOf(node, resolved.adminPort, { turns: pauses.times, tls: real.tls, webConsole });
     void stopped?.then(() => {
       // What goes wrong then is logged by `start`.
       if (!isReady) node.stop().catch(() => {});
@@ -126,10 +128,14 @@ export async function startNode(
 }
 
 /** Loads the admin modules on demand; a simulated node never needs them. */
-async function startAdminOf(node: KvdNode, port: number, turns: TimeHistogram): Promise<HttpListener | undefined> {
+async function startAdminOf(
+  node: KvdNode,
+  port: number,
+  dependencies: AdminDependencies,
+): Promise<HttpListener | undefined> {
   if (port === 0) return undefined;
   const { startAdmin } = await import('./admin/admin-server.ts');
-  return startAdmin(node, port, turns);
+  return startAdmin(node, port, dependencies);
 }
 
 function warnOfUnsafe(config: Required<NodeConfig>, log: Log): void {

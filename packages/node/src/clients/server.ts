@@ -73,7 +73,7 @@ export class RespServer implements ConnectionOwner {
     return new Promise((resolve, reject) => {
       this.services.runtime.network.listen(
         { host, port, isForClients: true },
-        (socket) => this.#accept(socket),
+        (socket) => this.accept(socket),
         (error, listener) => {
           if (listener === undefined) return reject(listenError(error, host, port));
           this.#listener = listener;
@@ -174,7 +174,8 @@ export class RespServer implements ConnectionOwner {
     this.#toFlush = [...rest, ...this.#toFlush];
   }
 
-  #accept(socket: Socket): void {
+  /** Serves a client, unless a limit or protected mode refuses it. */
+  accept(socket: Socket): void {
     if (this.#connections.size >= this.clients.most || this.#listener === undefined) {
       return this.#turnAway(socket, TOO_MANY);
     }

@@ -5,6 +5,7 @@
  */
 import { Buffer } from 'node:buffer';
 import net from 'node:net';
+import { Duplex } from 'node:stream';
 import tls from 'node:tls';
 import { addressText } from '../address.ts';
 import type { NodeTls } from './node-tls.ts';
@@ -124,6 +125,29 @@ export class NodeNetwork implements Network {
   }
 }
 
+/** A connection within this process. `accept` gets the server's end. It has no back-pressure. */
+export function connectInProcess(
+  from: Pick<Socket, 'remoteAddress' | 'number'>,
+  accept: (socket: Socket) => void,
+): Duplex {
+  // Like a real socket, each end copies what is written and delivers it in a later turn.
+  const endTo = (other: () => Duplex): Duplex => {
+    const deliver = (chunk: Buffer | null, done: () => void): void => {
+      setImmediate(() => other().push(chunk));
+      done();
+    };
+    return new Duplex({
+      read: () => {},
+      write: (chunk: Buffer, _, done) => deliver(Buffer.from(chunk), done),
+      final: (done) => deliver(null, done),
+    }).once('close', () => setImmediate(() => other().destroy()));
+  };
+  const client: Duplex = endTo(() => server);
+  const server: Duplex = endTo(() => client);
+  accept(new NodeSocket(server, { count: 0 }, from));
+  return client;
+}
+
 function listen(
   where: net.ListenOptions,
   accept: (socket: net.Socket) => void,
@@ -149,13 +173,13 @@ function listen(
 class NodeSocket implements Socket {
   readonly remoteAddress: string;
   readonly number: number | undefined;
-  readonly #socket: net.Socket;
+  readonly #socket: Duplex;
   readonly #arrivals: Arrivals;
   #handlers: SocketHandlers = NO_HANDLERS;
   #error: Error | undefined;
 
   constructor(
-    socket: net.Socket,
+    socket: Duplex & Partial<Pick<net.Socket, 'remoteAddress' | 'remotePort'>>,
     arrivals: Arrivals,
     {
       remoteAddress,

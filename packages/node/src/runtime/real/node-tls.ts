@@ -1,5 +1,5 @@
 /**
- * TLS for the client port and the peer port. The first bytes of a connection tell TLS from plain text, so one port takes
+ * TLS for the client, peer and admin ports. The first bytes of a connection tell TLS from plain text, so one port takes
  * both while a cluster switches over, and a client that lacks TLS can be told so.
  *
  * A connection reaches the node only after its handshake. Until then it counts against PENDING_MAX and HANDSHAKE_MS.
@@ -25,7 +25,7 @@ export interface TlsSettings extends CertificateFiles {
 }
 
 interface Port {
-  readonly name: 'client' | 'peer';
+  readonly name: 'client' | 'peer' | 'admin';
   readonly takesPlain: boolean;
   readonly needsCertificate: boolean;
   /** It never listens: it only shakes hands on the connections that it is given. */
@@ -48,6 +48,7 @@ export class NodeTls implements TlsStatus {
   readonly #warnings = new LimitedWarnings();
   readonly #clients: Port;
   readonly #peers: Port;
+  readonly #admin: Port;
 
   /** Throws NODE_BAD_CONFIG if the files cannot be used. */
   constructor(settings: TlsSettings, runtime: Pick<Runtime, 'clock' | 'log'>) {
@@ -55,11 +56,12 @@ export class NodeTls implements TlsStatus {
     this.#settings = settings;
     this.#runtime = runtime;
     this.#certificates = new CertificateWatch(settings, runtime.log, () => {
-      for (const { server } of [this.#clients, this.#peers])
+      for (const { server } of [this.#clients, this.#peers, this.#admin])
         server.setSecureContext(this.#certificates.current.options);
     });
     this.#clients = this.#port('client', tlsClients === 'allow', tlsClients === 'mutual');
     this.#peers = this.#port('peer', tlsPeers !== 'require', true);
+    this.#admin = this.#port('admin', true, tlsClients === 'mutual');
   }
 
   get expiresAtMs(): number {
@@ -81,7 +83,8 @@ export class NodeTls implements TlsStatus {
 
   stop(): void {
     this.#certificates.stop();
-    for (const { pending } of [this.#clients, this.#peers]) for (const { socket } of pending.values()) socket.destroy();
+    for (const { pending } of [this.#clients, this.#peers, this.#admin])
+      for (const { socket } of pending.values()) socket.destroy();
   }
 
   /** Dials the address with TLS. Returns undefined if it is to be dialled in plain text. */
@@ -109,7 +112,15 @@ export class NodeTls implements TlsStatus {
 
   /** Calls `accept` with the socket, or with a TLS socket over it, unless the connection is refused. */
   admit(socket: net.Socket, { isForClients }: Address, accept: (socket: net.Socket) => void): void {
-    const port = isForClients === true ? this.#clients : this.#peers;
+    this.#admit(isForClients === true ? this.#clients : this.#peers, socket, accept);
+  }
+
+  /** Like `admit`. The admin port always takes plain text too, for probes and metrics. */
+  admitToAdmin(socket: net.Socket, accept: (socket: net.Socket) => void): void {
+    this.#admit(this.#admin, socket, accept);
+  }
+
+  #admit(port: Port, socket: net.Socket, accept: (socket: net.Socket) => void): void {
     const from = addressOf(socket);
     if (port.pending.size >= PENDING_MAX) {
       const [oldest] = port.pending.values();
