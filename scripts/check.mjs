@@ -10,6 +10,7 @@ const vitest = join(rootDirectory, 'node_modules/vitest/vitest.mjs');
 const steps = [
   { name: 'format and lint', program: bin('biome'), args: ['check', '--error-on-warnings', '.'] },
   { name: 'types', program: bin('tsc'), args: ['-p', 'tsconfig.json', '--noEmit'] },
+  { name: 'types of the console', program: bin('tsc'), args: ['-p', 'packages/cli/web'] },
   { name: 'tidy', program: nodeBinary(), args: [vitest, 'run', 'test/tidy.test.ts'] },
 ];
 

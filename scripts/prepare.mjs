@@ -115,7 +115,7 @@ export function ensureInstalled() {
 }
 
 function buildInputs(directory) {
-  return ['src', 'package.json', 'tsconfig.json'].map((name) => join(directory, name));
+  return ['src', 'web', 'package.json', 'tsconfig.json'].map((name) => join(directory, name));
 }
 
 function allBuildInputs() {

@@ -10,5 +10,5 @@ scrape_configs:
   # One job for each cluster. The alert rules select the jobs whose name begins with "kvd".
   - job_name: kvd
     static_configs:
-      # One target for each node, even if it has several cores. The admin port is plain HTTP, also with TLS.
+      # One target for each node, even if it has several cores. Metrics are plain HTTP, also with TLS.
       - targets: ["kvd1.example.com:27379", "kvd2.example.com:27379", "kvd3.example.com:27379"]

@@ -26,6 +26,13 @@ export async function expectWorkingPrograms(user: User, version: string): Promis
   await withCluster(user, async (port) => {
     const kvctl = (node: number, ...args: string[]) => user.run('kvctl', '-p', `${port + node - 1}`, ...args);
     for (const node of [1, 2]) await untilSuccess(() => kvctl(node, 'status'));
+    for (const path of ['/', '/console/app.js', '/console/app.css']) {
+      assert.equal(
+        (await fetch(`http://127.0.0.1:${port + 20_000}${path}`, { method: 'HEAD' })).status,
+        200,
+        `the console's ${path}`,
+      );
+    }
     process.kill(Number(readFileSync(join(user.folder, 'data/node-3/kvd.pid'), 'utf8')), 'SIGKILL');
     assert.equal(await kvctl(1, 'put', 'message', 'hello'), 'OK');
     assert.equal(await kvctl(2, 'get', 'message'), 'hello');

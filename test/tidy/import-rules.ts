@@ -143,6 +143,7 @@ function impureGlobals({ path, code }: SourceFile): string[] {
 /** The command line starts nodes and reads settings; data is the engine's. */
 const CLI_FILE_READERS = [
   ...['input-files.ts', 'version.ts', 'kvd/dev.ts', 'kvd/growth.ts', 'kvd/pid-file.ts'],
+  'console/assets.ts',
   'kvd/certs.ts',
   'kvctl/backup/store.ts',
   'kvctl/tls-files.ts',

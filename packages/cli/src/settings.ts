@@ -111,7 +111,13 @@ const sharedSettings = {
     ['allow', 'prefer', 'require'],
     'with a certificate: the three steps by which a running cluster switches to TLS between its nodes',
   ).default('require'),
-  'admin-host': host.default('127.0.0.1').describe('address of metrics and health'),
+  'admin-host': host.default('127.0.0.1').describe('address of the console, metrics and health'),
+  'console-hosts': text(
+    /^[\w.-]+(?:,[\w.-]+)*$/,
+    'host names without ports, separated by commas',
+    'names',
+    'further host names under which the console may be opened',
+  ).optional(),
   flush: flush.default('yes'),
   transactions: choice(
     ['one-slot', 'per-slot'],
@@ -205,7 +211,7 @@ export const nodeSettings = z.strictObject({
     0,
     65_535,
     'port',
-    'port of metrics and health; 0: none (default: port + 20000, if that is a port)',
+    'port of the console, metrics and health; 0: none (default: port + 20000, if that is a port)',
   ).optional(),
   data: path('directory', "directory of this node's data, created if missing"),
   'initial-members': list(

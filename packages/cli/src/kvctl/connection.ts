@@ -1,4 +1,5 @@
 /** Connections to a node, and what went wrong with them in words. Every failure becomes a CliError. */
+import type { Duplex } from 'node:stream';
 import { kvdModule } from '@kvd/client';
 import type { RedisClientType } from '@redis/client';
 import { formatAddress } from '../address.ts';
@@ -13,6 +14,8 @@ export interface ConnectionTarget extends Endpoint {
   readonly password?: string | undefined;
   /** The timeout for connecting, and again for each command. */
   readonly timeoutMs: number;
+  /** Opens the stream to use in place of a socket to the endpoint. */
+  readonly open?: () => Duplex;
 }
 
 /** Bulk strings are bytes: a value need not be text. */
@@ -54,7 +57,7 @@ export async function openWire(target: ConnectionTarget): Promise<Wire> {
   const { user, password, database = 0 } = target;
   let wire: Wire | undefined;
   try {
-    wire = new Wire(target);
+    wire = new Wire(target, target.open?.());
     const credentials = (user ?? password) === undefined ? [] : ['AUTH', user ?? 'default', password ?? ''];
     await within(target, wire.send(['HELLO', '3', ...credentials]));
     if (database > 0) await within(target, wire.send(['SELECT', String(database)]));

@@ -17,11 +17,18 @@ export async function membersOf(connection: Connection): Promise<readonly Member
 export class MemberConnections implements Disposable {
   readonly #connections = new Map<string, Connection | CliError>();
 
-  /** Never rejects for a member that does not answer. `members`: as the node at `target` has reported them. */
-  static async open(target: ConnectionTarget, members: readonly MemberStatus[]): Promise<MemberConnections> {
+  /**
+   * Never rejects for a member that does not answer. `members`: as the node at `target` has reported them. `ids`: those
+   * to connect to.
+   */
+  static async open(
+    target: ConnectionTarget,
+    members: readonly MemberStatus[],
+    ids: readonly string[] = members.map(({ id }) => id),
+  ): Promise<MemberConnections> {
     const made = new MemberConnections();
     const nodes = Map.groupBy(members, ({ host, port }) => formatAddress(host, port));
-    await Promise.all([...nodes.values()].map((cores) => made.#openNode(target, cores)));
+    await Promise.all([...nodes.values()].map((cores) => made.#openNode(target, cores, ids)));
     return made;
   }
 
@@ -36,8 +43,12 @@ export class MemberConnections implements Disposable {
     for (const connection of this.#connections.values()) if (!(connection instanceof CliError)) connection.close();
   }
 
-  async #openNode(target: ConnectionTarget, cores: readonly MemberStatus[]): Promise<void> {
-    const wanted = new Set(cores.filter(({ reachable, isLost }) => reachable !== false && !isLost).map(({ id }) => id));
+  async #openNode(target: ConnectionTarget, cores: readonly MemberStatus[], ids: readonly string[]): Promise<void> {
+    const wanted = new Set(
+      cores
+        .filter(({ id, reachable, isLost }) => ids.includes(id) && reachable !== false && !isLost)
+        .map(({ id }) => id),
+    );
     // The address that the user gave is known to work, even through a tunnel. But it may be a load balancer's.
     let at: Pick<MemberStatus, 'host' | 'port'> = cores.some(({ isSelf }) => isSelf)
       ? target
@@ -60,7 +71,7 @@ export class MemberConnections implements Disposable {
   }
 }
 
-function asResult(error: unknown): CliError {
+export function asResult(error: unknown): CliError {
   if (error instanceof CliError) return error;
   throw error;
 }

@@ -3,6 +3,7 @@
  * node-redis: loading the several hundred commands of its client would take longer than most commands of kvctl.
  */
 import { connect, isIP, type Socket } from 'node:net';
+import type { Duplex } from 'node:stream';
 import { connect as connectSecurely } from 'node:tls';
 import { BasicCommandParser } from '@redis/client/dist/lib/client/parser.js';
 import { ErrorReply } from '@redis/client/dist/lib/errors.js';
@@ -38,14 +39,14 @@ export function openSocket({ host, port, tls }: Endpoint): Socket {
 }
 
 export class Wire {
-  readonly #socket: Socket;
+  readonly #socket: Duplex;
   readonly #decoder: Decoder;
   /** One for each command that was sent and not answered, the oldest first. */
   readonly #waiting: Waiting[] = [];
   #failure: Error | undefined;
   #isCorked = false;
 
-  constructor(target: Endpoint) {
+  constructor(target: Endpoint, socket: Duplex = openSocket(target)) {
     this.#decoder = new Decoder({
       onReply: (reply) => this.#waiting.shift()?.resolve(reply),
       onErrorReply: (error) => this.#waiting.shift()?.reject(error),
@@ -53,7 +54,7 @@ export class Wire {
       // Bulk strings are bytes: a value need not be text.
       getTypeMapping: () => ({ [RESP_TYPES.BLOB_STRING]: Buffer }),
     });
-    this.#socket = openSocket(target)
+    this.#socket = socket
       .on('data', (chunk: Buffer) => this.#decode(chunk))
       .on('error', (error) => this.#fail(error))
       .on('close', () => this.#fail(new Error('Socket closed')));

@@ -140,6 +140,14 @@ export interface HintContext {
   readonly needsPassword: boolean;
 }
 
+/** The address of the first node's console, if it has an admin port. */
+export function consoleLines([first]: readonly PlannedNode[], settings: DevSettings): readonly string[] {
+  if (first === undefined || first.adminPort === 0) return [];
+  const { 'admin-host': host, 'tls-cert-file': certificate } = settings;
+  const address = formatAddress(host === '0.0.0.0' || host === '::' ? '127.0.0.1' : host, first.adminPort);
+  return [`Web console: ${certificate === undefined ? 'http' : 'https'}://${address}/`];
+}
+
 /** What to type next, after `kvd ready`. */
 export function nextSteps(
   nodes: readonly PlannedNode[],

@@ -10,7 +10,7 @@ import { secretVariables } from '../secrets.ts';
 import type { DevSettings } from '../settings.ts';
 import type { Terminal } from '../terminal.ts';
 import { coreNames } from './cores.ts';
-import { nextSteps, type PlannedNode, planNodes, portUses } from './dev-plan.ts';
+import { consoleLines, nextSteps, type PlannedNode, planNodes, portUses } from './dev-plan.ts';
 import { forgetNode, type KnownNodes, knownNodes, noteNodes, putAside, takeIn } from './growth.ts';
 import { spawnNode } from './node-process.ts';
 import { removePidFile, writePidFile } from './pid-file.ts';
@@ -137,6 +137,7 @@ function announceReady(nodes: readonly PlannedNode[], settings: DevSettings, ter
   const needsPassword = settings.requirepass !== undefined;
   const context = { host: settings.host, hasRedisCli: isOnPath('redis-cli'), kvctl, needsPassword };
   terminal.out('kvd ready');
+  for (const line of consoleLines(nodes, settings)) terminal.out(line);
   for (const line of nextSteps(nodes, context)) terminal.out(line);
 }
 

@@ -2,6 +2,7 @@
 import { Socket } from 'node:net';
 import { join } from 'node:path';
 import type { HandedConnections, RunningNode, startNode } from '@kvd/node';
+import type { ConsoleHandler } from '@kvd/node/internal';
 import { formatAddress } from '../address.ts';
 import { CliError } from '../errors.ts';
 import { EXIT_CODES } from '../exit-codes.ts';
@@ -94,6 +95,7 @@ async function startOrExplain(
       stopped,
       handed,
       waitsToJoin: dependencies.waitsToJoin,
+      webConsole: lazyConsole(settings),
     });
     if (handed === undefined) writePidFile(settings.data);
     return node;
@@ -103,6 +105,15 @@ async function startOrExplain(
     if ((error as { readonly code?: unknown }).code === 'NODE_STOPPED') return 'stopped';
     return describeStartError(error, settings);
   }
+}
+
+/** The console takes no memory until somebody opens it. */
+function lazyConsole(settings: NodeSettings): ConsoleHandler {
+  let loaded: Promise<ConsoleHandler> | undefined;
+  return async (request) => {
+    loaded ??= import('../console/server.ts').then(({ createConsole }) => createConsole(settings));
+    return (await loaded)(request);
+  };
 }
 
 /** The user did not type a computed peer port, so the message names the port that was typed. */

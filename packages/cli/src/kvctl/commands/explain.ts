@@ -71,12 +71,13 @@ function milliseconds(us: number): string {
   return `${(us / 1000).toFixed(2)} ms`;
 }
 
-function replyText(reply: unknown): string {
+export function replyText(reply: unknown, bytesText: (bytes: Buffer) => string = String): string {
   if (reply === null || reply === undefined) return '(nil)';
-  if (Array.isArray(reply)) return `[${reply.map(replyText).join(', ')}]`;
-  if (typeof reply !== 'object' || Buffer.isBuffer(reply)) return String(reply);
+  if (Array.isArray(reply)) return `[${reply.map((each) => replyText(each, bytesText)).join(', ')}]`;
+  if (Buffer.isBuffer(reply)) return bytesText(reply);
+  if (typeof reply !== 'object') return String(reply);
   return `{${Object.entries(reply)
-    .map(([name, value]) => `${name}: ${replyText(value)}`)
+    .map(([name, value]) => `${name}: ${replyText(value, bytesText)}`)
     .join(', ')}}`;
 }
 

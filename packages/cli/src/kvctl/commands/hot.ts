@@ -2,14 +2,14 @@
 import type { Flags } from '../../command-line.ts';
 import { EXIT_CODES } from '../../exit-codes.ts';
 import { formatTable } from '../../output.ts';
-import { connect, type ConnectionTarget, isForbidden } from '../connection.ts';
+import { type Connection, connect, type ConnectionTarget, isForbidden } from '../connection.ts';
 import { type CommandContext, numberFlag, print } from '../context.ts';
 import { parseJson } from '../replies.ts';
 
 /** How many entries each node is asked for. A key that is frequent in the cluster is frequent at some node. */
 const ASKED = 100;
 
-interface Hot {
+export interface Hot {
   readonly keys: readonly { readonly key: string; readonly database: number; readonly perSecond: number }[];
   readonly slots: readonly { readonly slot: number; readonly perSecond: number }[];
 }
@@ -21,10 +21,7 @@ export async function runHot(context: CommandContext, target: ConnectionTarget, 
     members.filter(({ reachable }) => reachable).map(({ host, port }) => ask({ ...target, host, port })),
   );
   const found = answers.filter((answer) => answer !== undefined);
-  const keys = summed(
-    found.flatMap((hot) => hot.keys.map((each) => ({ ...each, name: `${each.database} ${each.key}` }))),
-  );
-  const slots = summed(found.flatMap((hot) => hot.slots.map((each) => ({ ...each, name: String(each.slot) }))));
+  const { keys, slots } = totalHot(found);
   const rate = (perSecond: number): string => perSecond.toFixed(perSecond < 10 ? 1 : 0);
   const keyTable = formatTable([
     ['KEY', 'DATABASE', 'REQUESTS/S'],
@@ -45,10 +42,23 @@ export async function runHot(context: CommandContext, target: ConnectionTarget, 
   return EXIT_CODES.ok;
 }
 
+export async function hotOf(connection: Connection): Promise<Hot> {
+  return parseJson(await connection.command('KVD.HOT', String(ASKED))) as Hot;
+}
+
+/** The sum over several nodes, the most requested first. */
+export function totalHot(found: readonly Hot[]): Hot {
+  const keys = summed(
+    found.flatMap((hot) => hot.keys.map((each) => ({ ...each, name: `${each.database} ${each.key}` }))),
+  );
+  const slots = summed(found.flatMap((hot) => hot.slots.map((each) => ({ ...each, name: String(each.slot) }))));
+  return { keys, slots };
+}
+
 async function ask(target: ConnectionTarget): Promise<Hot | undefined> {
   try {
     using connection = await connect(target);
-    return parseJson(await connection.command('KVD.HOT', String(ASKED))) as Hot;
+    return await hotOf(connection);
   } catch (error) {
     if (isForbidden(error)) throw error;
     return undefined;

@@ -1,6 +1,7 @@
 /** `kvctl ring`: how the slots are shared out. */
 import { EXIT_CODES } from '../../exit-codes.ts';
 import { formatTable } from '../../output.ts';
+import type { Connection } from '../connection.ts';
 import { type CommandContext, print } from '../context.ts';
 import { parseShards, type SlotRun } from '../replies.ts';
 
@@ -18,10 +19,7 @@ interface Share {
 export async function runRing(context: CommandContext, showRuns: boolean): Promise<number> {
   const { connection } = context;
   const members = await connection.kvd.members();
-  // Loaded here, so that the other commands start without it.
-  const { clusterIdOf } = await import('@kvd/node/internal');
-  const names = new Map(members.map(({ id }) => [clusterIdOf(id), id]));
-  const runs = parseShards(await connection.command('CLUSTER', 'SHARDS'), names);
+  const runs = await slotRunsOf(connection, members);
   const shares = sharesOf(
     runs,
     members.map(({ id }) => id),
@@ -30,6 +28,16 @@ export async function runRing(context: CommandContext, showRuns: boolean): Promi
   if (showRuns) lines.push(...runTable(runs));
   print(context, { slots: SLOTS, members: shares, runs }, lines);
   return EXIT_CODES.ok;
+}
+
+export async function slotRunsOf(
+  connection: Connection,
+  members: readonly { readonly id: string }[],
+): Promise<SlotRun[]> {
+  // Loaded here, so that the other commands start without it.
+  const { clusterIdOf } = await import('@kvd/node/internal');
+  const names = new Map(members.map(({ id }) => [clusterIdOf(id), id]));
+  return parseShards(await connection.command('CLUSTER', 'SHARDS'), names);
 }
 
 export function sharesOf(runs: readonly SlotRun[], ids: readonly string[]): readonly Share[] {

@@ -1,7 +1,7 @@
 import { EXIT_CODES } from '../../exit-codes.ts';
 import { databaseProblems, databaseTable } from '../consistent.ts';
 import { type CommandContext, print } from '../context.ts';
-import type { ConnectionTarget } from '../connection.ts';
+import type { Connection, ConnectionTarget } from '../connection.ts';
 import { incompleteKeyProblems } from '../incomplete-keys.ts';
 import { membersOf } from '../member-connections.ts';
 import {
@@ -18,12 +18,35 @@ import { type ClusterState, clusterStateOf, type MemberOfRing } from './cluster-
 import { memberTable } from './members.ts';
 import { percentOfSlots } from './ring.ts';
 
+type StatsSource = (members: readonly MemberStatus[]) => Promise<StatsByMember>;
+
 /** `kvctl status`: exits with 1 if something is wrong, so that a script need not parse the output. */
 export async function runStatus(context: CommandContext, target: ConnectionTarget): Promise<number> {
-  const { connection } = context;
+  const { view, found, warnings, notes, consistent, info, state } = await diagnose(context.connection, (members) =>
+    quickStats(target, members),
+  );
+  const { members, cluster } = view;
+  const { change } = state;
+  const problems = found.map(({ problem }) => problem);
+  const advice = found.map((problem) => problem.advice);
+  const told = [
+    ...lines(view, databaseTable(consistent), found),
+    ...warnings.map((warning) => `warning: ${warning}`),
+    ...notes,
+  ];
+  print(
+    context,
+    { ok: found.length === 0, problems, advice, warnings, notes, members, consistent, cluster, info, change },
+    told,
+  );
+  return found.length === 0 ? EXIT_CODES.ok : EXIT_CODES.failed;
+}
+
+/** What `kvctl status` and the console report. It may select another database on the connection. */
+export async function diagnose(connection: Connection, statsOf: StatsSource) {
   const info = parseInfo(textOf(await connection.command('INFO')));
   const cluster = parseInfo(textOf(await connection.command('CLUSTER', 'INFO')));
-  const { members, statsByMember } = await withVersions(await membersOf(connection), target);
+  const { members, statsByMember } = await withVersions(await membersOf(connection), statsOf);
   const stats = parseJson(await connection.command('KVD.STATS'));
   const state = await clusterStateOf(connection);
   const { change } = state;
@@ -42,29 +65,17 @@ export async function runStatus(context: CommandContext, target: ConnectionTarge
     ...databaseProblems(consistent, statsByMember),
     ...(await incompleteKeyProblems(connection)),
   ];
-  const problems = found.map(({ problem }) => problem);
-  const advice = found.map((problem) => problem.advice);
   const notes = changeLines(change, statsByMember);
   const warnings = [...slowWarnings(view), ...certificateWarnings(view), ...placementWarnings(state)];
-  const told = [
-    ...lines(view, databaseTable(consistent), found),
-    ...warnings.map((warning) => `warning: ${warning}`),
-    ...notes,
-  ];
-  print(
-    context,
-    { ok: found.length === 0, problems, advice, warnings, notes, members, consistent, cluster, info, change },
-    told,
-  );
-  return found.length === 0 ? EXIT_CODES.ok : EXIT_CODES.failed;
+  return { view, found, warnings, notes, consistent, info, state, statsByMember };
 }
 
 /** Versions and certificates are not gossiped, so each member is asked. */
 async function withVersions(
   members: readonly MemberStatus[],
-  target: ConnectionTarget,
+  statsOf: StatsSource,
 ): Promise<{ readonly members: readonly MemberStatus[]; readonly statsByMember: StatsByMember }> {
-  const stats = await quickStats(target, members);
+  const stats = await statsOf(members);
   const described = members.map((member) => {
     const { version, certificateExpiresAtMs, certificates, transfer } = answered(stats, member.id) ?? {};
     return { ...member, version, certificateExpiresAtMs, certificates, transfer };

@@ -66,11 +66,7 @@ async function runTop(
   for (let shown = 0; shown < count && terminal.isGone !== true; shown++) {
     await sleep(intervalMs);
     const now = await sample([quick, ...before.members.map(({ host, port }) => ({ ...quick, host, port }))]);
-    const rows = now.members.map((member) => {
-      const { id, health } = member;
-      const shown = health === 'OK' && isLastinglySlow(member) ? 'SLOW' : health;
-      return topRow(id, shown, answered(before.stats, id), answered(now.stats, id));
-    });
+    const rows = topRows(before.stats, now);
     const time = new Date().toISOString();
     const heading = `${terminal.isWatched === true && count > 1 ? CLEAR_SCREEN : ''}${time}  rates per second`;
     print(context, { time, members: rows }, [heading, ...topTable(rows)]);
@@ -92,6 +88,14 @@ async function sample([target, ...fallbacks]: readonly ConnectionTarget[]): Prom
     if (!(error instanceof CliError) || fallbacks.length === 0) throw error;
     return sample(fallbacks);
   }
+}
+
+export function topRows(before: StatsByMember, now: Sample): readonly TopRow[] {
+  return now.members.map((member) => {
+    const { id, health } = member;
+    const shown = health === 'OK' && isLastinglySlow(member) ? 'SLOW' : health;
+    return topRow(id, shown, answered(before, id), answered(now.stats, id));
+  });
 }
 
 export function topRow(

@@ -1,0 +1,74 @@
+/** The data of the cluster page: what `kvctl status`, `top` and `ring` report. */
+import { slotRunsOf } from '../kvctl/commands/ring.ts';
+import { diagnose } from '../kvctl/commands/status.ts';
+import { topRows } from '../kvctl/commands/top.ts';
+import type { Connection } from '../kvctl/connection.ts';
+import { asResult, membersOf } from '../kvctl/member-connections.ts';
+import { answered, type MemberStats, type StatsByMember } from '../kvctl/member-stats.ts';
+import { type MemberStatus, parseJson } from '../kvctl/replies.ts';
+import type { Call } from './call.ts';
+
+/** Rates are measured against the latest sample whose age is within these bounds. */
+const SAMPLE_AGE_MS = { min: 1000, max: 15_000 } as const;
+/** The last bucket of the histogram begins here. Its upper bound is infinite, which JSON cannot hold. */
+const P99_MS_MAX = 5000;
+
+export function liveCluster() {
+  let samples: readonly { readonly atMs: number; readonly stats: StatsByMember }[] = [];
+  return async ({ connection }: Call) => {
+    const {
+      view,
+      found,
+      warnings,
+      notes,
+      state,
+      statsByMember: stats,
+    } = await diagnose(connection, (members) => statsThrough(connection, members));
+    const nowMs = performance.now();
+    samples = samples.filter(({ atMs }) => nowMs - atMs < SAMPLE_AGE_MS.max);
+    const before = samples.findLast(({ atMs }) => nowMs - atMs >= SAMPLE_AGE_MS.min);
+    if (before === samples.at(-1)) samples = [...samples.slice(-1), { atMs: nowMs, stats }];
+    const rows = topRows(before?.stats ?? new Map(), { members: view.members, stats });
+    const members = rows.map((row, i) => ({
+      ...(view.members[i] as MemberStatus),
+      ...row,
+      p99Ms: row.p99Ms && Math.min(row.p99Ms, P99_MS_MAX),
+      hints: Object.entries(answered(stats, row.member)?.hintsPending ?? {}).filter(([, slots]) => slots > 0),
+    }));
+    return { timeMs: view.nowMs, members, problems: found, warnings, notes, epoch: state.epoch, change: state.change };
+  };
+}
+
+/** The node fetches the stats over its peer connections, so that polling opens no sockets. */
+async function statsThrough(connection: Connection, members: readonly MemberStatus[]): Promise<StatsByMember> {
+  const ask = async ({ id, isSelf }: MemberStatus) => {
+    const reply = connection.command('KVD.STATS', ...(isSelf ? [] : ['MEMBER', id]));
+    return [id, await reply.then((json) => parseJson(json) as MemberStats, asResult)] as const;
+  };
+  return new Map(await Promise.all(members.filter(({ reachable }) => reachable).map(ask)));
+}
+
+/** Each data centre has its own ring. */
+export async function rings({ connection }: Call) {
+  const members = await membersOf(connection);
+  const runs = await slotRunsOf(connection, members);
+  const byDatacenter = [...Map.groupBy(members, ({ datacenter }) => datacenter)].map(([datacenter, own]) => {
+    const ids = new Set(own.map(({ id }) => id));
+    return { datacenter, runs: runs.map((run) => ({ ...run, row: run.row.filter((id) => ids.has(id)) })) };
+  });
+  return { members, rings: byDatacenter };
+}
+
+export async function databases({ connection }: Call) {
+  const list = (await connection.command('KVD.DATABASE', 'LIST')) as readonly unknown[];
+  return (list as readonly Readonly<Record<string, unknown>>[]).map(
+    ({ database, layout, owners, leader, term, lag }) => ({
+      database: Number(database),
+      layout: String(layout),
+      owners: Array.isArray(owners) ? owners.map(String) : [],
+      leader: leader?.toString(),
+      term: term?.toString(),
+      lag: lag?.toString(),
+    }),
+  );
+}

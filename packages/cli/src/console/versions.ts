@@ -1,0 +1,81 @@
+/** One key's replicas and siblings. */
+import { createHash } from 'node:crypto';
+import { kvdModule } from '@kvd/client';
+import { CliError } from '../errors.ts';
+import { type Connection, isForbidden } from '../kvctl/connection.ts';
+import { asResult, membersOf } from '../kvctl/member-connections.ts';
+import { parseJson, parseLocation } from '../kvctl/replies.ts';
+import { preview } from './byte-text.ts';
+import { askMembers, type Call } from './call.ts';
+import { HttpError } from './input.ts';
+
+/** Each owner reads its own store only, so this repairs nothing. A consistent database reports its Raft group. */
+export async function replicas(call: Call) {
+  const { connection, input } = call;
+  const key = input.bytes('key');
+  if (await isConsistent(connection, key)) return { group: (await connection.kvd.explain('TYPE', key)).consistent };
+  const { slot, row, datacenters } = parseLocation(parseJson(await connection.command('KVD.LOCATE', key)));
+  const members = await membersOf(connection);
+  const ids = new Set([...row, ...[...datacenters.values()].flat()]);
+  const owners = [...ids].flatMap((id) => members.filter((member) => member.id === id));
+  return { slot, copies: await askMembers(call, owners, (owner) => localCopy(owner, key)) };
+}
+
+/** A consistent database refuses commands on versions. Asking this way needs no right beyond reading the key. */
+async function isConsistent(connection: Connection, key: Buffer): Promise<boolean> {
+  const reply = await connection.command('KVD.LOCAL', 'KVD.SIBLINGS', key).catch(asResult);
+  if (isForbidden(reply)) throw reply;
+  return reply instanceof CliError && reply.message.includes('consistent database');
+}
+
+async function localCopy(connection: Connection, key: Buffer) {
+  const { vector, siblings } = kvdModule.siblings.transformReply(
+    await connection.command('KVD.LOCAL', 'KVD.SIBLINGS', key),
+  );
+  try {
+    const [, values] = (await connection.command('KVD.LOCAL', 'KVD.GET', key)) as [Buffer, Buffer[]];
+    return { vector, values: values.map(preview), note: siblings.length === 0 ? 'no copy' : 'deleted or expired' };
+  } catch (error) {
+    if (!(error instanceof CliError && error.message.startsWith('WRONGTYPE'))) throw error;
+    return { vector, values: [], note: 'collection header' };
+  }
+}
+
+export async function siblings({ connection, input }: Call) {
+  const key = input.bytes('key');
+  if (await isConsistent(connection, key)) return { context: '', values: [] };
+  const { context, values } = await versionsOf(connection, key);
+  return { context, values: values.map(({ bytes, ...rest }) => ({ ...rest, text: preview(bytes) })) };
+}
+
+/**
+ * Replaces the siblings that the user has seen, by the one with the digest `keep` or else by `value`. A write that
+ * came in between survives as a sibling.
+ */
+export async function resolve({ connection, input }: Call) {
+  const [key, keep] = [input.bytes('key'), input.text('keep', '')];
+  const kept = (await versionsOf(connection, key)).values.find(({ digest }) => digest === keep);
+  if (keep !== '' && kept === undefined)
+    throw new HttpError(409, 'that sibling has been replaced or has expired; refresh the key');
+  const expiresMs =
+    kept?.write === undefined ? Number(await connection.command('PEXPIRETIME', key)) : (kept.write.expiresMs ?? -1);
+  const lifetime = expiresMs > 0 && { px: Math.max(1, expiresMs - Date.now()) };
+  await connection.kvd.put(key, kept?.bytes ?? input.bytes('value'), { context: input.text('context'), ...lifetime });
+  return {};
+}
+
+async function versionsOf(connection: Connection, key: Buffer) {
+  const { context, values } = await connection.kvd.get(key);
+  const listed = await connection.kvd.siblings(key);
+  const writes = listed.siblings.filter(({ deleted }) => !deleted);
+  // The two replies do not line up for a counter, or after a write between them.
+  const isAligned = listed.context === context && writes.length === values.length;
+  return {
+    context,
+    values: values.map((bytes, i) => ({
+      bytes,
+      digest: createHash('sha256').update(bytes).digest('hex'),
+      write: isAligned ? writes[i] : undefined,
+    })),
+  };
+}

@@ -1,0 +1,21 @@
+import fc from 'fast-check';
+import { expect, test } from 'vitest';
+import { bytesOf, shown } from '../../src/console/byte-text.ts';
+
+test('any bytes survive the round trip through text', () => {
+  const text = fc.oneof(fc.constantFrom('\\', 'x', '41', '\\x41'), fc.string({ unit: 'binary' }));
+  const piece = fc.oneof(
+    fc.uint8Array(),
+    text.map((each) => Buffer.from(each)),
+  );
+  fc.assert(
+    fc.property(fc.array(piece), (pieces) => {
+      const bytes = Buffer.concat(pieces);
+      expect(bytesOf(shown(bytes))).toEqual(bytes);
+    }),
+  );
+});
+
+test('only invalid bytes and invisible characters are escaped', () => {
+  expect(shown(Buffer.from([...Buffer.from('é\\"\0\u202e'), 0xff]))).toBe('é\\"\\x00\\xe2\\x80\\xae\\xff');
+});

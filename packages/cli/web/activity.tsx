@@ -1,0 +1,58 @@
+/** Hot keys and the slow log. */
+import { useQuery } from './api.ts';
+import { count, dateTime, milliseconds } from './format.ts';
+import { Card, Loaded, Table } from './parts.tsx';
+import { keysLink } from './route.ts';
+
+const REFRESH_MS = 5000;
+
+export function ActivityPage() {
+  const hot = useQuery('hot', {}, REFRESH_MS);
+  const slow = useQuery('slow', {}, REFRESH_MS);
+  const notices = (lines: readonly string[]) => lines.map((line) => <p class="notice warn">{line}</p>);
+  return (
+    <>
+      <Card title="Hot keys">
+        <Loaded query={hot}>
+          {({ keys, missing }) => (
+            <>
+              {notices(missing)}
+              <Table
+                columns={['Key', 'Database', 'Requests/s', 'Relative to the hottest']}
+                empty="No keys were requested recently."
+                rows={keys.map(({ key, database, perSecond }) => [
+                  <a class="data" href={keysLink({ database: `${database}`, key })}>
+                    {key}
+                  </a>,
+                  database,
+                  count(perSecond),
+                  <progress aria-label={key} value={perSecond} max={keys[0]?.perSecond} />,
+                ])}
+              />
+            </>
+          )}
+        </Loaded>
+      </Card>
+      <Card title="Slow log">
+        <Loaded query={slow}>
+          {({ entries, missing }) => (
+            <>
+              {notices(missing)}
+              <Table
+                columns={['Time', 'Member', 'Duration', 'Command', 'Client']}
+                empty="No command has exceeded slowlog-log-slower-than."
+                rows={entries.map(({ timeMs, member, us, command, client }) => [
+                  dateTime(timeMs),
+                  member,
+                  milliseconds(us / 1000),
+                  <span class="data">{command}</span>,
+                  client,
+                ])}
+              />
+            </>
+          )}
+        </Loaded>
+      </Card>
+    </>
+  );
+}

@@ -1,0 +1,89 @@
+/** The frame of the console: login and navigation. */
+import { render } from 'preact';
+import { ActivityPage } from './activity.tsx';
+import { call, LOGIN_CHANGED, type Reply, setToken, useAction, useQuery } from './api.ts';
+import { ClusterPage } from './cluster/page.tsx';
+import { KeysPage } from './keys/page.tsx';
+import { Empty, Failure, Loaded, submitted } from './parts.tsx';
+import { useRoute } from './route.ts';
+
+const PAGES = [
+  { id: 'cluster', title: 'Cluster', View: ClusterPage },
+  { id: 'keys', title: 'Keys', View: KeysPage },
+  { id: 'activity', title: 'Activity', View: ActivityPage },
+];
+
+function App() {
+  const session = useQuery('session');
+  return session.error?.status === 401 ? <Login /> : <Loaded query={session}>{(data) => <Frame {...data} />}</Loaded>;
+}
+
+function Frame({ node, user }: Reply<'session'>) {
+  const { page, parameters } = useRoute();
+  const View = PAGES.find(({ id }) => id === page)?.View;
+  const forget = () => setToken(undefined);
+  return (
+    <>
+      <header>
+        <Brand />
+        <nav>
+          {PAGES.map(({ id, title }) => (
+            <a href={`#${id}`} aria-current={id === page && 'page'}>
+              {title}
+            </a>
+          ))}
+        </nav>
+        <span class="muted">
+          {user ?? 'default'} on {node}
+        </span>
+        {user !== undefined && (
+          <button type="button" onClick={() => call('logout').then(forget, forget)}>
+            Log out
+          </button>
+        )}
+      </header>
+      <main class="stack">
+        {View ? <View parameters={parameters} /> : <Empty>There is no such page. Choose one above.</Empty>}
+      </main>
+    </>
+  );
+}
+
+function Login() {
+  const login = useAction('login', ({ token }) => setToken(token));
+  return (
+    <main>
+      <form class="card login" onSubmit={submitted(login.run)}>
+        <Brand />
+        <p class="muted">Log in as a user of this cluster.</p>
+        <label>
+          User
+          <input name="user" placeholder="default" autocomplete="username" />
+        </label>
+        <label>
+          Password
+          <input name="password" type="password" autocomplete="current-password" />
+        </label>
+        <Failure error={login.error} />
+        <button type="submit" class="primary" aria-disabled={login.isBusy}>
+          Log in
+        </button>
+      </form>
+    </main>
+  );
+}
+
+function Brand() {
+  return (
+    <h1>
+      <img src="console/icon.svg" alt="" width="24" height="24" />
+      kvd
+    </h1>
+  );
+}
+
+// A new key drops all that the previous user has loaded.
+let logins = 0;
+const show = () => render(<App key={logins++} />, document.body);
+addEventListener(LOGIN_CHANGED, show);
+show();

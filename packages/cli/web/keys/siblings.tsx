@@ -1,0 +1,51 @@
+/** Concurrent values side by side, and the form that replaces them by one. */
+import { useState } from 'preact/hooks';
+import { useAction, useQuery } from '../api.ts';
+import { dateTime } from '../format.ts';
+import { Badge, Card, Failure, submitted } from '../parts.tsx';
+import type { KeyAddress } from '../route.ts';
+
+export function Siblings({ address, resolved }: { address: KeyAddress; resolved: () => void }) {
+  const { data, error, reload } = useQuery('siblings', address);
+  const resolve = useAction('resolve', resolved);
+  const [isMerging, setMerging] = useState(false);
+  if (data === undefined || data.values.length < 2) return <Failure error={error} retry={reload} />;
+  return (
+    <Card title="Siblings" aside={<Badge tone="warn">{data.values.length} concurrent values</Badge>}>
+      <form
+        class="stack"
+        onSubmit={submitted((fields) => resolve.run({ ...address, ...fields, context: data.context }))}
+      >
+        <div class="siblings">
+          {data.values.map(({ text, digest, write }) => (
+            <label>
+              <span>
+                <input type="radio" name="keep" value={digest} required onChange={() => setMerging(false)} /> Keep this
+                value
+              </span>
+              <span class="data">{text}</span>
+              {write && (
+                <span class="muted">
+                  {write.node ?? 'A former member'}, {dateTime(write.timeMs)}, dot {write.dot}
+                </span>
+              )}
+            </label>
+          ))}
+        </div>
+        <label>
+          <span>
+            <input type="radio" name="keep" value="" onChange={() => setMerging(true)} /> Write a merged value
+          </span>
+        </label>
+        {isMerging && <textarea name="value" class="data" aria-label="Merged value" rows={4} required />}
+        <Failure error={resolve.error} />
+        <div class="bar">
+          <span class="muted">Your choice replaces all values shown here.</span>
+          <button type="submit" class="primary" aria-disabled={resolve.isBusy}>
+            Resolve
+          </button>
+        </div>
+      </form>
+    </Card>
+  );
+}
