@@ -70,7 +70,7 @@ afterAll(async () => {
 
 test('the cluster is shown only after a login', async () => {
   await logIn('', 'wrong');
-  expect(await page.getByRole('alert').innerText()).toContain('password is wrong');
+  expect(await page.getByRole('alert').textContent()).toContain('password is wrong');
   expect(await page.content()).not.toContain('node-1');
   await screenshot('login');
   await logIn('', PASSWORD);

@@ -14,7 +14,7 @@ test('without a password, the console serves only browsers on loopback', async (
   const settings = { id: 'a', host: '127.0.0.1', port: await freeBasePort(1) };
   const dataDirectory = mkdtempSync(join(tmpdir(), 'kvd-console-'));
   const runtime = createRealRuntime({ logLevel: 'error' });
-  const node = new KvdNode({ ...settings, dataDirectory, initialMembers: '' }, runtime);
+  const node = new KvdNode({ ...settings, dataDirectory, initialMembers: `a=127.0.0.1:${settings.port}` }, runtime);
   onTestFinished(async () => {
     await node.stop();
     await runtime.tasks.close();

@@ -65,7 +65,7 @@ function Chart({ metric, ids, history }: { metric: Metric; ids: readonly string[
         padding: [8, 12, 0, 0],
         scales: {
           x: { time: false, range: (_, min) => [Math.min(min, -10), 0] },
-          y: { range: (_, _min, max) => [0, Math.max(1, max * 1.1)] },
+          y: { range: (_, _min, max) => [0, max * 1.1 || 2] },
         },
         axes: [
           {
