@@ -140,3 +140,11 @@ test('resolving keeps the whole value, its expiry, and a write that the user has
   await ask('resolve', { key, context: (await ask('siblings', { key })).context, value: 'merged\\x00' });
   expect((await client.kvd.get(key)).values.map(String)).toEqual(['merged\0']);
 });
+
+test('polling the stats does not fill the slow log', async () => {
+  await client.command('CONFIG', 'SET', 'slowlog-log-slower-than', '0');
+  await ask('cluster');
+  const log = JSON.stringify(await ask('slow'));
+  expect(log).toContain('CLUSTER INFO');
+  expect(log).not.toContain('KVD.STATS');
+});

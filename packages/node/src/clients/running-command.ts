@@ -158,6 +158,8 @@ export function measure(entry: RunningCommand, nowMs: number): void {
 function noteSlow(entry: RunningCommand, tookMs: number, session: Session, services: NodeServices): void {
   if (entry.resolved.spec === undefined || commandChain(entry.args).some(([{ name }]) => SECRET_COMMANDS.has(name)))
     return;
+  // It waits for other members, and an open console polls it. That would push out the entries that matter.
+  if (entry.resolved.name === 'kvd.stats') return;
   const { address, name: clientName, clients } = session;
   clients.slowLog.note({ args: entry.args, tookMs, wallMs: services.nowMs(), address, clientName });
 }
