@@ -3,7 +3,10 @@ import { expect, test } from 'vitest';
 import { bytesOf, shown } from '../../src/console/byte-text.ts';
 
 test('any bytes survive the round trip through text', () => {
-  const text = fc.oneof(fc.constantFrom('\\', 'x', '41', '\\x41'), fc.string({ unit: 'binary' }));
+  const text = fc.oneof(
+    fc.constantFrom('\\', 'x', '41', '\\x41'),
+    fc.nat(0x10ffff).map((point) => String.fromCodePoint(point)),
+  );
   const piece = fc.oneof(
     fc.uint8Array(),
     text.map((each) => Buffer.from(each)),
