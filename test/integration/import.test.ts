@@ -97,13 +97,10 @@ for (const { program, isInstalled } of SERVER_PROGRAMS) {
       const redis = await startRedis(['--databases', '20', '--maxmemory-policy', 'allkeys-lru'], program);
       await redis.say('SET plain 1; SETRANGE huge 9000000 x');
       await redis.channel.send(['RPUSH', 'late', ...range(600).map(String), 'x'.repeat(9_000_000)]);
-      const library = "#!lua name=mylib\nredis.register_function('one', function() return 1 end)";
-      const hasFunctions = await redis.channel.send(['FUNCTION', 'LOAD', library]).then(Boolean, () => false);
       await redis.say('SELECT 17; SET far 1; SAVE');
       for (const source of [[join(redis.directory, 'dump.rdb')], ['--from', redis.url]]) {
         const { failures, ...report } = await importJson(...source);
-        const problems = hasFunctions ? ['kvd cannot store the function library mylib'] : [];
-        expect(report).toMatchObject({ code: 1, ok: false, written: 1, failed: 3, problems });
+        expect(report).toMatchObject({ code: 1, ok: false, written: 1, failed: 3, problems: [] });
         expect(Object.fromEntries(failures.map(({ key, reason }: Record<string, string>) => [key, reason]))).toEqual({
           huge: expect.stringContaining('exceeds max-value'),
           late: expect.stringContaining('exceeds max-value'),

@@ -75,12 +75,6 @@ replace tags {tags code} {
 }
 
 replace start_server {options {code undefined}} {
-    # unit/scripting runs its tests twice, first as functions. Some would wait for ever for the name of their library.
-    if {[info exists ::is_eval] && !$::is_eval} {
-        set name {The same tests through FUNCTION LOAD and FCALL}
-        if {![info exists ::told($name)]} { say left-out $name {there are no functions} }
-        return
-    }
     set outer $::tags
     if {[dict exists $options tags]} { lappend ::tags {*}[string map {\" ""} [dict get $options tags]] }
     # The suite skips this unit on an external server, but only its tests of replication need another one.
@@ -92,6 +86,7 @@ replace start_server {options {code undefined}} {
         # So that a busy machine makes no test fail.
         r kvd.keyspace set default timeout 30000 durability os
         r flushall
+        r function flush
         if {[catch { uplevel 1 $code } error]} {
             leave_out $code "not reached: between two tests: $error"
         }

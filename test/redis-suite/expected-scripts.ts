@@ -1,17 +1,22 @@
-/** The tests of unit/scripting that do not pass. */
+/** The tests of unit/scripting and unit/functions that do not pass. */
 import { type Difference, different, missing, type Reason } from './reasons.ts';
 
-export const FUNCTIONS = missing('Functions: `FUNCTION LOAD`, `FCALL`.');
 export const STEP_LIMIT = different(
   'A limit on steps ends a long script. There is no `lua-time-limit`, and no `BUSY` reply.',
 );
 
+const SETS_LIMITS = missing('The test sets `maxmemory` or `min-replicas-to-write`.');
+const DEBUG = missing('`DEBUG`, `PFDEBUG`, and encoding settings.');
+
+const ofFunctions = (reason: Reason, ...names: readonly string[]): Difference => ({ unit: 'unit/functions', reason, tests: names.map((name) => `FUNCTION - ${name}`) });
 const of = (reason: Reason, ...tests: readonly string[]): Difference => ({ unit: 'unit/scripting', reason, tests });
 
 export const SCRIPT_DIFFERENCES: readonly Difference[] = [
-  of(FUNCTIONS, 'The same tests through FUNCTION LOAD and FCALL'),
+ofFunctions(DEBUG, 'test debug reload different options'),
+ofFunctions(STEP_LIMIT, 'test function kill', 'test script kill not working on function', 'test function kill not working on eval'),
+ofFunctions(SETS_LIMITS, 'verify OOM on function load and function restore', 'verify allow-omm allows running any command', 'deny oom', 'deny oom on no-writes function'),
   of(
-    missing('The test sets `maxmemory` or `min-replicas-to-write`.'),
+    SETS_LIMITS,
     'Script - disallow write on OOM',
     'allow-oom shebang flag',
     'not enough good replicas',
@@ -41,7 +46,7 @@ export const SCRIPT_DIFFERENCES: readonly Difference[] = [
     'Timedout script link is still usable after Lua returns',
   ),
   of(
-    missing('`DEBUG`, `PFDEBUG`, and encoding settings.'),
+    DEBUG,
     ...['big number', 'map', 'set', 'double', 'null', 'verbatim', 'true', 'false'].flatMap((kind) =>
       ['2/2', '2/3', '3/2', '3/3'].map((protocols) => `test RESP${protocols} ${kind} protocol parsing`),
     ),

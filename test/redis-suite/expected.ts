@@ -1,12 +1,12 @@
 /** Units that are run, and the tests in them that do not pass, with the reason. A difference by design stands in docs/reference/commands.md too. */
 
-import { FUNCTIONS, SCRIPT_DIFFERENCES, STEP_LIMIT } from './expected-scripts.ts';
+import { SCRIPT_DIFFERENCES, STEP_LIMIT } from './expected-scripts.ts';
 import { STREAM_DIFFERENCES } from './expected-streams.ts';
 import { type Difference, different, missing } from './reasons.ts';
 
 const REPLICA = missing('Redis replication.');
 const MEMORY_LIMIT = missing('`maxmemory`, eviction and access times.');
-const DATABASES = missing('Moving keys between databases: `MOVE`, `SWAPDB`, `COPY` with `DB`.');
+const DATABASES = missing('Moving keys between databases: `MOVE`, `SWAPDB`.');
 const DEBUG = missing('`DEBUG`, `PFDEBUG`, and encoding settings.');
 const FILES = missing('RDB and AOF files: `SAVE`, `BGSAVE`, `BGREWRITEAOF`.');
 const MIGRATE = missing('`MIGRATE`.');
@@ -40,6 +40,7 @@ export const UNITS: readonly string[] = [
   'unit/type/list-3',
   'unit/type/stream',
   'unit/type/stream-cgroups',
+  'unit/functions',
   'unit/scripting',
   'unit/pubsub',
   'unit/pubsubshard',
@@ -124,13 +125,11 @@ export const EXPECTED: readonly Difference[] = [
     ],
   },
   { unit: 'unit/latency-monitor', reason: RECORDS_LIMIT, tests: ['LATENCY of expire events are correctly collected'] },
-  { unit: 'unit/pause', reason: FUNCTIONS, tests: ['Test RO scripts are not blocked by pause RO'] },
   { unit: 'unit/pause', reason: PFCOUNT_READS, tests: ['Test special commands are paused by RO'] },
-  { unit: 'unit/introspection', reason: FUNCTIONS, tests: ['MONITOR can log commands issued by functions'] },
   {
     unit: 'unit/introspection',
     reason: INNER_COMMANDS,
-    tests: ['MONITOR can log commands issued by the scripting engine'],
+    tests: ['MONITOR can log commands issued by the scripting engine', 'MONITOR can log commands issued by functions'],
     isSkipped: true,
   },
   { unit: 'unit/introspection-2', reason: INNER_COMMANDS, tests: ['command stats for scripts'] },
@@ -221,10 +220,6 @@ export const EXPECTED: readonly Difference[] = [
     unit: 'unit/keyspace',
     reason: DATABASES,
     tests: [
-      'COPY basic usage for string',
-      'COPY for string does not replace an existing key without REPLACE option',
-      'COPY for string can replace an existing key with REPLACE option',
-      'COPY for string ensures that copied data is independent of copying data',
       'MOVE basic usage',
       'MOVE against key existing in the target DB',
       'MOVE against non-integer DB (#1428)',

@@ -11,8 +11,8 @@ checkout and generates this page. \`test/redis-suite/expected.ts\` names the tes
 The test files are unmodified. The node runs with \`DURABILITY os\`, and all its databases are
 [single-slot](../guide.md#single-slot-databases). The runner ignores encodings and digests, answers \`DEBUG RELOAD\`,
 \`DEBUG SET-ACTIVE-EXPIRE\` and the like with \`OK\`, and reconnects after a failed test. It runs only the units in the table, so none on
-functions, replication, persistence, ACLs, client tracking or \`maxmemory\`. It skips a few tests that may wait for ever, pass only by
-chance or make later tests fail, and counts them as not passed. The scripting tests that the suite repeats through \`FCALL\` count as one.
+replication, persistence, ACLs or \`maxmemory\`. It skips a few tests that may wait for ever, pass only by
+chance or make later tests fail, and counts them as not passed. The scripting tests that the suite repeats through \`FCALL\` count twice.
 
 With \`--results DIR\` the runner saves each unit's outcomes. After a rerun of some units with \`--only\`, it generates this page from
 that directory. With \`--consistent\` the suite runs in a consistent database, where all of these tests pass too.

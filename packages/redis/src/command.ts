@@ -106,6 +106,10 @@ export interface DataCommand {
   readonly keyFlagsOf?: (args: readonly Buffer[]) => readonly KeyFlag[];
   readonly group: CommandGroup;
   readonly subcommands?: readonly DataCommand[];
+  /** Replaces this command for some arguments, with which it must run in another way. */
+  readonly variant?: DataCommand;
+  /** For a variant: whether these are such arguments. */
+  readonly appliesTo?: (args: readonly Buffer[]) => boolean;
   /** A command without subcommands has either `run` or `operation`. */
   readonly run?: Run;
   readonly operation?: KeyOperation;

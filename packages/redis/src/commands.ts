@@ -1,4 +1,5 @@
 /** The commands of all data types. */
+import { FIELD_ACCESS_COMMANDS } from './hashes/field-access.ts';
 import { FIELD_EXPIRY_COMMANDS } from './hashes/field-expiry.ts';
 import { GEO_COMMANDS } from './geo/geo.ts';
 import { HASH_COMMANDS } from './hashes/hashes.ts';
@@ -31,6 +32,7 @@ export const DATA_COMMANDS: readonly DataCommand[] = [
   LCS_COMMAND,
   ...HASH_COMMANDS,
   ...FIELD_EXPIRY_COMMANDS,
+  ...FIELD_ACCESS_COMMANDS,
   ...SET_COMMANDS,
   ...SORTED_SET_COMMANDS,
   ...GEO_COMMANDS,

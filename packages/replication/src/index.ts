@@ -127,6 +127,7 @@ export {
   type SettingsChange,
   type UnsetChange,
 } from './keyspaces/table.ts';
+export type { LibraryEntry } from './keyspaces/libraries.ts';
 export type { UserEntry } from './keyspaces/users.ts';
 export { Membership, type MembershipDependencies } from './membership/gossip.ts';
 export type { MemberAddress, MemberView } from './membership/member.ts';

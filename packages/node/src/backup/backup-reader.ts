@@ -102,6 +102,13 @@ export class BackupReader implements AsyncDisposable {
     this.#consistent.set(database, await Engine.open(directory, options, fileSystem && { fileSystem }));
   }
 
+  /** Each function library with the code for FUNCTION LOAD. */
+  libraries(): readonly { readonly name: string; readonly code: Buffer }[] {
+    return [...this.#table.libraries.values()]
+      .filter(({ definition }) => definition !== '')
+      .map(({ name, code }) => ({ name, code: Buffer.from(code) }));
+  }
+
   /** Each user with the rules of ACL SETUSER that make it. */
   users(): readonly { readonly name: Buffer; readonly rules: readonly Buffer[] }[] {
     const bytesOf = (text: string): Buffer => Buffer.from(text, 'latin1');

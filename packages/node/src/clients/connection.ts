@@ -481,7 +481,7 @@ export class Connection {
     const isHeld =
       pause.isOn &&
       this.#isAuthenticated &&
-      isHeldBack(pause.mode, args, this.session.queued?.commands ?? [], this.#owner.services.scripts);
+      isHeldBack(pause.mode, args, this.session.queued?.commands ?? [], this.#owner.services);
     this.#held = isHeld ? args : undefined;
     if (isHeld) pause.hold(this.#goOn);
     return isHeld;

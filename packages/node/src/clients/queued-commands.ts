@@ -8,6 +8,7 @@ import { takesKeys } from '../commands/command-spec.ts';
 import { resolve, type Resolved } from '../commands/dispatch.ts';
 import { TOO_MANY_REQUESTS } from '../commands/common/reply-errors.ts';
 import { execSpec, watchSpec, whyNotInside } from '../commands/connection/transactions.ts';
+import { withoutOwnDatabase } from '../commands/keys/copy.ts';
 import { storeEarly } from '../commands/scripts/shipping.ts';
 import { whyNotWhileSubscribed } from '../commands/pubsub/pubsub.ts';
 import { showToMonitors } from '../commands/server/monitor.ts';
@@ -70,7 +71,7 @@ export function resolveFor(services: NodeServices, session: Session, args: Comma
     whyNotInside(session.servicesOf(services), queued, resolved.spec, args) ??
     whyTooMuch(session, queued.bytes + bytes);
   if (problem === undefined) {
-    queued.commands.push(args);
+    queued.commands.push(withoutOwnDatabase(args, session.database));
     queued.bytes += bytes;
     queued.changesRights ||= changesRights(session, resolved.name, args);
   } else queued.isBroken = true;

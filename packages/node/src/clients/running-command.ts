@@ -119,7 +119,8 @@ export class RunningCommand implements PipelinedCall, QueuedCommand<RunningComma
     this.keys = keys;
     this.hasKeys = isLong ? takesKeys(spec) : keys.length > 0;
     this.writes = this.hasKeys && !isReadOnly(spec);
-    const alone = this.hasKeys ? spec.alone : aloneOf(spec, this.args);
+    const innermost = spec.behind && commandChain(this.args).at(-1)?.[0].spec;
+    const alone = this.hasKeys ? (innermost ?? spec).alone : aloneOf(spec, this.args);
     this.alone = isLong || alone === true || (alone === 'behind-keys' && !this.#connection.queues.isEmpty);
     this.mayBlock = mayBlock(spec, this.args);
     this.alone ||= this.mayBlock;

@@ -70,10 +70,11 @@ export interface Wait extends Pick<Waiter, 'queue'> {
   undo?(reply: Buffer): readonly Buffer[];
 }
 
-export interface CommandSpec extends Omit<DataCommand, 'run' | 'subcommands'> {
+export interface CommandSpec extends Omit<DataCommand, 'run' | 'subcommands' | 'variant'> {
   /** The arguments of the command that this one runs, for specs such as KVD.WITH; empty when there is none. */
   readonly behind?: (args: readonly Buffer[]) => readonly Buffer[];
   readonly subcommands?: readonly CommandSpec[];
+  readonly variant?: CommandSpec;
   /** Absent where only the subcommands can be run. */
   readonly handler?: Handler;
   /** Replaces `handler` in a consistent database. */

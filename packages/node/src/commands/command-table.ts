@@ -33,10 +33,14 @@ const LOWER_CASE = 0x20;
  * every field that any of them has, in the same order.
  */
 function ofOneShape(specs: readonly CommandSpec[]): readonly CommandSpec[] {
-  const all = specs.flatMap((spec) => [spec, ...(spec.subcommands ?? [])]);
+  const all = specs.flatMap((spec) => [spec, spec.variant ?? spec, ...(spec.subcommands ?? [])]);
   const fields = [...new Set(all.flatMap(Object.keys))] as (keyof CommandSpec)[];
   const shaped = (spec: CommandSpec): CommandSpec => {
-    const whole = { ...spec, subcommands: spec.subcommands?.map(shaped) };
+    const whole = {
+      ...spec,
+      subcommands: spec.subcommands?.map(shaped),
+      variant: spec.variant && shaped(spec.variant),
+    };
     return Object.fromEntries(fields.map((field) => [field, whole[field]])) as unknown as CommandSpec;
   };
   return specs.map(shaped);
@@ -114,7 +118,9 @@ export function resolve(args: readonly Buffer[]): Resolved {
   const found = TABLE.lookUp(args[0] as Buffer);
   if (found === undefined) return refusal('', refusedByDesign(args) ?? unknownCommand(args));
   if (found.spec.subcommands !== undefined && args.length > 1) return resolveSubcommand(found, args);
-  return arityFits(found.spec, args.length) ? found : refusal(found.name, wrongArity(found.name));
+  if (!arityFits(found.spec, args.length)) return refusal(found.name, wrongArity(found.name));
+  const { variant } = found.spec;
+  return variant?.appliesTo?.(args) ? { spec: variant, name: found.name, refusal: undefined } : found;
 }
 
 /** KVD.EXPLAIN KVD.WITH … is the longest chain of prefixes; a longer one is refused when it runs. */

@@ -24,7 +24,9 @@ import { KVD_COMMANDS } from './cluster/kvd.ts';
 import { EXPLAIN_COMMANDS } from './cluster/explain.ts';
 import { SCRIPT_COMMANDS } from './scripts/scripts.ts';
 import { flagsOf } from './scripts/bodies.ts';
-import { digestOf, isScript } from './scripts/shipping.ts';
+import { FUNCTION_COMMAND } from './scripts/functions.ts';
+import { catalogOf } from './scripts/libraries.ts';
+import { digestOf, isFunctionCall, isScript } from './scripts/shipping.ts';
 import { SENTINEL_COMMAND } from './sentinel/sentinel.ts';
 import { SESSION_COMMANDS } from './connection/session.ts';
 import { TRANSACTION_COMMANDS } from './connection/transactions.ts';
@@ -33,7 +35,7 @@ import { SCAN_COMMANDS } from './keys/scan.ts';
 import { SERVER_COMMANDS } from './server/server.ts';
 import { SLOW_LOG_COMMANDS } from './server/slow-log.ts';
 import { WAIT_COMMANDS } from './connection/wait.ts';
-import type { SharedScripts } from '../messaging/shared-scripts.ts';
+import type { NodeServices } from '../driver/services.ts';
 import type { PauseMode } from '../sessions/client-pause.ts';
 import { type CommandSpec, isReadOnly } from './command-spec.ts';
 import { commandChain, commandTable, resolve, type Resolved, run } from './command-table.ts';
@@ -52,6 +54,7 @@ const SPECS = [
   ...BLOCKING_POPS,
   ...PUBSUB_COMMANDS,
   ...SCRIPT_COMMANDS,
+  FUNCTION_COMMAND,
   ...TRANSACTION_COMMANDS,
   ...SCAN_COMMANDS,
   ...FLUSH_COMMANDS,
@@ -75,7 +78,7 @@ const SPECS = [
 
 commandTable().add(SPECS.map((spec) => withConsistentRoute(spec)));
 
-type KnownScripts = Pick<SharedScripts, 'get'>;
+type KnownScripts = Pick<NodeServices, 'scripts' | 'keyspaces'>;
 
 /**
  * Which commands CLIENT PAUSE holds back, as in Redis, with one difference: CLIENT UNPAUSE never waits, or nobody could
@@ -85,20 +88,21 @@ export function isHeldBack(
   mode: PauseMode,
   args: readonly Buffer[],
   queued: readonly (readonly Buffer[])[] = [],
-  scripts?: KnownScripts,
+  known?: KnownScripts,
 ): boolean {
   const { spec, name } = resolve(args);
   if (spec === undefined || name === 'client|unpause') return false;
-  if (mode === 'all' || commandChain(args).some(([each, own]) => mayWrite(each.spec, own, scripts))) return true;
-  return name === 'exec' && queued.some((each) => isHeldBack(mode, each, [], scripts));
+  if (mode === 'all' || commandChain(args).some(([each, own]) => mayWrite(each.spec, own, known))) return true;
+  return name === 'exec' && queued.some((each) => isHeldBack(mode, each, [], known));
 }
 
-function mayWrite(spec: CommandSpec, args: readonly Buffer[], scripts: KnownScripts | undefined): boolean {
+function mayWrite(spec: CommandSpec, args: readonly Buffer[], known: KnownScripts | undefined): boolean {
   if (!isScript(args)) return spec.flags.includes('write') || isPublish(spec);
   if (isReadOnly(spec)) return false;
   const given = args[1] as Buffer;
+  if (isFunctionCall(args)) return !(known && catalogOf(known.keyspaces()).find(given)?.flags.includes('no-writes'));
   // A script that this node has yet to fetch may write.
-  const body = spec.name === 'eval' ? given : scripts?.get(digestOf(given))?.body;
+  const body = spec.name === 'eval' ? given : known?.scripts.get(digestOf(given))?.body;
   return body === undefined || unlessRefused(() => !flagsOf(body)?.includes('no-writes')) === true;
 }
 

@@ -23,16 +23,12 @@ const COMMANDS: ReadonlyMap<string, string> = new Map([
     'every write is on disk when it is answered; kvctl backup makes a backup of the running cluster',
     'save bgsave',
   ),
-  ...because('there are no function libraries; send the code with EVAL or SCRIPT LOAD', 'fcall fcall_ro function'),
   ['shutdown', 'clients cannot stop a node; send SIGTERM to kvd, which finishes running requests and exits'],
   [
     'debug',
     'it would expose or corrupt the internals of a node; KVD.EXPLAIN, KVD.LOCATE and KVD.STATS show what happens',
   ],
-  [
-    'move',
-    'a key stays in its database, which is part of its address; read it, SELECT the other database, and write it there',
-  ],
+  ['move', 'a key stays in its database, which is part of its address; use COPY with DB, and then DEL'],
   ['swapdb', 'keys are stored under the number of their database; use FLUSHDB to empty a database'],
   ['migrate', EXPLICIT_RING],
   ['bgrewriteaof', 'every write is on disk when it is answered, and there is no append-only file to rewrite'],

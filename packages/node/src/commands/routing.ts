@@ -12,6 +12,7 @@ import { allKeys, inOneSlotOr, overKeys } from './across-slots/over-keys.ts';
 import { withLargeRestores } from './execution/large-restores.ts';
 import { container } from './spec-builders.ts';
 import { trimmingInSteps } from './execution/large-trims.ts';
+import { withCopyToDatabase } from './keys/copy.ts';
 
 type Route = (spec: CommandSpec) => CommandSpec;
 
@@ -35,13 +36,14 @@ const SPECIAL: readonly (readonly [names: readonly string[], route: Route])[] = 
   [['sinter'], filtering({ isIntersection: true })],
   [['sdiff'], filtering({ isIntersection: false })],
   [['sintercard'], withFields({ handler: inOneSlotOr(COUNTED_KEYS.findKeys, sintercardAcrossSlots) })],
+  [['copy'], withCopyToDatabase],
   [['restore'], withLargeRestores],
   [['xadd', 'xtrim'], trimmingInSteps],
   [['xread', 'xreadgroup'], blockingRead],
 ];
 
 export function routed(command: DataCommand): CommandSpec {
-  const spec = usualRoute(command);
+  const spec = { ...usualRoute(command), ...(command.variant && { variant: usualRoute(command.variant) }) };
   return SPECIAL.find(([names]) => names.includes(spec.name))?.[1](spec) ?? spec;
 }
 

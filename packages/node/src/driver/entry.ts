@@ -232,6 +232,10 @@ export class Entry implements NodeServices {
     return this.#parts.keyspaces.table;
   }
 
+  get keyspaceSync(): NodeServices['keyspaceSync'] {
+    return this.#driver.machines.keyspaces;
+  }
+
   changeKeyspaces(change: TableChange, done: SpreadDone): void {
     const configured = this.config.consistency as Consistency;
     this.#driver.machines.keyspaces.change(

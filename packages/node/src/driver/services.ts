@@ -25,7 +25,7 @@ import type { NodeConfig } from '../settings/config.ts';
 import type { TableChange } from '../keyspaces/registry.ts';
 import type { ConsistencyOverrides } from '../keyspaces/consistency.ts';
 import type { FlushOutcome } from '../keyspaces/flush.ts';
-import type { SpreadDone } from '../keyspaces/spread.ts';
+import type { KeyspaceSpread, SpreadDone } from '../keyspaces/spread.ts';
 import type { KeyspaceEvents } from '../messaging/keyspace-events.ts';
 import type { TrackingTable } from '../messaging/tracking/tracking-table.ts';
 import type { Subscriptions } from '../messaging/subscriptions.ts';
@@ -174,6 +174,7 @@ export interface NodeServices {
   /** Returns the same object until the settings change. Without a key: the default keyspace. */
   keyspaceOf(key?: Uint8Array): Keyspace;
   keyspaces(): KeyspaceTable;
+  readonly keyspaceSync: Pick<KeyspaceSpread, 'catchUp' | 'hasHeardMajority'>;
   /** Changes what is set for keyspaces, here and at all members that can be reached. */
   changeKeyspaces(change: TableChange, done: SpreadDone): void;
   /** Coordinated read; the outcome's record is encoded (record-codec.ts). */

@@ -35,6 +35,8 @@ export interface KeyspaceRegistryDependencies {
   readonly self: string;
   /** A hybrid time above all that were issued or heard of. */
   readonly hybridNow: () => number;
+  /** Called before the first function library is stored, which earlier releases cannot read. It may throw. */
+  readonly raiseFormat?: () => void;
 }
 
 interface Queued {
@@ -54,6 +56,8 @@ export class KeyspaceRegistry {
   constructor(dependencies: KeyspaceRegistryDependencies) {
     this.#deps = dependencies;
     this.#table = loadKeyspaces(dependencies.engine);
+    // A node that joins gets its first table before it has a registry.
+    if (this.#table.libraries.size > 0) dependencies.raiseFormat?.();
   }
 
   /** The node's name. */
@@ -116,7 +120,9 @@ export class KeyspaceRegistry {
     let table = this.#table;
     const taken = queue.filter(({ change, done }) => {
       try {
-        table = change(table, { hybridTime: this.#deps.hybridNow(), actor: this.#deps.self });
+        const made = change(table, { hybridTime: this.#deps.hybridNow(), actor: this.#deps.self });
+        if (made.libraries.size > 0 && table.libraries.size === 0) this.#deps.raiseFormat?.();
+        table = made;
         return true;
       } catch (error) {
         done(error as Error, this.#table);

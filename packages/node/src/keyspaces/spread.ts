@@ -21,6 +21,7 @@ import type { KeyspaceRegistry, TableChange } from './registry.ts';
 
 /** A member that was sent the table is not sent the same one again before it could have answered. */
 const AGAIN_MS = 1000;
+const CATCH_UP_TIMEOUT_MS = 5000;
 
 export interface KeyspaceSpreadDependencies {
   readonly registry: KeyspaceRegistry;
@@ -66,6 +67,12 @@ export class KeyspaceSpread {
   readonly #offered = new Map<string, { readonly digest: string; readonly atMs: Millis }>();
   /** Set once this node has all that some other member knew. */
   #isConfirmed = false;
+  /** The members whose tables this node has merged since it started. */
+  readonly #heardFrom = new Set<string>();
+  #hasHeardMajority = false;
+  /** The members that `catchUp` need not ask: they were heard or asked since they last became reachable. */
+  readonly #caughtUpWith = new Set<string>();
+  readonly #catchingUp: (() => void)[] = [];
 
   constructor(dependencies: KeyspaceSpreadDependencies) {
     this.#deps = dependencies;
@@ -96,6 +103,27 @@ export class KeyspaceSpread {
     return !this.#isConfirmed;
   }
 
+  /** False while the table may lack a change that a majority stored before this node started. */
+  hasHeardMajority(): boolean {
+    if (this.#hasHeardMajority) return true;
+    const others = this.#deps.others();
+    this.#hasHeardMajority = 2 * others.filter((node) => this.#heardFrom.has(node)).length >= others.length;
+    return this.#hasHeardMajority;
+  }
+
+  /** Calls back once this node has the changes that it missed while it was disconnected. That is usually at once. */
+  catchUp(done: () => void): void {
+    const { others, reachable } = this.#deps;
+    const pending = others().filter((node) => !this.#caughtUpWith.has(node) && reachable(node));
+    if (pending.length === 0) return done();
+    if (this.#catchingUp.push(done) > 1) return;
+    const finish = (): void => {
+      for (const node of pending) if (reachable(node)) this.#caughtUpWith.add(node);
+      for (const waiting of this.#catchingUp.splice(0)) waiting();
+    };
+    this.change((table) => table, CATCH_UP_TIMEOUT_MS, finish);
+  }
+
   exchangeWithAll(): void {
     for (const node of this.#deps.others()) if (this.#deps.reachable(node)) this.exchangeWith(node);
   }
@@ -112,17 +140,19 @@ export class KeyspaceSpread {
 
   /** A member's gossip says which table it has. */
   heard(from: string, { keyspaces }: GossipMessage | GossipReplyMessage): void {
-    if (keyspaces === this.#deps.registry.table.digest()) this.#isConfirmed = true;
+    if (keyspaces === this.#deps.registry.table.digest()) this.#confirm(from);
     else this.exchangeWith(from);
   }
 
   /** A member that has just connected may have missed a change, or may know a newer one. */
   connected(node: string): void {
+    this.#caughtUpWith.delete(node);
     this.#offered.delete(node);
     if (this.#deps.registry.table !== KeyspaceTable.EMPTY) this.exchangeWith(node);
   }
 
   unreachable(node: string): void {
+    this.#caughtUpWith.delete(node);
     this.#offered.delete(node);
     for (const [stream, push] of [...this.#pushes]) this.#endIfSettled(stream, push);
   }
@@ -138,6 +168,12 @@ export class KeyspaceSpread {
 
   stop(): void {
     for (const [stream, push] of [...this.#pushes]) this.#end(stream, push);
+  }
+
+  #confirm(from: string): void {
+    this.#isConfirmed = true;
+    this.#heardFrom.add(from);
+    this.#caughtUpWith.add(from);
   }
 
   #push(table: KeyspaceTable, members: readonly string[], untilMs: Millis, done: SpreadDone | undefined): Push {
@@ -187,7 +223,7 @@ export class KeyspaceSpread {
   }
 
   #count(from: string, stream: number, status: 'stored' | 'refused'): void {
-    if (status === 'stored') this.#isConfirmed = true;
+    if (status === 'stored') this.#confirm(from);
     const push = this.#pushes.get(stream);
     if (push === undefined) return;
     (status === 'stored' ? push.holders : push.refused).add(from);

@@ -17,7 +17,8 @@ const ASK_EVERY_MS = 1000;
 const TIMEOUT_MS = 2000;
 /** Errors that a retry would get again: a wrong password, or another member with that name. */
 const REFUSAL = /^-(NOAUTH|WRONGPASS|NOPERM|ERR kvd: )/;
-const ANSWER_BYTES_MAX = 16 * 1024 * 1024;
+/** The answer has the keyspace table with all function libraries, in base64. */
+const ANSWER_BYTES_MAX = 64 * 1024 * 1024;
 
 export interface Accepted {
   readonly clusterId: Buffer;

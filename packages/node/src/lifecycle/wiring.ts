@@ -54,6 +54,7 @@ import type { NodeServices } from '../driver/services.ts';
 import { Transport } from '../peers/transport.ts';
 import { type NodeContext, reportHealth, type Running } from './node-context.ts';
 import { hasOtherCopies, openDatabaseEngine } from './open-directory.ts';
+import { CONSISTENT_FORMAT, recordFormat } from '../replica/directory/directory-format.ts';
 
 /** The hint ids of an incarnation start at this number times the incarnation. */
 const HINT_IDS_PER_INCARNATION = 2 ** 32;
@@ -111,7 +112,9 @@ export function buildParts(node: NodeContext, host: Host, engine: Engine, state:
   });
   clock.ranAt(wallMsOf(dots.hybrid.highWater));
   const hybridNow = () => dots.hybrid.now(clock.wallMs());
-  const keyspaces = new KeyspaceRegistry({ engine, self, hybridNow });
+  const raiseFormat = () =>
+    recordFormat({ fileSystem: runtime.fileSystem, path: config.dataDirectory }, CONSISTENT_FORMAT);
+  const keyspaces = new KeyspaceRegistry({ engine, self, hybridNow, raiseFormat });
   const databases = new DatabasesInUse();
   databases.load(engine);
   const unreadable = (error: unknown) => engine.report(error);

@@ -41,6 +41,8 @@ export function expiryTime(time: Buffer, unit: TimeUnit, nowMs: number, command:
 /** The arguments of SET behind its value, or of GETEX behind its key. */
 export interface ValueOptions {
   readonly condition: 'absent' | 'present' | undefined;
+  /** The value after IFEQ. */
+  readonly expected: Buffer | undefined;
   readonly get: boolean;
   /** KEEPTTL of SET or PERSIST of GETEX, given instead of a time. */
   readonly flag: 'KEEPTTL' | 'PERSIST' | undefined;
@@ -54,6 +56,7 @@ export function readValueOptions(args: readonly Buffer[], command: 'SET' | 'GETE
   const isSet = command === 'SET';
   const other = isSet ? 'KEEPTTL' : 'PERSIST';
   let condition: ValueOptions['condition'];
+  let expected: Buffer | undefined;
   let get = false;
   let flag: ValueOptions['flag'];
   let unit: TimeUnit | undefined;
@@ -62,7 +65,8 @@ export function readValueOptions(args: readonly Buffer[], command: 'SET' | 'GETE
     const option = optionName(args[i]);
     if (isSet && isOf(CONDITIONS, option) && (condition ?? CONDITIONS[option]) === CONDITIONS[option]) {
       condition = CONDITIONS[option];
-    } else if (isSet && option === 'GET') get = true;
+    } else if (isSet && option === 'IFEQ' && expected === undefined && i + 1 < args.length) expected = args[++i];
+    else if (isSet && option === 'GET') get = true;
     else if (option === other && unit === undefined) flag = other;
     else if (isOf(TIME_UNITS, option) && flag === undefined && (unit ?? TIME_UNITS[option]) === TIME_UNITS[option]) {
       unit = TIME_UNITS[option];
@@ -70,7 +74,8 @@ export function readValueOptions(args: readonly Buffer[], command: 'SET' | 'GETE
       if (time === undefined) return undefined;
     } else return undefined;
   }
-  return { condition, get, flag, time: unit && time && { unit, amount: time } };
+  if (condition !== undefined && expected !== undefined) return undefined;
+  return { condition, expected, get, flag, time: unit && time && { unit, amount: time } };
 }
 
 function isOf<T extends object>(names: T, name: string): name is keyof T & string {

@@ -4,7 +4,7 @@ import { readInt64 } from '../resp/decimal.ts';
 import { NOTHING } from '../resp/value.ts';
 import type { DataCommand, Run } from '../command.ts';
 import { expiryTime, TIME_UNITS, type TimeUnit } from '../arguments/expiry-options.ts';
-import { countOf, optionName } from '../arguments/arguments.ts';
+import { countOf, nameOf, optionName } from '../arguments/arguments.ts';
 import { NEVER_MS } from '../store.ts';
 import { collectionSpecs } from '../collections/collection-specs.ts';
 
@@ -16,7 +16,7 @@ const [NOT_MET, SET, DELETED] = [0, 1, 2];
 const CONDITIONS = ['NX', 'XX', 'GT', 'LT'] as const;
 
 /** Reads `FIELDS number field …` at the given position. */
-function fieldsAt(
+export function fieldsAt(
   args: readonly Buffer[],
   at: number,
   none = 'ERR Number of fields must be a positive integer',
@@ -29,12 +29,17 @@ function fieldsAt(
   return fields;
 }
 
+/** Throws Refused. */
+export function fieldDeadline(time: Buffer, unit: TimeUnit, fromMs: number, name: string): number {
+  if ((readInt64(time) ?? 0n) < 0n) throw new Refused('ERR invalid expire time, must be >= 0');
+  const atMs = expiryTime(time, unit, fromMs, name);
+  if (atMs >= DEADLINE_MS_END) throw new Refused(`ERR invalid expire time in '${name}' command`);
+  return atMs;
+}
+
 function expire(unit: TimeUnit): Run {
   return (store, args) => {
-    const name = String(args[0]).toLowerCase();
-    if ((readInt64(args[2] as Buffer) ?? 0n) < 0n) throw new Refused('ERR invalid expire time, must be >= 0');
-    const atMs = expiryTime(args[2] as Buffer, unit, store.livesFromMs(), name);
-    if (atMs >= DEADLINE_MS_END) throw new Refused(`ERR invalid expire time in '${name}' command`);
+    const atMs = fieldDeadline(args[2] as Buffer, unit, store.livesFromMs(), nameOf(args[0]));
     const argument = optionName(args[3]);
     const condition = CONDITIONS.find((each) => each === argument);
     const fields = fieldsAt(args, condition ? 4 : 3, 'ERR Parameter `numFields` should be greater than 0');

@@ -23,20 +23,26 @@ function rename(isForNew: boolean): Run {
   };
 }
 
-/** COPY source target [DB n] [REPLACE]. */
-const copy: Run = (store, args) => {
-  const [, from, to] = args as readonly [Buffer, Buffer, Buffer];
+/** COPY source target [DB n] [REPLACE]. Throws Refused. */
+export function readCopyOptions(args: readonly Buffer[]): {
+  readonly replaces: boolean;
+  readonly database: number | undefined;
+} {
   let replaces = false;
+  let database: number | undefined;
   for (let i = 3; i < args.length; i++) {
     const option = optionName(args[i]);
     if (option === 'REPLACE') replaces = true;
-    else if (option === 'DB' && args[i + 1] !== undefined) {
-      integerOf(args[i + 1]);
-      throw new Refused(
-        'ERR kvd: COPY with DB is not available: a key stays in its database; read it, and write it there',
-      );
-    } else throw new Refused(SYNTAX);
+    else if (option === 'DB' && args[i + 1] !== undefined) database = integerOf(args[++i]);
+    else throw new Refused(SYNTAX);
   }
+  return { replaces, database };
+}
+
+/** A store has one database, so the caller must handle the option DB. */
+const copy: Run = (store, args) => {
+  const [, from, to] = args as readonly [Buffer, Buffer, Buffer];
+  const { replaces } = readCopyOptions(args);
   if (from.equals(to)) throw new Refused('ERR source and destination objects are the same');
   const content = store.whole(from);
   if (content === undefined || (!replaces && store.typeOf(to) !== undefined)) return 0;

@@ -35,7 +35,7 @@ export interface CApi
     Calls<2, 'lua_tonumber' | 'lua_toboolean' | 'lua_tocfunction' | 'lua_topointer'>,
     Calls<2, 'lua_pushnumber' | 'lua_pushboolean' | 'lua_pushlightuserdata'>,
     Calls<2, 'lua_gettable' | 'lua_settable' | 'lua_rawget' | 'lua_rawset' | 'lua_setmetatable' | 'lua_setfenv'>,
-    Calls<2, 'luaL_where' | 'luaL_checknumber' | 'luaL_ref'>,
+    Calls<2, 'luaL_where' | 'luaL_checknumber' | 'luaL_ref' | 'lua_getmetatable'>,
     Calls<3, 'lua_tolstring' | 'lua_pushlstring' | 'lua_pushcclosure' | 'lua_createtable' | 'lua_call'>,
     Calls<3, 'lua_rawgeti' | 'lua_rawseti' | 'lua_getstack' | 'lua_getinfo' | 'lua_gc'>,
     Calls<3, 'luaL_argerror' | 'luaL_checklstring' | 'luaL_checktype'>,

@@ -9,13 +9,14 @@ import { Buffer } from 'node:buffer';
 import type { RespProtocol } from '../resp/encoder.ts';
 import { BOOLEAN, GC_COUNT_KIB, NIL, REGISTRY, TABLE } from './c-api.ts';
 import { Machine, type MachineOptions } from './machine.ts';
-import { pushRedisLibrary, type ScriptHost, type ScriptRun } from './redis-library.ts';
+import { log, pushRedisLibrary, type ScriptHost, type ScriptRun, setConstants } from './redis-library.ts';
+import { type FunctionInfo, registerFunction, Registrations } from './registration.ts';
 import { lineOf, ResultEncoder, withoutOuterBreaks } from './replies.ts';
 import { Sandbox } from './sandbox.ts';
 import { Stack } from './stack.ts';
 
 export interface Source {
-  /** The SHA-1 of the body, in hex. */
+  /** Identifies the body. For a script, its SHA-1 in hex. */
   readonly digest: string;
   readonly body: Buffer;
 }
@@ -23,6 +24,8 @@ export interface Source {
 export interface Invocation {
   /** Scripts share a machine only if this is the same. */
   readonly user: string;
+  /** If set, the source is a library, and this function of it runs. */
+  readonly functionName?: string | undefined;
   readonly keys: readonly Buffer[];
   readonly args: readonly Buffer[];
   /** That of the client. */
@@ -31,6 +34,8 @@ export interface Invocation {
   readonly seed: number;
   readonly host: ScriptHost;
 }
+
+type Logger = Pick<ScriptHost, 'log'>;
 
 export interface InterpreterOptions extends MachineOptions {
   /** What scripts are told in `redis.REDIS_VERSION`. */
@@ -57,6 +62,12 @@ export class Interpreter {
   /** Returns the error if the script does not compile. Throws LimitExceeded. */
   compile(source: Source, user: string): string | undefined {
     return this.#use(user, (instance) => instance.compile(source));
+  }
+
+  /** Runs the code of a library. Returns its functions, or the error. Throws LimitExceeded. */
+  loadLibrary(source: Source, user: string, logger: Logger): readonly FunctionInfo[] | string {
+    const loaded = this.#use(user, (instance) => instance.loadLibrary(source, logger));
+    return typeof loaded === 'string' ? loaded : Array.from(loaded.byName.values(), ({ callback, ...info }) => info);
   }
 
   /** Returns the encoded reply, which may be the script's error. Throws LimitExceeded, and what the host throws. */
@@ -112,6 +123,10 @@ class Instance {
   readonly #sandbox: Sandbox;
   /** The registry's references to the compiled scripts, by digest. */
   readonly #functions = new Map<string, number>();
+  /** By digest. */
+  readonly #libraries = new Map<string, Registrations>();
+  #librariesBytes = 0;
+  #loading: { readonly functions: Registrations; readonly logger: Logger } | undefined;
   readonly #errorHandler: number;
   #run: ScriptRun | undefined;
   /** Where the last uncaught error was raised. */
@@ -125,6 +140,14 @@ class Instance {
     this.stack = stack;
     this.#sandbox = new Sandbox(stack, {
       pushRedis: () => pushRedisLibrary(stack, options.redisVersion, current),
+      pushLoadingRedis: () => {
+        stack.pushTable();
+        stack.setFunctions({
+          register_function: () => registerFunction(stack, this.#loading?.functions),
+          log: () => log(stack, this.#loading?.logger ?? current().host),
+        });
+        setConstants(stack, options.redisVersion);
+      },
       monotonicMs: () => current().host.monotonicMs(),
     });
     stack.pushClosure(stack.register(() => this.#noteErrorPlace()));
@@ -132,37 +155,77 @@ class Instance {
   }
 
   get isReusable(): boolean {
-    return this.stack.machine.heapBytes <= KEPT_BYTES_MAX && !this.#sandbox.isAltered;
+    return this.stack.machine.heapBytes + this.#librariesBytes <= KEPT_BYTES_MAX && !this.#sandbox.isAltered;
   }
 
   compile({ digest, body }: Source): string | undefined {
     const { stack } = this;
     if (this.#functions.has(digest)) return undefined;
-    // The line break of a shebang stays, so that line numbers are right.
-    const code = body.toString('latin1', 0, 2) === '#!' ? body.subarray(body.indexOf(LF)) : body;
-    if (!stack.compile(code, '@user_script')) return `ERR Error compiling script (new function): ${stack.bytes(-1)}`;
+    if (!stack.compile(withoutShebang(body), '@user_script'))
+      return `ERR Error compiling script (new function): ${stack.bytes(-1)}`;
     this.#functions.set(digest, stack.api.luaL_ref(stack.state, REGISTRY));
     return undefined;
   }
 
-  run(source: Source, { keys, args, seed, protocol }: Invocation, run: ScriptRun): Buffer {
+  loadLibrary({ digest, body }: Source, logger: Logger): Registrations | string {
     const { stack } = this;
-    const problem = this.compile(source);
-    if (problem !== undefined) return Buffer.from(lineOf('-', problem));
+    const known = this.#libraries.get(digest);
+    if (known !== undefined) return known;
+    if (!stack.compile(withoutShebang(body), '@user_function'))
+      return `ERR Error compiling function: ${stack.bytes(-1)}`;
+    const functions = new Registrations();
+    this.#sandbox.enter(0);
+    this.#loading = { functions, logger };
+    const status = this.#sandbox.whileLoading(() => stack.api.lua_pcall(stack.state, 0, 0, 0));
+    this.#loading = undefined;
+    if (status !== 0) return `ERR Error registering functions: ${errorText(stack)}`;
+    this.#libraries.set(digest, functions);
+    this.#librariesBytes += functions.sizeBytes;
+    return functions;
+  }
+
+  run(source: Source, invocation: Invocation, run: ScriptRun): Buffer {
+    const { stack } = this;
+    const { functionName, protocol } = invocation;
     stack.getItem(REGISTRY, this.#errorHandler);
-    stack.getItem(REGISTRY, this.#functions.get(source.digest) as number);
-    this.#sandbox.enter(keys, args, seed);
+    const problem =
+      functionName === undefined
+        ? this.#pushScript(source, invocation)
+        : this.#pushFunction(source, functionName, invocation);
+    if (problem !== undefined) return Buffer.from(lineOf('-', problem));
     this.#run = run;
     this.#errorPlace = '';
-    const status = stack.api.lua_pcall(stack.state, 0, 1, 1);
+    const status = stack.api.lua_pcall(stack.state, stack.top - 2, 1, 1);
     this.#run = undefined;
     if (status !== 0) {
-      const place = this.#errorPlace === '' ? '' : ` script: ${source.digest}, on ${this.#errorPlace}.`;
+      const place = this.#errorPlace === '' ? '' : ` script: ${functionName ?? source.digest}, on ${this.#errorPlace}.`;
       return Buffer.from(lineOf('-', withoutOuterBreaks(`${errorText(stack)}${place}`)), 'latin1');
     }
     const encoder = new ResultEncoder(stack, { client: protocol, script: run.protocol });
     encoder.addValue();
     return encoder.output.bytes;
+  }
+
+  /** Returns the error if the script does not compile. */
+  #pushScript(source: Source, invocation: Invocation): string | undefined {
+    const problem = this.compile(source);
+    if (problem !== undefined) return problem;
+    this.stack.getItem(REGISTRY, this.#functions.get(source.digest) as number);
+    this.#sandbox.enter(invocation.seed, invocation);
+    return undefined;
+  }
+
+  /** Pushes the function and its two arguments, or returns the error. */
+  #pushFunction(source: Source, name: string, { keys, args, seed, host }: Invocation): string | undefined {
+    const functions = this.loadLibrary(source, host);
+    if (typeof functions === 'string') return functions;
+    const registered = functions.byName.get(name.toLowerCase());
+    if (registered === undefined) return 'ERR Function not found';
+    this.stack.getItem(REGISTRY, registered.callback);
+    this.#sandbox.enter(seed);
+    this.stack.pushStrings(keys);
+    this.stack.pushStrings(args);
+    return undefined;
   }
 
   #noteErrorPlace(): number {
@@ -171,6 +234,11 @@ class Instance {
     this.#errorPlace = frame === undefined ? '' : `${frame.source}:${frame.line}`;
     return 1;
   }
+}
+
+/** The line break stays, so that line numbers are right. */
+function withoutShebang(body: Buffer): Buffer {
+  return body.toString('latin1', 0, 2) === '#!' ? body.subarray(body.indexOf(LF)) : body;
 }
 
 /** The text of the error on top. An error of a command is a table, and has its own code. */

@@ -52,7 +52,7 @@ export function pushRedisLibrary(stack: Stack, version: string, current: () => S
     },
     acl_check_cmd: () => aclCheck(stack, current()),
     setresp: () => setProtocol(stack, current()),
-    log: () => log(stack, current()),
+    log: () => log(stack, current().host),
     error_reply: errorReply,
     status_reply: () => (hasOneString(stack) ? pushTagged(stack, 'ok', stack.text(1)) : pushBadArguments(stack)),
     sha1hex,
@@ -61,6 +61,11 @@ export function pushRedisLibrary(stack: Stack, version: string, current: () => S
     breakpoint: () => stack.pushBoolean(false),
     debug: () => 0,
   });
+  setConstants(stack, version);
+}
+
+/** Sets them in the table on top. */
+export function setConstants(stack: Stack, version: string): void {
   const versionNumber = version.split('.').reduce((sum, part) => sum * 256 + Number(part), 0);
   for (const [name, value] of Object.entries({ ...CONSTANTS, REDIS_VERSION_NUM: versionNumber })) {
     stack.pushNumber(value);
@@ -128,7 +133,7 @@ function setProtocol(stack: Stack, run: ScriptRun): number {
   return 0;
 }
 
-function log(stack: Stack, { host }: ScriptRun): number {
+export function log(stack: Stack, host: Pick<ScriptHost, 'log'>): number {
   if (stack.top < 2) raise(stack, 'redis.log() requires two arguments or more.');
   if (!stack.isNumeric(1)) raise(stack, 'First argument must be a number (log level).');
   const level = LOG_LEVELS[Math.trunc(stack.number(1))] ?? raise(stack, 'Invalid log level.');
@@ -180,7 +185,7 @@ function pushError(stack: Stack, message: string): number {
   return pushTagged(stack, 'err', `ERR ${message}`);
 }
 
-function raise(stack: Stack, message: string): never {
+export function raise(stack: Stack, message: string): never {
   pushError(stack, message);
   return stack.raise();
 }

@@ -22,6 +22,8 @@ const LIBRARIES = ['coroutine', 'table', 'string', 'math', 'os', 'bit', 'struct'
 export interface SandboxDependencies {
   /** Pushes the table `redis`. */
   readonly pushRedis: () => void;
+  /** Pushes the table `redis` that the code of a function library sees while it is loaded. */
+  readonly pushLoadingRedis: () => void;
   readonly monotonicMs: () => number;
 }
 
@@ -37,8 +39,9 @@ export class Sandbox {
   /** References to the globals and to their proxy. */
   readonly #globals: number;
   readonly #environment: number;
+  readonly #loadingGlobals: number;
 
-  constructor(stack: Stack, { pushRedis, monotonicMs }: SandboxDependencies) {
+  constructor(stack: Stack, { pushRedis, pushLoadingRedis, monotonicMs }: SandboxDependencies) {
     this.#stack = stack;
     this.#json = new JsonLibrary(stack);
     this.#refuseWrite = stack.register(() => stack.fail(READ_ONLY));
@@ -55,14 +58,51 @@ export class Sandbox {
     pushRedis();
     stack.setField(GLOBALS, 'redis');
     this.#protectLibraries();
+    this.#aliasRedis();
     this.#globals = this.#reference(-1);
     this.#protectGlobals();
     this.#environment = this.#reference(-1);
     stack.replace(GLOBALS);
+    this.#loadingGlobals = this.#makeLoadingGlobals(pushLoadingRedis);
+  }
+
+  /** Runs the code of a function library. It sees only `redis`, so it registers the same functions on every node. */
+  whileLoading<Result>(work: () => Result): Result {
+    this.#showGlobals(this.#loadingGlobals);
+    const result = work();
+    this.#showGlobals(this.#globals);
+    return result;
+  }
+
+  #showGlobals(globals: number): void {
+    const stack = this.#stack;
+    stack.getItem(REGISTRY, this.#environment);
+    stack.api.lua_getmetatable(stack.state, -1);
+    stack.getItem(REGISTRY, globals);
+    stack.setField(-2, '__index');
+    stack.pop(2);
+  }
+
+  #makeLoadingGlobals(pushRedis: () => void): number {
+    const stack = this.#stack;
+    stack.pushTable();
+    this.#refuseUnknownNames();
+    pushRedis();
+    this.#refuseUnknownNames();
+    this.#hide();
+    stack.setField(-2, 'redis');
+    this.#aliasRedis();
+    return stack.api.luaL_ref(stack.state, REGISTRY);
+  }
+
+  /** Adds Valkey's name for `redis` to the globals on top. */
+  #aliasRedis(): void {
+    this.#stack.getField(-1, 'redis');
+    this.#stack.setField(-2, 'server');
   }
 
   /** Prepares a run of the function on top. An earlier run may have changed environments with `setfenv`. */
-  enter(keys: readonly Uint8Array[], args: readonly Uint8Array[], seed: number): void {
+  enter(seed: number, lists?: Readonly<Record<'keys' | 'args', readonly Uint8Array[]>>): void {
     const stack = this.#stack;
     this.#random.seed(seed);
     this.#json.reset();
@@ -71,18 +111,15 @@ export class Sandbox {
     stack.replace(GLOBALS);
     stack.api.lua_setfenv(stack.state, -2);
     stack.getItem(REGISTRY, this.#globals);
-    this.#setList('KEYS', keys);
-    this.#setList('ARGV', args);
+    this.#setList('KEYS', lists?.keys);
+    this.#setList('ARGV', lists?.args);
     stack.pop();
   }
 
-  #setList(name: string, items: readonly Uint8Array[]): void {
+  #setList(name: string, items: readonly Uint8Array[] | undefined): void {
     const stack = this.#stack;
-    stack.pushTable(items.length);
-    for (let i = 0; i < items.length; i++) {
-      stack.pushString(items[i] as Uint8Array);
-      stack.setItem(-2, i + 1);
-    }
+    if (items === undefined) stack.pushNil();
+    else stack.pushStrings(items);
     stack.setField(-2, name);
   }
 
@@ -174,14 +211,20 @@ export class Sandbox {
     stack.pop();
   }
 
-  /** Replaces the globals on top with their proxy. */
-  #protectGlobals(): void {
+  /** Makes it an error to read a field that the table on top lacks. */
+  #refuseUnknownNames(): void {
     const stack = this.#stack;
     stack.pushTable();
     stack.setFunctions({
       __index: () => stack.fail(`Script attempted to access nonexistent global variable '${stack.text(2)}'`),
     });
     stack.api.lua_setmetatable(stack.state, -2);
+  }
+
+  /** Replaces the globals on top with their proxy. */
+  #protectGlobals(): void {
+    const stack = this.#stack;
+    this.#refuseUnknownNames();
     stack.pushTable();
     this.#hide();
     this.#hide(true);

@@ -188,6 +188,16 @@ export class Stack {
     return 1;
   }
 
+  /** Pushes one table. */
+  pushStrings(items: readonly Uint8Array[]): 1 {
+    this.pushTable(items.length);
+    for (let i = 0; i < items.length; i++) {
+      this.pushString(items[i] as Uint8Array);
+      this.setItem(-2, i + 1);
+    }
+    return 1;
+  }
+
   /** Gives the function a C pointer, for `pushClosure`. It stays valid as long as the machine. */
   register(action: HostFunction): number {
     return this.machine.pointerTo((state) => {

@@ -4,11 +4,15 @@ import { RdbCursor, sourceOfBuffer } from './rdb-cursor.ts';
 import { badRdb, CHECKSUM_BYTES, isKnownVersion, type RdbValue } from './rdb-format.ts';
 import { readValue } from './rdb-values.ts';
 
-const FOOTER_BYTES = 2 + CHECKSUM_BYTES;
+export const FOOTER_BYTES = 2 + CHECKSUM_BYTES;
 
 /** Whether the payload has a known version and the right checksum. */
 export function isDumpPayload(payload: Buffer): boolean {
-  if (payload.length <= FOOTER_BYTES || !isKnownVersion(versionOf(payload))) return false;
+  return payload.length > FOOTER_BYTES && hasValidFooter(payload);
+}
+
+export function hasValidFooter(payload: Buffer): boolean {
+  if (payload.length < FOOTER_BYTES || !isKnownVersion(versionOf(payload))) return false;
   const checksum = new Crc64().update(payload.subarray(0, -CHECKSUM_BYTES)).digest();
   return checksum.equals(payload.subarray(-CHECKSUM_BYTES));
 }

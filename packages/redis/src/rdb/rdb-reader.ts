@@ -1,4 +1,5 @@
 /** Reads an RDB file entry by entry. Memory is bounded by the longest string, whatever the size of a collection. */
+import { Buffer } from 'node:buffer';
 import { FormatError } from '../errors.ts';
 import { Crc64 } from './crc64.ts';
 import { type ByteSource, RdbCursor } from './rdb-cursor.ts';
@@ -16,6 +17,12 @@ import {
 import { readValue } from './rdb-values.ts';
 import { skipKeyMetadata, skipModuleValue } from './unsupported-values.ts';
 
+export interface RdbLibrary {
+  readonly name: string;
+  /** For FUNCTION LOAD. */
+  readonly code: Buffer;
+}
+
 export type RdbEntry =
   | {
       readonly kind: 'key';
@@ -25,7 +32,7 @@ export type RdbEntry =
       readonly value: RdbValue;
     }
   /** Data that belongs to no key. */
-  | { readonly kind: 'extra'; readonly what: string }
+  | { readonly kind: 'extra'; readonly what: string; readonly library?: RdbLibrary }
   | { readonly kind: 'aux'; readonly name: string; readonly value: string }
   /** `checksum` is undefined if the writer computed none. It covers the first `checkedBytes`. */
   | {
@@ -42,6 +49,8 @@ export interface RdbSummary {
   readonly isAofBase: boolean;
   /** The data that belongs to no key, in words. */
   readonly extras: readonly string[];
+  /** The function libraries among `extras`, by their text there. Absent if there are none. */
+  readonly libraries?: ReadonlyMap<string, RdbLibrary>;
 }
 
 const HEADER_BYTES = 9;
@@ -88,7 +97,7 @@ function* readEntries(cursor: RdbCursor, version: number): Generator<RdbEntry> {
     else if (code === OPCODE.aux) yield { kind: 'aux', name: text(), value: text() };
     else if (code === OPCODE.moduleAux)
       yield { kind: 'extra', what: `the data of the module ${skipModuleValue(cursor)}` };
-    else if (code === OPCODE.function) yield { kind: 'extra', what: `the function library ${libraryName(text())}` };
+    else if (code === OPCODE.function) yield libraryEntry(Buffer.from(cursor.string()));
     else if (code === OPCODE.keyMetadata && !isValkey(version)) {
       skipKeyMetadata(cursor);
       yield { kind: 'extra', what: 'the metadata that a module keeps with keys' };
@@ -99,8 +108,9 @@ function* readEntries(cursor: RdbCursor, version: number): Generator<RdbEntry> {
   }
 }
 
-function libraryName(code: string): string {
-  return /name=(\S+)/.exec(code)?.[1] ?? 'without a name';
+function libraryEntry(code: Buffer): RdbEntry {
+  const name = /name=["']?(\w+)/i.exec(code.toString('latin1', 0, 4096))?.[1] ?? 'without a name';
+  return { kind: 'extra', what: `the function library ${name}`, library: { name, code } };
 }
 
 /** Passes what only matters to the server that loads the file. Returns false if the code is no such opcode. */
@@ -122,12 +132,14 @@ function skipHint(cursor: RdbCursor, code: number): boolean {
  */
 export function* checkRdb(source: ByteSource, stringBytesMax: number): Generator<void, RdbSummary> {
   const summary = { keys: 0, hasFieldExpiry: false, isAofBase: false, extras: [] as string[] };
+  const libraries = new Map<string, RdbLibrary>();
   let steps = 0;
   for (const entry of readRdb(source, stringBytesMax)) {
     if (entry.kind === 'aux') {
       if (/^aof-(?:base|preamble)$/.test(entry.name) && entry.value === '1') summary.isAofBase = true;
     } else if (entry.kind === 'extra') {
       if (!summary.extras.includes(entry.what)) summary.extras.push(entry.what);
+      if (entry.library !== undefined) libraries.set(entry.what, entry.library);
     } else if (entry.kind === 'end') {
       if (entry.checksum !== undefined) yield* compareChecksum(source, entry.checkedBytes, entry.checksum);
       if (entry.trailingBytes > 0 && !summary.isAofBase) throw badRdb(`${entry.trailingBytes} bytes follow its end`);
@@ -145,7 +157,7 @@ export function* checkRdb(source: ByteSource, stringBytesMax: number): Generator
       }
     }
   }
-  return summary;
+  return libraries.size === 0 ? summary : { ...summary, libraries };
 }
 
 function* compareChecksum(source: ByteSource, sizeBytes: number, stored: Buffer): Generator<void> {

@@ -1,28 +1,48 @@
-/** SET SETEX PSETEX SETNX GETSET GETDEL GETEX MSETNX. */
+/** SET SETEX PSETEX SETNX GETSET GETDEL GETEX MSETNX DELIFEQ. */
 import { refuse, SYNTAX, unlessRefused, wrongArity } from '../errors.ts';
 import { failure, OK, type RespValue } from '../resp/value.ts';
 import { lifetime, readValueOptions, TIME_UNITS, type TimeUnit } from '../arguments/expiry-options.ts';
 import type { DataCommand, KeyFlag, KeyOperation, Read, Run } from '../command.ts';
 import { noElements, operationFamily, runFamily } from '../command.ts';
 import { spells } from '../arguments/arguments.ts';
-import { NEVER_MS, type WriteResult } from '../store.ts';
+import { NEVER_MS, type SetOptions, type Store, type WriteResult } from '../store.ts';
 
 const oldValue = ({ value }: WriteResult): RespValue => value ?? null;
 
 const set: KeyOperation = {
   write: (writer, args, clock) => {
     if (args.length === 3) return writer.set(args[1], args[2] as Buffer);
-    const { condition, get, time, flag } = readValueOptions(args, 'SET') ?? refuse(failure(SYNTAX));
-    const deadline = flag === 'KEEPTTL' ? 'keep' : time && lifetime(time.amount, time.unit, clock.livesFromMs(), 'set');
-    return writer.set(args[1], args[2] as Buffer, { condition, deadline, returnsOld: get });
+    return writer.set(args[1], args[2] as Buffer, readSetOptions(args, clock));
   },
-  reply: (result, args) => (hasGet(args) ? oldValue(result) : result.applied ? OK : null),
+  reply: (result, args) => (hasOption(args, 'get') ? oldValue(result) : result.applied ? OK : null),
 };
 
-function hasGet(args: readonly Buffer[]): boolean {
-  for (let i = 3; i < args.length; i++) if (spells(args[i] as Buffer, 'get')) return true;
+function readSetOptions(
+  args: readonly Buffer[],
+  clock: Pick<Store, 'livesFromMs'>,
+): SetOptions & { readonly expected: Buffer | undefined } {
+  const { condition, expected, get, time, flag } = readValueOptions(args, 'SET') ?? refuse(failure(SYNTAX));
+  const deadline = flag === 'KEEPTTL' ? 'keep' : time && lifetime(time.amount, time.unit, clock.livesFromMs(), 'set');
+  return { condition, expected, deadline, returnsOld: get };
+}
+
+function hasOption(args: readonly Buffer[], name: string): boolean {
+  for (let i = 3; i < args.length; i++) if (spells(args[i] as Buffer, name)) return true;
   return false;
 }
+
+const setIfEqual: Run = (store, args) => {
+  const { expected, deadline, returnsOld } = readSetOptions(args, store);
+  const old = store.stringOf(args[1] as Buffer);
+  const isEqual = old !== undefined && expected?.equals(old) === true;
+  if (isEqual) store.write.set(args[1] as Buffer, args[2] as Buffer, { deadline });
+  return returnsOld ? (old ?? null) : isEqual ? OK : null;
+};
+
+const deleteIfEqual: Run = (store, args) => {
+  const old = store.stringOf(args[1] as Buffer);
+  return Number(old !== undefined && (args[2] as Buffer).equals(old) && store.delete(args[1] as Buffer));
+};
 
 /** SETEX and PSETEX. */
 function setWithTime(name: string, unit: TimeUnit): KeyOperation {
@@ -72,16 +92,22 @@ const msetnx: Run = (store, args) => {
 };
 
 function keyFlagsOfSet(args: readonly Buffer[]): readonly KeyFlag[] {
-  return hasGet(args) ? ['RW', 'access', 'update'] : ['OW', 'update'];
+  return readValueOptions(args, 'SET')?.get ? ['RW', 'access', 'update'] : ['OW', 'update'];
 }
 
 const WRITES = { group: 'string', flags: ['write', 'denyoom'], keyFlags: ['OW', 'update'] } as const;
 const writes = operationFamily(WRITES);
 const fast = operationFamily({ ...WRITES, flags: ['write', 'denyoom', 'fast'], keyFlags: ['RW', 'access', 'update'] });
+const compares = runFamily({ ...WRITES, elementsOf: noElements });
+const SET_KEYS = { keyFlags: ['RW', 'access', 'update', 'variable_flags'], keyFlagsOf: keyFlagsOfSet } as const;
 const writesPairs = runFamily({ ...WRITES, lastKey: -1, keyStep: 2, elementsOf: noElements });
 
 export const STRING_WRITE_COMMANDS: readonly DataCommand[] = [
-  writes('set', -3, set, { keyFlags: ['RW', 'access', 'update', 'variable_flags'], keyFlagsOf: keyFlagsOfSet }),
+  writes('set', -3, set, {
+    ...SET_KEYS,
+    variant: compares('set', -3, setIfEqual, { ...SET_KEYS, appliesTo: (args) => hasOption(args, 'ifeq') }),
+  }),
+  compares('delifeq', 3, deleteIfEqual, { flags: ['write', 'fast'], keyFlags: ['RM', 'delete'] }),
   writes('setex', 4, setWithTime('setex', TIME_UNITS.EX)),
   writes('psetex', 4, setWithTime('psetex', TIME_UNITS.PX)),
   fast('setnx', 3, setnx, { keyFlags: ['OW', 'insert'] }),

@@ -1,10 +1,11 @@
 /**
- * What is set for keys by their prefix, the generation of each database, and the users: one table, of which every member
- * has a copy.
+ * What is set for keys by their prefix, the generation of each database, the users and the function libraries: one table, of
+ * which every member has a copy.
  *
  *   entries      by prefix: the greatest of (version, hybrid time, actor) counts
  *   generations  by database: the greatest counts
  *   users        by name, like entries (users.ts)
+ *   libraries    by name, like entries (libraries.ts)
  *
  * Invariants: a table never changes; `merge` is associative, commutative and idempotent, so that members which have heard
  * the same changes, in whatever order, have equal tables, equal bytes and equal digests. A prefix that was unset keeps its
@@ -24,7 +25,9 @@ import { murmur3 } from '../wire/murmur3.ts';
 import { compareEntries, comparePrefixes, entryField, type KeyspaceEntry, PREFIX_BYTES_MAX } from './entry.ts';
 import { type Keyspace, KeyspaceIndex } from './keyspace.ts';
 import type { KeyspaceSettings } from './settings.ts';
-import { mergeUsers, readUsers, type UserEntry, type Users, withUser, writeUsers } from './users.ts';
+import { type Libraries, librariesField, type LibraryEntry, withLibraries } from './libraries.ts';
+import { mergeLines, readLines, sortedLines } from './named-lines.ts';
+import { type UserEntry, type Users, usersField, withUser } from './users.ts';
 
 /** Databases of `SELECT`: 0 to 15. */
 export const DATABASES = 16;
@@ -38,6 +41,8 @@ const MERGED_ENTRIES_MAX = 4096;
 const FORMAT = 1;
 /** The format of a table that has users. */
 const FORMAT_WITH_USERS = 2;
+const FORMAT_WITH_LIBRARIES = 3;
+const NO_NAMED_LINES = { users: new Map(), libraries: new Map() };
 const TABLE_BYTES = 256;
 
 const generationsField = list(structure({ database: byte, generation: number }));
@@ -58,21 +63,28 @@ export interface SettingsChange extends KeyspaceStamp {
 export type UnsetChange = Omit<SettingsChange, 'settings'>;
 
 export class KeyspaceTable {
-  static readonly EMPTY = new KeyspaceTable([], new Array<number>(DATABASES).fill(0), new Map());
+  static readonly EMPTY = new KeyspaceTable([], new Array<number>(DATABASES).fill(0), NO_NAMED_LINES);
 
   /** Ascending by prefix, unset ones included. */
   readonly entries: readonly KeyspaceEntry[];
   /** By name, deleted ones included. */
   readonly users: Users;
+  /** By name, deleted ones included. */
+  readonly libraries: Libraries;
   /** Generation of each database, by its number. */
   readonly #generations: readonly number[];
   readonly #index: KeyspaceIndex;
   #encoded: Buffer | undefined;
   #digest: string | undefined;
 
-  private constructor(entries: readonly KeyspaceEntry[], generations: readonly number[], users: Users) {
+  private constructor(
+    entries: readonly KeyspaceEntry[],
+    generations: readonly number[],
+    { users, libraries }: Pick<KeyspaceTable, 'users' | 'libraries'>,
+  ) {
     this.entries = entries;
     this.users = users;
+    this.libraries = libraries;
     this.#generations = generations;
     this.#index = new KeyspaceIndex(entries);
   }
@@ -81,7 +93,7 @@ export class KeyspaceTable {
   static decode(bytes: Uint8Array): KeyspaceTable {
     const reader = new ByteReader(bytes, 'REPLICATION_BAD_KEYSPACES');
     const format = reader.uint8();
-    if (format !== FORMAT && format !== FORMAT_WITH_USERS) reader.fail('a format other than 1 or 2');
+    if (format < FORMAT || format > FORMAT_WITH_LIBRARIES) reader.fail('a format other than 1, 2 or 3');
     const generations = readGenerations(reader);
     const entries = entriesField.read(reader);
     if (entries.length > MERGED_ENTRIES_MAX) reader.fail(`${entries.length} entries`);
@@ -89,9 +101,12 @@ export class KeyspaceTable {
       const before = entries[i - 1];
       if (before !== undefined && comparePrefixes(before, entry) >= 0) reader.fail('prefixes that do not ascend');
     });
-    const users = format === FORMAT ? new Map() : readUsers(reader);
+    const users = format === FORMAT ? new Map() : readLines(reader, usersField, 'users');
+    if (format === FORMAT_WITH_USERS && users.size === 0) reader.fail('an empty list of users');
+    const libraries = format === FORMAT_WITH_LIBRARIES ? readLines(reader, librariesField, 'libraries') : new Map();
+    if (format === FORMAT_WITH_LIBRARIES && libraries.size === 0) reader.fail('an empty list of libraries');
     reader.end();
-    return new KeyspaceTable(entries, generations, users);
+    return new KeyspaceTable(entries, generations, { users, libraries });
   }
 
   /** The keyspace that the key is in; the same object for all keys of it, as long as the table is the same. */
@@ -143,20 +158,31 @@ export class KeyspaceTable {
     const isGeneration = Number.isInteger(generation) && generation >= 0 && generation <= GENERATION_MAX;
     if (!isDatabase || !isGeneration) throw new RangeError(`generation ${generation} of database ${database}`);
     if (generation <= this.generationOf(database)) return this;
-    return new KeyspaceTable(this.entries, this.#generations.with(database, generation), this.users);
+    return new KeyspaceTable(this.entries, this.#generations.with(database, generation), this);
   }
 
   /** An empty definition deletes the user. Throws REPLICATION_KEYSPACE_LIMIT. */
   withUser(line: Omit<UserEntry, 'version'>): KeyspaceTable {
-    return new KeyspaceTable(this.entries, this.#generations, withUser(this.users, line));
+    return new KeyspaceTable(this.entries, this.#generations, {
+      users: withUser(this.users, line),
+      libraries: this.libraries,
+    });
+  }
+
+  /** An empty definition deletes a library. Of two lines with one name, the last counts. Throws REPLICATION_KEYSPACE_LIMIT. */
+  withLibraries(lines: readonly Omit<LibraryEntry, 'version'>[]): KeyspaceTable {
+    if (lines.length === 0) return this;
+    const libraries = withLibraries(this.libraries, lines);
+    return new KeyspaceTable(this.entries, this.#generations, { users: this.users, libraries });
   }
 
   /** Merges the changes of both tables. Returns this same table if the other adds nothing. */
   merge(other: KeyspaceTable): KeyspaceTable {
     if (other === this) return this;
     const lines = new Map(this.entries.map((entry) => [nameOf(entry), entry]));
-    const users = mergeUsers(this.users, other.users);
-    let isSame = users === this.users;
+    const users = mergeLines(this.users, other.users);
+    const libraries = mergeLines(this.libraries, other.libraries);
+    let isSame = users === this.users && libraries === this.libraries;
     for (const entry of other.entries) {
       const mine = lines.get(nameOf(entry));
       if (mine !== undefined && compareEntries(mine, entry) >= 0) continue;
@@ -165,7 +191,7 @@ export class KeyspaceTable {
     }
     const generations = this.#generations.map((mine, database) => Math.max(mine, other.generationOf(database)));
     if (isSame && generations.every((each, database) => each === this.generationOf(database))) return this;
-    return new KeyspaceTable(latest([...lines.values()]), generations, users);
+    return new KeyspaceTable(latest([...lines.values()]), generations, { users, libraries });
   }
 
   equals(other: KeyspaceTable): boolean {
@@ -176,14 +202,16 @@ export class KeyspaceTable {
   encode(): Buffer {
     if (this.#encoded !== undefined) return this.#encoded;
     const writer = new ByteWriter(TABLE_BYTES);
-    writer.uint8(this.users.size === 0 ? FORMAT : FORMAT_WITH_USERS);
+    const format = this.libraries.size > 0 ? FORMAT_WITH_LIBRARIES : this.users.size > 0 ? FORMAT_WITH_USERS : FORMAT;
+    writer.uint8(format);
     const generations = this.#generations.map((generation, database) => ({ database, generation }));
     generationsField.write(
       writer,
       generations.filter(({ generation }) => generation > 0),
     );
     entriesField.write(writer, this.entries);
-    if (this.users.size > 0) writeUsers(writer, this.users);
+    if (format !== FORMAT) usersField.write(writer, sortedLines(this.users));
+    if (format === FORMAT_WITH_LIBRARIES) librariesField.write(writer, sortedLines(this.libraries));
     this.#encoded = writer.finish();
     return this.#encoded;
   }
@@ -209,8 +237,8 @@ export class KeyspaceTable {
     const entry = { ...line, version: (before?.version ?? 0) + 1 };
     const others = this.entries.filter((each) => each !== before);
     const entries = [...others, entry].sort(comparePrefixes);
-    if (before === undefined) refuseTooMany(new KeyspaceTable(entries, this.#generations, new Map()));
-    return new KeyspaceTable(entries, this.#generations, this.users);
+    if (before === undefined) refuseTooMany(new KeyspaceTable(entries, this.#generations, NO_NAMED_LINES));
+    return new KeyspaceTable(entries, this.#generations, this);
   }
 }
 

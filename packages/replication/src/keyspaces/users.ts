@@ -3,7 +3,6 @@
  * the node's business. docs/reference/formats.md "Keyspace table".
  */
 import { Buffer } from 'node:buffer';
-import type { ByteReader, ByteWriter } from '../wire/encoding.ts';
 import { ReplicationError } from '../errors.ts';
 import { list, nodeId, number, structure, text, time } from '../wire/fields.ts';
 import type { HybridTime } from '../clocks/hybrid-clock.ts';
@@ -25,7 +24,7 @@ export interface UserEntry {
 
 export type Users = ReadonlyMap<string, UserEntry>;
 
-const linesField = list(
+export const usersField = list(
   structure<UserEntry>({ name: text, version: number, hybridTime: time, actor: nodeId, definition: text }),
 );
 
@@ -41,33 +40,6 @@ export function withUser(users: Users, line: Omit<UserEntry, 'version'>): Users 
     throw limit(`all users together would have more than ${USER_DEFINITIONS_BYTES_MAX} bytes of rules; delete some`);
   }
   return made;
-}
-
-/** Returns `mine` itself if the other adds nothing. */
-export function mergeUsers(mine: Users, theirs: Users): Users {
-  const later = [...theirs].filter(([name, line]) => isLater(line, mine.get(name)));
-  return later.length === 0 ? mine : new Map([...mine, ...later]);
-}
-
-function isLater(line: UserEntry, other: UserEntry | undefined): boolean {
-  if (other === undefined) return true;
-  const field = (['version', 'hybridTime', 'actor', 'definition'] as const).find((name) => line[name] !== other[name]);
-  return field !== undefined && line[field] > other[field];
-}
-
-export function writeUsers(writer: ByteWriter, users: Users): void {
-  linesField.write(
-    writer,
-    [...users.values()].sort((a, b) => (a.name < b.name ? -1 : 1)),
-  );
-}
-
-export function readUsers(reader: ByteReader): Users {
-  const lines = linesField.read(reader);
-  if (lines.length === 0) reader.fail('an empty list of users');
-  if (lines.some(({ name }, i) => i > 0 && name <= (lines[i - 1] as UserEntry).name))
-    reader.fail('users that do not ascend');
-  return new Map(lines.map((line) => [line.name, line]));
 }
 
 function limit(what: string): ReplicationError {

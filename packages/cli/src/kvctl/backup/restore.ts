@@ -9,6 +9,7 @@ import { printable } from '../../output.ts';
 import type { Connection, ConnectionTarget } from '../connection.ts';
 import { type CommandContext, print } from '../context.ts';
 import { idOf } from '../transfer/key-data.ts';
+import { librariesIn, LIST_LIBRARIES } from '../transfer/libraries.ts';
 import { Loader } from '../transfer/loader.ts';
 import { markersOf } from '../transfer/loading-marker.ts';
 import { SelectedKeys } from './selected-keys.ts';
@@ -71,16 +72,21 @@ export async function restore(
   ];
   const problems = [...failed, ...doubts];
   const skippedUsers = options.withUsers || !isWhole(options) ? 0 : reader.users().length;
-  print(context, { id, ...counts, keyspaces: settings.keyspaces, users: settings.users, problems }, [
-    ...failed.map((problem) => printable(`not restored: ${problem}`)),
-    ...doubts.map((problem) => printable(`check ${problem}`)),
-    `backup ${id}: ${counts.written} keys restored, ${counts.expired} had expired, ${counts.failed} failed`,
-    ...(counts.kept === 0 ? [] : [`${counts.kept} keys exist and were left as they are; --replace overwrites them`]),
-    ...(settings.keyspaces + settings.users === 0
-      ? []
-      : [`${settings.keyspaces} keyspace settings and ${settings.users} users restored`]),
-    ...(skippedUsers === 0 ? [] : [`the backup also has ${skippedUsers} users; --users restores them`]),
-  ]);
+  print(
+    context,
+    { id, ...counts, keyspaces: settings.keyspaces, users: settings.users, libraries: settings.libraries, problems },
+    [
+      ...failed.map((problem) => printable(`not restored: ${problem}`)),
+      ...doubts.map((problem) => printable(`check ${problem}`)),
+      `backup ${id}: ${counts.written} keys restored, ${counts.expired} had expired, ${counts.failed} failed`,
+      ...(counts.kept === 0 ? [] : [`${counts.kept} keys exist and were left as they are; --replace overwrites them`]),
+      ...(settings.keyspaces + settings.users === 0
+        ? []
+        : [`${settings.keyspaces} keyspace settings and ${settings.users} users restored`]),
+      ...(settings.libraries === 0 ? [] : [`${settings.libraries} function libraries restored`]),
+      ...(skippedUsers === 0 ? [] : [`the backup also has ${skippedUsers} users; --users restores them`]),
+    ],
+  );
   return problems.length + counts.failed === 0 ? EXIT_CODES.ok : EXIT_CODES.failed;
 }
 
@@ -150,6 +156,7 @@ function isWhole({ selection }: RestoreOptions): boolean {
 interface RestoredSettings {
   readonly keyspaces: number;
   readonly users: number;
+  readonly libraries: number;
   readonly problems: readonly string[];
 }
 
@@ -190,5 +197,12 @@ async function restoreSettings(
     if (!options.replaces && (await connection.command('ACL', 'GETUSER', name)) !== null) continue;
     users += await succeeds(`user ${name}`, [['ACL', 'SETUSER', name, 'reset', ...rules]]);
   }
-  return { keyspaces, users, problems };
+  let libraries = 0;
+  const saved = isWhole(options) ? reader.libraries() : [];
+  const kept = saved.length === 0 || options.replaces ? [] : librariesIn(await connection.command(...LIST_LIBRARIES));
+  for (const { name, code } of saved) {
+    if (kept.some((each) => each.name === name)) continue;
+    libraries += await succeeds(`function library ${name}`, [['FUNCTION', 'LOAD', 'REPLACE', code]]);
+  }
+  return { keyspaces, users, libraries, problems };
 }

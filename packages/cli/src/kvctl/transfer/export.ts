@@ -9,6 +9,7 @@ import { ALL_DATABASES, ClusterClient } from './cluster-client.ts';
 import { readKey, type StoredKey, scanCluster } from './cluster-reader.ts';
 import { Job } from './job.ts';
 import { batchesOf, type Element, idOf, type KeyName } from './key-data.ts';
+import { listLibraries } from './libraries.ts';
 import { findMarker, incompleteKeyLine, isMarker } from './loading-marker.ts';
 import { jsonOfStream } from './streams.ts';
 
@@ -48,6 +49,8 @@ export async function runExport(options: ExportOptions, terminal: Terminal): Pro
     return stored;
   };
   try {
+    if (options.database === undefined && (options.pattern ?? '*') === '*')
+      await exportLibraries(client, options, terminal);
     job.begin(terminal.isWatched ? await client.keyCount(databases) : 0, 'keys exported');
     for await (const page of scanCluster(client, databases, options.pattern)) {
       for (const names of batchesOf(page, READ_AHEAD_KEYS)) {
@@ -75,6 +78,21 @@ export async function runExport(options: ExportOptions, terminal: Terminal): Pro
     options.json ? JSON.stringify({ exported, ...(incomplete > 0 && { incomplete }) }) : `exported ${exported} keys`,
   );
   return incomplete === 0 && !isUnmatched ? EXIT_CODES.ok : EXIT_CODES.failed;
+}
+
+async function exportLibraries(
+  client: ClusterClient,
+  { format, json }: ExportOptions,
+  terminal: Terminal,
+): Promise<void> {
+  const libraries = await listLibraries(client);
+  const warn = (why: string): void => {
+    const warning = `function libraries are left out: ${why}`;
+    terminal.err(json ? JSON.stringify({ warning }) : printable(`warning: ${warning}`));
+  };
+  if (typeof libraries === 'string') warn(libraries);
+  else if (format === 'ndjson' && libraries.length > 0) warn('only --format resp has them');
+  else for (const { code } of libraries) terminal.outRaw?.(encodeCommand(['FUNCTION', 'LOAD', 'REPLACE', code]));
 }
 
 /** The commands replace each key, so loading them twice does no harm. */

@@ -12,6 +12,8 @@ export interface ImportReport {
   readonly keys?: number;
   readonly copiedAgain?: readonly KeyProblem[];
   readonly load?: LoadReport;
+  /** The function libraries that were imported. */
+  readonly libraries?: number;
   readonly follow?: FollowCounts;
   readonly verification?: Verification | undefined;
   /** What is wrong besides single keys. */
@@ -31,6 +33,7 @@ export function printReport(report: ImportReport, context: Output): number {
     ok,
     ...(load && { ...load, failures: load.failures.map(jsonOfKey), uncertain: load.uncertain.map(jsonOfKey) }),
     keys: report.keys,
+    libraries: report.libraries || undefined,
     follow,
     copiedAgain: report.copiedAgain?.map(jsonOfKey),
     ...(verification && { ...verification, differences: verification.differences.map(jsonOfKey) }),
@@ -50,13 +53,21 @@ function jsonOfKey({ database, key, reason }: KeyName & { readonly reason?: stri
   return { database, ...jsonBytesAs('key', key), reason };
 }
 
-function countsOf({ keys, copiedAgain, load, follow, verification }: ImportReport): (readonly [string, string])[] {
+function countsOf({
+  keys,
+  libraries,
+  copiedAgain,
+  load,
+  follow,
+  verification,
+}: ImportReport): (readonly [string, string])[] {
   const counts = {
     'keys in the source': keys,
     'keys imported': load?.written,
     'kept as they were': load?.kept || undefined,
     'already expired': load?.expired || undefined,
     'not imported': load?.failed,
+    'function libraries': libraries || undefined,
     'writes followed': follow?.received,
     'keys compared': verification?.compared,
     'keys copied again': copiedAgain?.length || undefined,

@@ -10,6 +10,7 @@ import { type ImportReport, printReport } from './import-report.ts';
 import { Job } from './job.ts';
 import type { KeyName } from './key-data.ts';
 import { type Layout, Layouts } from './layouts.ts';
+import { LibraryImport } from './libraries.ts';
 import { Loader, type LoaderOptions, type LoadReport } from './loader.ts';
 import { RdbSource } from './rdb-files.ts';
 import { RedisSource } from './redis-source.ts';
@@ -61,6 +62,7 @@ class Import {
   readonly #options: ImportOptions;
   readonly #client: ClusterClient;
   readonly #layouts: Layouts;
+  readonly #libraries: LibraryImport;
   readonly #job: Job;
   readonly #terminal: Terminal;
   readonly #warnings = new Set<string>();
@@ -69,6 +71,7 @@ class Import {
     this.#options = options;
     this.#client = client;
     this.#layouts = new Layouts(client, options.layout);
+    this.#libraries = new LibraryImport(client, options);
     this.#job = job;
     this.#terminal = terminal;
   }
@@ -79,7 +82,7 @@ class Import {
     if (mode === 'verify-only') {
       return this.#whileUnchanged(source, async () => ({
         verification: await this.#verify(source),
-        problems: extrasOf(source),
+        problems: [...extrasOf(source), ...(await this.#libraries.compare(source.libraries))],
       }));
     }
     const { keys, databases, obstacles } = await this.#survey(source);
@@ -131,6 +134,7 @@ class Import {
   }
 
   async #copy(source: Source): Promise<ImportReport> {
+    const problems = [...extrasOf(source), ...(await this.#copyLibraries(source))];
     const load = await this.#load(source);
     let { uncertain } = load;
     // Under 'keep', an uncertain key may be one that existed before.
@@ -139,7 +143,14 @@ class Import {
       uncertain = [...again.uncertain, ...again.failures];
     }
     const verification = this.#options.shouldVerify ? await this.#verify(source) : undefined;
-    return { load: { ...load, uncertain }, verification, problems: extrasOf(source) };
+    return { load: { ...load, uncertain }, libraries: this.#libraries.count, verification, problems };
+  }
+
+  /** Resolves with the problems. */
+  async #copyLibraries({ libraries }: Source): Promise<readonly string[]> {
+    const problems = await this.#libraries.copy(libraries);
+    for (const problem of problems) this.#warn(problem);
+    return problems.length === 0 && this.#options.shouldVerify ? this.#libraries.compare(libraries) : problems;
   }
 
   async #follow(source: RedisSource): Promise<ImportReport> {
@@ -159,14 +170,16 @@ class Import {
         isHealthy: () => this.#isHealthy(),
         onWait: () => this.#waitsForPrimary(),
       });
+      const ofLibraries = await this.#copyLibraries(source);
       const failures = [...follower.failures.values()];
       const failed = failures.length + follower.unnamedFailures;
       const moduleData = snapshot?.extras.filter((extra) => extra.includes('module')) ?? [];
       return {
         load: { ...load, failed, failures, uncertain: [...follower.uncertain.values()] },
+        libraries: this.#libraries.count,
         follow: follower.counts,
         ...compared,
-        problems: [...extrasOf({ extras: [...source.extras, ...moduleData] }), ...problems],
+        problems: [...extrasOf({ extras: [...source.extras, ...moduleData] }), ...ofLibraries, ...problems],
       };
     } finally {
       follower.close();
@@ -223,7 +236,12 @@ class Import {
       );
     }, STATUS_INTERVAL_MS);
     try {
-      while (!isInterrupted) await follower.runRound();
+      for (let copiedChanges = -1; !isInterrupted; await follower.runRound()) {
+        if (copiedChanges === follower.libraryChanges) continue;
+        copiedChanges = follower.libraryChanges;
+        await source.refresh();
+        await this.#copyLibraries(source);
+      }
     } finally {
       clearInterval(status);
     }

@@ -8,6 +8,7 @@ import { type ByteSource, checkRdb, NodeError, type RdbSummary, readRdb } from '
 import { CliError } from '../../errors.ts';
 import { expandHome } from '../../input-files.ts';
 import { heldBytesOf, idOf, type KeyName, STRING_BYTES_MAX } from './key-data.ts';
+import { distinctLibraries } from './libraries.ts';
 import { type Source, type SurveyedKey, sourceKeyOf, type Visit } from './source.ts';
 import { TaskWindow } from './task-window.ts';
 
@@ -111,6 +112,7 @@ export class RdbFile implements ByteSource {
 
 export class RdbSource implements Source {
   readonly keyCount: number;
+  readonly libraries: Source['libraries'];
   readonly extras: readonly string[];
   readonly expiryErrorMs = 0;
   readonly #files: readonly RdbFile[];
@@ -121,7 +123,10 @@ export class RdbSource implements Source {
   constructor(files: readonly RdbFile[], summaries: readonly RdbSummary[]) {
     this.#files = files;
     this.keyCount = summaries.reduce((sum, { keys }) => sum + keys, 0);
-    this.extras = [...new Set(summaries.flatMap(({ extras }) => extras))];
+    const distinct = distinctLibraries(summaries.flatMap(({ libraries }) => [...(libraries?.values() ?? [])]));
+    const others = summaries.flatMap(({ extras, libraries }) => extras.filter((extra) => !libraries?.has(extra)));
+    this.libraries = distinct.libraries;
+    this.extras = [...new Set([...others, ...distinct.extras])];
   }
 
   /** Throws CliError CLI_BAD_INPUT. */

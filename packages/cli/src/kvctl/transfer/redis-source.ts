@@ -1,6 +1,8 @@
 /** A running Redis or Valkey as the source of an import. */
+import type { RdbLibrary } from '@kvd/node/rdb';
 import type { ConnectionTarget } from '../connection.ts';
 import { batchesOf, type KeyName } from './key-data.ts';
+import { distinctLibraries, librariesIn, LIST_LIBRARIES } from './libraries.ts';
 import { type RedisNode, RedisServers } from './redis-servers.ts';
 import { foreignType, type KeyCopy, offsetIn, SourceKeyReader } from './source-key-reader.ts';
 import type { Source, SurveyedKey, Visit } from './source.ts';
@@ -32,6 +34,7 @@ const SUBCOMMANDS_AT = 9;
 export class RedisSource implements Source {
   readonly servers: RedisServers;
   keyCount = 0;
+  libraries: Source['libraries'] = [];
   extras: readonly string[] = [];
   expiryErrorMs = 0;
   /** By lower-case name. Empty if the source refuses COMMAND. */
@@ -67,19 +70,23 @@ export class RedisSource implements Source {
     await this.refresh();
   }
 
-  /** Reads `keyCount` and `extras` again. */
+  /** Reads `keyCount`, `libraries` and `extras` again. */
   async refresh(): Promise<void> {
     const extras = new Set<string>();
+    const all: RdbLibrary[] = [];
     this.keyCount = 0;
     for (const node of this.servers.primaries) {
       for (const keys of (await this.#keyspace(node)).values()) this.keyCount += keys;
-      const libraries = (await this.servers.optional(node, 0, ['FUNCTION', 'LIST'])) ?? [];
-      for (const [, name] of libraries as Buffer[][]) extras.add(`the function library ${name}`);
+      const libraries = librariesIn((await this.servers.optional(node, 0, LIST_LIBRARIES)) ?? []);
+      all.push(...libraries);
       // The user may lack the right to list them.
       const count = Number((await this.servers.infoOf(node, 'memory'))['number_of_libraries']);
-      if (count > 0 && extras.size === 0) extras.add('the function libraries');
+      if (count > 0 && libraries.length === 0)
+        extras.add('the function libraries, because the source refuses FUNCTION LIST');
     }
-    this.extras = [...extras];
+    const distinct = distinctLibraries(all);
+    this.libraries = distinct.libraries;
+    this.extras = [...new Set([...extras, ...distinct.extras])];
   }
 
   get isCluster(): boolean {

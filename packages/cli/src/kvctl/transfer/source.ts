@@ -1,5 +1,5 @@
 /** What an import reads from: RDB files, or a running Redis. */
-import type { RdbValue } from '@kvd/node/rdb';
+import type { RdbLibrary, RdbValue } from '@kvd/node/rdb';
 import type { KeyData, KeyName, KeyProblem } from './key-data.ts';
 
 /** A key of the source, or why kvd cannot hold it. */
@@ -15,7 +15,8 @@ export type Visit = (key: SourceKey) => Promise<void>;
 export interface Source {
   /** For the progress bar. */
   readonly keyCount: number;
-  /** Data that belongs to no key, such as `the function library mylib`. kvd can hold none of it. */
+  readonly libraries: readonly RdbLibrary[];
+  /** Other data that belongs to no key, such as that of a module. kvd can hold none of it. */
   readonly extras: readonly string[];
   /** How far off the source's expiry times may be. */
   readonly expiryErrorMs: number;

@@ -1,19 +1,16 @@
 /**
  * ACL. Users are in the keyspace table, so all members have the same. The user `default` is not: it comes from the
  * node's `requirepass` and has all rights, so that an operator can never be locked out.
- *
- * A change first merges the tables of a majority, and succeeds once a majority holds it. So it builds on every change
- * that succeeded before, and cannot bring back a deleted user or an old password.
  */
 import { Buffer } from 'node:buffer';
 import type { KeyspaceTable } from '@kvd/replication';
 import type { RespValue } from '@kvd/redis';
 import { errorOf, failure, fieldMap, integerOf, nameOf, notAvailable, OK, Refused, setOf, wrongUse } from '@kvd/redis';
 import type { TableChange } from '../../keyspaces/registry.ts';
-import type { SpreadResult } from '../../keyspaces/spread.ts';
 import type { NodeServices } from '../../driver/services.ts';
 import type { Call, CommandSpec } from '../command-spec.ts';
 import { resolve } from '../command-table.ts';
+import { changeAtMajority } from '../common/majority-change.ts';
 import { FEATURES, requireFeature } from '../compat/features.ts';
 import { CATEGORIES, namesBy } from '../server/introspection.ts';
 import { container, family } from '../spec-builders.ts';
@@ -97,38 +94,12 @@ function deleteUsers(call: Call): void {
 }
 
 function change(call: Call, make: TableChange, names: readonly string[], succeeded: () => RespValue): void {
-  const { services, session, reply } = call;
-  const isMajority = ({ holders, missing }: SpreadResult): boolean => holders.length > missing.length;
-  const apply = (): void =>
-    services.changeKeyspaces(make, (error, result) => {
-      if (error instanceof Refused) return reply(failure(error.message));
-      if (error !== undefined) return reply(notStored(error));
-      const users = names.map((name) => name.slice(0, USER_NAME_BYTES_MAX)).join(' ');
-      services.runtime.log('warn', 'users-changed', {
-        client: session.described,
-        command: nameOf(call.args[1]),
-        users,
-      });
-      if (isMajority(result)) return reply(succeeded());
-      reply(
-        failure(`UNCERTAIN kvd: ${result.missing.join(', ')} did not confirm the change; it may still take effect`),
-      );
-    });
-  services.changeKeyspaces(
-    (table) => table,
-    (error, result) => {
-      if (error === undefined && isMajority(result)) return apply();
-      const why = error?.message ?? `${result.missing.join(', ')} did not answer`;
-      reply(
-        failure(`CLUSTERDOWN kvd: changing users needs a majority of the members, and ${why}; nothing was changed`),
-      );
-    },
-  );
-}
-
-function notStored(error: Error & { readonly code?: string }): RespValue {
-  if (error.code === 'REPLICATION_KEYSPACE_LIMIT') return failure(`ERR kvd: ${error.message}`);
-  return failure(`UNCERTAIN kvd: the change could not be stored here: ${error.message}; it may still take effect`);
+  const { services, session } = call;
+  const onStored = (): void => {
+    const users = names.map((name) => name.slice(0, USER_NAME_BYTES_MAX)).join(' ');
+    services.runtime.log('warn', 'users-changed', { client: session.described, command: nameOf(call.args[1]), users });
+  };
+  changeAtMajority(call, { subject: 'users', make, onStored, succeeded });
 }
 
 function getUser({ services, args, reply }: Call): void {

@@ -1,7 +1,7 @@
 /** Decides whether a user may run a command. The user `default` may do everything, and is never checked. */
 import { Buffer } from 'node:buffer';
 import { DATABASES, type KeyspaceTable, type UserEntry } from '@kvd/replication';
-import { Glob, readDecimal, readsKeysByPattern } from '@kvd/redis';
+import { Glob, readCopyOptions, readDecimal, readsKeysByPattern, unlessRefused } from '@kvd/redis';
 import type { Session } from '../../sessions/session.ts';
 import { keysOf, takesKeys } from '../command-spec.ts';
 import { commandChain, commandTable, type FoundSpec } from '../command-table.ts';
@@ -141,6 +141,9 @@ class CompiledSelector {
 function databasesOf({ spec, name }: FoundSpec, args: readonly Buffer[], selected: number): readonly number[] {
   if (name === 'select') return [readDecimal(args[1] as Buffer)].filter(Number.isInteger);
   if (name === 'flushall' || name.startsWith('kvd.backup|')) return ALL_DATABASES;
+  // The clients of every database run these functions with their own rights.
+  if (name.startsWith('function|') && spec.flags.includes('write')) return ALL_DATABASES;
+  if (name === 'copy') return [selected, unlessRefused(() => readCopyOptions(args).database) ?? selected];
   const usesData =
     takesKeys(spec) || name.endsWith('keysinslot') || categoriesOf(spec).some((each) => DATA_CATEGORIES.includes(each));
   return usesData ? [selected] : [];

@@ -13,8 +13,8 @@ const FOREIGN: ReadonlySet<string> = new Set([
   ...words('@array @bloom @cms @cuckoo @json @search @tdigest @timeseries @topk'),
   ...words(`
     arcount ardel ardelrange arget argetrange argrep arinfo arinsert arlastitems arlen armget armset arnext arop arring
-    arscan arseek arset bgrewriteaof bgsave clusterscan commandlog debug delex delifeq digest failover fcall fcall_ro
-    hgetdel hgetex hotkeys hsetex increx lolwut migrate move msetex pfdebug pfselftest psync replconf replicaof
+    arscan arseek arset bgrewriteaof bgsave clusterscan commandlog debug delex digest failover
+    hotkeys increx lolwut migrate move msetex pfdebug pfselftest psync replconf replicaof
     restore-asking save shutdown slaveof swapdb sync trimslots vadd vcard vdim vemb vgetattr vinfo vismember vlinks
     vrandmember vrange vrem vsetattr vsim xackdel xcfgset xdelex xidmprecord xnack`),
   ...subcommands('client', 'capa import-source'),
@@ -24,7 +24,6 @@ const FOREIGN: ReadonlySet<string> = new Set([
     getslotmigrations meet migrateslots migration replicate reset saveconfig set-config-epoch setslot slot-stats syncslots`,
   ),
   ...subcommands('commandlog', 'get help len reset'),
-  ...subcommands('function', 'delete dump kill load restore stats'),
   ...subcommands('hotkeys', 'get help reset start stop'),
   ...subcommands('module', 'load loadex unload'),
   'script|show',

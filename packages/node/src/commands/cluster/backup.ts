@@ -33,7 +33,7 @@ async function begin({ services, session }: Call): Promise<RespValue> {
     clusterId: services.stats().clusterId,
     version: KVD_VERSION,
     // An older kvctl then refuses the backup, instead of leaving these databases out.
-    format: consistent.length === 0 ? DIRECTORY_FORMAT : CONSISTENT_FORMAT,
+    format: consistent.length + services.keyspaces().libraries.size === 0 ? DIRECTORY_FORMAT : CONSISTENT_FORMAT,
     consistent,
     timeMs: services.nowMs(),
     isInTransit: wasInTransit || isInTransit(services),

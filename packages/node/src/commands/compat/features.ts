@@ -7,6 +7,10 @@ import { resolve } from '../command-table.ts';
 
 export const FEATURES = {
   scripts: { name: 'scripts', version: 4 },
+  functions: { name: 'functions', version: 5 },
+  fieldAccess: { name: 'HGETEX, HSETEX and HGETDEL', version: 5 },
+  comparisons: { name: 'SET with IFEQ, and DELIFEQ', version: 5 },
+  copyToDatabase: { name: 'COPY to another database', version: 5 },
   tracking: { name: 'client-side caching', version: 5 },
   notifications: { name: 'keyspace notifications', version: 5 },
   streams: { name: 'streams', version: 4 },
@@ -32,7 +36,10 @@ export function featureProblem({ versions }: Services, args: readonly Buffer[]):
 }
 
 function featureOf(args: readonly Buffer[]): Feature | undefined {
-  const group = resolve(args).spec?.group;
+  const { spec, name } = resolve(args);
+  if (name === 'hgetex' || name === 'hsetex' || name === 'hgetdel') return FEATURES.fieldAccess;
+  if (name === 'delifeq' || (name === 'set' && spec?.appliesTo !== undefined)) return FEATURES.comparisons;
+  const group = spec?.group;
   if (group === 'scripting') return FEATURES.scripts;
   if (group !== 'stream') return undefined;
   return readsLastEntry(args) ? FEATURES.lastEntry : FEATURES.streams;

@@ -1,6 +1,6 @@
 /** MULTI EXEC DISCARD WATCH UNWATCH: commands on keys of one slot, run at its coordinator as one, and written as one. */
 import { decodeRecord, encodeAddress, shownUntilMs, VersionVector } from '@kvd/replication';
-import { failure, NO_ARRAY, notAvailable, NOTHING, OK, ONE_KEY, type RespValue } from '@kvd/redis';
+import { failure, isArray, NO_ARRAY, notAvailable, NOTHING, OK, ONE_KEY, type RespValue } from '@kvd/redis';
 import type { Result } from '../../consistent/protocol.ts';
 import { isLeftToEntry } from '../compat/old-coordinators.ts';
 import { encoded, runAtLeader, toLeader } from '../consistent/requests.ts';
@@ -17,6 +17,8 @@ import { scatter } from '../common/scatter.ts';
 import { isPublish } from '../pubsub/publish.ts';
 import { isScript } from '../scripts/shipping.ts';
 import { family } from '../spec-builders.ts';
+import { isCopyWithDatabase } from '../keys/copy.ts';
+import { earlyCommands, orderProblem, type Queued } from './transaction-order.ts';
 
 const CHANGED = NO_ARRAY;
 const BROKEN = failure('EXECABORT Transaction discarded because of previous errors.');
@@ -104,7 +106,7 @@ export function whyNotInside(
   const hasKeys = isAtLeader || keysOf(spec, args).length > 0;
   // Commands on keys run before all others, so they would still have the old rights.
   if (queued.changesRights && (hasKeys || isScript(args))) return AFTER_NEW_RIGHTS;
-  const isElsewhere = hasKeys && spec.run === undefined && !isScript(args);
+  const isElsewhere = hasKeys && spec.run === undefined && !isScript(args) && !isCopyWithDatabase(args);
   if (isAtLeader || (!isElsewhere && !spec.outermost)) return undefined;
   const name = String(args[0]).toUpperCase();
   const advice =
@@ -112,14 +114,8 @@ export function whyNotInside(
   return notAvailable(name, advice, 'in a transaction');
 }
 
-interface Queued {
-  readonly args: readonly Buffer[];
-  readonly spec: CommandSpec;
-  readonly keys: readonly Buffer[];
-}
-
 function queuedOf(args: readonly Buffer[], spec = resolve(args).spec as CommandSpec): Queued {
-  return { args, spec, keys: keysOf(spec, args) };
+  return { args, spec, keys: isCopyWithDatabase(args) ? [] : keysOf(spec, args) };
 }
 
 /** The spec for an EXEC of these commands. Its keys are their keys and the watched keys. */
@@ -145,6 +141,10 @@ export function execSpec(transaction: QueuedCommands, watched: readonly WatchedK
 function exec(call: Call, queued: readonly Queued[], asked: readonly WatchedKey[], publishesHere: boolean): void {
   const watched = asked.filter(({ isSeen }) => isSeen);
   if (watched.some((key) => key.database !== call.services.database)) return call.reply(OTHER_DATABASE);
+  const problem = orderProblem(queued, watched.length > 0);
+  if (problem !== undefined) return call.reply(problem);
+  const early = earlyCommands(queued);
+  if (early.length > 0) return execAfter(call, early, queued, publishesHere);
   if (isConsistent(call.services)) return execAtLeader(call, queued, watched, publishesHere);
   const keyed = queued.filter((each) => each.keys.length > 0);
   // A script that declares no keys may use those of the transaction's slot.
@@ -183,6 +183,20 @@ function exec(call: Call, queued: readonly Queued[], asked: readonly WatchedKey[
     const done = answered.filter(([{ spec }, reply]) => !isLeftToEntry(spec, reply));
     callHere(call, queued, new Map(done));
   });
+}
+
+/** Runs `early` here, and then the rest. If that fails as a whole, each of its commands gets the error. */
+function execAfter(call: Call, early: readonly Queued[], queued: readonly Queued[], publishesHere: boolean): void {
+  const replies = new Map<Queued, RespValue>();
+  const execRest = (): void => {
+    const rest = queued.filter((each) => !replies.has(each));
+    const reply = (result: RespValue): void => {
+      for (const [i, each] of rest.entries()) replies.set(each, isArray(result) ? (result[i] as RespValue) : result);
+      callHere(call, queued, replies);
+    };
+    exec(derivedCall(call, { reply }), rest, [], publishesHere);
+  };
+  callHere(derivedCall(call, { reply: execRest }), early, replies);
 }
 
 function execAtLeader(

@@ -68,7 +68,9 @@ class LeaderTransaction implements Surroundings {
     const { spec, refusal } = resolve(args);
     if (spec === undefined) {
       const internal = internalSpec(args);
-      return internal === undefined ? refusal : this.#store.execute(internal as DataCommand, args);
+      return internal === undefined
+        ? refusal
+        : this.#execute({ ...internal, paged: internal as DataCommand }, args, undefined);
     }
     if (isPublish(spec)) return deferPublish(args, this);
     if (attempt !== undefined) return this.#run(spec, { run: spec.runAgain } as DataCommand, args);

@@ -55,5 +55,6 @@ export function withConsistentRoute(spec: CommandSpec, parent = ''): CommandSpec
   const consistentHandler: Handler = (call) =>
     waitOf !== undefined && mayBlock?.(call.args) ? block(call, waitOf(call)) : runAtLeader(transactionOf(call, spec));
   const { operation, read } = spec;
-  return { ...spec, consistentHandler, paged: run && ({ run, operation, read } as DataCommand) };
+  const variant = spec.variant && { variant: withConsistentRoute(spec.variant) };
+  return { ...spec, ...variant, consistentHandler, paged: run && ({ run, operation, read } as DataCommand) };
 }

@@ -1,6 +1,16 @@
 /** Commands that only nodes send, inside a `commands` operation: docs/reference/protocol.md "Internal commands". */
 import { Buffer } from 'node:buffer';
-import { failure, noElements, NOTHING, type RespValue, type Run, spells, textOfId } from '@kvd/redis';
+import {
+  failure,
+  noElements,
+  NOTHING,
+  readRestoreOptions,
+  type RespValue,
+  restore,
+  type Run,
+  spells,
+  textOfId,
+} from '@kvd/redis';
 import { RUN_SCRIPT } from '../../requests/internal-operations.ts';
 import { bulkStrings, bytesOfReply } from '../common/encoded-replies.ts';
 import type { CommandSpec } from '../command-spec.ts';
@@ -18,6 +28,9 @@ export const SEEN_LIVE: Buffer = Buffer.from('seen-live');
 /** `last-ids key …` replies with the last ID of each stream. */
 export const LAST_IDS: Buffer = Buffer.from('last-ids');
 
+/** The second half of a COPY to another database. It has the arguments of RESTORE, and the reply of COPY. */
+export const COPY_TO: Buffer = Buffer.from('copy-to');
+
 const INTERNAL = { arity: -2, flags: [], group: 'kvd', firstKey: 1, lastKey: -1, elementsOf: noElements } as const;
 
 function internal(name: Buffer | string, run: Run<ReplicatedStore>, own?: Partial<CommandSpec>): CommandSpec {
@@ -29,7 +42,22 @@ const seenLive: Run<ReplicatedStore> = (store, args) => {
   return null;
 };
 
+const copyTo: Run = (store, args) => {
+  if (!readRestoreOptions(args).replaces && store.typeOf(args[1] as Buffer) !== undefined) return 0;
+  restore(store, args);
+  return 1;
+};
+
 const SPECS: readonly CommandSpec[] = [
+  {
+    name: String(COPY_TO),
+    arity: -5,
+    flags: ['write', 'denyoom'],
+    group: 'generic',
+    firstKey: 1,
+    lastKey: 1,
+    run: copyTo,
+  },
   internal(LAST_IDS, (store, [, ...keys]) =>
     keys.map((key) => textOfId(store.collection(key, 'stream').totals.lastId)),
   ),

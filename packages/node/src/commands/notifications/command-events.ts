@@ -6,6 +6,7 @@ import type { KeyEvent } from '../../messaging/keyspace-events.ts';
 import { type CommandSpec, keysOf } from '../command-spec.ts';
 import { resolve } from '../command-table.ts';
 import { checkedOperation } from '../execution/as-operation.ts';
+import { internalSpec } from '../execution/internal-commands.ts';
 import type { Surroundings } from '../scripts/script-run.ts';
 import { EVENT_RULES, type Observed, type Rule } from './event-rules.ts';
 import { operationEvents } from './operation-events.ts';
@@ -29,8 +30,9 @@ export interface Execution<On> {
 }
 
 export function runWithEvents<On extends Store>(publisher: Publisher, args: Command, how: Execution<On>): RespValue {
-  const { spec, name } = resolve(args) as { readonly spec: CommandSpec; readonly name: string };
-  const rule = EVENT_RULES.get(name);
+  const found = resolve(args);
+  const spec = found.spec ?? (internalSpec(args) as CommandSpec);
+  const rule = EVENT_RULES.get(found.name || spec.name);
   let finish: ReturnType<Rule> = () => [];
   const reply = how.execute((store) => {
     const command = { store, spec, args, keys: keysOf(spec, args) };

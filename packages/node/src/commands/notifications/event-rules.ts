@@ -3,7 +3,15 @@
  * The commands themselves know nothing of events, so they cost nothing while notifications are off.
  */
 import { Buffer } from 'node:buffer';
-import { type Command, isArray, nameOf, type RespValue, type Store } from '@kvd/redis';
+import {
+  type Command,
+  isArray,
+  nameOf,
+  readFieldOptions,
+  readValueOptions,
+  type RespValue,
+  type Store,
+} from '@kvd/redis';
 import type { KeyEvent } from '../../messaging/keyspace-events.ts';
 import type { CommandSpec } from '../command-spec.ts';
 
@@ -109,6 +117,23 @@ function isIncrement({ args }: Observed): boolean {
   return words.find((word) => !/^(nx|xx|gt|lt|ch)$/.test(word)) === 'incr';
 }
 
+const hasValue: Condition = () => (reply) => isArray(reply) && reply.some((value) => value !== null);
+
+function fieldLifetimeRules({ store, args }: Observed, isApplied: Condition): readonly Rule[] {
+  const { fields, deadline } = readFieldOptions(args, store.livesFromMs());
+  if (typeof deadline === 'number') return [event('h', deadline <= store.nowMs ? 'hdel' : 'hexpire', isApplied)];
+  const expires = (field: Buffer): boolean =>
+    store.collection(args[1] as Buffer, 'hash').deadlineOf(field) !== undefined;
+  return deadline === 'PERSIST' && fields.some(expires) ? [event('h', 'hpersist', always)] : [];
+}
+
+/** Any other SET is an operation (operation-events.ts). */
+function setIfEqualRules({ store, args }: Observed): readonly Rule[] {
+  const [options, old] = [readValueOptions(args, 'SET'), store.peek(args[1] as Buffer)];
+  if (!old || !options?.expected?.equals(old)) return [];
+  return [event('$', 'set', keyExists), ...(options.time ? [event('g', 'expire', keyExists)] : [])];
+}
+
 type Row = readonly [commands: string, rule: Rule];
 
 /** Rows for commands whose event has their own name. */
@@ -139,6 +164,13 @@ const ROWS: readonly Row[] = [
     'hexpire hpexpire hexpireat hpexpireat',
     several(() => [event('h', 'hexpire', hasCode(1)), event('h', 'hdel', hasCode(2))]),
   ],
+
+  ['hgetdel', event('h', 'hdel', hasValue)],
+  ['hgetex', several((command) => fieldLifetimeRules(command, hasValue))],
+  ['hsetex', several((command) => [event('h', 'hset', positive), ...fieldLifetimeRules(command, positive)])],
+  ['set', several(setIfEqualRules)],
+  ['delifeq', several(() => [])],
+  ['copy-to', event('g', 'copy_to', positive)],
 
   ...named('l', 'linsert lrem', positive),
   ...named('l', 'lset ltrim', always, firstExisting),

@@ -1,12 +1,10 @@
 /** Checks the body of a script before a node stores it: its size, its shebang, and that it compiles. */
-import { LimitExceeded, Refused, sha1Hex, TooMuch } from '@kvd/redis';
+import { LimitExceeded, Refused, SCRIPT_FLAGS, sha1Hex, TooMuch } from '@kvd/redis';
 import type { Script } from '../../messaging/script-cache.ts';
 import type { NodeServices } from '../../driver/services.ts';
 import type { Call } from '../command-spec.ts';
 
 const BODY_BYTES_MAX = 1024 * 1024;
-/** Only `no-writes` has an effect. The others are about states that a kvd node does not have. */
-const FLAGS = ['no-writes', 'allow-oom', 'allow-stale', 'no-cluster', 'allow-cross-slot-keys'];
 const HASH = 0x23;
 const BANG = 0x21;
 
@@ -20,7 +18,7 @@ export function flagsOf(body: Buffer): readonly string[] | undefined {
   return options.flatMap((option) => {
     if (!option.startsWith('flags=')) throw new Refused(`ERR Unknown lua shebang option: ${option}`);
     const flags = option === 'flags=' ? [] : option.slice('flags='.length).split(',');
-    const unknown = flags.find((flag) => !FLAGS.includes(flag));
+    const unknown = flags.find((flag) => !SCRIPT_FLAGS.includes(flag));
     if (unknown !== undefined) throw new Refused(`ERR Unexpected flag in script shebang: ${unknown}`);
     return flags;
   });
@@ -52,7 +50,7 @@ export function scriptWithBody({ services, session }: Sender, body: Buffer): Scr
 }
 
 /** Throws TooMuch if the interpreter exceeds a limit. */
-export function withinLimits<Result>({ config }: NodeServices, work: () => Result): Result {
+export function withinLimits<Result>({ config }: NodeServices, work: () => Result, isLoading = false): Result {
   try {
     return work();
   } catch (error) {
@@ -63,6 +61,7 @@ export function withinLimits<Result>({ config }: NodeServices, work: () => Resul
       stack: 'nested calls, tables or a pattern too deeply',
       bounds: 'made the Lua interpreter fail; report it as a bug of kvd',
     }[error.limit];
-    throw new TooMuch(`ERR kvd: the script ${cause}; nothing was done`);
+    const prefix = isLoading && error.limit === 'steps' ? 'FUNCTION LOAD timeout' : 'kvd';
+    throw new TooMuch(`ERR ${prefix}: the script ${cause}; nothing was done`);
   }
 }

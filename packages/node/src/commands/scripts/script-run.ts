@@ -9,12 +9,13 @@ import { type CommandSpec, isReadOnly, keysOf } from '../command-spec.ts';
 import { commandTable, resolve } from '../command-table.ts';
 import { keyProblem } from '../common/records.ts';
 import { argumentProblem } from '../execution/at-coordinator.ts';
+import { withoutOwnDatabase } from '../keys/copy.ts';
 import { deferPublish, isPublish } from '../pubsub/publish.ts';
 import { refusedByDesign } from '../refused.ts';
 import { REDIS_VERSION } from '../server/info.ts';
 import { timeReply } from '../server/server.ts';
 import { flagsOf, identityOf, withinLimits } from './bodies.ts';
-import type { ScriptCall } from './shipping.ts';
+import { type ScriptCall, WRITE_FLAG } from './shipping.ts';
 
 /** Where a script runs. */
 export interface Surroundings {
@@ -38,7 +39,6 @@ const UNKNOWN = failure('ERR Unknown Redis command called from script');
 const WRONG_ARITY = failure('ERR Wrong number of args calling Redis command from script');
 const NOT_ALLOWED = failure('ERR This Redis command is not allowed from script');
 const NO_WRITES = failure('ERR Write commands are not allowed from read-only scripts.');
-const WRITE_FLAG = failure('ERR Can not execute a script with write flag using *_ro command.');
 const OTHER_DATABASE = failure('ERR kvd: a script stays in its database; send SELECT before the script');
 
 type Keyless = (args: readonly Buffer[], surroundings: Surroundings) => RespValue;
@@ -52,6 +52,7 @@ const KEYLESS: ReadonlyMap<string, Keyless> = new Map<string, Keyless>([
   // They cannot wait, and no replica or disk has the script's writes yet.
   ['wait', (args) => integerProblem(args) ?? 0],
   ['waitaof', (args) => integerProblem(args) ?? [0, 0]],
+  ['copy', () => failure('ERR kvd: a script stays in its database; send COPY with DB before or after the script')],
   ['echo', (args) => args[1] as Buffer],
   [
     'select',
@@ -77,12 +78,12 @@ export function interpreterFor(
 
 /** Throws TooMuch if the script exceeds a limit, and what `runOnKeys` throws. */
 export function runScript(call: ScriptCall, surroundings: Surroundings): RespValue {
-  const { script, keys, args, seed } = call;
+  const { script, functionName, keys, args, seed } = call;
   const { services, protocol } = surroundings;
-  const promisesNoWrites = flagsOf(script.body)?.includes('no-writes');
-  if (call.isReadOnly && promisesNoWrites === false) return WRITE_FLAG;
+  const promisesNoWrites = functionName === undefined ? flagsOf(script.body)?.includes('no-writes') : undefined;
+  if (call.isReadOnly && promisesNoWrites === false) return failure(WRITE_FLAG);
   const host = new Host(call, surroundings, call.isReadOnly || promisesNoWrites === true);
-  const invocation = { user: identityOf(call.user), keys, args, protocol, seed, host };
+  const invocation = { user: identityOf(call.user), functionName, keys, args, protocol, seed, host };
   const bytes = withinLimits(services, () => services.lua.run(script, invocation));
   return { kind: 'encoded', bytes };
 }
@@ -98,7 +99,8 @@ class Host implements ScriptHost {
     this.#isReadOnly = isReadOnly;
   }
 
-  call(args: readonly Buffer[]): RespValue {
+  call(given: readonly Buffer[]): RespValue {
+    const args = withoutOwnDatabase(given, this.#surroundings.services.database);
     const { spec, name } = resolve(args);
     if (spec === undefined) return whyNotFound(name, args);
     if (spec.flags.includes('noscript') && !spec.flags.includes('blocking') && !KEYLESS.has(name)) return NOT_ALLOWED;
@@ -118,7 +120,10 @@ class Host implements ScriptHost {
   }
 
   log(level: LogLevel, message: string): void {
-    this.#surroundings.services.runtime.log(level, 'script-log', { script: this.#call.script.digest, text: message });
+    this.#surroundings.services.runtime.log(level, 'script-log', {
+      script: this.#call.functionName ?? this.#call.script.digest,
+      text: message,
+    });
   }
 
   monotonicMs(): number {

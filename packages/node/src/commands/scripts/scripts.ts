@@ -1,4 +1,4 @@
-/** EVAL EVALSHA EVAL_RO EVALSHA_RO SCRIPT. */
+/** EVAL EVALSHA EVAL_RO EVALSHA_RO FCALL FCALL_RO SCRIPT. */
 import type { RespValue } from '@kvd/redis';
 import { bytesIn, failure, notAvailable, NOTHING, OK, optionName, REPLY_BYTES_MAX, TooMuch } from '@kvd/redis';
 import type { Call, CommandSpec, Handler } from '../command-spec.ts';
@@ -80,7 +80,7 @@ function flush({ services, args, reply }: Call): void {
 }
 
 /** A node reads no command while a script runs, and the limit on steps ends every script. */
-function kill({ reply }: Call): void {
+export function kill({ reply }: Call): void {
   reply(failure('NOTBUSY No scripts in execution right now.'));
 }
 
@@ -102,6 +102,8 @@ export const SCRIPT_COMMANDS: readonly CommandSpec[] = [
   writing('evalsha', -3, evaluating(false)),
   reading('eval_ro', -3, evaluating(true)),
   reading('evalsha_ro', -3, evaluating(true)),
+  writing('fcall', -3, evaluating(false)),
+  reading('fcall_ro', -3, evaluating(true)),
   container('script', [
     script('load', 3, load, { flags: ['noscript', 'stale'] }),
     script('exists', -3, exists, { alone: true }),

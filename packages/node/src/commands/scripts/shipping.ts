@@ -3,20 +3,24 @@
  * entry node knows. The body goes along only after a coordinator has said that it lacks it.
  *
  *   EVAL body numkeys key… arg…  ─►  run-script digest body mode seed user numkeys key… arg…
+ *
+ * FCALL travels in the same way. The body is the code of the library, and the mode names the function.
  */
 import { Buffer } from 'node:buffer';
-import { type Command, integerOf, NOTHING, readInt64, Refused, spells, unlessRefused } from '@kvd/redis';
-import type { Script } from '../../messaging/script-cache.ts';
+import { type Command, int64Of, NOTHING, readInt64, Refused, type Source, spells, unlessRefused } from '@kvd/redis';
 import type { NodeServices } from '../../driver/services.ts';
 import { RUN_SCRIPT } from '../../requests/internal-operations.ts';
 import type { Session } from '../../sessions/session.ts';
 import type { Call } from '../command-spec.ts';
 import { identityOf, scriptWithBody } from './bodies.ts';
+import { catalogOf, currentCatalog } from './libraries.ts';
 
 /** `reply-error text` takes the place of a script that cannot run. */
 export const REPLY_ERROR = 'reply-error';
 /** A coordinator rejects a request with this text, before it runs any of it. */
 export const BODY_NEEDED = 'ERR kvd: the coordinator does not have the script';
+
+export const WRITE_FLAG = 'ERR Can not execute a script with write flag using *_ro command.';
 
 const NO_SCRIPT = 'NOSCRIPT No matching script. Please use EVAL.';
 const NAME = Buffer.from(RUN_SCRIPT);
@@ -24,10 +28,12 @@ const READ_ONLY = Buffer.from('ro');
 const COUNT_AT = 2;
 export const SHIPPED_COUNT_AT = 6;
 
-/** One EVAL or EVALSHA, ready to run on any node. */
+/** One EVAL, EVALSHA or FCALL, ready to run on any node. */
 export interface ScriptCall {
-  readonly script: Script;
-  /** True for EVAL_RO and EVALSHA_RO. */
+  readonly script: Source;
+  /** Set if `script` is a library. */
+  readonly functionName?: string | undefined;
+  /** True for EVAL_RO, EVALSHA_RO and a function with the flag `no-writes`. */
   readonly isReadOnly: boolean;
   readonly seed: number;
   /** Undefined for the default user. */
@@ -38,7 +44,11 @@ export interface ScriptCall {
 
 export function isScript(command: Command): boolean {
   const name = command[0] as Buffer;
-  return spells(name, 'eval') || spells(name, 'eval_ro') || isByDigest(command);
+  return spells(name, 'eval') || spells(name, 'eval_ro') || isByDigest(command) || isFunctionCall(command);
+}
+
+export function isFunctionCall([name]: Command): boolean {
+  return spells(name as Buffer, 'fcall') || spells(name as Buffer, 'fcall_ro');
 }
 
 function isByDigest([name]: Command): boolean {
@@ -56,10 +66,14 @@ export function digestOf(argument: Buffer): string {
   return argument.length === 40 ? argument.toString('latin1').toLowerCase() : '';
 }
 
-/** Calls back once this node has the scripts that the commands name by digest, if any member has them. */
-export function fetchScripts({ scripts }: NodeServices, commands: readonly Command[], done: () => void): void {
+/** Calls back once this node has the scripts and functions that the commands name, if any member has them. */
+export function fetchScripts(
+  { scripts, keyspaceSync }: NodeServices,
+  commands: readonly Command[],
+  done: () => void,
+): void {
   const digests = commands.filter(isByDigest).map((command) => digestOf(command[1] as Buffer));
-  scripts.fetch(digests.filter(Boolean), done);
+  scripts.fetch(digests.filter(Boolean), commands.some(isFunctionCall) ? () => keyspaceSync.catchUp(done) : done);
 }
 
 /**
@@ -75,17 +89,31 @@ export function storeEarly(services: NodeServices, session: Session, name: strin
 /** Call `fetchScripts` first. Throws Refused. */
 export function scriptCallOf({ services, session }: Call, command: Command, seed: number): ScriptCall {
   const [name, source] = command as [Buffer, Buffer];
+  if (isFunctionCall(command)) return { ...functionCallOf(services, command), seed, user: session.user };
   if (isByDigest(command) && digestOf(source) === '') throw new Refused(NO_SCRIPT);
-  const count = integerOf(command[COUNT_AT]);
-  if (COUNT_AT + count >= command.length) throw new Refused("ERR Number of keys can't be greater than number of args");
-  if (count < 0) throw new Refused("ERR Number of keys can't be negative");
+  const { keys, args } = keysAndArguments(command);
   const script = isByDigest(command)
     ? services.scripts.get(digestOf(source))
     : scriptWithBody({ services, session }, source);
   if (script === undefined) throw new Refused(NO_SCRIPT);
   const isReadOnly = spells(name, 'eval_ro') || spells(name, 'evalsha_ro');
-  const [keys, args] = [declaredKeys(command), command.slice(COUNT_AT + 1 + count)];
   return { script, isReadOnly, seed, user: session.user, keys, args };
+}
+
+function functionCallOf(services: NodeServices, command: Command): Omit<ScriptCall, 'seed' | 'user'> {
+  const found = currentCatalog(services).find(command[1] as Buffer);
+  if (found === undefined) throw new Refused('ERR Function not found');
+  const { keys, args } = keysAndArguments(command, 'ERR Bad number of keys provided');
+  const isReadOnly = found.flags.includes('no-writes');
+  if (!isReadOnly && spells(command[0] as Buffer, 'fcall_ro')) throw new Refused(WRITE_FLAG);
+  return { script: found.library, functionName: found.name, isReadOnly, keys, args };
+}
+
+function keysAndArguments(command: Command, notANumber?: string): Pick<ScriptCall, 'keys' | 'args'> {
+  const count = Number(int64Of(command[COUNT_AT], notANumber));
+  if (COUNT_AT + count >= command.length) throw new Refused("ERR Number of keys can't be greater than number of args");
+  if (count < 0) throw new Refused("ERR Number of keys can't be negative");
+  return { keys: declaredKeys(command), args: command.slice(COUNT_AT + 1 + count) };
 }
 
 /**
@@ -120,12 +148,13 @@ export function ship(
   });
 }
 
-function encode({ script, isReadOnly, seed, user, keys, args }: ScriptCall, hasBody: boolean): Command {
+function encode({ script, functionName, isReadOnly, seed, user, keys, args }: ScriptCall, hasBody: boolean): Command {
+  const mode = isReadOnly ? READ_ONLY : NOTHING;
   return [
     NAME,
     Buffer.from(script.digest, 'latin1'),
     hasBody ? script.body : NOTHING,
-    isReadOnly ? READ_ONLY : NOTHING,
+    functionName === undefined ? mode : Buffer.from(`${mode} ${functionName}`),
     Buffer.from(String(seed), 'latin1'),
     Buffer.from(identityOf(user)),
     Buffer.from(String(keys.length), 'latin1'),
@@ -141,11 +170,14 @@ export function isShipped(command: readonly Uint8Array[]): boolean {
 const DIGEST_OF_NOTHING = 'da39a3ee5e6b4b0d3255bfef95601890afd80709';
 
 /** The coordinator's side. Throws Refused with BODY_NEEDED. */
-export function decodeShipped({ scripts }: NodeServices, command: Command): ScriptCall {
+export function decodeShipped(services: NodeServices, command: Command): ScriptCall {
+  const { scripts } = services;
   const [, name, body, mode, seed, login] = command as [Buffer, Buffer, Buffer, Buffer, Buffer, Buffer];
   const digest = name.toString('latin1');
   const hasBody = body.length > 0 || digest === DIGEST_OF_NOTHING;
-  const script = scripts.get(digest) ?? (hasBody ? scripts.keep(digest, body) : undefined);
+  const [access, functionName] = mode.toString('latin1').split(' ');
+  const library = functionName === undefined ? undefined : catalogOf(services.keyspaces()).byDigest.get(digest);
+  const script = library ?? scripts.get(digest) ?? (hasBody ? scripts.keep(digest, body) : undefined);
   if (script === undefined) throw new Refused(BODY_NEEDED);
   const space = login.indexOf(' ');
   const user =
@@ -154,5 +186,5 @@ export function decodeShipped({ scripts }: NodeServices, command: Command): Scri
       : { createdAt: Number(login.toString('latin1', 0, space)), name: login.toString('utf8', space + 1) };
   const keys = declaredKeys(command, SHIPPED_COUNT_AT);
   const args = command.slice(SHIPPED_COUNT_AT + 1 + keys.length);
-  return { script, isReadOnly: mode.length > 0, seed: Number(seed.toString('latin1')), user, keys, args };
+  return { script, functionName, isReadOnly: access !== '', seed: Number(seed.toString('latin1')), user, keys, args };
 }

@@ -8,6 +8,7 @@ import { allocatedBytes, memoryParts } from '../../stats/memory-parts.ts';
 import { clusterIdOf } from '../cluster/cluster-id.ts';
 import type { Call, CommandSpec } from '../command-spec.ts';
 import { family } from '../spec-builders.ts';
+import { catalogOf } from '../scripts/libraries.ts';
 
 /** The Redis whose commands and replies kvd follows: clients switch features on by it. */
 export const REDIS_VERSION = '7.4.0';
@@ -118,6 +119,8 @@ function memory({ services, session }: Call, { engine }: NodeStats): Fields {
     ['mem_clients_normal', session.clients.output.bytes],
     ['used_memory_lua', services.lua.usedBytes],
     ['number_of_cached_scripts', services.scripts.size],
+    ['number_of_functions', catalogOf(services.keyspaces()).functions.size],
+    ['number_of_libraries', catalogOf(services.keyspaces()).libraries.length],
     ['kvd_memory_max', services.config.maxMemoryBytes],
     ['kvd_memory_heap', parts.heap],
     ['kvd_memory_memtables', parts.memtables],

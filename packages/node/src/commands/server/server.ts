@@ -1,4 +1,4 @@
-/** Small answers that clients and tools of Redis ask for: READONLY READWRITE ASKING ROLE LASTSAVE TIME MODULE FUNCTION. */
+/** Small answers that clients and tools of Redis ask for: READONLY READWRITE ASKING ROLE LASTSAVE TIME MODULE. */
 import { OK } from '@kvd/redis';
 import type { Call, CommandSpec } from '../command-spec.ts';
 import { container, family } from '../spec-builders.ts';
@@ -22,11 +22,6 @@ const clusterClient = family({ flags: FAST, categories: ['connection'], group: '
 
 export const SERVER_COMMANDS: readonly CommandSpec[] = [
   container('module', [server('list', 2, emptyList, { flags: ['admin', 'noscript'] })]),
-  // kvd has no functions. These exist so that tools that empty a server before they load it do not fail.
-  container('function', [
-    server('list', -2, emptyList, { categories: ['scripting'] }),
-    server('flush', -2, ok, { categories: ['write', 'scripting'] }),
-  ]),
   clusterClient('asking', 1, ok, { flags: ['fast'] }),
   clusterClient('readonly', 1, ok),
   clusterClient('readwrite', 1, ok),

@@ -12,7 +12,7 @@ import { replaceFile } from '../../runtime/files.ts';
 
 /** The format that this release writes. It also opens all earlier ones. */
 export const DIRECTORY_FORMAT = 4;
-/** The format from a node's first consistent database on. Earlier releases would take that for an empty one. */
+/** The format from a node's first consistent database or function library on. Earlier releases can read neither. */
 export const CONSISTENT_FORMAT = 5;
 export const FORMAT_FILE = 'FORMAT';
 const READ_BYTES_MAX = 64;

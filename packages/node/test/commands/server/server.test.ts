@@ -254,7 +254,7 @@ describe('small answers', () => {
     expect(wire('MEMORY MALLOC-STATS')).toBe('$45 Stats not supported for the current allocator');
   });
 
-  test.each(['SHUTDOWN', 'DEBUG SLEEP 1', 'SENTINEL FAILOVER db0', 'ACL LOAD', 'FCALL f 0'])(
+  test.each(['SHUTDOWN', 'DEBUG SLEEP 1', 'SENTINEL FAILOVER db0', 'ACL LOAD', 'MOVE k 1'])(
     '%s is refused, with a reason and a way',
     (words) => {
       expect(wire(words)).toMatch(/^-ERR kvd: [A-Z ]+ is not available: ./);

@@ -33,7 +33,7 @@ export async function cutOver(
 ): Promise<CutOverReport> {
   const writeCount = async (): Promise<number> => {
     await follower.drain();
-    return follower.clientWrites + (await clientDeletesOf(source));
+    return follower.clientWrites + follower.libraryChanges + (await clientDeletesOf(source));
   };
   const writesBefore = await writeCount();
   const isQuiet = async (): Promise<boolean> => (await writeCount()) === writesBefore;

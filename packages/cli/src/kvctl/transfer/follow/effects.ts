@@ -15,7 +15,7 @@ export type Effect =
 
 const names = (text: string): ReadonlySet<string> => new Set(text.split(' '));
 
-/** They change no key. Functions are looked for at the end. */
+/** They change no key. The follower itself notes changes of functions. */
 const IGNORED = names('ping select multi exec replconf publish spublish script function');
 
 /** Deterministic commands on one key. Redis itself turns SPOP into SREM, EXPIRE into PEXPIREAT, and so on. */

@@ -55,6 +55,8 @@ export class Follower {
   readonly uncertain = new Map<string, KeyName>();
   /** Commands in the stream that only a client can have caused. */
   clientWrites = 0;
+  /** The FUNCTION commands in the stream. */
+  libraryChanges = 0;
   readonly #source: RedisSource;
   readonly #client: ClusterClient;
   readonly #layouts: Layouts;
@@ -179,6 +181,7 @@ export class Follower {
     return (args) => {
       const command = lowerCase(args[0]);
       if (command === 'select') database = Number(args[1]);
+      if (command === 'function') this.libraryChanges++;
       const effects = effectsOf(args, database, this.#source.commands);
       if (effects.length === 0) return;
       this.#counts.received++;

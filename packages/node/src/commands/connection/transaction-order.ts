@@ -1,0 +1,46 @@
+/**
+ * Changes of function libraries and copies to another database are not part of a transaction's atomic write. They run
+ * before or after it, and EXEC is refused if the result would differ from that of the queued order.
+ */
+import { type Command, failure, type RespValue, spells } from '@kvd/redis';
+import { textOf } from '../../messaging/broker.ts';
+import { type CommandSpec, isReadOnly } from '../command-spec.ts';
+import { isCopyWithDatabase } from '../keys/copy.ts';
+import { isFunctionCall, isScript } from '../scripts/shipping.ts';
+
+export interface Queued {
+  readonly args: Command;
+  readonly spec: CommandSpec;
+  /** Its keys in the atomic write. */
+  readonly keys: readonly Buffer[];
+}
+
+const CHANGE_BEFORE_CALL = failure(
+  'EXECABORT kvd: a transaction cannot change functions between two FCALLs, or before an FCALL while keys are watched; send FUNCTION before MULTI',
+);
+const WRITE_AFTER_COPY = failure(
+  'EXECABORT kvd: COPY to another database runs after the rest of a transaction, so no later command may change its source; send COPY before MULTI',
+);
+
+const isAboutFunctions = ({ args }: Queued): boolean => spells(args[0] as Buffer, 'function');
+const isCall = ({ args }: Queued): boolean => isFunctionCall(args);
+
+/** The FUNCTION commands that must run first, because an FCALL depends on them. */
+export function earlyCommands(queued: readonly Queued[]): readonly Queued[] {
+  const before = queued.slice(0, queued.findLastIndex(isCall) + 1).filter(isAboutFunctions);
+  return before.slice(0, before.findLastIndex(({ spec }) => spec.flags.includes('write')) + 1);
+}
+
+export function orderProblem(queued: readonly Queued[], isWatching: boolean): RespValue | undefined {
+  const change = earlyCommands(queued).at(-1);
+  if (change !== undefined && (isWatching || queued.findIndex(isCall) < queued.indexOf(change)))
+    return CHANGE_BEFORE_CALL;
+  const sources = new Set<string>();
+  for (const { args, spec, keys } of queued) {
+    if (isCopyWithDatabase(args)) sources.add(textOf(args[1] as Buffer));
+    if (sources.size === 0 || isReadOnly(spec)) continue;
+    if (isScript(args) || spec.name === 'flushdb' || keys.some((key) => sources.has(textOf(key))))
+      return WRITE_AFTER_COPY;
+  }
+  return undefined;
+}
