@@ -68,7 +68,6 @@ test('Redis loads an export and a dump, and kvd loads the dump of Redis', async 
 
 test('a restore brings libraries back, and keeps one that exists', async () => {
   const directory = join(scratchDirectory(), 'backups');
-await kvd.send(['SET', 'k', 'v']);
   await load(kvd, 'lib', 1);
   expect(await exitCodeOf('backup', directory)).toBe(0);
   await load(kvd, 'lib', 2);

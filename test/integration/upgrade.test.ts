@@ -52,6 +52,11 @@ async function useFeatures({ cluster, say }, tag, [first, second, third]) {
   expect(await publisher.multi().set(`${tag}:k`, 'v').publish(tag, 'set').exec()).toEqual(['OK', 1]);
   await expect.poll(() => messages).toEqual(['added', 'set']);
   expect(await say(1, `XREAD STREAMS ${tag} +`).then(String, String)).toMatch(/,1-1,a,b$|runs an older release/);
+  const library = "#!lua name=lib\nredis.register_function('f', function() return 1 end)";
+  const loaded = await say(1, 'FUNCTION LOAD', library).then(String, String);
+  if (loaded === 'lib') expect(await say(third, `FCALL f 1 ${tag}`)).toBe(1);
+  else expect(loaded).toContain('runs an older release');
+  expect([await say(first, 'FUNCTION FLUSH'), await say(second, 'FUNCTION LIST')]).toEqual(['OK', []]);
   publisher.destroy();
   subscriber.destroy();
 }

@@ -8,13 +8,28 @@ export const STEP_LIMIT = different(
 const SETS_LIMITS = missing('The test sets `maxmemory` or `min-replicas-to-write`.');
 const DEBUG = missing('`DEBUG`, `PFDEBUG`, and encoding settings.');
 
-const ofFunctions = (reason: Reason, ...names: readonly string[]): Difference => ({ unit: 'unit/functions', reason, tests: names.map((name) => `FUNCTION - ${name}`) });
+const ofFunctions = (reason: Reason, ...names: readonly string[]): Difference => ({
+  unit: 'unit/functions',
+  reason,
+  tests: names.map((name) => `FUNCTION - ${name}`),
+});
 const of = (reason: Reason, ...tests: readonly string[]): Difference => ({ unit: 'unit/scripting', reason, tests });
 
 export const SCRIPT_DIFFERENCES: readonly Difference[] = [
-ofFunctions(DEBUG, 'test debug reload different options'),
-ofFunctions(STEP_LIMIT, 'test function kill', 'test script kill not working on function', 'test function kill not working on eval'),
-ofFunctions(SETS_LIMITS, 'verify OOM on function load and function restore', 'verify allow-omm allows running any command', 'deny oom', 'deny oom on no-writes function'),
+  ofFunctions(DEBUG, 'test debug reload different options'),
+  ofFunctions(
+    STEP_LIMIT,
+    'test function kill',
+    'test script kill not working on function',
+    'test function kill not working on eval',
+  ),
+  ofFunctions(
+    SETS_LIMITS,
+    'verify OOM on function load and function restore',
+    'verify allow-omm allows running any command',
+    'deny oom',
+    'deny oom on no-writes function',
+  ),
   of(
     SETS_LIMITS,
     'Script - disallow write on OOM',

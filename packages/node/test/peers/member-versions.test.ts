@@ -59,6 +59,9 @@ function replyBeside(version, command) {
 test.each([
   ['XADD s * a 1', 'streams'],
   ['EVAL return 1 k', 'scripts'],
+  ['HGETDEL h FIELDS 1 f', 'HGETEX, HSETEX and HGETDEL'],
+  ['SET k a IFEQ b', 'SET with IFEQ, and DELIFEQ'],
+  ['COPY a b DB 1', 'COPY to another database'],
   ['KVD.DATABASE SET 0 SINGLE-SLOT', 'single-slot databases'],
   ['KVD.DATABASE SET 0 CONSISTENT', 'consistent databases'],
 ])('%s is refused beside a member without %s', async (command, name) => {

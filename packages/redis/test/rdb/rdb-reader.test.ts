@@ -99,7 +99,8 @@ describe('a file', () => {
       keys.map(({ database, key, expiresAtMs, value }) => [database, `${key}`, expiresAtMs, elementsOf(value)]),
     ).toEqual(SAMPLES.map(([name, , , elements], i) => [3, name, i === 0 ? 2e12 : undefined, elements]));
     const extras = ['the function library lib', 'the data of the module testtype1'];
-    expect(check(FILE)).toEqual({ keys: SAMPLES.length, hasFieldExpiry: true, isAofBase: false, extras });
+    const libraries = new Map([[extras[0], { name: 'lib', code: Buffer.from('#!lua name=lib\n') }]]);
+    expect(check(FILE)).toEqual({ libraries, keys: SAMPLES.length, hasFieldExpiry: true, isAofBase: false, extras });
   });
 
   it('names the metadata of modules once, and reads the keys that carry it', () => {

@@ -127,6 +127,30 @@ describe.each(SEEDS)('seed %i', (seed) => {
     },
   );
 
+  it('only one SET IFEQ succeeds for each value while the primary pauses and dies', async () => {
+    const machines = await boot(seed);
+    await scenario.send(machines[0], 'SET', 'ucas', '0');
+    const [primary, ...others] = await ownersOf('ucas');
+    const untilMs = scenario.nowMs + 3000;
+    const replaced = [];
+    let [clients, next] = [others.length, 1];
+    const swap = (machine, expected) => {
+      const value = `${next++}`;
+      request(machine, ['SET', 'ucas', value, 'IFEQ', expected, 'GET'], (reply) => {
+        const hasWon = textOf(reply) === expected;
+        if (hasWon) replaced.push(expected);
+        if (scenario.nowMs >= untilMs) clients--;
+        else scenario.later(20, () => swap(machine, hasWon ? value : textOf(reply)));
+      });
+    };
+    for (const machine of others) swap(machine, '0');
+    scenario.later(200, () => pause(primary, 400));
+    scenario.later(2000, () => scenario.cluster.crash(primary, 'drop-all', false));
+    await scenario.until(() => clients === 0);
+    expect(replaced.length).toBeGreaterThan(10);
+    expect(replaced).toEqual([...new Set(replaced)]);
+  });
+
   it('clients that compete for a lock get no error from short pauses of any node', async () => {
     const machines = await boot(seed);
     const pauses = [80, 150, 400, 100, 250, 60];

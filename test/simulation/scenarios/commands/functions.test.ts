@@ -31,7 +31,7 @@ test('a library outlives a power failure of all nodes', async () => {
   for (const machine of [a, b, c]) crash(machine);
   await start(b, c);
   await scenario.wait(3000);
-  for (const machine of [b, c]) expect(await say(machine, 'FCALL', 'f', '1', 'k')).toBe('one');
+  for (const machine of [b, c]) expect(await say(machine, 'FCALL', 'f', '1', 'uk')).toBe('one');
 });
 
 test.each(['old', 'new'])(

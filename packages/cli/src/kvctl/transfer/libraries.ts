@@ -7,9 +7,10 @@ import type { LoaderOptions } from './loader.ts';
 
 export const LIST_LIBRARIES: Command = ['FUNCTION', 'LIST', 'WITHCODE'];
 
-/** Reads a reply to LIST_LIBRARIES. */
+/** Reads a reply to LIST_LIBRARIES, in RESP2 or RESP3. */
 export function librariesIn(reply: unknown): readonly RdbLibrary[] {
-  return (reply as readonly (readonly Buffer[])[]).map((fields) => {
+  return (reply as readonly object[]).map((library) => {
+    const fields: readonly unknown[] = Array.isArray(library) ? library : Object.entries(library).flat();
     const field = (name: string) => fields.find((_, i) => i % 2 === 1 && String(fields[i - 1]) === name) as Buffer;
     return { name: String(field('library_name')), code: field('library_code') };
   });

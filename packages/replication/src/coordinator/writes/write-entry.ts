@@ -319,7 +319,14 @@ export function isConditional({ result, operation }: BatchedWrite): boolean {
 
 /** Whether the write waits for all owners while the batch is in doubt. */
 export function isDoubted({ operation }: BatchedWrite): boolean {
-  return operation.type !== 'commands' && restsOnHeld(operation);
+  return operation.type === 'commands' ? operation.commands.some(comparesString) : restsOnHeld(operation);
+}
+
+/** SET with IFEQ and DELIFEQ travel as commands, and need the same protection as SET with NX. */
+function comparesString(command: readonly Uint8Array[]): boolean {
+  const has = (word: string, at: number): boolean =>
+    command[at]?.length === word.length && String.fromCharCode(...command[at]).toLowerCase() === word;
+  return has('delifeq', 0) || (has('set', 0) && command.some((_, at) => at > 2 && has('ifeq', at)));
 }
 
 /** Somebody keeps, or has been asked to keep, a hint for the place's owner. */
