@@ -69,6 +69,7 @@ test('the flags that a node is given are understood by kvd start, and give every
     'link-bytes-per-second': 0,
     flush: 'yes',
     transactions: 'one-slot',
+    'client-mode': 'auto',
   });
 });
 

@@ -241,7 +241,8 @@ test('no user in the docs has an administrative command of Redis, and applicatio
   const commands = admin
     .ask('ACL CAT admin')
     .split(' ')
-    .filter((word) => /^(?!kvd)[a-z]/.test(word));
+    // Sentinel clients need ROLE, whose reply is a constant.
+    .filter((word) => /^(?!kvd|role$)[a-z]/.test(word));
   for (const [, inCommand, inTable] of users) {
     const rules = (inCommand ?? inTable).replace(/['\\]/g, '');
     const client = userWith(rules);
