@@ -48,6 +48,7 @@ const SLOW = [
   'test/simulation/scenarios/commands/scripts.test.ts',
   'test/simulation/scenarios/cluster/slow-member.test.ts',
   'test/simulation/scenarios/commands/streams.test.ts',
+  'test/simulation/scenarios/commands/tracking.test.ts',
   'test/simulation/scenarios/consistent/disks.test.ts',
   'test/simulation/scenarios/consistent/failover.test.ts',
   'test/simulation/scenarios/consistent/full-disks.test.ts',

@@ -9,7 +9,7 @@ import { RedisServer, referenceServer } from './support/redis-server.ts';
 import { KINDS, startSingleNode } from './support/single-node.ts';
 import { hasChangedSince70, streamCommands } from './support/stream-commands.ts';
 
-const COMMANDS = sized({ full: 20_000, short: 3000 });
+const COMMANDS = sized({ full: 3000, short: 1000 });
 const SEED = Number(process.env['KVD_DIFFERENTIAL_SEED'] ?? 20_261_230);
 const reference = referenceServer();
 

@@ -7,6 +7,8 @@ import {
   encodeAddress,
   isElement,
   isLive,
+  KEY_TYPES,
+  keyAddressOf,
   shownUntilMs,
 } from '@kvd/replication';
 import { slotIn } from '../keyspaces/database-layout.ts';
@@ -79,10 +81,11 @@ function viewOf({ placement: { ring }, consistent }: NodeParts, reaches: Reach):
 
 /** Only the first reachable owner reports an expiry. It coordinates the key's writes, so it knows the latest TTL. */
 function expiryReporter(
-  { placement, self, replica, runtime }: NodeParts,
+  parts: NodeParts,
   events: KeyspaceEvents,
   reaches: Reach,
 ): (address: Uint8Array, record: DottedRecord) => void {
+  const { placement, self, replica, runtime, keeper } = parts;
   const startedMs = runtime.clock.monotonicMs();
   return (address, record) => {
     if (!events.isOn) return;
@@ -92,8 +95,13 @@ function expiryReporter(
     if (agoMs < 0 || agoMs > runtime.clock.monotonicMs() - startedMs) return;
     const { slot, keyspace, key } = decodeAddress(address);
     if (placement.ring.row(slot).find(reaches) !== self) return;
-    const event = isElement(address) ? { flag: 'h', name: 'hexpired', key } : { flag: 'x', name: 'expired', key };
-    events.publish(keyspace, event, `${event.name} ${keyspace} ${untilMs} ${textOf(key)}`);
+    const publish = (flag: string, name: string): void =>
+      events.publish(keyspace, { flag, name, key }, `${name} ${keyspace} ${untilMs} ${textOf(key)}`);
+    if (!isElement(address)) return publish('x', 'expired');
+    // The fields of a deleted hash stay until they are swept.
+    if (!mayHold(parts, keyspace, Buffer.from(key))) return;
+    publish('h', 'hexpired');
+    if (keeper.stores.summaries.liveOf(keyAddressOf(address), KEY_TYPES.indexOf('hash')) === 0) publish('g', 'del');
   };
 }
 

@@ -54,6 +54,9 @@ describe.each([
       await say(machine, 'SET ua 1 PX 1');
       await scenario.wait(2000);
       expect(heard().join(' ')).toBe('set expire expired');
+      await say(machine, 'HSETEX ua PX 300 FIELDS 2 f 1 g 1');
+      await scenario.wait(6000);
+      expect(heard().join(' ')).toBe('hset hexpire hexpired del');
     }
   });
 

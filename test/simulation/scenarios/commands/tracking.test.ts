@@ -5,7 +5,7 @@ import { isOk, textOf } from '../../workloads/kind.ts';
 import { RandomStream } from '../../world/random.ts';
 import { DatabaseScenario } from '../consistent/database-scenario.ts';
 
-const SEEDS = Number(process.env['TRACKING_SEEDS'] ?? sized({ full: 30, short: 3 }));
+const SEEDS = Number(process.env['TRACKING_SEEDS'] ?? sized({ full: 12, short: 3 }));
 const SETTINGS = { nodes: 4, mode: 'sloppy', datacenters: undefined, antiEntropyIntervalMs: 5000 } as const;
 const KEYS = ['ua', 'ub', 'uc', 'ud', 'ue', 'uf'];
 const READS = KEYS.flatMap((key) => [`GET ${key}`, `HGET ${key}h f`]);

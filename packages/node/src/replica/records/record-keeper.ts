@@ -221,10 +221,10 @@ export class RecordKeeper {
   /** Replaces the share of a record in all sums and indexes. */
   move(batch: WriteBatch, address: Uint8Array, before: Share | undefined, after: Share): void {
     const { sums, expiry, over, summaries } = this.stores;
-    if (before?.expiring && before.record !== undefined) this.onReplaceExpiring(address, before.record);
     // An element counts only in its collection, not as a key.
     const ofElement = isElement(address);
     if (ofElement) summaries.elementChanged(batch, address, before, after);
+    if (before?.expiring && before.record !== undefined) this.onReplaceExpiring(address, before.record);
     const change = this.#change;
     for (let lane = 0; lane < 4; lane++) change[lane] = (after.hash[lane] as number) - (before?.hash[lane] ?? 0);
     change[KEYS_LANE] = ofElement ? 0 : after.keys - (before?.keys ?? 0);
