@@ -68,7 +68,8 @@ describe.each(SERVER_PROGRAMS.filter(({ isInstalled }) => isInstalled))('beside 
     }
     expect(lines.length).toBeGreaterThan(300);
     // Redis refuses these patterns of SORT when it runs, and some versions overlook the key of a PFMERGE without sources.
-    expect(differences.filter((line) => !/may not (?:sort.* w\*|pfmerge k)$/.test(line))).toEqual([]);
+    // Unlike Redis, Valkey lets a reader run HGETEX without options.
+    expect(differences.filter((line) => !/may not (?:sort.* w\*|pfmerge k|hgetex k.*)$/.test(line))).toEqual([]);
   });
 
   test('the commands of pub/sub need the same rights on their channels', async () => {

@@ -243,7 +243,10 @@ export class Machines {
     this.replicaRequests = new ReplicaRequests({ ...stage, replica, fence }, watch);
     this.gateway = new DatacenterGateway({ ...stage, budget, keyspaces, ids }, this.router, this.readRouter);
     this.ringAdmin = new RingAdmin({ ...stage, clusterState, forced, changes }, this.membership);
-    this.messaging = nodeMessaging(parts, effects, (id) => id === parts.self || this.reachable(id));
+    this.messaging = nodeMessaging(parts, effects, {
+      reaches: (id) => id === parts.self || this.reachable(id),
+      healthOf: (id) => this.status.healthOf(id),
+    });
   }
 
   /** Unanswered requests, as entry node and as coordinator. A write counts for each of these roles. */

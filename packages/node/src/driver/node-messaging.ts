@@ -1,24 +1,16 @@
 /** Builds the broker of a node with its users, and connects them to the node's store. */
 import { Buffer } from 'node:buffer';
-import {
-  decodeAddress,
-  decodeTrustedRecord,
-  type DottedRecord,
-  encodeAddress,
-  isElement,
-  isLive,
-  KEY_TYPES,
-  keyAddressOf,
-  shownUntilMs,
-} from '@kvd/replication';
+import { decodeTrustedRecord, encodeAddress, isLive } from '@kvd/replication';
 import { slotIn } from '../keyspaces/database-layout.ts';
-import { Broker, textOf } from '../messaging/broker.ts';
+import { Broker } from '../messaging/broker.ts';
 import { KeyspaceEvents } from '../messaging/keyspace-events.ts';
 import { TrackingTable } from '../messaging/tracking/tracking-table.ts';
 import { Subscriptions } from '../messaging/subscriptions.ts';
 import { WaitingClients } from '../messaging/waiting-clients.ts';
 import { MemberReports } from '../messaging/member-reports.ts';
 import type { RequestEffects } from '../requests/effects.ts';
+import { ExpiryReports } from './expiry-reports.ts';
+import { reportsRebuild } from '../maintenance/bootstrap/rebuild-progress.ts';
 import type { NodeParts } from './node-parts.ts';
 import { STREAM_BACKGROUND } from '../requests/stream-ids.ts';
 
@@ -40,7 +32,7 @@ export interface Messaging {
 export function nodeMessaging(
   parts: NodeParts,
   { now, wakeAt, flushSoon, nextStream }: RequestEffects,
-  reaches: Reach,
+  { reaches, healthOf }: { readonly reaches: Reach; readonly healthOf: (node: string) => string | undefined },
 ): Messaging {
   const { self, budget, hybridNow, runtime } = parts;
   const broker = new Broker({
@@ -62,8 +54,11 @@ export function nodeMessaging(
     waitingClients.stored(address);
     tracking.invalidations.stored(address, state);
   };
-  parts.keeper.onRemove = (address) => tracking.invalidations.stored(address, undefined);
-  parts.keeper.onReplaceExpiring = expiryReporter(parts, events, reaches);
+  parts.keeper.onDrop = (address) => tracking.invalidations.stored(address, undefined);
+  const isServing = (node: string): boolean => reaches(node) && !reportsRebuild(healthOf(node));
+  const expiries = new ExpiryReports({ ...parts, events, invalidations: tracking.invalidations, isServing, holds });
+  parts.expiry.listener = expiries;
+  parts.keeper.onReplaceExpiring = (address, record) => expiries.replaced(address, record);
   parts.keyspaces.onGeneration(() => {
     waitingClients.wakeAll();
     tracking.invalidateAll();
@@ -77,32 +72,6 @@ function viewOf({ placement: { ring }, consistent }: NodeParts, reaches: Reach):
   if (leaders.some((leader) => leader !== undefined && !reaches(leader.node))) return undefined;
   const terms = leaders.map((leader) => leader?.announcement.term);
   return [ring.epoch, ring.members.map(({ id }) => reaches(id)), terms].join();
-}
-
-/** Only the first reachable owner reports an expiry. It coordinates the key's writes, so it knows the latest TTL. */
-function expiryReporter(
-  parts: NodeParts,
-  events: KeyspaceEvents,
-  reaches: Reach,
-): (address: Uint8Array, record: DottedRecord) => void {
-  const { placement, self, replica, runtime, keeper } = parts;
-  const startedMs = runtime.clock.monotonicMs();
-  return (address, record) => {
-    if (!events.isOn) return;
-    const untilMs = shownUntilMs(record);
-    const agoMs = replica.nowMs() - untilMs;
-    // While this node was down, another owner has reported the expiry, or has changed the TTL.
-    if (agoMs < 0 || agoMs > runtime.clock.monotonicMs() - startedMs) return;
-    const { slot, keyspace, key } = decodeAddress(address);
-    if (placement.ring.row(slot).find(reaches) !== self) return;
-    const publish = (flag: string, name: string): void =>
-      events.publish(keyspace, { flag, name, key }, `${name} ${keyspace} ${untilMs} ${textOf(key)}`);
-    if (!isElement(address)) return publish('x', 'expired');
-    // The fields of a deleted hash stay until they are swept.
-    if (!mayHold(parts, keyspace, Buffer.from(key))) return;
-    publish('h', 'hexpired');
-    if (keeper.stores.summaries.liveOf(keyAddressOf(address), KEY_TYPES.indexOf('hash')) === 0) publish('g', 'del');
-  };
 }
 
 function mayHold({ keyspaces, replica }: NodeParts, database: number, key: Buffer): boolean {

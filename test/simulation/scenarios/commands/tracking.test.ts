@@ -122,6 +122,33 @@ describe.each([
     expect(await causedBy(() => through(1, 'SET ua 1').then(() => scenario.wait(20_000)))).toEqual(['ua']);
   });
 
+  test('keys expire on time, and once, after all nodes were down for minutes', async () => {
+    const { scenario, through } = await start();
+    await through(0, `MSET ${KEYS.join(' 1 ')} 1`);
+    for (const machine of scenario.cluster.machines) scenario.cluster.stop(machine);
+    scenario.later(180_000, () => {});
+    await scenario.wait(180_000);
+    await scenario.boot();
+    await scenario.settle();
+    const keys = Array.from({ length: 300 }, (_, i) => `u{t}${i}`);
+    const [client, subscriber] = [
+      new CachingClient(scenario, scenario.machine(0), database),
+      scenario.open(scenario.machine(1)),
+    ];
+    subscriber.send(
+      ['CONFIG', 'SET', 'notify-keyspace-events', 'Ex'],
+      ['SUBSCRIBE', `__keyevent@${database}__:expired`],
+    );
+    client.send(...keys.map((key) => `SET ${key} 1 EX 15`));
+    await scenario.wait(10_000);
+    client.send(`MGET ${keys.join(' ')}`);
+    client.invalidations.length = 0;
+    for (const waitMs of [8000, 220_000]) {
+      await scenario.wait(waitMs);
+      expect([client.invalidations.length, subscriber.received.length - 2]).toEqual([keys.length, keys.length]);
+    }
+  });
+
   test('BCAST names only the keys that the user may read', async () => {
     const { client, causedBy, through } = await start('BCAST');
     await through(0, 'ACL SETUSER app on >secret +@all ~ua');

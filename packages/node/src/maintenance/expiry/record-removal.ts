@@ -60,7 +60,6 @@ export class RecordRemoval {
     if (!isElement(address)) this.#keeper.stores.summaries.keyChanged(batch, address, old.record, record);
     this.#keeper.move(batch, address, shareOf(old), isOver ? shareOfOver(old) : left);
     if (!isElement(address) && !isLive(record, nowMs)) this.expiredKeys++;
-    this.#keeper.onRemove(address);
     if (record === old.record) return 0;
     const state = encodeRecord(record);
     batch.put(key, state);

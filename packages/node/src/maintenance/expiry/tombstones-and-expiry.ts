@@ -72,7 +72,14 @@ export interface ExpiryDependencies extends JobDependencies<'keeper' | 'stable'>
   readonly nowMs: () => number;
 }
 
+export interface ExpiryListener {
+  /** Runs before each step. Returns true if it needs another one soon. */
+  step(): boolean;
+  removed(entry: DueRecord): void;
+}
+
 export class Expiry {
+  listener: ExpiryListener | undefined;
   /**
    * Counts the keys that expired, the records processed, those of them that were dropped entirely, the bytes freed, the
    * compactions run to reclaim space, and the failed steps.
@@ -116,13 +123,15 @@ export class Expiry {
   #step(): void {
     this.#reclaim();
     let work: Work | undefined;
+    let isListenerBusy: boolean | undefined;
     try {
+      isListenerBusy = this.listener?.step();
       work = this.#work();
     } catch (error) {
       this.#deps.engine.report(error);
       return this.#failed([]);
     }
-    if (work === undefined) return this.#next.after(LOOK_EVERY_MS);
+    if (work === undefined) return isListenerBusy ? this.#next.soon() : this.#next.after(LOOK_EVERY_MS);
     const { due } = work;
     const batch = new WriteBatch();
     const bytesBefore = this.counters.bytes;
@@ -147,7 +156,7 @@ export class Expiry {
     const { index, gone, over, stable } = this.#deps;
     const nowMs = this.#deps.nowMs();
     const kinds: readonly Kind[] = [
-      { index, until: nowMs, take: (batch, entry) => this.removal.expire(batch, entry, nowMs) },
+      { index, until: nowMs, take: (batch, entry) => this.#expire(batch, entry, nowMs) },
       { index: gone, until: AT_ONCE, take: (batch, entry) => this.#sweep(batch, entry) },
       { index: over, until: stable() - 1, take: (batch, entry) => this.#forget(batch, entry) },
     ];
@@ -233,6 +242,11 @@ export class Expiry {
   #noteUnread(index: ExpiryIndex, entry: DueRecord): void {
     if (this.#unread.size === 0) this.#readAgainMs = this.#deps.clock.monotonicMs() + READ_AGAIN_MS;
     this.#unread.set(index, (this.#unread.get(index) ?? new Set()).add(nameOf(entry)));
+  }
+
+  #expire(batch: WriteBatch, entry: DueRecord, nowMs: number): number {
+    this.listener?.removed(entry);
+    return this.removal.expire(batch, entry, nowMs);
   }
 
   #sweep(batch: WriteBatch, entry: DueRecord): number {

@@ -77,6 +77,22 @@ export class ExpiryIndex {
     return found;
   }
 
+  /** The entries after the entry `from`, or from that time on, the oldest first. */
+  between(
+    database: number,
+    { from, untilMs }: { readonly from: DueRecord | number; readonly untilMs: number },
+    limit: number,
+  ): DueRecord[] {
+    const found: DueRecord[] = [];
+    const prefix = generationPrefix(this.#name, database, this.#deps.generations.generationOf(database));
+    const start = typeof from === 'number' ? timeKey(prefix, from) : this.#keyOf(from.address, from.atMs);
+    // The entry may be of an earlier generation.
+    const gt = Buffer.compare(start, prefix) < 0 ? prefix : start;
+    using cursor = this.#deps.engine.cursor({ gt, lt: timeKey(prefix, untilMs + 1) });
+    while (found.length < limit && cursor.next()) found.push(entryOf(cursor.key, cursor.value, prefix.length));
+    return found;
+  }
+
   /** Called when the database has a new generation, whose entries have another prefix. */
   raised(database: number): void {
     this.#floors.delete(database);

@@ -57,8 +57,8 @@ export interface RecordKeeperDependencies extends DatabaseEngine {
 export class RecordKeeper {
   /** Called with the address of each record that is put into a batch. */
   onPut: (address: Uint8Array, state?: Uint8Array) => void = () => {};
-  /** Called when values of a record expire, or it is dropped. */
-  onRemove: (address: Uint8Array) => void = () => {};
+  /** Called by `dropRecord`. */
+  onDrop: (address: Uint8Array) => void = () => {};
   /** Called with a record that has a TTL when a write or expiry replaces it. */
   onReplaceExpiring: (address: Uint8Array, record: DottedRecord) => void = () => {};
   /** Called by `forget`. */
@@ -150,7 +150,7 @@ export class RecordKeeper {
     const old = hashedRecord(this.stores.seed, address, held);
     this.move(batch, address, this.isCounted(key) ? this.#heldShare(address, old) : uncounted(old), NO_SHARE);
     batch.delete(key);
-    this.onRemove(address);
+    this.onDrop(address);
   }
 
   /** How much of the data is counted: 1 is all. */
