@@ -1,7 +1,13 @@
 /** SET SETEX PSETEX SETNX GETSET GETDEL GETEX MSETNX DELIFEQ. */
 import { refuse, SYNTAX, unlessRefused, wrongArity } from '../errors.ts';
 import { failure, OK, type RespValue } from '../resp/value.ts';
-import { lifetime, readValueOptions, TIME_UNITS, type TimeUnit } from '../arguments/expiry-options.ts';
+import {
+  lifetime,
+  readValueOptions,
+  TIME_UNITS,
+  type TimeUnit,
+  type ValueOptions,
+} from '../arguments/expiry-options.ts';
 import type { DataCommand, KeyFlag, KeyOperation, Read, Run } from '../command.ts';
 import { noElements, operationFamily, runFamily } from '../command.ts';
 import { spells } from '../arguments/arguments.ts';
@@ -14,7 +20,7 @@ const set: KeyOperation = {
     if (args.length === 3) return writer.set(args[1], args[2] as Buffer);
     return writer.set(args[1], args[2] as Buffer, readSetOptions(args, clock));
   },
-  reply: (result, args) => (hasOption(args, 'get') ? oldValue(result) : result.applied ? OK : null),
+  reply: (result, args) => (optionsWith(args, 'get')?.get ? oldValue(result) : result.applied ? OK : null),
 };
 
 function readSetOptions(
@@ -26,9 +32,10 @@ function readSetOptions(
   return { condition, expected, deadline, returnsOld: get };
 }
 
-function hasOption(args: readonly Buffer[], name: string): boolean {
-  for (let i = 3; i < args.length; i++) if (spells(args[i] as Buffer, name)) return true;
-  return false;
+/** The options of SET, if the word is among them. It may still be the value of another option. */
+function optionsWith(args: readonly Buffer[], word: string): ValueOptions | undefined {
+  for (let i = 3; i < args.length; i++) if (spells(args[i] as Buffer, word)) return readValueOptions(args, 'SET');
+  return undefined;
 }
 
 const setIfEqual: Run = (store, args) => {
@@ -105,7 +112,10 @@ const writesPairs = runFamily({ ...WRITES, lastKey: -1, keyStep: 2, elementsOf: 
 export const STRING_WRITE_COMMANDS: readonly DataCommand[] = [
   writes('set', -3, set, {
     ...SET_KEYS,
-    variant: compares('set', -3, setIfEqual, { ...SET_KEYS, appliesTo: (args) => hasOption(args, 'ifeq') }),
+    variant: compares('set', -3, setIfEqual, {
+      ...SET_KEYS,
+      appliesTo: (args) => optionsWith(args, 'ifeq')?.expected !== undefined,
+    }),
   }),
   compares('delifeq', 3, deleteIfEqual, { flags: ['write', 'fast'], keyFlags: ['RM', 'delete'] }),
   writes('setex', 4, setWithTime('setex', TIME_UNITS.EX)),
