@@ -178,9 +178,9 @@ describe('INFO commandstats', () => {
 });
 
 describe('COPY', () => {
-  it('refuses another database, and what is none', async () => {
+  it('refuses a database that does not exist', async () => {
     expect(await say('COPY {k} {k}2 DB x')).toBe('-ERR value is not an integer or out of range');
-    expect(await say('COPY {k} {k}2 DB 1')).toMatch(/^-ERR kvd: COPY with DB is not available/);
+    expect(await say('COPY {k} {k}2 DB 16')).toBe('-ERR DB index is out of range');
   });
 });
 
