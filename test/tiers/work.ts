@@ -16,6 +16,8 @@ export const SIMULATIONS: readonly SeedRange[] = [
   { script: 'sim', flags: ['--datacenters', '3'], seeds: 10 },
   // Every bootstrap ingests tables.
   { script: 'sim', flags: ['--small-tables', '--replace-disks'], seeds: 20 },
+  // Commands wait for the disk, and are run again.
+  { script: 'sim', flags: ['--cold-reads', '--operations', '120'], seeds: 20 },
   // A consistent database is strictly serializable under all faults.
   { script: 'sim', flags: ['--consistent'], seeds: 500 },
   // Workers compete for jobs and values while nodes pause.

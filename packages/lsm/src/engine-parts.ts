@@ -8,6 +8,7 @@ import { Rewrites } from './compaction/rewrites.ts';
 import { SeekBudget } from './compaction/seek-budget.ts';
 import { EventHub } from './event-hub.ts';
 import { LeakWatch } from './reads/leak-watch.ts';
+import { PageLoader } from './reads/page-loader.ts';
 import { Prefetcher } from './reads/prefetcher.ts';
 import { ReadLatency } from './reads/read-latency.ts';
 import { RowCache } from './cache/row-cache.ts';
@@ -63,6 +64,7 @@ export interface EngineParts {
   readonly counters: ReadCounters;
   readonly latency: ReadLatency;
   readonly prefetcher: Prefetcher;
+  readonly loader: PageLoader;
   readonly tree: Tree;
   readonly logs: Logs;
   readonly stall: WriteStall;
@@ -151,7 +153,8 @@ async function openLocked(locked: Locked): Promise<EngineParts> {
   const rewrites = new Rewrites();
   const onFilterDamaged = (number: number) => rewrites.add(number);
   const latency = new ReadLatency(dependencies.timers);
-  const cache = { fileSystem, directory, counters, latency, blockCache: blocks, onFilterDamaged };
+  const loader = new PageLoader({ fileSystem, directory, counters, latency });
+  const cache = { fileSystem, directory, counters, latency, loader, blockCache: blocks, onFilterDamaged };
   const openTablesMax = Math.min(options.openTablesMax, openTableShares(fileSystem).cache);
   const tables = new TableCache(cache, openTablesMax, options.openTablesSizeBytes);
   const open: OpenTableOf = (table) => tables.get(table);
@@ -162,7 +165,7 @@ async function openLocked(locked: Locked): Promise<EngineParts> {
   ];
   health.onFailure((error) => events.emit({ type: 'error', error }));
   const prefetcher = new Prefetcher(tables, latency, openTablesMax);
-  const kept = { blocks, tables, counters, latency, prefetcher, open, rewrites, health, events, snapshots };
+  const kept = { blocks, tables, counters, latency, prefetcher, loader, open, rewrites, health, events, snapshots };
   const base = { ...locked, ...kept, fileNumberMin: 1 };
   try {
     return await openOnce(base).catch((error) => openFull(base, error));
@@ -187,6 +190,7 @@ interface Base extends Locked {
   readonly counters: ReadCounters;
   readonly latency: ReadLatency;
   readonly prefetcher: Prefetcher;
+  readonly loader: PageLoader;
   readonly open: OpenTableOf;
   readonly rewrites: Rewrites;
   readonly health: Health;

@@ -2,6 +2,7 @@
 export { FEATURE_NODE_FORMAT_3, FEATURE_NODE_FORMAT_4, withFeatures } from './version/features.ts';
 export { addLanes } from './writes/write-batch.ts';
 export { ingestBehind, tableSizeBytesOf } from './transfer/ingest-behind.ts';
+export { ColdRead, DiskWait } from './reads/disk-wait.ts';
 export type { KeyRange } from './reads/key-range.ts';
 export type { Mask } from './transfer/masks.ts';
 export { TableImage, TableImageBuilder } from './transfer/table-image.ts';

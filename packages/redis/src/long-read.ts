@@ -54,7 +54,12 @@ export class LongRead<Item = Element> {
     this.#options = options;
     this.#items = begun(options.items());
     this.#count = options.count;
-    if (options.count === undefined) this.#uncounted = begun(options.items());
+    try {
+      if (options.count === undefined) this.#uncounted = begun(options.items());
+    } catch (error) {
+      this.close();
+      throw error;
+    }
   }
 
   /**

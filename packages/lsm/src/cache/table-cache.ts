@@ -7,6 +7,7 @@ import type { TableSalt } from '../compaction/job.ts';
 import { tableFileName } from '../file-system/file-names.ts';
 import type { FileSystem } from '../file-system/file-system.ts';
 import type { ReadCounters } from '../sstable/read-counters.ts';
+import type { PageLoader } from '../reads/page-loader.ts';
 import type { ReadLatency } from '../reads/read-latency.ts';
 import { type Loaded, TableFile, type TableFileDependencies } from '../sstable/table-file.ts';
 import { TableReader } from '../sstable/table-reader.ts';
@@ -26,6 +27,7 @@ export interface TableCacheDependencies {
   readonly directory: string;
   readonly counters: ReadCounters;
   readonly latency?: ReadLatency;
+  readonly loader?: PageLoader;
   readonly blockCache?: BlockCache;
   /** Called with the number of a table whose filter cannot be read. */
   readonly onFilterDamaged?: (tableNumber: number) => void;
@@ -95,8 +97,9 @@ export class TableCache {
   }
 
   #fileOf({ number, sizeBytes, salt }: TableIdentity): TableFileDependencies {
-    const { fileSystem, directory, counters, latency } = this.#dependencies;
-    return { fileSystem, path: `${directory}/${tableFileName(number)}`, sizeBytes, salt, counters, latency };
+    const { fileSystem, directory, counters, latency, loader } = this.#dependencies;
+    const observed = loader && { loader, table: { number, sizeBytes } };
+    return { fileSystem, path: `${directory}/${tableFileName(number)}`, sizeBytes, salt, counters, latency, observed };
   }
 
   #openTable(identity: TableIdentity): TableReader {

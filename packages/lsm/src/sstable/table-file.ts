@@ -10,6 +10,7 @@ import { LsmError } from '../errors.ts';
 import { errorCode } from '../file-system/file-error.ts';
 import type { File, FileSystem } from '../file-system/file-system.ts';
 import { ioError } from '../file-system/io-error.ts';
+import type { PageLoader, TableOnDisk } from '../reads/page-loader.ts';
 import type { ReadLatency } from '../reads/read-latency.ts';
 import {
   BLOCK_TRAILER_BYTES,
@@ -32,6 +33,8 @@ export interface TableFileDependencies {
   readonly counters: ReadCounters;
   /** Gets the duration of each read. */
   readonly latency?: ReadLatency | undefined;
+  /** The observer of this loader is told of each synchronous read, and may prevent it. */
+  readonly observed?: { readonly loader: PageLoader; readonly table: TableOnDisk } | undefined;
   /** For callers that read the whole file once, such as compactions. */
   readonly readsAhead?: boolean;
   /** Called each time that the file has been opened. */
@@ -226,8 +229,9 @@ export class TableFile {
   }
 
   #read(target: Buffer, position: number): void {
+    const { latency, observed } = this.#dependencies;
+    observed?.loader.observer?.reading(observed.table, position, target.length);
     const file = this.#opened();
-    const { latency } = this.#dependencies;
     const startedMs = latency?.nowMs() ?? 0;
     let count: number;
     try {

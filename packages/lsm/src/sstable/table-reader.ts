@@ -252,9 +252,11 @@ export class TableReader implements BlockSource {
   }
 
   #cachedBlock({ offset }: BlockHandle): Block | undefined {
+    const { counters, observed } = this.#dependencies;
+    observed?.loader.observer?.used(observed.table, offset);
     const cached = this.#cached?.get(offset);
-    if (cached === undefined) this.#dependencies.counters.cacheMisses++;
-    else this.#dependencies.counters.cacheHits++;
+    if (cached === undefined) counters.cacheMisses++;
+    else counters.cacheHits++;
     return cached;
   }
 

@@ -4,14 +4,11 @@ import {
   decodeTrustedRecord,
   FAMILY,
   prefixEnd,
-  SLOT_MAX,
   type SlotSpan,
-  slotPrefix,
   storageKey,
   typeOfValue,
   winner,
 } from '@kvd/replication';
-import { firstKey, type ScanRange } from '../replica/records/record-scan.ts';
 
 /** Each range is sought in every sorted run. */
 const COLLECTIONS_MAX = 64;
@@ -35,11 +32,6 @@ export function collectionReads(keyAddresses: readonly Uint8Array[]): FurtherRea
         return [storageKey(address, FAMILY.parts), ...prefixes.map((gte) => ({ gte, lt: prefixEnd(gte) as Buffer }))];
       }),
     );
-}
-
-export function scanReads(range: ScanRange): FurtherReads {
-  const lt = slotPrefix(Math.min(SLOT_MAX, range.toSlot) + 1);
-  return () => orNothing(() => [{ gte: firstKey(range).subarray(0, KEY_BYTES_MAX), lt }]);
 }
 
 export function spanReads({ after, until }: Pick<SlotSpan, 'after' | 'until'>): FurtherReads {

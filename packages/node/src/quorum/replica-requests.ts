@@ -1,4 +1,6 @@
 /** Answers the requests that coordinators send to this node's replica: to store records, to show them, to scan, and probes. */
+import type { Engine } from '@kvd/lsm';
+import { ColdRead, DiskWait } from '@kvd/lsm/internal';
 import {
   type Consistency,
   type FetchMessage,
@@ -17,7 +19,6 @@ import { isAddress } from '../replica/records/known-address.ts';
 import { refusedFetch, refusedScan } from '../replica/replica-contract.ts';
 import type { Replica } from '../replica/replica.ts';
 import type { RequestEffects } from '../requests/effects.ts';
-import { scanReads } from './further-reads.ts';
 import type { PrefetchQueue } from './prefetch-queue.ts';
 import type { NodeConfig } from '../settings/config.ts';
 import type { Fence } from './routing/fence.ts';
@@ -27,6 +28,7 @@ import type { PeerWatch } from './routing/peer-watch.ts';
 export interface ReplicaRequestsDependencies extends RequestEffects {
   readonly config: Required<NodeConfig>;
   readonly placement: Placement;
+  readonly engine: Engine;
   readonly replica: Replica;
   readonly status: MemberStatus;
   readonly fence: Fence;
@@ -114,14 +116,18 @@ export class ReplicaRequests {
     return addresses.some((address) => this.#deps.fence.stops(from, slotOfAddress(address), now));
   }
 
-  scan(from: string, message: ScanMessage): void {
-    const { prefetches } = this.#deps;
-    if (!prefetches.isNeeded || message.counted !== undefined) this.#scan(from, message);
-    else prefetches.add([], 0, () => this.#scan(from, message), scanReads(message));
-  }
-
-  #scan(from: string, message: ScanMessage): void {
-    this.#deps.reply(from, { kind: 'scan-reply', stream: message.stream, ...this.#scanned(message) });
+  scan(from: string, message: ScanMessage, diskWait: DiskWait = new DiskWait(this.#deps.engine)): void {
+    let page: Omit<ScanReplyMessage, 'kind' | 'stream'>;
+    try {
+      page = diskWait.run(
+        () => this.#scanned(message),
+        () => message.counted === undefined,
+      );
+    } catch (error) {
+      if (!(error instanceof ColdRead)) throw error;
+      return diskWait.whenLoaded(() => this.#deps.run(() => this.scan(from, message, diskWait)));
+    }
+    this.#deps.reply(from, { kind: 'scan-reply', stream: message.stream, ...page });
   }
 
   #scanned(message: ScanMessage): Omit<ScanReplyMessage, 'kind' | 'stream'> {

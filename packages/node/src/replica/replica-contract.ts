@@ -1,6 +1,7 @@
 /** The local replica's callbacks for a write that it coordinates, and its reasons for refusing. */
 import { Buffer } from 'node:buffer';
 import { LsmError } from '@kvd/lsm';
+import type { DiskWait } from '@kvd/lsm/internal';
 import {
   type CoordinateRequest,
   type FailureReason,
@@ -15,6 +16,8 @@ import type { BatchedWrite } from '@kvd/replication/internal';
 export interface UnfinishedCommands {
   /** Runs the next slice. Returns the replies once they are complete. */
   goOn(): readonly SequenceResult[] | undefined;
+  /** Says when the next slice can run without waiting for the disk. */
+  readonly diskWait: DiskWait;
 }
 
 /** Learns what becomes of a batch of writes. Each write is refused, or postponed, or among those of `merged`. */

@@ -68,11 +68,11 @@ export class ReplicaReads {
     }
     if ('refused' in ran) this.#refuse(read, ran, done);
     else if ('unfinished' in ran) this.#buildLongReply(ran, (outcome) => done(read, outcome));
-    else if (clock.monotonicMs() < read.deadline) this.#runLater(read, epoch, done);
+    else if (clock.monotonicMs() < read.deadline) ran.diskWait.whenLoaded(() => this.#runLater(read, epoch, done));
     else {
       done(read, TOO_LATE);
       // Go on counting, so that less is left for the next request.
-      this.#runLater(read, epoch, () => {});
+      ran.diskWait.whenLoaded(() => this.#runLater(read, epoch, () => {}));
     }
     return 0;
   }
@@ -93,19 +93,22 @@ export class ReplicaReads {
   }
 }
 
-/** Builds as much of the reply in each turn as the budget allows. `done` gets the encoded results, or the error. */
+/** Builds as much of the reply in each turn as the budget and the disk allow. `done` gets the encoded results, or the error. */
 export function buildLongReply(
   budget: ReplicaDependencies['budget'],
   unfinished: UnfinishedCommands,
   done: (value: Uint8Array | undefined, error?: unknown) => void,
 ): void {
+  const { diskWait } = unfinished;
   let results: readonly SequenceResult[] | undefined;
   try {
-    do results = unfinished.goOn();
-    while (results === undefined && !budget.isSpent);
+    while (results === undefined && diskWait.isReady()) {
+      results = diskWait.run(() => unfinished.goOn());
+      if (budget.isSpent) break;
+    }
   } catch (error) {
     return done(undefined, error);
   }
-  if (results === undefined) budget.later(() => buildLongReply(budget, unfinished, done));
+  if (results === undefined) diskWait.whenLoaded(() => budget.later(() => buildLongReply(budget, unfinished, done)));
   else done(encodeResults(results));
 }

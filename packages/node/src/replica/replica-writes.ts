@@ -173,7 +173,7 @@ export class ReplicaWrites {
       this.#buildLongReply(write, ran.unfinished, listener.postponed([write]));
     } else {
       const later = listener.postponed([write]);
-      budget.later(() => this.#resume([write], later, epoch));
+      ran.diskWait.whenLoaded(() => budget.later(() => this.#resume([write], later, epoch)));
     }
   }
 

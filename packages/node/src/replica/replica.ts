@@ -8,6 +8,7 @@
  */
 import { Buffer } from 'node:buffer';
 import { type Durability, WriteBatch } from '@kvd/lsm';
+import { ColdRead } from '@kvd/lsm/internal';
 import {
   type FetchReplyMessage,
   type ScanMessage,
@@ -144,6 +145,7 @@ export class Replica {
       if (!copies.answer(fromSlot, toSlot)) return refusedScan('');
       return { status: 'ok', reason: '', doubt: !copies.areInSync(fromSlot, toSlot), ...page };
     } catch (error) {
+      if (error instanceof ColdRead) throw error;
       this.#deps.unreadable(error);
       this.counters.refused++;
       return refusedScan(isCorruption(error) ? 'corrupt' : '');

@@ -4,6 +4,7 @@
  */
 import { Buffer } from 'node:buffer';
 import type { WriteBatch } from '@kvd/lsm';
+import { ColdRead, DiskWait } from '@kvd/lsm/internal';
 import {
   type Applied,
   applyOperation,
@@ -68,7 +69,7 @@ const VALUES_IN_MEMORY = 5;
 
 /** An operation that was run here. `state` undefined: there is nothing to write. */
 export type Ran =
-  | { readonly isToRunAgain: true }
+  | { readonly isToRunAgain: true; readonly diskWait: DiskWait }
   | { readonly unfinished: UnfinishedCommands; readonly context: Buffer }
   | {
       readonly state: Buffer | undefined;
@@ -110,6 +111,8 @@ const LOOKED_THROUGH_MAX = 1024;
 export class WriteRunner {
   readonly #deps: ReplicaDependencies;
   readonly #store: RecordStore;
+  /** Of the requests that are to run again. */
+  readonly #diskWaits = new WeakMap<CoordinateRequest, DiskWait>();
 
   constructor(dependencies: ReplicaDependencies, store: RecordStore) {
     this.#deps = dependencies;
@@ -234,6 +237,7 @@ export class WriteRunner {
     return new ReplicatedStore(
       {
         engine,
+        diskWait: this.#diskWaits.get(request) ?? new DiskWait(engine),
         summaries,
         rules,
         stamp,
@@ -279,6 +283,7 @@ export class WriteRunner {
     if (!operation.isReadOnly && this.#store.isLate(request)) return LATE;
     const { commands } = this.#deps;
     const transaction = this.#transactionOf(request, batch);
+    const { diskWait } = transaction;
     const mayWrite = !operation.isReadOnly || request.strict === true;
     // If a key's record from other nodes were stored here, its elements would wrongly seem to be known here too.
     let results: readonly SequenceResult[] | UnfinishedCommands | undefined;
@@ -290,11 +295,18 @@ export class WriteRunner {
         return { refused: 'outdated', detail: 'others have written to the collection meanwhile; try again' };
       }
       for (const { address } of operation.watched) transaction.watch(address);
-      if (transaction.areUnchanged(operation.watched)) results = commands(transaction, operation);
+      if (transaction.areUnchanged(operation.watched))
+        results = diskWait.run(
+          () => commands(transaction, operation),
+          () => transaction.mayWaitForDisk,
+        );
       if (request.acceptsKeys?.(transaction.records.keyAddresses()) === false) return UNDECLARED;
       if (mayWrite && !(results !== undefined && 'goOn' in results)) items = transaction.records.changes();
     } catch (error) {
-      if (error instanceof StillCounting) return { isToRunAgain: true };
+      if (error instanceof StillCounting || error instanceof ColdRead) {
+        this.#diskWaits.set(request, diskWait);
+        return { isToRunAgain: true, diskWait };
+      }
       if (error instanceof Refused) return { refused: error.isUnclear ? 'unclear' : 'rejected', detail: error.message };
       throw error;
     }

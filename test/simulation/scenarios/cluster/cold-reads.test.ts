@@ -29,25 +29,22 @@ test.each([
   expect(replies).toEqual([1, length]);
 });
 
-test.each([['HGETALL uhash'], ['ZRANGE uzset 0 -1 WITHSCORES'], ['SCAN 0 COUNT 3']])(
-  '%s prefetches its blocks',
-  async (line) => {
-    const scenario = await DatabaseScenario.start({
-      coldReads: true,
-      engine: { ...ENGINE, blockCacheSizeBytes: 2 ** 20 },
-    });
-    const { machines } = scenario.cluster;
-    const send = (...commands) =>
-      scenario.finish(scenario.client(machines[0], (link) => link.send([['SELECT', '0'], ...commands])));
-    const pairs = Array.from({ length: 10 }, (_, i) => [`${i}`, `${i}`.padEnd(150, 'v')]).flat();
-    await send(['HSET', 'uhash', ...pairs], ['ZADD', 'uzset', ...pairs]);
-    await send(...Array.from({ length: 100 }, (_, i) => ['SET', `u${i}`, 'v'.repeat(1000)]));
-    await scenario.wait(1000);
-    const total = (name) => machines.reduce((sum, { engine }) => sum + partsOf(engine).counters[name], 0);
-    const before = ['asyncReads', 'cacheMisses'].map(total);
-    await send(line.split(' '));
-    const [prefetched, missed] = ['asyncReads', 'cacheMisses'].map((name, i) => total(name) - before[i]);
-    expect(prefetched).toBeGreaterThan(3);
-    expect(missed).toBeLessThanOrEqual(prefetched);
-  },
-);
+test.each([['HGETALL uhash'], ['ZRANGE uzset 0 -1 WITHSCORES']])('%s prefetches its blocks', async (line) => {
+  const scenario = await DatabaseScenario.start({
+    coldReads: true,
+    engine: { ...ENGINE, blockCacheSizeBytes: 2 ** 20 },
+  });
+  const { machines } = scenario.cluster;
+  const send = (...commands) =>
+    scenario.finish(scenario.client(machines[0], (link) => link.send([['SELECT', '0'], ...commands])));
+  const pairs = Array.from({ length: 10 }, (_, i) => [`${i}`, `${i}`.padEnd(150, 'v')]).flat();
+  await send(['HSET', 'uhash', ...pairs], ['ZADD', 'uzset', ...pairs]);
+  await send(...Array.from({ length: 100 }, (_, i) => ['SET', `u${i}`, 'v'.repeat(1000)]));
+  await scenario.wait(1000);
+  const total = (name) => machines.reduce((sum, { engine }) => sum + partsOf(engine).counters[name], 0);
+  const before = ['asyncReads', 'cacheMisses'].map(total);
+  await send(line.split(' '));
+  const [prefetched, missed] = ['asyncReads', 'cacheMisses'].map((name, i) => total(name) - before[i]);
+  expect(prefetched).toBeGreaterThan(3);
+  expect(missed).toBeLessThanOrEqual(prefetched);
+});

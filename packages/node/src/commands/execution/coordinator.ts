@@ -48,7 +48,8 @@ export function commandsAtCoordinator(
       else reply = replyTo(transaction, args, publisher);
       if (reply instanceof LongRead) {
         transaction.budget.lift();
-        return inPieces(reply, protocol, (open) => `${services().config.id} ${openReads.put(open)}`);
+        const keep = (open: OpenRead): string => `${services().config.id} ${openReads.put(open)}`;
+        return inPieces(reply, { protocol, diskWait: transaction.diskWait, keep });
       }
       // A reply is in memory twice: encoded here, and in the message that carries it.
       transaction.budget.keep(2 * bytesIn(reply));
@@ -85,9 +86,15 @@ function scriptsOn(
   };
 }
 
-/** `keep` stores the open read for the request for the next piece, and returns where it is. */
-function inPieces(read: LongRead, protocol: RespProtocol, keep: (open: OpenRead) => string): OpenRead {
+interface Pieces extends Pick<OpenRead, 'diskWait'> {
+  readonly protocol: RespProtocol;
+  /** Stores the open read for the request for the next piece, and returns where it is. */
+  readonly keep: (open: OpenRead) => string;
+}
+
+function inPieces(read: LongRead, { protocol, diskWait, keep }: Pieces): OpenRead {
   const open = {
+    diskWait,
     goOn: (): readonly SequenceResult[] | undefined => {
       const piece = read.goOn(protocol);
       if (piece === undefined) return undefined;

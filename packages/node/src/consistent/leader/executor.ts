@@ -4,6 +4,7 @@
  */
 import { Buffer } from 'node:buffer';
 import type { Engine } from '@kvd/lsm';
+import { ColdRead, type DiskWait } from '@kvd/lsm/internal';
 import { bytesIn, type Command, type RespProtocol, TooMuch } from '@kvd/redis';
 import { SizedCache } from '../../runtime/sized-cache.ts';
 import { type GroupContext, randomId } from '../context.ts';
@@ -26,6 +27,7 @@ const WORK_BYTES_MAX = 10 * 1024 ** 3;
 /** A value is in a log entry and in the data, and both pass through the engine's own log. */
 const COPIES_ON_DISK = 4;
 const EXPIRED_AT_ONCE = 256;
+const ALWAYS = (): boolean => true;
 const CHANGED: Result = { status: 'changed', replies: [] };
 
 export class Executor {
@@ -78,8 +80,9 @@ export class Executor {
     this.#options.nowMs = Math.max(this.nowMs, Math.floor(this.#context.nowMs()));
   }
 
-  /** Notes the effects and messages of the transaction in the task. */
-  run(task: Task, { commands, watched, takesPieces = false }: Transaction, protocol: RespProtocol): Result {
+  /** Notes the effects and messages of the transaction in the task. With `diskWait` it may throw ColdRead, without effect. */
+  run(task: Task, transaction: Transaction, protocol: RespProtocol, diskWait?: DiskWait): Result {
+    const { commands, watched, takesPieces = false } = transaction;
     const { database } = this.#context;
     const messages: Command[] = [];
     const execution = { database, protocol, commands, isDiskFull: !this.#hasSpaceFor(commands), messages };
@@ -87,12 +90,15 @@ export class Executor {
       if (watched.some(({ key, version }) => this.#versionOf(key) !== version)) return CHANGED;
       const store = this.#begin();
       store.takesPieces = takesPieces;
-      const replies = this.#context.commands.run(store, execution);
+      const run = (): readonly Buffer[] => this.#context.commands.run(store, execution);
+      const replies = diskWait === undefined ? run() : diskWait.run(run, ALWAYS);
       if (this.#commit(store, task) && task.kind !== 'read') task.hasEffects = true;
-      if (store.unfinished !== undefined) return this.longReplies.begin(store, protocol, replies[0] as Buffer);
+      if (store.unfinished !== undefined)
+        return this.longReplies.begin(store, { protocol, first: replies[0] as Buffer, diskWait: diskWait as DiskWait });
       if (messages.length > 0) [task.messages, task.hasEffects] = [[...task.messages, ...messages], true];
       return { status: 'ok', replies };
     } catch (error) {
+      if (error instanceof ColdRead) throw error;
       return this.#aborted(error);
     }
   }

@@ -8,6 +8,7 @@
  * effect that was not committed.
  */
 import { type Engine, KEY_BYTES_MAX } from '@kvd/lsm';
+import { ColdRead, DiskWait } from '@kvd/lsm/internal';
 import type { Command } from '@kvd/redis';
 import { fields } from '@kvd/replication/internal';
 import { Fifo } from '../../runtime/fifo.ts';
@@ -45,6 +46,10 @@ export interface Consensus {
   onError(error: unknown): void;
 }
 
+type TransactionsRequest = Extract<Request, { readonly transactions: unknown }>;
+/** A request that has waited for the disk keeps its DiskWait. */
+type Queued = readonly [Task, Request, DiskWait?];
+
 interface Batch {
   readonly tasks: Task[];
   expiryMessages: readonly Command[];
@@ -65,7 +70,7 @@ export class Leader {
   readonly #context: GroupContext;
   readonly #consensus: Consensus;
   readonly #sessions: Sessions;
-  readonly #queue = new Fifo<readonly [Task, Request]>();
+  readonly #queue = new Fifo<Queued>();
   readonly #sealed = new Fifo<Batch>();
   readonly #pendingBytesMax: number;
   #open = newBatch();
@@ -128,8 +133,8 @@ export class Leader {
     if (this.#isSweepDue && !this.#isFull) this.#isSweepDue = executor.sweep();
     executor.waiters.serve(this.#attempt);
     while (this.#queue.length > 0 && !this.#isFull) {
-      const [task, request] = this.#queue.shift() as readonly [Task, Request];
-      if (task.state === 'queued') this.#run(task, request);
+      const [task, request, diskWait] = this.#queue.shift() as Queued;
+      if (task.state === 'queued') this.#run(task, request, diskWait);
       if (this.#overtimeMs > 0) break;
     }
     const isGrowing = this.#open.tasks.length > tasksBefore && this.#overtimeMs <= 0;
@@ -194,12 +199,16 @@ export class Leader {
    */
   #enqueue(task: Task, request: Request): void {
     const { engine } = this.#consensus;
-    if (!engine.isDiskSlow || (request.kind !== 'read' && request.kind !== 'write'))
-      return this.#queue.push([task, request]);
-    engine.prefetch(this.#addressesOf(request.transactions.flatMap(({ commands }) => commands)), () => {
-      this.#queue.push([task, request]);
-      this.#context.soon();
-    });
+    if (!engine.isDiskSlow) return this.#queue.push([task, request]);
+    const loaded = (): void => this.#loaded([task, request]);
+    if (request.kind === 'piece' && request.isWanted) this.executor.longReplies.whenLoaded(request.name, loaded);
+    else if (request.kind !== 'read' && request.kind !== 'write') loaded();
+    else engine.prefetch(this.#addressesOf(request.transactions.flatMap(({ commands }) => commands)), loaded);
+  }
+
+  #loaded(queued: Queued): void {
+    this.#queue.push(queued);
+    this.#context.soon();
   }
 
   #addressesOf(commands: readonly Command[]): readonly Buffer[] {
@@ -217,7 +226,7 @@ export class Leader {
     }
   }
 
-  #run(task: Task, request: Request): void {
+  #run(task: Task, request: Request, diskWait: DiskWait | undefined): void {
     const { executor } = this;
     if (request.kind === 'cancel') this.#hold(task, []);
     else if (request.kind === 'watch') this.#hold(task, [executor.watch(request.keys)]);
@@ -226,20 +235,29 @@ export class Leader {
     else if (request.kind === 'wait') {
       executor.waiters.add(task, request);
       if (!request.attempts.some(({ command }) => this.#serves(task, command))) this.#answer(task);
-    } else {
-      const results: Result[] = [];
-      this.#hold(task, results);
-      for (const transaction of request.transactions) {
-        if (
-          results.length > 0 &&
-          (this.#isFull || this.#overtimeMs > PIPELINE_MS || results.at(-1)?.status === 'aborted')
-        )
-          break;
-        results.push(this.#counted(executor.run(task, transaction, request.protocol)));
-        executor.waiters.serve(this.#attempt);
-      }
-    }
+    } else this.#runTransactions(task, request, diskWait ?? new DiskWait(this.#consensus.engine));
     executor.waiters.serve(this.#attempt);
+  }
+
+  /** It answers at least the first one. The entry node sends the rest again. */
+  #runTransactions(task: Task, request: TransactionsRequest, diskWait: DiskWait): void {
+    const { executor } = this;
+    const results: Result[] = [];
+    for (const transaction of request.transactions) {
+      if (
+        results.length > 0 &&
+        (this.#isFull || this.#overtimeMs > PIPELINE_MS || results.at(-1)?.status === 'aborted')
+      )
+        break;
+      try {
+        results.push(this.#counted(executor.run(task, transaction, request.protocol, diskWait)));
+      } catch (error) {
+        if (!(error instanceof ColdRead)) throw error;
+        return diskWait.whenLoaded(() => results.length === 0 && this.#loaded([task, request, diskWait]));
+      }
+      if (results.length === 1) this.#hold(task, results);
+      executor.waiters.serve(this.#attempt);
+    }
   }
 
   readonly #attempt = (task: Task, command: Command): AttemptOutcome => {

@@ -1,7 +1,8 @@
 /** Replies that are too long to hold in memory. Each goes on, piece by piece, on a frozen view of the database. */
 import { Buffer } from 'node:buffer';
 import type { Engine } from '@kvd/lsm';
-import { type LongRead, Refused, type RespProtocol } from '@kvd/redis';
+import type { DiskWait } from '@kvd/lsm/internal';
+import { type LongRead, type Piece, Refused, type RespProtocol } from '@kvd/redis';
 import { OpenReads } from '../../replica/transactions/open-reads.ts';
 import type { Runtime } from '../../runtime/runtime.ts';
 import { randomId } from '../context.ts';
@@ -10,8 +11,16 @@ import type { PagedStore } from '../store/paged-store.ts';
 
 const PIECE_BYTES = 512 * 1024;
 
+interface Beginning {
+  readonly protocol: RespProtocol;
+  /** What the store has read so far. */
+  readonly first: Buffer;
+  readonly diskWait: DiskWait;
+}
+
 interface LongReply {
-  next(): { readonly bytes: Buffer; readonly isLast: boolean };
+  readonly diskWait: DiskWait;
+  next(): Piece;
   close(): void;
 }
 
@@ -25,8 +34,8 @@ export class LongReplies {
     this.#open = new OpenReads(runtime, randomId(runtime));
   }
 
-  /** Call it before any later transaction runs. `first` is what the store has read so far. */
-  begin(store: PagedStore, protocol: RespProtocol, first: Buffer): Result {
+  /** Call it before any later transaction runs. */
+  begin(store: PagedStore, { protocol, first, diskWait }: Beginning): Result {
     const [engine, read] = [this.#engine, store.unfinished as LongRead];
     const snapshot = engine.snapshot();
     store.keys.changes.freeze({
@@ -38,7 +47,15 @@ export class LongReplies {
       read.close();
       snapshot.release();
     };
-    return this.#partial(first, { next: () => store.readOn(read, protocol, PIECE_BYTES), close });
+    const next = (): Piece => diskWait.run(() => store.readOn(read, protocol, PIECE_BYTES));
+    return this.#partial(first, { diskWait, next, close });
+  }
+
+  /** Calls back when `next` is unlikely to wait for the disk. */
+  whenLoaded(name: string, done: () => void): void {
+    const reply = this.#open.peek(name);
+    if (reply === undefined) done();
+    else reply.diskWait.whenLoaded(done);
   }
 
   /** Throws Refused, or what the engine does. */

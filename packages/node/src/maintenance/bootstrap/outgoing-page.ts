@@ -3,7 +3,7 @@
  * one snapshot. Nothing is kept between two pages, so a crash of the source costs only the page.
  */
 import { Buffer } from 'node:buffer';
-import { tableSizeBytesOf } from '@kvd/lsm/internal';
+import { ColdRead, DiskWait, tableSizeBytesOf } from '@kvd/lsm/internal';
 import { addressOfStorageKey, FAMILY, slotOfAddress, slotPrefix, storageKey } from '@kvd/replication';
 import type { TablePage, TableRequest } from '@kvd/replication/internal';
 import type { JobDependencies } from '../scheduler.ts';
@@ -25,12 +25,16 @@ export class OutgoingPage {
   readonly #builder: PageBuilder;
   /** The prefixes of the records of each slot and database, ascending. */
   readonly #places: readonly Buffer[];
+  readonly #diskWait: DiskWait;
   #at = 0;
+  /** A step can be interrupted and taken up again anywhere but within `add`. */
+  #isAdding = false;
 
   constructor(deps: OutgoingPageDependencies, request: TableRequest, done: (page: TablePage | undefined) => void) {
     this.#deps = deps;
     this.#request = request;
     this.#done = done;
+    this.#diskWait = new DiskWait(deps.engine);
     this.#builder = new PageBuilder(deps, Math.min(request.bytesMax, tableSizeBytesOf(deps.engine)));
     this.#places = request.slots.flatMap((slot) => deps.databases.prefixes(slot, FAMILY.records, deps.generations));
   }
@@ -41,18 +45,21 @@ export class OutgoingPage {
     this.#deps.background.run(() => {
       let page: TablePage | undefined;
       try {
-        page = this.#step();
+        page = this.#diskWait.run(
+          () => this.#step(),
+          () => !this.#isAdding,
+        );
       } catch (error) {
-        this.#deps.unreadable(error);
-        return this.#failed();
+        if (!(error instanceof ColdRead)) return this.#failed(error);
       }
-      if (page === undefined) this.run();
+      if (page === undefined) this.#diskWait.whenLoaded(() => this.run());
       else this.#done(page);
     });
   }
 
   /** The slots before the unreadable one can still be sent. */
-  #failed(): void {
+  #failed(error: unknown): void {
+    this.#deps.unreadable(error);
     const slots = this.#request.slots.slice(0, this.#slotsDone);
     if (slots.length === 0 || slots.length === this.#request.slots.length) this.#done(undefined);
     else new OutgoingPage(this.#deps, { ...this.#request, slots }, this.#done).run();
@@ -81,7 +88,11 @@ export class OutgoingPage {
         return this.#finish(addressOfStorageKey(builder.lastKey as Buffer, FAMILY.records));
       } else {
         skipped = 0;
+        // A large value has a block of its own, which is read only now.
+        void cursor.valueView;
+        this.#isAdding = true;
         builder.add(cursor);
+        this.#isAdding = false;
         if (++records === RECORDS_PER_STEP || background.isSliceSpent) return undefined;
       }
     }

@@ -145,7 +145,7 @@ function scanned(seed: number, address: Buffer, bytes: Uint8Array, nowMs: number
 }
 
 /** A key at or before the first key of the range, but past `after`, whose record may be megabytes long. */
-export function firstKey(range: ScanRange): Buffer {
+function firstKey(range: ScanRange): Buffer {
   const { fromSlot, after } = range;
   const start = recordsOf(fromSlot, range);
   if (after.length <= PLACE_BYTES)

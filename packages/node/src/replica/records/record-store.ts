@@ -7,6 +7,7 @@
  */
 import { Buffer } from 'node:buffer';
 import { type Engine, KEY_BYTES_MAX, WriteBatch } from '@kvd/lsm';
+import { ColdRead } from '@kvd/lsm/internal';
 import {
   type CoordinateRequest,
   decodeTrustedRecord,
@@ -110,7 +111,7 @@ export class RecordStore {
     try {
       return isHolder ? this.read(address) : this.#fromHints(address);
     } catch (error) {
-      this.#retire(slotOfAddress(address));
+      if (!(error instanceof ColdRead)) this.#retire(slotOfAddress(address));
       throw error;
     }
   }

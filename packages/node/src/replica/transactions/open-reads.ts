@@ -39,6 +39,10 @@ export class OpenReads<Read extends Pick<OpenRead, 'close'> = OpenRead> {
     return name;
   }
 
+  peek(name: string): Read | undefined {
+    return this.#reads.get(name)?.read;
+  }
+
   /** Returns undefined if the read was abandoned. */
   take(name: string): Read | undefined {
     const open = this.#reads.get(name);

@@ -4,6 +4,7 @@ import { bytesIn, type Limits, TooMuch } from '@kvd/redis';
 import type { CoordinateRequest, KeyType, WatchedState } from '@kvd/replication';
 import { databaseOfAddress, VersionVector } from '@kvd/replication';
 import type { Engine } from '@kvd/lsm';
+import type { DiskWait } from '@kvd/lsm/internal';
 import type { Summaries } from '../collections/summaries.ts';
 import { RequestBudget } from './request-budget.ts';
 import type { TouchedKey } from './touched-record.ts';
@@ -34,6 +35,7 @@ export class TransactionScope implements Limits {
   readonly budget: RequestBudget;
   readonly records: WorkingSet;
   readonly engine: Engine;
+  readonly diskWait: DiskWait;
   readonly summaries: Summaries;
   readonly valueBytesMax: number;
   readonly changesMax: number;
@@ -54,6 +56,7 @@ export class TransactionScope implements Limits {
     this.request = request;
     this.nowMs = dependencies.nowMs;
     this.engine = dependencies.engine;
+    this.diskWait = dependencies.diskWait;
     this.summaries = dependencies.summaries;
     this.valueBytesMax = dependencies.valueBytesMax;
     this.changesMax = dependencies.changesMax;
@@ -94,6 +97,12 @@ export class TransactionScope implements Limits {
   /** Whether the first command has changed nothing yet, so that it can cheaply be run again from the start. */
   get mayRunAgain(): boolean {
     return this.records.commands === 0 && !this.records.hasChanges && this.request.operation.type === 'commands';
+  }
+
+  /** Whether the commands may be run again after a wait for the disk. */
+  get mayWaitForDisk(): boolean {
+    const { operation } = this.request;
+    return this.mayRunAgain || (operation.type === 'commands' && operation.isReadOnly && !this.records.hasScripts);
   }
 
   /** Whether a collection in which no elements are found may be treated as empty. */

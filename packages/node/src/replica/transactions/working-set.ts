@@ -7,6 +7,7 @@
  */
 import { Buffer } from 'node:buffer';
 import type { Engine } from '@kvd/lsm';
+import type { DiskWait } from '@kvd/lsm/internal';
 import {
   applyOperation,
   applyWrite,
@@ -72,6 +73,8 @@ const REWRITE_WORK_BYTES = 8192;
 
 export interface TransactionDependencies {
   readonly engine: Engine;
+  /** The same for each run of the request. */
+  readonly diskWait: DiskWait;
   readonly summaries: Summaries;
   readonly rules: RecordRules;
   readonly clock: AgreedClock;
