@@ -39,4 +39,5 @@ export {
 } from './raft/storage.ts';
 export type { TableRequest, TableTransfer } from './anti-entropy/context.ts';
 export type { TablePage } from './wire/messages.ts';
+export { TransferThrottle } from './transfer-throttle.ts';
 export { LIBRARIES_BYTES_MAX } from './keyspaces/libraries.ts';

@@ -16,8 +16,6 @@ import { isSameAddress, whereabouts } from '../membership/member-addresses.ts';
 import type { NodeParts } from './node-parts.ts';
 import { STREAM_BACKGROUND, streamKind } from '../requests/stream-ids.ts';
 
-const MEBIBYTE = 1024 * 1024;
-
 /** What all three need of the driver. */
 export type BackgroundNeeds = HandoffDependencies &
   Pick<AntiEntropyDependencies, 'reach'> & {
@@ -122,7 +120,7 @@ export function backgroundMachines(parts: NodeParts, needs: BackgroundNeeds) {
     },
     isFar: (peer) => placement.near.member(peer) === undefined,
     lanesTo: (peer) => lanesFor(parts.transport.roundTripMs(peer)),
-    fillBytesPerSecond: () => (placement.ring.change?.mibPerSecond ?? 0) * MEBIBYTE,
+    throttle: parts.throttle,
     onCompared: (peer, sinceMs) => stable.compared(peer, sinceMs),
     onAgreed: ({ peer, fromSlot, toSlot, sinceMs }) => {
       // Empty replicas must not vouch for each other.

@@ -1,5 +1,6 @@
 /** The parts of a running node that the driver joins. */
 import type { CommandsOperation, HybridTime, ReplicaStore } from '@kvd/replication';
+import type { TransferThrottle } from '@kvd/replication/internal';
 import type { TableTransfer } from '@kvd/replication/internal';
 import type { Interpreter } from '@kvd/redis';
 import type { ConsistentDatabases } from '../consistent/databases.ts';
@@ -51,6 +52,7 @@ export interface NodeParts extends Pick<ReplicaParts, OfReplica> {
   /** The same store, but its merges run under the background scheduler. */
   readonly backgroundStore: ReplicaStore;
   readonly transferMeter: TransferMeter;
+  readonly throttle: TransferThrottle;
   readonly tables: TableTransfer;
   readonly clusterState: ClusterState;
   readonly currentSlots: CurrentSlots;

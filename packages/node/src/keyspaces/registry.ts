@@ -35,7 +35,7 @@ export interface KeyspaceRegistryDependencies {
   readonly self: string;
   /** A hybrid time above all that were issued or heard of. */
   readonly hybridNow: () => number;
-  /** Called before the first function library is stored, which earlier releases cannot read. It may throw. */
+  /** Called before the first table is stored that earlier releases cannot read. It may throw. */
   readonly raiseFormat?: () => void;
 }
 
@@ -57,7 +57,7 @@ export class KeyspaceRegistry {
     this.#deps = dependencies;
     this.#table = loadKeyspaces(dependencies.engine);
     // A node that joins gets its first table before it has a registry.
-    if (this.#table.libraries.size > 0) dependencies.raiseFormat?.();
+    if (this.#table.needsDataFormat5) dependencies.raiseFormat?.();
   }
 
   /** The node's name. */
@@ -121,7 +121,7 @@ export class KeyspaceRegistry {
     const taken = queue.filter(({ change, done }) => {
       try {
         const made = change(table, { hybridTime: this.#deps.hybridNow(), actor: this.#deps.self });
-        if (made.libraries.size > 0 && table.libraries.size === 0) this.#deps.raiseFormat?.();
+        if (made.needsDataFormat5 && !table.needsDataFormat5) this.#deps.raiseFormat?.();
         table = made;
         return true;
       } catch (error) {

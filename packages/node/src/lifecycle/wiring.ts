@@ -1,6 +1,7 @@
 /** Builds the parts of a node on an open engine, and connects them. It starts none of them. */
 import type { Engine } from '@kvd/lsm';
 import { type Consistency, hashOfCluster, SLOT_MAX, wallMsOf } from '@kvd/replication';
+import { TransferThrottle } from '@kvd/replication/internal';
 import type { Ring } from '@kvd/ring';
 import { commandsAtLeader } from '../commands/consistent/leader-commands.ts';
 import { TICK_MS } from '../consistent/context.ts';
@@ -17,6 +18,7 @@ import { TransactionMessages } from '../commands/pubsub/transaction-messages.ts'
 import { interpreterFor } from '../commands/scripts/script-run.ts';
 import type { Access } from '../settings/access.ts';
 import { KeyspaceRegistry } from '../keyspaces/registry.ts';
+import { currentLimit } from '../keyspaces/transfer-limit.ts';
 import { memoryShares } from '../settings/memory-shares.ts';
 import type { NodeParts } from '../driver/node-parts.ts';
 import { ClusterState } from '../membership/cluster-state.ts';
@@ -256,10 +258,12 @@ export function buildParts(node: NodeContext, host: Host, engine: Engine, state:
     if (placement.isOut) host.onLeft(change.after);
   });
   running.transport = makeTransport(node, state, shard, { versions, forced });
+  const throttle = new TransferThrottle(() => currentLimit(placement.ring, keyspaces.table) * 2 ** 20);
   running.consistent = new ConsistentDatabases({
     facilities: {
       ...{ config, runtime, clusterId: identity.clusterId.toString('hex'), directoryNumber: votes.directory },
       commands: commandsAtLeader(host.services),
+      throttle,
       events: () => host.services().events,
       invalidations: () => host.services().tracking.invalidations,
       ring: () => placement.ring,
@@ -295,6 +299,7 @@ export function buildParts(node: NodeContext, host: Host, engine: Engine, state:
     store,
     backgroundStore,
     transferMeter: new TransferMeter(runtime.clock),
+    throttle,
     tables: new BootstrapTables({
       ...{ ...storeParts, store: backgroundStore, counting, isUncounted, versions },
       probe: (name) => runtime.probe?.(name),

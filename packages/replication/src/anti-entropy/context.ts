@@ -3,6 +3,7 @@ import type { Alarm } from '../alarm.ts';
 import type { RecordSenderDependencies } from '../background.ts';
 import type { Millis, Reachability } from '../effects.ts';
 import type { SlotSpan } from '../replica-store.ts';
+import type { TransferThrottle } from '../transfer-throttle.ts';
 import type { ExchangeTableMessage, NodeId, TablePage } from '../wire/messages.ts';
 import type { SharedSlots, SlotRun } from './leaves.ts';
 import type { AntiEntropyOptions } from './options.ts';
@@ -37,6 +38,8 @@ export interface AntiEntropyDependencies extends RecordSenderDependencies {
   readonly tables?: TableTransfer;
   /** The most bytes per second that are fetched to fill copies. 0 or absent: no limit. */
   readonly fillBytesPerSecond?: () => number;
+  /** A limit that other transfers of the node share. It replaces `fillBytesPerSecond`. */
+  readonly throttle?: Pick<TransferThrottle, 'pieceBytesMax' | 'charge'>;
   /**
    * How many questions about slots may be on their way to the peer at the same time. More: a long link is used better.
    * @default 1
@@ -128,8 +131,7 @@ export interface AntiEntropyCounters {
 export interface RebuildState {
   /** The slots that are being fetched. No two peers send the same one. */
   readonly claimed: Set<number>;
-  /** When the rate limit has paid for all pages so far. */
-  paidMs: Millis;
+  readonly throttle: NonNullable<AntiEntropyDependencies['throttle']>;
   /** The bytes of tables that may be on their way from one peer. It shrinks if a link is too slow for them. */
   windowBytes: number;
 }

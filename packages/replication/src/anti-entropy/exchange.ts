@@ -58,7 +58,7 @@ export class AntiEntropy {
       options: resolveAntiEntropyOptions(dependencies.options),
       counters: newCounters(),
       alarm: new Alarm(dependencies.out),
-      rebuild: newRebuildState(),
+      rebuild: newRebuildState(dependencies),
       now: 0,
     };
     this.#rangeAnswers = new RangeAnswers(this.#context);

@@ -15,7 +15,8 @@ import type {
   TablePage,
 } from '../wire/messages.ts';
 import type { ReplicaStore, SlotSpan } from '../replica-store.ts';
-import type { AntiEntropyContext, RebuildState, RoundEnd } from './context.ts';
+import { TransferThrottle } from '../transfer-throttle.ts';
+import type { AntiEntropyContext, AntiEntropyDependencies, RebuildState, RoundEnd } from './context.ts';
 import { compareAddresses, isOfSlot, NO_BYTES } from './keys.ts';
 import type { Lane, LaneReply } from './slot-exchange.ts';
 
@@ -39,8 +40,9 @@ const WINDOW_BYTES = { min: 256 * 1024, max: 8 * 1024 * 1024, step: 16 * 1024 };
 /** After this many refusals in a row, the peer is assumed to refuse everything. */
 const REFUSALS_MAX = 8;
 
-export function newRebuildState(): RebuildState {
-  return { claimed: new Set(), paidMs: 0, windowBytes: WINDOW_BYTES.max };
+export function newRebuildState(deps: Pick<AntiEntropyDependencies, 'throttle' | 'fillBytesPerSecond'>): RebuildState {
+  const throttle = deps.throttle ?? new TransferThrottle(() => deps.fillBytesPerSecond?.() ?? 0);
+  return { claimed: new Set(), throttle, windowBytes: WINDOW_BYTES.max };
 }
 
 export interface RebuildPlan {
@@ -176,10 +178,7 @@ export class SlotRebuild implements Lane {
     const crowding = Math.max(0, (deps.crowding?.() ?? 0) - CROWDING_OF_ITS_OWN);
     const restMs = lateMs + (PAGE_MS * crowding) / (1 - crowding);
     if (options.pauseMs > 0) this.#paceMs = Math.max(this.#paceMs, now + Math.min(restMs, GIVE_WAY_MS_MAX));
-    const bytesPerSecond = deps.fillBytesPerSecond?.() ?? 0;
-    if (bytesPerSecond === 0) return;
-    rebuild.paidMs = Math.max(rebuild.paidMs, this.#askedMs) + (bytes / bytesPerSecond) * 1000;
-    this.#paceMs = Math.max(this.#paceMs, rebuild.paidMs);
+    this.#paceMs = Math.max(this.#paceMs, rebuild.throttle.charge(bytes, this.#askedMs));
   }
 
   #ask(): void {
@@ -187,12 +186,13 @@ export class SlotRebuild implements Lane {
     const [slot] = slots;
     if (slot === undefined) return;
     const { peer, ringEpoch, group, share } = this.#plan;
-    const { out, nextStream, tables, filling, fillBytesPerSecond } = this.#context.deps;
+    const { deps, rebuild } = this.#context;
+    const { out, nextStream, tables, filling } = deps;
     this.#stream = nextStream();
     this.#askedMs = this.#context.now;
     const question = { stream: this.#stream, ringEpoch, group, after: this.#after };
     if (tables?.isSupported() && slots.every((each) => filling?.isWhole(peer, each))) {
-      const windowBytes = Math.min(this.#context.rebuild.windowBytes, (fillBytesPerSecond?.() || Infinity) / 2);
+      const windowBytes = Math.min(rebuild.windowBytes, rebuild.throttle.pieceBytesMax);
       out.send(peer, { kind: 'exchange-table', ...question, slots, bytesMax: Math.ceil(windowBytes * share) });
     } else
       out.send(peer, { kind: 'exchange-keys', ...question, slot, slots: slots.slice(1), until: NO_BYTES, keys: [] });

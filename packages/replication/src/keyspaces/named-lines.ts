@@ -1,7 +1,7 @@
-/** Merges and orders the lines of the keyspace table that have a name: users and function libraries. */
+/** Merges and orders the lines of the keyspace table that have a name: users, function libraries and cluster settings. */
 import type { HybridTime } from '../clocks/hybrid-clock.ts';
 import type { ByteReader } from '../wire/encoding.ts';
-import type { Field } from '../wire/fields.ts';
+import { type Field, list, nodeId, number, structure, text, time } from '../wire/fields.ts';
 import type { NodeId } from '../wire/messages.ts';
 
 export interface NamedLine {
@@ -13,6 +13,10 @@ export interface NamedLine {
   /** '' after a deletion. The line stays, so that the deletion reaches every member. */
   readonly definition: string;
 }
+
+export const namedLinesField: Field<readonly NamedLine[]> = list(
+  structure<NamedLine>({ name: text, version: number, hybridTime: time, actor: nodeId, definition: text }),
+);
 
 type Lines<Line> = ReadonlyMap<string, Line>;
 

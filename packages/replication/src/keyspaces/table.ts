@@ -1,11 +1,12 @@
 /**
- * What is set for keys by their prefix, the generation of each database, the users and the function libraries: one table, of
- * which every member has a copy.
+ * What is set for keys by their prefix, the generation of each database, the users, the function libraries and the
+ * cluster's own settings: one table, of which every member has a copy.
  *
  *   entries      by prefix: the greatest of (version, hybrid time, actor) counts
  *   generations  by database: the greatest counts
  *   users        by name, like entries (users.ts)
  *   libraries    by name, like entries (libraries.ts)
+ *   settings     by name, like entries
  *
  * Invariants: a table never changes; `merge` is associative, commutative and idempotent, so that members which have heard
  * the same changes, in whatever order, have equal tables, equal bytes and equal digests. A prefix that was unset keeps its
@@ -26,8 +27,8 @@ import { compareEntries, comparePrefixes, entryField, type KeyspaceEntry, PREFIX
 import { type Keyspace, KeyspaceIndex } from './keyspace.ts';
 import type { KeyspaceSettings } from './settings.ts';
 import { type Libraries, librariesField, type LibraryEntry, withLibraries } from './libraries.ts';
-import { mergeLines, readLines, sortedLines } from './named-lines.ts';
-import { type UserEntry, type Users, usersField, withUser } from './users.ts';
+import { mergeLines, type NamedLine, namedLinesField, readLines, sortedLines } from './named-lines.ts';
+import { type UserEntry, type Users, withUser } from './users.ts';
 
 /** Databases of `SELECT`: 0 to 15. */
 export const DATABASES = 16;
@@ -42,7 +43,8 @@ const FORMAT = 1;
 /** The format of a table that has users. */
 const FORMAT_WITH_USERS = 2;
 const FORMAT_WITH_LIBRARIES = 3;
-const NO_NAMED_LINES = { users: new Map(), libraries: new Map() };
+const FORMAT_WITH_CLUSTER_SETTINGS = 4;
+const NO_NAMED_LINES = { users: new Map(), libraries: new Map(), clusterSettings: new Map() };
 const TABLE_BYTES = 256;
 
 const generationsField = list(structure({ database: byte, generation: number }));
@@ -71,6 +73,8 @@ export class KeyspaceTable {
   readonly users: Users;
   /** By name, deleted ones included. */
   readonly libraries: Libraries;
+  /** By name, unset ones included. What a name and its definition mean is the node's business. */
+  readonly clusterSettings: ReadonlyMap<string, NamedLine>;
   /** Generation of each database, by its number. */
   readonly #generations: readonly number[];
   readonly #index: KeyspaceIndex;
@@ -80,11 +84,12 @@ export class KeyspaceTable {
   private constructor(
     entries: readonly KeyspaceEntry[],
     generations: readonly number[],
-    { users, libraries }: Pick<KeyspaceTable, 'users' | 'libraries'>,
+    { users, libraries, clusterSettings }: Pick<KeyspaceTable, 'users' | 'libraries' | 'clusterSettings'>,
   ) {
     this.entries = entries;
     this.users = users;
     this.libraries = libraries;
+    this.clusterSettings = clusterSettings;
     this.#generations = generations;
     this.#index = new KeyspaceIndex(entries);
   }
@@ -93,7 +98,7 @@ export class KeyspaceTable {
   static decode(bytes: Uint8Array): KeyspaceTable {
     const reader = new ByteReader(bytes, 'REPLICATION_BAD_KEYSPACES');
     const format = reader.uint8();
-    if (format < FORMAT || format > FORMAT_WITH_LIBRARIES) reader.fail('a format other than 1, 2 or 3');
+    if (format < FORMAT || format > FORMAT_WITH_CLUSTER_SETTINGS) reader.fail('a format other than 1 to 4');
     const generations = readGenerations(reader);
     const entries = entriesField.read(reader);
     if (entries.length > MERGED_ENTRIES_MAX) reader.fail(`${entries.length} entries`);
@@ -101,12 +106,15 @@ export class KeyspaceTable {
       const before = entries[i - 1];
       if (before !== undefined && comparePrefixes(before, entry) >= 0) reader.fail('prefixes that do not ascend');
     });
-    const users = format === FORMAT ? new Map() : readLines(reader, usersField, 'users');
+    const users = format === FORMAT ? new Map() : readLines(reader, namedLinesField, 'users');
     if (format === FORMAT_WITH_USERS && users.size === 0) reader.fail('an empty list of users');
-    const libraries = format === FORMAT_WITH_LIBRARIES ? readLines(reader, librariesField, 'libraries') : new Map();
+    const libraries = format >= FORMAT_WITH_LIBRARIES ? readLines(reader, librariesField, 'libraries') : new Map();
     if (format === FORMAT_WITH_LIBRARIES && libraries.size === 0) reader.fail('an empty list of libraries');
+    const hasSettings = format === FORMAT_WITH_CLUSTER_SETTINGS;
+    const clusterSettings = hasSettings ? readLines(reader, namedLinesField, 'cluster settings') : new Map();
+    if (hasSettings && clusterSettings.size === 0) reader.fail('an empty list of cluster settings');
     reader.end();
-    return new KeyspaceTable(entries, generations, { users, libraries });
+    return new KeyspaceTable(entries, generations, { users, libraries, clusterSettings });
   }
 
   /** The keyspace that the key is in; the same object for all keys of it, as long as the table is the same. */
@@ -163,17 +171,30 @@ export class KeyspaceTable {
 
   /** An empty definition deletes the user. Throws REPLICATION_KEYSPACE_LIMIT. */
   withUser(line: Omit<UserEntry, 'version'>): KeyspaceTable {
-    return new KeyspaceTable(this.entries, this.#generations, {
-      users: withUser(this.users, line),
-      libraries: this.libraries,
-    });
+    return new KeyspaceTable(this.entries, this.#generations, { ...this, users: withUser(this.users, line) });
   }
 
   /** An empty definition deletes a library. Of two lines with one name, the last counts. Throws REPLICATION_KEYSPACE_LIMIT. */
   withLibraries(lines: readonly Omit<LibraryEntry, 'version'>[]): KeyspaceTable {
     if (lines.length === 0) return this;
     const libraries = withLibraries(this.libraries, lines);
-    return new KeyspaceTable(this.entries, this.#generations, { users: this.users, libraries });
+    return new KeyspaceTable(this.entries, this.#generations, { ...this, libraries });
+  }
+
+  /** An empty definition unsets it. Returns this same table if the setting is that already. */
+  withClusterSetting(line: Omit<NamedLine, 'version'>): KeyspaceTable {
+    const before = this.clusterSettings.get(line.name);
+    if (line.definition === (before?.definition ?? '')) return this;
+    const clusterSettings = new Map(this.clusterSettings).set(line.name, {
+      ...line,
+      version: (before?.version ?? 0) + 1,
+    });
+    return new KeyspaceTable(this.entries, this.#generations, { ...this, clusterSettings });
+  }
+
+  /** True if releases before 0.3.0 cannot read the table. */
+  get needsDataFormat5(): boolean {
+    return this.libraries.size + this.clusterSettings.size > 0;
   }
 
   /** Merges the changes of both tables. Returns this same table if the other adds nothing. */
@@ -182,7 +203,8 @@ export class KeyspaceTable {
     const lines = new Map(this.entries.map((entry) => [nameOf(entry), entry]));
     const users = mergeLines(this.users, other.users);
     const libraries = mergeLines(this.libraries, other.libraries);
-    let isSame = users === this.users && libraries === this.libraries;
+    const clusterSettings = mergeLines(this.clusterSettings, other.clusterSettings);
+    let isSame = users === this.users && libraries === this.libraries && clusterSettings === this.clusterSettings;
     for (const entry of other.entries) {
       const mine = lines.get(nameOf(entry));
       if (mine !== undefined && compareEntries(mine, entry) >= 0) continue;
@@ -191,7 +213,7 @@ export class KeyspaceTable {
     }
     const generations = this.#generations.map((mine, database) => Math.max(mine, other.generationOf(database)));
     if (isSame && generations.every((each, database) => each === this.generationOf(database))) return this;
-    return new KeyspaceTable(latest([...lines.values()]), generations, { users, libraries });
+    return new KeyspaceTable(latest([...lines.values()]), generations, { users, libraries, clusterSettings });
   }
 
   equals(other: KeyspaceTable): boolean {
@@ -202,7 +224,9 @@ export class KeyspaceTable {
   encode(): Buffer {
     if (this.#encoded !== undefined) return this.#encoded;
     const writer = new ByteWriter(TABLE_BYTES);
-    const format = this.libraries.size > 0 ? FORMAT_WITH_LIBRARIES : this.users.size > 0 ? FORMAT_WITH_USERS : FORMAT;
+    // Each format adds one list. The lowest one that holds the table is used.
+    const format =
+      FORMAT + 1 + [this.users, this.libraries, this.clusterSettings].findLastIndex(({ size }) => size > 0);
     writer.uint8(format);
     const generations = this.#generations.map((generation, database) => ({ database, generation }));
     generationsField.write(
@@ -210,8 +234,9 @@ export class KeyspaceTable {
       generations.filter(({ generation }) => generation > 0),
     );
     entriesField.write(writer, this.entries);
-    if (format !== FORMAT) usersField.write(writer, sortedLines(this.users));
-    if (format === FORMAT_WITH_LIBRARIES) librariesField.write(writer, sortedLines(this.libraries));
+    if (format !== FORMAT) namedLinesField.write(writer, sortedLines(this.users));
+    if (format >= FORMAT_WITH_LIBRARIES) librariesField.write(writer, sortedLines(this.libraries));
+    if (format === FORMAT_WITH_CLUSTER_SETTINGS) namedLinesField.write(writer, sortedLines(this.clusterSettings));
     this.#encoded = writer.finish();
     return this.#encoded;
   }

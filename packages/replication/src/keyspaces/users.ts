@@ -4,7 +4,6 @@
  */
 import { Buffer } from 'node:buffer';
 import { ReplicationError } from '../errors.ts';
-import { list, nodeId, number, structure, text, time } from '../wire/fields.ts';
 import type { HybridTime } from '../clocks/hybrid-clock.ts';
 import type { NodeId } from '../wire/messages.ts';
 
@@ -23,10 +22,6 @@ export interface UserEntry {
 }
 
 export type Users = ReadonlyMap<string, UserEntry>;
-
-export const usersField = list(
-  structure<UserEntry>({ name: text, version: number, hybridTime: time, actor: nodeId, definition: text }),
-);
 
 /** Throws REPLICATION_KEYSPACE_LIMIT. A deletion, or a change that makes a definition shorter, is never refused. */
 export function withUser(users: Users, line: Omit<UserEntry, 'version'>): Users {

@@ -30,7 +30,7 @@ function threeSlots(deps: Partial<AntiEntropyDependencies>) {
     options: resolveAntiEntropyOptions(),
     counters: newCounters(),
     alarm: new Alarm(out),
-    rebuild: newRebuildState(),
+    rebuild: newRebuildState(deps),
     now: 0,
   } as unknown as AntiEntropyContext;
   const merged: number[] = [];

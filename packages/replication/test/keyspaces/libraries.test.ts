@@ -9,17 +9,18 @@ const change = fc.record({
   hybridTime: fc.nat(3),
   actor: fc.constantFrom('n1', 'n2'),
 });
-const apply = (table, [isUser, line]) =>
-  isUser ? table.withUser(line) : table.withLibraries([{ ...line, code: Buffer.from(line.definition) }]);
+const apply = (table, [method, line]) =>
+  table[method](method === 'withLibraries' ? [{ ...line, code: Buffer.from(line.definition) }] : line);
 const tables = fc
-  .array(fc.tuple(fc.boolean(), change), { maxLength: 5 })
+  .array(fc.tuple(fc.constantFrom('withUser', 'withLibraries', 'withClusterSetting'), change), { maxLength: 5 })
   .map((all) => all.reduce(apply, KeyspaceTable.EMPTY));
 
-test('tables with libraries and users merge to the same bytes in any order, and decode to themselves', () => {
+test('tables with libraries, users and cluster settings merge to the same bytes in any order, and decode to themselves', () => {
   const property = fc.property(tables, tables, tables, (a, b, c) => {
     const merged = a.merge(b).merge(c);
     expect(merged.encode()).toEqual(c.merge(b.merge(a)).encode());
-    expect(KeyspaceTable.decode(merged.withGeneration(1, 1).encode()).libraries).toEqual(merged.libraries);
+    const { users, libraries, clusterSettings } = KeyspaceTable.decode(merged.withGeneration(1, 1).encode());
+    expect([users, libraries, clusterSettings]).toEqual([merged.users, merged.libraries, merged.clusterSettings]);
   });
   fc.assert(property);
 });

@@ -29,6 +29,8 @@ export interface ClusterState {
   readonly replicas: number;
   /** Slots with two copies on the cores of one node. Absent if there are none. */
   readonly slotsSharingNode?: number;
+  /** The lasting limit on each node's transfers. Absent if there is none. */
+  readonly mibPerSecond?: number;
   readonly members: readonly MemberOfRing[];
   readonly change?: {
     readonly state: 'staged' | 'moving' | 'paused';

@@ -43,7 +43,7 @@ const ACTIONS = {
   pause: [0, 0, ''],
   resume: [0, 0, ''],
   abort: [0, 0, ''],
-  throttle: [1, 1, 'the most MiB per second that each node fetches, or 0 for no limit'],
+  throttle: [1, 1, 'the most MiB per second that each node transfers, or 0 for no limit'],
   lost: [1, 1, 'one member that is gone for good'],
   force: [0, 1, 'nothing, or the word yes'],
 } as const satisfies Readonly<Record<string, readonly [number, number, string]>>;
@@ -90,6 +90,7 @@ export function addCluster({ add, run, environment }: KvctlBuilder): void {
     'kvctl cluster advise                  # measures for some seconds: are more nodes needed, or fewer?',
     'kvctl cluster plan                    # what would move; nothing has happened yet',
     'kvctl cluster commit && kvctl cluster watch',
+    'kvctl cluster throttle 50             # at most 50 MiB per second and node, for moves, rebuilds and backups',
     'kvctl cluster safe-to-stop node-2     # exit code 0 if no key would lose its quorum, else 1',
     'kvctl cluster lost node-3             # its machine is gone for good',
     'kvctl cluster force                   # half of the members are gone for good: preview continuing without them',
@@ -184,7 +185,9 @@ export function describe(state: ClusterState): readonly string[] {
   const asking = applicants
     .filter(({ id }) => !isStaged(id))
     .map(({ id, host, port }) => `${id} at ${formatAddress(host, port)} asks to join: kvctl cluster join ${id}`);
-  return [...formatTable([heading, ...rows]), ...asking, ...describeChange(members, change)];
+  const limit = `transfers are limited to ${state.mibPerSecond} MiB per second and node, until: kvctl cluster throttle 0`;
+  const throttle = state.mibPerSecond === undefined ? [] : [limit];
+  return [...formatTable([heading, ...rows]), ...asking, ...throttle, ...describeChange(members, change)];
 }
 
 function describeChange(members: readonly MemberOfRing[], change: ClusterState['change']): readonly string[] {

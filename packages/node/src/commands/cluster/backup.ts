@@ -33,7 +33,7 @@ async function begin({ services, session }: Call): Promise<RespValue> {
     clusterId: services.stats().clusterId,
     version: KVD_VERSION,
     // An older kvctl then refuses the backup, instead of leaving these databases out.
-    format: consistent.length + services.keyspaces().libraries.size === 0 ? DIRECTORY_FORMAT : CONSISTENT_FORMAT,
+    format: consistent.length > 0 || services.keyspaces().needsDataFormat5 ? CONSISTENT_FORMAT : DIRECTORY_FORMAT,
     consistent,
     timeMs: services.nowMs(),
     isInTransit: wasInTransit || isInTransit(services),
@@ -89,7 +89,11 @@ function fileOf({ args }: Call): FileOfCheckpoint {
 async function read(call: Call): Promise<RespValue> {
   const offset = integerOf(call.args[4]);
   if (offset < 0) throw new Refused('ERR offset is out of range');
-  return call.services.checkpoints.read(call.session, fileOf(call), offset);
+  const { checkpoints, throttle, runtime } = call.services;
+  const bytes = await checkpoints.read(call.session, fileOf(call), offset);
+  const waitMs = throttle.delayAfter(bytes.length, runtime.clock.monotonicMs());
+  if (waitMs > 0) await new Promise<void>((resolve) => runtime.timers.set(waitMs, resolve));
+  return bytes;
 }
 
 const sum = async (call: Call): Promise<RespValue> => call.services.checkpoints.sum(call.session, fileOf(call));

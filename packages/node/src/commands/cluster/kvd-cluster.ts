@@ -5,6 +5,7 @@
  *   DATACENTER                       names the one that all members are in
  *   PLAN                             what it would mean
  *   COMMIT, then PAUSE RESUME ABORT  begin it, and steer it
+ *   THROTTLE                         limits the rate of transfers
  *   STATUS                           how far it is
  *   FORCE                            go on without members that are gone for good, where they are half or more
  */
@@ -27,15 +28,19 @@ import {
   throttleChange,
   unstage,
 } from '@kvd/ring';
-import { failure } from '@kvd/redis';
+import { failure, isFailure } from '@kvd/redis';
 import { type Applicant, parseApplication } from '../../membership/applicants.ts';
 import type { NodeServices } from '../../driver/services.ts';
 import { JOIN_VERSIONS, speakerOf, versionMismatch } from '../../peers/handshake/protocol-version.ts';
-import type { Call, CommandSpec } from '../command-spec.ts';
+import { currentLimit, lastingLimit, setLastingLimit } from '../../keyspaces/transfer-limit.ts';
+import { type Call, type CommandSpec, derivedCall } from '../command-spec.ts';
+import { changeAtMajority } from '../common/majority-change.ts';
+import { FEATURES, requireFeature } from '../compat/features.ts';
 import { container, family } from '../spec-builders.ts';
 import { isReachable } from './cluster-view.ts';
 
 const NO_WEIGHT = failure('ERR kvd: a weight is a number above 0, and at most 1000');
+const MIB_PER_SECOND_MAX = 65_535;
 const NO_RATE = failure('ERR kvd: THROTTLE takes a number of MiB a second, from 1 to 65535; 0 lifts the limit');
 const NO_ZONE = failure('ERR kvd: a zone is 1 to 63 characters of A-Z a-z 0-9 . _ -');
 const NO_DATACENTER = failure('ERR kvd: a data centre is 1 to 31 characters of A-Z a-z 0-9 . _ -');
@@ -47,16 +52,18 @@ const NO_APPLICATION = failure('ERR invalid join request; use kvd start --join H
 
 /** Derives a new ring from the current one, and answers once this member uses it. */
 function change(call: Call, make: (ring: Ring) => Ring): void {
-  const { services, session, args } = call;
+  const { services } = call;
   services.changeRing(make, (error) => {
     if (error !== undefined) return call.reply(failure(`ERR kvd: ${error.message}${majorityAdvice(services)}`));
-    const words = args.slice(1).map((word) => word.toString('utf8', 0, 64));
-    services.runtime.log('warn', 'cluster-changed', {
-      client: session.described,
-      command: `KVD.CLUSTER ${words.join(' ')}`,
-    });
+    logChange(call);
     call.reply(JSON.stringify(stateOf(services)));
   });
+}
+
+function logChange({ services, session, args }: Call): void {
+  const words = args.slice(1).map((word) => word.toString('utf8', 0, 64));
+  const command = `KVD.CLUSTER ${words.join(' ')}`;
+  services.runtime.log('warn', 'cluster-changed', { client: session.described, command });
 }
 
 /** Without a majority no change can be decided, so the error names the only way out. */
@@ -98,10 +105,27 @@ function commit(call: Call): void {
   });
 }
 
+/** While there is a change, a limit is for that change alone. 0 lifts both kinds of limit. */
 function throttle(call: Call): void {
+  const { services } = call;
   const text = textAt(call, 2);
-  if (!/^\d{1,5}$/.test(text)) return call.reply(NO_RATE);
-  change(call, (ring) => throttleChange(ring, Number(text)));
+  const limit = Number(text);
+  if (!/^\d{1,5}$/.test(text) || limit > MIB_PER_SECOND_MAX) return call.reply(NO_RATE);
+  const throttleRing = (): void => change(call, (ring) => throttleChange(ring, limit));
+  if (services.ring().change === undefined) return throttleAll(call, limit);
+  if (limit > 0 || lastingLimit(services.keyspaces()) === 0) return throttleRing();
+  throttleAll(derivedCall(call, { reply: (reply) => (isFailure(reply) ? call.reply(reply) : throttleRing()) }), 0);
+}
+
+function throttleAll(call: Call, limit: number): void {
+  const { services } = call;
+  if (limit > 0) requireFeature(services, FEATURES.lastingThrottle);
+  changeAtMajority(call, {
+    subject: 'the throttle',
+    make: setLastingLimit(limit),
+    onStored: () => logChange(call),
+    succeeded: () => JSON.stringify(stateOf(services)),
+  });
 }
 
 function textAt({ args }: Call, place: number): string {
@@ -288,6 +312,7 @@ function stateOf(services: NodeServices): object {
     epoch: ring.epoch,
     replicas: ring.replicas,
     slotsSharingNode: slotsSharingNode(ring) || undefined,
+    mibPerSecond: lastingLimit(services.keyspaces()) || undefined,
     members: ring.members.map(({ directory: _, number: __, ...member }) => ({
       ...member,
       slots: owned.get(member.id) ?? 0,
@@ -297,7 +322,7 @@ function stateOf(services: NodeServices): object {
       members: under.members.map(({ id, weight, zone }) => ({ id, weight, zone })),
       before: under.before.map(({ id }) => id),
       ...(under.state === 'staged' ? {} : changeProgress(ring)),
-      mibPerSecond: under.mibPerSecond ?? 0,
+      mibPerSecond: currentLimit(ring, services.keyspaces()),
       datacenters: Object.fromEntries(ring.standings),
       waitsFor,
       silent,
@@ -329,7 +354,8 @@ function plan(call: Call): void {
   } catch (error) {
     return call.reply(failure(`ERR kvd: ${(error as Error).message}`));
   }
-  const { runs: planned = [], members: staying = [], replicas, mibPerSecond = 0 } = next.change ?? {};
+  const { runs: planned = [], members: staying = [], replicas } = next.change ?? {};
+  const mibPerSecond = currentLimit(next, services.keyspaces());
   const zones = new Map(
     staying.map(({ id, datacenter, zone }) => [id, zone === undefined ? id : `${datacenter} ${zone}`]),
   );

@@ -10,6 +10,7 @@ import { ingestBehind, TableImage } from '@kvd/lsm/internal';
 import { type MemberId, memberId, nodeOf } from '@kvd/replication/internal';
 import { badState, hasCode, isCausedBy, NodeError } from '../../errors.ts';
 import { CONSISTENT_FORMAT, recordFormat } from '../../replica/directory/directory-format.ts';
+import { NextStep } from '../../runtime/next-step.ts';
 import { type GroupContext, randomId, TICK_MS } from '../context.ts';
 import { DatabaseDirectory, type Folder, type GroupFile, type ReplicaIdentity } from '../log/directory.ts';
 import { engineOptions, measureSpace } from '../log/disk-space.ts';
@@ -47,6 +48,7 @@ export class LocalReplica {
   #identity: ReplicaIdentity | undefined;
   #log: LogStore | undefined;
   #incoming: { readonly transfer: number; chunks: number; silentMs: number } | undefined;
+  #acknowledgement: NextStep | undefined;
   /** A member of this node that another has found to lack entries. */
   #incomplete: MemberId | undefined;
   #isCorrupted = false;
@@ -166,9 +168,20 @@ export class LocalReplica {
         member.switched();
         this.#context.log('info', 'database-snapshot-installed', { from, index: member.log.base.index });
       }
-      this.#context.send(from, { type: 'chunk-stored', transfer });
+      this.#acknowledge(from, chunk);
       if (isLast) await this.#dropSpare();
     });
+  }
+
+  /** The sender waits for this, so a delay enforces the throttle. It must not be taken for silence. */
+  #acknowledge(from: string, { transfer, table, isLast }: SnapshotChunk): void {
+    const { runtime, throttle, send } = this.#context;
+    const delayMs = Math.min(throttle.delayAfter(table.length, runtime.clock.monotonicMs()), SNAPSHOT_SILENCE_MS / 2);
+    const acknowledge = (): void => void send(from, { type: 'chunk-stored', transfer });
+    this.#acknowledgement?.stop();
+    if (isLast || delayMs === 0) return acknowledge();
+    this.#acknowledgement = new NextStep(runtime.timers, acknowledge);
+    this.#acknowledgement.after(delayMs);
   }
 
   tick(): void {
@@ -195,6 +208,7 @@ export class LocalReplica {
     this.#isClosed = true;
     this.#stopMember();
     await this.#steps;
+    this.#acknowledgement?.stop();
     await this.#closeEngines();
   }
 

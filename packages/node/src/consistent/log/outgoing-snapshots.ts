@@ -47,7 +47,7 @@ export class OutgoingSnapshots {
     if (transfer.isSent) return this.#end(id, transfer);
     const { engine, cursor, message } = transfer;
     const builder = new TableImageBuilder(engine);
-    const bytesMax = Math.min(CHUNK_BYTES, tableSizeBytesOf(engine));
+    const bytesMax = Math.min(CHUNK_BYTES, tableSizeBytesOf(engine), this.#context.throttle.pieceBytesMax);
     for (let bytes = 0, records = 0; bytes < bytesMax && records < CHUNK_RECORDS; records++) {
       transfer.isSent = !cursor.next();
       if (transfer.isSent) break;
