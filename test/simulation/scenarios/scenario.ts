@@ -120,6 +120,11 @@ export class Scenario {
   /** Flips bits in one of the machine's tables. */
   corrupt(machine: Machine, where: number): void {
     machine.disk.rot(1, where);
+    this.expectCorruption(machine);
+  }
+
+  /** Tells the checkers that the machine may lose data. */
+  expectCorruption(machine: Machine): void {
     this.cluster.damaged(machine, this.#acknowledgements);
   }
 

@@ -235,7 +235,8 @@ export function buildParts(node: NodeContext, host: Host, engine: Engine, state:
     saveSelf: (batch, done) => {
       saveLocalState({ ...state, identity: forced.identity }, batch);
       for (const part of [placement, databases, hints, counting, copies]) part.save(batch);
-      keyspaces.saveAgain((error) => (error === undefined ? dots.renewLease(done) : done(error)));
+      const then = (next: () => void) => (error?: Error) => (error === undefined ? next() : done(error));
+      votes.saveAgain(then(() => keyspaces.saveAgain(then(() => dots.renewLease(done)))));
     },
   });
   const storeParts = { ...shard, replica, stable: () => stable.now, old: () => stable.old };

@@ -55,11 +55,14 @@ export class RingVotes {
   readonly #engine: Engine;
   readonly #self: string;
   #directory: Directory;
+  #votes: Uint8Array | undefined;
 
+  /** Reads the votes now, while a corrupt directory can still be set aside. Throws what the engine throws. */
   constructor(engine: Engine, self: string, directory: Directory) {
     this.#engine = engine;
     this.#self = self;
     this.#directory = directory;
+    this.#votes = engine.getSync(VOTES_KEY);
   }
 
   /** The number of the data directory. */
@@ -100,11 +103,23 @@ export class RingVotes {
     });
   }
 
+  /**
+   * Writes the directory's identity and the votes again, because the stored ones may be lost. It commits at once, so
+   * that it cannot overwrite a later vote.
+   */
+  saveAgain(done: (error?: Error) => void): void {
+    const batch = new WriteBatch().useReserve();
+    saveDirectory(this.#directory, batch);
+    if (this.#votes !== undefined) batch.put(VOTES_KEY, this.#votes);
+    this.#engine.commit(batch, 'sync', done);
+  }
+
   load(): Uint8Array | undefined {
-    return this.#engine.getSync(VOTES_KEY);
+    return this.#votes;
   }
 
   save(votes: Uint8Array, done: (error?: Error) => void): void {
+    this.#votes = votes;
     this.#engine.commit(new WriteBatch().useReserve().put(VOTES_KEY, votes), 'sync', done);
   }
 }
