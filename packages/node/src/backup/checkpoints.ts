@@ -8,12 +8,13 @@ import { Buffer } from 'node:buffer';
 import { type Engine, type FileSystem, WriteBatch } from '@kvd/lsm';
 import { FAMILY, localKey } from '@kvd/replication';
 import { Refused } from '@kvd/redis';
+import type { FileTransfer, PieceSource } from '../peers/file-transfer.ts';
 import { sha256 } from '../runtime/node-mac.ts';
 import type { Runtime } from '../runtime/runtime.ts';
+import { FileChunks, type StoredFile } from './file-chunks.ts';
 
 /** For each engine. A backup holds up to two at a time. */
 const CHECKPOINTS_MAX = 4;
-export const CHUNK_BYTES = 1024 * 1024;
 const LAST_BACKUP = localKey(FAMILY.nodeState, Buffer.from('last-backup'));
 
 export interface CheckpointFile {
@@ -34,9 +35,17 @@ interface Held {
   files: readonly CheckpointFile[];
 }
 
+export interface CheckpointsDependencies {
+  readonly engine: Engine;
+  readonly fileTransfer: FileTransfer;
+  readonly runtime: Pick<Runtime, 'fileSystem' | 'timers' | 'log'>;
+}
+
 export class Checkpoints {
   readonly #engine: Engine;
   readonly #fileSystem: FileSystem;
+  readonly #fileTransfer: FileTransfer;
+  readonly #timers: Runtime['timers'];
   readonly #log: Runtime['log'];
   readonly #directory: string;
   readonly #held = new Map<number, Held>();
@@ -44,10 +53,12 @@ export class Checkpoints {
   readonly #sums = new WeakMap<Engine, Map<string, string>>();
   readonly #cleaned: Promise<unknown>;
 
-  constructor(engine: Engine, dataDirectory: string, { fileSystem, log }: Pick<Runtime, 'fileSystem' | 'log'>) {
+  constructor({ engine, fileTransfer, runtime }: CheckpointsDependencies, dataDirectory: string) {
     this.#engine = engine;
-    this.#fileSystem = fileSystem;
-    this.#log = log;
+    this.#fileSystem = runtime.fileSystem;
+    this.#fileTransfer = fileTransfer;
+    this.#timers = runtime.timers;
+    this.#log = runtime.log;
     this.#directory = `${dataDirectory}/checkpoints`;
     this.#cleaned = Promise.all(
       this.#namesIn(this.#directory).map((name) => this.#empty(`${this.#directory}/${name}`)),
@@ -81,30 +92,23 @@ export class Checkpoints {
     return { number, files: held.files };
   }
 
-  /** Up to CHUNK_BYTES from the offset on. Only the owner can read, and only files that `begin` has listed. */
-  async read(owner: object, { number, name }: FileOfCheckpoint, offset: number): Promise<Buffer> {
-    const { sizeBytes } = this.#find(owner, { number, name });
-    const bytes = Buffer.allocUnsafe(Math.max(0, Math.min(CHUNK_BYTES, sizeBytes - offset)));
-    const file = this.#fileSystem.open(`${this.#directory}/${number}/${name}`, 'read');
-    try {
-      return await new Promise((resolve, reject) =>
-        file.readAsync(bytes, offset, (error, count) =>
-          error === undefined ? resolve(bytes.subarray(0, count)) : reject(error),
-        ),
-      );
-    } finally {
-      file.close();
-    }
+  /** One chunk from the offset on. Only the owner can read, and only files that `begin` has listed. */
+  async read(owner: object, file: FileOfCheckpoint, offset: number): Promise<Buffer> {
+    const bytes = await this.#transfer(new FileChunks(this.#stored(owner, file), offset, (chunk) => chunk));
+    const waitMs = this.#fileTransfer.delayAfter(bytes.length);
+    if (waitMs > 0) await new Promise<void>((resolve) => this.#timers.set(waitMs, resolve));
+    return bytes;
   }
 
   async sum(owner: object, file: FileOfCheckpoint): Promise<string> {
-    const { name, sizeBytes } = this.#find(owner, file);
+    const [{ name }, stored] = [file, this.#stored(owner, file)];
     const sums = this.#sums.get((this.#held.get(file.number) as Held).engine);
     const known = sums?.get(name);
     if (known !== undefined) return known;
     const hash = sha256();
-    for (let offset = 0; offset < sizeBytes; offset += CHUNK_BYTES) hash.update(await this.read(owner, file, offset));
-    const sum = hash.digest('hex');
+    const take = (chunk: Buffer): string | undefined =>
+      chunk.length === 0 ? hash.digest('hex') : void hash.update(chunk);
+    const sum = await this.#transfer(new FileChunks(stored, 0, take));
     if (name.endsWith('.sst')) sums?.set(name, sum);
     return sum;
   }
@@ -119,6 +123,16 @@ export class Checkpoints {
       await this.#empty(`${this.#directory}/${number}`);
       this.#held.delete(number);
     }
+  }
+
+  #transfer<Piece>(source: PieceSource<Piece>): Promise<Piece> {
+    return new Promise((resolve, reject) => this.#fileTransfer.read(source, resolve, reject));
+  }
+
+  #stored(owner: object, file: FileOfCheckpoint): StoredFile {
+    // The checkpoint may end between two chunks, and another may get its number.
+    const pathOf = (): string => `${this.#directory}/${file.number}/${this.#find(owner, file).name}`;
+    return { sizeBytes: this.#find(owner, file).sizeBytes, open: () => this.#fileSystem.open(pathOf(), 'read') };
   }
 
   #find(owner: object, { number, name }: FileOfCheckpoint): CheckpointFile {

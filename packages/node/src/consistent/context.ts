@@ -1,8 +1,8 @@
 /** What the parts of a consistent database need from their node. */
 import type { Engine, EngineOptions } from '@kvd/lsm';
 import type { Command, RespProtocol } from '@kvd/redis';
-import type { TransferThrottle } from '@kvd/replication/internal';
 import type { Ring } from '@kvd/ring';
+import type { FileTransfer } from '../peers/file-transfer.ts';
 import type { KeyspaceEvents } from '../messaging/keyspace-events.ts';
 import type { Invalidations } from '../messaging/tracking/invalidations.ts';
 import type { Log, Runtime } from '../runtime/runtime.ts';
@@ -45,7 +45,7 @@ export interface NodeFacilities {
   /** It changes when the data directory is found to be an old copy. */
   readonly directoryNumber: number;
   readonly commands: LeaderCommands;
-  readonly throttle: TransferThrottle;
+  readonly fileTransfer: FileTransfer;
   readonly events: () => KeyspaceEvents;
   readonly invalidations: () => Invalidations;
   readonly ring: () => Ring;

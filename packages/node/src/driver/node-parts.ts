@@ -16,6 +16,7 @@ import type { EmptiedCollections } from '../maintenance/expiry/emptied-collectio
 import type { Expiry } from '../maintenance/expiry/tombstones-and-expiry.ts';
 import type { Recount } from '../maintenance/scrub/recount.ts';
 import type { TransferMeter } from '../maintenance/bootstrap/transfer-meter.ts';
+import type { FileTransfer } from '../peers/file-transfer.ts';
 import type { FormerSlots } from '../maintenance/bootstrap/former-slots.ts';
 import type { GenerationSweeper } from '../maintenance/expiry/generation-sweeper.ts';
 import type { KnownIncarnations } from '../membership/known-incarnations.ts';
@@ -53,6 +54,7 @@ export interface NodeParts extends Pick<ReplicaParts, OfReplica> {
   readonly backgroundStore: ReplicaStore;
   readonly transferMeter: TransferMeter;
   readonly throttle: TransferThrottle;
+  readonly fileTransfer: FileTransfer;
   readonly tables: TableTransfer;
   readonly clusterState: ClusterState;
   readonly currentSlots: CurrentSlots;

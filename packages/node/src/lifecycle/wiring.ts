@@ -9,6 +9,7 @@ import { ConsistentDatabases } from '../consistent/databases.ts';
 import { RebuildWatch } from '../maintenance/bootstrap/rebuild-progress.ts';
 import { BootstrapTables } from '../maintenance/bootstrap/table-transfer.ts';
 import { TransferMeter } from '../maintenance/bootstrap/transfer-meter.ts';
+import { FileTransfer } from '../peers/file-transfer.ts';
 import { CorruptionRepair } from '../maintenance/scrub/corruption-repair.ts';
 import { featureVersionOf } from '../peers/compat/feature-version.ts';
 import type { ReplicaParts } from '../replica/dependencies.ts';
@@ -260,11 +261,12 @@ export function buildParts(node: NodeContext, host: Host, engine: Engine, state:
   });
   running.transport = makeTransport(node, state, shard, { versions, forced });
   const throttle = new TransferThrottle(() => currentLimit(placement.ring, keyspaces.table) * 2 ** 20);
+  const fileTransfer = new FileTransfer({ clock: runtime.clock, timers: runtime.timers, background, throttle });
   running.consistent = new ConsistentDatabases({
     facilities: {
       ...{ config, runtime, clusterId: identity.clusterId.toString('hex'), directoryNumber: votes.directory },
       commands: commandsAtLeader(host.services),
-      throttle,
+      fileTransfer,
       events: () => host.services().events,
       invalidations: () => host.services().tracking.invalidations,
       ring: () => placement.ring,
@@ -301,8 +303,9 @@ export function buildParts(node: NodeContext, host: Host, engine: Engine, state:
     backgroundStore,
     transferMeter: new TransferMeter(runtime.clock),
     throttle,
+    fileTransfer,
     tables: new BootstrapTables({
-      ...{ ...storeParts, store: backgroundStore, counting, isUncounted, versions },
+      ...{ ...storeParts, store: backgroundStore, counting, isUncounted, versions, fileTransfer },
       probe: (name) => runtime.probe?.(name),
     }),
     copies,

@@ -1,10 +1,10 @@
 /**
- * Runs all work that no client waits for: handoff, anti-entropy, rebuilds, expiry and sweeps, including the part that
- * peers ask of this node. Work comes in steps of a millisecond or two. Steps run first come, first served, in slices,
- * and the rest after each slice keeps them to their share of the time:
+ * Runs all work that no client waits for: handoff, anti-entropy, rebuilds, backups, expiry and sweeps, including the part
+ * that peers ask of this node. Work comes in steps of a millisecond or two. Steps run first come, first served, in
+ * slices, and the rest after each slice keeps them to their share of the time:
  *
  *   no request in the last QUIET_MS   all of the time
- *   tables are being transferred      most of the time that requests leave unused, and at least SHARE_MIN
+ *   files are being transferred       most of the time that requests leave unused, and at least SHARE_MIN
  *   otherwise                         a quarter of that time, and at least SHARE_MIN
  *
  * Invariants: a step never runs within the call that queued it. A slice has at least one step. The event loop handles
@@ -69,7 +69,7 @@ export class BackgroundScheduler {
     return this.#sliceStartMs - this.#transferMs < TRANSFER_LASTS_MS ? TRANSFER : USUAL;
   }
 
-  /** Call this when the node sends or receives a table. */
+  /** Call this when the node sends or receives a piece of a file. */
   noteTransfer(): void {
     this.#transferMs = this.#runtime.clock.monotonicMs();
   }

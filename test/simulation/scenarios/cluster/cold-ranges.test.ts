@@ -1,6 +1,7 @@
 /** Long reads on a disk with an empty page cache. A synchronous read of a page that is not cached would stop the node. */
 import { expect, test } from 'vitest';
 import { partsOf } from '../../../../packages/lsm/src/engine.ts';
+import { FIRST_LOCAL_KEY } from '../../../../packages/node/src/consistent/log/log-store.ts';
 import { DatabaseScenario, memberOf } from '../consistent/database-scenario.ts';
 
 const PAGE_BYTES = 4096;
@@ -122,4 +123,31 @@ test('the source of a bootstrap reads its records without blocking', async () =>
   expect(receiver.node.services.stats().counters.exchange_bytes_fetched).toBeGreaterThan(ELEMENTS * 2000);
   // 1500 blocks hold records. The comparison of the slots' sums is not covered.
   expect(reads.blocking).toBeLessThan(10);
+});
+
+test('a leader reads a snapshot without blocking, and its receiver gets every record', async () => {
+  const { scenario, send } = await start(1, 3);
+  for (let from = 0; from < ELEMENTS; from += 100)
+    await send(...Array.from({ length: 100 }, (_, i) => ['SET', `u${from + i}`, elementOf(i, 2000)]));
+  const { machines } = scenario.cluster;
+  for (const machine of machines) await scenario.finish(memberOf(machine).log.engine.flush());
+  // The restart makes the engines forget which windows they have loaded.
+  scenario.kill(...machines);
+  await scenario.boot();
+  await scenario.settle();
+  await scenario.wait(30_000);
+  const [leader, , receiver] = scenario.voters;
+  const reads = evict(memberOf(leader).log.engine);
+  await scenario.restart(receiver, 'empty');
+  await scenario.eventually(() => memberOf(receiver)?.log.appliedIndex > 0);
+  expect(reads.inBackground).toBeGreaterThan(3);
+  // 1000 blocks hold records. The leader's periodic jobs read a few synchronously.
+  expect(reads.blocking).toBeLessThan(10);
+  const recordsOf = (machine) => {
+    using cursor = memberOf(machine).log.engine.cursor({ lt: FIRST_LOCAL_KEY });
+    return cursor.nextMany(2 * ELEMENTS).map((entry) => Buffer.concat(entry).toString('latin1'));
+  };
+  await scenario.settle();
+  expect(recordsOf(receiver).length).toBeGreaterThanOrEqual(ELEMENTS);
+  expect(recordsOf(receiver)).toEqual(recordsOf(leader));
 });

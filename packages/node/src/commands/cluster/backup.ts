@@ -89,11 +89,7 @@ function fileOf({ args }: Call): FileOfCheckpoint {
 async function read(call: Call): Promise<RespValue> {
   const offset = integerOf(call.args[4]);
   if (offset < 0) throw new Refused('ERR offset is out of range');
-  const { checkpoints, throttle, runtime } = call.services;
-  const bytes = await checkpoints.read(call.session, fileOf(call), offset);
-  const waitMs = throttle.delayAfter(bytes.length, runtime.clock.monotonicMs());
-  if (waitMs > 0) await new Promise<void>((resolve) => runtime.timers.set(waitMs, resolve));
-  return bytes;
+  return call.services.checkpoints.read(call.session, fileOf(call), offset);
 }
 
 const sum = async (call: Call): Promise<RespValue> => call.services.checkpoints.sum(call.session, fileOf(call));

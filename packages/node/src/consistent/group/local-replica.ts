@@ -175,8 +175,8 @@ export class LocalReplica {
 
   /** The sender waits for this, so a delay enforces the throttle. It must not be taken for silence. */
   #acknowledge(from: string, { transfer, table, isLast }: SnapshotChunk): void {
-    const { runtime, throttle, send } = this.#context;
-    const delayMs = Math.min(throttle.delayAfter(table.length, runtime.clock.monotonicMs()), SNAPSHOT_SILENCE_MS / 2);
+    const { runtime, fileTransfer, send } = this.#context;
+    const delayMs = Math.min(fileTransfer.delayAfter(table.length), SNAPSHOT_SILENCE_MS / 2);
     const acknowledge = (): void => void send(from, { type: 'chunk-stored', transfer });
     this.#acknowledgement?.stop();
     if (isLast || delayMs === 0) return acknowledge();

@@ -73,7 +73,11 @@ export class Member {
     this.#applyIndex = log.appliedIndex;
     this.#disk = new SpaceGuard(context, log, () => this.#limitWrites());
     this.#alarm = new NextStep(timers, () => enter(() => this.#run((now) => this.#wake(now))));
-    this.#snapshots = new OutgoingSnapshots(context, (request) => this.#raft.snapshotEnded(request));
+    this.#snapshots = new OutgoingSnapshots(context, {
+      enter: (event) => enter(() => this.#run(event)),
+      onEnded: (request) => this.#raft.snapshotEnded(request),
+      onError: (error) => this.#snapshotFailed(error),
+    });
     const dependencies = { self: id, storage: log, appliedIndex: log.appliedIndex, random, effects: this.#effects() };
     this.#raft = new Raft(dependencies, { appendBytesMax: APPEND_BYTES_MAX });
     log.onSynced = (error) => {
@@ -107,8 +111,7 @@ export class Member {
   receive(from: string, body: Body): void {
     if (body.type === 'requests' || body.type === 'open') this.#leader?.receive(from, body);
     else if (body.type === 'report') this.steering?.reported(from, body);
-    else if (body.type === 'chunk-stored')
-      this.#run(() => this.#sendSnapshot(() => this.#snapshots.sendNext(body.transfer)));
+    else if (body.type === 'chunk-stored') this.#run(() => this.#snapshots.sendNext(body.transfer));
     else if (body.type === 'disk-full') this.#snapshots.abort(from);
     else if (body.type === 'raft' && (!this.#disk.space.isExhausted || isEssential(body))) {
       if (body.message.to === this.id && body.heldIndex > this.log.lastIndex) return this.#dataLost();
@@ -249,18 +252,14 @@ export class Member {
     for (const request of this.#snapshotRequests.splice(0)) {
       if (!raft.progress.some(({ member }) => member === request.to)) continue;
       if ((this.#othersSpareBytes.get(nodeOf(request.to)) ?? 0) <= dataBytes) this.#snapshotRequests.push(request);
-      else this.#sendSnapshot(() => this.#snapshots.start(request, log.engine, raft.snapshotPoint(log.appliedIndex)));
+      else this.#snapshots.start(request, log.engine, raft.snapshotPoint(log.appliedIndex));
     }
   }
 
-  /** A transfer that cannot be read ends by its timeout. The leader goes on serving. */
-  #sendSnapshot(step: () => void): void {
-    try {
-      step();
-    } catch (error) {
-      if (!hasCode(error)) throw error;
-      this.#setup.onError(error);
-    }
+  /** The leader goes on serving. */
+  #snapshotFailed(error: unknown): void {
+    if (!hasCode(error)) throw error;
+    this.#setup.onError(error);
   }
 
   #lead(): void {

@@ -1,10 +1,12 @@
 /**
- * Sends the applied state to members that the log no longer serves. It is read through a cursor, which checks every
+ * Sends the applied state to members that the log no longer serves. It is read through cursors, which check every
  * block, so corruption does not spread. Each chunk is a table, and waits for the one before. A broken transfer starts again.
  */
-import type { Cursor, Engine } from '@kvd/lsm';
+import type { Buffer } from 'node:buffer';
+import type { Engine, Snapshot } from '@kvd/lsm';
 import { TableImageBuilder, tableSizeBytesOf } from '@kvd/lsm/internal';
 import { nodeOf, type RaftMessage, type SnapshotPoint, type SnapshotRequest } from '@kvd/replication/internal';
+import { type PieceSource, recordSource } from '../../peers/file-transfer.ts';
 import { type GroupContext, randomId, TICK_MS } from '../context.ts';
 import { FIRST_LOCAL_KEY } from './log-store.ts';
 
@@ -16,54 +18,54 @@ interface Transfer {
   readonly request: SnapshotRequest;
   readonly message: RaftMessage;
   readonly engine: Engine;
-  readonly cursor: Cursor;
+  readonly snapshot: Snapshot;
+  /** The last key that was put into a chunk. */
+  lastKey?: Buffer;
+  /** Set while a chunk is being read. */
+  cancelRead?: (() => void) | undefined;
   chunks: number;
   isSent: boolean;
   silentMs: number;
 }
 
+export interface SnapshotHooks {
+  /** Runs an event of the member. */
+  readonly enter: (event: () => void) => void;
+  readonly onEnded: (request: SnapshotRequest) => void;
+  /** A chunk could not be read. Its transfer then ends by its timeout. */
+  readonly onError: (error: unknown) => void;
+}
+
 export class OutgoingSnapshots {
   readonly #context: GroupContext;
-  readonly #onEnded: (request: SnapshotRequest) => void;
+  readonly #hooks: SnapshotHooks;
   readonly #transfers = new Map<number, Transfer>();
 
-  constructor(context: GroupContext, onEnded: (request: SnapshotRequest) => void) {
+  constructor(context: GroupContext, hooks: SnapshotHooks) {
     this.#context = context;
-    this.#onEnded = onEnded;
+    this.#hooks = hooks;
   }
 
   /** `point` must be the engine's applied state. */
   start(request: SnapshotRequest, engine: Engine, point: SnapshotPoint): void {
     const id = randomId(this.#context.runtime);
     const message: RaftMessage = { ...request, body: { type: 'snapshot', point } };
-    const cursor = engine.cursor({ lt: FIRST_LOCAL_KEY, fillCache: false });
-    this.#transfers.set(id, { request, message, engine, cursor, chunks: 0, isSent: false, silentMs: 0 });
+    const snapshot = engine.snapshot();
+    this.#transfers.set(id, { request, message, engine, snapshot, chunks: 0, isSent: false, silentMs: 0 });
     this.sendNext(id);
   }
 
   sendNext(id: number): void {
     const transfer = this.#transfers.get(id);
-    if (transfer === undefined) return;
+    if (transfer === undefined || transfer.cancelRead !== undefined) return;
     if (transfer.isSent) return this.#end(id, transfer);
-    const { engine, cursor, message } = transfer;
-    const builder = new TableImageBuilder(engine);
-    const bytesMax = Math.min(CHUNK_BYTES, tableSizeBytesOf(engine), this.#context.throttle.pieceBytesMax);
-    for (let bytes = 0, records = 0; bytes < bytesMax && records < CHUNK_RECORDS; records++) {
-      transfer.isSent = !cursor.next();
-      if (transfer.isSent) break;
-      const { key, valueView } = cursor;
-      builder.put(key, valueView);
-      bytes += key.length + valueView.length;
-    }
+    const { enter, onError } = this.#hooks;
     transfer.silentMs = 0;
-    const chunk = {
-      transfer: id,
-      number: transfer.chunks++,
-      table: builder.finish(),
-      isLast: transfer.isSent,
-      message,
-    };
-    if (!this.#context.send(nodeOf(message.to), { type: 'chunk', ...chunk })) this.#end(id, transfer);
+    transfer.cancelRead = this.#context.fileTransfer.read(
+      this.#nextTable(transfer),
+      (table) => enter(() => this.#send(id, table)),
+      (error) => enter(() => onError(error)),
+    );
   }
 
   tick(): void {
@@ -79,9 +81,42 @@ export class OutgoingSnapshots {
       if (node === undefined || node === nodeOf(transfer.request.to)) this.#end(id, transfer);
   }
 
-  #end(id: number, { cursor, request }: Transfer): void {
+  #nextTable(transfer: Transfer): PieceSource<Buffer> {
+    const { engine, snapshot } = transfer;
+    const builder = new TableImageBuilder(engine);
+    const bytesMax = Math.min(CHUNK_BYTES, tableSizeBytesOf(engine), this.#context.fileTransfer.pieceBytesMax);
+    let [bytes, records] = [0, 0];
+    const step = (): Buffer => {
+      const from = transfer.lastKey && { gt: transfer.lastKey };
+      using cursor = engine.cursor({ ...from, lt: FIRST_LOCAL_KEY, snapshot, fillCache: false });
+      for (; bytes < bytesMax && records < CHUNK_RECORDS; records++) {
+        transfer.isSent = !cursor.next();
+        if (transfer.isSent) break;
+        const { key, valueView } = cursor;
+        builder.put(key, valueView);
+        transfer.lastKey = key;
+        bytes += key.length + valueView.length;
+      }
+      return builder.finish();
+    };
+    // A snapshot that is slower than the clients' writes falls behind the log again, and would repeat for ever.
+    return { ...recordSource(engine, step), isUrgent: true };
+  }
+
+  #send(id: number, table: Buffer): void {
+    const transfer = this.#transfers.get(id);
+    if (transfer === undefined) return;
+    const { message, isSent: isLast } = transfer;
+    transfer.cancelRead = undefined;
+    transfer.silentMs = 0;
+    const chunk = { transfer: id, number: transfer.chunks++, table, isLast, message };
+    if (!this.#context.send(nodeOf(message.to), { type: 'chunk', ...chunk })) this.#end(id, transfer);
+  }
+
+  #end(id: number, { snapshot, request, cancelRead }: Transfer): void {
     this.#transfers.delete(id);
-    cursor.close();
-    this.#onEnded(request);
+    cancelRead?.();
+    snapshot.release();
+    this.#hooks.onEnded(request);
   }
 }

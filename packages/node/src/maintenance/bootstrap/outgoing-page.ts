@@ -1,11 +1,12 @@
 /**
- * Reads one page of whole slots for a node that bootstraps, in steps of the background scheduler. Each step reads from
+ * Reads one page of whole slots for a node that bootstraps, in steps of the file transfer. Each step reads from
  * one snapshot. Nothing is kept between two pages, so a crash of the source costs only the page.
  */
 import { Buffer } from 'node:buffer';
-import { ColdRead, DiskWait, tableSizeBytesOf } from '@kvd/lsm/internal';
+import { tableSizeBytesOf } from '@kvd/lsm/internal';
 import { addressOfStorageKey, FAMILY, slotOfAddress, slotPrefix, storageKey } from '@kvd/replication';
 import type { TablePage, TableRequest } from '@kvd/replication/internal';
+import { type FileTransfer, recordSource } from '../../peers/file-transfer.ts';
 import type { JobDependencies } from '../scheduler.ts';
 import { PageBuilder, type PageDependencies } from './page-builder.ts';
 
@@ -16,7 +17,8 @@ const SKIPPED_MAX = 8;
 /** A page that is this full ends with its slot. Before a slot that was not asked for, it ends sooner. */
 const ENOUGH = { atSlot: 3 / 4, atGap: 1 / 8 };
 
-export type OutgoingPageDependencies = PageDependencies & JobDependencies<'unreadable'>;
+export type OutgoingPageDependencies = PageDependencies &
+  JobDependencies<'unreadable'> & { readonly fileTransfer: FileTransfer };
 
 export class OutgoingPage {
   readonly #deps: OutgoingPageDependencies;
@@ -25,7 +27,6 @@ export class OutgoingPage {
   readonly #builder: PageBuilder;
   /** The prefixes of the records of each slot and database, ascending. */
   readonly #places: readonly Buffer[];
-  readonly #diskWait: DiskWait;
   #at = 0;
   /** A step can be interrupted and taken up again anywhere but within `add`. */
   #isAdding = false;
@@ -34,27 +35,18 @@ export class OutgoingPage {
     this.#deps = deps;
     this.#request = request;
     this.#done = done;
-    this.#diskWait = new DiskWait(deps.engine);
     this.#builder = new PageBuilder(deps, Math.min(request.bytesMax, tableSizeBytesOf(deps.engine)));
     this.#places = request.slots.flatMap((slot) => deps.databases.prefixes(slot, FAMILY.records, deps.generations));
   }
 
-  /** Queues the next step. */
   run(): void {
-    this.#deps.background.noteTransfer();
-    this.#deps.background.run(() => {
-      let page: TablePage | undefined;
-      try {
-        page = this.#diskWait.run(
-          () => this.#step(),
-          () => !this.#isAdding,
-        );
-      } catch (error) {
-        if (!(error instanceof ColdRead)) return this.#failed(error);
-      }
-      if (page === undefined) this.#diskWait.whenLoaded(() => this.run());
-      else this.#done(page);
-    });
+    const { engine, fileTransfer } = this.#deps;
+    const source = recordSource(
+      engine,
+      () => this.#step(),
+      () => !this.#isAdding,
+    );
+    fileTransfer.read(source, this.#done, (error) => this.#failed(error));
   }
 
   /** The slots before the unreadable one can still be sent. */

@@ -1,0 +1,58 @@
+import { createHash, randomBytes } from 'node:crypto';
+import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { setTimeout } from 'node:timers/promises';
+import { Engine } from '@kvd/lsm';
+import { TransferThrottle } from '@kvd/replication/internal';
+import { expect, onTestFinished, test } from 'vitest';
+import { partsOf } from '../../../lsm/src/engine.ts';
+import { Checkpoints } from '../../src/backup/checkpoints.ts';
+import { FileTransfer } from '../../src/peers/file-transfer.ts';
+import { ManualTime } from '../fakes/manual-time.ts';
+
+const MIB = 2 ** 20;
+
+/** A checkpoint with one table of 2.5 MiB. `beforeStep` runs before each step of the scheduler. */
+async function begin(beforeStep = () => {}) {
+  const directory = mkdtempSync(join(tmpdir(), 'kvd-checkpoints-'));
+  const engine = await Engine.open(join(directory, 'engine'));
+  onTestFinished(async () => {
+    await engine.close();
+    rmSync(directory, { recursive: true });
+  });
+  await engine.put('key', randomBytes(2.5 * MIB));
+  const time = new ManualTime();
+  const counts = { steps: 0 };
+  const run = async (step) => {
+    await setTimeout(0);
+    await beforeStep();
+    counts.steps++;
+    step();
+  };
+  const [background, throttle] = [{ run, noteTransfer: () => {} }, new TransferThrottle(() => 0)];
+  const fileTransfer = new FileTransfer({ clock: time, timers: time, background, throttle });
+  const runtime = { fileSystem: partsOf(engine).dependencies.fileSystem, timers: time, log: () => {} };
+  const checkpoints = new Checkpoints({ engine, fileTransfer, runtime }, directory);
+  const owner = {};
+  const { number, files } = await checkpoints.begin(owner);
+  const { name } = files.find((each) => each.name.endsWith('.sst'));
+  const bytes = readFileSync(join(directory, 'checkpoints', `${number}`, name));
+  return { checkpoints, owner, file: { number, name }, bytes, counts };
+}
+
+test('a backup reads and hashes one MiB in each step of the scheduler', async () => {
+  const { checkpoints, owner, file, bytes, counts } = await begin();
+  const chunks = [];
+  for (const at of [0, 1, 2, 3]) chunks.push(await checkpoints.read(owner, file, at * MIB));
+  expect(chunks.map(({ length }) => length)).toEqual([MIB, MIB, bytes.length - 2 * MIB, 0]);
+  expect(Buffer.concat(chunks).equals(bytes)).toBe(true);
+  expect(counts.steps).toBe(4);
+  expect(await checkpoints.sum(owner, file)).toBe(createHash('sha256').update(bytes).digest('hex'));
+  expect(counts.steps).toBe(8);
+});
+
+test('a checksum fails if its checkpoint ends meanwhile', async () => {
+  const { checkpoints, owner, file } = await begin(() => checkpoints.end(owner));
+  await expect(checkpoints.sum(owner, file)).rejects.toThrow(/no such checkpoint/);
+});
