@@ -19,6 +19,7 @@ const BENCHMARKS: Readonly<Record<string, string>> = {
   'large-collections': 'writes and reads of a million elements',
   'large-slot': 'peak memory with a large single-slot database',
   'big-data': 'speed and bytes written as the data grows, and one node beside Kvrocks',
+  caches: 'reads of one node with larger memory budgets',
   rebuild: 'rebuilding a node that has lost its disk',
   elastic: 'nodes that join and leave under load',
   autoscale: 'the autoscaler under a load peak',
