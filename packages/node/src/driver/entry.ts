@@ -73,6 +73,7 @@ export class Entry implements NodeServices {
   readonly tracking: NodeServices['tracking'];
   readonly waitingClients: NodeServices['waitingClients'];
   readonly checkpoints: Checkpoints;
+  readonly throttle: NodeServices['throttle'];
   readonly applicants: Applicants;
   readonly scripts: SharedScripts;
   readonly lua: Interpreter;
@@ -104,6 +105,7 @@ export class Entry implements NodeServices {
     this.scripts = driver.machines.scripts;
     this.lua = parts.lua;
     this.consistent = parts.consistent;
+    this.throttle = parts.throttle;
     this.checkpoints = of?.first.checkpoints ?? new Checkpoints(parts, parts.config.dataDirectory);
     this.reports = driver.machines.messaging.reports;
     this.denials = of?.first.denials ?? new DenialLog();

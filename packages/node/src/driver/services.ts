@@ -43,6 +43,7 @@ import type { KeyCountOutcome } from '../quorum/reads/key-count.ts';
 import type { SharedScripts } from '../messaging/shared-scripts.ts';
 import type { Runtime } from '../runtime/runtime.ts';
 import type { TurnBudget } from '../runtime/turn-budget.ts';
+import type { TransferThrottle } from '@kvd/replication/internal';
 import type { Checkpoints } from '../backup/checkpoints.ts';
 import type { ScanPage, ScanRange } from '../replica/records/record-scan.ts';
 import type { ScanOutcome, ScanRequest } from '../quorum/reads/scan-reader.ts';
@@ -118,6 +119,7 @@ export interface NodeServices {
   readonly waitingClients: WaitingClients;
   /** The checkpoints that backups are reading. */
   readonly checkpoints: Checkpoints;
+  readonly throttle: TransferThrottle;
   /** The bodies of the Lua scripts that the cluster knows. */
   readonly scripts: SharedScripts;
   readonly lua: Interpreter;
