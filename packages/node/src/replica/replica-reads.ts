@@ -16,7 +16,7 @@ const BATCH_BYTES_MAX = 128 * 1024;
 const TOO_LATE: WriteOutcome = {
   status: 'failed',
   reason: 'quorum',
-  detail: 'the coordinator is still counting the elements of the collection; try again',
+  detail: 'the coordinator is still reading the key from a slow disk, or counting its elements; try again',
 };
 
 type ReadDone<Read> = (read: Read, outcome: WriteOutcome) => void;
