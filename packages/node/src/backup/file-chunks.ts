@@ -3,7 +3,7 @@ import { Buffer } from 'node:buffer';
 import type { File } from '@kvd/lsm';
 import type { PieceSource } from '../peers/file-transfer.ts';
 
-export const CHUNK_BYTES = 1024 * 1024;
+const CHUNK_BYTES = 1024 * 1024;
 
 export interface StoredFile {
   readonly sizeBytes: number;

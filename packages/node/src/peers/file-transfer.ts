@@ -1,6 +1,7 @@
 /**
  * The file transfer of bootstraps, Raft snapshots and backups. Each moves its files piece by piece, as the receiver asks
- * for them. This part reads the pieces without holding up clients, and keeps all transfers to the node's throttle.
+ * for them. This part reads the pieces without holding up clients, and charges snapshots and backups to the node's
+ * throttle. A bootstrap charges the same throttle where it asks for a piece, in anti-entropy.
  *
  *   wait for the disk, off the main thread ─► wait for the scheduler ─► step ─► … ─► the piece
  */

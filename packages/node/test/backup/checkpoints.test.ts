@@ -2,7 +2,6 @@ import { createHash, randomBytes } from 'node:crypto';
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { setTimeout } from 'node:timers/promises';
 import { Engine } from '@kvd/lsm';
 import { TransferThrottle } from '@kvd/replication/internal';
 import { expect, onTestFinished, test } from 'vitest';
@@ -25,7 +24,6 @@ async function begin(beforeStep = () => {}) {
   const time = new ManualTime();
   const counts = { steps: 0 };
   const run = async (step) => {
-    await setTimeout(0);
     await beforeStep();
     counts.steps++;
     step();
