@@ -28,6 +28,7 @@ const BENCHMARKS: Readonly<Record<string, string>> = {
   tombstones: 'the time until deleted keys leave the disk',
   engine: '@kvd/lsm beside LevelDB, LMDB, RocksDB and SQLite',
   'engine-limits': "the engine's memory limit, range deletes and disk use",
+  'engine-regressions': 'the engine beside that of another checkout',
   ring: 'the balance of the ring, and what a change moves',
   suite: 'engine, requests and commands in one run; the default',
   profile: 'the shares of each layer in the profiles of --cpu-prof',
@@ -37,7 +38,7 @@ const SECTIONS: Readonly<Record<string, string>> = { commands: 'commands', reque
 
 const HELP = [
   'npm run bench -- NAME [flags]\n',
-  ...Object.entries(BENCHMARKS).map(([name, about]) => `  ${name.padEnd(19)}${about}`),
+  ...Object.entries(BENCHMARKS).map(([name, about]) => `  ${name.padEnd(20)}${about}`),
   '\ndocs/performance.md has the flags, the method and the current figures.',
 ].join('\n');
 

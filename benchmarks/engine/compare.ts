@@ -1,4 +1,5 @@
 /** Runs the selected jobs. Each run is a fresh process, and the engines take turns so that drift affects them alike. */
+import type { ChildProcess } from 'node:child_process';
 import { closeSync, constants, cpSync, fsyncSync, mkdirSync, openSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { withDirectory } from '../shared/places.ts';
@@ -9,6 +10,7 @@ import { VALUE_BYTES } from './entries.ts';
 import { METRICS, type Settings } from './options.ts';
 import { installPeers } from './peers.ts';
 import type { Outcome, Task } from './task.ts';
+import { takeTurns } from './turns.ts';
 import { type Workload, WORKLOADS } from './workloads.ts';
 
 /** One job on one engine at one size. It has either runs or an error. */
@@ -33,6 +35,7 @@ export interface Reporter {
   readonly step: (doing: string, done: number, steps: number) => void;
 }
 
+type OnSpawn = (child: ChildProcess) => void;
 type Job = Pick<Workload, 'name' | 'database' | 'valueBytes' | 'options' | 'isFill'>;
 
 interface Step {
@@ -48,33 +51,44 @@ const TIMEOUT_MS = 3_600_000;
 export function compareEngines(settings: Settings, reporter: Reporter): Promise<Comparison> {
   return withDirectory(async (root) => {
     const { subjects, skipped } = await findSubjects(root, settings, reporter);
-    const plans = settings.sizes.map((entries) => planSteps(entries, subjects, settings));
-    const steps = plans.flat();
-    let done = 0;
-    for (const plan of plans) {
-      await withDirectory(async (databases) => {
-        for (const step of plan) {
-          const { job, subject, entries } = step.series;
-          reporter.step(`${job} on ${subject}, ${entries} entries`, done++, steps.length);
-          await runStep(step, plan, { root, databases }, settings);
-        }
-      });
-    }
-    return {
-      subjects: subjects.map(({ name }) => name),
-      skipped,
-      series: [...new Set(steps.map(({ series }) => series))],
-    };
+    const series = await runJobs(root, subjects, settings, reporter);
+    return { subjects: subjects.map(({ name }) => name), skipped, series };
   });
+}
+
+/** `root` is a directory for the compile cache. */
+export async function runJobs(
+  root: string,
+  subjects: readonly Subject[],
+  settings: Settings,
+  reporter: Pick<Reporter, 'step'>,
+): Promise<Series[]> {
+  const plans = settings.sizes.map((entries) => planSteps(entries, subjects, settings));
+  const steps = plans.flat(2);
+  let done = 0;
+  for (const plan of plans) {
+    await withDirectory(async (databases) => {
+      const perform = (step: Step, onSpawn?: OnSpawn): Promise<void> => {
+        const { job, subject, entries } = step.series;
+        reporter.step(`${job} on ${subject}, ${entries} entries`, done++, steps.length);
+        return runStep(step, plan.flat(), { root, databases }, settings, onSpawn);
+      };
+      for (const round of plan) {
+        if (settings.isInterleaved) await takeTurns(round.map((step) => (onSpawn) => perform(step, onSpawn)));
+        else for (const step of round) await perform(step);
+      }
+    });
+  }
+  return [...new Set(steps.map(({ series }) => series))];
 }
 
 /** Leaves out the peers that cannot be installed or have no binary for this system. */
 async function findSubjects(root: string, settings: Settings, reporter: Reporter) {
   const wanted = SUBJECTS.filter(({ name }) => settings.subjects.includes(name));
   const installProblem = wanted.some(({ name }) => name !== 'kvd') ? installPeers(reporter.note) : undefined;
-  const probe = (subject: string): Promise<string | undefined> =>
+  const probe = (packageName: string): Promise<string | undefined> =>
     withDirectory((directory) =>
-      runTask({ job: 'probe', subject, directory, entries: 0, valueBytes: 0, seconds: 0 }, root, false),
+      runTask({ job: 'probe', packageName, directory, entries: 0, valueBytes: 0, seconds: 0 }, root, false),
     ).then(
       () => undefined,
       (error: Error) => error.message.split('\n')[0],
@@ -82,7 +96,7 @@ async function findSubjects(root: string, settings: Settings, reporter: Reporter
   const subjects: Subject[] = [];
   const skipped: string[] = [];
   for (const subject of wanted) {
-    const problem = subject.name === 'kvd' ? undefined : (installProblem ?? (await probe(subject.name)));
+    const problem = subject.name === 'kvd' ? undefined : (installProblem ?? (await probe(subject.packageName)));
     if (problem === undefined) subjects.push(subject);
     else skipped.push(`Skipped ${subject.name}: ${problem}`);
   }
@@ -90,13 +104,13 @@ async function findSubjects(root: string, settings: Settings, reporter: Reporter
   return { subjects, skipped };
 }
 
-/** The loads that the selected jobs need, followed by the runs of each job. */
-function planSteps(entries: number, subjects: readonly Subject[], settings: Settings): Step[] {
+/** The loads that the selected jobs need, followed by the runs of each job. Each list has one step per engine. */
+function planSteps(entries: number, subjects: readonly Subject[], settings: Settings): (readonly Step[])[] {
   const wanted = METRICS.filter(({ name }) => settings.workloads.includes(name)).map(({ job }) => job);
   const jobs = JOBS.filter(({ name }) => wanted.includes(name));
   const loaded = new Set(wanted.includes('load') ? [VALUE_BYTES] : []);
   for (const { database, valueBytes = VALUE_BYTES } of jobs) if (database !== 'empty') loaded.add(valueBytes);
-  const stepsOf = (job: Job, runs: number): Step[] => {
+  const stepsOf = (job: Job, runs: number): (readonly Step[])[] => {
     const { name, valueBytes = VALUE_BYTES, options } = job;
     const round = subjects
       .filter(({ hasBlockCache }) => hasBlockCache || options?.blockCacheSizeBytes === undefined)
@@ -107,7 +121,7 @@ function planSteps(entries: number, subjects: readonly Subject[], settings: Sett
           series: { entries, job: name, subject: subject.name, valueBytes, runs: [] },
         }),
       );
-    return Array.from({ length: runs }, (_, i) => rotated(round, i)).flat();
+    return Array.from({ length: runs }, (_, i) => rotated(round, i));
   };
   return [
     ...[...loaded].flatMap((valueBytes) => stepsOf({ name: 'load', database: 'loaded', valueBytes }, 1)),
@@ -120,14 +134,16 @@ async function runStep(
   plan: readonly Step[],
   { root, databases }: { readonly root: string; readonly databases: string },
   settings: Settings,
+  onSpawn: OnSpawn | undefined,
 ): Promise<void> {
   if (series.error !== undefined) return;
   const { entries, valueBytes } = series;
+  const { packageName } = subject;
   const loaded = join(databases, `${subject.name}-${valueBytes}`);
   const seconds = job.isFill && subject.isLsm ? settings.fillSeconds : settings.seconds;
   const isProfiled = settings.isProfiled && subject.name === 'kvd' && job.name !== 'load';
   const runIn = (directory: string): Promise<Outcome> =>
-    runTask({ job: job.name, subject: subject.name, directory, entries, valueBytes, seconds }, root, isProfiled);
+    runTask({ job: job.name, packageName, directory, entries, valueBytes, seconds }, root, isProfiled, onSpawn);
   const load = plan.find(
     (other) => other.job.name === 'load' && other.subject === subject && other.series.valueBytes === valueBytes,
   );
@@ -159,14 +175,15 @@ function syncFiles(directory: string): void {
   }
 }
 
-async function runTask(task: Task, root: string, isProfiled: boolean): Promise<Outcome> {
-  const args = [...sourceArguments(join(import.meta.dirname, 'task.ts'), isProfiled), JSON.stringify(task)];
+async function runTask(task: Task, root: string, isProfiled: boolean, onSpawn?: OnSpawn): Promise<Outcome> {
+  const argument = JSON.stringify({ ...task, isTakingTurns: onSpawn !== undefined } satisfies Task);
+  const args = [...sourceArguments(join(import.meta.dirname, 'task.ts'), isProfiled), argument];
   // The cache saves hundreds of processes from stripping the same types.
   const environment = { NODE_COMPILE_CACHE: join(root, 'compile-cache') };
-  return JSON.parse(await run(process.execPath, args, { timeoutMs: TIMEOUT_MS, environment })) as Outcome;
+  return JSON.parse(await run(process.execPath, args, { timeoutMs: TIMEOUT_MS, environment, onSpawn })) as Outcome;
 }
 
-export function errorsOf({ series }: Comparison): string[] {
+export function errorsOf({ series }: Pick<Comparison, 'series'>): string[] {
   return series.flatMap(({ job, subject, entries, error }) =>
     error === undefined ? [] : [`${job} failed on ${subject} with ${entries} entries: ${error}`],
   );

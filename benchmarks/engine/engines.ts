@@ -40,17 +40,19 @@ export interface Subject {
   readonly load: (packageName: string) => Open | Promise<Open>;
 }
 
+export const KVD: Subject = { name: 'kvd', packageName: '@kvd/lsm', isLsm: true, hasBlockCache: true, load: kvd };
+
 export const SUBJECTS: readonly Subject[] = [
-  { name: 'kvd', packageName: '@kvd/lsm', isLsm: true, hasBlockCache: true, load: kvd },
+  KVD,
   { name: 'classic-level', packageName: 'classic-level', isLsm: true, hasBlockCache: true, load: classicLevel },
   { name: 'lmdb', packageName: 'lmdb', isLsm: false, hasBlockCache: false, load: lmdb },
   { name: 'rocksdb-js', packageName: '@harperfast/rocksdb-js', isLsm: true, hasBlockCache: true, load: rocksdb },
   { name: 'better-sqlite3', packageName: 'better-sqlite3', isLsm: false, hasBlockCache: true, load: sqlite },
 ];
 
-async function kvd(): Promise<Open> {
+async function kvd(packageName: string): Promise<Open> {
   // A static import would add to the memory of the peers' processes.
-  const { Engine, WriteBatch } = await import('@kvd/lsm');
+  const { Engine, WriteBatch } = (await import(packageName)) as typeof import('@kvd/lsm');
   return async (directory, { durableWriters, blockCacheSizeBytes }) => {
     const engine = await Engine.open(
       directory,

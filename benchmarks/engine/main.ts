@@ -6,17 +6,8 @@ import { removeDataAtExit } from '../shared/places.ts';
 import { compareEngines, errorsOf } from './compare.ts';
 import { HELP, parseInvocation } from './options.ts';
 import { peerVersions } from './peers.ts';
+import { clearStep, showStep } from './progress.ts';
 import { draw, type Results, rowsOf, tables, toJson } from './report.ts';
-
-const BAR_WIDTH = 20;
-
-/** Reports the start of a step: as a bar on a terminal, and as a line elsewhere. */
-function showStep(doing: string, done: number, steps: number): void {
-  const bar = '█'.repeat(Math.round((BAR_WIDTH * done) / steps)).padEnd(BAR_WIDTH, '░');
-  const text = `${done + 1}/${steps}: ${doing}`;
-  const line = `${bar} ${text}`.slice(0, (process.stderr.columns || 80) - 1);
-  process.stderr.write(process.stderr.isTTY ? `\r\x1b[K${line}` : `${text}\n`);
-}
 
 function save(path: string, text: string): void {
   mkdirSync(dirname(path), { recursive: true });
@@ -32,7 +23,7 @@ async function main(): Promise<void> {
   const packages = Object.entries(versions).map((entry) => entry.join(' '));
   for (const line of [machineLine(machine), packages.join(', '), noiseWarning(machine)]) if (line) console.error(line);
   const comparison = await compareEngines(settings, { note: console.error, step: showStep });
-  if (process.stderr.isTTY) process.stderr.write('\r\x1b[K');
+  clearStep();
   const { sizes, runs, seconds, fillSeconds } = settings;
   const { subjects, skipped } = comparison;
   if (subjects.length === 0) throw new Error('none of the selected engines is available');

@@ -58,6 +58,8 @@ export interface Settings {
   readonly workloads: readonly string[];
   readonly subjects: readonly string[];
   readonly isProfiled: boolean;
+  /** The engines take turns within each run, instead of one run after the other. */
+  readonly isInterleaved?: boolean;
 }
 
 export const DEFAULTS = { entries: '1M', runs: 3, seconds: 3, fillSeconds: 10 } as const;
@@ -143,7 +145,11 @@ function parseSize(text: string): number {
 }
 
 /** Each item of the list is a whole name or, if there is no such name, the start of some names. */
-function select(flag: string, choices: readonly { readonly name: string }[], list: string | undefined): string[] {
+export function select(
+  flag: string,
+  choices: readonly { readonly name: string }[],
+  list: string | undefined,
+): string[] {
   const names = choices.map(({ name }) => name);
   if (list === undefined) return names;
   const chosen = list.split(',').flatMap((text) => {

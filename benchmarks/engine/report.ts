@@ -30,7 +30,7 @@ export interface Results extends Pick<Settings, 'sizes' | 'runs' | 'seconds' | '
 
 const significant = (value: number, digits: number): number => Number(value.toPrecision(digits));
 
-export function rowsOf({ series }: Comparison, { sizes, workloads }: Settings): Row[] {
+export function rowsOf({ series }: Pick<Comparison, 'series'>, { sizes, workloads }: Settings): Row[] {
   const metrics = METRICS.filter(({ name }) => workloads.includes(name));
   return sizes.flatMap((entries) =>
     metrics.map(({ name, job, figure, unit }): Row => {

@@ -4,19 +4,22 @@ import { existsSync, readdirSync, readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { setImmediate as turn } from 'node:timers/promises';
 import { PauseMeter } from '../shared/pause-meter.ts';
-import { type Open, type Pair, type Store, SUBJECTS } from './engines.ts';
+import { KVD, type Open, type Pair, type Store, SUBJECTS } from './engines.ts';
 import { idsOf, KEY_BYTES, KeySequence, shuffledIds, VALUE_BYTES, Values } from './entries.ts';
+import { TaskClock } from './turns.ts';
 import { BATCH_ENTRIES, batches, entriesOf, type Script, type Workload, WORKLOADS } from './workloads.ts';
 
 export interface Task {
   /** A workload's name, or `load`, `reopen`, `crash`, or `probe`, which only opens the engine. */
   readonly job: string;
-  readonly subject: string;
+  /** That of a subject, or the URL of another checkout's engine. */
+  readonly packageName: string;
   readonly directory: string;
   /** The size as given by --entries. */
   readonly entries: number;
   readonly valueBytes: number;
   readonly seconds: number;
+  readonly isTakingTurns?: boolean;
 }
 
 export interface Outcome {
@@ -36,6 +39,9 @@ const STEPS_PER_CLOCK_READ = 16;
 const CRASH_BATCHES_MAX = 50;
 const KEPT_ENTRIES = 10;
 
+const ownTask = JSON.parse(process.argv[2] ?? '') as Task;
+const clock = new TaskClock(ownTask.isTakingTurns ?? false);
+
 interface Bounds {
   readonly from: number;
   readonly steps: number;
@@ -48,7 +54,7 @@ async function drive({ step }: Script, workload: Workload, { from, steps, second
   const clients = workload.options?.durableWriters ?? 1;
   // Concurrent writers wait for the disk anyway. One that also waited for a turn would miss its group commit.
   const isYielding = clients === 1;
-  let turnedAt = performance.now();
+  let turnedAt = clock.now();
   const deadline = turnedAt + seconds * 1000;
   let [next, end] = [from, from + steps];
   const client = async (): Promise<void> => {
@@ -57,11 +63,12 @@ async function drive({ step }: Script, workload: Workload, { from, steps, second
       const completion = step(index);
       if (completion instanceof Promise) await completion;
       if (index % stride !== 0) continue;
-      const now = performance.now();
+      const now = clock.now();
+      clock.passTurnIfOver(now);
       if (now >= deadline) end = next;
       else if (now - turnedAt >= TURN_INTERVAL_MS && isYielding) {
         await turn();
-        turnedAt = performance.now();
+        turnedAt = clock.now();
       }
     }
   };
@@ -78,11 +85,12 @@ async function measure(open: Open, task: Task, workload: Workload): Promise<Outc
   const [values, entries] = [new Values(task.valueBytes), entriesOf(task.entries, task.valueBytes)];
   const script = workload.prepare({ store, values, entries, steps: hasWarmUp ? 2 * steps : steps });
   const scriptKiB = processCounter('status', 'VmRSS') - openedKiB;
+  clock.waitForTurn();
   const from = hasWarmUp ? await drive(script, workload, { from: 0, steps, seconds: task.seconds / 2 }) : 0;
-  const pauses = new PauseMeter();
-  const start = performance.now();
+  const pauses = new PauseMeter(clock.now);
+  const start = clock.now();
   const done = await drive(script, workload, { from, steps, seconds: task.seconds });
-  const perSecond = (done * entriesPerStep) / ((performance.now() - start) / 1000);
+  const perSecond = (done * entriesPerStep) / ((clock.now() - start) / 1000);
   const pauseMaxMs = pauses.stop();
   const memoryGrowthMiB = (processCounter('status', 'VmHWM') - unopenedKiB - scriptKiB) / 1024;
   script.verify?.(from + done);
@@ -95,6 +103,7 @@ async function measure(open: Open, task: Task, workload: Workload): Promise<Outc
 async function load(open: Open, { directory, valueBytes, entries: size }: Task): Promise<Outcome> {
   const entries = entriesOf(size, valueBytes);
   const [ids, values] = [shuffledIds(entries, entries, 1), new Values(valueBytes)];
+  clock.waitForTurn();
   const [writtenBefore, start] = [processCounter('io', 'wchar'), performance.now()];
   const store = await open(directory, {});
   const batchEntries = entriesOf(BATCH_ENTRIES, valueBytes);
@@ -164,6 +173,7 @@ async function reopen(open: Open, task: Task): Promise<Outcome> {
   const writer = spawnSync(process.execPath, args, { encoding: 'utf8' });
   if (writer.signal !== 'SIGKILL') throw new Error(`the writer failed before it was killed: ${writer.stderr}`);
   const key = KeySequence.drawn(1, task.entries).at(0);
+  clock.waitForTurn();
   const start = performance.now();
   const store = await open(task.directory, {});
   if (store.getSync(key) === undefined) throw new Error(`key ${key} is missing after the crash`);
@@ -174,9 +184,8 @@ async function reopen(open: Open, task: Task): Promise<Outcome> {
 }
 
 async function runTask(task: Task): Promise<Outcome> {
-  const subject = SUBJECTS.find(({ name }) => name === task.subject);
-  if (subject === undefined) throw new Error(`there is no engine ${task.subject}`);
-  const open = await subject.load(subject.packageName);
+  const subject = SUBJECTS.find(({ packageName }) => packageName === task.packageName) ?? KVD;
+  const open = await subject.load(task.packageName);
   if (task.job === 'load') return load(open, task);
   if (task.job === 'crash') return crash(open, task);
   if (task.job === 'reopen') return reopen(open, task);
@@ -187,7 +196,7 @@ async function runTask(task: Task): Promise<Outcome> {
 }
 
 try {
-  console.log(JSON.stringify(await runTask(JSON.parse(process.argv[2] ?? '') as Task)));
+  console.log(JSON.stringify(await runTask(ownTask)));
   process.exit(0);
 } catch (error) {
   console.error((error as Error).message);

@@ -1,12 +1,17 @@
 /** The longest time for which the event loop did not turn: what everybody else in the process had to wait. */
-import { performance } from 'node:perf_hooks';
 
 const INTERVAL_MS = 1;
 
 export class PauseMeter {
-  #last = performance.now();
+  readonly #nowMs: () => number;
+  #last: number;
   #longestMs = 0;
   readonly #timer = setInterval(() => this.#look(), INTERVAL_MS);
+
+  constructor(nowMs: () => number) {
+    this.#nowMs = nowMs;
+    this.#last = nowMs();
+  }
 
   /** Answers the longest pause; a loop that never turned has paused from start to end. */
   stop(): number {
@@ -16,7 +21,7 @@ export class PauseMeter {
   }
 
   #look(): void {
-    const now = performance.now();
+    const now = this.#nowMs();
     this.#longestMs = Math.max(this.#longestMs, now - this.#last);
     this.#last = now;
   }

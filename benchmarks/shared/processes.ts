@@ -19,6 +19,7 @@ for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) {
 export interface RunOptions {
   readonly timeoutMs: number;
   readonly environment?: Readonly<Record<string, string>>;
+  readonly onSpawn?: ((child: ChildProcess) => void) | undefined;
 }
 
 /** Resolves to what the program printed; rejects with its last words when it fails or takes too long. */
@@ -26,6 +27,7 @@ export function run(program: string, args: readonly string[], options: RunOption
   return new Promise((resolve, reject) => {
     const child = start(program, args, options.environment);
     const output = collect(child);
+    options.onSpawn?.(child);
     const timer = setTimeout(() => child.kill('SIGKILL'), options.timeoutMs);
     child.on('error', reject);
     child.on('close', (code, signal) => {
