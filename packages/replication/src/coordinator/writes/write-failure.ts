@@ -37,6 +37,12 @@ export function whyGivenUp(entry: WriteEntry, now: Millis): string {
 
 function progress(entry: WriteEntry): string {
   const { w, pw, dw } = entry.request.consistency;
-  const more = `${pw > 0 ? `, PW=${pw}` : ''}${dw > 0 ? `, DW=${dw}` : ''}`;
-  return `wrote to ${entry.tally.acknowledged} of W=${w}${more}`;
+  const others = [...(pw > 0 ? [`PW=${pw}`] : []), ...(dw > 0 ? [`DW=${dw}`] : [])];
+  const quorum = [`W=${w}`, ...others].join(', ');
+  const { acknowledged } = entry.tally;
+  if (acknowledged < w) return `wrote to ${acknowledged} of ${quorum}`;
+  const wrote = `wrote to ${acknowledged} ${acknowledged === 1 ? 'node' : 'nodes'}`;
+  if (entry.tally.verdict() === 'met') return `${wrote}, but too few owners had ruled out a concurrent write`;
+  if (entry.rowPlaces === undefined) return `${wrote}, but had not met ${others.join(', ')}`;
+  return `${wrote}, but had not met ${quorum} among both the old and the new owners`;
 }
