@@ -187,6 +187,7 @@ export class Machines {
       ring: () => placement.ring,
       owners: (slot) => placement.near.row(slot),
       isRebuilding: (node, slot) => (node === self ? parts.copies.isMissing(slot) : !parts.copies.isWhole(node)),
+      calledAtMs: (node) => this.status.calledAtMs(node),
       probe: (name) => runtime.probe?.(name),
     });
     this.slotComparison = new SlotComparison({
@@ -206,6 +207,8 @@ export class Machines {
     parts.replica.store.events = {
       onForeign: (address) => this.collectionSync.changed(address),
       onBehind: (address) => this.collectionSync.foundBehind(address),
+      onMissed: (address, coordinator, ageMs) => this.collectionSync.foundMissed(address, coordinator, ageMs),
+      isArriving: (address) => this.collectionSync.isArriving(address),
       onMisplacedHint: () => parts.formerSlots.wake(),
       isApart: (slot) => this.routes.freshnessOf(slot) !== 'current',
     };

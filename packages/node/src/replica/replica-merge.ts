@@ -17,6 +17,7 @@ import {
   isElement,
   itemsOf,
   keyAddressOf,
+  memberNumberOf,
   type RefusedItem,
   type ReplicaItem,
   type ReplicateMessage,
@@ -24,6 +25,7 @@ import {
   slotOfAddress,
   VersionVector,
   OVERTAKEN,
+  wallMsOf,
   type WatchedState,
 } from '@kvd/replication';
 import { PlainRecord } from '@kvd/replication/internal';
@@ -233,7 +235,7 @@ export class ReplicaMerge {
     this.#store.checkTenure(batch, slotOfAddress(address), mine, theirs);
     const writer = this.#writer;
     if (known !== undefined && writer !== undefined && isConflict(theirs, known, writer)) this.#isOvertaken = true;
-    this.#reportForeign(address);
+    this.#reportForeign(address, theirs, known);
     const state = this.#deps.rules.mergeBytes(address, known, theirs, { bytes, nowMs: this.#deps.clock.passedMs() });
     if (held?.equals(state)) this.#store.counters.mergesWithoutChange++;
     else
@@ -274,16 +276,25 @@ export class ReplicaMerge {
     const theirs = isNamed ? decodeRecordContext(bytes) : VersionVector.EMPTY;
     if (dots.observe(slot, theirs, isNamed ? held && decodeRecordContext(held) : undefined, batch))
       probe('tenure-lost');
-    this.#reportForeign(address);
+    this.#reportForeign(address, state);
     keeper.put(batch, address, held, bytes, state && { before: undefined, state });
     if (held !== undefined && bytes.length < held.length) batch.countAsDeletes();
     return true;
   }
 
-  #reportForeign(address: Uint8Array): void {
-    if (!isElement(address)) this.#store.events.onForeign(address);
-    else if (this.#writer === undefined && this.#deps.copies.areInSync(slotOfAddress(address)))
-      this.#store.events.onBehind(keyAddressOf(address));
+  /** `incoming` is needed only for an element. Without `known`, all its values are new here. */
+  #reportForeign(address: Uint8Array, incoming: DottedRecord | undefined, known?: DottedRecord): void {
+    const { events } = this.#store;
+    const { copies, placement, clock } = this.#deps;
+    if (!isElement(address)) return events.onForeign(address);
+    if (this.#writer !== undefined || !copies.areInSync(slotOfAddress(address))) return;
+    const key = keyAddressOf(address);
+    events.onBehind(key);
+    for (const { dot, hybridTime } of incoming?.values ?? []) {
+      const coordinator = placement.ring.memberByNumber(memberNumberOf(dot.actor));
+      if (coordinator !== undefined && !known?.context.covers(dot))
+        events.onMissed(key, coordinator.id, clock.wallMs() - wallMsOf(hybridTime));
+    }
   }
 
   /**

@@ -100,6 +100,7 @@ const REBUILDING = refusal(
   'the coordinator is rebuilding its replica, and has not heard from an owner that is in sync',
 );
 const UNDECLARED = refusal('outdated', 'the script keeps using new keys that it has not declared; pass them in KEYS');
+const BEHIND = refusal('outdated', 'others have written to the collection meanwhile; try again');
 const OUTRUN = refusal('outdated', 'others may have written to the key while the request waited here; try again');
 
 const CONFLICTED = refusal('unclear', WHY_OVERTAKEN);
@@ -291,9 +292,7 @@ export class WriteRunner {
     try {
       const behind = request.isWhole || mayWrite ? transaction.records.behind() : [];
       for (const address of behind) this.#store.events.onBehind(address);
-      if (request.isWhole && behind.length > 0) {
-        return { refused: 'outdated', detail: 'others have written to the collection meanwhile; try again' };
-      }
+      if (request.isWhole && behind.length > 0) return BEHIND;
       for (const { address } of operation.watched) transaction.watch(address);
       if (transaction.areUnchanged(operation.watched))
         results = diskWait.run(
@@ -301,6 +300,8 @@ export class WriteRunner {
           () => transaction.mayWaitForDisk,
         );
       if (request.acceptsKeys?.(transaction.records.keyAddresses()) === false) return UNDECLARED;
+      // The first elements of a missed write may have arrived since the comparison.
+      if (request.isWhole && transaction.records.keyAddresses().some(this.#store.events.isArriving)) return BEHIND;
       if (mayWrite && !(results !== undefined && 'goOn' in results)) items = transaction.records.changes();
     } catch (error) {
       if (error instanceof StillCounting || error instanceof ColdRead) {

@@ -291,3 +291,16 @@ test('is compared with all keys of its transaction, or that is refused until the
   expect(lookedAt(operation(...lines, 'LRANGE {l}list 0 -1'), first).collections).toEqual(keys);
   expect(lookedAt(operation('HINCRBY {l}hash f 1', 'INCR {l}counter'), first).collections).toEqual([]);
 });
+
+test('a read of a whole collection is refused if a missed write has begun to arrive since the comparison', () => {
+  run(partial, 'RPUSH l a');
+  const commands = [[Buffer.from('LLEN'), Buffer.from('l')]];
+  const operation = { type: 'commands', commands, protocol: 2, isReadOnly: true, watched: [] };
+  const answered = [false, true].map((isArriving) => {
+    partial.replica.store.events.isArriving = () => isArriving;
+    const outcome = partial.coordinate('l', undefined, { operation, isWhole: true });
+    partial.settle();
+    return outcome.result !== undefined;
+  });
+  expect(answered).toEqual([true, false]);
+});

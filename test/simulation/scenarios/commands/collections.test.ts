@@ -285,3 +285,31 @@ test.each([
   await scenario.wait(500);
   expect(await run(`HSET uhash a 5; DEL uhash; ${script}`)).toBe(expected);
 });
+
+test.each([
+  [1, 60],
+  [2, 60],
+  [2, 200],
+])('a COPY that only owner %i holds appears whole, over a link %i times as slow', async (position, slowness) => {
+  const machines = await begin({ nodes: 3, n: 3, r: 2, w: 2, datacenters: undefined, antiEntropyIntervalMs: 60_000 });
+  const { row } = JSON.parse(textOf(await scenario.send(machines[0], 'KVD.LOCATE', 'uhash')));
+  const holder = machines.find(({ id }) => id === row[position]);
+  const others = machines.filter((machine) => machine !== holder);
+  await scenario.send(holder, 'HSET', 'u{uhash}', ...Array.from({ length: 1600 }, (_, i) => [`f${i}`, 'v']).flat());
+  await scenario.wait(500);
+  scenario.cut([holder], others);
+  await scenario.wait(8000);
+  await scenario.send(holder, ...'KVD.WITH W 1 R 1 COPY u{uhash} uhash'.split(' '));
+  scenario.network.mendAll();
+  scenario.network.slowness.set(holder.host, slowness);
+
+  const lengths = new Set();
+  const connections = machines.map((machine) => scenario.connect(machine));
+  for (const endMs = scenario.nowMs + 10_000; scenario.nowMs < endMs; await scenario.wait(40)) {
+    for (const connection of connections) {
+      const reply = textOf(await connection(['HLEN', 'uhash']));
+      if (!/NOREPLICAS|TRYAGAIN/.test(reply)) lengths.add(reply);
+    }
+  }
+  expect([...lengths]).toEqual(['0', '1600']);
+});

@@ -25,6 +25,7 @@ import {
 import type { MachineDependencies } from '../../requests/effects.ts';
 import { SizedCache } from '../../runtime/sized-cache.ts';
 import { textOf } from '../../replica/collections/order-cache.ts';
+import { MissedWrites } from './missed-writes.ts';
 
 /** Less than 5 ms of work on either side. */
 const KEYS_PER_PAGE = 500;
@@ -36,6 +37,8 @@ const TIMEOUT_MS = 10_000;
 const WAIT_MS = 1000;
 /** After this time, a request stops waiting for silent nodes if enough others have been compared. */
 const SILENT_MS = 100;
+/** A node that has connected to this one may deliver hints for this long before it is reachable itself. */
+const DIAL_BACK_MS = 1000;
 /** The most keys marked as behind. Beyond that, a key's whole slot is marked. */
 const BEHIND_MAX = 10_000;
 /** How long a slot stays marked: several rounds of anti-entropy at the default interval. */
@@ -55,6 +58,8 @@ export interface CollectionSyncDependencies extends MachineDependencies {
   readonly owners: (slot: number) => readonly string[];
   /** The node's copy of the slot lacks data: it lost its disk, or is new. */
   readonly isRebuilding: (node: string, slot: number) => boolean;
+  /** When the node made its connection to this one. */
+  readonly calledAtMs: (node: string) => Millis;
   readonly probe: (name: string) => void;
 }
 
@@ -124,6 +129,7 @@ export class CollectionSync {
   readonly #behind = new Set<string>();
   /** Until when each key of a slot counts as behind, unless it has been compared since it last changed. */
   readonly #behindSlots = new Map<number, Millis>();
+  readonly #missed = new MissedWrites(() => this.#deps.now());
   #isStopped = false;
 
   constructor(dependencies: CollectionSyncDependencies) {
@@ -139,7 +145,7 @@ export class CollectionSync {
     const known = this.#known.get(name);
     const isEnough = known !== undefined && (known.compared.nodes >= enough || this.#wereAllAsked(address, known.by));
     // What a corrupt copy was found to hold may be what it has lost.
-    if (isEnough && !this.#isCorrupt(address)) return done(known.compared);
+    if (isEnough && !this.#isCorrupt(address) && !this.isArriving(address)) return done(known.compared);
     if (this.#isStopped) return done(NOT_YET);
     const untilMs = this.#deps.now() + Math.min(WAIT_MS, withinMs);
     this.#deps.out.wakeAt(untilMs);
@@ -207,7 +213,23 @@ export class CollectionSync {
     else this.#behindSlots.set(slotOfAddress(address), this.#deps.now() + SLOT_BEHIND_MS);
   }
 
+  /** An element of the collection has arrived without the rest of its write. */
+  foundMissed(address: Uint8Array, coordinator: string, ageMs: Millis): void {
+    this.#missed.arrived(textOf(address), coordinator, ageMs);
+  }
+
+  /** Whether the copy may hold a part of a write, and a connected owner has all of it. */
+  isArriving(address: Uint8Array): boolean {
+    if (this.#missed.isIdle) return false;
+    const { owners, self, reachable, calledAtMs, now } = this.#deps;
+    return this.#missed
+      .coordinatorsOf(textOf(address))
+      .filter((node) => node !== self && owners(slotOfAddress(address)).includes(node))
+      .some((node) => reachable(node) || now() < calledAtMs(node) + DIAL_BACK_MS);
+  }
+
   isBehind(address: Uint8Array): boolean {
+    if (this.isArriving(address)) return true;
     if (this.#behind.size > 0 && this.#behind.has(textOf(address))) return true;
     const untilMs = this.#behindSlots.get(slotOfAddress(address));
     return untilMs !== undefined && this.#deps.now() < untilMs && this.#known.get(textOf(address))?.isCaughtUp !== true;
@@ -215,7 +237,7 @@ export class CollectionSync {
 
   /** False if `isBehind` is false for every key of the slot. */
   mayBeBehind(slot: number): boolean {
-    return this.#behind.size > 0 || this.#behindSlots.has(slot);
+    return this.#behind.size > 0 || this.#behindSlots.has(slot) || !this.#missed.isIdle;
   }
 
   /**
@@ -278,6 +300,7 @@ export class CollectionSync {
   #isCompared(job: Job, node: string): void {
     job.open.delete(node);
     job.by.add(node);
+    this.#missed.forget(job.name, node);
     const isInSync = !this.#deps.isRebuilding(node, slotOfAddress(job.address));
     job.compared = { nodes: job.compared.nodes + 1, inSync: job.compared.inSync + Number(isInSync) };
     this.#passSilent(job);
@@ -304,6 +327,7 @@ export class CollectionSync {
 
   /** Answers the requests that have enough compared nodes, once the other nodes are slow or have been silent for a while. */
   #passSilent(job: Job): void {
+    if (this.isArriving(job.address)) return;
     const isEnough = job.waiting.length > 0 && job.waiting.every(({ enough }) => enough <= job.compared.nodes);
     const open = [...job.open.keys()];
     if (isEnough && open.length > 0 && open.every((node) => this.#deps.isSlow?.(node) === true)) {
@@ -323,6 +347,7 @@ export class CollectionSync {
   #lose(job: Job, node: string): void {
     this.#byStream.delete(job.open.get(node)?.stream ?? 0);
     job.open.delete(node);
+    this.#missed.forget(job.name, node);
     this.#settle(job);
   }
 
@@ -363,7 +388,7 @@ export class CollectionSync {
     const isCaughtUp = !job.isOutdated && this.#wereAllAsked(job.address, job.by);
     this.#known.set(job.name, { compared: job.compared, by: job.by, isCaughtUp }, KNOWN_BYTES);
     if (isCaughtUp) this.#behind.delete(job.name);
-    for (const { done } of waiting) done(job.compared);
+    for (const { done } of waiting) done(this.isArriving(job.address) ? NOT_YET : job.compared);
   }
 }
 

@@ -48,6 +48,10 @@ export interface ReplicaEvents {
    * the collection arrived late.
    */
   onBehind: (address: Uint8Array) => void;
+  /** Called with the key's address when a hint or a repair adds a value to an element of its collection. */
+  onMissed: (address: Uint8Array, coordinator: string, ageMs: number) => void;
+  /** Whether the rest of such a write must be fetched before a command reads the whole collection. */
+  isArriving: (address: Uint8Array) => boolean;
   /** Called for a late hint whose target no longer holds the slot. */
   onMisplacedHint: () => void;
   /** Whether others may write in the slot without this node. */
@@ -84,7 +88,14 @@ export class RecordStore {
     /** Writes that were refused since they would have left too many siblings, or too large ones. */
     siblingsRefused: 0,
   };
-  events: ReplicaEvents = { onForeign() {}, onBehind() {}, onMisplacedHint() {}, isApart: () => false };
+  events: ReplicaEvents = {
+    onForeign() {},
+    onBehind() {},
+    onMissed() {},
+    isArriving: () => false,
+    onMisplacedHint() {},
+    isApart: () => false,
+  };
   readonly receipts = new Receipts(() => this.#deps.dots.hybrid.highWater);
   readonly #deps: RecordStoreDependencies;
   /** For each slot, the latest time of any value received here that another node coordinated. */

@@ -20,6 +20,7 @@ function start(owners: readonly string[], changes: object = {}): CollectionSync 
     owners: () => owners,
     reachable: () => true,
     isRebuilding: (node: string) => node === 'n1' && world.isCorrupt,
+    calledAtMs: () => -Infinity,
     now: () => world.now,
     nextStream: () => ++world.streams,
     ring: () => ({ epoch: 1, replicas: 2 }),
@@ -222,4 +223,49 @@ it('a key stays behind until it is compared, however many other keys are behind'
   expect([0, 10_000].map((i) => whole.isBehind(other(i)))).toEqual([true, true]);
   for (const i of [0, 10_000]) whole.catchUp(other(i));
   expect([0, 10_000].map((i) => whole.isBehind(other(i)))).toEqual([false, false]);
+});
+
+/** n2 has been compared, and the slow n3 has not answered. Returns the replies to one request. */
+function missWrite(coordinator: string, ageMs: number, changes: object = {}) {
+  const sync = start(['n1', 'n2', 'n3'], { isSlow: (node: string) => node === 'n3', ...changes });
+  const replies: number[] = [];
+  const ensure = () => sync.ensure(ADDRESS, { enough: 2, withinMs: 5000 }, ({ nodes }) => void replies.push(nodes));
+  const answer = (node: string, stream: number, status = 'ok') =>
+    sync.receive(node, { kind: 'exchange-leaves-reply', stream, status, differing: [] });
+  sync.foundMissed(ADDRESS, coordinator, ageMs);
+  ensure();
+  answer('n2', 1);
+  return { sync, replies, ensure, answer };
+}
+
+it.each([
+  ['ok', 3],
+  ['refused', 2],
+])('a request waits for the slow coordinator of a missed write, until it answers %s', (status, nodes) => {
+  const { sync, replies, answer } = missWrite('n3', 5000);
+  sync.tick((world.now = 500));
+  expect(replies).toEqual([]);
+  answer('n3', 2, status);
+  expect(replies).toEqual([nodes]);
+});
+
+it('a slow coordinator is skipped again once its delivery has stalled', () => {
+  const { sync, replies, ensure } = missWrite('n3', 5000);
+  sync.tick((world.now = 1000));
+  world.now = 3000;
+  ensure();
+  expect(replies).toEqual([0, 2]);
+});
+
+it.each([
+  ['is still in flight', 'n3', 100, {}],
+  ['came from another data centre', 'remote', 5000, {}],
+  ['has an unreachable coordinator', 'n3', 5000, { reachable: (node: string) => node !== 'n3' }],
+])('no request waits for a write that %s', (_, coordinator, ageMs, changes) => {
+  expect(missWrite(coordinator, ageMs, changes).replies).toEqual([2]);
+});
+
+it('a request is retried if the coordinator of a missed write has connected, but is not reachable yet', () => {
+  const changes = { reachable: (node: string) => node !== 'n3', calledAtMs: () => 0 };
+  expect(missWrite('n3', 5000, changes).replies).toEqual([0]);
 });
