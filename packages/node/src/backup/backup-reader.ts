@@ -19,6 +19,7 @@ import {
   reduceRecord,
   rerunsIn,
   siblings,
+  slotOfAddress,
   typeOfValue,
   winner,
   withoutFirstRuns,
@@ -146,8 +147,9 @@ export class BackupReader implements AsyncDisposable {
       }
     }
     for (let database = 0; database < DATABASES; database++) {
-      using records = new MergedRecords(this.#engines, this.#table);
-      records.skipTo(addressIn({ database, generation: () => this.#table.generationOf(database) }, prefix));
+      const first = addressIn({ database, generation: () => this.#table.generationOf(database) }, prefix);
+      using records = new MergedRecords(this.#engines, this.#table, slotOfAddress(first));
+      records.skipTo(first);
       for (let address = records.address; address !== undefined; address = records.address) {
         const { keyspace, key } = decodeAddress(address);
         if (keyspace !== database || !startsWith(Buffer.from(key), prefix)) break;
@@ -218,7 +220,7 @@ export class BackupReader implements AsyncDisposable {
   }
 
   *#elementsAgain(address: Buffer, header: DottedRecord, type: KeyType): Generator<StoredElement> {
-    using records = new MergedRecords(this.#engines, this.#table);
+    using records = new MergedRecords(this.#engines, this.#table, slotOfAddress(address));
     records.skipTo(address);
     records.take(address);
     yield* this.#elements(records, address, header, type);

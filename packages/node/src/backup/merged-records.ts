@@ -25,10 +25,16 @@ const HINT_ID_BYTES = 8;
 export class MergedRecords implements Disposable {
   readonly #sources: readonly Source[];
 
-  /** `table` says which generation of each database is current. The others are left out. */
-  constructor(engines: readonly Engine[], table: KeyspaceTable) {
+  /**
+   * `table` says which generation of each database is current. The others are left out. Pass `slot` to read only that
+   * one: otherwise the search for the first hint may visit every slot.
+   */
+  constructor(engines: readonly Engine[], table: KeyspaceTable, slot?: number) {
+    const range = { gte: slotPrefix(slot ?? 0), lt: slotPrefix((slot ?? SLOT_MAX) + 1) };
     const families = [FAMILY.records, FAMILY.hints];
-    this.#sources = engines.flatMap((engine) => families.map((family) => new Source(engine, family, table)));
+    this.#sources = engines.flatMap((engine) =>
+      families.map((family) => new Source(engine.cursor(range), family, table)),
+    );
   }
 
   /** The next address; undefined at the end. */
@@ -71,8 +77,8 @@ class Source {
   readonly #family: Family;
   readonly #table: KeyspaceTable;
 
-  constructor(engine: Engine, family: Family, table: KeyspaceTable) {
-    this.#cursor = engine.cursor({ lt: slotPrefix(SLOT_MAX + 1) });
+  constructor(cursor: Cursor, family: Family, table: KeyspaceTable) {
+    this.#cursor = cursor;
     this.#family = family;
     this.#table = table;
     this.#advance();
