@@ -1,7 +1,6 @@
 /** The features that are refused while an older node is a member, because it would mishandle their requests or data. */
 import { failure, readsLastEntry, Refused, type RespValue } from '@kvd/redis';
 import type { Feature } from '../../peers/member-versions.ts';
-import { PROTOCOL_VERSION_MAX } from '../../peers/handshake/protocol-version.ts';
 import type { NodeServices } from '../../driver/services.ts';
 import { resolve } from '../command-table.ts';
 
@@ -21,6 +20,8 @@ export const FEATURES = {
   databaseRights: { name: 'users that are limited to some databases', version: 5 },
 } as const satisfies Record<string, Feature>;
 
+const LATEST_FEATURE = Math.max(...Object.values(FEATURES).map(({ version }) => version));
+
 type Services = Pick<NodeServices, 'versions'>;
 
 /** Throws Refused unless every member knows the feature. */
@@ -31,7 +32,7 @@ export function requireFeature({ versions }: Services, feature: Feature): void {
 
 /** The error for a command on keys that some member could not coordinate or store. */
 export function featureProblem({ versions }: Services, args: readonly Buffer[]): RespValue | undefined {
-  const feature = versions.lowest < PROTOCOL_VERSION_MAX ? featureOf(args) : undefined;
+  const feature = versions.lowest < LATEST_FEATURE ? featureOf(args) : undefined;
   const refusal = feature && versions.refusalOf(feature);
   return refusal === undefined ? undefined : failure(refusal);
 }

@@ -8,7 +8,7 @@
 import { decodeMessage, encodeMessage, messageType } from '@kvd/replication';
 
 export const PROTOCOL_VERSION_MIN = 4;
-export const PROTOCOL_VERSION_MAX = 5;
+export const PROTOCOL_VERSION_MAX = 6;
 
 /** How messages are written and read in one version of the protocol. */
 export interface MessageCodec {
@@ -21,6 +21,7 @@ const CODEC: MessageCodec = { typeOf: messageType, encode: encodeMessage, decode
 const CODECS: ReadonlyMap<number, MessageCodec> = new Map([
   [4, CODEC],
   [5, CODEC],
+  [6, CODEC],
 ]);
 
 /** Throws RangeError for a version that this release does not speak. */

@@ -102,10 +102,10 @@ describe('handshake with a secret', () => {
     const { proof, unproven } = splitProof(answer);
     expect(withProof(unproven, proof)).toEqual(answer);
     expect(proof.toString('hex')).toMatchInlineSnapshot(
-      `"06b13e2bd0bd60f98b5e2025b6a4a1cb81be5791a154dcf64183444d1d21bf2a"`,
+      `"8e84a5ce4389cdb24dd32751fc79c0e1b21de129e0e37d5e0ba6f103605d762c"`,
     );
     expect(proofOf(dialler.receive(TYPE_HELLO, answer)).toString('hex')).toMatchInlineSnapshot(
-      `"50a9b0458dcfd8f773de3d0b704a24c8c6f67a2b719335c9fd19ddfca7b90310"`,
+      `"28410ffd2bd51711e630b6e216a461b92cd876b5a8724bec5977f599687c3832"`,
     );
   });
 });
