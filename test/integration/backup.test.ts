@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import { randomBytes } from 'node:crypto';
 import { createClient } from 'redis';
 import { afterAll, beforeAll, expect, test } from 'vitest';
+import { runAlone } from '../../packages/cli/test/kvctl/run-kvctl.ts';
 import { DevCluster } from './support/dev-cluster.ts';
 import { ElasticCluster } from './support/elastic-cluster.ts';
 import { fromSources, Program } from './support/program.ts';
@@ -150,6 +151,33 @@ test('a restore undoes a delete, by prefix, and overwrites only on request', asy
   expect([await client('GET', 'user:11'), await client('EXISTS', 'user:2')]).toEqual(['changed', 0]);
   await json(0, 'restore', backups, '--prefix', 'user:11', '--prefix', 'user:2', '--replace');
   expect(await contents()).toEqual(before);
+});
+
+test.each([
+  ['-n 3', ['-n', '3'], {}, [3]],
+  ['a URL with /3', ['-u', 'redis://127.0.0.1/3'], {}, [3]],
+  ['a URL with /0', ['-u', 'redis://127.0.0.1/0'], {}, [0]],
+  ['KVCTL_DATABASE=3', [], { KVCTL_DATABASE: '3' }, [3]],
+  ['no database', [], {}, [0, 3]],
+])('a restore with %s writes and names only its databases', async (_, flags, environment, databases) => {
+  const keys = { 3: 'other', 0: 'string' };
+  const inEach = async (command) => {
+    const replies = [];
+    for (const database of [3, 0]) {
+      await client('SELECT', database);
+      replies.push([database, await client(...command(keys[database]))]);
+    }
+    return replies;
+  };
+  const restore = (...more) => {
+    const prefixes = Object.values(keys).flatMap((key) => ['--prefix', key]);
+    return runAlone(environment, '-p', `${cluster.portOf(1)}`, 'restore', backups, ...prefixes, ...flags, ...more);
+  };
+  await inEach((key) => ['SET', key, 'new']);
+  expect((await restore('--dry-run')).output.at(-1)).toMatch(new RegExp(`in databases? ${databases.join(', ')};`));
+  expect(JSON.parse((await restore('--replace', '--json')).output[0]).databases).toEqual(databases);
+  const restored = (await inEach((key) => ['GET', key])).filter(([, value]) => value !== 'new');
+  expect(restored.map(([database]) => database).sort()).toEqual(databases);
 });
 
 test('with two of three nodes absent a backup is refused; if it is forced, a restore refuses it', async () => {

@@ -9,6 +9,8 @@ import { join } from 'node:path';
 import { CliError } from './errors.ts';
 
 const PIPED_VARIABLE = 'PIPED_INPUT_OF_KVD';
+/** `scheme://…`, scp's `user@host:/…`, and the forms without slashes that restic uses. One letter is a Windows drive. */
+const REMOTE_LOCATION = /^(?:[\w+.@-]{2,}:(?=\/)|(?:s3|gs|b2|azure|swift|sftp|rest|rclone):)/i;
 const STANDARD_INPUT = ['-', '/dev/stdin'];
 
 export class InputFiles {
@@ -51,9 +53,19 @@ function decode(bytes: Buffer): string {
 }
 
 /**
- * Replaces a leading `~`, which a shell leaves alone in a file, in a quoted variable and after `=`. A path that exists
- * as it is written is kept, because a node may have its data there.
+ * A path as the user gave it. Replaces a leading `~`, which a shell leaves alone in a file, in a quoted variable and
+ * after `=`. A path that exists as it is written is kept, because a node may have its data there.
+ *
+ * Throws CliError CLI_BAD_USAGE for a URL, which the file system would take for a local folder such as `s3:`.
  */
-export function expandHome(path: string): string {
+export function localPath(path: string): string {
+  // The rest of the URL may hold a password.
+  const [scheme] = REMOTE_LOCATION.exec(path.trimStart()) ?? [];
+  if (scheme !== undefined) {
+    throw new CliError(
+      'CLI_BAD_USAGE',
+      `'${scheme}…' is a URL or a remote location, and only local paths are supported. Use a local or mounted directory, and copy files with another tool. If it is a local path, put ./ before it`,
+    );
+  }
   return /^~(?:\/|$)/.test(path) && !existsSync(path) ? join(homedir(), path.slice(1)) : path;
 }

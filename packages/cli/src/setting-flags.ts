@@ -2,7 +2,7 @@
 import { type Command, Option, typedFlags } from './command-line.ts';
 import { CONFIG_VARIABLE, type ComputedDefaults, type ConfigFile, resolveSettings } from './config.ts';
 import { parseConfig } from './config-syntax.ts';
-import { expandHome, InputFiles } from './input-files.ts';
+import { localPath, InputFiles } from './input-files.ts';
 import { withSecrets } from './secrets.ts';
 import { listSettings, type Setting, type SettingsOf, type SettingsSchema } from './settings.ts';
 
@@ -29,11 +29,11 @@ export function settingsOf<Schema extends SettingsSchema>(
 ): SettingsOf<Schema> {
   const flags = typedFlags(command);
   const path = flags['config'] ?? environment[CONFIG_VARIABLE];
-  const file = typeof path === 'string' ? readConfigFile(expandHome(path), files) : undefined;
+  const file = typeof path === 'string' ? readConfigFile(localPath(path), files) : undefined;
   const settings: Record<string, unknown> = resolveSettings(schema, { flags, environment, file, defaults });
   for (const { name, form } of listSettings(schema)) {
     const value = settings[name];
-    if (form === 'path' && typeof value === 'string') settings[name] = expandHome(value);
+    if (form === 'path' && typeof value === 'string') settings[name] = localPath(value);
   }
   return withSecrets(schema, settings as SettingsOf<Schema>, (secretPath) => files.read(secretPath, 'secret file'));
 }

@@ -1,8 +1,8 @@
 /** The hot keys and the slow log of all members. */
-import { Buffer } from 'node:buffer';
+import type { Buffer } from 'node:buffer';
 import { hotOf, totalHot } from '../kvctl/commands/hot.ts';
 import { membersOf } from '../kvctl/member-connections.ts';
-import { shown } from './byte-text.ts';
+import { shown } from '../byte-text.ts';
 import { askMembers, type Call, type MemberAnswer } from './call.ts';
 
 const HOT_KEYS_MAX = 20;
@@ -13,7 +13,7 @@ type SlowEntry = readonly [id: number, seconds: number, us: number, args: readon
 export async function hot(call: Call) {
   const answers = await askMembers(call, await membersOf(call.connection), hotOf);
   const keys = totalHot(answers.flatMap(({ result }) => result ?? [])).keys.slice(0, HOT_KEYS_MAX);
-  return { keys: keys.map((each) => ({ ...each, key: shown(Buffer.from(each.key)) })), missing: missing(answers) };
+  return { keys: keys.map((each) => ({ ...each, key: shown(each.key) })), missing: missing(answers) };
 }
 
 export async function slow(call: Call) {

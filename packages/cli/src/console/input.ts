@@ -1,6 +1,6 @@
 /** The JSON body of an API request. Every reader throws HttpError for a field of the wrong type. */
 import type { ConsoleRequest } from '@kvd/node/internal';
-import { bytesOf } from './byte-text.ts';
+import { bytesOf } from '../byte-text.ts';
 
 const BODY_BYTES_MAX = 512 * 1024;
 

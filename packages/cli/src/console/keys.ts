@@ -1,6 +1,6 @@
 /** Pages of key names and of values. The first page has the cursor '0', and the last one has no `next`. */
 import { textOf } from '../kvctl/replies.ts';
-import { preview, shown } from './byte-text.ts';
+import { preview, shown } from '../byte-text.ts';
 import type { Call } from './call.ts';
 
 const PAGE_ROWS = 50;

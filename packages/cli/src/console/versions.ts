@@ -5,7 +5,7 @@ import { CliError } from '../errors.ts';
 import { type Connection, isForbidden } from '../kvctl/connection.ts';
 import { asResult, membersOf } from '../kvctl/member-connections.ts';
 import { parseJson, parseLocation } from '../kvctl/replies.ts';
-import { preview } from './byte-text.ts';
+import { preview } from '../byte-text.ts';
 import { askMembers, type Call } from './call.ts';
 import { HttpError } from './input.ts';
 

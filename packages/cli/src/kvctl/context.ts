@@ -36,6 +36,11 @@ export function addCommonFlags(command: Command): Command {
     .option('--json', 'print JSON instead of text');
 }
 
+/** For a command whose default is not database 0. */
+export function describeDatabaseFlag(command: Command, description: string): void {
+  for (const option of command.options) if (option.long === '--database') option.description = description;
+}
+
 /** Connects as flags and environment say, runs the command, and closes the connection however it ends. */
 export async function withConnection(
   command: Command,

@@ -1,4 +1,5 @@
 /** For `kvctl status`: the keys that an import or restore has begun to write, and has not finished. */
+import { shown } from '../byte-text.ts';
 import { CliError } from '../errors.ts';
 import { printable } from '../output.ts';
 import type { Connection } from './connection.ts';
@@ -23,7 +24,7 @@ export async function incompleteKeyProblems(connection: Connection): Promise<rea
       .then(() => connection.command('GET', marker))
       .catch(unlessRefused);
     if (key === null) continue;
-    const which = `${key === undefined ? 'a key' : `key ${key}`} of database ${database}`;
+    const which = `${key === undefined ? 'a key' : `key ${shown(key as Buffer)}`} of database ${database}`;
     problems.push({
       problem: printable(`${which} is incomplete: an import or restore has not finished writing it`),
       advice: printable(`wait for that run or repeat it; to accept the key as it is, delete the key ${marker}`),

@@ -42,18 +42,28 @@ type Parts = Partial<Record<Exclude<Name, 'url'>, Given>>;
 /** Throws CliError CLI_BAD_CONFIG. */
 export function resolveTarget(flags: Flags, environment: Environment): Omit<ConnectionTarget, 'timeoutMs'> {
   refuseUnknownVariables(environment);
-  const parts = {
-    ...partsOf((name) => given(environment[VARIABLES[name]], VARIABLES[name])),
-    ...partsOf((name) => given(flags[name], `the flag --${name}`)),
-  };
-  const { host, port, database, user, password } = parts;
+  const parts = allParts(flags, environment);
+  const { host, port, user, password } = parts;
   return {
     host: host?.text ?? '127.0.0.1',
     port: port === undefined ? 7379 : wholeNumber('port', port, { least: 1, most: 65_535 }),
-    database: database === undefined ? 0 : wholeNumber('database', database, { least: 0, most: DATABASE_MAX }),
+    database: namedDatabase(flags, environment) ?? 0,
     user: user?.text,
     password: password?.text,
     tls: tlsOf(parts),
+  };
+}
+
+/** The database that a flag, a URL or a variable names, for commands that otherwise work on all. Throws CliError CLI_BAD_CONFIG. */
+export function namedDatabase(flags: Flags, environment: Environment): number | undefined {
+  const { database } = allParts(flags, environment);
+  return database && wholeNumber('database', database, { least: 0, most: DATABASE_MAX });
+}
+
+function allParts(flags: Flags, environment: Environment): Parts {
+  return {
+    ...partsOf((name) => given(environment[VARIABLES[name]], VARIABLES[name])),
+    ...partsOf((name) => given(flags[name], `the flag --${name}`)),
   };
 }
 

@@ -2,7 +2,7 @@
 import { readFileSync } from 'node:fs';
 import { createSecureContext, getCACertificates, type SecureContext } from 'node:tls';
 import { CliError } from '../errors.ts';
-import { expandHome } from '../input-files.ts';
+import { localPath } from '../input-files.ts';
 
 /** In PEM. Without `ca`, the system's authorities are trusted. */
 export interface ClientTls {
@@ -45,7 +45,7 @@ function readPem(path: string | undefined): string | undefined {
   if (path === undefined) return undefined;
   let text: string;
   try {
-    text = readFileSync(expandHome(path), 'utf8');
+    text = readFileSync(localPath(path), 'utf8');
   } catch (cause) {
     throw new CliError('CLI_BAD_CONFIG', `${path} cannot be read: ${(cause as Error).message}`, { cause });
   }

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { splitAddress } from '../address.ts';
 import { type Command, typedFlags } from '../command-line.ts';
 import { CliError } from '../errors.ts';
-import { expandHome } from '../input-files.ts';
+import { localPath } from '../input-files.ts';
 import { numberFlag, print } from '../kvctl/context.ts';
 import { formatTable } from '../output.ts';
 import type { Terminal } from '../terminal.ts';
@@ -35,7 +35,7 @@ export function addCertsCommand(program: Command, terminal: Terminal): void {
     .addHelpText('after', EXAMPLES);
   certs.action(async (given: string, hosts: readonly string[]) => {
     const flags = typedFlags(certs);
-    const directory = expandHome(given);
+    const directory = localPath(given);
     const expiresAt = new Date(Date.now() + numberFlag(flags, 'days', 365, DAYS_MAX) * DAY_MS);
     const made = await writeCertificates(directory, (hosts.length > 0 ? hosts : [FOR_DEV]).map(namesOf), expiresAt);
     const authority = join(directory, 'ca.crt');

@@ -6,7 +6,7 @@ import { closeSync, fsyncSync, openSync, statSync, writeFileSync } from 'node:fs
 import { dirname } from 'node:path';
 import type { RunningNode } from '@kvd/node';
 import { CliError } from '../errors.ts';
-import { expandHome } from '../input-files.ts';
+import { localPath } from '../input-files.ts';
 import type { Terminal } from '../terminal.ts';
 
 const POLL_MS = 500;
@@ -17,7 +17,7 @@ on an empty data directory. Delete the file on every node to found a new one.
 /** Throws CliError if the file cannot be looked up: to guess `new` could found a second cluster. */
 export function recordedClusterState(path: string | undefined): 'existing' | undefined {
   if (path === undefined) return undefined;
-  const file = expandHome(path);
+  const file = localPath(path);
   try {
     statSync(dirname(file));
     return statSync(file, { throwIfNoEntry: false }) === undefined ? undefined : 'existing';

@@ -85,7 +85,7 @@ test('scan follows the cursor to its end, and passes pattern, count and type on'
     'SCAN 77 MATCH u:* COUNT 2 TYPE string': resp3(['0', ['u:\n3']]),
   };
   const flags = ['--count', '2', '--type', 'string'];
-  expect((await runKvctl(answers, 'scan', 'u:*', ...flags)).output).toEqual(['u:1', 'u:2', 'u:\uFFFD3']);
+  expect((await runKvctl(answers, 'scan', 'u:*', ...flags)).output).toEqual(['u:1', 'u:2', 'u:\\x0a3']);
   const json = await runKvctl(answers, 'scan', 'u:*', ...flags, '--json');
   expect(json.output).toEqual(['{"key":"u:1"}', '{"key":"u:2"}', '{"key":"u:\\n3"}']);
 });

@@ -7,6 +7,7 @@
  * What had left a member before its first checkpoint has arrived before any second one. A first checkpoint is kept only if
  * it has such data.
  */
+import { shown } from '../../byte-text.ts';
 import { formatAddress } from '../../address.ts';
 import { CliError } from '../../errors.ts';
 import type { Connection, ConnectionTarget } from '../connection.ts';
@@ -124,7 +125,7 @@ class Collection {
     const { clusterId, keys } = present[0] as Begun;
     const absent = [...this.#absent].map(([member, why]) => ({ member, why })).concat(lacking);
     await using reader = await this.#store.read({ checkpoints, timeMs });
-    const incompleteKeys = Array.from(reader.incompleteKeys(), ({ database, key }) => ({ database, key: String(key) }));
+    const incompleteKeys = Array.from(reader.incompleteKeys(), ({ database, key }) => ({ database, key: shown(key) }));
     const manifest = {
       id: this.#store.newId(timeMs),
       timeMs,

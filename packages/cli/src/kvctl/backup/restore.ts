@@ -3,6 +3,7 @@
  * size, it issues its own dots, and a restored key replaces a later delete.
  */
 import type { BackupReader, Selection, StoredKey } from '@kvd/node/backup';
+import { shown } from '../../byte-text.ts';
 import { CliError } from '../../errors.ts';
 import { EXIT_CODES } from '../../exit-codes.ts';
 import { printable } from '../../output.ts';
@@ -45,9 +46,9 @@ export async function restore(
     let count = 0;
     for (const _ of keys) count++;
     const problems = [...selected.unmatched(), ...selected.incomplete];
-    print(context, { id, keys: count, problems }, [
+    print(context, { id, keys: count, databases: selected.databases(), problems }, [
       ...problems.map(printable),
-      `backup ${id} has ${count} such keys; nothing was written`,
+      `backup ${id} has ${count} such keys${inDatabases(selected)}; nothing was written`,
     ]);
     return problems.length === 0 ? EXIT_CODES.ok : EXIT_CODES.failed;
   }
@@ -61,24 +62,32 @@ export async function restore(
   const failed = [
     ...selected.unmatched(),
     ...settings.problems,
-    ...failures.map(({ database, key, reason }) => `key ${key} of database ${database}: ${reason}`),
+    ...failures.map(({ database, key, reason }) => `key ${shown(key)} of database ${database}: ${reason}`),
   ];
   const doubts = [
     ...selected.incomplete,
     ...uncertain.map(
       ({ database, key }) =>
-        `list ${key} of database ${database}: a node failed while it was written, so it may have items twice; restore it again with --prefix and --replace when all nodes are up`,
+        `list ${shown(key)} of database ${database}: a node failed while it was written, so it may have items twice; restore it again with --prefix and --replace when all nodes are up`,
     ),
   ];
   const problems = [...failed, ...doubts];
   const skippedUsers = options.withUsers || !isWhole(options) ? 0 : reader.users().length;
   print(
     context,
-    { id, ...counts, keyspaces: settings.keyspaces, users: settings.users, libraries: settings.libraries, problems },
+    {
+      id,
+      ...counts,
+      databases: selected.databases(),
+      keyspaces: settings.keyspaces,
+      users: settings.users,
+      libraries: settings.libraries,
+      problems,
+    },
     [
       ...failed.map((problem) => printable(`not restored: ${problem}`)),
       ...doubts.map((problem) => printable(`check ${problem}`)),
-      `backup ${id}: ${counts.written} keys restored, ${counts.expired} had expired, ${counts.failed} failed`,
+      `backup ${id}: ${counts.written} keys restored, ${counts.expired} had expired, ${counts.failed} failed${inDatabases(selected)}`,
       ...(counts.kept === 0 ? [] : [`${counts.kept} keys exist and were left as they are; --replace overwrites them`]),
       ...(settings.keyspaces + settings.users === 0
         ? []
@@ -88,6 +97,12 @@ export async function restore(
     ],
   );
   return problems.length + counts.failed === 0 ? EXIT_CODES.ok : EXIT_CODES.failed;
+}
+
+function inDatabases(selected: SelectedKeys): string {
+  const databases = selected.databases();
+  if (databases.length === 0) return '';
+  return `, in ${databases.length === 1 ? 'database' : 'databases'} ${databases.join(', ')}`;
 }
 
 async function refuseUnfit(
@@ -189,7 +204,7 @@ async function restoreSettings(
     if (present.some((each) => each.set.length > 0 && prefix.equals(Buffer.from(each.prefix)))) continue;
     const named = prefix.length === 0 ? ['DEFAULT'] : ['PREFIX', prefix];
     keyspaces += await succeeds(
-      `keyspace '${prefix}'`,
+      `keyspace '${shown(prefix)}'`,
       commands.map((words) => ['KVD.KEYSPACE', 'SET', ...named, ...words]),
     );
   }

@@ -1,5 +1,6 @@
 /** The keys of a backup that a restore has asked for. Once they were iterated, it knows what is wrong with them. */
 import type { BackupReader, Selection, StoredKey } from '@kvd/node/backup';
+import { shown } from '../../byte-text.ts';
 import { MARKER_PREFIX } from '../compat/old-loading-marker.ts';
 import { isMarker } from '../transfer/loading-marker.ts';
 
@@ -9,6 +10,8 @@ const PARTLY_LOADED =
 export class SelectedKeys implements Iterable<StoredKey> {
   /** One line for each selected key that the backup marks as partly loaded. */
   readonly incomplete: string[] = [];
+  /** The databases of the selected keys. */
+  readonly #databases = new Set<number>();
   readonly #reader: BackupReader;
   readonly #database: number | undefined;
   readonly #prefixes: readonly Buffer[];
@@ -28,9 +31,15 @@ export class SelectedKeys implements Iterable<StoredKey> {
       const matching = this.#prefixes.filter((prefix) => prefix.equals(key.subarray(0, prefix.length)));
       if (matching.length === 0) continue;
       for (const prefix of matching) this.#matched.add(prefix);
+      this.#databases.add(stored.database);
       if (marked === undefined) yield stored;
-      else this.incomplete.push(`key ${key} of database ${stored.database}: ${PARTLY_LOADED}`);
+      else this.incomplete.push(`key ${shown(key)} of database ${stored.database}: ${PARTLY_LOADED}`);
     }
+  }
+
+  /** The databases in which keys were selected, in ascending order. */
+  databases(): readonly number[] {
+    return [...this.#databases].sort((a, b) => a - b);
   }
 
   /** One line for each --prefix, or for the --database, that has selected nothing. */

@@ -1,10 +1,11 @@
 /** The flags of `kvctl backup` and `kvctl restore`. What they do is in ../backup/, which loads the engine. */
 import { Option, typedFlags } from '../../command-line.ts';
 import { CliError } from '../../errors.ts';
-import { expandHome } from '../../input-files.ts';
+import { localPath } from '../../input-files.ts';
 import { suggestOrList } from '../../suggest.ts';
 import type { BackupStore } from '../backup/store.ts';
-import { type KvctlBuilder, numberFlag, targetOf } from '../context.ts';
+import { describeDatabaseFlag, type KvctlBuilder, numberFlag, targetOf } from '../context.ts';
+import { namedDatabase } from '../target.ts';
 
 const ACTIONS = ['list', 'verify', 'prune'];
 const ID = ['--id <backup>', 'which backup, as "kvctl backup list" names it (default: the latest)'] as const;
@@ -21,6 +22,7 @@ export function addBackup({ add, run, terminal, environment }: KvctlBuilder): vo
     .option('--allow-incomplete', 'finish even if so many nodes are absent that writes may be missing')
     .option(...ID)
     .option('--keep <number>', 'prune: how many complete backups to keep');
+  describeDatabaseFlag(backup, 'has no effect: a backup holds all databases');
   backup.action(async (first: string | undefined, second: string | undefined) => {
     const { action, directory } = argumentsOf(first, second);
     const flags = typedFlags(backup);
@@ -34,7 +36,7 @@ export function addBackup({ add, run, terminal, environment }: KvctlBuilder): vo
       throw new CliError('CLI_BAD_USAGE', '--id is for "kvctl backup verify" and "kvctl restore"');
     const output = { json: flags['json'] === true, terminal };
     const { take, list, verify, prune } = await import('../backup/actions.ts');
-    await withStore(directory, async (store) => {
+    await withStore(localPath(directory), async (store) => {
       if (action === 'list') terminal.exitCode = list(output, store);
       else if (action === 'verify') terminal.exitCode = await verify(output, store, flags['id'] as string | undefined);
       else if (action === 'prune')
@@ -80,20 +82,22 @@ export function addRestore({ add, run, environment }: KvctlBuilder): void {
     .option('--users', 'restore the users too')
     .option('--allow-incomplete', 'restore even if the backup lacks so many nodes that keys may be missing')
     .option('--dry-run', 'check the backup and count the keys, but write nothing');
-  command.action((directory: string) =>
-    run(command, async (context, flags) => {
+  describeDatabaseFlag(command, 'restore only this database (KVCTL_DATABASE, or the URL; default: all databases)');
+  command.action((given: string) => {
+    const directory = localPath(given);
+    return run(command, async (context, flags) => {
       const target = targetOf(flags, environment, '15s');
       const prefixes = ((flags['prefix'] ?? []) as readonly string[]).map((prefix) => Buffer.from(prefix));
       const options = {
         id: flags['id'] as string | undefined,
-        selection: { prefixes, database: flags['database'] === undefined ? undefined : target.database },
+        selection: { prefixes, database: namedDatabase(flags, environment) },
         ...{ replaces: flags['replace'] === true, withUsers: flags['users'] === true },
         ...{ allowsIncomplete: flags['allowIncomplete'] === true, isDryRun: flags['dryRun'] === true },
       };
       const { restore } = await import('../backup/restore.ts');
       return withStore(directory, (store) => restore(context, target, store, options));
-    }),
-  );
+    });
+  });
 }
 
 async function withStore<Result>(directory: string, work: (store: BackupStore) => Promise<Result>): Promise<Result> {
@@ -101,5 +105,5 @@ async function withStore<Result>(directory: string, work: (store: BackupStore) =
     import('../backup/store.ts'),
     import('../backup/work.ts'),
   ]);
-  return inDirectory(directory, () => work(new BackupStore(expandHome(directory))));
+  return inDirectory(directory, () => work(new BackupStore(directory)));
 }

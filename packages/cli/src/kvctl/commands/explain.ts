@@ -1,6 +1,7 @@
 /** `kvctl explain COMMAND …`: runs it, and shows who was asked and what came back. */
 import { Buffer } from 'node:buffer';
 import type { ExplainedRequest } from '@kvd/client';
+import { shown } from '../../byte-text.ts';
 import { CliError } from '../../errors.ts';
 import { EXIT_CODES } from '../../exit-codes.ts';
 import { formatTable, jsonBytes } from '../../output.ts';
@@ -14,7 +15,7 @@ export async function runExplain(
 ): Promise<number> {
   const explanation = await context.connection.kvd.explain(command, key, ...args);
   const { reply, error, us, requests, consistent } = explanation;
-  const answer = error === null ? replyText(reply) : `error: ${error}`;
+  const answer = error === null ? replyText(reply, shown) : `error: ${error}`;
   const lines = formatTable([
     ['answer', answer],
     ['took', milliseconds(us)],
@@ -71,7 +72,7 @@ function milliseconds(us: number): string {
   return `${(us / 1000).toFixed(2)} ms`;
 }
 
-export function replyText(reply: unknown, bytesText: (bytes: Buffer) => string = String): string {
+export function replyText(reply: unknown, bytesText: (bytes: Buffer) => string): string {
   if (reply === null || reply === undefined) return '(nil)';
   if (Array.isArray(reply)) return `[${reply.map((each) => replyText(each, bytesText)).join(', ')}]`;
   if (Buffer.isBuffer(reply)) return bytesText(reply);

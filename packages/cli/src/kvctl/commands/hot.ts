@@ -1,7 +1,9 @@
 /** `kvctl hot`: the keys and slots that clients ask for most, over all nodes that answer. */
+import { Buffer } from 'node:buffer';
+import { shown } from '../../byte-text.ts';
 import type { Flags } from '../../command-line.ts';
 import { EXIT_CODES } from '../../exit-codes.ts';
-import { formatTable } from '../../output.ts';
+import { formatTable, jsonBytesAs } from '../../output.ts';
 import { type Connection, connect, type ConnectionTarget, isForbidden } from '../connection.ts';
 import { type CommandContext, numberFlag, print } from '../context.ts';
 import { parseJson } from '../replies.ts';
@@ -10,8 +12,14 @@ import { parseJson } from '../replies.ts';
 const ASKED = 100;
 
 export interface Hot {
-  readonly keys: readonly { readonly key: string; readonly database: number; readonly perSecond: number }[];
+  readonly keys: readonly { readonly key: Buffer; readonly database: number; readonly perSecond: number }[];
   readonly slots: readonly { readonly slot: number; readonly perSecond: number }[];
+}
+
+/** The reply to KVD.HOT. */
+interface ReportedHot {
+  readonly keys: readonly { key: string; keyBase64?: string; database: number; perSecond: number }[];
+  readonly slots: Hot['slots'];
 }
 
 export async function runHot(context: CommandContext, target: ConnectionTarget, flags: Flags): Promise<number> {
@@ -25,7 +33,7 @@ export async function runHot(context: CommandContext, target: ConnectionTarget, 
   const rate = (perSecond: number): string => perSecond.toFixed(perSecond < 10 ? 1 : 0);
   const keyTable = formatTable([
     ['KEY', 'DATABASE', 'REQUESTS/S'],
-    ...keys.slice(0, count).map(({ key, database, perSecond }) => [key, String(database), rate(perSecond)]),
+    ...keys.slice(0, count).map(({ key, database, perSecond }) => [shown(key), String(database), rate(perSecond)]),
   ]);
   const slotTable = formatTable([
     ['SLOT', 'REQUESTS/S'],
@@ -33,7 +41,10 @@ export async function runHot(context: CommandContext, target: ConnectionTarget, 
   ]);
   const silent = members.length - found.length;
   const note = silent === 0 ? [] : [`${silent} of ${members.length} nodes did not answer`];
-  const value = { keys: keys.slice(0, count), slots: slots.slice(0, count) };
+  const value = {
+    keys: keys.slice(0, count).map(({ key, ...rest }) => ({ ...jsonBytesAs('key', key), ...rest })),
+    slots: slots.slice(0, count),
+  };
   print(
     context,
     value,
@@ -43,13 +54,20 @@ export async function runHot(context: CommandContext, target: ConnectionTarget, 
 }
 
 export async function hotOf(connection: Connection): Promise<Hot> {
-  return parseJson(await connection.command('KVD.HOT', String(ASKED))) as Hot;
+  const { keys, slots } = parseJson(await connection.command('KVD.HOT', String(ASKED))) as ReportedHot;
+  const exact = keys.map(({ key, keyBase64, ...rest }) => ({
+    key: keyBase64 === undefined ? Buffer.from(key) : Buffer.from(keyBase64, 'base64'),
+    ...rest,
+  }));
+  return { keys: exact, slots };
 }
 
 /** The sum over several nodes, the most requested first. */
 export function totalHot(found: readonly Hot[]): Hot {
   const keys = summed(
-    found.flatMap((hot) => hot.keys.map((each) => ({ ...each, name: `${each.database} ${each.key}` }))),
+    found.flatMap((hot) =>
+      hot.keys.map((each) => ({ ...each, name: `${each.database} ${each.key.toString('latin1')}` })),
+    ),
   );
   const slots = summed(found.flatMap((hot) => hot.slots.map((each) => ({ ...each, name: String(each.slot) }))));
   return { keys, slots };

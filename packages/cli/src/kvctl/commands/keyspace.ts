@@ -1,5 +1,6 @@
 /** `kvctl keyspace list | show KEY | set PREFIX … | unset PREFIX`: settings for keys by their prefix. */
 import type { Keyspace, KeyspaceChange, KeyspaceChanged, KeyspaceTarget } from '@kvd/client';
+import { shown } from '../../byte-text.ts';
 import { Argument, type Flags, Option, typedFlags, withChoices } from '../../command-line.ts';
 import { CliError } from '../../errors.ts';
 import { EXIT_CODES } from '../../exit-codes.ts';
@@ -173,7 +174,7 @@ function printChanged(context: CommandContext, changed: KeyspaceChanged): number
 }
 
 function nameOf({ prefix }: ShownKeyspace): string {
-  return prefix.length === 0 ? '(default)' : prefix.toString('utf8');
+  return prefix.length === 0 ? '(default)' : shown(prefix);
 }
 
 function jsonOf(keyspace: ShownKeyspace): object {

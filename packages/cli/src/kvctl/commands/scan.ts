@@ -1,8 +1,9 @@
 /** `kvctl scan [PATTERN]`: keys of the whole cluster, printed as they come. */
 import { Buffer } from 'node:buffer';
+import { shown } from '../../byte-text.ts';
 import { CliError } from '../../errors.ts';
 import { EXIT_CODES } from '../../exit-codes.ts';
-import { jsonBytes, printable } from '../../output.ts';
+import { jsonBytesAs, printable } from '../../output.ts';
 import type { Reply } from '../connection.ts';
 import { type CommandContext, type KvctlBuilder, numberFlag, print } from '../context.ts';
 import { textOf } from '../replies.ts';
@@ -60,7 +61,7 @@ function pageOf(reply: Reply): { readonly cursor: string; readonly keys: readonl
 }
 
 function printKey(context: CommandContext, key: Buffer): void {
-  const json = jsonBytes(key);
-  const shown = 'value' in json ? { key: json.value } : { keyBase64: json.valueBase64 };
-  print(context, shown, [printable(key.toString('utf8'))]);
+  const text = printable(key.toString('utf8'));
+  // Scripts pass these lines to other commands, so text is escaped only if it cannot be printed exactly.
+  print(context, jsonBytesAs('key', key), [key.equals(Buffer.from(text)) ? text : shown(key)]);
 }

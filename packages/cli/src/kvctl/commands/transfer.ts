@@ -1,9 +1,10 @@
 /** `kvctl import` and `kvctl export`: their flags. The work is in transfer/, which is loaded only when it is needed. */
+import { localPath } from '../../input-files.ts';
 import { type Flags, Option, typedFlags, withChoices } from '../../command-line.ts';
 import { CliError } from '../../errors.ts';
 import type { ConnectionTarget } from '../connection.ts';
-import { type KvctlBuilder, targetOf } from '../context.ts';
-import type { Environment } from '../target.ts';
+import { describeDatabaseFlag, type KvctlBuilder, targetOf } from '../context.ts';
+import { type Environment, namedDatabase } from '../target.ts';
 import { layoutOf } from './database.ts';
 
 const REDIS_PORT = 6379;
@@ -44,10 +45,13 @@ export function addImport({ add, terminal, environment }: KvctlBuilder): void {
     .addOption(
       new Option('--verify-only', 'compare both sides, and write nothing').conflicts(['follow', 'existing', 'dryRun']),
     );
+  describeDatabaseFlag(command, `not allowed: ${ALL_DATABASES}`);
   command.action(async (files: readonly string[]) => {
     const flags = typedFlags(command);
     const target = targetOf(flags, environment);
-    if (target.database) throw badUsage(`${ALL_DATABASES}; leave out --database`);
+    // Many tools end every URL in /0, so that is accepted.
+    if (target.database || flags['database'] !== undefined)
+      throw badUsage(`${ALL_DATABASES}; name no database in --database, KVCTL_DATABASE or the URL`);
     const follows = flags['follow'] === true;
     const options = {
       target,
@@ -69,11 +73,11 @@ function sourceOf(
   flags: Flags,
   environment: Environment,
 ): ConnectionTarget | readonly string[] {
-  if (files.some((file) => /^\w+:\/\//.test(file))) throw badUsage('a URL goes after --from');
+  if (files.some((file) => /^rediss?:\/\//.test(file))) throw badUsage('a URL goes after --from');
   if ((flags['from'] === undefined) === (files.length === 0))
     throw badUsage('name either RDB files or --from redis://…');
   if (files.length > 0 && flags['follow'] === true) throw badUsage('--follow needs --from redis://…');
-  if (files.length > 0) return files;
+  if (files.length > 0) return files.map(localPath);
   const url = String(flags['from']);
   const own = { user: flags['fromUser'], cacert: flags['fromCacert'], cert: flags['fromCert'], key: flags['fromKey'] };
   const port = URL.parse(url.trim())?.port || REDIS_PORT;
@@ -100,12 +104,13 @@ export function addExport({ add, terminal, environment }: KvctlBuilder): void {
       ['resp', 'ndjson'],
     ),
   );
+  describeDatabaseFlag(command, 'export only this database (KVCTL_DATABASE, or the URL; default: all databases)');
   command.action(async (pattern: string | undefined) => {
     const flags = typedFlags(command);
     const target = targetOf(flags, environment);
     const json = flags['json'] === true;
     const format = (flags['format'] ?? (json ? 'ndjson' : 'resp')) === 'resp' ? 'resp' : 'ndjson';
-    const database = target.database || flags['database'] !== undefined ? target.database : undefined;
+    const database = namedDatabase(flags, environment);
     const { runExport } = await import('../transfer/export.ts');
     terminal.exitCode = await runExport({ target, format, database, pattern, json }, terminal);
   });

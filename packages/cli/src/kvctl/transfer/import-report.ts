@@ -1,4 +1,5 @@
 /** What `kvctl import` prints at its end, and its exit code. */
+import { shown } from '../../byte-text.ts';
 import { EXIT_CODES } from '../../exit-codes.ts';
 import { formatTable, jsonBytesAs, printable } from '../../output.ts';
 import { type Output, print } from '../context.ts';
@@ -85,7 +86,7 @@ function keyTable({ load, verification, copiedAgain = [] }: ImportReport): reado
   }
   if (byKey.size === 0) return [];
   const rows = [...byKey.values()].slice(0, KEYS_SHOWN_MAX).map(({ database, key, reason }) => {
-    const name = key.toString('utf8', 0, KEY_SHOWN_BYTES) + (key.length > KEY_SHOWN_BYTES ? '…' : '');
+    const name = shown(key.subarray(0, KEY_SHOWN_BYTES)) + (key.length > KEY_SHOWN_BYTES ? '…' : '');
     return [String(database), name, reason];
   });
   const more = byKey.size > rows.length ? ['and more; --json names them'] : [];

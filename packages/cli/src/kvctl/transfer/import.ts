@@ -1,4 +1,5 @@
 /** `kvctl import`: the order of its phases, for RDB files, a running Redis, and a Redis that is followed. */
+import { shown } from '../../byte-text.ts';
 import { CliError } from '../../errors.ts';
 import { printable } from '../../output.ts';
 import type { Terminal } from '../../terminal.ts';
@@ -229,7 +230,8 @@ class Import {
       this.#tell({ phase: 'following', lagMs, keysWaiting: keys, received }, line);
       // The user should know before the writers are stopped. The link reports a source that does not answer.
       const [failure] = follower.failures.values();
-      if (failure) this.#warn(`the cut-over fails while the source has the key ${failure.key}: ${failure.reason}`);
+      if (failure)
+        this.#warn(`the cut-over fails while the source has the key ${shown(failure.key)}: ${failure.reason}`);
       brokenLinkOf(source).then(
         (broken) => broken && this.#warn(broken),
         () => {},

@@ -1,5 +1,6 @@
 /** While a large key is written in chunks, a marker key says that it is incomplete. The marker's value is that key. */
 import { LOADING_PREFIX, loadingMarkerOf } from '@kvd/node/internal';
+import { shown } from '../../byte-text.ts';
 import { MARKER_PREFIX, oldMarkerOf } from '../compat/old-loading-marker.ts';
 import { printable } from '../../output.ts';
 import { ErrorReply } from '../wire.ts';
@@ -21,7 +22,7 @@ export function isMarker(key: Buffer): boolean {
 
 export function incompleteKeyLine({ database, key }: KeyName): string {
   return printable(
-    `key ${key} of database ${database} is incomplete: an import or restore has not finished writing it`,
+    `key ${shown(key)} of database ${database} is incomplete: an import or restore has not finished writing it`,
   );
 }
 

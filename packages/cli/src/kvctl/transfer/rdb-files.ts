@@ -6,7 +6,6 @@ import { join } from 'node:path';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { type ByteSource, checkRdb, NodeError, type RdbSummary, readRdb } from '@kvd/node/rdb';
 import { CliError } from '../../errors.ts';
-import { expandHome } from '../../input-files.ts';
 import { heldBytesOf, idOf, type KeyName, STRING_BYTES_MAX } from './key-data.ts';
 import { distinctLibraries } from './libraries.ts';
 import { type Source, type SurveyedKey, sourceKeyOf, type Visit } from './source.ts';
@@ -34,7 +33,7 @@ export class RdbFile implements ByteSource {
 
   /** Throws CliError CLI_BAD_INPUT. */
   static open(path: string): RdbFile {
-    const descriptor = attempt(`${path} cannot be read`, () => openSync(expandHome(path), 'r'));
+    const descriptor = attempt(`${path} cannot be read`, () => openSync(path, 'r'));
     const stats = fstatSync(descriptor);
     if (stats.isFile()) return new RdbFile(path, descriptor);
     closeSync(descriptor);

@@ -1,4 +1,5 @@
 /** What an import finds out about its source before it writes anything. */
+import { shown } from '../../byte-text.ts';
 import { DATABASES } from './cluster-client.ts';
 import type { Source } from './source.ts';
 
@@ -22,12 +23,12 @@ export async function surveyOf(source: Source, onKey: () => void): Promise<Surve
     if (database < DATABASES) databases.add(database);
     const what = database < DATABASES ? foreign : `a database above ${DATABASES - 1}`;
     if (what === undefined) return;
-    const found = unfit.get(what) ?? { count: 0, example: key.toString('utf8', 0, KEY_SHOWN_BYTES) };
+    const found = unfit.get(what) ?? { count: 0, example: shown(key.subarray(0, KEY_SHOWN_BYTES)) };
     found.count++;
     unfit.set(what, found);
   });
   const obstacles = Array.from(unfit, ([what, { count, example }]) => {
-    return `kvd cannot store ${what}: ${count === 1 ? 'the key' : `${count} keys, such as`} ${JSON.stringify(example)}`;
+    return `kvd cannot store ${what}: ${count === 1 ? 'the key' : `${count} keys, such as`} "${example}"`;
   });
   return { keys, databases: [...databases].sort((a, b) => a - b), obstacles };
 }

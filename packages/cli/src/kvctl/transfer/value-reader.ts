@@ -5,6 +5,7 @@
  */
 import { createHash, type Hash } from 'node:crypto';
 import type { Socket } from 'node:net';
+import { shown } from '../../byte-text.ts';
 import { CliError } from '../../errors.ts';
 import type { ConnectionTarget } from '../connection.ts';
 import { ErrorReply, openSocket } from '../wire.ts';
@@ -66,7 +67,7 @@ async function* longValuePages(
       // A new reply can continue a broken one only if it begins with the same items.
       while ((await reply.take(taken.count - reply.count)).length > 0);
       if (reply.digest !== taken.digest) {
-        const problem = `a node failed while the key ${name.key} was read, and the ${type} has changed since`;
+        const problem = `a node failed while the key ${shown(name.key)} was read, and the ${type} has changed since`;
         throw new CliError('CLI_COMMAND_FAILED', `${problem}; run the command again`);
       }
     }

@@ -1,6 +1,6 @@
 /** `kvd db`: inspects and repairs engine directories while no node uses them. Each subcommand has its own file. */
 import { type Command, Option, typedFlags, withChoices } from '../../command-line.ts';
-import { expandHome } from '../../input-files.ts';
+import { localPath } from '../../input-files.ts';
 import type { Terminal } from '../../terminal.ts';
 import type { DatabaseContext } from './database.ts';
 
@@ -33,7 +33,7 @@ export function addDatabaseCommands(program: Command, terminal: Terminal): void 
       .addHelpText('after', `\n${notes}\n\nExamples:\n${examples.map((line) => `  ${line}`).join('\n')}`);
   const run = (command: Command, load: () => Promise<Run>) =>
     command.action(async (directory: string) => {
-      terminal.exitCode = await (await load())(contextOf(command, expandHome(directory), terminal));
+      terminal.exitCode = await (await load())(contextOf(command, localPath(directory), terminal));
     });
   addLooking(add, run);
   addChanging(add, run);
@@ -96,7 +96,7 @@ function addChanging(add: Add, run: Runner): void {
   })
     .option('--salvage', 'recover the data; needs --into or --in-place')
     .addOption(
-      new Option('--into <directory>', 'a new directory for what is saved').argParser(expandHome).conflicts('inPlace'),
+      new Option('--into <directory>', 'a new directory for what is saved').argParser(localPath).conflicts('inPlace'),
     )
     .option('--in-place', 'put what is saved where DIR was; the old files stay beside it')
     .option('--merge-operator <name>', 'the merge operator of the directory, in case the MANIFEST is lost')
@@ -123,7 +123,7 @@ function addChanging(add: Add, run: Runner): void {
 }
 
 function extensionOption(): Option {
-  const all = (file: string, before: readonly string[] = []) => [...before, expandHome(file)];
+  const all = (file: string, before: readonly string[] = []) => [...before, localPath(file)];
   const text = 'module with the merge operator or compaction filter it was written with; may be repeated';
   return new Option('--extension <file>', text).argParser(all);
 }

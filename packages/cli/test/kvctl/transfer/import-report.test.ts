@@ -8,6 +8,6 @@ it('an uncertain key is named and fails the import, although both sides are equa
   const load = { written: 1, kept: 0, expired: 0, failed: 0, failures: [], uncertain };
   const verification = { compared: 1, different: 0, differences: [] };
   expect(printReport({ load, verification, problems: [] }, { json: false, terminal })).toBe(1);
-  expect(terminal.output).toContainEqual(expect.stringMatching(/^2 +queue\uFFFD +uncertain$/));
+  expect(terminal.output).toContainEqual(expect.stringMatching(/^2 +queue\\x1b +uncertain$/));
   expect(terminal.output.at(-1)).toContain('--verify-only');
 });

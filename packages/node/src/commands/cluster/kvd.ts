@@ -1,5 +1,5 @@
 /** KVD.WITH KVD.LOCAL KVD.MEMBERS KVD.LOCATE KVD.STATS KVD.HELP: commands that Redis does not have. */
-import { Buffer } from 'node:buffer';
+import { Buffer, isUtf8 } from 'node:buffer';
 import { preferenceList } from '@kvd/ring';
 import { failure, notAvailable, optionName, type RespValue, simple, unlessRefused, wrongArity } from '@kvd/redis';
 import { slotIn } from '../../keyspaces/database-layout.ts';
@@ -64,14 +64,18 @@ export function notAllowedBehind(prefix: string, { name }: Resolved, why: string
   return notAvailable(`${name.toUpperCase().replace('|', ' ')} behind ${prefix}`, why);
 }
 
-/** Keys are shown as text, so a key that is not UTF-8 is not shown exactly. */
+/** JSON has no bytes, so `key` is exact only for UTF-8. Any other key is also given in base64. */
+function keyFields(key: Buffer): { readonly key: string; readonly keyBase64?: string } {
+  return { key: key.toString('utf8'), ...(!isUtf8(key) && { keyBase64: key.toString('base64') }) };
+}
+
 function hot({ services, args, reply }: Call): void {
   const count = args[1] === undefined ? HOT_COUNT : Number(args[1].toString('latin1'));
   if (args.length > 2 || !Number.isInteger(count) || count < 1 || count > HOT_COUNT_MAX) {
     return reply(failure(`ERR kvd: KVD.HOT takes one number, from 1 to ${HOT_COUNT_MAX}`));
   }
   const { keys, slots } = services.hot.top(count);
-  const reported = keys.map((each) => ({ ...each, key: Buffer.from(each.key).toString('utf8') }));
+  const reported = keys.map((each) => ({ ...each, ...keyFields(Buffer.from(each.key)) }));
   reply(JSON.stringify({ keys: reported, slots }));
 }
 
@@ -115,7 +119,7 @@ function locate(call: Call): void {
   const { copiesIn, n = consistency.n } = services.keyspaceOf(key).settings;
   const { owners, fallbacks } = preferenceList(ring.near(services.config.id), slot, consistency.n);
   const location = {
-    key: key.toString('utf8'),
+    ...keyFields(key),
     slot,
     primary: owners[0],
     row: owners,

@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { bytesOf, shown } from '../../src/console/byte-text.ts';
+import { bytesOf, shown } from '../src/byte-text.ts';
 
 test('any bytes survive the round trip through text', () => {
   const text = fc.oneof(
