@@ -32,6 +32,7 @@ const SLOW = [
   'test/simulation/checkers.test.ts',
   'test/simulation/scenarios/commands/collections.test.ts',
   'test/simulation/scenarios/cluster/bootstrap-by-tables.test.ts',
+  'test/simulation/scenarios/cluster/busy-machines.test.ts',
   'test/simulation/scenarios/cluster/cold-ranges.test.ts',
   'test/simulation/scenarios/cluster/throttle.test.ts',
   'test/simulation/scenarios/cluster/crash-at-each-message.test.ts',

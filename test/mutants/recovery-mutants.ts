@@ -53,10 +53,15 @@ export const RECOVERY_MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: 'packages/node/src/replica/replica-merge.ts',
-        find: 'writer !== undefined && isConflict(',
-        replace: 'writer !== undefined && !isElement(address) && isConflict(',
+        find: 'held !== undefined && isConflict(',
+        replace: 'held !== undefined && !isElement(address) && isConflict(',
       },
-      // Second owners coordinate their own clients' writes, as they do when the first is slow. This makes two
+      {
+        file: 'packages/node/src/quorum/writes/slot-leases.ts',
+        find: 'LEASE_VERSION = 6',
+        replace: 'LEASE_VERSION = 99',
+      },
+      // Second owners coordinate their own clients' writes, and no lease holds them back. This makes two
       // coordinators common, and is harmless while conflicts are reported.
       {
         file: 'packages/node/src/quorum/routing/planner.ts',

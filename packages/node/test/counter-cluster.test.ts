@@ -122,7 +122,8 @@ it.each(Object.entries(HUNDRED))(
     const outcomes: string[] = [];
     const consistency = entry.consistency({}) as Consistency;
     entry.write(Buffer.from('hits'), operation, consistency, ({ status }) => void outcomes.push(status));
-    cluster.deliver();
+    // The write, the claim of the slot, and its answers.
+    for (let i = 0; i < 3; i++) cluster.deliver();
     cluster.time.advance(0);
     expect(cluster.node(first).local.read('hits')).toBe('100');
     cluster.cut(first);

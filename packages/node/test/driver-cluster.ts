@@ -32,7 +32,7 @@ import { Access } from '../src/settings/access.ts';
 import { BackgroundScheduler } from '../src/maintenance/scheduler.ts';
 import { TurnBudget } from '../src/runtime/turn-budget.ts';
 import { NO_CONSISTENT_DATABASES } from './fakes/no-consistent-databases.ts';
-import { ALL_CURRENT } from './fakes/member-versions.ts';
+import { ALL_CURRENT, versionsOf } from './fakes/member-versions.ts';
 import { ManualTime } from './fakes/manual-time.ts';
 import { addressOf, LocalNode, type LocalNodeOptions } from './replica/local-node.ts';
 
@@ -85,7 +85,7 @@ export class DriverNode {
       isNew: true,
     });
     const parts = {
-      versions: ALL_CURRENT,
+      versions: cluster.versions,
       consistent: NO_CONSISTENT_DATABASES,
       messages: new TransactionMessages(() => this.entry),
       self,
@@ -154,7 +154,7 @@ export class DriverNode {
 
   /** The outcomes that the client of a write is given; one, if all is well. */
   write(key: string, value: string, more: Partial<Consistency> = {}): WriteOutcome[] {
-    return this.run(key, { type: 'put', value: Buffer.from(value), supersedes: 'held' }, more);
+    return this.run(key, { type: 'put', value: Buffer.from(value), supersedes: 'held', answer: 'presence' }, more);
   }
 
   /** Any operation on a key. */
@@ -212,8 +212,15 @@ export class DriverCluster {
   /** Of a split: to which side each node belongs. */
   #sides: ReadonlyMap<string, number> | undefined;
 
-  static async start(members: number, options: LocalNodeOptions = {}): Promise<DriverCluster> {
-    const cluster = new DriverCluster();
+  versions = ALL_CURRENT;
+
+  /** As during an upgrade from protocol 5. Two connected owners can then coordinate one key at the same time. */
+  static startWithoutLeases(members: number): Promise<DriverCluster> {
+    return DriverCluster.start(members, {}, versionsOf({ earlier: 5 }));
+  }
+
+  static async start(members: number, options: LocalNodeOptions = {}, versions = ALL_CURRENT): Promise<DriverCluster> {
+    const cluster = Object.assign(new DriverCluster(), { versions });
     for (let i = 1; i <= members; i++) {
       const local = await LocalNode.start({ members, time: cluster.time, ...options, self: `n${i}` });
       local.dots.whenReady(() => {});

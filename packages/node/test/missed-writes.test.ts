@@ -195,7 +195,7 @@ describe('what a healthy cluster pays', () => {
     cluster.settle();
     expect(fetchesOf(cluster, () => write(first, '2'))).toBe(2);
     cluster.tickAll();
-    cluster.advance(7000);
+    cluster.advance(10_000);
     expect(fetchesOf(cluster, () => write(first, '3'))).toBe(0);
   });
 

@@ -170,6 +170,8 @@ export type {
   GossipReplyMessage,
   HealthMessage,
   HealthReplyMessage,
+  LeaseMessage,
+  LeaseReplyMessage,
   Hash128,
   KeyspacesMessage,
   KeyspacesReplyMessage,

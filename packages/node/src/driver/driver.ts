@@ -184,6 +184,7 @@ export class Driver {
       machines.groups.tick(now);
       machines.across.tick(now);
       machines.writes.tick(now);
+      machines.local.leases.tick(now);
       machines.reads.tick(now);
       machines.preReads.tick(now);
       machines.scans.tick(now);
@@ -245,6 +246,7 @@ export class Driver {
     machines.preReads.stop();
     machines.readRouter.stop(this.now());
     machines.forwarded.start();
+    machines.local.stop();
     machines.forwarded.flush();
     machines.scans.stop();
     machines.keys.stop();
@@ -271,11 +273,13 @@ export class Driver {
     this.#events.run(() => {
       machines.router.flush();
       machines.forwarded.start();
+      machines.local.leases.start(this.now());
       machines.readRouter.flush();
     });
     // A second event: it must come after all that the first has caused.
     this.#events.run(() => {
       const now = this.now();
+      machines.local.leases.flush(now);
       machines.forwarded.flush();
       machines.groups.flush(now);
       machines.across.writes.flush(now);

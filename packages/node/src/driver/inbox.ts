@@ -141,6 +141,9 @@ export class Inbox {
       case 'health-reply':
         // `receive` has done this for replies of other nodes.
         return machines.status.slow.answered(from, message.stream);
+      case 'lease':
+      case 'lease-reply':
+        return machines.local.leases.receive(from, message, now);
       case 'force':
         return this.#parts.forced.take(message);
       case 'ring':

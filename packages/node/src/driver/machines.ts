@@ -30,6 +30,7 @@ import { PeerWatch } from '../quorum/routing/peer-watch.ts';
 import { Routes } from '../quorum/routing/routes.ts';
 import { CopyCounter } from '../quorum/writes/copy-counter.ts';
 import { ForwardedWrites } from '../quorum/writes/forwarded-writes.ts';
+import { LEASE_VERSION } from '../quorum/writes/slot-leases.ts';
 import { WriteCoordination } from '../quorum/writes/write-coordination.ts';
 import { WriteRouter } from '../quorum/writes/write-router.ts';
 import { PrefetchQueue } from '../quorum/prefetch-queue.ts';
@@ -236,6 +237,7 @@ export class Machines {
       slotComparison: this.slotComparison,
       bypasses: machines.bypasses,
       isOverloaded,
+      hasLeases: () => parts.versions.lowest >= LEASE_VERSION,
     });
     this.router = new WriteRouter({ ...stage, transport, routes, ids, spread, hybridNow }, this.local);
     this.readRouter = new ReadRouter({ ...stage, routes, ids, spread, across });

@@ -114,7 +114,7 @@ export class SlowMembers {
   sent(to: string, message: Message): void {
     const { kind } = message;
     const isSample = kind === 'fetch' || (kind === 'replicate' && message.purpose === 'write');
-    if (isSample || kind === 'forward-batch') this.asked(to, message.stream, isSample);
+    if (isSample || kind === 'forward-batch' || kind === 'lease') this.asked(to, message.stream, isSample);
   }
 
   asked(member: string, stream: number, isSample: boolean): void {

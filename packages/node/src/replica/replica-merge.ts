@@ -27,6 +27,7 @@ import {
   OVERTAKEN,
   wallMsOf,
   type WatchedState,
+  withoutRemoved,
 } from '@kvd/replication';
 import { PlainRecord } from '@kvd/replication/internal';
 import { removedIn } from './collections/visibility.ts';
@@ -233,8 +234,7 @@ export class ReplicaMerge {
     }
     this.#store.noteOthers(slotOfAddress(address), theirs);
     this.#store.checkTenure(batch, slotOfAddress(address), mine, theirs);
-    const writer = this.#writer;
-    if (known !== undefined && writer !== undefined && isConflict(theirs, known, writer)) this.#isOvertaken = true;
+    if (known !== undefined && this.#isConflict(address, theirs, known)) this.#isOvertaken = true;
     this.#reportForeign(address, theirs, known);
     const state = this.#deps.rules.mergeBytes(address, known, theirs, { bytes, nowMs: this.#deps.clock.passedMs() });
     if (held?.equals(state)) this.#store.counters.mergesWithoutChange++;
@@ -245,6 +245,16 @@ export class ReplicaMerge {
       });
     if (known?.values.some(isExpiredHeader) && this.#isBack(address, known)) this.#store.events.onBehind(address);
     if (held !== undefined && state.length < held.length) batch.countAsDeletes();
+  }
+
+  /** A writer starts an element anew once it was removed with its collection. The headers show whether it knew of that. */
+  #isConflict(address: Uint8Array, incoming: DottedRecord, known: DottedRecord): boolean {
+    const writer = this.#writer;
+    if (writer === undefined) return false;
+    const held = isElement(address)
+      ? withoutRemoved(known, this.#deps.summaries.of(keyAddressOf(address)).removed)
+      : known;
+    return held !== undefined && isConflict(incoming, held, writer);
   }
 
   /**

@@ -50,6 +50,7 @@ export const OTHER_GENERATION = failed(
 );
 export const OTHER_RING = failed('outdated', 'the slot has other owners now; try again');
 export const PASSED_OVER = failed('outdated', 'another owner coordinates the slot now; try again');
+export const HANDING_OVER = failed('late', 'another owner is still handing the slot over; try again');
 export const UNSURE_AND_ALONE = failed(
   'outdated',
   'this node has a new or corrupt directory and has not heard from another member yet, so it cannot know ' +

@@ -85,6 +85,8 @@ export class Write extends Request<WriteOutcome> implements BatchedWrite, Coordi
   // At the coordinator. See BatchedWrite and CoordinateRequest.
   origin: WriteOrigin | undefined = undefined;
   hasOutcome = false;
+  /** Whether slot-leases.ts counts it as running. */
+  isAdmitted = false;
   /** The write's index in the message that has brought it. */
   item = 0;
   /** Not 0 if other data centres must hold the write too: its number in across-datacenters.ts. */

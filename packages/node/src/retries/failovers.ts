@@ -116,6 +116,11 @@ export class Failovers {
       // A node that could not rule out an earlier run has done nothing. That run's own answer settles the matter.
       if (!failover.doubtful && !isRun && failover.hasRun && !failover.open.includes(failover.unwarned))
         return this.#settle(failover, now);
+      // It was sent as repeated only because it was late so often.
+      if (!isRun && !failover.hasRun && !mayHaveRun(failover) && failover.lateCount > LATE_MAX) {
+        [failover.lateCount, failover.answer] = [0, undefined];
+        return this.#askAgainSoon(failover, from, now);
+      }
       if (!failover.doubtful && !failover.hasRun && from === failover.unwarned) failover.answer = undefined;
       failover.hasRun ||= isRun;
       if (certainty(outcome) > certainty(failover.answer)) failover.answer = outcome;
@@ -175,11 +180,10 @@ export class Failovers {
     if (SHORTAGES.has(outcome.reason)) failover.shortage ??= outcome;
     // A coordinator that was busy for seconds refuses what has waited meanwhile. It is still the best one.
     const isStale = outcome.reason === 'refused' && now - failover.askedAt > FORWARD_AGE_MAX_MS / 2;
-    if ((outcome.reason === 'late' || isStale) && isLast && !mayHaveRun(failover)) this.#sendAnew(failover, from, now);
-    else if (isLast && isBusy(outcome) && this.#isToWaitFor(failover, now)) {
-      failover.tried = without(failover.tried, from);
-      this.#giveUp(failover, now + BUSY_MS);
-    } else if (isLast && GOES_ELSEWHERE.has(outcome.reason)) this.#next(failover, now, outcome.detail);
+    if (isLast && (outcome.reason === 'late' || (isStale && !mayHaveRun(failover))))
+      this.#sendAnew(failover, from, now);
+    else if (isLast && isBusy(outcome) && this.#isToWaitFor(failover, now)) this.#askAgainSoon(failover, from, now);
+    else if (isLast && GOES_ELSEWHERE.has(outcome.reason)) this.#next(failover, now, outcome.detail);
     else if (failover.open.length > 0 || failover.answer !== undefined) this.#settle(failover, now);
     else if (failover.doubtful) this.#end(failover, outcome.detail);
     else this.#finish(failover, outcome);
@@ -193,11 +197,16 @@ export class Failovers {
     return restsOnHeld(write.operation) && deadline - now > write.consistency.timeoutMs / 2;
   }
 
-  /** No node has run the write, so the same node may get it again, as a newly sent write. */
+  /** The node has not run the write, so it may get it again. It is a newly sent write unless another node has it. */
   #sendAnew(failover: Failover, node: string, now: number): void {
     failover.lateCount++;
     failover.tried = without(failover.tried, node);
     this.#next(failover, now, `${node} has been written to by others meanwhile`);
+  }
+
+  #askAgainSoon(failover: Failover, node: string, now: number): void {
+    failover.tried = without(failover.tried, node);
+    this.#giveUp(failover, now + BUSY_MS);
   }
 
   /** The node that was asked last is silent or gone. */

@@ -121,6 +121,8 @@ const MESSAGES: Samples<Message, 'kind'> = {
   'exchange-table-reply': {
     page: { items: [{ address, record }], covered: address, slotsDone: 1, records: 2, derived: token, table: record },
   },
+  lease: { time: 2, slots: [3, 4] },
+  'lease-reply': { rivals: [{ node: 'a', slots: [3] }], takenOver: [4] },
 };
 
 function sample(name: string, kind: string, fields: object): readonly [string, Message] {

@@ -1,4 +1,4 @@
-/** Two nodes coordinate writes of one key at the same time, although all nodes are connected. */
+/** Two nodes coordinate writes of one key at the same time, although all nodes are connected. No lease keeps them apart. */
 import { hybridTimeOf, type WriteOperation } from '@kvd/replication';
 import { expect, it } from 'vitest';
 import { bareServices } from '../fakes/bare-services.ts';
@@ -20,7 +20,7 @@ function runAt(node: DriverNode, operation: WriteOperation): string[] {
 }
 
 async function clusterWithKey(members: number): Promise<[DriverCluster, DriverNode, DriverNode]> {
-  const cluster = await DriverCluster.start(members);
+  const cluster = await DriverCluster.startWithoutLeases(members);
   cluster.agree();
   const [first, second] = cluster.rowOf('a').map((id) => cluster.node(id)) as [DriverNode, DriverNode];
   first.run('a', SET);
@@ -83,7 +83,7 @@ it.each([
 });
 
 it('a push whose coordinator is slow to answer is popped once (a second run brought the element back)', async () => {
-  const cluster = await DriverCluster.start(3);
+  const cluster = await DriverCluster.startWithoutLeases(3);
   cluster.agree();
   cluster.tickAll();
   const [first, second, third] = cluster.rowOf('a') as [string, string, string];

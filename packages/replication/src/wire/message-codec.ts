@@ -319,6 +319,12 @@ const MESSAGES: Variants<Message, 'kind'> = {
       structure({ items, covered: bytes, slotsDone: short, records: number, derived: bytes, table: bytes }),
     ),
   },
+  lease: { stream: number, time: number, slots: list(short) },
+  'lease-reply': {
+    stream: number,
+    rivals: list(structure({ node: nodeId, slots: list(short) })),
+    takenOver: list(short),
+  },
 };
 
 /** Types 1 to 15 are free. Types from 0xF0 on belong to the connection. */
@@ -328,6 +334,8 @@ const KINDS = Object.keys(MESSAGES) as Message['kind'][];
 const FIXED_TYPES: ReadonlyMap<Message['kind'], number> = new Map([
   ['scripts', 50],
   ['scripts-reply', 51],
+  ['lease', 52],
+  ['lease-reply', 53],
 ]);
 const TYPES = new Map([
   ...KINDS.filter((kind) => !FIXED_TYPES.has(kind)).map((kind, index) => [kind, FIRST_TYPE + index] as const),

@@ -578,6 +578,25 @@ export interface HealthReplyMessage {
   readonly stream: number;
 }
 
+/** Claims the right to coordinate the writes of these slots. */
+export interface LeaseMessage {
+  readonly kind: 'lease';
+  readonly stream: number;
+  /** A Lamport time. Of two open claims, the earlier one goes first. */
+  readonly time: number;
+  readonly slots: readonly number[];
+}
+
+/** The sender has stopped coordinating the slots, and the receiver has stored its writes. */
+export interface LeaseReplyMessage {
+  readonly kind: 'lease-reply';
+  readonly stream: number;
+  /** Other nodes that have lately claimed some of the slots. */
+  readonly rivals: readonly { readonly node: NodeId; readonly slots: readonly number[] }[];
+  /** The slots in which a node other than the primary has written lately. */
+  readonly takenOver: readonly number[];
+}
+
 /** Tells which ring the sender uses, and asks how far the receiver is. */
 export interface RingMessage {
   readonly kind: 'ring';
@@ -695,6 +714,8 @@ export type Message =
   | NotifyReplyMessage
   | HealthMessage
   | HealthReplyMessage
+  | LeaseMessage
+  | LeaseReplyMessage
   | ConsistentMessage
   | ForceMessage;
 

@@ -122,12 +122,7 @@ describe.each(SEEDS)('seed %i', (seed) => {
       for (const machine of machines) count(machine);
       scenario.later(200, () => FAULTS[fault](primary));
       await scenario.until(() => clients === 0);
-      // The requests that are in flight at a handover may conflict: docs/load.md "A slow member".
-      const [counts, errors] = [replies.filter(isOk), replies.filter((reply) => !isOk(reply))];
-      expect(errors.length).toBeLessThanOrEqual(machines.length);
-      for (const { text } of errors) expect(text).toMatch(/^UNCERTAIN .* at the same time/);
-      expect(new Set(counts).size).toBe(counts.length);
-      expect(counts.filter((count) => !(count >= 1 && count <= replies.length))).toEqual([]);
+      expect(replies.toSorted((a, b) => a - b)).toEqual(replies.map((_, i) => i + 1));
     },
   );
 

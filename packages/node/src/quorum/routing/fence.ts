@@ -15,8 +15,6 @@ export class Fence {
   readonly #status: Pick<MemberStatus, 'isSlow'>;
   /** By slot, when a node other than the primary last coordinated a write; monotonic ms. */
   readonly #takenOverMs = new Float64Array(SLOT_COUNT).fill(-Infinity);
-  /** By slot, when a write last arrived here that another coordinator may still run. */
-  readonly #repeatedMs = new Float64Array(SLOT_COUNT).fill(-Infinity);
 
   constructor(placement: Placement, status: Pick<MemberStatus, 'isSlow'>) {
     this.#placement = placement;
@@ -28,16 +26,12 @@ export class Fence {
     if (this.#placement.near.row(slot)[0] !== coordinator) this.#takenOverMs[slot] = now;
   }
 
-  repeated(slot: number, now: number): void {
-    this.#repeatedMs[slot] = now;
-  }
-
-  sinceRepeatMs(slot: number, now: number): number {
-    return now - (this.#repeatedMs[slot] as number);
+  wasTakenOver(slot: number, now: number): boolean {
+    return now - (this.#takenOverMs[slot] as number) < TAKEN_OVER_MS;
   }
 
   /** Whether the coordinator may lack acknowledged writes of the slot, unless it has pre-read. */
   stops(coordinator: string, slot: number, now: number): boolean {
-    return this.#status.isSlow(coordinator) && now - (this.#takenOverMs[slot] as number) < TAKEN_OVER_MS;
+    return this.#status.isSlow(coordinator) && this.wasTakenOver(slot, now);
   }
 }

@@ -138,7 +138,7 @@ export type WritePlan = 'write' | 'read-first' | 'read-quorum-first';
 
 export type WriteFacts = Pick<Write, 'operation' | 'consistency' | 'sending'>;
 
-/** `isBehind`: other owners are known to hold more of the collection than this node. */
+/** `isBehind`: other owners may hold more than this node, although its copy of the slot counts as current. */
 export function planWrite(replicas: WriteReplicas, write: WriteFacts, isBehind: boolean): WritePlan {
   const { operation, consistency, sending } = write;
   const isReadOnly = operation.type === 'commands' && operation.isReadOnly;
@@ -167,13 +167,7 @@ const OWN_COPY: Readonly<Record<Freshness, PreRead['ownCopy']>> = {
   rebuilding: 'rebuilding',
 };
 
-/** `rivals`: slow owners that may still be coordinating writes of the slots. */
-export function preReadOf(
-  plan: WritePlan,
-  { freshness, suspects }: WriteReplicas,
-  rivals: readonly string[] = [],
-): PreRead | undefined {
+export function preReadOf(plan: WritePlan, { freshness, suspects }: WriteReplicas): PreRead | undefined {
   if (plan === 'write') return undefined;
-  const preRead = { isRequired: plan === 'read-quorum-first', ownCopy: OWN_COPY[freshness], suspects };
-  return rivals.length === 0 ? preRead : { ...preRead, suspects: [...suspects, ...rivals], isContended: true };
+  return { isRequired: plan === 'read-quorum-first', ownCopy: OWN_COPY[freshness], suspects };
 }

@@ -3,7 +3,7 @@
  * replicas and their plan (planner.ts), and joins the batch coordinator to the local replica. The batches of one turn
  * share a commit (shared-commit.ts), and a message to each peer (WriteGroups).
  *
- *   coordinate ─► prefetch ─► refuse, or plan ─► batch ─► pre-read ─► replica runs it ─► replicate ─► origin gets each outcome
+ *   coordinate ─► prefetch ─► refuse, or lease ─► plan ─► batch ─► pre-read ─► replica runs it ─► replicate ─► outcome
  */
 import {
   buildsOnHeld,
@@ -35,6 +35,8 @@ import type { PeerWatch } from '../routing/peer-watch.ts';
 import { type WriteReplicas, type WritePlan, planWrite, preReadOf } from '../routing/planner.ts';
 import {
   ENGINE_FAILED,
+  HANDING_OVER,
+  STOPPING,
   OVERLOADED,
   NO_OWNER,
   DISK_FULL,
@@ -49,6 +51,7 @@ import {
 import type { LookedAt, Write, WriteMessages, WriteOrigin } from '../../requests/request.ts';
 import type { Routes } from '../routing/routes.ts';
 import { sharedListener } from './shared-commit.ts';
+import { SlotLeases, type WaitingWrite } from './slot-leases.ts';
 import { STREAM_WRITE } from '../../requests/stream-ids.ts';
 import { UndeclaredKeys } from './undeclared-keys.ts';
 import { UnreadAnswers } from '../../retries/unread-answers.ts';
@@ -69,8 +72,6 @@ interface PlannedBatch {
   readonly plan: WritePlan;
   /** Whether coordinated-reads.ts runs the batch. */
   readonly isRead: boolean;
-  /** See PreRead. */
-  readonly isContended: boolean;
   readonly writes: Write[];
 }
 
@@ -99,6 +100,8 @@ export interface WriteCoordinationDependencies extends CoordinatedReadsDependenc
   /** Called when this node coordinates in place of a reachable first owner, until that time. */
   readonly bypasses: (firstOwner: string, untilMs: number) => void;
   readonly isOverloaded: () => boolean;
+  /** Whether every member takes `lease` messages. */
+  readonly hasLeases: () => boolean;
 }
 
 export class WriteCoordination {
@@ -106,6 +109,7 @@ export class WriteCoordination {
   inFlight = 0;
   readonly batches: WriteBatches<Write>;
   readonly reads: CoordinatedReads;
+  readonly leases: SlotLeases;
   readonly additions = new UnreadAnswers();
   readonly #deps: WriteCoordinationDependencies;
   readonly #undeclared: UndeclaredKeys;
@@ -118,6 +122,14 @@ export class WriteCoordination {
       now: () => deps.now(),
       replan: (write, header, begunMs) => deps.run(() => this.#replan(write, header, begunMs)),
       compareSlot: (write, done) => this.#compareSlot(write, done),
+    });
+    this.leases = new SlotLeases({
+      ...deps,
+      reachable: (node) => deps.status.reachable(node),
+      isReplicatingTo: (node, slots) =>
+        this.batches.awaitsOwner(node, ({ address }) => slots.has(slotOfAddress(address))),
+      resume: (writes) => this.#resume(writes),
+      refuse: (write) => this.#finish(write, HANDING_OVER),
     });
     this.reads = new CoordinatedReads(deps, (read, outcome) => this.#finish(read, outcome));
     this.batches = new WriteBatches<Write>({
@@ -165,26 +177,58 @@ export class WriteCoordination {
   }
 
   #coordinate(header: RequestHeader, writes: readonly Write[]): void {
-    const { failed, across, fence } = this.#deps;
     const now = this.#deps.now();
-    const ofAll = failed() ? ENGINE_FAILED : this.#deps.isOverloaded() ? OVERLOADED : undefined;
-    const planned: PlannedBatch[] = [];
-    this.#deps.noticePause(now);
     this.inFlight += writes.length;
     for (const write of writes) {
-      const { address, consistency, operation } = write;
       this.additions.begins(write);
       write.hasOutcome = false;
       // A record from another data centre is never late here, whoever has written since.
-      if (operation.type === 'merge') write.sending = undefined;
-      if (write.sending?.repeated === true && !isReadOnly(operation)) fence.repeated(slotOfAddress(address), now);
+      if (write.operation.type === 'merge') write.sending = undefined;
+    }
+    this.#begin(header, writes, now);
+  }
+
+  /** For new writes, and for those that have waited for a lease. */
+  #begin(header: RequestHeader, writes: readonly Write[], now: number): void {
+    const { failed, across } = this.#deps;
+    const ofAll = failed() ? ENGINE_FAILED : this.#deps.isOverloaded() ? OVERLOADED : undefined;
+    const planned: PlannedBatch[] = [];
+    this.#deps.noticePause(now);
+    for (const write of writes) {
+      const { address, consistency, operation } = write;
       const refusal = ofAll ?? this.#refusalOf(write);
       if (refusal !== undefined) this.#finish(write, refusal);
+      else if (!this.#admit(write, header, now)) continue;
       else if (operation.type === 'merge' || !across.crosses('write', consistency, address))
         this.#plan(write, header, planned);
       else this.#consultDatacenters(write, header, now);
     }
     for (const batch of planned) this.#start(batch, header, now);
+  }
+
+  /** Returns false if the write waits for the lease of its slot, or is refused. */
+  #admit(write: Write, header: RequestHeader, now: number): boolean {
+    const { address, consistency, operation } = write;
+    if (write.isAdmitted || operation.type === 'merge' || isReadOnly(operation) || !this.#deps.hasLeases()) return true;
+    const { isOwner, holders } = this.#deps.routes.of(slotOfAddress(address), consistency.n).writes;
+    if (!isOwner || this.leases.admits(write, header, holders.row, now)) return true;
+    const refusal = this.refusalIfHandedOver(write);
+    if (refusal === undefined) this.leases.wait(write, header, holders.row, now);
+    else this.#finish(write, refusal);
+    return false;
+  }
+
+  #resume(all: readonly WaitingWrite[]): void {
+    const now = this.#deps.now();
+    for (const [header, waiting] of Map.groupBy(all, (each) => each.header)) {
+      const writes = waiting.map(({ write }) => write);
+      this.#begin(afterWait(header, now - (waiting[0] as WaitingWrite).sinceMs), writes, now);
+    }
+  }
+
+  /** Refuses the writes that wait for a lease. */
+  stop(): void {
+    for (const write of this.leases.stop()) this.#finish(write, STOPPING);
   }
 
   #refusalOf({ address, consistency, operation }: Write): Refusal | undefined {
@@ -256,28 +300,13 @@ export class WriteCoordination {
     const plan =
       operation.type === 'commands'
         ? this.#planCommands(write, operation, header, replicas)
-        : planWrite(replicas, write, false);
+        : planWrite(replicas, write, this.leases.mustPreRead(write));
     if (plan === undefined) return;
     const isRead = isSloppyRead(write);
-    const isContended = this.#isContended(write);
     for (const batch of planned)
-      if (
-        batch.replicas === replicas &&
-        batch.plan === plan &&
-        batch.isRead === isRead &&
-        batch.isContended === isContended
-      )
+      if (batch.replicas === replicas && batch.plan === plan && batch.isRead === isRead)
         return void batch.writes.push(write);
-    planned.push({ replicas, plan, isRead, isContended, writes: [write] });
-  }
-
-  /** Whether a slow node may have a conflicting write in flight: a moment ago it wrote in the slot, or was asked to. */
-  #isContended({ address, operation }: Write): boolean {
-    const { status, replica, fence } = this.#deps;
-    if (status.slow.names.length === 0 || !restsOnHeld(operation)) return false;
-    const slot = slotOfAddress(address);
-    const sinceMs = Math.min(replica.store.sinceOthersWroteMs(slot), fence.sinceRepeatMs(slot, this.#deps.now()));
-    return sinceMs < status.patienceMs;
+    planned.push({ replicas, plan, isRead, writes: [write] });
   }
 
   /** Undefined if the commands are refused, or wait until their collections are up to date. */
@@ -300,7 +329,7 @@ export class WriteCoordination {
       suspect === undefined
         ? []
         : [address, ...suspect.records].filter((each) => !isElement(each) && collectionSync.isBehind(each));
-    const plan = planWrite(replicas, write, behind.length > 0);
+    const plan = planWrite(replicas, write, behind.length > 0 || this.leases.mustPreRead(write));
     const looked = plan === 'write' ? undefined : (suspect ?? look());
     if ((looked ?? suspect)?.hasScripts) {
       const mayBeStale = (key: Uint8Array): boolean => plan !== 'write' || collectionSync.isBehind(key);
@@ -312,10 +341,8 @@ export class WriteCoordination {
     if (isFull && (!operation.isReadOnly || stale.length > 0)) return void this.#finish(write, DISK_FULL);
     write.parts = looked?.records;
     write.isWhole = looked !== undefined && looked.collections.length > 0;
-    if (stale.length > 0) {
-      const [isRead, isContended] = [isSloppyRead(write), this.#isContended(write)];
-      this.#compareFirst(stale, { replicas, plan, isRead, isContended, writes: [write] }, header);
-    }
+    if (stale.length > 0)
+      this.#compareFirst(stale, { replicas, plan, isRead: isSloppyRead(write), writes: [write] }, header);
     if (!isFull) for (const key of behind) collectionSync.catchUp(key);
     return stale.length > 0 ? undefined : plan;
   }
@@ -349,7 +376,7 @@ export class WriteCoordination {
     }
   }
 
-  #start({ replicas, plan, isRead, isContended, writes }: PlannedBatch, sent: RequestHeader, now: number): void {
+  #start({ replicas, plan, isRead, writes }: PlannedBatch, sent: RequestHeader, now: number): void {
     const { placement, self, status, traces } = this.#deps;
     const { holders, freshness } = replicas;
     const { epoch } = placement.ring;
@@ -360,10 +387,7 @@ export class WriteCoordination {
     if (!traces.isIdle) traces.coordinates(header, stream, plan === 'write' ? '' : 'asks others first');
     const isLacking = freshness === 'incomplete' || freshness === 'rebuilding';
     const { consistency } = writes[0] as Write;
-    const rivals = isContended
-      ? holders.row.filter((node) => status.isSlow(node) && status.reachable(node))
-      : undefined;
-    const [isApart, preRead] = [freshness !== 'current', preReadOf(plan, replicas, rivals)];
+    const [isApart, preRead] = [freshness !== 'current', preReadOf(plan, replicas)];
     const batch = { stream, header, consistency, holders, isApart, preRead, writes };
     const unchecked = preRead === undefined && consistency.r > 1 && holders.row.length > 1 ? batch : undefined;
     for (const write of writes) {
@@ -377,9 +401,11 @@ export class WriteCoordination {
    * Refuses a write that was sent here before its entry node heard that another owner comes first. Later ones are
    * run, because their entry node may be unable to reach the better coordinator.
    */
-  refusalIfHandedOver({ address, operation, sending, consistency }: Write): Refusal | undefined {
+  refusalIfHandedOver({ address, operation, sending, consistency, isAdmitted }: Write): Refusal | undefined {
     const { status, routes, self, clock } = this.#deps;
-    if (sending?.repeated !== false || isReadOnly(operation)) return undefined;
+    // The next coordinator waits for a conditional write that was admitted.
+    if (sending?.repeated !== false || isReadOnly(operation) || (isAdmitted && restsOnHeld(operation)))
+      return undefined;
     const { candidates, coordinator } = routes.of(slotOfAddress(address), consistency.n).owners;
     if (coordinator === self || !candidates.includes(self)) return undefined;
     const sentMs = this.#deps.now() - Math.max(0, clock.wallMs() - wallMsOf(sending.since));
@@ -486,6 +512,7 @@ export class WriteCoordination {
     if (unchecked !== undefined && isLocalAnswer(write, outcome)) return this.reads.confirm(write, unchecked, outcome);
     const origin = write.origin as WriteOrigin;
     this.#undeclared.release(write);
+    this.leases.ended(write, this.#deps.now());
     write.hasOutcome = true;
     if (this.#deps.messages.has(write)) return this.#finishWithMessages(write, outcome);
     this.inFlight--;

@@ -22,7 +22,6 @@ import {
   SLOT_MAX,
   slotOfAddress,
   storageKey,
-  wallMsOf,
   withoutFormerActors,
   withoutFirstRuns,
   withoutRemoved,
@@ -168,11 +167,6 @@ export class RecordStore {
     if (sending === undefined || sending.repeated) return false;
     const latest = this.#othersWroteAt[slotOfAddress(address)] as number;
     return latest >= sending.since && !this.#isOfWrongClocks(latest);
-  }
-
-  /** The age of the latest value received here that another node has coordinated in the slot. */
-  sinceOthersWroteMs(slot: number): number {
-    return wallMsOf(this.#deps.dots.hybrid.highWater) - wallMsOf(this.#othersWroteAt[slot] as number);
   }
 
   /** Whether the time is far ahead of this node's clock, which means that the clocks were ahead and were set back. */

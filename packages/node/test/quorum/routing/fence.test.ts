@@ -8,8 +8,8 @@ const otherKeyOf = (cluster, primary, prefix) =>
   Array.from({ length: 50 }, (_, i) => `${prefix}${i}`).find((key) => cluster.rowOf(key)[0] === primary);
 
 /** The second owner has written `{k}new` as the primary's substitute. The primary gets nothing but replies. */
-async function afterTakeover() {
-  const cluster = await DriverCluster.start(3);
+async function afterTakeover(start = DriverCluster.startWithoutLeases) {
+  const cluster = await start(3);
   cluster.agree();
   const [first, second] = cluster.rowOf('k');
   cluster.isLate = ({ to, message }) => to === first && !message.kind.endsWith('-reply');
@@ -36,14 +36,11 @@ it('does not acknowledge a conditional write of the slot, which may have read th
   expect(outcomes).toMatchObject([{ status: 'indeterminate' }]);
 });
 
-it('makes a substitute wait briefly in a slot for which the primary was sent a write', async () => {
-  const { cluster, primary } = await afterTakeover();
-  const key = otherKeyOf(cluster, primary.local.self, 'unanswered');
-  const outcomes = cluster.node(cluster.rowOf('k')[1]).run(`{${key}}next`, put('absent'));
-  cluster.advance(100);
-  expect(outcomes).toEqual([]);
-  cluster.advance(1000);
-  expect(outcomes).toMatchObject([{ status: 'ok' }]);
+it('learns of the takeover when it claims the slot, and reads before it writes', async () => {
+  const { cluster, primary } = await afterTakeover(DriverCluster.start);
+  const outcomes = primary.run('{k}new', put('present'));
+  cluster.advance(2000);
+  expect(outcomes).toMatchObject([{ status: 'ok', result: { applied: true } }]);
 });
 
 it('acknowledges writes of a slot that nobody has taken over', async () => {

@@ -4,7 +4,7 @@
  * All reachable owners are asked at once, and R answers are enough. The coordinator's own copy is one of them unless it
  * lacks data, and in strict mode only if it is in sync. Suspects are nodes that may hold what none of those R holds.
  * They are waited for too, but never beyond `patientUntil`. A slow owner is not waited for if R answers show all its
- * acknowledged writes, unless the slots are contended: its writes in flight would then conflict with these.
+ * acknowledged writes.
  *
  * R must be met in strict mode, for reads, and for a write that another coordinator may have run. Otherwise the
  * reachable owners are enough, but none of them is skipped for being slow: even a plain SET would leave the additions
@@ -67,7 +67,7 @@ export class PreReadEntry<Item extends BatchedWrite> {
   ) {
     const { header, consistency, holders } = request;
     const { n, r, w, mode } = consistency;
-    const { isRequired, ownCopy, suspects, isContended } = request.preRead as PreRead;
+    const { isRequired, ownCopy, suspects } = request.preRead as PreRead;
     const timeoutMs = Math.min(header.remainingMs, consistency.timeoutMs);
     const patientMs = Math.min(patienceMs, timeoutMs / 4);
     this.request = request;
@@ -80,7 +80,7 @@ export class PreReadEntry<Item extends BatchedWrite> {
     this.#owners = [...new Set(holders.rows?.[0] ?? holders.row)];
     this.#self = self;
     this.#suspects = suspects?.filter((node) => node !== self) ?? [];
-    const maySkip = isContended !== true && r + w > n;
+    const maySkip = r + w > n;
     const isNeeded = (suspect: NodeId): boolean =>
       !(maySkip && reach.isSlow?.(suspect) === true && this.#owners.includes(suspect));
     // Assigned directly, the function would be allocated in V8's old heap, and keep the batch alive.

@@ -38,8 +38,6 @@ export interface PreRead {
   readonly ownCopy: 'in-sync' | 'unverified' | 'rebuilding';
   /** Nodes that may hold what the R replicas do not. They are also asked and waited for. */
   readonly suspects: readonly NodeId[] | undefined;
-  /** Another node has coordinated writes of these slots a moment ago, and may have more in flight. */
-  readonly isContended?: boolean;
 }
 
 export interface WriteBatchRequest<Write extends BatchedWrite = BatchedWrite> {

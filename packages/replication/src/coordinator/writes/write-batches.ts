@@ -132,6 +132,13 @@ export class WriteBatches<Write extends BatchedWrite> {
     return entry?.phase === 'coordinating' ? entry.writes : undefined;
   }
 
+  /** Whether the owner was sent one of the matching writes, and has not answered. */
+  awaitsOwner(owner: NodeId, matches: (write: Write) => boolean): boolean {
+    for (const [, entry] of this.#entries)
+      if (entry.placeOfOwner(owner)?.ownerState === 'sent' && entry.writes.some(matches)) return true;
+    return false;
+  }
+
   /** Throws RangeError for a stream in use or an empty replica set: mistakes of the caller, not of a client. */
   start(request: WriteBatchRequest<Write>, now: Millis): void {
     if (request.holders.row.length === 0) throw new RangeError('a write needs a replica set');
