@@ -55,6 +55,7 @@ const SLOW = [
   'test/simulation/scenarios/consistent/disks.test.ts',
   'test/simulation/scenarios/consistent/failover.test.ts',
   'test/simulation/scenarios/consistent/full-disks.test.ts',
+  'test/simulation/scenarios/consistent/large-requests.test.ts',
   'test/simulation/scenarios/consistent/members.test.ts',
 ];
 /** It replaces a built-in module, which needs Vite's module runner and a process of its own. */

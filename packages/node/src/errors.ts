@@ -9,6 +9,7 @@ export type NodeErrorCode =
   | 'NODE_STOPPED' // stopped while it started, or waited to join a cluster
   | 'NODE_WRONG_DIRECTORY' // the data directory belongs to another node
   | 'NODE_NEWER_FORMAT' // the data directory has a format that this release does not know
+  | 'NODE_INTERNAL' // a bug has ended a request or stopped a replica
   | 'NODE_BAD_STATE' // the node's own state cannot be read
   | 'NODE_IDENTITY_CONFLICT' // others know a later incarnation of this node
   | 'NODE_BAD_KEYSPACE' // what is set for a keyspace makes no sense
@@ -48,9 +49,18 @@ export function badState(what: string, cause?: unknown): NodeError {
   return new NodeError('NODE_BAD_STATE', text, { cause });
 }
 
-/** Our own errors have one of our codes. Any other error is a bug and must not be hidden. */
+/** Our own errors have one of our codes. Any other error is a bug and must not be hidden: see `reportBug`. */
 export function hasCode(error: unknown): error is Error & { readonly code: string } {
   return error instanceof Error && 'code' in error && typeof error.code === 'string' && !error.code.startsWith('ERR_');
+}
+
+/** Logs a bug with its stack, and returns it as NODE_INTERNAL. Only what it has hit fails, and the node goes on. */
+export function reportBug(
+  log: (level: 'error', event: string, fields: Readonly<Record<string, unknown>>) => void,
+  cause: unknown,
+): NodeError {
+  log('error', 'internal-error', { error: cause instanceof Error ? cause.stack : String(cause) });
+  return new NodeError('NODE_INTERNAL', `${cause}; this is a bug in kvd: please report it with the log`, { cause });
 }
 
 export function isCausedBy(error: unknown, codes: readonly string[]): boolean {

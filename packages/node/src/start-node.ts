@@ -5,6 +5,7 @@ import { isLoopback } from './runtime/address.ts';
 import { KvdNode } from './node.ts';
 import { memoryShares } from './settings/memory-shares.ts';
 import { checkPorts } from './lifecycle/port-check.ts';
+import { NodeGarbage } from './runtime/real/node-garbage.ts';
 import { NodeEventLoop } from './runtime/real/node-event-loop.ts';
 import type { HandedConnections } from './runtime/real/node-network.ts';
 import { createRealRuntime } from './runtime/real/real-runtime.ts';
@@ -70,7 +71,9 @@ export async function startNode(
   const pauses = new PauseWatch(real);
   // Pauses do not count before the node has started, because no client waits for it yet.
   let isReady = false;
+  const garbage = new NodeGarbage(resolved.maxMemoryBytes);
   const turns = new NodeEventLoop((turn) => {
+    garbage.turnEnded(turn.busyMs);
     if (isReady) pauses.turnEnded(turn);
   });
   const runtime = {

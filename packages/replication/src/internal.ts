@@ -19,7 +19,7 @@ export { WriteBatches } from './coordinator/writes/write-batches.ts';
 export { WHY_OVERTAKEN, WHY_UNCHECKED } from './coordinator/writes/write-failure.ts';
 export { localDurability } from './coordinator/writes/write-plan.ts';
 export { FENCED, isStoredDespite, MIXED } from './wire/messages.ts';
-export type { RaftEffects, SnapshotRequest } from './raft/context.ts';
+export type { DataLoser, RaftEffects, SnapshotRequest } from './raft/context.ts';
 export * as fields from './wire/fields.ts';
 export * as raftFields from './raft/fields.ts';
 export type { RaftRefusal } from './raft/leader.ts';

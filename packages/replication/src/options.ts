@@ -24,8 +24,9 @@ export interface CoordinatorOptions {
    */
   readonly standInAfterMs?: number;
   /**
-   * Bytes of records that answers to reads in flight may hold here, all together. Once a quarter of that is held, further reads wait; one whose answer
-   * would pass it fails as `overload`, unless it is alone. Larger: more large reads side by side. Costs: that much memory.
+   * Bytes of records that answers to reads in flight may hold here, all together. Once a quarter of that is held,
+   * further reads wait. One whose answer would pass it starts again later, unless it is alone. Larger: more large reads
+   * side by side. Costs: that much memory.
    * @default 1 GiB
    */
   readonly readBytesMax?: number;

@@ -18,7 +18,8 @@ export function unsettled({ machines }: Cluster): string | undefined {
   const isSettled = statuses.every((status, i) => {
     if (status?.problem !== null || !status.isSettled || status.term !== statuses[0].term) return false;
     if (!status.wanted.includes(machines[i].id)) return status.replica === null;
-    return status.replica === 'ok' && groupOf(machines[i]).replica.member?.log.appliedIndex === statuses[0].commitIndex;
+    const log = groupOf(machines[i]).replica.member?.log;
+    return status.replica === 'ok' && log?.appliedIndex === statuses[0].commitIndex && !log.isTorn;
   });
   if (!isSettled) return describeReplicas(machines);
   const voters = machines.filter(({ id }) => statuses[0].wanted.includes(id));

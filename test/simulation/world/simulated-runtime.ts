@@ -64,6 +64,7 @@ export class SimulatedRuntime implements Runtime {
   readonly jobFaults = { crashes: 0, delayMs: 0 };
   /** Told each line of the log. */
   onLog: ((line: string) => void) | undefined;
+  toleratesBugs = false;
   /** The last lines of the log, oldest first. */
   readonly logged: string[] = [];
   readonly #options: SimulatedRuntimeOptions;
@@ -92,6 +93,8 @@ export class SimulatedRuntime implements Runtime {
   workedMs = (): number => (this.#options.turns.chance(0.05) ? 5 : 0);
 
   log = (level: LogLevel, event: string, fields: Readonly<Record<string, unknown>> = {}): void => {
+    // A node survives a bug, but the run must not.
+    if (event === 'internal-error' && !this.toleratesBugs) throw new Error(String(fields['error']));
     if (level === 'debug') return;
     const told = Object.entries(fields).map(([name, value]) => `${name}=${String(value)}`);
     this.onLog?.(`${level} ${event} ${told.join(' ')}`);

@@ -35,7 +35,16 @@ export function databaseProblems(databases: readonly DatabaseStatus[], stats: St
         advice: 'check the disk and the log of that member; a corrupted replica is refilled from the leader',
       })),
   );
-  return [...ofGroups, ...ofReplicas];
+  const setAside = [...stats].flatMap(([id, own]) =>
+    (own instanceof CliError ? [] : (own.consistent ?? [])).flatMap(({ database, setAside = [] }) =>
+      setAside.map((path) => ({
+        problem: `consistent database ${database} has lost acknowledged writes; ${id} has set its replica with them aside in ${path}`,
+        advice:
+          'check the disks of the other voters and raise fencing tokens; take what you need from that folder, then move or delete it',
+      })),
+    ),
+  );
+  return [...ofGroups, ...ofReplicas, ...setAside];
 }
 
 /** One line for each database that would have no majority without these members. `views` may have several of each. */

@@ -21,6 +21,10 @@ workInBackground();
 const nobody = new Int32Array(new SharedArrayBuffer(4));
 const pace = pacer({ nowMs: () => performance.now(), waitMs: (ms) => void Atomics.wait(nobody, 0, 0, ms) });
 
+const GROWTH_BYTES = 16 * 1024 * 1024;
+/** The least memory of the process since this thread's last collection. */
+let leastResidentBytes = 0;
+
 /** One job after another, but for the urgent ones: these are done at once, between two slices of what runs. */
 let last: Promise<void> = Promise.resolve();
 /** Jobs that are to end: their engine closes. */
@@ -34,6 +38,19 @@ port.on('message', ({ id, job }: WorkerRequest) => {
 async function reply(id: number, job: Job): Promise<void> {
   port?.postMessage(await answer(id, job));
   cancelled.delete(id);
+  if (globalThis.gc !== undefined) void setImmediate().then(collectIfGrown);
+}
+
+/**
+ * The arena of a large batch is freed only once this thread has collected its handle, and V8 does not count shared
+ * memory when it schedules that. It needs `--expose-gc`.
+ */
+function collectIfGrown(): void {
+  const residentBytes = process.memoryUsage.rss();
+  leastResidentBytes = Math.min(leastResidentBytes, residentBytes);
+  if (residentBytes < leastResidentBytes + GROWTH_BYTES) return;
+  globalThis.gc?.();
+  leastResidentBytes = residentBytes;
 }
 
 async function answer(id: number, job: Job): Promise<WorkerReply> {

@@ -6,6 +6,7 @@
  * Invariants: the socket gets WRITE_BYTES at a time, so that we can see whether the client reads. The node's gauge
  * counts all bytes that wait here, except the rest of a write that the socket took without back-pressure.
  */
+import { Holding, type MemoryAccount } from '../requests/memory-account.ts';
 import { Fifo } from '../runtime/fifo.ts';
 import { WRITE_BYTES } from '../settings/client-limits.ts';
 import type { ByteGauge } from '../sessions/byte-gauge.ts';
@@ -14,6 +15,10 @@ import type { Socket } from '../runtime/runtime.ts';
 export class ConnectionOutput {
   readonly #socket: Socket;
   readonly #gauge: ByteGauge;
+  readonly #account: MemoryAccount;
+  readonly #sendable: Holding;
+  readonly #parked: Holding;
+  #isParked = false;
   #answeredBytes = 0;
   readonly #unsent = new Fifo<Uint8Array>();
   /** Bytes of the first unsent piece that the socket has got. */
@@ -28,7 +33,10 @@ export class ConnectionOutput {
   /** Since when too much output has waited, and the number of drains at that time; undefined if there is no stall. */
   #stall: { readonly sinceMs: number; readonly drains: number } | undefined;
 
-  constructor(socket: Socket, gauge: ByteGauge) {
+  constructor(socket: Socket, gauge: ByteGauge, account: MemoryAccount) {
+    this.#account = account;
+    this.#sendable = new Holding(account, 'replies');
+    this.#parked = new Holding(account, 'buffered');
     this.#socket = socket;
     this.#gauge = gauge;
   }
@@ -56,6 +64,12 @@ export class ConnectionOutput {
   /** Counts a reply that waits for its turn. `bytes` is negative when it leaves the queue. */
   addAnswered(bytes: number): void {
     this.#answeredBytes += bytes;
+    this.#recount();
+  }
+
+  /** While parked, the answered replies are behind a command that waits for memory. They must not keep it waiting. */
+  park(isParked: boolean): void {
+    this.#isParked = isParked;
     this.#recount();
   }
 
@@ -106,11 +120,13 @@ export class ConnectionOutput {
   }
 
   /**
-   * True if the client has read nothing for `stallMs` while too much output waits: more than `bytesMax`, or
-   * `isTooLarge`. Call it every few seconds. Replies that wait for a slow command are not a stall of the client.
+   * True if the client has read nothing for `stallMs` while too much output waits: more than `bytesMax`,
+   * `isTooLarge`, or any while others wait for memory. Call it every few seconds. Replies that wait for a slow
+   * command are not a stall of the client.
    */
   isStalled(nowMs: number, bytesMax: number, stallMs: number): boolean {
-    const isMuch = this.bytes > bytesMax || this.isTooLarge;
+    const isInTheWay = this.#account.isAwaited('replies') && this.isHeldUp;
+    const isMuch = this.bytes > bytesMax || this.isTooLarge || isInTheWay;
     if (!isMuch || this.#socket.bufferedBytes === 0) {
       this.#stall = undefined;
       return false;
@@ -121,6 +137,8 @@ export class ConnectionOutput {
 
   #recount(): void {
     const bytes = this.#answeredBytes + this.#unsentBytes + this.#blockedBytes;
+    this.#parked.set(this.#isParked ? this.#answeredBytes : 0);
+    this.#sendable.set(bytes - this.#parked.bytes);
     if (bytes === this.#counted) return;
     this.#gauge.change(this.#counted, bytes);
     this.#counted = bytes;

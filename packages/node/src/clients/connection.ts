@@ -19,8 +19,8 @@
  * command that is `alone` takes effect after all earlier commands and before all later ones. At most IN_FLIGHT_MAX
  * commands are unanswered, and fewer while all clients together send more than is answered in time (admission.ts).
  * Nothing more is started while OUTPUT_PAUSE_BYTES wait to be sent. The commands limit the size of their replies. A
- * reply within that limit is delivered to a client that reads it, unless the replies of all clients together are too
- * large (byte-gauge.ts). A client is disconnected if it reads nothing for OUTPUT_STALL_MS while it has more than
+ * reply within that limit is delivered to a client that reads it. Large requests and replies wait for the node's memory
+ * (input-memory.ts, postponed-commands.ts). A client is disconnected if it reads nothing for OUTPUT_STALL_MS while it has more than
  * OUTPUT_BYTES_MAX waiting, or a large share of an excessive total, or a full read-ahead buffer. So is a client that
  * does not finish sending a command. After a protocol error the earlier commands are answered, then the error is sent
  * and the connection ends. When the node stops, every command that was received gets a reply (server.ts).
@@ -66,6 +66,8 @@ import {
   TOO_MANY_REQUESTS,
 } from '../commands/common/reply-errors.ts';
 import { ConnectionOutput } from './connection-output.ts';
+import { InputMemory } from './input-memory.ts';
+import { PostponedCommands } from './postponed-commands.ts';
 import { NodeError } from '../errors.ts';
 import type { ByteGauge } from '../sessions/byte-gauge.ts';
 import { loadOf } from '../sessions/admission.ts';
@@ -137,6 +139,8 @@ export class Connection {
   /** Answered commands whose statistics are not recorded yet. They share one reading of the clock. */
   readonly #unmeasured = new Fifo<RunningCommand>();
   readonly #output: ConnectionOutput;
+  readonly #input: InputMemory;
+  readonly #postponed: PostponedCommands;
   readonly #stall = new RequestStall();
   /** Commands that are unanswered or whose reply is unsent, oldest first. */
   readonly #entries = new Fifo<RunningCommand>();
@@ -199,7 +203,11 @@ export class Connection {
   constructor(owner: ConnectionOwner, socket: Socket, session: Session) {
     this.#owner = owner;
     this.#socket = socket;
-    this.#output = new ConnectionOutput(socket, owner.output);
+    const { memory: account } = owner.services;
+    this.#output = new ConnectionOutput(socket, owner.output, account);
+    this.#input = new InputMemory(account, this.#goOn);
+    const start = (entry: RunningCommand): void => this.#start(entry);
+    this.#postponed = new PostponedCommands({ account, gauge: owner.output, output: this.#output, start });
     this.session = session;
     this.#isAuthenticated = session.authenticated;
     session.kill = () => this.destroy();
@@ -274,7 +282,9 @@ export class Connection {
   /** Answers the running commands with an error instead of waiting for them. Call `refuseCommands` first. */
   abandonCommands(): void {
     for (const entry of this.#entries.toArray()) {
-      if (entry.hasBegun && entry.value === undefined) entry.reply(entry.mayWrite ? STOPPED_UNANSWERED : STOPPING);
+      if (entry.value !== undefined) continue;
+      if (entry.hasBegun) entry.reply(entry.mayWrite ? STOPPED_UNANSWERED : STOPPING);
+      else if (entry.postponedBytes > 0) entry.reply(STOPPING);
     }
   }
 
@@ -291,7 +301,13 @@ export class Connection {
     if (entry.place !== undefined) this.#leave(entry, entry.place);
     if (entry.value !== undefined) return;
     const weight = weightOf(value);
-    const isRefused = weight >= REFUSED_REPLY_BYTES && !entry.writes && this.#owner.output.isFull;
+    const mayWait = !this.#closed && (!this.#isStopping || this.#postponed.hasTurn(entry));
+    if (mayWait && this.#postponed.refuses(entry, weight, entry === this.#entries.first)) {
+      if (isInPieces(value)) value.rest.drop();
+      this.#expectedBytes = Math.max(weight, this.#expectedBytes);
+      return this.#owner.flushLater(this);
+    }
+    const isRefused = weight >= REFUSED_REPLY_BYTES && !entry.hasKeys && this.#owner.output.isFull;
     entry.value = isRefused ? TOO_MANY_REPLIES : value;
     if (isInPieces(value)) this.#expectPieces(entry, value, isRefused);
     entry.weight = isRefused ? weightOf(TOO_MANY_REPLIES) : weight;
@@ -395,6 +411,7 @@ export class Connection {
     this.#entries.clear();
     this.#pushes.clear();
     this.#ahead = [];
+    this.#postponed.release();
     this.#output.close();
     this.#forgetInput();
     this.#held = undefined;
@@ -412,7 +429,8 @@ export class Connection {
    * memory those that waited for it.
    */
   #forgetInput(): void {
-    if (this.#load === 0) this.#countInput(0);
+    if (this.#load === 0) this.#countInput(0, 0);
+    else if (this.#input.isWaiting) this.#countInput(this.#countedBytes, 0);
   }
 
   #drained(): void {
@@ -589,7 +607,8 @@ export class Connection {
    * The arguments of a command stay in memory until its reply is sent. Behind a slow command, that may be long after it
    * is answered.
    */
-  #countInput(bytes: number): void {
+  #countInput(bytes: number, neededBytes: number): void {
+    this.#input.update(bytes, neededBytes);
     this.session.clients.requests.change(this.#countedBytes, bytes);
     this.#countedBytes = bytes;
   }
@@ -618,14 +637,18 @@ export class Connection {
 
   /**
    * True if this client's replies are long or it does not read them. While the node's output is full, its commands on
-   * keys are refused, because their results could not be kept. Clients that read short replies are still served.
+   * keys wait, because their results could not be kept. Clients that read short replies are still served.
    */
   get #hasLongReplies(): boolean {
     return this.#expectedBytes >= REFUSED_REPLY_BYTES || this.#output.isHeldUp;
   }
 
   #start(entry: RunningCommand): void {
-    if (this.#closed) return;
+    if (this.#closed || entry.postponedBytes > 0) return;
+    if (entry.hasKeys && this.#owner.output.isFull && this.#hasLongReplies && !this.#postponed.hasTurn(entry)) {
+      this.#postponed.postpone(entry, this.#expectedBytes);
+      return this.#owner.flushLater(this);
+    }
     if (!entry.writes || !isLarge(entry.requestBytes) || entry.place !== undefined) return this.#begin(entry);
     this.session.clients.large.enter(this.session, entry.requestBytes, (place) => {
       entry.place = place;
@@ -646,7 +669,6 @@ export class Connection {
     if (entry.failure !== undefined) entry.reply(entry.failure);
     else if (this.session.isClientGone) entry.reply(readFailed(CLIENT_GONE));
     else if (this.#isStopping) entry.reply(STOPPING);
-    else if (entry.hasKeys && this.#owner.output.isFull && this.#hasLongReplies) entry.reply(TOO_MANY_REPLIES);
     else {
       const { doing } = this.#owner.services.runtime;
       doing?.(entry.resolved.name);
@@ -756,10 +778,14 @@ export class Connection {
 
   /** Runs when no more work can be done now: pauses or resumes reading, and closes after the last reply. */
   #settle(): void {
-    const queuedBytes = (this.session.queued?.bytes ?? 0) + this.session.watchedBytes;
-    this.#countInput(this.#requestBytes + this.#decoder.waitingBytes + this.#aheadBytes + queuedBytes);
+    const takenBytes = this.#requestBytes + (this.session.queued?.bytes ?? 0) + this.session.watchedBytes;
+    this.#countInput(
+      takenBytes + this.#decoder.waitingBytes + this.#aheadBytes,
+      takenBytes + this.#decoder.declaredBytes,
+    );
+    this.#postponed.resume(this.#entries.first);
     this.#waits = !this.session.closing && (this.#held !== undefined || this.#awaitsTurn || !this.#hasCapacity());
-    const pause = this.#waits && !this.#readsAhead;
+    const pause = this.#input.isWaiting || (this.#waits && !this.#readsAhead);
     this.#wasPaused ||= pause;
     if (this.inFlight === 0 && !this.#hasUntakenInput) this.#recentWrites = 0;
     if (pause !== this.#paused) {
@@ -807,6 +833,7 @@ export class Connection {
     if (this.#closed) return;
     if (hasLostAccess(this.#owner.services, this.session)) return this.#cutOff('client-lost-access', {});
     if (this.#hasTimedOut(nowMs)) return this.destroy();
+    this.#input.look(this.#load > 0);
     // What is read ahead waits for the node, not for the client.
     const isAsked = !this.#paused && !this.#waits && !this.#inputEnded && !this.session.closing;
     if (this.#output.isStalled(nowMs, this.#isAheadFull ? 0 : OUTPUT_BYTES_MAX, OUTPUT_STALL_MS)) {
@@ -821,7 +848,7 @@ export class Connection {
   #hasTimedOut(nowMs: number): boolean {
     const { clients, subscriber, createdMs } = this.session;
     const { idleSeconds } = clients.settings;
-    if (idleSeconds === 0 || this.inFlight > 0 || this.#waits || this.#output.bytes > 0) return false;
+    if (idleSeconds === 0 || this.inFlight > 0 || this.#waits || this.#paused || this.#output.bytes > 0) return false;
     if (subscriber?.isSubscribed || clients.monitors.has(this.session)) return false;
     return nowMs - Math.max(createdMs, this.#receivedMs, this.#answeredMs) > idleSeconds * 1000;
   }

@@ -80,12 +80,12 @@ export function resolveFor(services: NodeServices, session: Session, args: Comma
 
 /** The user may have lost a right since a command was queued, so EXEC checks them all again. */
 function authorized(services: NodeServices, session: Session, args: Command, resolved: Resolved): Resolved {
-  const queued = resolved.name === 'exec' ? (session.queued?.commands ?? []) : [];
-  for (const command of [args, ...queued]) {
-    const refusal = whyNotPermitted(services, session, command, session.queued === undefined ? 'toplevel' : 'multi');
-    if (refusal !== undefined) return { spec: undefined, name: resolved.name, refusal };
-  }
-  return resolved;
+  const context = session.queued === undefined ? 'toplevel' : 'multi';
+  let refusal = whyNotPermitted(services, session, args, context);
+  if (resolved.name === 'exec')
+    for (const command of session.queued?.commands ?? [])
+      refusal ??= whyNotPermitted(services, session, command, context);
+  return refusal === undefined ? resolved : { spec: undefined, name: resolved.name, refusal };
 }
 
 /**

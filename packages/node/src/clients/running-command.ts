@@ -44,6 +44,12 @@ export class RunningCommand implements PipelinedCall, QueuedCommand<RunningComma
   entries: readonly QueueEntry<RunningCommand>[] = NO_ENTRIES;
   waitsFor = 0;
   hasBegun = false;
+  /** True if it and all that share its request are reads, so that it may run again. */
+  isRepeatable = false;
+  /** Above 0 while it waits for this much memory for its reply (postponed-commands.ts). */
+  postponedBytes = 0;
+  /** True if an earlier read of its request is postponed. */
+  isOvertaken = false;
   grouping: Grouping = 'slot';
   failure: RespValue | undefined = undefined;
   hasKeys = false;
@@ -124,6 +130,7 @@ export class RunningCommand implements PipelinedCall, QueuedCommand<RunningComma
     this.alone = isLong || alone === true || (alone === 'behind-keys' && !this.#connection.queues.isEmpty);
     this.mayBlock = mayBlock(spec, this.args);
     this.alone ||= this.mayBlock;
+    this.isRepeatable = this.hasKeys && !this.writes && !this.mayBlock && spec.flags.includes('readonly');
     if (this.alone || !this.hasKeys) return;
     this.slot = commonSlot(this.services, keys);
     const queue = this.session.isOrdered ? ONLY_QUEUE : this.slot;

@@ -13,14 +13,16 @@ import type { RunningCommand } from './running-command.ts';
 export function trackCommand(
   tracker: Tracker,
   { args, resolved, services: { tracking }, session, mayBlock }: RunningCommand,
-  queued: readonly Command[] = [],
+  queued: Iterable<Command> = [],
 ): (() => void) | undefined {
   const { tracksReads } = tracker;
   const { name, spec } = resolved;
   if (session.queued === undefined && name !== 'multi' && !name.startsWith('client|')) tracker.isReversed = false;
   if (spec === undefined) return undefined;
   const [read, written] = [new Set<string>(), new Set<string>()];
-  for (const [{ spec }, own] of (name === 'exec' ? queued : [args]).flatMap((each) => commandChain(each).slice(-1))) {
+  for (const [{ spec }, own] of Array.from(name === 'exec' ? queued : [args], (each) =>
+    commandChain(each).slice(-1),
+  ).flat()) {
     const isScript = spec.group === 'scripting';
     for (const key of keysOf(spec, own)) {
       if (tracksReads && (isScript || isReadOnly(spec))) read.add(textOf(key));

@@ -11,7 +11,7 @@ import {
   unknownSubcommand,
   wrongArity,
 } from '@kvd/redis';
-import { hasCode } from '../errors.ts';
+import { hasCode, reportBug } from '../errors.ts';
 import { isConsistent } from '../keyspaces/database-layout.ts';
 import { arityFits, type Call, type CommandSpec } from './command-spec.ts';
 import { internalError, NOT_AUTHENTICATED } from './common/reply-errors.ts';
@@ -162,7 +162,7 @@ export function run(resolved: Resolved, call: Call): void {
     else handler?.(call);
   } catch (error) {
     if (error instanceof Refused) return call.reply(failure(error.message));
-    if (!hasCode(error)) throw error;
+    if (!hasCode(error)) return call.reply(internalError(reportBug(call.services.runtime.log, error)));
     const fields = { command: resolved.name, code: error.code, error: error.message };
     call.services.runtime.log('error', 'command-failed', fields);
     call.reply(internalError(error));

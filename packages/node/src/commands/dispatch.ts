@@ -36,6 +36,7 @@ import { SERVER_COMMANDS } from './server/server.ts';
 import { SLOW_LOG_COMMANDS } from './server/slow-log.ts';
 import { WAIT_COMMANDS } from './connection/wait.ts';
 import type { NodeServices } from '../driver/services.ts';
+import { some } from '../requests/packed-list.ts';
 import type { PauseMode } from '../sessions/client-pause.ts';
 import { type CommandSpec, isReadOnly } from './command-spec.ts';
 import { commandChain, commandTable, resolve, type Resolved, run } from './command-table.ts';
@@ -87,13 +88,13 @@ type KnownScripts = Pick<NodeServices, 'scripts' | 'keyspaces'>;
 export function isHeldBack(
   mode: PauseMode,
   args: readonly Buffer[],
-  queued: readonly (readonly Buffer[])[] = [],
+  queued: Iterable<readonly Buffer[]> = [],
   known?: KnownScripts,
 ): boolean {
   const { spec, name } = resolve(args);
   if (spec === undefined || name === 'client|unpause') return false;
   if (mode === 'all' || commandChain(args).some(([each, own]) => mayWrite(each.spec, own, known))) return true;
-  return name === 'exec' && queued.some((each) => isHeldBack(mode, each, [], known));
+  return name === 'exec' && some(queued, (each) => isHeldBack(mode, each, [], known));
 }
 
 function mayWrite(spec: CommandSpec, args: readonly Buffer[], known: KnownScripts | undefined): boolean {

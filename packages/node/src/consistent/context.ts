@@ -5,6 +5,8 @@ import type { Ring } from '@kvd/ring';
 import type { FileTransfer } from '../peers/file-transfer.ts';
 import type { KeyspaceEvents } from '../messaging/keyspace-events.ts';
 import type { Invalidations } from '../messaging/tracking/invalidations.ts';
+import type { MemoryAccount } from '../requests/memory-account.ts';
+import type { List, PackedList } from '../requests/packed-list.ts';
 import type { Log, Runtime } from '../runtime/runtime.ts';
 import type { NodeConfig } from '../settings/config.ts';
 import type { ConsistentShares } from '../settings/memory-shares.ts';
@@ -17,25 +19,32 @@ export const TICK_MS = 100;
 export interface Execution {
   readonly database: number;
   readonly protocol: RespProtocol;
-  readonly commands: readonly Command[];
+  readonly commands: List<Command>;
+  /** The replies and messages of a write are also stored, as its receipt. */
+  readonly isWrite: boolean;
   /** Commands that add data are refused. */
   readonly isDiskFull: boolean;
-  /** Receives each PUBLISH. */
-  readonly messages: Command[];
+  /** Set by the first such command. */
+  addsData: boolean;
+  /** Made for the first PUBLISH. */
+  messages: PackedList<Command> | undefined;
 }
+
+export const DISK_FULL =
+  'NOREPLICAS kvd: the disks of this consistent database are nearly full; free space or delete keys; nothing was done';
 
 /** The command layer, as the leader calls it. */
 export interface LeaderCommands {
   /** Returns the encoded replies. An exception aborts the transaction. */
-  run(store: PagedStore, execution: Execution): readonly Buffer[];
+  run(store: PagedStore, execution: Execution): List<Buffer>;
   /** The keys that the command names. */
   keysOf(command: Command): readonly Buffer[];
-  /** The encoded reply for such an exception. Throws it again if it is a bug. */
+  /** The encoded reply for such an exception. */
   replyOfError(error: unknown): Buffer;
   /** Whether a blocked client goes on waiting after this reply. */
   isNothing(reply: Buffer): boolean;
-  /** Subscribers get the messages once for each id. Calls back when they are delivered. */
-  publish(messages: readonly Command[], id: string, done: () => void): void;
+  /** Subscribers get the messages once for each id, in the order of the calls. Calls back when they are delivered. */
+  publish(messages: List<Command>, id: string, done: () => void): void;
 }
 
 export interface NodeFacilities {
@@ -46,6 +55,9 @@ export interface NodeFacilities {
   readonly directoryNumber: number;
   readonly commands: LeaderCommands;
   readonly fileTransfer: FileTransfer;
+  readonly memory: MemoryAccount;
+  /** Whether all members know the request `offer`. */
+  readonly takesOffers: () => boolean;
   readonly events: () => KeyspaceEvents;
   readonly invalidations: () => Invalidations;
   readonly ring: () => Ring;

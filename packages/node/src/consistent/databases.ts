@@ -11,7 +11,7 @@ import type { NodeFacilities } from './context.ts';
 import { Group, type Network } from './group/group.ts';
 import type { DatabaseStatus } from './group/status.ts';
 import { DatabaseDirectory } from './log/directory.ts';
-import { ENVELOPE, type Envelope } from './protocol.ts';
+import { ENVELOPE, type Envelope, sizeHintOf } from './protocol.ts';
 
 export interface DatabasesDependencies {
   readonly facilities: NodeFacilities;
@@ -134,7 +134,11 @@ export class ConsistentDatabases {
     const shares = () => consistentShares(maxMemoryBytes, this.numbers.length);
     const network: Network = {
       send: (to, envelope) =>
-        this.#isAcceptedBy(to) && transport.sendConsistent(to, () => fields.encode(ENVELOPE, envelope, 256)),
+        this.#isAcceptedBy(to) &&
+        transport.sendConsistent(to, {
+          sizeHint: sizeHintOf(envelope.body),
+          write: (writer) => ENVELOPE.write(writer, envelope),
+        }),
       flush: () => transport.flush(),
       isSuspect: () => this.#isSuspect(),
       leftBehindBy: this.#deps.leftBehindBy,

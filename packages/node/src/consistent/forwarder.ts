@@ -4,9 +4,21 @@
  *
  * Only the latest leader's answers count. An earlier one may have answered a write that had no effect there, while the
  * resent write takes effect at its successor.
+ *
+ * A large request is offered first, so that it takes the leader's memory only when its turn has come.
  */
+import { nodeOf } from '@kvd/replication/internal';
+import { SMALL_REQUEST_BYTES } from '../requests/memory-account.ts';
 import { type GroupContext, randomId, TICK_MS } from './context.ts';
-import type { Announcement, Answers, Request, Result } from './protocol.ts';
+import {
+  type Announcement,
+  type Answers,
+  bytesOfRequest,
+  type Request,
+  type Requests,
+  type Result,
+  transferMs,
+} from './protocol.ts';
 
 /** A leader that is silent for this long gets no more requests, so that they can be refused with certainty. */
 const SILENT_MS = 1800;
@@ -14,6 +26,10 @@ const FIRST_RESEND_MS = 1000;
 const LIST_INTERVAL_MS = 500;
 /** The leader keeps the results of about this many answered requests. */
 const LIST_AFTER = 128;
+/** A request that this many leaders have failed to answer may be the cause. The next one only looks for its receipt. */
+const LEADERS_MAX = 3;
+const GIVEN_UP = `ERR kvd: ${LEADERS_MAX} leaders in a row have failed while they had this request, so it is not sent again; check their logs; nothing was done`;
+const CANCEL: Request = { kind: 'cancel' };
 
 /** The text of an error reply, or the results. */
 export type Outcome = string | readonly Result[];
@@ -22,8 +38,15 @@ export class Pending {
   readonly id: number;
   readonly timeoutMs: number;
   readonly done: (outcome: Outcome) => void;
+  readonly bytes: number;
   request: Request;
-  state: 'unsent' | 'sent' | 'waiting' | 'done' = 'unsent';
+  state: 'unsent' | 'offered' | 'sent' | 'waiting' | 'done' = 'unsent';
+  /** The leader has accepted its offer. */
+  isInvited = false;
+  /** The leaders that have had it, and were replaced before they answered. */
+  failedLeaders = 0;
+  /** The term in which it was sent last. */
+  sentInTerm: number | undefined = undefined;
   mayHaveRun = false;
   /** For how long the database has made no progress during this request. */
   stalledMs = 0;
@@ -33,6 +56,7 @@ export class Pending {
   constructor(id: number, request: Request, timeoutMs: number, done: (outcome: Outcome) => void) {
     this.id = id;
     this.request = request;
+    this.bytes = bytesOfRequest(request);
     this.timeoutMs = timeoutMs;
     this.done = done;
   }
@@ -92,7 +116,7 @@ export class Forwarder {
 
   /** Ends a `wait` request. Its outcome tells whether the client was served first. */
   cancel(pending: Pending): void {
-    pending.request = { kind: 'cancel' };
+    pending.request = CANCEL;
     this.#resend(pending);
   }
 
@@ -106,7 +130,11 @@ export class Forwarder {
     if (announcement.isServing) this.#unavailableMs = 0;
     if (isNew) {
       this.#listOpen();
-      for (const pending of this.#pending.values()) this.#resend(pending);
+      for (const pending of this.#pending.values()) {
+        const hasFailed = announcement.term > term && pending.sentInTerm === term && 'transactions' in pending.request;
+        if (hasFailed && ++pending.failedLeaders >= LEADERS_MAX) pending.request = CANCEL;
+        this.#resend(pending);
+      }
     }
     this.#context.soon();
     return true;
@@ -123,21 +151,26 @@ export class Forwarder {
     if (node === this.last?.node) this.#silentMs = Infinity;
   }
 
+  /** The node has announced long work. The leader may be waiting for it, if it is a voter. */
   busy(node: string): void {
-    if (node !== this.leader?.node) return;
-    this.#silentMs = 0;
-    this.#progressMs = SILENT_MS;
+    const { leader } = this;
+    if (node === leader?.node) this.#silentMs = 0;
+    if (leader?.announcement.members.some(({ member }) => nodeOf(member) === node)) this.#progressMs = SILENT_MS;
   }
 
   receive({ session, term, index, answers }: Answers): void {
     if (session !== this.#session || term !== this.last?.announcement.term) return;
     this.answeredIndex = Math.max(this.answeredIndex, index);
+    if (answers.length === 0) this.#progressMs = SILENT_MS;
     for (const { id, results } of answers) {
       const pending = this.#pending.get(id);
       if (pending === undefined) continue;
       if (results !== undefined) {
         this.#progressMs = Math.max(this.#progressMs, TICK_MS);
-        this.#end(pending, results);
+        this.#end(pending, results.length === 0 && pending.failedLeaders >= LEADERS_MAX ? GIVEN_UP : results);
+      } else if (pending.state === 'offered') {
+        this.#resend(pending);
+        pending.isInvited = true;
       } else if (pending.request.kind === 'wait') {
         [pending.state, pending.stalledMs] = ['waiting', 0];
       }
@@ -149,15 +182,28 @@ export class Forwarder {
     const { leader } = this;
     if (leader?.announcement.isServing !== true) return;
     if (this.#endedSinceList > LIST_AFTER + this.#pending.size) this.#listOpen();
-    const requests = this.#unsent.filter(({ state }) => state === 'unsent');
+    const unsent = this.#unsent.filter(({ state }) => state === 'unsent');
+    const requests = unsent.map((pending): Requests['requests'][number] =>
+      this.#needsOffer(pending, leader)
+        ? { id: pending.id, request: { kind: 'offer', bytes: pending.bytes } }
+        : pending,
+    );
     const { term } = leader.announcement;
     if (!this.#context.send(leader.node, { type: 'requests', session: this.#session, term, requests })) return;
     this.#unsent = [];
-    for (const pending of requests) {
-      pending.state = 'sent';
-      pending.sentForMs = 0;
+    for (const [i, pending] of unsent.entries()) {
+      const isOffered = requests[i] !== pending;
+      pending.state = isOffered ? 'offered' : 'sent';
+      pending.sentForMs = isOffered ? 0 : -transferMs(pending.bytes);
+      if (isOffered) continue;
+      pending.sentInTerm = term;
       pending.mayHaveRun ||= pending.request.kind === 'write' || pending.request.kind === 'wait';
     }
+  }
+
+  #needsOffer({ bytes, isInvited, request }: Pending, { node }: KnownLeader): boolean {
+    const { self, takesOffers } = this.#context;
+    return bytes >= SMALL_REQUEST_BYTES && !isInvited && request !== CANCEL && node !== self && takesOffers();
   }
 
   tick(): void {
@@ -171,7 +217,7 @@ export class Forwarder {
       pending.sentForMs += TICK_MS;
       if (Math.max(pending.stalledMs, this.#unavailableMs) > pending.timeoutMs)
         this.#fail(pending, 'CLUSTERDOWN', this.#whyUnavailable());
-      else if (pending.state === 'sent' && pending.sentForMs > pending.resendAfterMs) {
+      else if ((pending.state === 'sent' || pending.state === 'offered') && pending.sentForMs > pending.resendAfterMs) {
         pending.resendAfterMs *= 2;
         this.#resend(pending);
       }
@@ -187,6 +233,7 @@ export class Forwarder {
   }
 
   #resend(pending: Pending): void {
+    pending.isInvited = false;
     if (pending.state === 'unsent' || pending.state === 'done') return;
     pending.state = 'unsent';
     this.#unsent.push(pending);

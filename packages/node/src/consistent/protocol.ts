@@ -1,12 +1,16 @@
 /** The messages of a consistent database, and their bytes: docs/reference/protocol.md "Consistent databases". */
 import type { LogPosition, MemberId, RaftMessage } from '@kvd/replication/internal';
 import { fields, raftFields } from '@kvd/replication/internal';
-import type { Command, RespProtocol } from '@kvd/redis';
+import { ARGUMENT_OVERHEAD_BYTES, type Command, type RespProtocol } from '@kvd/redis';
+import { BUFFER, COMMAND, type List, PackedList } from '../requests/packed-list.ts';
 
 const { byte, flag, list, nodeId, number, optional, structure, text, variants, word } = fields;
 
+/** The first version of the peer protocol that has the request `offer`. */
+export const OFFERS_VERSION = 6;
+
 export interface Transaction {
-  readonly commands: readonly Command[];
+  readonly commands: List<Command>;
   /** Each version is the answer to a `watch` request. */
   readonly watched: readonly { readonly key: Buffer; readonly version: string }[];
   /** Whether the result may be `partial`. */
@@ -33,11 +37,13 @@ export type Request =
   | RunRequest<'read'>
   | RunRequest<'write'>
   | WaitRequest
-  /** Ends the wait with the same id. The answer has no result, unless the client was served first. */
+  /** Ends the request with the same id. The answer has no result, unless that request has run. */
   | { readonly kind: 'cancel' }
   /** Fetches or drops the rest of a `partial` result. */
   | { readonly kind: 'piece'; readonly name: string; readonly isWanted: boolean }
-  | { readonly kind: 'watch'; readonly keys: readonly Buffer[] };
+  | { readonly kind: 'watch'; readonly keys: readonly Buffer[] }
+  /** Stands for a large request, which follows under the same id once the leader has memory for it. */
+  | { readonly kind: 'offer'; readonly bytes: number };
 
 export interface Result {
   /**
@@ -45,12 +51,12 @@ export interface Result {
    * a piece of the only reply, and the name of the next.
    */
   readonly status: 'ok' | 'changed' | 'aborted' | 'partial';
-  readonly replies: readonly Buffer[];
+  readonly replies: List<Buffer>;
 }
 
 export interface Answer {
   readonly id: number;
-  /** Undefined: the client now waits, and another answer follows. */
+  /** Undefined: the client now waits, or the offer is accepted. Another answer follows. */
   readonly results: readonly Result[] | undefined;
 }
 
@@ -71,6 +77,7 @@ export interface OpenRequests extends OfSession<'open'> {
   readonly ids: readonly number[];
 }
 
+/** Without any answer, it says that the leader is working on a large request. */
 export interface Answers extends OfSession<'answers'> {
   /** The answers depend on no later log entry. */
   readonly index: number;
@@ -164,31 +171,29 @@ export interface Envelope {
   readonly relayed?: { readonly from: string; readonly to: string } | undefined;
 }
 
-/** The reader returns views of a Buffer. */
-const buffer = fields.bytes as fields.Field<Buffer>;
 const protocol = byte as fields.Field<RespProtocol>;
 const { member, message } = raftFields;
 
-export const COMMAND: fields.Field<Command> = list(buffer);
 export const RESULT = structure<Result>({
   status: word(['ok', 'changed', 'aborted', 'partial']),
-  replies: list(buffer),
+  replies: PackedList.field(BUFFER),
 });
 
 const transactions = list(
   structure<Transaction>({
-    commands: list(COMMAND),
-    watched: list(structure({ key: buffer, version: text })),
+    commands: PackedList.field(COMMAND),
+    watched: list(structure({ key: BUFFER, version: text })),
     takesPieces: flag,
   }),
 );
 const request = variants<Request, 'kind'>('kind', {
   read: { protocol, transactions },
   write: { protocol, transactions },
-  wait: { protocol, queue: optional(text), attempts: list(structure({ key: buffer, command: COMMAND })) },
+  wait: { protocol, queue: optional(text), attempts: list(structure({ key: BUFFER, command: COMMAND })) },
   cancel: {},
-  watch: { keys: list(buffer) },
+  watch: { keys: list(BUFFER) },
   piece: { name: text, isWanted: flag },
+  offer: { bytes: number },
 });
 const ofSession = { session: number, term: number };
 const position = { index: number, term: number };
@@ -225,7 +230,7 @@ export const ENVELOPE = structure<Envelope>({
     chunk: {
       transfer: number,
       number,
-      table: buffer,
+      table: BUFFER,
       isLast: flag,
       message,
     },
@@ -233,3 +238,35 @@ export const ENVELOPE = structure<Envelope>({
     'disk-full': {},
   }),
 });
+
+/** About the memory of a decoded request. It is 0 for the kinds that are always small. */
+export function bytesOfRequest(request: Request, overheadBytes = ARGUMENT_OVERHEAD_BYTES): number {
+  if (request.kind === 'watch') return bytesOfAll(request.keys, overheadBytes);
+  if (request.kind !== 'read' && request.kind !== 'write') return 0;
+  let bytes = 0;
+  for (const { commands, watched } of request.transactions) {
+    for (const command of commands) bytes += bytesOfAll(command, overheadBytes);
+    for (const { key, version } of watched) bytes += 2 * overheadBytes + key.length + version.length;
+  }
+  return bytes;
+}
+
+/** Spares a large message the copies that it would take to grow its buffer. */
+export function sizeHintOf(body: Body): number {
+  let bytes = 256;
+  if (body.type === 'requests') for (const { request } of body.requests) bytes += bytesOfRequest(request, 4);
+  else if (body.type === 'answers')
+    for (const { results = [] } of body.answers) for (const { replies } of results) bytes += bytesOfAll(replies);
+  return bytes;
+}
+
+export function bytesOfAll(buffers: Iterable<Buffer>, overheadBytes = 4): number {
+  let bytes = 0;
+  for (const { length } of buffers) bytes += overheadBytes + length;
+  return bytes;
+}
+
+/** How much longer a large message may be under way, at 10 MB a second. It is not sent again meanwhile. */
+export function transferMs(bytes: number): number {
+  return Math.floor(bytes / 10_000);
+}

@@ -64,6 +64,7 @@ export class Entry implements NodeServices {
   readonly config: Required<NodeConfig>;
   readonly runtime: Runtime;
   readonly budget: TurnBudget;
+  readonly memory: NodeServices['memory'];
   readonly access: Access;
   readonly reports: NodeServices['reports'];
   readonly denials: DenialLog;
@@ -96,6 +97,7 @@ export class Entry implements NodeServices {
     this.config = parts.config;
     this.runtime = parts.runtime;
     this.budget = parts.budget;
+    this.memory = parts.memory;
     this.access = parts.access;
     this.applicants = parts.applicants;
     this.subscriptions = driver.machines.messaging.subscriptions;

@@ -26,6 +26,7 @@ import type { RingVotes } from '../membership/consensus/ring-votes.ts';
 import type { CurrentSlots } from '../membership/current-slots.ts';
 import type { Runtime } from '../runtime/runtime.ts';
 import type { StableTime } from '../maintenance/expiry/stable-time.ts';
+import type { MemoryAccount } from '../requests/memory-account.ts';
 import type { MemberVersions } from '../peers/member-versions.ts';
 import type { Transport } from '../peers/transport.ts';
 
@@ -33,6 +34,7 @@ type OfReplica = 'engine' | 'budget' | 'clock' | 'placement' | 'copies' | 'datab
 
 export interface NodeParts extends Pick<ReplicaParts, OfReplica> {
   readonly background: BackgroundScheduler;
+  readonly memory: MemoryAccount;
   readonly self: string;
   readonly incarnation: number;
   /** See MemberDigest. */

@@ -19,6 +19,7 @@ import type { Interpreter } from '@kvd/redis';
 import type { ConsistentDatabases } from '../consistent/databases.ts';
 import type { DatabaseStatus } from '../consistent/group/status.ts';
 import type { DatabaseLayout } from '../keyspaces/database-layout.ts';
+import type { MemoryAccount } from '../requests/memory-account.ts';
 import type { RequestOptions } from '../requests/request.ts';
 import type { Access } from '../settings/access.ts';
 import type { NodeConfig } from '../settings/config.ts';
@@ -106,6 +107,7 @@ export interface NodeServices {
   readonly runtime: Runtime;
   /** Time that one turn of the event loop may take, for work that must be cut into slices. */
   readonly budget: TurnBudget;
+  readonly memory: MemoryAccount;
   /** The password of clients, and protected mode. */
   readonly access: Access;
   /** What the clients of this node ask for most. */

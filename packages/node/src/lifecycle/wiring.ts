@@ -6,6 +6,7 @@ import type { Ring } from '@kvd/ring';
 import { commandsAtLeader } from '../commands/consistent/leader-commands.ts';
 import { TICK_MS } from '../consistent/context.ts';
 import { ConsistentDatabases } from '../consistent/databases.ts';
+import { OFFERS_VERSION } from '../consistent/protocol.ts';
 import { RebuildWatch } from '../maintenance/bootstrap/rebuild-progress.ts';
 import { BootstrapTables } from '../maintenance/bootstrap/table-transfer.ts';
 import { TransferMeter } from '../maintenance/bootstrap/transfer-meter.ts';
@@ -20,7 +21,9 @@ import { interpreterFor } from '../commands/scripts/script-run.ts';
 import type { Access } from '../settings/access.ts';
 import { KeyspaceRegistry } from '../keyspaces/registry.ts';
 import { currentLimit } from '../keyspaces/transfer-limit.ts';
+import { MemoryAccount } from '../requests/memory-account.ts';
 import { memoryShares } from '../settings/memory-shares.ts';
+import { writtenBytesMax } from '../settings/transaction-sizes.ts';
 import type { NodeParts } from '../driver/node-parts.ts';
 import { ClusterState } from '../membership/cluster-state.ts';
 import { ReplicaStates } from '../membership/replica-states.ts';
@@ -41,6 +44,7 @@ import { RecordKeeper } from '../replica/records/record-keeper.ts';
 import { RecordRules } from '../replica/records/record-rules.ts';
 import { type ClusterFacts, Summaries } from '../replica/collections/summaries.ts';
 import { OpenReads } from '../replica/transactions/open-reads.ts';
+import { CoordinatorMemory } from '../replica/coordinator-memory.ts';
 import { Replica } from '../replica/replica.ts';
 import type { Applicants } from '../membership/applicants.ts';
 import { FormerSlots } from '../maintenance/bootstrap/former-slots.ts';
@@ -198,6 +202,7 @@ export function buildParts(node: NodeContext, host: Host, engine: Engine, state:
   hints.load();
   const rules = new RecordRules(keyspaces);
   const openReads = new OpenReads(runtime);
+  const memory = new MemoryAccount(memoryShares(config.maxMemoryBytes).accountBytes, timers);
   const scheduling = { timers, budget, background };
   const shard = {
     ...known,
@@ -226,6 +231,12 @@ export function buildParts(node: NodeContext, host: Host, engine: Engine, state:
     probe: (name) => runtime.probe?.(name),
     maxValueBytes: config.maxValueBytes,
     changesMax: memoryShares(config.maxMemoryBytes).changesMax,
+    writtenBytesMax: writtenBytesMax(config),
+    memory: new CoordinatorMemory({
+      account: memory,
+      maxValueBytes: config.maxValueBytes,
+      lostOwner: (slot) => placement.near.row(slot).find((id) => running.transport?.reachable(id) === false),
+    }),
   });
   running.corruptionRepair = new CorruptionRepair({
     ...{ engine, copies, dots, counting, runtime, hasOtherCopies: () => hasOtherCopies(placement.ring) },
@@ -267,6 +278,8 @@ export function buildParts(node: NodeContext, host: Host, engine: Engine, state:
       ...{ config, runtime, clusterId: identity.clusterId.toString('hex'), directoryNumber: votes.directory },
       commands: commandsAtLeader(host.services),
       fileTransfer,
+      memory,
+      takesOffers: () => versions.lowest >= OFFERS_VERSION,
       events: () => host.services().events,
       invalidations: () => host.services().tracking.invalidations,
       ring: () => placement.ring,
@@ -288,6 +301,7 @@ export function buildParts(node: NodeContext, host: Host, engine: Engine, state:
     access: host.access,
     runtime,
     budget,
+    memory,
     background,
     clock,
     placement,

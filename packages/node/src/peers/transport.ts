@@ -32,6 +32,7 @@ import { isAnsweredAtLength } from './deferred-requests.ts';
 import { resolveTransportOptions, type TransportOptions } from './options.ts';
 import { type CloseReason, type ConnectionOwner, PeerConnection } from './peer-connection.ts';
 import { LinkPace } from './link-pace.ts';
+import { encodeConsistent, type Payload } from './consistent-message.ts';
 import { PeerLink } from './peer-link.ts';
 import { PeerSecret } from './handshake/peer-proof.ts';
 import { codecOf, type MessageCodec } from './handshake/protocol-version.ts';
@@ -100,6 +101,8 @@ const QUEUE_MS = 10_000;
 const UNAUTHENTICATED_MAX = 64;
 /** A turn that has worked this long is announced to the peers, well before they would find this node slow. */
 const BUSY_MS = 8;
+/** Stands for an encoded message of this kind. */
+const CONSISTENT: Message = { kind: 'consistent', stream: 0, payload: new Uint8Array(0) };
 /** Of this many attempts to reach a silent core of this host, one goes by TCP. */
 const TCP_EVERY = 4;
 
@@ -219,9 +222,11 @@ export class Transport implements ConnectionOwner {
    * Sends a message of a consistent database. It has no reply, so either connection will do. A node that has just left
    * the ring has only the one that it has dialled.
    */
-  sendConsistent(to: NodeId, encode: () => Uint8Array): boolean {
+  sendConsistent(to: NodeId, payload: Payload): boolean {
     const connection = this.#links.get(to)?.open ?? this.#accepted.get(to);
-    return connection !== undefined && this.#put(connection, { kind: 'consistent', stream: 0, payload: encode() });
+    return (
+      connection !== undefined && this.#put(connection, CONSISTENT, encodeConsistent(payload, this.#setup.hybridNow()))
+    );
   }
 
   /** Whether there is a connection to the node, and both ends have the capability. */
@@ -243,9 +248,9 @@ export class Transport implements ConnectionOwner {
     return this.#put(connection, { ...message, stream });
   }
 
-  #put(connection: PeerConnection, message: Message): boolean {
+  #put(connection: PeerConnection, message: Message, encoded?: Buffer): boolean {
     const codec = codecOf((connection.peer as AcceptedPeer).version);
-    const payload = codec.encode(message, this.#setup.hybridNow());
+    const payload = encoded ?? codec.encode(message, this.#setup.hybridNow());
     const deadline = this.now() + remainingMs(message);
     if (payload.length > MESSAGE_BYTES_MAX || !connection.send(codec.typeOf(message), payload, deadline)) {
       this.counters.droppedOverflow++;

@@ -1,6 +1,7 @@
 /** What the local replica is built from. */
 import type { CommandsOperation, HybridTime, SequenceResult } from '@kvd/replication';
 import type { TurnBudget } from '../runtime/turn-budget.ts';
+import type { CoordinatorMemory } from './coordinator-memory.ts';
 import type { DatabaseEngine } from './records/databases-in-use.ts';
 import type { RecordStoreDependencies } from './records/record-store.ts';
 import type { SlotSums } from './records/slot-sums.ts';
@@ -39,4 +40,7 @@ export interface ReplicaDependencies extends ReplicaParts {
   readonly maxValueBytes: number;
   /** Records that one request may write. */
   readonly changesMax: number;
+  /** The bytes of values that one request may write. */
+  readonly writtenBytesMax: number;
+  readonly memory: CoordinatorMemory;
 }

@@ -161,6 +161,7 @@ export class ReplicaWrites {
       dots.unsaved(slot);
     }
     if ('state' in ran) {
+      this.#deps.memory.hold(write, (ran.state?.length ?? 0) + (ran.result.value?.length ?? 0));
       write.state = ran.state;
       write.context = ran.context;
       write.result = ran.result;

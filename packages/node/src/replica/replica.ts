@@ -56,11 +56,13 @@ export class Replica {
   readonly writes: ReplicaWrites;
   readonly reads: ReplicaReads;
   readonly merges: ReplicaMerge;
+  readonly memory: ReplicaDependencies['memory'];
   readonly #deps: ReplicaDependencies;
   readonly #empty = new WriteBatch();
 
   constructor(dependencies: ReplicaDependencies) {
     this.#deps = dependencies;
+    this.memory = dependencies.memory;
     this.store = new RecordStore(dependencies);
     this.writes = new ReplicaWrites(dependencies, this.store);
     this.reads = new ReplicaReads(dependencies, this.store);

@@ -232,8 +232,10 @@ export class WriteRunner {
     const isUncounted = this.#deps.isUncounted(slot);
     const memoryBytes = Math.max(changesMax * MEMORY_BYTES_PER_CHANGE, VALUES_IN_MEMORY * valueBytesMax);
     const workBytes = isJoined ? PIPELINED_WORK_BYTES_MAX : WORK_BYTES_MAX;
+    const { keepAlive, memory, writtenBytesMax: writtenBytes } = this.#deps;
+    const onLarge = (bytes: number): void => memory.check(request, bytes, memoryBytes);
     const limits =
-      operation.type === 'commands' ? { memoryBytes, workBytes, keepAlive: this.#deps.keepAlive } : UNLIMITED;
+      operation.type === 'commands' ? { memoryBytes, workBytes, writtenBytes, keepAlive, onLarge } : UNLIMITED;
     const own = this.#store;
     return new ReplicatedStore(
       {

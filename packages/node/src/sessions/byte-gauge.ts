@@ -2,7 +2,7 @@
  * Counts the bytes that all client connections hold together: unread replies, or unanswered requests. Each connection
  * has its own limit (limits.ts), but thousands of them could still fill the memory. So there are two thresholds. Above
  * `pauseBytes`, the connections with the largest shares are not read until they hold less. Above `bytesMax`, the caller
- * must refuse with an error whatever would add more.
+ * must postpone or refuse whatever would add more.
  */
 
 export interface ByteGaugeLimits {

@@ -1,4 +1,5 @@
 /** The clients of one node, and what is counted over all of them. */
+import { REQUEST_BYTES_MAX } from '@kvd/redis';
 import { CONNECTIONS_MAX } from '../settings/client-limits.ts';
 import { ScanMemory } from './scan-cursor.ts';
 import { type LiveSettings, liveSettings } from '../settings/live-settings.ts';
@@ -68,7 +69,8 @@ export class ClientRegistry<Session extends { readonly id: number } = { readonly
 
   /**
    * The waiting replies and the requests of all clients each have a share of the memory. Above that share, the
-   * connections that hold most are not read; above twice the share, they are refused.
+   * connections that hold most are not read. The memory account keeps large requests and replies below the second
+   * bound, so only idle or very many clients reach it.
    */
   constructor(
     most = CONNECTIONS_MAX,
@@ -80,10 +82,13 @@ export class ClientRegistry<Session extends { readonly id: number } = { readonly
     this.most = most;
     this.settings = settings;
     this.slowLog = new SlowLog(settings);
-    const { replyBytes, requestBytes, largeRequestBytes } = memoryShares(maxMemoryBytes);
+    const { accountBytes, replyBytes, requestBytes, largeRequestBytes } = memoryShares(maxMemoryBytes);
     this.large = new LargeRequests(largeRequestBytes);
     this.output = new ByteGauge({ pauseBytes: replyBytes, bytesMax: replyBytes * 2 });
-    this.requests = new ByteGauge({ pauseBytes: requestBytes, bytesMax: requestBytes * 4 });
+    this.requests = new ByteGauge({
+      pauseBytes: requestBytes,
+      bytesMax: Math.max(requestBytes * 4, accountBytes + REQUEST_BYTES_MAX),
+    });
   }
 
   nextId(): number {

@@ -1,10 +1,11 @@
 /** What a connection has sent since MULTI, and what it watches. */
 import type { VersionVector } from '@kvd/replication';
 import type { Command } from '@kvd/redis';
+import type { PackedList } from '../requests/packed-list.ts';
 import type { ConsistencyOverrides } from '../keyspaces/consistency.ts';
 
 export interface QueuedCommands {
-  readonly commands: Command[];
+  readonly commands: PackedList<Command>;
   /** The size of the commands' arguments, overhead included. */
   bytes: number;
   /** True if a command was refused when it was queued. Then none is run. */

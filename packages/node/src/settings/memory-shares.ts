@@ -3,6 +3,7 @@
  * below it. What is left beside them is the program itself, its threads, and what the allocator cannot give back.
  */
 import type { EngineOptions } from '@kvd/lsm';
+import { PENDING_BYTES_MAX } from './transaction-sizes.ts';
 
 const MEBIBYTE = 1024 * 1024;
 export const MAX_MEMORY_BYTES = 512 * MEBIBYTE;
@@ -10,7 +11,9 @@ export const MAX_MEMORY_BYTES = 512 * MEBIBYTE;
 export const MAX_MEMORY_BYTES_LEAST = 384 * MEBIBYTE;
 
 /** Shares, in 128ths. */
+/** The heap should stay within its share. Its limit is higher, because the process ends there. */
 const HEAP = 40;
+const HEAP_LIMIT = 80;
 const THREAD_HEAP = 12;
 /**
  * Few large memtables cause less compaction than many small ones. The engine fills five at most, and three for long.
@@ -34,6 +37,8 @@ const REQUESTS = 8;
  * transit.
  */
 const LARGE_REQUESTS = 2;
+/** The limit of the account for all requests (requests/memory-account.ts). */
+const ACCOUNT = 16;
 /** The share for values that were read and are being compared. */
 const READS = 8;
 const AWAITING = 16;
@@ -59,6 +64,7 @@ export interface MemoryShares {
   readonly heapBytes: number;
   /** The same for the thread that flushes and compacts. */
   readonly threadHeapBytes: number;
+  readonly accountBytes: number;
   readonly requestBytes: number;
   /** The memory for large requests that are running. */
   readonly largeRequestBytes: number;
@@ -82,6 +88,7 @@ export function memoryShares(maxMemoryBytes: number): MemoryShares {
   return {
     heapBytes: share(HEAP),
     threadHeapBytes: share(THREAD_HEAP),
+    accountBytes: share(ACCOUNT),
     requestBytes: share(REQUESTS),
     largeRequestBytes: share(LARGE_REQUESTS),
     replyBytes: share(REPLIES),
@@ -103,7 +110,7 @@ export interface ConsistentShares {
   readonly cacheBytes: number;
   /** Changes and replies that wait for their commit. No transaction starts beyond it. */
   readonly pendingBytes: number;
-  /** What one transaction may take. Only one runs at a time. */
+  /** What one transaction may take. */
   readonly transactionBytes: number;
   readonly engine: EngineOptions;
 }
@@ -113,7 +120,7 @@ export function consistentShares(maxMemoryBytes: number, count: number): Consist
   const share = (parts: number) => Math.floor(((maxMemoryBytes / 128) * parts) / count);
   return {
     cacheBytes: share(4),
-    pendingBytes: share(2),
+    pendingBytes: Math.min(PENDING_BYTES_MAX, share(2)),
     transactionBytes: count * share(24),
     engine: {
       memtableSizeBytes: Math.max(MEBIBYTE, Math.min(MEMTABLE_BYTES_MAX, share(2))),
@@ -134,15 +141,17 @@ export function heapFlags(maxMemoryBytes: number, v8Version = ''): readonly stri
   const heapMebibytes = Math.floor(memoryShares(maxMemoryBytes).heapBytes / MEBIBYTE);
   const semiSpaceMebibytes = Math.floor((maxMemoryBytes / 128 / MEBIBYTE) * SEMI_SPACE);
   return [
-    `--max-old-space-size=${heapMebibytes}`,
+    `--max-old-space-size=${Math.floor((heapMebibytes / HEAP) * HEAP_LIMIT)}`,
     `--initial-old-space-size=${Math.floor((heapMebibytes * 3) / 4)}`,
     `--max-semi-space-size=${Math.min(SEMI_SPACE_MEBIBYTES_MAX, semiSpaceMebibytes)}`,
-    // Large buffers start a full collection whenever the old heap is near its current limit.
-    '--heap-growing-percent=200',
+    // Large buffers start a full collection whenever the old heap is near its current limit. A small budget has less room.
+    `--heap-growing-percent=${maxMemoryBytes < 1024 * MEBIBYTE ? 130 : 200}`,
     // Otherwise each 64 MiB of short-lived buffers starts one too. Other versions of V8 may not know the flag.
     ...(v8Version.startsWith('14.') ? ['--external-memory-accounted-in-global-limit'] : []),
     '--no-parallel-scavenge',
     '--no-allocation-site-pretenuring',
     '--v8-pool-size=1',
+    // For runtime/real/node-garbage.ts.
+    '--expose-gc',
   ];
 }

@@ -1,6 +1,7 @@
 /** What one connection leaves waiting, over a socket that takes what the test says. */
 import { describe, expect, it } from 'vitest';
 import { ConnectionOutput } from '../../src/clients/connection-output.ts';
+import { MemoryAccount } from '../../src/requests/memory-account.ts';
 import { WRITE_BYTES } from '../../src/settings/client-limits.ts';
 import { ByteGauge } from '../../src/sessions/byte-gauge.ts';
 import type { Socket } from '../../src/runtime/runtime.ts';
@@ -24,7 +25,11 @@ class Taking {
 function output(): { gauge: ByteGauge; socket: Taking; out: ConnectionOutput } {
   const gauge = newGauge();
   const socket = new Taking();
-  return { gauge, socket, out: new ConnectionOutput(socket as unknown as Socket, gauge) };
+  return {
+    gauge,
+    socket,
+    out: new ConnectionOutput(socket as unknown as Socket, gauge, new MemoryAccount(PAUSE_BYTES, { defer() {} })),
+  };
 }
 
 describe('the output of a connection', () => {

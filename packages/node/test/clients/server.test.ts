@@ -411,13 +411,36 @@ describe('MULTI', () => {
     const [long, short] = [15, 3, 13].map((count) => {
       const client = new Client().send('MULTI\r\n');
       for (let i = 0; i < count; i++) client.send(set);
+      // An idle transaction loses its turn.
+      services.time.advance(15_000);
       expect(client.take()).toBe(`+OK\r\n${'+QUEUED\r\n'.repeat(count)}`);
       return client;
     });
     new Client().send(`*2\r\n$3\r\nGET\r\n$9000000\r\n${'v'.repeat(8_000_000)}`);
-    expect(long?.send('GET k\r\n').take()).toMatch(/^-TRYAGAIN/);
-    expect(long?.send('EXEC\r\n').take()).toMatch(/^-EXECABORT/);
-    expect(short?.send('GET k\r\nEXEC\r\n').take()).toMatch(/^\+QUEUED\r\n\*4\r\n/);
+    const after = (client: Client, text: string): string => {
+      client.send(text);
+      services.time.advance(15_000);
+      return client.take();
+    };
+    expect(after(long, 'GET k\r\n')).toMatch(/^-TRYAGAIN/);
+    expect(after(long, 'EXEC\r\n')).toMatch(/^-EXECABORT/);
+    expect(after(short, 'GET k\r\nEXEC\r\n')).toMatch(/^\+QUEUED\r\n\*4\r\n/);
+  });
+
+  test('large transactions of many clients take turns, and none is refused', () => {
+    const set = `*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$4194304\r\n${'v'.repeat(4194304)}\r\n`;
+    const clients = Array.from({ length: 6 }, () => new Client().send('MULTI\r\n'));
+    let peakBytes = 0;
+    for (const text of [...Array(8).fill(set), 'EXEC\r\n']) for (const client of clients) client.send(text);
+    expect(new Client().send('SET small 1\r\n').take()).toBe('+OK\r\n');
+    for (let i = 0; i < 100; i++) {
+      peakBytes = Math.max(peakBytes, server.clients.requests.bytes);
+      services.time.advance(10);
+    }
+    for (const client of clients)
+      expect(client.take()).toBe(`+OK\r\n${'+QUEUED\r\n'.repeat(8)}*8\r\n${'+OK\r\n'.repeat(8)}`);
+    expect(peakBytes).toBeLessThan(services.memory.limitBytes + 8 * set.length);
+    expect([services.memory.bytes, services.memory.waiting]).toEqual([0, 0]);
   });
 
   test('watched keys are counted and bounded too, and given back (ever new ones filled the memory)', () => {
@@ -711,16 +734,44 @@ describe('bounds', () => {
     services.hold = false;
   }
 
-  test('a client that takes nothing of more than 64 MiB for 10 s is cut off, and no other', () => {
+  test('a client that takes nothing for 10 s while others wait for its memory is cut off, and no other', () => {
     const other = new Client();
     const client = new Client();
     askForMuch(client, 20);
+    expect(server.output.bytes).toBeLessThanOrEqual(services.memory.limitBytes);
+    expect(other.send('GET k\r\n').take()).toBe('');
     services.time.advance(9000);
     expect(client.isClosed).toBe(false);
     services.time.advance(11_000);
     expect(services.logged.map(({ event }) => event)).toEqual(['client-output-overflow']);
     expect(client.isClosed).toBe(true);
-    expect(other.send('PING\r\n').take()).toBe('+PONG\r\n');
+    expect(other.take()).toHaveLength(8_388_608 + 12);
+    expect([services.memory.bytes, services.memory.waiting]).toEqual([0, 0]);
+  });
+
+  test('many clients that read one large value all get it, within the memory of the node', async () => {
+    await startOn(1024 * 1024);
+    new Client().send(`*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$5000000\r\n${'v'.repeat(5_000_000)}\r\n`).take();
+    const clients = Array.from({ length: 40 }, () => new Client());
+    for (const client of clients) client.socket.pause();
+    for (const client of clients) client.send('GET k\r\n');
+    services.time.advance(1000);
+    expect(server.output.bytes).toBeLessThanOrEqual(services.memory.limitBytes);
+    for (const client of clients) client.socket.resume();
+    services.time.advance(2000);
+    expect(clients.map((client) => client.take().length)).toEqual(clients.map(() => 5_000_012));
+  });
+
+  test('a read that waits for memory is not overtaken by the later commands of its connection', () => {
+    const value = 'v'.repeat(100_000);
+    const client = new Client().send(`*3\r\n$3\r\nSET\r\n$4\r\n{a}k\r\n$100000\r\n${value}\r\nSET {a}n old\r\n`);
+    client.send('PING\r\n'.repeat(100)).take();
+    services.memory.add('replies', services.memory.limitBytes);
+    expect(client.send('GET {a}k\r\nGET {a}n\r\n').send('DEL {a}k\r\n').take()).toBe('');
+    new Client().send('SET {a}n new\r\n');
+    services.memory.add('replies', -services.memory.limitBytes);
+    services.time.advance(100);
+    expect(client.take()).toBe(`$100000\r\n${value}\r\n$3\r\nnew\r\n:1\r\n`);
   });
 
   test('a client that pauses for 4 s with more than 64 MiB waiting gets all of it', async () => {
@@ -767,26 +818,33 @@ describe('replies of all clients that wait', () => {
     expect(server.output.bytes).toBe(0);
   });
 
-  test('above twice their share commands on keys are refused, undone, and the rest goes on', () => {
+  const changeOutput = (before: number, now: number): void => {
+    server.output.change(before, now);
+    services.memory.add('replies', now - before);
+    services.time.advance(10);
+  };
+
+  test('above twice their share commands on keys wait, and those of other clients without keys go on', () => {
     const client = new Client().send('SET k 1\r\n');
     client.take();
-    server.output.change(0, 513 * MEBI);
-    const refused = client.send('SET k 2\r\nGET k\r\nPING\r\n').take();
-    expect(refused).toMatch(/^(-TRYAGAIN\w* kvd: unread replies use a quarter of [^\r]*\r\n){2}\+PONG\r\n$/);
-    expect(services.peek('k')).toBe('1');
-    server.output.change(513 * MEBI, 0);
-    expect(client.send('GET k\r\n').take()).toBe('$1\r\n1\r\n');
+    changeOutput(0, 513 * MEBI);
+    expect(client.send('SET k 2\r\nGET k\r\nPING\r\n').take()).toBe('');
+    expect([new Client().send('PING\r\n').take(), services.peek('k')]).toEqual(['+PONG\r\n', '1']);
+    changeOutput(513 * MEBI, 0);
+    expect(client.take()).toBe('+OK\r\n$1\r\n2\r\n+PONG\r\n');
   });
 
-  test('above 512 MiB what was begun before is told, if it is short or a write has made it', () => {
+  test('then a read that has begun before runs again, and a write does not', () => {
     const client = new Client().send(set(5000)).send(set(5000).replace('\nk\r', '\nj\r'));
     client.take();
     services.hold = true;
     client.send('GET k\r\nGET missing\r\nGETDEL j\r\n');
-    server.output.change(0, 513 * MEBI);
+    changeOutput(0, 513 * MEBI);
+    services.hold = false;
     services.releaseAll();
-    services.releaseAll();
-    expect(client.take()).toMatch(/^-TRYAGAIN_NORESEND [^\r]*\r\n\$-1\r\n\$5000\r\nv{5000}\r\n$/);
+    expect(client.take()).toBe('');
+    changeOutput(513 * MEBI, 0);
+    expect(client.take()).toMatch(/^\$5000\r\nv{5000}\r\n\$-1\r\n\$5000\r\nv{5000}\r\n$/);
   });
 
   test('a client that takes nothing of a large share is cut off after 10 s, though its own limit is far', () => {

@@ -215,7 +215,7 @@ describe('outcomes', () => {
     expect(wire('EXISTS k')).toBe(':0');
   });
 
-  test('an error with a code of ours is told, any other is thrown', () => {
+  test('an error with a code of ours is told, and a bug ends only its command', () => {
     services.readLocal = () => {
       throw Object.assign(new Error('block 3'), { code: 'LSM_CORRUPTION' });
     };
@@ -224,7 +224,8 @@ describe('outcomes', () => {
     services.readLocal = () => {
       throw new TypeError('a bug');
     };
-    expect(() => run('KVD.LOCAL GET k')).toThrow('a bug');
+    expect(wire('KVD.LOCAL GET k')).toMatch(/^-ERR kvd: NODE_INTERNAL: TypeError: a bug; /);
+    expect(services.logged.map(({ event }) => event)).toEqual(['command-failed', 'internal-error']);
   });
 
   test('a delete that names a key twice reads and counts it once, though both would find it', () => {

@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Engine, WriteBatch } from '@kvd/lsm';
 import { DATA_COMMANDS, type DataCommand, failure, wrongArity } from '@kvd/redis';
-import { addEffects } from '../../src/consistent/pages/effects.ts';
+import { EffectsReader } from '../../src/consistent/pages/effects.ts';
 import { RecordCache } from '../../src/consistent/pages/record-cache.ts';
 import { PagedStore } from '../../src/consistent/store/paged-store.ts';
 
@@ -48,7 +48,7 @@ export class PagedDatabase {
   /** Point reads of the engine. */
   reads = 0;
   #draws = 0;
-  #unapplied: Buffer[] = [];
+  #unapplied: Buffer[][] = [];
   cache!: RecordCache;
   readonly engine: Engine;
   readonly directory: string;
@@ -90,13 +90,19 @@ export class PagedDatabase {
 
   /** Seals the open batch, and applies all but the last `lag` ones. Returns the size of the batch's effects. */
   async commit(lag = 0, durability: 'memory' | 'sync' = 'memory') {
-    const effects = this.cache.seal();
+    const parts = this.cache.seal();
+    const effects = parts && Array.from(parts, ({ bytes }) => bytes);
     if (effects !== undefined) this.#unapplied.push(effects);
     while (this.#unapplied.length > lag) {
-      await this.engine.write(addEffects(new WriteBatch(), this.#unapplied.shift() as Buffer), { durability });
+      const reader = new EffectsReader(this.#unapplied.shift());
+      for (let isDone = false; !isDone; ) {
+        const batch = new WriteBatch();
+        isDone = reader.addTo(batch);
+        await this.engine.write(batch, { durability });
+      }
       this.cache.applied();
     }
-    return effects?.length ?? 0;
+    return Buffer.concat(effects ?? []).length;
   }
 
   async storedRecords() {

@@ -47,6 +47,7 @@ import type { TableChange } from '../../src/keyspaces/registry.ts';
 import type { SpreadDone } from '../../src/keyspaces/spread.ts';
 import { nodeMac } from '../../src/runtime/node-mac.ts';
 import type { Runtime } from '../../src/runtime/runtime.ts';
+import { MemoryAccount } from '../../src/requests/memory-account.ts';
 import { TurnBudget } from '../../src/runtime/turn-budget.ts';
 import type { KeyCountOutcome } from '../../src/quorum/reads/key-count.ts';
 import type { ScanOutcome, ScanRequest } from '../../src/quorum/reads/scan-reader.ts';
@@ -80,6 +81,7 @@ export class MemoryServices implements NodeServices {
   readonly config: Required<NodeConfig>;
   readonly runtime: Runtime;
   readonly budget: TurnBudget;
+  readonly memory: MemoryAccount;
   readonly access: Access;
   readonly reports = {};
   readonly denials = new DenialLog();
@@ -150,6 +152,7 @@ export class MemoryServices implements NodeServices {
       ...options.runtime,
     };
     this.budget = of?.first.budget ?? new TurnBudget(this.runtime);
+    this.memory = of?.first.memory ?? new MemoryAccount(64 * 1024 * 1024, this.runtime.timers);
     const broker = new Broker({ self: 'n1', timers: this.time, flushSoon: () => {} });
     this.subscriptions = of?.first.subscriptions ?? new Subscriptions(broker);
     this.events = of?.first.events ?? new KeyspaceEvents(broker, this.subscriptions, '');

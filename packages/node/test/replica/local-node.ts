@@ -40,6 +40,8 @@ import { RecordKeeper } from '../../src/replica/records/record-keeper.ts';
 import { RecordRules } from '../../src/replica/records/record-rules.ts';
 import { BackgroundScheduler } from '../../src/maintenance/scheduler.ts';
 import { TurnBudget } from '../../src/runtime/turn-budget.ts';
+import { MemoryAccount } from '../../src/requests/memory-account.ts';
+import { CoordinatorMemory } from '../../src/replica/coordinator-memory.ts';
 import { Replica } from '../../src/replica/replica.ts';
 import { SlotSums } from '../../src/replica/records/slot-sums.ts';
 import { Expiry } from '../../src/maintenance/expiry/tombstones-and-expiry.ts';
@@ -293,6 +295,12 @@ export class LocalNode {
       settled: stable,
       maxValueBytes,
       changesMax,
+      writtenBytesMax: Infinity,
+      memory: new CoordinatorMemory({
+        account: new MemoryAccount(Infinity, { defer() {} }),
+        maxValueBytes,
+        lostOwner: () => undefined,
+      }),
       areRepeatable: () => false,
     });
     this.store = new LocalReplicaStore({ ...parts, copies, replica: this.replica, old: () => 0 });

@@ -26,13 +26,14 @@ describe('the shares of a node’s memory', () => {
 
   it('are told to V8 in its own unit', () => {
     expect(heapFlags(MAX_MEMORY_BYTES)).toEqual([
-      '--max-old-space-size=160',
+      '--max-old-space-size=320',
       '--initial-old-space-size=120',
       '--max-semi-space-size=16',
-      '--heap-growing-percent=200',
+      '--heap-growing-percent=130',
       '--no-parallel-scavenge',
       '--no-allocation-site-pretenuring',
       '--v8-pool-size=1',
+      '--expose-gc',
     ]);
   });
 });

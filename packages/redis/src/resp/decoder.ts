@@ -56,6 +56,11 @@ export class RespDecoder {
     return this.#end - this.#start + this.#argumentBytes - Math.max(this.#bulkLength, 0);
   }
 
+  /** The same with the rest of the bulk string that is being read. */
+  get declaredBytes(): number {
+    return this.#bulkLength < 0 ? this.waitingBytes : this.#argumentBytes;
+  }
+
   /** The size of the last command that `next` returned, overhead included, so that callers need not add it up again. */
   get commandBytes(): number {
     return this.#commandBytes;

@@ -37,12 +37,14 @@ export interface RaftEffects extends Wakeups {
   /** The read may be answered from a state that includes the entries up to `index`, which are committed. */
   readConfirmed(id: number, index: number): void;
   /**
-   * The log lacks entries that this member has acknowledged, or has committed ones that the leader lacks. Discard the
-   * machine, and give the disk a new id. This detects only some restored disks, so
-   * the driver still needs its own check.
+   * `own`: the log lacks entries that this member has acknowledged. `leader`: it has committed ones that the leader
+   * lacks. Discard the machine, and give the disk a new id. This detects only some restored disks, so the driver still
+   * needs its own check.
    */
-  dataLost(): void;
+  dataLost(whose: DataLoser): void;
 }
+
+export type DataLoser = 'own' | 'leader';
 
 export interface RaftContext {
   readonly self: MemberId;

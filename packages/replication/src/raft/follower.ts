@@ -18,7 +18,7 @@ export class Follower {
 
   append({ previous, entries, commitIndex }: Append): void {
     const { log } = this.#context;
-    if (this.#contradicts(previous) || entries.some(this.#contradicts)) return this.#context.effects.dataLost();
+    if (this.#contradicts(previous) || entries.some(this.#contradicts)) return this.#context.effects.dataLost('leader');
     if (!log.matches(previous)) {
       const hint = log.positionAt(log.lastPossibleMatch(previous));
       return send(this.#context, this.#leader, { type: 'append-rejected', previousIndex: previous.index, hint });
@@ -32,14 +32,14 @@ export class Follower {
   }
 
   heartbeat(heartbeat: Heartbeat): void {
-    if (heartbeat.matchIndex > this.#context.log.lastIndex) return this.#context.effects.dataLost();
+    if (heartbeat.matchIndex > this.#context.log.lastIndex) return this.#context.effects.dataLost('own');
     this.#advance(heartbeat);
     send(this.#context, this.#leader, { type: 'heartbeat-reply', round: heartbeat.round });
   }
 
   snapshot(point: SnapshotPoint): void {
     const { log } = this.#context;
-    if (this.#contradicts(point)) return this.#context.effects.dataLost();
+    if (this.#contradicts(point)) return this.#context.effects.dataLost('leader');
     // A log that contains the point is kept, because the entries after it may have been acknowledged.
     if (!log.matches(point)) log.installSnapshot(point);
     this.#advance({ matchIndex: point.index, commitIndex: point.index });
@@ -55,7 +55,7 @@ export class Follower {
     send(this.#context, this.#leader, { type: 'appended', matchIndex });
   }
 
-  /** A leader can lack a committed entry only if a restored disk has voted for it. */
+  /** A leader can lack a committed entry only if a disk that has lost it has voted for the leader. */
   readonly #contradicts = (position: LogPosition): boolean =>
     position.index <= this.#context.log.commitIndex && !this.#context.log.matches(position);
 

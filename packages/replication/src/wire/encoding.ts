@@ -218,8 +218,18 @@ export class ByteWriter {
     writeVarint(this.#bytes, at, value);
   }
 
+  /** The bytes written so far. */
+  get length(): number {
+    return this.#at;
+  }
+
   sized(bytes: Uint8Array): void {
     this.varint(bytes.length);
+    this.raw(bytes);
+  }
+
+  /** The bytes without their length. */
+  raw(bytes: Uint8Array): void {
     const at = this.#reserve(bytes.length);
     this.#bytes.set(bytes, at);
   }

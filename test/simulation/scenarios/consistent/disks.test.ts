@@ -145,7 +145,7 @@ test('a voter remembers through a restart that another had more than its image',
   await scenario.verify();
 });
 
-test('a voter is refilled if an image that nobody could recognize has undone its writes', async () => {
+test('a voter sets its replica aside if a disk that nobody could recognize has undone its writes', async () => {
   const scenario = await DatabaseScenario.start();
   const [a, b, c] = scenario.voters;
   scenario.kill(c);
@@ -158,6 +158,16 @@ test('a voter is refilled if an image that nobody could recognize has undone its
   expect(await scenario.append(c, 'x')).toBe(1);
   await scenario.verify();
   expect(memberOf(a).id).not.toBe(id);
+  await scenario.restart(a);
+  await scenario.settle();
+  expect([b, c].map((machine) => groupOf(machine).status.setAside)).toEqual([undefined, undefined]);
+  const [path] = groupOf(a).status.setAside;
+  const files = [...a.disk.image()].filter(([name]) => name.startsWith(`${path}/`));
+  expect(files.some(([name]) => name.endsWith('/CURRENT'))).toBe(true);
+  expect(files.some(([, bytes]) => Buffer.from(bytes).includes('undone'))).toBe(true);
+  for (const [name] of files) a.runtime.fileSystem.unlink(name);
+  await scenario.wait(1000);
+  expect(groupOf(a).status.setAside).toBeUndefined();
 });
 
 test('a replica survives power losses while it installs a snapshot', async () => {

@@ -46,7 +46,7 @@ async function begin({ services, session }: Call): Promise<RespValue> {
 function beginDatabase(call: Call): void {
   const { services, session } = call;
   const group = groupOf(services);
-  if (group.engineAt(0) === undefined) throw new Refused('ERR kvd: this member has no replica of the database');
+  if (group.replica.member === undefined) throw new Refused('ERR kvd: this member has no replica of the database');
   askLeader(call, ['DBSIZE'], () => {
     const index = group.forwarder.answeredIndex;
     const checkpoint = answering(async () => {

@@ -6,6 +6,8 @@ import { isLeftToEntry } from '../compat/old-coordinators.ts';
 import { encoded, runAtLeader, toLeader } from '../consistent/requests.ts';
 import { type Parts, partsOf } from './per-slot-parts.ts';
 import { commonSlot, isConsistent, onlySlotOf, slotIn } from '../../keyspaces/database-layout.ts';
+import { COMMAND, PackedList } from '../../requests/packed-list.ts';
+import { ORDERED_KEYS_MAX } from '../../settings/client-limits.ts';
 import { noteRead, type QueuedCommands, type WatchedKey } from '../../sessions/queued.ts';
 import { whyNotPermitted } from '../access/authorization.ts';
 import { argumentProblem, runThere } from '../execution/at-coordinator.ts';
@@ -28,7 +30,7 @@ const AFTER_NEW_RIGHTS = failure(
 
 function multi({ session, overrides, reply }: Call): void {
   if (session.queued !== undefined) return reply(failure('ERR MULTI calls can not be nested'));
-  session.queued = { commands: [], bytes: 0, isBroken: false, changesRights: false, overrides };
+  session.queued = { commands: new PackedList(COMMAND), bytes: 0, isBroken: false, changesRights: false, overrides };
   reply(OK);
 }
 
@@ -50,8 +52,8 @@ function watchAtLeader(call: Call, keys: readonly WatchedKey[]): void {
   toLeader(call, { kind: 'watch', keys: unseen.map(({ key }) => key) }, (outcome) => {
     if (typeof outcome === 'string') return call.reply(failure(outcome));
     const { status, replies } = outcome[0] as Result;
-    if (status === 'aborted') return call.reply(encoded(replies[0] as Buffer));
-    for (const [i, watched] of unseen.entries()) watched.version = String(replies[i]);
+    if (status === 'aborted') return call.reply(encoded(replies.at(0) as Buffer));
+    for (const [i, watched] of unseen.entries()) watched.version = String(replies.at(i));
     call.reply(OK);
   });
 }
@@ -118,21 +120,47 @@ function queuedOf(args: readonly Buffer[], spec = resolve(args).spec as CommandS
   return { args, spec, keys: isCopyWithDatabase(args) ? [] : keysOf(spec, args) };
 }
 
+/** A command of a long transaction. Its arguments stay encoded, and are decoded for each use. */
+class PackedCommand implements Queued {
+  readonly spec: CommandSpec;
+  readonly #commands: QueuedCommands['commands'];
+  readonly #index: number;
+
+  constructor(commands: QueuedCommands['commands'], index: number) {
+    this.#commands = commands;
+    this.#index = index;
+    this.spec = resolve(this.args).spec as CommandSpec;
+  }
+
+  get args(): readonly Buffer[] {
+    return this.#commands.at(this.#index) as readonly Buffer[];
+  }
+
+  get keys(): readonly Buffer[] {
+    return queuedOf(this.args, this.spec).keys;
+  }
+}
+
 /** The spec for an EXEC of these commands. Its keys are their keys and the watched keys. */
 export function execSpec(transaction: QueuedCommands, watched: readonly WatchedKey[]): CommandSpec {
   const { commands, isBroken, overrides } = transaction;
-  const queued = commands.map((args) => queuedOf(args));
-  const keys = [...queued.flatMap((each) => each.keys), ...watched.map(({ key }) => key)];
+  const queued: readonly Queued[] =
+    commands.packedBytes === 0
+      ? Array.from(commands, (args) => queuedOf(args))
+      : Array.from({ length: commands.length }, (_, i) => new PackedCommand(commands, i));
+  const keys = watched.slice(0, ORDERED_KEYS_MAX + 1).map(({ key }) => key);
+  for (const each of queued) for (const key of keys.length > ORDERED_KEYS_MAX ? [] : each.keys) keys.push(key);
+  const isLong = keys.length > ORDERED_KEYS_MAX;
   const isPlain = !isBroken && watched.length === 0 && overrides === undefined;
-  const mayShare = isPlain && queued.every((each) => each.keys.length > 0);
+  const mayShare = isPlain && !isLong && queued.every((each) => each.keys.length > 0);
   // Changes of rights and subscriptions run at this node, and later messages depend on them.
   const publishesHere =
     transaction.changesRights === true || queued.some(({ spec }) => spec.name.endsWith('subscribe'));
   return {
     ...EXEC,
-    ...(mayShare && queued.some(({ spec }) => !isReadOnly(spec)) && { queued: commands }),
+    ...(mayShare && queued.some(({ spec }) => !isReadOnly(spec)) && { queued: queued.map(({ args }) => args) }),
     findKeys: () => keys,
-    alone: queued.some(({ spec, args }) => spec.alone !== undefined || (keys.length === 0 && isScript(args))),
+    alone: isLong || queued.some(({ spec, args }) => spec.alone !== undefined || (keys.length === 0 && isScript(args))),
     handler: (call) =>
       isBroken ? call.reply(BROKEN) : exec(derivedCall(call, { overrides }), queued, watched, publishesHere),
   };
@@ -208,8 +236,10 @@ function execAtLeader(
   const there = queued.filter(({ spec }) => spec.consistentHandler !== undefined);
   if (there.length + watched.length === 0) return callHere(call, queued, new Map());
   const sent = publishesHere ? there : withMessages(call, queued, there);
+  const commands = new PackedList(COMMAND);
+  for (const { args } of sent) commands.push(args);
   runAtLeader({
-    commands: sent.map(({ args }) => args),
+    commands,
     watched: watched.map(({ key, version = '' }) => ({ key, version })),
     isReadOnly: sent.every(({ spec }) => isReadOnly(spec)),
     call,

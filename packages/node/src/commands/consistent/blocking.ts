@@ -48,7 +48,7 @@ function waitAtLeader(call: Call, wait: Wait, untilMs: number): void {
     timer.stop();
     session.blocked = undefined;
     if (typeof outcome === 'string') return call.reply(failure(outcome));
-    const reply = outcome[0]?.replies[0];
+    const reply = outcome[0]?.replies.at(0);
     if (reply === undefined) call.reply(ending ?? NO_ARRAY);
     else deliver(call, wait, encoded(reply));
   };

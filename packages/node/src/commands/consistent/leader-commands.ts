@@ -1,49 +1,52 @@
 /** The leader's side: runs the commands and scripts of one transaction, and encodes their replies. */
 import type { Command, DataCommand, RespProtocol, RespValue, Run } from '@kvd/redis';
-import { bytesIn, encodeReply, failure, RespWriter, TooMuch, weightOf } from '@kvd/redis';
-import type { Execution, LeaderCommands } from '../../consistent/context.ts';
+import { bytesIn, encodeReply, failure, Refused, RespWriter, TooMuch, weightOf } from '@kvd/redis';
+import { DISK_FULL, type Execution, type LeaderCommands } from '../../consistent/context.ts';
 import type { PagedStore } from '../../consistent/store/paged-store.ts';
 import type { NodeServices } from '../../driver/services.ts';
+import { hasCode, reportBug } from '../../errors.ts';
+import { BUFFER, COMMAND, PackedList } from '../../requests/packed-list.ts';
+import { outputBytesMax } from '../../settings/transaction-sizes.ts';
 import { type CommandSpec, isReadOnly, keysOf } from '../command-spec.ts';
 import { isNothing } from '../common/encoded-replies.ts';
 import { replyOfError } from '../common/reply-errors.ts';
 import { resolve } from '../dispatch.ts';
 import { internalSpec, unwrapped } from '../execution/internal-commands.ts';
 import { hasEvents, runWithEvents } from '../notifications/command-events.ts';
-import { deferPublish, isPublish, publish } from '../pubsub/publish.ts';
+import { MessageLists } from '../pubsub/message-lists.ts';
+import { deferPublish, isPublish } from '../pubsub/publish.ts';
 import { runScript, type Surroundings, WORK_BYTES_PER_STEP } from '../scripts/script-run.ts';
 import { decodeShipped, isShipped } from '../scripts/shipping.ts';
 import { encoded, flushProblem } from './requests.ts';
 
-const DISK_FULL =
-  'NOREPLICAS kvd: the disks of this consistent database are nearly full; free space or delete keys; nothing was done';
 const NOT_ON_KEYS = failure('ERR kvd: the command does not run on keys');
 
 export function commandsAtLeader(services: () => NodeServices): LeaderCommands {
-  const writer = new RespWriter();
+  const [writer, messageLists] = [new RespWriter(), new MessageLists(services)];
   return {
     run: (store, execution) => {
       const transaction = new LeaderTransaction(store, services().inDatabase(execution.database), execution);
-      return execution.commands.map((command) => {
+      const replies = new PackedList(BUFFER);
+      for (const command of execution.commands) {
         const reply = transaction.replyTo(command);
         store.budget.endCommand();
-        store.budget.keep(weightOf(reply));
+        transaction.countOutput(weightOf(reply));
         writer.write(reply, execution.protocol);
-        return writer.take();
-      });
+        replies.push(writer.take());
+      }
+      return replies;
     },
     keysOf: (command) => {
       const { args } = unwrapped(command);
       const spec = internalSpec(args) ?? resolve(args).spec;
       return spec === undefined ? [] : keysOf(spec, args);
     },
-    replyOfError: (error) => encodeReply(replyOfError(error), 2),
-    isNothing: (reply) => isNothing(encoded(reply)),
-    publish: (messages, id, done) => {
-      const sentTo = new Set<string>();
-      for (const [i, command] of messages.entries()) publish(services(), command, { sentTo, id: `${id} ${i}` });
-      services().subscriptions.whenDelivered(sentTo, done);
+    replyOfError: (error) => {
+      const isBug = !(error instanceof Refused || hasCode(error));
+      return encodeReply(replyOfError(isBug ? reportBug(services().runtime.log, error) : error), 2);
     },
+    isNothing: (reply) => isNothing(encoded(reply)),
+    publish: (messages, id, done) => messageLists.publish(messages, id, done),
   };
 }
 
@@ -53,6 +56,7 @@ class LeaderTransaction implements Surroundings {
   readonly nowMs: number;
   readonly #store: PagedStore;
   readonly #execution: Execution;
+  #outputBytes = 0;
 
   constructor(store: PagedStore, services: NodeServices, execution: Execution) {
     this.services = services;
@@ -86,13 +90,25 @@ class LeaderTransaction implements Surroundings {
   }
 
   publishLater(args: Command): void {
-    this.#store.budget.keep(2 * bytesIn(args));
+    this.countOutput(bytesIn(args));
+    this.#execution.messages ??= new PackedList(COMMAND);
     this.#execution.messages.push(args);
+  }
+
+  /** Counts a reply or a message. Throws TooMuch. */
+  countOutput(bytes: number): void {
+    const bytesMax = outputBytesMax(this.services.config, this.#execution.isWrite);
+    this.#outputBytes += bytes;
+    if (this.#outputBytes <= bytesMax) return this.#store.budget.keep(bytes);
+    throw new TooMuch(
+      `ERR kvd: the replies and messages of a command or transaction can have at most ${Math.floor(bytesMax / 2 ** 20)} MB here; send it in smaller parts; nothing was done`,
+    );
   }
 
   #execute(spec: CommandSpec, args: Command, protocol: RespProtocol | undefined): RespValue {
     const { paged, flags, name } = spec;
-    if (this.#execution.isDiskFull && flags.includes('denyoom')) throw new TooMuch(DISK_FULL);
+    this.#execution.addsData ||= flags.includes('denyoom');
+    if (this.#execution.isDiskFull && this.#execution.addsData) throw new TooMuch(DISK_FULL);
     if (name === 'flushdb') {
       const { runtime, database } = this.services;
       runtime.log('warn', 'flush', { command: 'FLUSHDB', database, keys: this.#store.keyCount });

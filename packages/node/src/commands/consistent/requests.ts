@@ -3,6 +3,7 @@ import type { Consistency } from '@kvd/replication';
 import { type Command, errorOf, failure, notAvailable, type RespValue, type RestOfReply, spells } from '@kvd/redis';
 import type { Outcome, Pending } from '../../consistent/forwarder.ts';
 import type { Request, Result, Transaction } from '../../consistent/protocol.ts';
+import { COMMAND, PackedList, some } from '../../requests/packed-list.ts';
 import { type Call, type CommandSpec, derivedCall, isReadOnly } from '../command-spec.ts';
 import { resolve } from '../command-table.ts';
 import { bytesOfReply } from '../common/encoded-replies.ts';
@@ -96,19 +97,24 @@ export function runInOrder(transactions: readonly ClientTransaction[], most = In
   const first = transactions.length > most ? transactions.slice(0, most) : transactions;
   afterEarlierMessages(call, () => {
     if (!first.some(hasScripts)) return send(transactions, first);
-    ship(call, { commands: first.flatMap(({ commands }) => commands) }, (shipped) => {
-      const all: readonly Command[] = shipped(withBodies);
-      let next = 0;
-      const sent = first.map(({ commands, watched, takesPieces }) => {
-        return { commands: all.slice(next, (next += commands.length)), watched, takesPieces };
+    ship(call, { commands: { [Symbol.iterator]: () => commandsOf(first) } }, (shipped) => {
+      const all = shipped(withBodies);
+      const sent = first.map(({ commands: { length }, watched, takesPieces }) => {
+        const commands = new PackedList(COMMAND);
+        while (commands.length < length) commands.push(all.next().value as Command);
+        return { commands, watched, takesPieces };
       });
       send(transactions, sent);
     });
   });
 }
 
+function* commandsOf(transactions: readonly Transaction[]): Generator<Command> {
+  for (const { commands } of transactions) yield* commands;
+}
+
 function hasScripts({ commands }: Transaction): boolean {
-  return commands.some(isScript);
+  return some(commands, isScript);
 }
 
 function send(transactions: readonly ClientTransaction[], sent: readonly Transaction[]): void {
@@ -117,7 +123,7 @@ function send(transactions: readonly ClientTransaction[], sent: readonly Transac
   toLeader(call, { kind, protocol: call.protocol, transactions: sent }, (outcome) => {
     if (typeof outcome === 'string') return failAll(transactions, failure(outcome));
     const last = outcome.at(-1) as Result;
-    const needsBodies = last.status === 'aborted' && errorOf(encoded(last.replies[0] as Buffer)) === BODY_NEEDED;
+    const needsBodies = last.status === 'aborted' && errorOf(encoded(last.replies.at(0) as Buffer)) === BODY_NEEDED;
     const count = outcome.length - Number(needsBodies);
     for (let i = 0; i < count; i++) settle(transactions[i] as ClientTransaction, outcome[i] as Result);
     if (count === transactions.length) return;
@@ -132,9 +138,11 @@ function failAll(transactions: readonly ClientTransaction[], error: RespValue): 
 }
 
 function settle({ call, done }: ClientTransaction, { status, replies }: Result): void {
-  if (done !== undefined && status !== 'aborted') return done(status === 'ok' ? replies.map(encoded) : undefined);
-  const [bytes, name] = replies as readonly [Buffer, Buffer];
-  if (status === 'partial') return call.reply({ kind: 'pieces', bytes, rest: restOfReply(call, String(name)) });
+  if (done !== undefined && status !== 'aborted')
+    return done(status === 'ok' ? Array.from(replies, encoded) : undefined);
+  const bytes = replies.at(0) as Buffer;
+  if (status === 'partial')
+    return call.reply({ kind: 'pieces', bytes, rest: restOfReply(call, String(replies.at(1))) });
   const reply = encoded(bytes);
   if (spells(call.args[0] as Buffer, 'get')) countLookup(call, reply);
   call.reply(reply);
@@ -148,9 +156,9 @@ function restOfReply(call: Call, firstName: string): RestOfReply {
     name = undefined;
     toLeader(call, request, (outcome) => {
       const result = typeof outcome === 'string' || outcome[0]?.status === 'aborted' ? undefined : outcome[0];
-      name = result?.replies[1]?.toString();
+      name = result?.replies.at(1)?.toString();
       rest.isOver = result?.status === 'ok';
-      if (isWanted) done(result?.replies[0]);
+      if (isWanted) done(result?.replies.at(0));
       else rest.drop();
     });
   };

@@ -6,12 +6,16 @@
 import { Buffer } from 'node:buffer';
 import type { CommandsOperation, Consistency, SeenKey, SequenceResult, WriteOutcome } from '@kvd/replication';
 import { sequenceResults, VersionVector } from '@kvd/replication';
-import { failure, type Read, type RespProtocol, type RespValue, spells, valueTooLarge } from '@kvd/redis';
+import { valueBytesOf } from '@kvd/replication/internal';
+import { bytesIn, failure, type Read, type RespProtocol, type RespValue, spells, valueTooLarge } from '@kvd/redis';
 import { commonSlot } from '../../keyspaces/database-layout.ts';
 import { hasScripts, PIPELINED } from '../../requests/internal-operations.ts';
 import type { RequestOptions } from '../../requests/request.ts';
+import { SMALL_REQUEST_BYTES } from '../../requests/memory-account.ts';
 import { noteRead } from '../../sessions/queued.ts';
 import { TIMEOUT_MS_MAX } from '../../settings/config.ts';
+import { writtenBytesMax } from '../../settings/transaction-sizes.ts';
+import { MEMORY_IN_USE } from '../../replica/transactions/request-budget.ts';
 import { type Call, type CommandSpec, derivedCall, isReadOnly, keysOf } from '../command-spec.ts';
 import { publishLeftMessages } from '../compat/old-coordinators.ts';
 import { ARGUMENTS_AT_ONCE, isTooMuch, needsSteps, runInSteps, type RunStep } from './in-steps.ts';
@@ -28,6 +32,10 @@ import { internalSpec, unwrapped } from './internal-commands.ts';
 
 const NOT_WATCHED: readonly SeenKey[] = [];
 const SCRIPT_TIMEOUTS = 3;
+/** A request for which its coordinator has no memory is sent again after a random delay up to this. */
+const MEMORY_DELAY_MS = { first: 50, max: 2000 };
+/** Several minutes. */
+const MEMORY_TRIES_MAX = 300;
 const PIPELINE_END = [Buffer.from(PIPELINED)];
 
 /** Completes the spec of a command that is always sent to the coordinator of its keys. */
@@ -38,8 +46,10 @@ export function atCoordinator(spec: CommandSpec): CommandSpec {
     const keys = keysOf(spec, call.args);
     // The command reports an invalid number of keys before it looks at the store.
     if (keys.length === 0) return call.reply(replyFrom(undefined as never, spec.run as Read, call.args));
-    const steps = call.args.length > ARGUMENTS_AT_ONCE ? spec.steps?.(call.args) : undefined;
-    if (steps !== undefined && needsSteps(call.args, steps)) return stepwise(call, keys, steps, runInSteps);
+    const bytesMax = writtenBytesMax(call.services.config);
+    const isLong = spec.steps !== undefined && (call.args.length > ARGUMENTS_AT_ONCE || bytesIn(call.args) > bytesMax);
+    const steps = isLong ? spec.steps?.(call.args) : undefined;
+    if (steps !== undefined && needsSteps(call.args, steps, bytesMax)) return stepwise(call, keys, steps, runInSteps);
     const request = { commands: [call.args], keys, isReadOnly: isRead, takesPieces: true };
     runThere(mayNeedSteps ? stepsIfTooMuch(call, spec, keys) : call, request, (replies) =>
       call.reply(replies?.[0] as RespValue),
@@ -126,7 +136,7 @@ export function runThere(call: Call, request: CommandsThere, done: OnReplies): v
   else send(call, request, done);
 }
 
-/** A script within the limits can take seconds to run, and half as long again to merge. A client's own TIMEOUT stays. */
+/** A script or a large request within the limits can take seconds to run, and half as long again to merge. A client's own TIMEOUT stays. */
 function withScriptTimeout(call: Call, consistency: Consistency): Consistency {
   if ((call.overrides?.timeoutMs ?? call.session.overrides.timeoutMs) !== undefined) return consistency;
   return { ...consistency, timeoutMs: Math.min(SCRIPT_TIMEOUTS * consistency.timeoutMs, TIMEOUT_MS_MAX) };
@@ -136,14 +146,14 @@ function sendScripts(call: Call, request: CommandsThere, done: OnReplies): void 
   ship(call, request, (shipped) => {
     const recover = (failure: WriteFailure): boolean => {
       if (!isRejected(failure) || failure.detail !== BODY_NEEDED) return request.recover?.(failure) === true;
-      send(call, { ...request, commands: shipped(true) }, done);
+      send(call, { ...request, commands: [...shipped(true)] }, done);
       return true;
     };
-    send(call, { ...request, commands: shipped(false), recover }, done);
+    send(call, { ...request, commands: [...shipped(false)], recover }, done);
   });
 }
 
-function send(call: Call, request: CommandsThere, done: OnReplies): void {
+function send(call: Call, request: CommandsThere, done: OnReplies, tries = 1): void {
   const { keys, isReadOnly: isRead, watched = NOT_WATCHED, protocol = call.protocol } = request;
   const key = keys[0] as Buffer;
   const consistency = consistencyOf(call, key);
@@ -152,6 +162,8 @@ function send(call: Call, request: CommandsThere, done: OnReplies): void {
   const operation: CommandsOperation = { type: 'commands', commands, protocol, isReadOnly: isRead, watched };
   const settled = (outcome: WriteOutcome): void => {
     if (outcome.status !== 'ok') {
+      if (isRejected(outcome) && outcome.detail === MEMORY_IN_USE && tries < MEMORY_TRIES_MAX)
+        return afterMemoryDelay(call, tries, () => send(call, request, done, tries + 1));
       if (!request.recover?.(outcome)) call.reply(isRead ? readFailed(outcome) : writeFailed(outcome, call.services));
       return;
     }
@@ -165,8 +177,16 @@ function send(call: Call, request: CommandsThere, done: OnReplies): void {
     if (request.takesPieces) done([reply]);
     else collect(call, reply, (whole) => (whole === undefined ? call.reply(REST_LOST) : done([whole])));
   };
-  const timed = hasScripts(operation) ? withScriptTimeout(call, consistency) : consistency;
+  const timed =
+    hasScripts(operation) || valueBytesOf(operation) > SMALL_REQUEST_BYTES
+      ? withScriptTimeout(call, consistency)
+      : consistency;
   sendWrite(call, key, operation, isRead ? ofReads(timed) : timed, settled, request.options);
+}
+
+function afterMemoryDelay({ services: { runtime } }: Call, tries: number, again: () => void): void {
+  const mostMs = Math.min(MEMORY_DELAY_MS.max, MEMORY_DELAY_MS.first * 2 ** tries);
+  runtime.timers.set(runtime.random.uint32() % mostMs, again);
 }
 
 function replyOf(result: SequenceResult): RespValue {

@@ -3,7 +3,18 @@ import { Buffer } from 'node:buffer';
 import type { CommandsOperation, SequenceResult } from '@kvd/replication';
 import { decodeAddress, elementAddress, encodeAddress, KEY_TYPES, ReplicationError } from '@kvd/replication';
 import type { RespProtocol, RespValue, Run } from '@kvd/redis';
-import { bytesIn, failure, LongRead, NOTHING, Refused, RespWriter, spells, TooMuch, TYPE_OF_GROUP } from '@kvd/redis';
+import {
+  ARGUMENT_OVERHEAD_BYTES,
+  bytesIn,
+  failure,
+  LongRead,
+  NOTHING,
+  Refused,
+  RespWriter,
+  spells,
+  TooMuch,
+  TYPE_OF_GROUP,
+} from '@kvd/redis';
 import type { NodeServices } from '../../driver/services.ts';
 import { PIPELINED } from '../../requests/internal-operations.ts';
 import type { LookedAt } from '../../requests/request.ts';
@@ -19,6 +30,7 @@ import { removeSome } from './large-removals.ts';
 import { isRepeatable } from '../../retries/repeatable-commands.ts';
 import { internalSpec, NEXT_PIECE, unwrapped } from './internal-commands.ts';
 import { deferPublish, isPublish, isPublishCommand } from '../pubsub/publish.ts';
+import { MESSAGE_BYTES } from '../pubsub/message-lists.ts';
 import { resultOfMessage } from '../pubsub/transaction-messages.ts';
 import { runScript, type Surroundings, WORK_BYTES_PER_STEP } from '../scripts/script-run.ts';
 import { decodeShipped, isShipped } from '../scripts/shipping.ts';
@@ -30,10 +42,11 @@ export function commandsAtCoordinator(
   const writer = new RespWriter();
   return (transaction, operation) => {
     const protocol = operation.protocol === 3 ? 3 : 2;
+    transaction.budget.keep(ARGUMENT_OVERHEAD_BYTES * operation.commands.reduce((sum, { length }) => sum + length, 0));
     const replies: SequenceResult[] = [];
     const published: SequenceResult[] = [];
     const publishLater = (args: readonly Buffer[]): void => {
-      transaction.budget.keep(2 * bytesIn(args));
+      transaction.budget.keep(MESSAGE_BYTES + 2 * bytesIn(args));
       published.push(resultOfMessage(args));
     };
     const publisher = { services: services().inDatabase(transaction.database), publishLater };

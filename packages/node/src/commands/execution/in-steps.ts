@@ -3,11 +3,14 @@
  * between. A concurrent reader may see only some of the batches. In a transaction everything is written as one, and the
  * limit may be lower.
  */
-import { errorOf, failure, isFailure, type RespProtocol, type RespValue, type Steps } from '@kvd/redis';
+import { bytesIn, errorOf, failure, isFailure, type RespProtocol, type RespValue, type Steps } from '@kvd/redis';
 import { bytesOfReply, numberAt } from '../common/encoded-replies.ts';
 
 /** A command with more arguments runs alone on its connection: see running-command.ts. */
 export const ARGUMENTS_AT_ONCE = 1000;
+
+/** A step ends with the element that passes this size. */
+const STEP_BYTES = 4 * 1024 * 1024;
 
 /** The command that runs in steps. */
 export interface StepwiseCall {
@@ -19,16 +22,18 @@ export interface StepwiseCall {
 /** Sends one step to the coordinator. `done` gets the encoded reply, or the error. */
 export type RunStep = (args: readonly Buffer[], done: (reply: RespValue) => void) => void;
 
-/** False: the command is short or invalid, and must run unchanged. */
-export function needsSteps(args: readonly Buffer[], { from, width }: Steps): boolean {
+/** False: the command is short or invalid, and must run unchanged. `bytesMax`: what may be written atomically. */
+export function needsSteps(args: readonly Buffer[], { from, width }: Steps, bytesMax = Infinity): boolean {
   const count = args.length - from;
-  return count > ARGUMENTS_AT_ONCE && count % width === 0;
+  return count % width === 0 && (count > ARGUMENTS_AT_ONCE || bytesIn(args) > bytesMax);
 }
 
 export function runInSteps({ args, reply }: StepwiseCall, { from, width, total }: Steps, run: RunStep): void {
   let sum = 0;
   const next = (at: number): void => {
-    const end = Math.min(at + ARGUMENTS_AT_ONCE, args.length);
+    let end = at;
+    for (let bytes = 0; end < Math.min(at + ARGUMENTS_AT_ONCE, args.length) && bytes < STEP_BYTES; end += width)
+      bytes += bytesIn(args.slice(end, end + width));
     run([...args.slice(0, from), ...args.slice(at, end)], (result) => {
       const error = errorOf(result);
       if (error !== undefined)

@@ -52,6 +52,8 @@ export interface PipelinedCall extends Call {
   /** The next command in its queue. */
   readonly next: PipelinedCall | undefined;
   hasBegun: boolean;
+  /** Whether it may run again if there is no memory for its reply. */
+  isRepeatable: boolean;
   grouping: Grouping;
   /** If set, the command has already failed, and gets this reply when its turn comes. */
   failure: RespValue | undefined;
@@ -155,6 +157,7 @@ function begin(first: PipelinedCall, count: number): Group {
     first.services.hot.note(first.services.database, first.slot as number, call.keys[0] as Buffer);
     group.push(call);
   }
+  if (!group.every(({ isRepeatable }) => isRepeatable)) for (const call of group) call.isRepeatable = false;
   return group;
 }
 

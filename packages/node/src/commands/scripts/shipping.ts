@@ -69,11 +69,17 @@ export function digestOf(argument: Buffer): string {
 /** Calls back once this node has the scripts and functions that the commands name, if any member has them. */
 export function fetchScripts(
   { scripts, keyspaceSync }: NodeServices,
-  commands: readonly Command[],
+  commands: Iterable<Command>,
   done: () => void,
 ): void {
-  const digests = commands.filter(isByDigest).map((command) => digestOf(command[1] as Buffer));
-  scripts.fetch(digests.filter(Boolean), commands.some(isFunctionCall) ? () => keyspaceSync.catchUp(done) : done);
+  const digests = new Set<string>();
+  let hasFunctions = false;
+  for (const command of commands) {
+    if (isByDigest(command)) digests.add(digestOf(command[1] as Buffer));
+    hasFunctions ||= isFunctionCall(command);
+  }
+  digests.delete('');
+  scripts.fetch([...digests], hasFunctions ? () => keyspaceSync.catchUp(done) : done);
 }
 
 /**
@@ -122,8 +128,8 @@ function keysAndArguments(command: Command, notANumber?: string): Pick<ScriptCal
  */
 export function ship(
   call: Call,
-  { commands, seed }: { readonly commands: readonly Command[]; readonly seed?: number },
-  send: (shipped: (hasBodies: boolean) => readonly Command[]) => void,
+  { commands, seed }: { readonly commands: Iterable<Command>; readonly seed?: number },
+  send: (shipped: (hasBodies: boolean) => Generator<Command, void>) => void,
 ): void {
   const prepare = (command: Command): ScriptCall | Command => {
     try {
@@ -133,19 +139,16 @@ export function ship(
       return [Buffer.from(REPLY_ERROR), Buffer.from(error.message)];
     }
   };
-  fetchScripts(call.services, commands, () => {
-    const prepared = commands.map(prepare);
-    send((hasBodies) => {
-      // A transaction may run one script thousands of times in a row.
-      let last = '';
-      return prepared.map((each) => {
-        if (!('script' in each)) return each;
-        const isRepeated = each.script.digest === last;
-        last = each.script.digest;
-        return encode(each, hasBodies && !isRepeated);
-      });
-    });
-  });
+  function* shipped(hasBodies: boolean): Generator<Command, void> {
+    // A transaction may run one script thousands of times in a row.
+    let last = '';
+    for (const command of commands) {
+      const each = prepare(command);
+      yield 'script' in each ? encode(each, hasBodies && each.script.digest !== last) : each;
+      if ('script' in each) last = each.script.digest;
+    }
+  }
+  fetchScripts(call.services, commands, () => send(shipped));
 }
 
 function encode({ script, functionName, isReadOnly, seed, user, keys, args }: ScriptCall, hasBody: boolean): Command {

@@ -64,6 +64,7 @@ export class Group {
       announcement: this.replica.member?.steering?.announcement() ?? last?.announcement,
       leader: leader?.node,
       outage: leader?.announcement.isServing ? undefined : this.#outage(),
+      setAside: this.replica.setAside,
       replica: this.replica.failure ?? (this.replica.mayHoldData ? this.replica.condition : undefined),
     });
   }
@@ -79,10 +80,10 @@ export class Group {
     return wantedVoters(ring, this.#context.slot, this.forwarder.last?.node);
   }
 
-  /** This node's engine, once it has applied the log up to the index. */
+  /** This node's engine, once it has applied the log up to the index, and no batch in part. */
   engineAt(index: number): Engine | undefined {
     const log = this.replica.member?.log;
-    return log !== undefined && log.appliedIndex >= index ? log.engine : undefined;
+    return log !== undefined && log.appliedIndex >= index && !log.isTorn ? log.engine : undefined;
   }
 
   /** Why a recovery cannot succeed now, if that is known. */
@@ -190,8 +191,14 @@ export class Group {
     const { runtime, self } = this.#context;
     this.#isInEvent = true;
     runtime.doing?.('consistent database');
-    event();
-    for (let next = this.#local.shift(); next !== undefined; next = this.#local.shift()) this.#dispatch(self, next);
+    try {
+      event();
+      for (let next = this.#local.shift(); next !== undefined; next = this.#local.shift()) this.#dispatch(self, next);
+    } catch (error) {
+      // Only this database fails. Its replica starts again from its disk, and lost requests are sent again.
+      this.#local = [];
+      this.replica.fail(error);
+    }
     runtime.doing?.('');
     this.#isInEvent = false;
   }

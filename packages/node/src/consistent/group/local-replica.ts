@@ -4,11 +4,12 @@
  * - A replica takes part only if it belongs to the latest group, and has never lost data. Otherwise it could break
  *   promises that it has forgotten. Its successor gets a new member id.
  * - Data is removed only after a leader has announced a committed membership without it.
+ * - A replica with committed entries that the leader lacks is never removed, but set aside for an operator.
  */
 import { type Engine, LsmError } from '@kvd/lsm';
 import { ingestBehind, TableImage } from '@kvd/lsm/internal';
-import { type MemberId, memberId, nodeOf } from '@kvd/replication/internal';
-import { badState, hasCode, isCausedBy, NodeError } from '../../errors.ts';
+import { type DataLoser, type MemberId, memberId, nodeOf } from '@kvd/replication/internal';
+import { badState, hasCode, isCausedBy, NodeError, reportBug } from '../../errors.ts';
 import { CONSISTENT_FORMAT, recordFormat } from '../../replica/directory/directory-format.ts';
 import { NextStep } from '../../runtime/next-step.ts';
 import { type GroupContext, randomId, TICK_MS } from '../context.ts';
@@ -41,6 +42,8 @@ export class LocalReplica {
   isStopping = false;
   /** Why the last step has failed. */
   failure: string | undefined;
+  /** The folders of former replicas with writes that the group has lost. */
+  setAside: readonly string[] = [];
   readonly #context: GroupContext;
   readonly #hooks: ReplicaHooks;
   readonly #directory: DatabaseDirectory;
@@ -49,8 +52,8 @@ export class LocalReplica {
   #log: LogStore | undefined;
   #incoming: { readonly transfer: number; chunks: number; silentMs: number } | undefined;
   #acknowledgement: NextStep | undefined;
-  /** A member of this node that another has found to lack entries. */
-  #incomplete: MemberId | undefined;
+  /** A member of this node whose log contradicts the group's. */
+  #diverged: { readonly id: MemberId; readonly whose: DataLoser } | undefined;
   #isCorrupted = false;
   #hasFailedForSpace = false;
   #isOversized = false;
@@ -191,7 +194,10 @@ export class LocalReplica {
       else this.#fullForMs.delete(node);
     if (this.#stepCount > 0) return;
     this.#uncheckedSpaceMs += TICK_MS;
-    if (this.#uncheckedSpaceMs >= DISK_FULL.repeatMs) this.#checkSpace();
+    if (this.#uncheckedSpaceMs >= DISK_FULL.repeatMs) {
+      this.#checkSpace();
+      if (this.setAside.length > 0) this.setAside = this.#directory.setAside;
+    }
     this.#retryInMs -= TICK_MS;
     this.#scrubInMs -= TICK_MS;
     if (this.#incoming !== undefined) this.#incoming.silentMs += TICK_MS;
@@ -243,13 +249,8 @@ export class LocalReplica {
     if (!lacksSpace || this.#incoming !== undefined) return;
     for (const { id } of this.#context.ring().members) this.#context.send(id, { type: 'disk-full' });
     if (this.#dataBytes === undefined) return;
-    try {
-      const { spareBytes, idleSpareBytes } = measureSpace(this.#context, this.#log?.engine);
-      this.#isOversized = this.#dataBytes >= spareBytes && this.#dataBytes < idleSpareBytes + this.#directory.sizeBytes;
-    } catch (error) {
-      if (!hasCode(error)) throw error;
-      this.#failed(error);
-    }
+    const { spareBytes, idleSpareBytes } = measureSpace(this.#context, this.#log?.engine);
+    this.#isOversized = this.#dataBytes >= spareBytes && this.#dataBytes < idleSpareBytes + this.#directory.sizeBytes;
   }
 
   #step(work: () => Promise<void>): void {
@@ -258,14 +259,15 @@ export class LocalReplica {
       try {
         if (!this.#isClosed) await work();
       } catch (error) {
-        if (!hasCode(error)) throw error;
-        this.#failed(error);
+        this.fail(error);
       }
       if (--this.#stepCount === 0 && !this.#isClosed) this.#hooks.enter(this.#hooks.onIdle);
     });
   }
 
-  #failed(error: Error): void {
+  /** Stops the replica after any error, a bug included, and opens it again a little later. */
+  fail(cause: unknown): void {
+    const error = hasCode(cause) ? cause : reportBug(this.#context.log, cause);
     this.#stopMember();
     this.#noteError(error);
     if (error.message !== this.failure) this.#context.log('error', 'database-failed', { error: error.message });
@@ -300,14 +302,20 @@ export class LocalReplica {
       throw new NodeError('NODE_WRONG_DIRECTORY', `${this.#directory.path} belongs to another database; move it away`);
     this.#raiseEpoch(isOwn ? this.#trustedEpoch(file) : 0);
     const stored = isOwn ? file.replica : undefined;
+    this.setAside = this.#directory.setAside;
     // After a failed write, the file may be readable without being durable.
-    this.#save(stored && this.#idOf(stored) === this.#incomplete ? { ...stored, directoryNumber: 0 } : stored);
+    this.#save(stored && this.#withDivergence(stored));
     if (stored === undefined) return this.#remove();
     await this.#dropSpare();
     this.#log = new LogStore(await this.#open(stored.folder));
     this.#scrubInMs = SCRUB.firstMs;
     this.#recovered();
     this.#startMember();
+  }
+
+  #withDivergence(identity: ReplicaIdentity): ReplicaIdentity {
+    if (this.#idOf(identity) !== this.#diverged?.id) return identity;
+    return { ...identity, directoryNumber: 0, ...(this.#diverged.whose === 'leader' && { hasLostWrites: true }) };
   }
 
   /**
@@ -329,6 +337,11 @@ export class LocalReplica {
   async #remove(): Promise<void> {
     if (this.#identity !== undefined) this.#context.log('info', 'database-replica-removed');
     await this.#closeEngines();
+    if (this.#identity?.hasLostWrites) {
+      this.#context.log('error', 'database-replica-set-aside', { path: this.#directory.putAside(this.#identity) });
+      this.#identity = { ...this.#identity, hasLostWrites: false };
+      this.setAside = this.#directory.setAside;
+    }
     if (this.#isOversized) await this.#directory.wipe();
     if (this.#identity !== undefined || this.#isCorrupted || this.#isOversized) this.#save(undefined);
     for (const folder of ['a', 'b'] as const) await this.#directory.empty(folder);
@@ -349,11 +362,12 @@ export class LocalReplica {
     if (this.#isClosed || epoch !== this.epoch || directoryNumber !== this.#context.directoryNumber) return;
     this.member = new Member(this.#context, {
       ...{ ...this.#hooks, id, epoch, log: this.#log as LogStore },
-      onFailure: (error) => this.#failed(error),
+      onFailure: (error) => this.fail(error),
       onError: (error) => this.#noteError(error),
-      onDataLost: () => {
-        this.#context.log('warn', 'database-replica-outdated');
-        this.#incomplete = id;
+      onDataLost: (whose) => {
+        if (whose === 'own') this.#context.log('warn', 'database-replica-outdated');
+        else this.#context.log('error', 'database-writes-lost');
+        this.#diverged = { id, whose };
         this.#reload();
       },
     });

@@ -1,11 +1,12 @@
 /**
  * Drives the Raft machine of an open replica: it passes events in, applies what is committed, cuts the log, and keeps a
- * `Leader` while the machine leads. After a storage error it does nothing more, and the replica has to be reopened.
+ * `Leader` while the machine leads. After any error it does nothing more, and the replica has to be reopened.
  */
 import type { Engine } from '@kvd/lsm';
-import type { MemberId, RaftEffects, RaftMessage, SnapshotRequest } from '@kvd/replication/internal';
+import type { DataLoser, MemberId, RaftEffects, RaftMessage, SnapshotRequest } from '@kvd/replication/internal';
 import { nodeOf, Raft } from '@kvd/replication/internal';
 import { hasCode, isCausedBy } from '../../errors.ts';
+import { AFTER_DEATH_MS } from '../../replica/transactions/request-budget.ts';
 import { NextStep } from '../../runtime/next-step.ts';
 import { type GroupContext, TICK_MS } from '../context.ts';
 import { Leader } from '../leader/leader.ts';
@@ -22,6 +23,8 @@ const KEPT_LOG_BYTES = 256 * 1024 * 1024;
 const DROPPED_AT_ONCE = 16;
 const UNREADABLE = ['LSM_CORRUPTION', 'LSM_IO'];
 const STALLED_MS = 2000;
+/** A large batch goes on entering the log while fewer entries than this are not yet committed and synced. */
+const UNCOMMITTED_MAX = 32;
 
 export interface MemberSetup {
   readonly id: MemberId;
@@ -30,9 +33,9 @@ export interface MemberSetup {
   /** Runs an event of a timer or the disk. */
   readonly enter: (event: () => void) => void;
   readonly onSteppedDown: () => void;
-  /** The log lacks entries that this member has acknowledged. */
-  readonly onDataLost: () => void;
-  readonly onFailure: (error: Error) => void;
+  /** `own`: the log lacks entries that this member has acknowledged. `leader`: the leader lacks committed ones. */
+  readonly onDataLost: (whose: DataLoser) => void;
+  readonly onFailure: (error: unknown) => void;
   /** An exception that has ended only one transaction or snapshot. */
   readonly onError: (error: unknown) => void;
 }
@@ -58,6 +61,9 @@ export class Member {
   /** True from the installation of a snapshot until its engine is durably the replica. No sync counts meanwhile. */
   #isSwitching = false;
   #unappliedMs = 0;
+  #writtenBytesAtTick = 0;
+  /** The last other leader, unless it has handed over. */
+  #predecessor: MemberId | undefined;
   readonly #disk: SpaceGuard;
   /** By node, from its last message. */
   readonly #othersSpareBytes = new Map<string, number>();
@@ -76,10 +82,12 @@ export class Member {
     this.#snapshots = new OutgoingSnapshots(context, {
       enter: (event) => enter(() => this.#run(event)),
       onEnded: (request) => this.#raft.snapshotEnded(request),
-      onError: (error) => this.#snapshotFailed(error),
+      // The leader goes on serving.
+      onError: setup.onError,
     });
     const dependencies = { self: id, storage: log, appliedIndex: log.appliedIndex, random, effects: this.#effects() };
     this.#raft = new Raft(dependencies, { appendBytesMax: APPEND_BYTES_MAX });
+    log.onUnapplied = context.soon;
     log.onSynced = (error) => {
       if (error !== undefined) return this.#fail(error);
       this.#isSynced = true;
@@ -114,13 +122,14 @@ export class Member {
     else if (body.type === 'chunk-stored') this.#run(() => this.#snapshots.sendNext(body.transfer));
     else if (body.type === 'disk-full') this.#snapshots.abort(from);
     else if (body.type === 'raft' && (!this.#disk.space.isExhausted || isEssential(body))) {
-      if (body.message.to === this.id && body.heldIndex > this.log.lastIndex) return this.#dataLost();
+      if (body.message.to === this.id && body.heldIndex > this.log.lastIndex) return this.#dataLost('own');
       if (this.#othersSpareBytes.get(from) !== body.spareBytes) {
         this.#othersSpareBytes.set(from, body.spareBytes);
         this.#limitWrites();
       }
       if (body.message.from === this.#raft.leader) this.#leadersBaseIndex = body.baseIndex;
       this.#run((now) => this.#raft.receive(body.message, now));
+      if (body.message.body.type === 'timeout-now') this.#predecessor = undefined;
     }
   }
 
@@ -142,9 +151,12 @@ export class Member {
   tick(condition: Report['condition'], isAnyDiskFull: boolean): void {
     this.#run((now) => {
       this.#disk.tick();
-      this.#unappliedMs = this.#applyIndex < this.#raft.commitIndex ? this.#unappliedMs + TICK_MS : 0;
+      // A follower in the middle of a large batch could not serve at once, so it must not take over.
+      const isBehind = this.#applyIndex < this.#raft.commitIndex || (this.log.isTorn && this.#leader === undefined);
+      this.#unappliedMs = isBehind ? this.#unappliedMs + TICK_MS : 0;
       this.#snapshots.tick();
-      this.#leader?.tick();
+      this.#leader?.tick(this.log.writtenBytes > this.#writtenBytesAtTick);
+      this.#writtenBytesAtTick = this.log.writtenBytes;
       this.steering?.tick(condition, now);
       this.#limitLog();
       this.#disk.reclaim(isAnyDiskFull);
@@ -186,7 +198,11 @@ export class Member {
         this.#alarm.after(Math.max(0, atMs - runtime.clock.monotonicMs()));
       },
       sendSnapshot: (request) => void this.#snapshotRequests.push(request),
-      leaderChanged: () => this.#stepDown(),
+      leaderChanged: (leader) => {
+        if (this.#leader !== undefined) this.#predecessor = undefined;
+        if (leader !== undefined && leader !== this.id) this.#predecessor = leader;
+        this.#stepDown();
+      },
       ready: (index) => {
         this.#readyIndex = index;
         soon();
@@ -200,7 +216,7 @@ export class Member {
       readConfirmed: (id) => {
         this.#confirmedReadId = id;
       },
-      dataLost: () => this.#dataLost(),
+      dataLost: (whose) => this.#dataLost(whose),
     };
   }
 
@@ -212,7 +228,6 @@ export class Member {
       event(now);
       if (!this.#alarm.isStopped) this.#settle(now);
     } catch (error) {
-      if (!hasCode(error)) throw error;
       this.#fail(error);
     } finally {
       this.#isRunning = false;
@@ -226,12 +241,12 @@ export class Member {
       this.#isSynced = false;
       raft.synced(now);
     }
-    if (!log.apply(this.#applyIndex, this.#applied, this.#context.keepAlive)) this.#context.soon();
+    log.apply(this.#applyIndex, this.#applied);
     if (this.#leader === undefined && log.appliedIndex >= this.#readyIndex) this.#lead();
     this.#leader?.release({ commitIndex: raft.commitIndex, readId: this.#confirmedReadId });
     this.steering?.announceIfDue();
     this.#disk.throttle();
-    if (this.#snapshotRequests.length > 0) this.#startSnapshots();
+    if (this.#snapshotRequests.length > 0 && !log.isTorn) this.#startSnapshots();
     if (log.appliedIndex >= log.base.index + DROPPED_AT_ONCE) this.#dropReplicated();
   }
 
@@ -256,21 +271,21 @@ export class Member {
     }
   }
 
-  /** The leader goes on serving. */
-  #snapshotFailed(error: unknown): void {
-    if (!hasCode(error)) throw error;
-    this.#setup.onError(error);
-  }
-
   #lead(): void {
     const [raft, { id, log }, { epoch }] = [this.#raft, this, this.#setup];
     const { runtime, keepAlive } = this.#context;
+    const cautiousUntilMs = runtime.clock.monotonicMs() + AFTER_DEATH_MS;
     const leader = new Leader(this.#context, {
       ...{ epoch, term: raft.term, engine: log.engine },
       onError: (error) => this.#transactionFailed(error),
-      propose: (effects) => {
+      takesMore: () => raft.isReady && log.lastIndex < this.#applyIndex + UNCOMMITTED_MAX,
+      failedPredecessor: () => {
+        const silent = raft.progress.find(({ member, isResponsive }) => member === this.#predecessor && !isResponsive);
+        return silent && runtime.clock.monotonicMs() < cautiousUntilMs ? nodeOf(silent.member) : undefined;
+      },
+      propose: (part) => {
         keepAlive();
-        return raft.propose(piecesOf(effects), runtime.clock.monotonicMs()) as number;
+        return raft.propose(piecesOf(part), runtime.clock.monotonicMs()) as number;
       },
       read: (readId) => void raft.read(readId, runtime.clock.monotonicMs()),
     });
@@ -294,7 +309,7 @@ export class Member {
 
   #stepDown(): void {
     if (this.#leader !== undefined) this.#setup.onSteppedDown();
-    this.#leader?.executor.longReplies.stop();
+    this.#leader?.stop();
     this.#leader = undefined;
     this.steering = undefined;
     this.#readyIndex = Infinity;
@@ -322,12 +337,12 @@ export class Member {
       this.#raft.compact(base.index + Math.ceil((appliedIndex - base.index) / 2));
   }
 
-  #dataLost(): void {
+  #dataLost(whose: DataLoser): void {
     this.stop();
-    this.#setup.onDataLost();
+    this.#setup.onDataLost(whose);
   }
 
-  #fail(error: Error): void {
+  #fail(error: unknown): void {
     if (this.#alarm.isStopped) return;
     this.stop();
     this.#setup.onFailure(error);

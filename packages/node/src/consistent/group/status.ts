@@ -32,6 +32,8 @@ export interface DatabaseStatus {
   readonly advice: string | null;
   /** The condition of this node's replica: `ok`, or what is wrong. Null if it has none. */
   readonly replica: string | null;
+  /** Folders on this node with former replicas, which hold acknowledged writes that the database has lost. */
+  readonly setAside?: readonly string[];
 }
 
 interface Knowledge {
@@ -39,9 +41,11 @@ interface Knowledge {
   readonly leader: string | undefined;
   readonly outage: Outage | undefined;
   readonly replica: string | undefined;
+  readonly setAside: readonly string[];
 }
 
-export function statusOf(database: number, { announcement, leader, outage, replica }: Knowledge): DatabaseStatus {
+export function statusOf(database: number, knowledge: Knowledge): DatabaseStatus {
+  const { announcement, leader, outage, replica, setAside } = knowledge;
   const {
     term = 0,
     index = 0,
@@ -60,6 +64,7 @@ export function statusOf(database: number, { announcement, leader, outage, repli
     ...{ database, leader: leader ?? null, term, commitIndex: index, replicas, wanted },
     isSettled: isSettled && areWanted && replicas.length === wanted.length,
     ...{ keys, expiring, problem: outage?.problem ?? null, advice: outage?.advice ?? null, replica: replica ?? null },
+    ...(setAside.length > 0 && { setAside }),
   };
 }
 

@@ -72,12 +72,13 @@ export class Steering {
 
   /** `condition` is that of this node. */
   tick(condition: Report['condition'], now: number): void {
-    const { self, raft } = this.#leadership;
+    const { self, raft, leader } = this.#leadership;
     const { membership } = raft;
     this.#commitIndexes = [...this.#commitIndexes, raft.commitIndex].slice(-LAG_TICKS);
     this.#steadyMs = new Map(this.successors.map((member) => [member, (this.#steadyMs.get(member) ?? 0) + TICK_MS]));
     const view = { leader: self, membership, ring: this.#context.ring(), wanted: this.#wanted, reports: this.#reports };
-    if (!this.#handsOver(condition, now))
+    // A membership entry would cut a large batch in two.
+    if (!this.#handsOver(condition, now) && !leader.isProposing)
       usefulChanges(view).some((change) => typeof raft.changeMembership(change, now) === 'number');
     this.#unannouncedMs += TICK_MS;
   }
@@ -130,7 +131,8 @@ export class Steering {
     const [[best], wanted] = [this.successors, this.#wanted];
     if (best === undefined) return false;
     const isBetter = wanted.includes(this.#context.self) ? nodeOf(best) === wanted[0] : wanted.includes(nodeOf(best));
-    if (condition === 'ok' && !(isBetter && (this.#steadyMs.get(best) ?? 0) >= STEADY_MS)) return false;
+    const isDue = isBetter && (this.#steadyMs.get(best) ?? 0) >= STEADY_MS && !this.#leadership.leader.isProposing;
+    if (condition === 'ok' && !isDue) return false;
     this.#steadyMs = new Map();
     return this.#leadership.raft.transferLeadership(best, now) === undefined;
   }

@@ -6,8 +6,11 @@ import { Buffer } from 'node:buffer';
 import type { Engine } from '@kvd/lsm';
 import { ColdRead, type DiskWait } from '@kvd/lsm/internal';
 import { bytesIn, type Command, type RespProtocol, TooMuch } from '@kvd/redis';
+import { MemoryInUse } from '../../replica/transactions/request-budget.ts';
+import { SMALL_REQUEST_BYTES } from '../../requests/memory-account.ts';
+import { COMMAND, type List, PackedList } from '../../requests/packed-list.ts';
 import { SizedCache } from '../../runtime/sized-cache.ts';
-import { type GroupContext, randomId } from '../context.ts';
+import { DISK_FULL, type Execution, type GroupContext, randomId } from '../context.ts';
 import { splitAddress } from '../pages/addresses.ts';
 import { binaryOf } from '../pages/binary.ts';
 import { RecordCache } from '../pages/record-cache.ts';
@@ -30,6 +33,13 @@ const EXPIRED_AT_ONCE = 256;
 const ALWAYS = (): boolean => true;
 const CHANGED: Result = { status: 'changed', replies: [] };
 
+export interface ExecutorHooks {
+  /** Gets every exception that has aborted a transaction. */
+  readonly onError: (error: unknown) => void;
+  /** Gets the memory of a task's transaction that is no longer small. It may throw TooMuch. */
+  readonly onLarge: (task: Task, bytes: number) => void;
+}
+
 export class Executor {
   readonly cache: RecordCache;
   readonly waiters = new Waiters();
@@ -47,8 +57,9 @@ export class Executor {
   #lastVersion: number;
   #sweptUntilMs = 0;
   #startedMs = 0;
+  #running: Task | undefined;
 
-  constructor(context: GroupContext, engine: Engine, lastMs: number, onError: (error: unknown) => void) {
+  constructor(context: GroupContext, engine: Engine, lastMs: number, { onError, onLarge }: ExecutorHooks) {
     const { config, runtime, keepAlive } = context;
     const { cacheBytes, transactionBytes } = context.shares();
     this.#context = context;
@@ -63,6 +74,7 @@ export class Executor {
       workBytes: WORK_BYTES_MAX,
       valueBytesMax: config.maxValueBytes,
       draw: (count) => runtime.random.uint32() % count,
+      onLarge: (bytes) => this.#running && onLarge(this.#running, bytes),
       keepAlive: () => {
         keepAlive();
         if (runtime.clock.monotonicMs() > this.#startedMs + TRANSACTION_MS_MAX) throw new TooMuch(TOO_LONG);
@@ -80,27 +92,48 @@ export class Executor {
     this.#options.nowMs = Math.max(this.nowMs, Math.floor(this.#context.nowMs()));
   }
 
-  /** Notes the effects and messages of the transaction in the task. With `diskWait` it may throw ColdRead, without effect. */
+  /** Notes the effects and messages of the transaction in the task. It may throw MemoryInUse or ColdRead, without effect. */
   run(task: Task, transaction: Transaction, protocol: RespProtocol, diskWait?: DiskWait): Result {
     const { commands, watched, takesPieces = false } = transaction;
     const { database } = this.#context;
-    const messages: Command[] = [];
-    const execution = { database, protocol, commands, isDiskFull: !this.#hasSpaceFor(commands), messages };
+    const [isWrite, isDiskFull] = [task.kind !== 'read', !this.#hasSpaceFor(bytesOfCommands(commands))];
+    const execution: Execution = {
+      database,
+      protocol,
+      commands,
+      isWrite,
+      isDiskFull,
+      addsData: false,
+      messages: undefined,
+    };
+    let store: PagedStore;
+    let replies: List<Buffer>;
     try {
       if (watched.some(({ key, version }) => this.#versionOf(key) !== version)) return CHANGED;
-      const store = this.#begin();
+      store = this.#begin();
       store.takesPieces = takesPieces;
-      const run = (): readonly Buffer[] => this.#context.commands.run(store, execution);
-      const replies = diskWait === undefined ? run() : diskWait.run(run, ALWAYS);
-      if (this.#commit(store, task) && task.kind !== 'read') task.hasEffects = true;
-      if (store.unfinished !== undefined)
-        return this.longReplies.begin(store, { protocol, first: replies[0] as Buffer, diskWait: diskWait as DiskWait });
-      if (messages.length > 0) [task.messages, task.hasEffects] = [[...task.messages, ...messages], true];
-      return { status: 'ok', replies };
+      this.#running = task;
+      const run = (): List<Buffer> => this.#context.commands.run(store, execution);
+      replies = diskWait === undefined ? run() : diskWait.run(run, ALWAYS);
+      // The arguments do not show what a script or a COPY writes.
+      const { keptBytes } = store.budget;
+      if (execution.addsData && keptBytes > SMALL_REQUEST_BYTES && !this.#hasSpaceFor(keptBytes))
+        throw new TooMuch(DISK_FULL);
     } catch (error) {
-      if (error instanceof ColdRead) throw error;
+      if (error instanceof ColdRead || error instanceof MemoryInUse) throw error;
       return this.#aborted(error);
+    } finally {
+      this.#running = undefined;
     }
+    if (this.#commit(store, task) && isWrite) task.hasEffects = true;
+    if (store.unfinished !== undefined)
+      return this.longReplies.begin(store, {
+        protocol,
+        first: replies.at(0) as Buffer,
+        diskWait: diskWait as DiskWait,
+      });
+    if (execution.messages !== undefined) addMessages(task, execution.messages);
+    return { status: 'ok', replies };
   }
 
   watch(keys: readonly Buffer[]): Result {
@@ -131,10 +164,8 @@ export class Executor {
     }
   }
 
-  #hasSpaceFor(commands: readonly Command[]): boolean {
-    let bytes = this.cache.pinnedBytes;
-    for (const command of commands) bytes += bytesIn(command);
-    return COPIES_ON_DISK * bytes < this.spareBytes;
+  #hasSpaceFor(bytes: number): boolean {
+    return COPIES_ON_DISK * (this.cache.pinnedBytes + bytes) < this.spareBytes;
   }
 
   #versionOf(key: Buffer): string {
@@ -198,4 +229,17 @@ export class Executor {
     this.#onError(error);
     return { status: 'aborted', replies: [this.#context.commands.replyOfError(error)] };
   }
+}
+
+function bytesOfCommands(commands: Iterable<Command>): number {
+  let bytes = 0;
+  for (const command of commands) bytes += bytesIn(command);
+  return bytes;
+}
+
+function addMessages(task: Task, messages: List<Command>): void {
+  const all = task.messages instanceof PackedList ? task.messages : new PackedList(COMMAND);
+  for (const message of messages) all.push(message);
+  [task.messages, task.hasEffects] = [all, true];
+  task.messageBytes += bytesOfCommands(messages);
 }

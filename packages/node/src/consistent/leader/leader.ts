@@ -6,18 +6,34 @@
  *
  * One batch gathers while the one before is under way. This object is dropped with the leadership, and so is every
  * effect that was not committed.
+ *
+ * A large batch enters the log in parts, as fast as they are committed. Nothing runs, and nothing else enters the log,
+ * until its last part has.
  */
 import { type Engine, KEY_BYTES_MAX } from '@kvd/lsm';
 import { ColdRead, DiskWait } from '@kvd/lsm/internal';
 import type { Command } from '@kvd/redis';
 import { fields } from '@kvd/replication/internal';
+import { MemoryInUse } from '../../replica/transactions/request-budget.ts';
+import { SMALL_REQUEST_BYTES } from '../../requests/memory-account.ts';
 import { Fifo } from '../../runtime/fifo.ts';
 import { type GroupContext, randomId } from '../context.ts';
 import { generationPrefix, HEADER_ADDRESS, keyAddress } from '../pages/addresses.ts';
 import { binaryOf, bufferOf } from '../pages/binary.ts';
+import type { EffectsPart } from '../pages/effects.ts';
 import type { Header } from '../pages/records.ts';
-import type { OpenRequests, Request, Requests, Result, WaitRequest } from '../protocol.ts';
+import {
+  type Answer,
+  bytesOfAll,
+  type OpenRequests,
+  type Request,
+  type Requests,
+  type Result,
+  transferMs,
+  type WaitRequest,
+} from '../protocol.ts';
 import { Executor } from './executor.ts';
+import { LeaderMemory } from './leader-memory.ts';
 import { type Session, Sessions, Task } from './sessions.ts';
 import type { AttemptOutcome } from './waiters.ts';
 
@@ -40,7 +56,11 @@ export interface Consensus {
   readonly term: number;
   readonly engine: Engine;
   /** Returns the index of the last entry. */
-  propose(effects: Buffer): number;
+  propose(part: EffectsPart): number;
+  /** False while the log is far ahead of the commits and the disk. */
+  takesMore(): boolean;
+  /** The previous leader, if it has failed a short time ago and is not back. */
+  failedPredecessor(): string | undefined;
   read(id: number): void;
   /** Gets every exception that has aborted a transaction. */
   onError(error: unknown): void;
@@ -73,8 +93,13 @@ export class Leader {
   readonly #queue = new Fifo<Queued>();
   readonly #sealed = new Fifo<Batch>();
   readonly #pendingBytesMax: number;
+  readonly #memory: LeaderMemory;
+  /** The sealed batch that is not completely in the log. */
+  #proposal: { readonly batch: Batch; readonly parts: Iterator<EffectsPart> } | undefined;
   #open = newBatch();
   #heldBytes = 0;
+  /** The tasks whose messages are under way. */
+  #publishing = 0;
   #lastReadId = 0;
   #sliceEndMs = 0;
   #isSweepDue = false;
@@ -88,8 +113,22 @@ export class Leader {
     this.#consensus = consensus;
     this.#pendingBytesMax = context.shares().pendingBytes;
     this.hasServed = stamp?.epoch === epoch;
-    this.executor = new Executor(context, engine, stamp?.nowMs ?? 0, onError);
-    this.#sessions = new Sessions(engine, (task) => this.executor.waiters.remove(task));
+    this.#memory = new LeaderMemory(context, consensus.failedPredecessor);
+    const onLarge = (task: Task, bytes: number): void => this.#memory.check(task, bytes);
+    this.executor = new Executor(context, engine, stamp?.nowMs ?? 0, { onError, onLarge });
+    this.#sessions = new Sessions(engine, (task) => {
+      this.executor.waiters.remove(task);
+      this.#memory.release(task);
+    });
+  }
+
+  get isProposing(): boolean {
+    return this.#proposal !== undefined;
+  }
+
+  stop(): void {
+    this.executor.longReplies.stop();
+    this.#memory.stop();
   }
 
   get counts(): { readonly keys: number; readonly expiring: number } {
@@ -116,16 +155,23 @@ export class Leader {
     this.#sessions.disconnected(node);
   }
 
-  tick(): void {
+  /** `hasWritten`: the log or the data has grown since the last tick. */
+  tick(hasWritten: boolean): void {
     this.#sessions.tick((node) => this.#context.ring().member(node) !== undefined);
     this.#isSweepDue = true;
     this.#context.soon();
+    const isWaiting = this.#memory.tick() || this.#publishing > 0;
+    if (!isWaiting && !(hasWritten && (this.#isFull || this.isProposing))) return;
+    // Requests may wait for longer than their timeout, as long as the work that delays them goes on.
+    for (const session of this.#sessions.byId.values()) if (session.tasks.size > 0) this.#send(session, 0, []);
   }
 
   /** Runs queued requests, and starts the next batch. Call it only while Raft accepts proposals. */
   work(): void {
+    if (this.isProposing && this.#consensus.takesMore()) this.#proposePart();
+    if (this.isProposing) return;
     const { executor } = this;
-    const startMs = this.#context.runtime.clock.monotonicMs();
+    const startMs = this.#nowMs;
     this.#sliceEndMs = startMs + SLICE_MS;
     const tasksBefore = this.#open.tasks.length;
     executor.readClock(startMs);
@@ -138,7 +184,7 @@ export class Leader {
       if (this.#overtimeMs > 0) break;
     }
     const isGrowing = this.#open.tasks.length > tasksBefore && this.#overtimeMs <= 0;
-    if (executor.cache.openBytes >= LARGE_BATCH_BYTES) this.#seal();
+    if (executor.cache.openBytes + this.#open.replyBytes >= LARGE_BATCH_BYTES) this.#seal();
     else if (this.#sealed.length === 0) {
       if ((isGrowing || this.#open.turns === 0) && this.#open.tasks.length > 1 && this.#open.turns++ < GATHERING_TURNS)
         this.#context.soon();
@@ -149,7 +195,6 @@ export class Leader {
 
   /** Releases the batches that a majority has confirmed, and sends all answers. */
   release({ commitIndex, readId }: { readonly commitIndex: number; readonly readId: number }): void {
-    const { term } = this.#consensus;
     for (let batch = this.#sealed.first; batch !== undefined; batch = this.#sealed.first) {
       if (batch.index > commitIndex || batch.readId > readId) break;
       this.#sealed.shift();
@@ -159,12 +204,14 @@ export class Leader {
       for (const task of batch.tasks) this.#finish(task);
       this.#context.soon();
     }
-    for (const session of this.#sessions.byId.values()) {
-      const { node, id, unsent: answers } = session;
-      if (answers.length === 0) continue;
-      session.unsent = [];
-      this.#context.send(node, { type: 'answers', session: id, term, index: commitIndex, answers });
-    }
+    for (const session of this.#sessions.byId.values())
+      if (session.unsent.length > 0) this.#send(session, commitIndex, session.unsent.splice(0));
+    if (this.isProposing && this.#consensus.takesMore()) this.#context.soon();
+    this.#memory.setPending(this.#pendingBytes);
+  }
+
+  #send({ node, id }: Session, index: number, answers: readonly Answer[]): void {
+    this.#context.send(node, { type: 'answers', session: id, term: this.#consensus.term, index, answers });
   }
 
   /** The engine has the oldest batch with effects. */
@@ -173,12 +220,20 @@ export class Leader {
     this.executor.cache.applied();
   }
 
+  get #pendingBytes(): number {
+    return this.executor.cache.pinnedBytes + this.#heldBytes;
+  }
+
   get #isFull(): boolean {
-    return this.executor.cache.pinnedBytes + this.#heldBytes > this.#pendingBytesMax;
+    return this.#pendingBytes > this.#pendingBytesMax;
+  }
+
+  get #nowMs(): number {
+    return this.#context.runtime.clock.monotonicMs();
   }
 
   get #overtimeMs(): number {
-    return this.#context.runtime.clock.monotonicMs() - this.#sliceEndMs;
+    return this.#nowMs - this.#sliceEndMs;
   }
 
   #accept(session: Session, id: number, request: Request): void {
@@ -187,11 +242,27 @@ export class Leader {
       if (session.isClosed(id)) return;
       task = new Task(session, id, request.kind);
       session.tasks.set(id, task);
-      this.#enqueue(task, request);
-    } else if (task.state === 'done') this.#finish(task);
-    else if (request.kind === 'cancel' && task.state !== 'held') this.#hold(task, []);
+      if (request.kind !== 'offer') this.#enqueue(task, request);
+      else this.#memory.reserveArguments(task, request.bytes, this.#invite);
+    } else if (task.state === 'done') {
+      if (this.#nowMs > task.answeredAtMs + transferMs(task.outputBytes)) this.#finish(task);
+    } else if (request.kind === 'cancel' && task.state !== 'held') this.#hold(task, []);
     else if (task.state === 'waiting') this.#answer(task);
+    else if (task.kind === 'offer' && task.state === 'queued') this.#acceptOffered(task, request);
   }
+
+  #acceptOffered(task: Task, request: Request): void {
+    if (request.kind !== 'offer') {
+      task.kind = request.kind;
+      this.#enqueue(task, request);
+    } else if (task.forwarded === undefined) this.#memory.reserveArguments(task, request.bytes, this.#invite);
+    else if (!task.forwarded.isWaiting) this.#invite(task);
+  }
+
+  readonly #invite = ({ session, id }: Task): void => {
+    session.unsent.push({ id, results: undefined });
+    this.#context.soon();
+  };
 
   /**
    * On a slow disk, transactions join the queue once their keys are loaded. Others may overtake them, as they may when a
@@ -203,7 +274,7 @@ export class Leader {
     const loaded = (): void => this.#loaded([task, request]);
     if (request.kind === 'piece' && request.isWanted) this.executor.longReplies.whenLoaded(request.name, loaded);
     else if (request.kind !== 'read' && request.kind !== 'write') loaded();
-    else engine.prefetch(this.#addressesOf(request.transactions.flatMap(({ commands }) => commands)), loaded);
+    else engine.prefetch(this.#addressesOf(request), loaded);
   }
 
   #loaded(queued: Queued): void {
@@ -211,15 +282,18 @@ export class Leader {
     this.#context.soon();
   }
 
-  #addressesOf(commands: readonly Command[]): readonly Buffer[] {
+  #addressesOf({ transactions }: TransactionsRequest): readonly Buffer[] {
     try {
       const header = this.executor.cache.get(HEADER_ADDRESS) as Header | undefined;
       const generation = generationPrefix(header?.generation ?? 0);
-      return commands
-        .flatMap((command) => this.#context.commands.keysOf(command))
-        .slice(0, PREFETCHED_KEYS_MAX)
-        .map((key) => bufferOf(keyAddress(generation, binaryOf(key))))
-        .filter(({ length }) => length <= KEY_BYTES_MAX);
+      const addresses: Buffer[] = [];
+      for (const { commands } of transactions)
+        for (const command of commands)
+          for (const key of this.#context.commands.keysOf(command)) {
+            const address = bufferOf(keyAddress(generation, binaryOf(key)));
+            if (address.length <= KEY_BYTES_MAX && addresses.push(address) === PREFETCHED_KEYS_MAX) return addresses;
+          }
+      return addresses;
     } catch {
       // The transaction meets the same error, and reports it.
       return [];
@@ -228,15 +302,16 @@ export class Leader {
 
   #run(task: Task, request: Request, diskWait: DiskWait | undefined): void {
     const { executor } = this;
-    if (request.kind === 'cancel') this.#hold(task, []);
+    if (request.kind === 'cancel' || request.kind === 'offer') this.#hold(task, []);
     else if (request.kind === 'watch') this.#hold(task, [executor.watch(request.keys)]);
     else if (request.kind === 'piece')
-      this.#hold(task, [this.#counted(executor.nextPiece(request.name, request.isWanted))]);
+      this.#hold(task, [this.#counted(task, executor.nextPiece(request.name, request.isWanted))]);
     else if (request.kind === 'wait') {
       executor.waiters.add(task, request);
       if (!request.attempts.some(({ command }) => this.#serves(task, command))) this.#answer(task);
     } else this.#runTransactions(task, request, diskWait ?? new DiskWait(this.#consensus.engine));
     executor.waiters.serve(this.#attempt);
+    this.#memory.setPending(this.#pendingBytes);
   }
 
   /** It answers at least the first one. The entry node sends the rest again. */
@@ -250,10 +325,12 @@ export class Leader {
       )
         break;
       try {
-        results.push(this.#counted(executor.run(task, transaction, request.protocol, diskWait)));
+        results.push(this.#counted(task, executor.run(task, transaction, request.protocol, diskWait)));
       } catch (error) {
-        if (!(error instanceof ColdRead)) throw error;
-        return diskWait.whenLoaded(() => results.length === 0 && this.#loaded([task, request, diskWait]));
+        const again = (): unknown => results.length === 0 && this.#loaded([task, request, diskWait]);
+        if (error instanceof ColdRead) return diskWait.whenLoaded(again);
+        if (!(error instanceof MemoryInUse)) throw error;
+        return results.length === 0 ? this.#memory.reserveRun(task, again) : undefined;
       }
       if (results.length === 1) this.#hold(task, results);
       executor.waiters.serve(this.#attempt);
@@ -268,21 +345,23 @@ export class Leader {
 
   #serves(task: Task, command: Command): boolean {
     const result = this.executor.run(task, { commands: [command], watched: [] }, (task.wait as WaitRequest).protocol);
-    if (this.#context.commands.isNothing(result.replies[0] as Buffer)) return false;
-    this.#hold(task, [this.#counted(result)]);
+    if (this.#context.commands.isNothing(result.replies.at(0) as Buffer)) return false;
+    this.#hold(task, [this.#counted(task, result)]);
     return true;
   }
 
-  #counted(result: Result): Result {
-    for (const { length } of result.replies) {
-      this.#open.replyBytes += length;
-      this.#heldBytes += length;
-    }
+  #counted(task: Task, result: Result): Result {
+    const bytes = bytesOfAll(result.replies) + task.messageBytes;
+    task.messageBytes = 0;
+    task.outputBytes += bytes;
+    this.#open.replyBytes += bytes;
+    this.#heldBytes += bytes;
     return result;
   }
 
   #hold(task: Task, results: readonly Result[]): void {
     this.executor.waiters.remove(task);
+    this.#memory.release(task);
     task.state = 'held';
     task.results = results;
     this.#open.tasks.push(task);
@@ -294,7 +373,9 @@ export class Leader {
     if (cache.openBytes > 0 || batch.tasks.some(({ hasEffects }) => hasEffects)) {
       const stamp = fields.encode(STAMP, { nowMs, epoch: this.#consensus.epoch });
       const effects = cache.seal([[STAMP_ADDRESS, stamp], ...this.#sessions.changesFor(batch.tasks)]);
-      batch.index = this.#consensus.propose(effects as Buffer);
+      batch.index = Infinity;
+      this.#proposal = { batch, parts: (effects as Iterable<EffectsPart>)[Symbol.iterator]() };
+      this.#proposePart();
       batch.expiryMessages = this.executor.expiryMessages.splice(0);
     } else if (batch.tasks.length > 0) {
       batch.readId = ++this.#lastReadId;
@@ -304,12 +385,24 @@ export class Leader {
     this.#open = newBatch();
   }
 
+  #proposePart(): void {
+    const proposal = this.#proposal;
+    if (proposal === undefined) return;
+    const part = proposal.parts.next().value as EffectsPart;
+    const index = this.#consensus.propose(part);
+    if (part.isLast) [proposal.batch.index, this.#proposal] = [index, undefined];
+  }
+
   /** The answer waits for the task's messages, because the client's next message may leave from another node. */
   #finish(task: Task): void {
     const { messages } = task;
+    const isLarge = task.outputBytes >= SMALL_REQUEST_BYTES;
+    if (isLarge && task.state !== 'closed') this.#memory.keepOutput(task);
     if (messages.length > 0) {
       task.messages = [];
+      this.#publishing++;
       return this.#context.commands.publish(messages, task.name, () => {
+        this.#publishing--;
         this.#finish(task);
         this.#context.soon();
       });
@@ -317,8 +410,9 @@ export class Leader {
     if (task.state === 'closed') return;
     task.state = 'done';
     this.#answer(task);
+    if (isLarge) task.answeredAtMs = this.#nowMs;
     // A read can run again if its answer is lost.
-    if (task.kind === 'read' && !task.hasEffects) this.#sessions.close(task);
+    else if (task.kind === 'read' && !task.hasEffects) this.#sessions.close(task);
   }
 
   #answer({ session, id, state, results }: Task): void {

@@ -6,18 +6,12 @@
 import type { Engine } from '@kvd/lsm';
 import type { Command } from '@kvd/redis';
 import { fields } from '@kvd/replication/internal';
+import type { Holding } from '../../requests/memory-account.ts';
+import { COMMAND, type List, PackedList } from '../../requests/packed-list.ts';
 import { TICK_MS } from '../context.ts';
 import { afterPrefix, type Binary, binaryOf, binaryOfNumber, bufferOf, numberAt } from '../pages/binary.ts';
 import type { RawChange } from '../pages/effects.ts';
-import {
-  type Answer,
-  COMMAND,
-  type OpenRequests,
-  type Request,
-  RESULT,
-  type Result,
-  type WaitRequest,
-} from '../protocol.ts';
+import { type Answer, type OpenRequests, type Request, RESULT, type Result, type WaitRequest } from '../protocol.ts';
 
 const { list, nodeId, number, structure } = fields;
 
@@ -27,7 +21,7 @@ const RECEIPTS = list(
   structure({
     node: nodeId,
     session: number,
-    tasks: list(structure({ id: number, results: list(RESULT), messages: list(COMMAND) })),
+    tasks: list(structure({ id: number, results: list(RESULT), messages: PackedList.field(COMMAND) })),
   }),
 );
 const ABSENT_MS = 2000;
@@ -39,13 +33,22 @@ const NONE: readonly never[] = [];
 export class Task {
   readonly session: Session;
   readonly id: number;
-  readonly kind: Request['kind'];
+  kind: Request['kind'];
   /** `held`: it has run, and its batch is not committed yet. `closed`: its entry node no longer wants it. */
   state: 'queued' | 'waiting' | 'held' | 'done' | 'closed' = 'queued';
   wait: WaitRequest | undefined = undefined;
   results: readonly Result[] = NONE;
   /** What it has yet to publish. */
-  messages: readonly Command[] = NONE;
+  messages: List<Command> = NONE;
+  /** The size of its replies and messages. */
+  outputBytes = 0;
+  /** The size of the messages of its latest transaction, until that is counted in `outputBytes`. */
+  messageBytes = 0;
+  /** When its answer was last sent, if that is large. Monotonic. */
+  answeredAtMs = -Infinity;
+  /** What a large request holds or waits for: its arguments if another node has sent them, and its run or its output. */
+  forwarded: Holding | undefined = undefined;
+  memory: Holding | undefined = undefined;
   hasEffects = false;
   record: { readonly address: Binary; tasks: number } | undefined = undefined;
 
@@ -168,6 +171,16 @@ export class Sessions {
     for (const task of kept) task.record = record;
     const bySession = Map.groupBy(kept, ({ session }) => session);
     const stored = Array.from(bySession, ([{ node, id }, tasks]) => ({ node, session: id, tasks }));
-    return [...changes, [record.address, fields.encode(RECEIPTS, stored, 32 * kept.length)]];
+    return [
+      ...changes,
+      [
+        record.address,
+        fields.encode(
+          RECEIPTS,
+          stored,
+          kept.reduce((sum, { outputBytes }) => sum + 32 + outputBytes, 0),
+        ),
+      ],
+    ];
   }
 }

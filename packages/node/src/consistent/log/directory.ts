@@ -3,6 +3,7 @@
  *
  *   consistent/N/GROUP     which group this node knows, and which of the two engines is its replica
  *   consistent/N/a, b      one holds the replica, and the other receives a snapshot
+ *   consistent/N/set-aside-ID   a former replica with writes that the group has lost; only an operator removes it
  */
 import { Buffer } from 'node:buffer';
 import { crc32 } from 'node:zlib';
@@ -19,6 +20,8 @@ export interface ReplicaIdentity {
   readonly disk: string;
   /** The number of the data directory in which it may vote. 0 once it is known to have lost data. */
   readonly directoryNumber: number;
+  /** Set if it has committed entries that the group has lost. */
+  readonly hasLostWrites?: boolean;
 }
 
 export interface GroupFile {
@@ -30,6 +33,7 @@ export interface GroupFile {
 }
 
 const GROUP_FILE = 'GROUP';
+const SET_ASIDE = 'set-aside-';
 
 export class DatabaseDirectory {
   readonly path: string;
@@ -69,6 +73,21 @@ export class DatabaseDirectory {
   get sizeBytes(): number {
     const files = [...this.#filesIn('a'), ...this.#filesIn('b')];
     return files.reduce((sum, path) => sum + (this.#fileSystem.size(path) ?? 0), 0);
+  }
+
+  get setAside(): readonly string[] {
+    const names = namesIn(this.#fileSystem, this.path).filter((name) => name.startsWith(SET_ASIDE));
+    return names.filter((name) => this.#filesIn(name).length > 0).map((name) => `${this.path}/${name}`);
+  }
+
+  /** Keeps the files of the replica, which must be closed, under a second name. It may be repeated after a crash. */
+  putAside({ folder, disk }: ReplicaIdentity): string {
+    const target = `${this.path}/${SET_ASIDE}${disk}`;
+    this.#fileSystem.mkdir(target);
+    for (const path of this.#filesIn(target)) this.#fileSystem.unlink(path);
+    for (const path of this.#filesIn(folder)) this.#fileSystem.link(path, target + path.slice(path.lastIndexOf('/')));
+    this.#fileSystem.syncDirectory(target);
+    return target;
   }
 
   /** Removes everything, and needs no free space. If it is interrupted, the rest reads as corrupted. */

@@ -3,7 +3,8 @@
  * applied state is never ahead of the log, and an entry can be dropped as soon as it is applied. Most are dropped while
  * they are still in the memtable. Keys: docs/reference/formats.md "Consistent databases".
  *
- * A batch of effects takes one entry for each piece, and is applied with its last one.
+ * A batch of effects takes one entry for each piece, and is applied once its last one is committed. A large batch is
+ * applied in steps. Until the last step the state is torn: nothing may copy it, and a crash repeats the whole batch.
  */
 import { Buffer } from 'node:buffer';
 import { type Done, type Engine, WriteBatch } from '@kvd/lsm';
@@ -11,13 +12,14 @@ import type { MemberId, Membership, RaftEntry, RaftStorage, RaftVote, SnapshotPo
 import { EMPTY_BASE, entryBytes, fields, raftFields } from '@kvd/replication/internal';
 import { badState, hasCode } from '../../errors.ts';
 import { binaryOfNumber, bufferOf } from '../pages/binary.ts';
-import { addEffects } from '../pages/effects.ts';
+import { type EffectsPart, EffectsReader } from '../pages/effects.ts';
 
 const APPLIED_KEY = bufferOf('a');
 /** The keys below this one are the same on all replicas, and make up a snapshot. */
 export const FIRST_LOCAL_KEY = bufferOf('u');
 const LAST_INDEX_KEY = FIRST_LOCAL_KEY;
 const STATE_KEY = bufferOf('v');
+const TORN_UNTIL_KEY = bufferOf('x');
 
 export const PIECE_BYTES = 96 * 1024;
 /** On disk: the first byte of a piece. */
@@ -28,6 +30,8 @@ const RANGE_DELETE_FROM = 4096;
 /** Dropped entries of this size get a range delete too, which frees their tables without a compaction. */
 const LARGE_DROP = { entries: 32, bytes: 1024 * 1024 };
 const RECENT_ENTRIES = 8;
+
+type DataEntry = Extract<RaftEntry, { readonly type: 'data' }>;
 
 /** A committed entry that a member has had on disk. */
 interface Held {
@@ -50,11 +54,11 @@ const STATE = fields.structure<State>({
   held: fields.list(fields.structure({ member: raftFields.member, index: fields.number })),
 });
 
-export function piecesOf(effects: Buffer): readonly Buffer[] {
+export function piecesOf({ bytes, isLast }: EffectsPart): readonly Buffer[] {
   const pieces: Buffer[] = [];
-  for (let at = 0; at < effects.length; at += PIECE_BYTES) {
+  for (let at = 0; at < bytes.length; at += PIECE_BYTES) {
     const end = at + PIECE_BYTES;
-    pieces.push(Buffer.concat([Buffer.of(end < effects.length ? MORE : LAST), effects.subarray(at, end)]));
+    pieces.push(Buffer.concat([Buffer.of(isLast && end >= bytes.length ? LAST : MORE), bytes.subarray(at, end)]));
   }
   return pieces;
 }
@@ -72,11 +76,18 @@ export class LogStore implements RaftStorage {
   received: Engine | undefined;
   /** Gets the outcome of each `sync`, possibly within the call. */
   onSynced: Done = () => {};
+  /** Called when `apply` has more to do. */
+  onUnapplied: () => void = () => {};
   #marks: readonly RaftEntry[];
   #held: readonly Held[];
   #isHeldSaved = true;
-  /** The pieces of an incomplete batch, which follow the applied index. */
-  #pieces: Uint8Array[] = [];
+  /** The entries after the applied index up to this one are the first pieces of a batch. */
+  #scannedIndex: number;
+  /** The last entry of the latest batch that took several steps. */
+  #tornUntil: number;
+  /** Reads the batch that ends at `#scannedIndex`. */
+  #reader: EffectsReader | undefined;
+  #awaitsFlush = false;
   readonly #recent: RaftEntry[] = [];
   readonly #batch = new WriteBatch();
 
@@ -102,6 +113,13 @@ export class LogStore implements RaftStorage {
     const indexAt = (key: Buffer): number => fields.decode(fields.number, engine.getSync(key) ?? Buffer.of(0));
     this.lastIndex = indexAt(LAST_INDEX_KEY);
     this.appliedIndex = indexAt(APPLIED_KEY);
+    this.#scannedIndex = this.appliedIndex;
+    this.#tornUntil = indexAt(TORN_UNTIL_KEY);
+  }
+
+  /** Whether the engine has only a part of a batch. */
+  get isTorn(): boolean {
+    return this.#tornUntil > this.appliedIndex;
   }
 
   /** The latest membership, and its place in the log. */
@@ -156,6 +174,7 @@ export class LogStore implements RaftStorage {
   append(entries: readonly RaftEntry[]): void {
     const batch = this.#batch;
     const first = (entries[0] as RaftEntry).index;
+    if (first <= this.#tornUntil) throw badState('the leader lacks a batch that this replica has applied in part');
     if (first <= this.lastIndex || entries.some(({ type }) => type !== 'data')) {
       const kept = this.#marks.filter(({ index }) => index < first);
       this.#marks = [...kept, ...entries.filter(({ type }) => type !== 'data')];
@@ -185,7 +204,9 @@ export class LogStore implements RaftStorage {
     this.lastIndex = base.index;
     this.appliedIndex = base.index;
     this.#marks = [];
-    this.#pieces = [];
+    this.#scannedIndex = base.index;
+    this.#tornUntil = 0;
+    this.#reader = undefined;
     this.#write(this.#withState(this.#batch).put(LAST_INDEX_KEY, fields.encode(fields.number, base.index)));
   }
 
@@ -206,26 +227,43 @@ export class LogStore implements RaftStorage {
     return this.engine.write(new WriteBatch(), { durability: 'sync' });
   }
 
-  /** Applies some of the entries up to `target`, and calls `onBatch` after each batch. Returns true if none is left. */
-  apply(target: number, onBatch: () => void, keepAlive?: () => void): boolean {
+  /** Applies some of the entries up to `target`, and calls `onBatch` after each batch. */
+  apply(target: number, onBatch: () => void): void {
+    if (this.#awaitsFlush) return;
     for (let bytes = 0; bytes < APPLIED_BYTES_AT_ONCE; ) {
-      const index = this.appliedIndex + this.#pieces.length + 1;
-      if (index > target) return true;
-      const entry = this.#entryAt(index);
-      bytes += entryBytes(entry);
-      if (entry.type === 'data') {
-        const piece = entry.data.subarray(1);
-        this.#pieces.push(piece);
-        if (entry.data[0] === MORE) continue;
-        addEffects(this.#batch, this.#pieces.length === 1 ? piece : Buffer.concat(this.#pieces), keepAlive);
+      if (this.#reader === undefined) {
+        if (this.#scannedIndex >= target) return;
+        const entry = this.#entryAt(++this.#scannedIndex);
+        bytes += entryBytes(entry);
+        if (entry.type === 'data' && entry.data[0] === MORE) continue;
+        // Pieces before any other entry are from a leader that failed within a batch.
+        if (entry.type === 'data') this.#reader = new EffectsReader(this.#piecesUntil(entry));
       }
-      // Pieces before any other entry are from a leader that failed within a batch.
-      this.#pieces = [];
+      const [reader, index] = [this.#reader, this.#scannedIndex];
+      if (reader?.addTo(this.#batch) === false) return this.#applyPart(index);
+      this.#reader = undefined;
       this.#write(this.#batch.put(APPLIED_KEY, fields.encode(fields.number, index)));
       this.appliedIndex = index;
-      if (entry.type === 'data') onBatch();
+      if (reader !== undefined) onBatch();
     }
-    return false;
+    this.onUnapplied();
+  }
+
+  /** The next step waits for the flushes, which would otherwise fall behind by the whole batch. */
+  #applyPart(lastIndex: number): void {
+    this.#tornUntil = lastIndex;
+    this.#write(this.#batch.put(TORN_UNTIL_KEY, fields.encode(fields.number, lastIndex)));
+    this.#awaitsFlush = true;
+    this.engine.commit(new WriteBatch().waitForRoom(), 'memory', () => {
+      this.#awaitsFlush = false;
+      this.onUnapplied();
+    });
+  }
+
+  *#piecesUntil(last: DataEntry): Generator<Uint8Array> {
+    for (let index = this.appliedIndex + 1; index < last.index; index++)
+      yield (this.#entryAt(index) as DataEntry).data.subarray(1);
+    yield last.data.subarray(1);
   }
 
   #entryAt(index: number): RaftEntry {

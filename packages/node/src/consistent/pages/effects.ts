@@ -1,15 +1,24 @@
 /**
- * The net effects of a batch of transactions, as the bytes of a log entry. A follower applies them without decoding a
+ * The net effects of a batch of transactions, as the bytes of its log entries. A follower applies them without decoding a
  * record. Removed prefixes come last, which is safe because no address below one is ever used again.
  *
  *   records | for each: address, length u32 (0: deleted), record | prefixes | each prefix
+ *
+ * Both directions work in steps, so the bytes of a large batch are never in memory together.
  */
-import type { WriteBatch } from '@kvd/lsm';
+import { Buffer } from 'node:buffer';
+import { VALUE_BYTES_MAX, type WriteBatch } from '@kvd/lsm';
 import { NOTHING } from '@kvd/redis';
-import { ByteReader, ByteWriter } from '@kvd/replication/internal';
+import { ByteWriter } from '@kvd/replication/internal';
+import { badState } from '../../errors.ts';
 import { afterPrefix, type Binary, binaryOf, bufferOf, writeBinary } from './binary.ts';
 import { writePagedRecord } from './record-codec.ts';
 import type { PagedRecord } from './records.ts';
+
+/** A step ends with the record that passes this size. */
+export const STEP_BYTES = 1024 * 1024;
+/** What a record adds to the work of a step. */
+const RECORD_BYTES = 128;
 
 export interface Change {
   /** Undefined for a deleted record. */
@@ -26,6 +35,11 @@ export interface Effects {
 /** A change of an address that holds no `PagedRecord`. */
 export type RawChange = readonly [address: Binary, value: Buffer | undefined];
 
+export interface EffectsPart {
+  readonly bytes: Buffer;
+  readonly isLast: boolean;
+}
+
 /** Returns a function to call for each record of a batch. A large batch takes seconds, and must cause no election. */
 export function pacedBy(keepAlive: (() => void) | undefined): () => void {
   let records = 0;
@@ -34,45 +48,117 @@ export function pacedBy(keepAlive: (() => void) | undefined): () => void {
   };
 }
 
-export function encodeEffects(
+/** `memoryBytes`: that of all changes. They must not change until the last part is taken. */
+export function* encodeEffects(
   { changes, removedPrefixes }: Effects,
   raw: readonly RawChange[],
-  onRecord: () => void,
-): Buffer {
-  let memoryBytes = 0;
-  for (const { bytes } of changes.values()) memoryBytes += bytes;
-  const out = new ByteWriter(1024 + memoryBytes);
+  memoryBytes: number,
+): Generator<EffectsPart, void> {
+  const newWriter = (): ByteWriter => new ByteWriter(1024 + Math.min(memoryBytes, STEP_BYTES));
+  let [out, records] = [newWriter(), 0];
   out.varint(changes.size + raw.length);
   for (const [address, value = NOTHING] of raw) {
     writeBinary(out, address);
     out.uint32(value.length);
-    out.latin1(binaryOf(value));
+    if (value.length < STEP_BYTES) out.raw(value);
+    else {
+      yield { bytes: out.finish(), isLast: false };
+      for (let at = 0; at < value.length; at += STEP_BYTES)
+        yield { bytes: value.subarray(at, at + STEP_BYTES), isLast: false };
+      out = newWriter();
+    }
   }
   for (const [address, { record }] of changes) {
-    onRecord();
+    if (out.length + RECORD_BYTES * records++ >= STEP_BYTES) {
+      yield { bytes: out.finish(), isLast: false };
+      [out, records] = [newWriter(), 0];
+    }
     writeBinary(out, address);
     if (record === undefined) out.uint32(0);
     else out.framed(writePagedRecord, record);
   }
   out.varint(removedPrefixes.length);
   for (const prefix of removedPrefixes) writeBinary(out, prefix);
-  return out.finish();
+  yield { bytes: out.finish(), isLast: true };
 }
 
-/** Throws REPLICATION_BAD_RECORD. */
-export function addEffects(batch: WriteBatch, effects: Uint8Array, keepAlive?: () => void): WriteBatch {
-  const onRecord = pacedBy(keepAlive);
-  const from = new ByteReader(effects, 'REPLICATION_BAD_RECORD');
-  for (let left = from.count(2); left > 0; left--) {
-    onRecord();
-    const [address, record] = [from.sized(), from.view(from.uint32())];
-    if (record.length === 0) batch.delete(address);
-    else batch.put(address, record);
+/** Reads the effects from pieces that may be cut anywhere. Throws NODE_BAD_STATE. */
+export class EffectsReader {
+  readonly #pieces: Iterator<Uint8Array>;
+  #piece: Uint8Array = NOTHING;
+  #at = 0;
+  #recordsLeft: number;
+  #prefixesLeft: number | undefined;
+
+  constructor(pieces: Iterable<Uint8Array>) {
+    this.#pieces = pieces[Symbol.iterator]();
+    this.#recordsLeft = this.#varint();
   }
-  for (let left = from.count(1); left > 0; left--) {
-    const prefix = from.sized();
-    batch.deleteRange(prefix, bufferOf(afterPrefix(binaryOf(prefix))));
+
+  /** Adds the changes of one step. Returns true after the last. */
+  addTo(batch: WriteBatch): boolean {
+    while (batch.byteLength + RECORD_BYTES * batch.count < STEP_BYTES) {
+      if (this.#recordsLeft > 0) {
+        this.#addRecord(batch);
+        continue;
+      }
+      this.#prefixesLeft ??= this.#varint();
+      if (this.#prefixesLeft-- === 0) return this.#end();
+      const prefix = Buffer.from(this.#bytes(this.#varint()));
+      batch.deleteRange(prefix, bufferOf(afterPrefix(binaryOf(prefix))));
+    }
+    return false;
   }
-  from.end();
-  return batch;
+
+  #addRecord(batch: WriteBatch): void {
+    this.#recordsLeft--;
+    const address = this.#bytes(this.#varint());
+    const length = this.#byte() * 2 ** 24 + (this.#byte() << 16) + (this.#byte() << 8) + this.#byte();
+    if (length === 0) batch.delete(address);
+    else if (length <= VALUE_BYTES_MAX) batch.put(address, this.#bytes(length));
+    // 0.3.0 could log receipts that no engine takes. They ended the nodes, so no client waits for them any more.
+    else this.#copy(length, undefined);
+  }
+
+  #end(): true {
+    if (this.#at < this.#piece.length || !this.#pieces.next().done)
+      throw badState('a batch of the Raft log is too long');
+    return true;
+  }
+
+  #varint(): number {
+    for (let [value, scale] = [0, 1]; ; scale *= 0x80) {
+      const byte = this.#byte();
+      value += (byte & 0x7f) * scale;
+      if (byte < 0x80) return value;
+    }
+  }
+
+  #byte(): number {
+    while (this.#at === this.#piece.length) this.#nextPiece();
+    return this.#piece[this.#at++] as number;
+  }
+
+  #bytes(length: number): Uint8Array {
+    if (this.#at + length <= this.#piece.length) return this.#piece.subarray(this.#at, (this.#at += length));
+    const bytes = Buffer.allocUnsafe(length);
+    this.#copy(length, bytes);
+    return bytes;
+  }
+
+  #copy(length: number, target: Buffer | undefined): void {
+    for (let copied = 0; copied < length; ) {
+      if (this.#at === this.#piece.length) this.#nextPiece();
+      const part = this.#piece.subarray(this.#at, this.#at + length - copied);
+      target?.set(part, copied);
+      this.#at += part.length;
+      copied += part.length;
+    }
+  }
+
+  #nextPiece(): void {
+    const next = this.#pieces.next();
+    if (next.done) throw badState('a batch of the Raft log is incomplete');
+    [this.#piece, this.#at] = [next.value, 0];
+  }
 }

@@ -9,7 +9,7 @@
 import type { Engine } from '@kvd/lsm';
 import { SizedCache } from '../../runtime/sized-cache.ts';
 import { type Binary, binaryOf, bufferOf } from './binary.ts';
-import { type Change, type Effects, encodeEffects, pacedBy, type RawChange } from './effects.ts';
+import { type Change, type Effects, type EffectsPart, encodeEffects, pacedBy, type RawChange } from './effects.ts';
 import { decodePagedRecord } from './record-codec.ts';
 import { memoryOf, type PagedRecord } from './records.ts';
 
@@ -91,9 +91,9 @@ export class RecordCache {
   }
 
   /** Ends the open batch, and returns its effects. Undefined if it has changed nothing; otherwise `applied` must follow. */
-  seal(raw: readonly RawChange[] = []): Buffer | undefined {
+  seal(raw: readonly RawChange[] = []): Iterable<EffectsPart> | undefined {
     if (this.#open.size + raw.length === 0) return undefined;
-    const effects = encodeEffects({ changes: this.#open, removedPrefixes: this.#removedPrefixes }, raw, this.#onRecord);
+    const effects = encodeEffects({ changes: this.#open, removedPrefixes: this.#removedPrefixes }, raw, this.openBytes);
     this.openBytes = 0;
     this.#sealed.push(this.#open);
     this.#open = new Map();

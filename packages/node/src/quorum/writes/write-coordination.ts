@@ -513,6 +513,7 @@ export class WriteCoordination {
     const origin = write.origin as WriteOrigin;
     this.#undeclared.release(write);
     this.leases.ended(write, this.#deps.now());
+    this.#deps.replica.memory.release(write);
     write.hasOutcome = true;
     if (this.#deps.messages.has(write)) return this.#finishWithMessages(write, outcome);
     this.inFlight--;

@@ -7,6 +7,7 @@
  * Work is counted in bytes copied. Other work is converted by its measured time, at about one byte per nanosecond.
  */
 import { TooMuch } from '@kvd/redis';
+import { SMALL_REQUEST_BYTES } from '../../requests/memory-account.ts';
 
 const MEBIBYTE = 1024 * 1024;
 /** About a second. */
@@ -18,8 +19,38 @@ const CALL_BYTES = 4096;
 export interface BudgetLimits {
   readonly memoryBytes: number;
   readonly workBytes: number;
+  /** The limit on the values that are written as one. */
+  readonly writtenBytes?: number;
   /** Called after each fraction of a millisecond of work. */
   readonly keepAlive?: (() => void) | undefined;
+  /** Gets the memory of a request that is no longer small, whenever it changes. It may throw TooMuch. */
+  readonly onLarge?: ((bytes: number) => void) | undefined;
+}
+
+/** The request is within its limits, but other requests hold the node's memory. It has to run again later. */
+export class MemoryInUse extends TooMuch {
+  constructor() {
+    super(MEMORY_IN_USE);
+  }
+}
+
+export const MEMORY_IN_USE = "TRYAGAIN kvd: other large requests use the node's memory; nothing was done";
+
+/** For how long `bytesAfterDeath` applies, unless the node is back earlier. */
+export const AFTER_DEATH_MS = 60_000;
+
+/**
+ * A node may have died of a request, which its client or entry node then sends to the successor. So the successor allows
+ * only a quarter of the limit. A command on the largest value still fits: it is read, written and answered.
+ */
+export function bytesAfterDeath(memoryBytes: number, valueBytesMax: number): number {
+  return Math.max(memoryBytes / 4, 3 * valueBytesMax + MEBIBYTE);
+}
+
+export function tooLargeAfterDeath(node: string, bytesMax: number): TooMuch {
+  return new TooMuch(
+    `ERR kvd: ${node} has just failed, possibly under this request, so a command or transaction can use at most ${Math.floor(bytesMax / MEBIBYTE)} MB for now; send it in smaller parts; nothing was done`,
+  );
 }
 
 export const UNLIMITED: BudgetLimits = { memoryBytes: Infinity, workBytes: Infinity };
@@ -27,6 +58,7 @@ export const UNLIMITED: BudgetLimits = { memoryBytes: Infinity, workBytes: Infin
 export class RequestBudget {
   #limits: BudgetLimits;
   #keptBytes = 0;
+  #writtenBytes = 0;
   #commandBytes = 0;
   #workBytes = 0;
   /** The work since `keepAlive` was last called. */
@@ -36,11 +68,25 @@ export class RequestBudget {
     this.#limits = limits;
   }
 
+  get keptBytes(): number {
+    return this.#keptBytes;
+  }
+
   /** Counts memory that is needed until the request ends; a negative number gives some back. */
   keep(bytes: number): void {
     this.#keptBytes += bytes;
     this.#count(0);
     this.#checkMemory();
+  }
+
+  /** Like `keep`, for a value that is to be written. */
+  write(bytes: number): void {
+    const { writtenBytes = Infinity } = this.#limits;
+    this.#writtenBytes += bytes;
+    if (this.#writtenBytes <= writtenBytes) return this.keep(bytes);
+    throw new TooMuch(
+      `ERR kvd: a command or transaction can write at most ${Math.floor(writtenBytes / MEBIBYTE)} MB here; send it in smaller parts, or raise max-memory-bytes; nothing was done`,
+    );
   }
 
   /** Counts memory that is needed until the current command ends, and the work of filling it. */
@@ -77,11 +123,12 @@ export class RequestBudget {
   }
 
   #checkMemory(): void {
-    const { memoryBytes } = this.#limits;
-    if (this.#keptBytes + this.#commandBytes <= memoryBytes) return;
+    const { memoryBytes, onLarge } = this.#limits;
+    const bytes = this.#keptBytes + this.#commandBytes;
+    if (bytes <= memoryBytes) return bytes > SMALL_REQUEST_BYTES ? onLarge?.(bytes) : undefined;
     const most = `${Math.floor(memoryBytes / MEBIBYTE)} MB`;
     throw new TooMuch(
-      `ERR kvd: a command or transaction can use at most ${most} here for its reads, writes and replies; send it in smaller parts; nothing was done`,
+      `ERR kvd: a command or transaction can use at most ${most} here for its reads, writes and replies; send it in smaller parts, or raise max-memory-bytes; nothing was done`,
     );
   }
 }

@@ -364,7 +364,7 @@ export class WorkingSet {
     touched.isWritten = true;
     let bytes = 0;
     for (const value of record.values) bytes += value.bytes?.length ?? 0;
-    this.#budget.keep(bytes - touched.writtenBytes);
+    this.#budget.write(bytes - touched.writtenBytes);
     // The value was copied and summed.
     this.#budget.work(2 * bytes);
     touched.writtenBytes = bytes;

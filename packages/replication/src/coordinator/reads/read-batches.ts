@@ -3,7 +3,8 @@
  * those that refuse or cannot be reached. It merges their answers, replies, and repairs owners that were behind. A batch
  * whose reads cannot be treated alike is split, and each read starts again by itself.
  *
- * Invariants: one outcome per read, at the latest at its deadline. `ok` only after R distinct nodes have answered, PR of
+ * Invariants: one outcome per read, at the latest at its deadline. That moves while the read waits for the memory of
+ * others that are being answered. `ok` only after R distinct nodes have answered, PR of
  * them owners that are sure of their log. What a fallback answers counts in sloppy mode only, and then the outcome says
  * `degraded`. A corrupt record is a refusal. Repairs go to owners only, are sent after the answer, and nobody waits for
  * their replies: they travel under NO_STREAM.
@@ -82,6 +83,8 @@ export class ReadBatches<Read extends BatchedRead> {
   readonly #waits: Waits;
   /** Reads that wait until others release large values. First come, first served. */
   #waiting: WaitingBatch<Read>[] = [];
+  /** When a read was last answered while others waited. */
+  #progressAt: Millis = -Infinity;
   #unanswered = 0;
   #stopped = false;
 
@@ -134,7 +137,8 @@ export class ReadBatches<Read extends BatchedRead> {
   /** Begins one waiting read. Its size is known only once it is answered here, and then the next may begin. */
   #beginWaiting(now: Millis): void {
     for (let next = this.#waiting[0]; next !== undefined; next = this.#waiting[0]) {
-      const { request, deadline } = next;
+      const { request } = next;
+      const deadline = Math.max(next.deadline, this.#progressAt + request.consistency.timeoutMs);
       if (now < deadline && this.#isCrowded()) return this.#out.wakeAt(deadline);
       this.#waiting.shift();
       if (now < deadline) {
@@ -162,8 +166,11 @@ export class ReadBatches<Read extends BatchedRead> {
   }
 
   receive(from: NodeId, message: FetchReplyMessage | ReplicateReplyMessage, now: Millis): void {
+    const answered = this.counters.ok;
     this.#receive(from, message, now);
-    if (this.#waiting.length > 0) this.#beginWaiting(now);
+    if (this.#waiting.length === 0) return;
+    if (this.counters.ok > answered) this.#progressAt = now;
+    this.#beginWaiting(now);
   }
 
   #receive(from: NodeId, message: FetchReplyMessage | ReplicateReplyMessage, now: Millis): void {
@@ -180,15 +187,9 @@ export class ReadBatches<Read extends BatchedRead> {
       if (message.reason === 'corrupt') entry.noteCorruption(from);
       return this.#lose(entry, asked, now);
     }
-    if (
-      !this.#hold(
-        entry,
-        message.records.reduce((sum, record) => sum + (record?.length ?? 0), 0),
-      )
-    ) {
-      entry.isCrowdedOut = true;
-      return this.#lose(entry, asked, now);
-    }
+    const bytes = message.records.reduce((sum, record) => sum + (record?.length ?? 0), 0);
+    if (!this.#hold(entry, bytes))
+      return entry.finished || entry.isSettling ? this.#lose(entry, asked, now) : this.#split(entry);
     asked.state = 'answered';
     asked.records = message.records.slice();
     if (message.role === 'fallback') asked.role = 'fallback';
@@ -238,6 +239,7 @@ export class ReadBatches<Read extends BatchedRead> {
   #split(entry: ReadEntry<Read>): void {
     const { request, deadline } = entry;
     this.#release(entry, request.stream);
+    if (request.reads.length === 1) return void this.#waiting.push({ request, deadline });
     for (const read of request.reads)
       this.#waiting.push({ request: { ...request, stream: this.#nextStream(), reads: [read] }, deadline });
   }
@@ -562,9 +564,8 @@ function whereCorrupt({ corruptAt }: ReadEntry): string {
   return corruptAt === '' ? '' : `; the data of this key is corrupt at ${corruptAt}`;
 }
 
-function whyImpossible({ isOutdated, isCrowdedOut, refused, filling, tally, sloppy }: ReadEntry): FailureReason {
+function whyImpossible({ isOutdated, refused, filling, tally, sloppy }: ReadEntry): FailureReason {
   if (isOutdated) return 'outdated';
-  if (isCrowdedOut) return 'overload';
   if (tally.isShortOnlyOf(filling + (sloppy ? 0 : tally.doubtful))) return 'filling';
   return refused ? 'refused' : 'unreachable';
 }

@@ -79,8 +79,6 @@ export class ReadEntry<Read extends BatchedRead = BatchedRead> {
   filling: number = 0;
   /** Bytes of the answers that it holds. */
   heldBytes: number = 0;
-  /** An answer was dropped because there was no space. */
-  isCrowdedOut: boolean = false;
   /** The merge of the answers, updated by late ones. Strict reads give it to the owners before they answer. */
   merged: Records = NONE;
   /** A strict read has its answer, and waits until W owners hold it. */
@@ -110,7 +108,6 @@ export class ReadEntry<Read extends BatchedRead = BatchedRead> {
     this.corruptAt = '';
     this.isOutdated = false;
     this.filling = 0;
-    this.isCrowdedOut = false;
     this.#nextOwner = request.isOwner ? -1 : 0;
     this.#hasPassedOver = false;
     this.#nextFallback = 0;

@@ -294,7 +294,7 @@ describe('the memory that answers take', () => {
     return { coordinator, outcomes, start, asked: () => [...sent] };
   }
 
-  test('is bounded: a read whose answer does not fit beside the others fails as overloaded, and what ends makes room', () => {
+  test('is bounded: a read whose answer does not fit beside the others starts again once they have ended', () => {
     const { coordinator, outcomes, start } = scene(3 * NEW.length);
     for (const stream of [1, 2, 3, 4]) start(stream);
     for (const stream of [1, 2]) coordinator.receive('A', fetchReply(stream, NEW), 0);
@@ -303,13 +303,15 @@ describe('the memory that answers take', () => {
     expect(outcomes.get(1)).toMatchObject({ status: 'ok' });
     for (const stream of [3, 4]) coordinator.receive('A', fetchReply(stream, NEW), 0);
     expect(coordinator.heldBytes).toBe(3 * NEW.length);
-    for (const from of ['B', 'C']) coordinator.receive(from, fetchReply(4, NEW), 0);
-    expect(outcomes.get(4)).toMatchObject({ status: 'failed', reason: 'overload' });
-    coordinator.stop(0);
+    coordinator.receive('B', fetchReply(4, NEW), 0);
+    expect([outcomes.get(4), coordinator.heldBytes]).toEqual([undefined, 2 * NEW.length]);
+    for (const stream of [2, 3]) coordinator.receive('B', fetchReply(stream, NEW), 0);
+    for (const from of ['A', 'B']) coordinator.receive(from, fetchReply(4, NEW), 0);
+    expect([...outcomes.values()].map(({ status }) => status)).toEqual(['ok', 'ok', 'ok', 'ok']);
     expect(coordinator.heldBytes).toBe(0);
   });
 
-  test('keeps further reads waiting from a quarter of it on, in their order, for no longer than they have time', () => {
+  test('keeps further reads waiting from a quarter of it on, in their order, until none is answered for a whole timeout', () => {
     const { coordinator, outcomes, start, asked } = scene(4 * NEW.length);
     for (const stream of [1, 2, 3, 4]) {
       start(stream);
@@ -324,6 +326,8 @@ describe('the memory that answers take', () => {
     expect(asked()).toEqual([1, 2, 3]);
     coordinator.receive('A', fetchReply(3, NEW), 30);
     coordinator.tick(QUORUM.timeoutMs);
+    expect(outcomes.get(4)).toBeUndefined();
+    coordinator.tick(QUORUM.timeoutMs + 10);
     expect(outcomes.get(4)).toMatchObject({ status: 'failed', reason: 'overload' });
     expect(asked()).toEqual([1, 2, 3]);
   });
