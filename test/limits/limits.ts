@@ -1,0 +1,269 @@
+/** The documented limits of a request, each with a way to reach it. The sizes are those of the manual. */
+import type { Words } from './exchange.ts';
+
+export type Kind = 'default' | 'consistent';
+
+export interface Limit {
+  readonly name: string;
+  /** Absent: both kinds of database. */
+  readonly only?: Kind;
+  readonly size: (memoryBytes: number, kind: Kind) => number;
+  /** Runs before the measurement. `key` is the client's own hash tag. */
+  readonly prepare?: (size: number, key: string) => Words[];
+  /** A Buffer is sent as it is. */
+  readonly request: (size: number, key: string, kind: Kind) => (Words | Buffer)[];
+  /** The error above the limit. Absent: the node applies back-pressure instead. */
+  readonly error?: RegExp;
+  /** The manual gives a round figure, so a request above it may succeed too. */
+  readonly isRound?: boolean;
+}
+
+const [KIB, MIB] = [1024, 1024 ** 2];
+const ARGUMENT_BYTES = 100;
+const FILLER = Buffer.alloc(80 * MIB, 'a value that compresses well, ');
+const VALUE = bytes(MIB - 200);
+const TOO_MUCH_MEMORY = /^ERR kvd: a command or transaction can use at most \d+ MB/;
+
+function bytes(length: number): Buffer {
+  return FILLER.subarray(0, length);
+}
+
+function times<Item>(count: number, make: (i: number) => Item): Item[] {
+  return Array.from({ length: count }, (_, i) => make(i));
+}
+
+function multi(commands: Words[]): Words[] {
+  return [['MULTI'], ...commands, ['EXEC']];
+}
+
+function loop(count: number, key: string, body: string): Words[] {
+  return [
+    ['EVAL', `local v = string.rep('x', ARGV[2]) for i = 1, ARGV[1] do ${body} end`, 1, key, count, VALUE.length],
+  ];
+}
+
+/** Fills a set, a thousand members at a time. */
+function members(count: number, key: string): Words[] {
+  return times(Math.ceil(count / 1000), (i) => [
+    'SADD',
+    key,
+    ...times(Math.min(1000, count - 1000 * i), (j) => 1000 * i + j),
+  ]);
+}
+
+const transactionBytes = (memoryBytes: number): number => (memoryBytes * 3) / 16;
+const atomicRecords = (memoryBytes: number): number => Math.min(65_536, memoryBytes / (16 * KIB));
+const queuedArguments = (): number => (65 * MIB) / (ARGUMENT_BYTES + 4);
+const writtenBytes = (memoryBytes: number): number => Math.min(memoryBytes / 16, 256 * MIB);
+
+export const LIMITS: readonly Limit[] = [
+  {
+    name: 'bytes of a key',
+    size: () => 64 * KIB,
+    request: (size, key) => [['SET', key.padEnd(size, 'k'), 'v']],
+    error: /^ERR kvd: key of \d+ bytes exceeds/,
+  },
+  {
+    name: 'bytes of a value',
+    size: () => 8 * MIB,
+    request: (size, key) => [
+      ['SET', key, bytes(size)],
+      ['GET', key],
+    ],
+    error: /^ERR .*exceeds/,
+  },
+  {
+    name: 'bytes of a field',
+    size: () => 131 * KIB,
+    request: (size, key) => [['HSET', key, bytes(size), 'v']],
+    error: /too long/,
+  },
+  {
+    name: 'bytes of an inline command',
+    size: () => 64 * KIB,
+    request: (size, key) => [Buffer.from(`SET ${key} ${'v'.repeat(size)}\r\n`)],
+    error: /Protocol error: too big inline request/,
+  },
+  {
+    name: 'arguments of RPUSH',
+    size: () => 262_144,
+    request: (size, key) => [['RPUSH', key, ...times(size, String)]],
+    error: /Protocol error: invalid multibulk length/,
+  },
+  {
+    name: 'arguments of MGET',
+    size: () => 262_144,
+    request: (size, key) => [['MGET', ...times(size, (i) => `${key.slice(1, -1)}:${i}`)]],
+    error: /Protocol error: invalid multibulk length/,
+  },
+  {
+    name: 'MiB of a request',
+    size: () => 65,
+    request: (size, key) => [['MSET', ...times(size, (i) => [key + i, VALUE]).flat()]],
+    error: /Protocol error: the request exceeds/,
+  },
+  {
+    name: 'MiB of a MULTI',
+    size: () => 65,
+    // The default database has a lower limit on what one transaction leaves written.
+    request: (size, key, kind) => multi(times(size, (i) => ['SET', key + (kind === 'default' ? i % 8 : i), VALUE])),
+    error: /^ERR kvd: the commands of a transaction exceed/,
+  },
+  {
+    name: 'arguments of a MULTI',
+    size: queuedArguments,
+    request: (size, key) => multi(times(size / 3, (i) => ['SET', key + (i % 1000), 'v'])),
+    error: /^ERR kvd: the commands of a transaction exceed/,
+  },
+  {
+    name: 'commands without keys in a MULTI',
+    size: queuedArguments,
+    request: (size) => multi(times(size, () => ['PING'])),
+    error: /^ERR kvd: the commands of a transaction exceed/,
+  },
+  {
+    name: 'watched keys',
+    size: () => (65 * MIB) / 420,
+    request: (size, key) => [
+      ...times(size / 1000, (i) => ['WATCH', ...times(1000, (j) => `${key}${i}:${j}`)]),
+      ...multi([['GET', key]]),
+    ],
+    error: /^ERR kvd: the watched keys exceed/,
+  },
+  {
+    name: 'MiB of the reply to MGET',
+    size: () => 64,
+    prepare: (size, key) => times(size, (i) => ['SET', key + i, VALUE]),
+    request: (size, key) => [['MGET', ...times(size, (i) => key + i)]],
+    error: /^ERR kvd: .*reply/,
+  },
+  {
+    name: 'MiB of unanswered commands',
+    size: () => 16,
+    request: (size, key) => times(size * 16, (i) => ['SET', key + i, bytes(64 * KIB)]),
+  },
+  {
+    name: 'MiB of unsent replies',
+    size: () => 64,
+    prepare: (_, key) => [['SET', key, VALUE]],
+    request: (size, key) => times(size, () => ['GET', key]),
+  },
+  {
+    name: 'bytes of a message',
+    size: () => 8 * MIB,
+    request: (size, key) => [['PUBLISH', key, bytes(size)]],
+    error: /^ERR .*exceeds/,
+  },
+  {
+    name: 'bytes of a script',
+    size: () => MIB,
+    request: (size, key) => [['EVAL', `return '${key}' --`.padEnd(size, '-'), 1, key]],
+    error: /^ERR kvd: .*script/,
+  },
+  {
+    name: 'MiB in a script',
+    size: () => 64,
+    request: (size, key) => [
+      ['EVAL', "local t, v = {}, string.rep('x', 65000) for i = 1, ARGV[1] * 16 do t[i] = v .. i end", 1, key, size],
+    ],
+    error: /memory/,
+  },
+  {
+    name: 'steps of a script',
+    size: () => 500_000_000,
+    request: (size, key) => [['EVAL', 'for i = 1, ARGV[1] do end', 1, key, size]],
+    error: /steps/,
+  },
+  {
+    name: 'depth of a returned table',
+    size: () => 1000,
+    request: (size, key) => [['EVAL', 'local t = {} for i = 2, ARGV[1] do t = {t} end return t', 1, key, size]],
+    error: /^ERR/,
+  },
+  {
+    name: 'records written atomically',
+    only: 'default',
+    size: atomicRecords,
+    request: (size, key) => loop(size, key, "redis.call('set', KEYS[1] .. i, i)"),
+    error: /^ERR kvd: a command or transaction can write at most/,
+  },
+  {
+    name: 'MiB of a renamed collection',
+    only: 'default',
+    size: (memoryBytes) => (memoryBytes >= 1024 * MIB ? 64 : memoryBytes / (16 * MIB)),
+    prepare: (size, key) => times(size, (i) => ['HSET', key, i, VALUE]),
+    request: (_, key) => [['RENAME', key, `${key}new`]],
+    error: /^ERR kvd: /,
+  },
+  {
+    name: 'elements of a union',
+    only: 'default',
+    size: () => 131_072,
+    prepare: members,
+    request: (_, key) => [['SUNION', key, `${key}none`]],
+    error: /can load at most/,
+  },
+  {
+    name: 'elements visited by a transaction',
+    only: 'default',
+    size: () => 1_048_576,
+    prepare: (_, key) => members(1000, key),
+    request: (size, key) => multi(times(size / 1000, () => ['SMEMBERS', key])),
+    error: /can scan at most/,
+  },
+  {
+    name: 'MiB of the work of a transaction',
+    only: 'default',
+    size: () => 500,
+    prepare: (_, key) => [['SET', key, VALUE]],
+    request: (size, key) => multi(times(size, (i) => ['SETBIT', key, i, 1])),
+    error: /would keep other clients waiting/,
+    isRound: true,
+  },
+  {
+    name: 'MiB that a script writes',
+    size: (memoryBytes, kind) =>
+      (kind === 'consistent' ? transactionBytes(memoryBytes) : writtenBytes(memoryBytes)) / MIB,
+    request: (size, key) => loop(size, key, "redis.call('set', KEYS[1] .. i, v)"),
+    error: /^ERR kvd: a command or transaction can (use|write) at most \d+ MB/,
+  },
+  {
+    name: 'MiB of the replies of a write',
+    size: (memoryBytes, kind) =>
+      (kind === 'consistent' ? Math.min(memoryBytes / 16, 192 * MIB) : atomicRecords(memoryBytes) * 2 * KIB) / MIB,
+    prepare: (_, key) => [['SET', key, VALUE]],
+    request: (size, key) => multi([['INCR', `${key}n`], ...times(size, () => ['GET', key])]),
+    error: /^ERR kvd: .*(can use at most|repl)/,
+  },
+  {
+    name: 'MiB of the replies of a read',
+    only: 'consistent',
+    size: (memoryBytes) => Math.min(transactionBytes(memoryBytes), 192 * MIB) / MIB,
+    prepare: (_, key) => [['SET', key, VALUE]],
+    request: (size, key) => multi(times(size, () => ['GET', key])),
+    error: /^ERR kvd: .*(can use at most|replies)/,
+  },
+  {
+    name: 'messages of a script',
+    size: (memoryBytes, kind) => (kind === 'consistent' ? 400_000 : 3.5 * atomicRecords(memoryBytes)),
+    request: (size, key) => loop(size, key, "redis.call('publish', 'c', 'x')"),
+    error: TOO_MUCH_MEMORY,
+    isRound: true,
+  },
+  {
+    name: 'small keys of a transaction',
+    only: 'consistent',
+    size: (memoryBytes) => Math.min(500_000, (200_000 * memoryBytes) / (512 * MIB)),
+    request: (size, key) => loop(size, key, "redis.call('set', KEYS[1] .. i, i)"),
+    error: TOO_MUCH_MEMORY,
+    isRound: true,
+  },
+  {
+    name: 'small elements of a transaction',
+    only: 'consistent',
+    size: (memoryBytes) => Math.min(500_000, (500_000 * memoryBytes) / (512 * MIB)),
+    request: (size, key) => loop(size, key, "redis.call('zadd', KEYS[1], i, i)"),
+    error: TOO_MUCH_MEMORY,
+    isRound: true,
+  },
+];

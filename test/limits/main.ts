@@ -1,0 +1,138 @@
+/**
+ * npm run test:limits: tries each documented limit just below and just above, alone and from eight clients at once, on
+ * three real nodes. It reads the nodes' peak memory from /proc, so it needs Linux.
+ */
+import { readFileSync, writeFileSync } from 'node:fs';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { fileURLToPath } from 'node:url';
+import { parseArgs } from 'node:util';
+import { DevCluster } from '../integration/support/dev-cluster.ts';
+import { encodeAll, exchange, type Words } from './exchange.ts';
+import { type Kind, LIMITS, type Limit } from './limits.ts';
+
+const MIB = 1024 ** 2;
+const NODES = [1, 2, 3];
+/** docs/reference/configuration.md "Memory". */
+const MARGIN = 1.2;
+const SCRIPT_MEMORY_BYTES = 64 * MIB;
+const TIMEOUT_MS = 600_000;
+/** The clients of a consistent trial use these in turn, so that they meet both in one database and in one node. */
+const CONSISTENT = [1, 2, 3, 4];
+
+/** Running from the sources takes more memory than what is shipped. */
+const [kvd, kvctl] = ['kvd', 'kvctl'].map((name) => [
+  fileURLToPath(new URL(`../../packages/cli/bin/${name}.mjs`, import.meta.url)),
+]);
+const BUILT = { kvd, kvctl };
+
+const { values: options } = parseArgs({
+  options: {
+    memory: { type: 'string', default: '384,4096' },
+    kinds: { type: 'string', default: 'default,consistent' },
+    clients: { type: 'string', default: '1,8' },
+    factors: { type: 'string', default: '0.9,1.1' },
+    only: { type: 'string', default: '' },
+    log: { type: 'boolean' },
+    help: { type: 'boolean' },
+  },
+});
+if (options.help) {
+  console.log(
+    'npm run test:limits -- [--memory 384,4096] [--kinds default,consistent] [--clients 1,8] [--factors 0.9,1.1] [--only PATTERN] [--log]',
+  );
+  console.log(`\nMemory is in MiB. The limits:\n${LIMITS.map(({ name }) => `  ${name}`).join('\n')}`);
+  process.exit(0);
+}
+const numbers = (list: string): number[] => list.split(',').map(Number);
+
+interface Trial {
+  readonly limit: Limit;
+  readonly kind: Kind;
+  readonly memoryBytes: number;
+  readonly factor: number;
+  readonly clients: number;
+}
+
+function send(cluster: DevCluster, client: number, database: number, commands: (Words | Buffer)[]) {
+  const encoded = encodeAll([['SELECT', database], ...commands]);
+  return () => exchange(cluster.port + (client % NODES.length), encoded, TIMEOUT_MS);
+}
+
+async function start(memoryBytes: number): Promise<DevCluster> {
+  const flags = [
+    '--max-memory-bytes',
+    `${memoryBytes}`,
+    '--consistent-databases',
+    `${CONSISTENT}`,
+    '--restart-delay',
+    '1h',
+  ];
+  const cluster = await DevCluster.start(NODES.length, flags, BUILT);
+  for (const database of [0, ...CONSISTENT])
+    while (await send(cluster, 0, database, [['SET', 'k', 'v']])()) await sleep(200);
+  return cluster;
+}
+
+/** Undefined if the process has ended. */
+function peakBytes(pid: number): number | undefined {
+  try {
+    return Number(/VmHWM:\s*(\d+)/.exec(readFileSync(`/proc/${pid}/status`, 'utf8'))[1]) * 1024;
+  } catch {
+    return undefined;
+  }
+}
+
+/** Prints the outcome, and returns whether the trial has passed. */
+async function run(cluster: DevCluster, { limit, kind, memoryBytes, factor, clients }: Trial): Promise<boolean> {
+  const size = Math.round(limit.size(memoryBytes, kind) * factor);
+  const pids = NODES.map((number) => cluster.pid(number));
+  const problems = new Set<string>();
+  const requests = [];
+  for (let client = 0; client < clients; client++) {
+    const [key, database] = [`{${client}}`, kind === 'default' ? 0 : CONSISTENT[client % CONSISTENT.length]];
+    const error = await send(cluster, client, database, [['DEL', key], ...(limit.prepare?.(size, key) ?? [])])();
+    if (error !== undefined) problems.add(`while preparing: ${error}`);
+    requests.push(send(cluster, client, database, limit.request(size, key, kind)));
+  }
+  const startedMs = performance.now();
+  const errors = await Promise.all(requests.map((request) => request()));
+  const seconds = (performance.now() - startedMs) / 1000;
+  const mayFail = factor > 1 && limit.error !== undefined;
+  for (const error of errors)
+    if (error !== undefined && !(mayFail && limit.error.test(error))) problems.add(error.slice(0, 150));
+    else if (error === undefined && mayFail && !limit.isRound) problems.add('it was not refused');
+  await sleep(500);
+  const peaks = pids.map(peakBytes);
+  const [peak, hasScript] = [Math.max(...peaks.map(Number)), limit.request(1, '', kind)[0]?.[0] === 'EVAL'];
+  if (peaks.includes(undefined))
+    problems.add(`a node has ended: ${cluster.program.lines.find((line) => /FATAL|Error/.test(line))}`);
+  else if (peak > MARGIN * memoryBytes + (hasScript ? SCRIPT_MEMORY_BYTES : 0)) problems.add('too much memory');
+  else for (const pid of pids) writeFileSync(`/proc/${pid}/clear_refs`, '5');
+  const what = `${memoryBytes / MIB} MiB, ${kind}, ${clients} × ${size} ${limit.name}`;
+  const figures = `${seconds.toFixed(1).padStart(6)} s ${Math.round(peak / MIB)
+    .toString()
+    .padStart(5)} MiB`;
+  console.log(`${problems.size === 0 ? 'passed' : 'FAILED'} ${figures}  ${[what, ...problems].join('; ')}`);
+  if (options.log) console.log(cluster.program.lines.splice(0).join('\n'));
+  return problems.size === 0;
+}
+
+let [trials, failed] = [0, 0];
+for (const memoryBytes of numbers(options.memory).map((each) => each * MIB))
+  for (const kind of options.kinds.split(',') as Kind[]) {
+    let cluster: DevCluster | undefined;
+    for (const limit of LIMITS.filter(({ name, only = kind }) => only === kind && new RegExp(options.only).test(name)))
+      for (const clients of numbers(options.clients))
+        for (const factor of numbers(options.factors)) {
+          cluster ??= await start(memoryBytes);
+          trials++;
+          if (await run(cluster, { limit, kind, memoryBytes, factor, clients })) continue;
+          failed++;
+          // What a failed trial has left behind must not fail the next one.
+          await cluster.stop();
+          cluster = undefined;
+        }
+    await cluster?.stop();
+  }
+console.log(`test:limits: ${trials - failed} of ${trials} trials passed`);
+process.exitCode = failed === 0 && trials > 0 ? 0 : 1;
