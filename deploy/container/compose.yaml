@@ -4,6 +4,7 @@ name: kvd
 
 x-environment: &environment
   KVD_INITIAL_MEMBERS: kvd-1=kvd-1:7379,kvd-2=kvd-2:7379,kvd-3=kvd-3:7379
+  KVD_SENTINEL_PORT: 26379
   KVD_REQUIREPASS: ${PASSWORD:?set PASSWORD in .env}
   KVD_PEER_SECRET: ${PEER_SECRET:?set PEER_SECRET in .env}
   KVCTL_PASSWORD: ${PASSWORD}

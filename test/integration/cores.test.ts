@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Redis } from 'ioredis';
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import { freeBasePort } from './support/free-ports.ts';
+import { freeBasePort, SENTINEL_OFFSET } from './support/free-ports.ts';
 import { fromSources, Program } from './support/program.ts';
 
 const CLIENTS = 20;
@@ -16,7 +16,14 @@ let node: Program;
 beforeAll(async () => {
   port = await freeBasePort(1);
   const flags = ['--id', 'a', '--cores', '2', '--port', `${port}`, '--data', data];
-  node = new Program([...fromSources.kvd, 'start', '--supervised', ...flags]);
+  node = new Program([
+    ...fromSources.kvd,
+    'start',
+    '--supervised',
+    ...flags,
+    '--sentinel-port',
+    `${port + SENTINEL_OFFSET}`,
+  ]);
   await node.line('2 cores');
 });
 
@@ -40,6 +47,18 @@ async function coreOf(client: Redis): Promise<string> {
 async function pidOf(client: Redis): Promise<number> {
   return Number(/process_id:(\d+)/.exec(await client.info('server'))?.[1]);
 }
+
+it('is one sentinel, whose clients have IDs of their own', async () => {
+  const [sentinel, client] = [new Redis(port + SENTINEL_OFFSET), new Redis(port)];
+  try {
+    expect(await sentinel.call('SENTINEL', 'GET-MASTER-ADDR-BY-NAME', 'db0')).toEqual(['127.0.0.1', `${port}`]);
+    expect(await sentinel.call('SENTINEL', 'SENTINELS', 'db0')).toEqual([]);
+    expect(await sentinel.client('ID')).not.toBe(await client.client('ID'));
+  } finally {
+    sentinel.disconnect();
+    client.disconnect();
+  }
+});
 
 it.runIf(process.platform === 'linux')(
   'has one admin port for the metrics and the readiness of all its cores (it was ready while one of them stood still)',

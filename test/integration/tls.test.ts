@@ -29,7 +29,7 @@ async function makeCertificates(directory, ...flags) {
 
 beforeAll(async () => {
   await Promise.all([makeCertificates(ours, '--days', '10'), makeCertificates(foreign)]);
-  cluster = await ElasticCluster.start(3);
+  cluster = await ElasticCluster.start(3, { hasSentinelPorts: true });
 });
 
 afterAll(async () => {
@@ -76,8 +76,8 @@ test('status and safe-to-stop object to a renewed certificate with the wrong nam
 
 test('a Sentinel client finds its node over TLS, as a user', async () => {
   const tls = { ca: readFileSync(join(ours, 'ca.crt')) };
-  const sentinels = [1, 2, 3].map((node) => ({ host: '127.0.0.1', port: cluster.portOf(node) }));
-  const admin = new Redis({ ...sentinels[0], tls });
+  const sentinels = [1, 2, 3].map((node) => ({ host: '127.0.0.1', port: cluster.sentinelPortOf(node) }));
+  const admin = new Redis({ host: '127.0.0.1', port: cluster.portOf(1), tls });
   onTestFinished(() => admin.disconnect());
   await admin.acl('SETUSER', ...'app on >secret ~* &* +@all -@admin -@dangerous +info +role'.split(' '));
   const client = new Redis({

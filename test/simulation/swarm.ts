@@ -19,6 +19,8 @@ export interface Settings {
   readonly peerSecret: boolean;
   /** @default that of a node */
   readonly maxValueBytes?: number;
+  /** @default none */
+  readonly sentinel?: Pick<NodeConfig, 'sentinelPort' | 'sentinelNames'>;
   readonly engine: NonNullable<NodeConfig['engine']>;
   /** Settings that are at an extreme, by name: for the report. */
   readonly extremes: readonly string[];

@@ -85,12 +85,11 @@ const antiEntropy = milliseconds(100, 86_400_000, 'time between two comparisons 
 const linkBytes = size(0, 2 ** 40, 'maximum bytes per second that a node sends to other data centres; 0: no limit');
 const logLevel = choice(['debug', 'info', 'warn', 'error'], 'how much is logged to stderr', 'level');
 
-const flush = described(z.enum(['yes', 'no']), {
-  description: 'whether FLUSHDB and FLUSHALL are allowed',
-  allowed: 'yes or no',
-  placeholder: 'yes|no',
-  form: 'yes-no',
-});
+/** A flag with the value `yes` or `no`, for what is on by default. */
+function onByDefault(description: string) {
+  const meta = { description, allowed: 'yes or no', placeholder: 'yes|no', form: 'yes-no' } as const;
+  return described(z.enum(['yes', 'no']), meta).default('yes');
+}
 
 /** What `kvd dev` hands through to every node of its cluster. */
 const sharedSettings = {
@@ -118,7 +117,7 @@ const sharedSettings = {
     'names',
     'further host names under which the console may be opened',
   ).optional(),
-  flush: flush.default('yes'),
+  flush: onByDefault('whether FLUSHDB and FLUSHALL are allowed'),
   transactions: choice(
     ['one-slot', 'per-slot'],
     'EXEC on keys of several slots: refused (one-slot), or one transaction for each slot (per-slot)',
@@ -127,6 +126,13 @@ const sharedSettings = {
     ['auto', 'standalone'],
     'what INFO tells tools: a cluster in database 0 only (auto), or never (standalone)',
   ).default('auto'),
+  'client-port-sentinel': onByDefault('whether the client port answers SENTINEL too; Redis Insight needs no'),
+  'sentinel-names': list(
+    /^[A-Za-z0-9._-]{1,64}=(?:\d|1[0-5])(?:,[A-Za-z0-9._-]{1,64}=(?:\d|1[0-5]))*$/,
+    'name=database,… as in mymaster=0,jobs=1, with databases from 0 to 15',
+    'name=database,…',
+    'master names for clients of Sentinel, besides db0 to db15',
+  ).optional(),
   'notify-keyspace-events': text(
     /^[Ag$lshzxetdnKE]*$/,
     'some of the characters Ag$lshzxetdnKE, such as KEA for all events or Ex for expired keys',
@@ -213,6 +219,12 @@ export const nodeSettings = z.strictObject({
     'port',
     'port of the console, metrics and health; 0: none (default: port + 20000, if that is a port)',
   ).optional(),
+  'sentinel-port': wholeNumber(
+    0,
+    65_535,
+    'port',
+    'port on which the node behaves as a Redis Sentinel (default: none)',
+  ).optional(),
   data: path('directory', "directory of this node's data, created if missing"),
   'initial-members': list(
     /^[^=\s]+=\S+$/,
@@ -273,6 +285,12 @@ export const devSettings = z.strictObject({
   'direct-port': directPort.optional(),
   host: host.default('127.0.0.1'),
   port: basePort.default(7379),
+  'sentinel-port': wholeNumber(
+    0,
+    65_535,
+    'port',
+    'Sentinel port of node 1, which the others follow; 0: none (default: port + 19000, if those ports are free)',
+  ).optional(),
   data: parent.default('./data'),
   'restart-delay': restartDelay,
   'log-level': logLevel.default('warn'),

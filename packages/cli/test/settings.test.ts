@@ -34,6 +34,7 @@ test('a default that help shows is the default of the node', () => {
     'delete-grace-ms': node.deleteGraceMs,
     'link-bytes-per-second': node.linkBytesPerSecond,
     'client-mode': node.clientMode,
+    'client-port-sentinel': node.clientPortSentinel,
     flush: node.flush,
     transactions: node.transactions,
   });

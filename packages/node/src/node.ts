@@ -29,6 +29,7 @@ import {
   openLocalState,
   outgrow,
 } from './replica/directory/local-state.ts';
+import { SentinelState } from './messaging/sentinel-state.ts';
 import { Applicants } from './membership/applicants.ts';
 import { dialledHost, whoIsThere } from './membership/member-addresses.ts';
 import type { Runtime, Socket } from './runtime/runtime.ts';
@@ -294,6 +295,11 @@ export class KvdNode {
     const driver = new Driver(parts);
     this.#running.driver = driver;
     announcePort(driver.machines.messaging.broker, this.config.announcedPort);
+    const sentinel = new SentinelState(
+      driver.machines.messaging.broker,
+      this.#runtime.timers,
+      this.config.sentinelPort,
+    );
     parts.stable.adopt(this.#outdatedBy);
     this.#running.services = new Entry(parts, driver, () => nodeStats(driver, this.#running, this.#startedMs));
     engine.onFailure((error) => {
@@ -327,6 +333,8 @@ export class KvdNode {
     this.#running.server = server;
     this.#runtime.sharedSettings?.take((settings) => takeSettings(this.services, server.clients, settings));
     await server.start();
+    throwIfStopped(this.#context);
+    await server.startSentinel(sentinel);
     throwIfStopped(this.#context);
     this.#phase = 'ready';
     if (this.#outgrownBy !== undefined) return this.#beginAgain(first, engine);

@@ -18,7 +18,7 @@ let cluster: ElasticCluster;
 
 beforeAll(async () => {
   vi.stubEnv('JOB_INTERVAL_MS', '25');
-  cluster = await ElasticCluster.start(3, { flags: ['--consistent-databases', '1'] });
+  cluster = await ElasticCluster.start(3, { flags: ['--consistent-databases', '1'], hasSentinelPorts: true });
   await cluster.until(1, 'status');
 });
 afterAll(async () => {
@@ -38,7 +38,7 @@ async function killMaster(name) {
 
 test.for([BULLMQ, CELERY, SIDEKIQ, REDIS_PY])('$name goes on after its node is killed', async (queue, { skip }) => {
   if (!isInstalled(queue)) skip(`install Debian's ${queue.needs.debian}`);
-  const url = NODES.map((node) => `sentinel://127.0.0.1:${cluster.portOf(node)}/1`).join(';');
+  const url = NODES.map((node) => `sentinel://127.0.0.1:${cluster.sentinelPortOf(node)}/1`).join(';');
   await using programs = new Programs();
   await queue.startWorker(programs, url, 'worker');
   const killed = programs.until('jobs have run', () => programs.finished.length >= 10).then(() => killMaster('db1'));
@@ -50,8 +50,11 @@ test.for([BULLMQ, CELERY, SIDEKIQ, REDIS_PY])('$name goes on after its node is k
   await programs.until('a later job has run', () => programs.finished.filter((number) => number === 0).length > 1);
 });
 
-test.for([0, 1])('node-redis goes on in database %i after its node is killed', async (database) => {
-  const sentinelRootNodes = NODES.map((node) => ({ host: '127.0.0.1', port: cluster.portOf(node) }));
+test.for([
+  [0, 'portOf'],
+  [1, 'sentinelPortOf'],
+])('node-redis goes on in database %i, with sentinels at %s, after its node is killed', async ([database, portOf]) => {
+  const sentinelRootNodes = NODES.map((node) => ({ host: '127.0.0.1', port: cluster[portOf](node) }));
   const client = createSentinel({ name: `db${database}`, sentinelRootNodes, nodeClientOptions: { database } });
   await client.on('error', () => {}).connect();
   try {

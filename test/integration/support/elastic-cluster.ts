@@ -7,7 +7,7 @@ import { mkdtemp } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { freeBasePort } from './free-ports.ts';
+import { freeBasePort, SENTINEL_OFFSET } from './free-ports.ts';
 import { type Ending, fromSources, type Installation, Program, run } from './program.ts';
 
 /** So many nodes there are at most, in all its time. */
@@ -22,12 +22,14 @@ export interface ElasticClusterOptions {
   /** The initial values of the fields with these names. */
   readonly flags?: readonly string[];
   readonly installation?: Installation;
+  readonly hasSentinelPorts?: boolean;
 }
 
 export class ElasticCluster {
   /** More flags, and the programs, for the nodes that start from now on. */
   flags: readonly string[] = [];
   installation = fromSources;
+  #hasSentinelPorts = false;
   readonly #port: number;
   readonly #data: string;
   readonly #programs = new Map<number, Program>();
@@ -46,6 +48,7 @@ export class ElasticCluster {
     const cluster = new ElasticCluster(port, data);
     cluster.flags = options.flags ?? [];
     cluster.installation = options.installation ?? fromSources;
+    cluster.#hasSentinelPorts = options.hasSentinelPorts === true;
     const numbers = Array.from({ length: nodes }, (_, index) => index + 1);
     const members = numbers.map((number) => `${nameOf(number)}=127.0.0.1:${cluster.portOf(number)}`);
     for (const number of numbers) cluster.#clusterFlags.set(number, ['--initial-members', members.join(',')]);
@@ -66,6 +69,10 @@ export class ElasticCluster {
 
   portOf(number: number): number {
     return this.#port + number - 1;
+  }
+
+  sentinelPortOf(number: number): number {
+    return this.portOf(number) + SENTINEL_OFFSET;
   }
 
   /** `undefined` unless the node runs. */
@@ -129,6 +136,7 @@ export class ElasticCluster {
 
   #spawn(number: number): Program {
     const own = ['--id', nameOf(number), '--port', `${this.portOf(number)}`, '--data', this.folderOf(number)];
+    if (this.#hasSentinelPorts) own.push('--sentinel-port', `${this.sentinelPortOf(number)}`);
     const cluster = this.#clusterFlags.get(number) ?? [];
     const flags = ['--supervised', '--log-level', 'warn', '--admin-port', '0', '--max-memory-bytes', `${2 ** 29}`];
     const program = new Program([...this.installation.kvd, 'start', ...own, ...cluster, ...flags, ...this.flags]);

@@ -1,6 +1,7 @@
 import { createServer } from 'node:net';
 
-const OFFSETS = [0, 10_000, 20_000];
+export const SENTINEL_OFFSET = 19_000;
+const OFFSETS = [0, 10_000, SENTINEL_OFFSET, 20_000];
 /** With all offsets below 32768, from where on Linux gives ports to outgoing connections: none takes one before it is used. */
 const FIRST_PORT = 10_000;
 const BLOCK_PORTS = 8;
@@ -11,7 +12,7 @@ const BLOCKS = 42;
 const worker = Number(process.env['VITEST_POOL_ID'] ?? 0) % WORKERS;
 let block = process.pid;
 
-/** A port from which `count` are free, each with those 10000 and 20000 above. Each call answers with another one. */
+/** A port from which `count` are free, each with those 10000, 19000 and 20000 above. Each call answers with another one. */
 export async function freeBasePort(count: number): Promise<number> {
   for (let tries = 0; tries < BLOCKS; tries++) {
     const base = FIRST_PORT + BLOCK_PORTS * (WORKERS * (block++ % BLOCKS) + worker);

@@ -8,7 +8,7 @@ import { mkdtemp } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { FaultProxy, type Place } from './fault-proxy.ts';
-import { freeBasePort } from './free-ports.ts';
+import { freeBasePort, SENTINEL_OFFSET } from './free-ports.ts';
 import { peerDialler } from './peer-dialler.ts';
 import { fromSources, Program, run } from './program.ts';
 
@@ -21,6 +21,7 @@ export class ProxiedCluster {
   readonly port: number;
   readonly proxy: FaultProxy;
   readonly numbers: readonly number[];
+  #flags: readonly string[] = [];
   readonly #data: string;
   readonly #datacenters: readonly string[];
   readonly #programs = new Map<number, Program>();
@@ -34,7 +35,11 @@ export class ProxiedCluster {
   }
 
   /** `datacenters`: that of each node; empty: they are in none. Resolves once every node has said that it is ready. */
-  static async start(nodes: number, datacenters: readonly string[] = []): Promise<ProxiedCluster> {
+  static async start(
+    nodes: number,
+    datacenters: readonly string[] = [],
+    flags: readonly string[] = [],
+  ): Promise<ProxiedCluster> {
     const port = await freeBasePort(nodes);
     const routes = Array.from({ length: nodes }, (_, index) => {
       const peerPort = port + index + PEER_PORT_OFFSET;
@@ -44,6 +49,7 @@ export class ProxiedCluster {
     const proxy = await FaultProxy.start(routes, peerDialler);
     const data = await mkdtemp(join(tmpdir(), 'kvd-proxied-'));
     const cluster = new ProxiedCluster(port, nodes, datacenters, data, proxy);
+    cluster.#flags = flags;
     await Promise.all(cluster.numbers.map((number) => cluster.startNode(number)));
     return cluster;
   }
@@ -57,7 +63,8 @@ export class ProxiedCluster {
     const own = ['--id', nameOf(number), '--host', NODE_HOST, '--port', `${this.portOf(number)}`];
     const place = ['--data', join(this.#data, nameOf(number)), '--initial-members', members.join(',')];
     const flags = ['--supervised', '--log-level', 'warn', '--admin-port', '0'];
-    const program = new Program([...fromSources.kvd, 'start', ...own, ...place, ...flags]);
+    const sentinel = ['--sentinel-port', `${this.portOf(number) + SENTINEL_OFFSET}`];
+    const program = new Program([...fromSources.kvd, 'start', ...own, ...place, ...sentinel, ...flags, ...this.#flags]);
     this.#programs.set(number, program);
     await program.line(`${nameOf(number)} ready`);
   }

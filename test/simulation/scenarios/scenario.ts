@@ -2,6 +2,7 @@
  * A cluster for a test that says itself what happens: no drawn faults, no drawn work, the same nodes over the same simulated world.
  * What is stored and read is checked on the way as in every seed.
  */
+import type { Network } from '../../../packages/node/src/runtime/runtime.ts';
 import { Acknowledgements } from '../observers/acknowledgements.ts';
 import { checkFinal, unrest } from '../checkers.ts';
 import { Clients } from '../clients.ts';
@@ -12,6 +13,7 @@ import { History } from '../models/history.ts';
 import { SeedRandom } from '../world/random.ts';
 import { EVENT, Scheduler } from '../world/scheduler.ts';
 import type { Schedule } from '../schedule.ts';
+import { HostProcess } from '../world/host-process.ts';
 import { SimulatedNetwork } from '../world/simulated-network.ts';
 import { BEGINNING_MS } from '../world/simulated-runtime.ts';
 import { installTap, StoreTap } from '../observers/store-tap.ts';
@@ -106,6 +108,12 @@ export class Scenario {
   /** Opens a connection that carries bytes. */
   open(machine: Machine): ClientSocket {
     return this.#clients.open(machine);
+  }
+
+  /** The network of a client's host, which reaches the ports of the nodes. */
+  networkOfClient(host: string): Network {
+    this.network.powerOn(host);
+    return this.network.networkOf(new HostProcess(host, -1, this.#scheduler));
   }
 
   later(delayMs: number, callback: () => void): void {

@@ -326,6 +326,7 @@ export class Cluster {
       gossipIntervalMs,
       ...(peerSecret && { peerSecret: 'a secret of the simulation' }),
       ...(maxValueBytes !== undefined && { maxValueBytes }),
+      ...this.settings.sentinel,
       ...(deleteGraceMs !== undefined && { deleteGraceMs }),
       ...(this.settings.consistent && machine.index < this.settings.nodes && { consistentDatabases: '1' }),
       consistency: { n, r, w, mode, timeoutMs },

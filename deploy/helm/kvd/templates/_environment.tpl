@@ -9,6 +9,7 @@
 - { name: KVD_HOST, value: {{ .Values.listenAddress | quote }} }
 - { name: KVD_ADMIN_HOST, value: {{ .Values.listenAddress | quote }} }
 - { name: KVD_PORT, value: {{ .Values.port | quote }} }
+- { name: KVD_SENTINEL_PORT, value: {{ add .Values.port 19000 | quote }} }
 - { name: KVD_CORES, value: {{ .Values.cores | quote }} }
 - { name: KVD_REPLICAS, value: {{ .Values.replicationFactor | quote }} }
 # The key is absent until the cluster has formed. The kubelet reads it at each start of the container.
@@ -28,7 +29,7 @@
 - { name: KVD_TLS_CLIENTS, value: {{ .Values.tls.clients }} }
 - { name: KVD_TLS_PEERS, value: {{ .Values.tls.peers }} }
 {{- end }}
-{{- $managed := "^(id|data|host|port|peer-port|admin-.*|cores|replicas|initial-members|join|advertise|cluster-state.*|zone|datacenter|weight|requirepass.*|peer-secret.*|tls-.*)$" }}
+{{- $managed := "^(id|data|host|port|peer-port|sentinel-port|admin-.*|cores|replicas|initial-members|join|advertise|cluster-state.*|zone|datacenter|weight|requirepass.*|peer-secret.*|tls-.*)$" }}
 {{- range $setting, $value := .Values.settings }}
 {{- if regexMatch $managed $setting }}{{ fail (printf "settings.%s cannot be set: the chart manages it" $setting) }}{{ end }}
 {{- /* Helm reads a large number as a float, and would print it as 1e+06. */}}

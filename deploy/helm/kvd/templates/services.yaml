@@ -9,6 +9,7 @@ spec:
   selector: {{- include "kvd.selector" . | nindent 4 }}
   ports:
     - { name: client, port: {{ .Values.port }}, targetPort: client }
+    - { name: sentinel, port: {{ add .Values.port 19000 }}, targetPort: sentinel }
 ---
 # Gives each pod a name. Addresses change with every restart, so the ring stores the names.
 apiVersion: v1
@@ -26,4 +27,5 @@ spec:
   ports:
     - { name: client, port: {{ .Values.port }}, targetPort: client }
     - { name: peer, port: {{ add .Values.port 10000 }}, targetPort: peer }
+    - { name: sentinel, port: {{ add .Values.port 19000 }}, targetPort: sentinel }
     - { name: admin, port: {{ add .Values.port 20000 }}, targetPort: admin }

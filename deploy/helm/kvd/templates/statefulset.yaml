@@ -43,6 +43,7 @@ spec:
           ports:
             - { name: client, containerPort: {{ .Values.port }} }
             - { name: peer, containerPort: {{ add .Values.port 10000 }} }
+            - { name: sentinel, containerPort: {{ add .Values.port 19000 }} }
             - { name: admin, containerPort: {{ add .Values.port 20000 }} }
           startupProbe:
             httpGet: { path: /healthz, port: admin }

@@ -83,6 +83,17 @@ export function refuseBadDirectPort(settings: NodeSettings): void {
   if (adminPortOf(settings) !== 0 && overlaps(adminPortOf(settings))) refuse('which overlap their admin ports');
 }
 
+/** Throws CliError if `--sentinel-port` is a port of a later core. The first core checks its own ports. */
+export function refuseBadSentinelPort(settings: NodeSettings): void {
+  const { 'sentinel-port': port = 0, cores } = settings;
+  const firstPorts = { peer: peerPortOf(settings), admin: adminPortOf(settings), direct: settings['direct-port'] ?? 0 };
+  for (const [kind, first] of Object.entries(firstPorts)) {
+    if (first === 0 || port <= first || port >= first + cores) continue;
+    const what = `--sentinel-port ${port} is one of the cores' ${kind} ports, ${first} to ${first + cores - 1}`;
+    throw new CliError('CLI_BAD_CONFIG', `${what}: choose another`);
+  }
+}
+
 /** The names of the cores, as `xCORES` in a member list gives them. */
 export function coreNames(node: string, cores: number): readonly string[] {
   return Array.from({ length: cores }, (_, i) => (i === 0 ? node : `${node}.${i + 1}`));
@@ -103,6 +114,8 @@ export function planCores(settings: NodeSettings): readonly PlannedCore[] {
       'peer-port': peerPortOf(settings) + i,
       'admin-port': adminPort === 0 ? 0 : adminPort + i,
       'direct-port': directPort,
+      // A sentinel has little to do, so the first core serves it alone.
+      'sentinel-port': i === 0 ? settings['sentinel-port'] : undefined,
       data: coreDirectory(data, i),
       'initial-members': settings.join === undefined ? members : undefined,
       advertise: advertised(settings.advertise, i),
@@ -145,6 +158,7 @@ export async function startCores(
   terminal: Terminal,
 ): Promise<number> {
   const { id: node, host, port, data, cores: count } = settings;
+  refuseBadSentinelPort(settings);
   const cores = planCores(settings);
   const clients = new ClientPort();
   await clients.listen(host, port, cores);

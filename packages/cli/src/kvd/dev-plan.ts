@@ -14,6 +14,8 @@ export interface PlannedNode {
   readonly peerPort: number;
   /** 0: none. */
   readonly adminPort: number;
+  /** 0: none. */
+  readonly sentinelPort: number;
   readonly data: string;
   /** True if the node was not an initial member of the cluster. */
   readonly joins: boolean;
@@ -83,13 +85,14 @@ export function planNode(
   { id, number }: Pick<PlannedNode, 'id' | 'number'>,
   wayIn: Readonly<Record<string, string>>,
 ): PlannedNode {
-  const { 'direct-port': firstDirectPort, cores = 1 } = settings;
+  const { 'direct-port': firstDirectPort, 'sentinel-port': firstSentinelPort = 0, cores = 1 } = settings;
   const port = settings.port + number - 1;
   const host = hostOfNode(settings, number);
   const peerPort = port + PEER_PORT_OFFSET;
   // All admin ports are on one address, and a node has one for each core.
   const firstAdminPort = port + ADMIN_PORT_OFFSET + (number - 1) * (cores - 1);
   const adminPort = firstAdminPort > PORT_MAX ? 0 : firstAdminPort;
+  const sentinelPort = firstSentinelPort === 0 ? 0 : firstSentinelPort + number - 1;
   // `join` would drop the `./` that people typed and expect to see again.
   const data = settings.data.startsWith('./') ? `./${join(settings.data, id)}` : join(settings.data, id);
   const flags = {
@@ -98,6 +101,7 @@ export function planNode(
     port,
     'peer-port': peerPort,
     'admin-port': adminPort,
+    ...(sentinelPort !== 0 && { 'sentinel-port': sentinelPort }),
     data,
     ...wayIn,
     ...(cores > 1 && { cores }),
@@ -112,6 +116,7 @@ export function planNode(
     port,
     peerPort,
     adminPort,
+    sentinelPort,
     data,
     joins: 'join' in wayIn,
     flags: plainFlags(flags),
@@ -146,6 +151,13 @@ export function consoleLines([first]: readonly PlannedNode[], settings: DevSetti
   const { 'admin-host': host, 'tls-cert-file': certificate } = settings;
   const address = formatAddress(host === '0.0.0.0' || host === '::' ? '127.0.0.1' : host, first.adminPort);
   return [`Web console: ${certificate === undefined ? 'http' : 'https'}://${address}/`];
+}
+
+export function sentinelLines(nodes: readonly PlannedNode[]): readonly string[] {
+  const addresses = nodes.flatMap(({ host, sentinelPort }) =>
+    sentinelPort === 0 ? [] : formatAddress(host, sentinelPort),
+  );
+  return addresses.length === 0 ? [] : [`Sentinels: ${addresses.slice(0, 3).join(' ')}`];
 }
 
 /** What to type next, after `kvd ready`. */

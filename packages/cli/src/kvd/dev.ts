@@ -10,11 +10,11 @@ import { secretVariables } from '../secrets.ts';
 import type { DevSettings } from '../settings.ts';
 import type { Terminal } from '../terminal.ts';
 import { coreNames } from './cores.ts';
-import { consoleLines, nextSteps, type PlannedNode, planNodes, portUses } from './dev-plan.ts';
+import { consoleLines, nextSteps, type PlannedNode, planNodes, portUses, sentinelLines } from './dev-plan.ts';
 import { forgetNode, type KnownNodes, knownNodes, noteNodes, putAside, takeIn } from './growth.ts';
 import { spawnNode } from './node-process.ts';
 import { removePidFile, writePidFile } from './pid-file.ts';
-import { requireFreePorts } from './ports.ts';
+import { isFree, PORT_MAX, requireFreePorts, SENTINEL_PORT_OFFSET } from './ports.ts';
 import { listenForStop } from './stop-signals.ts';
 import { startTimer, Supervisor } from './supervisor.ts';
 
@@ -29,12 +29,28 @@ export async function dev(
 ): Promise<number> {
   const known = knownNodes(settings.data);
   refuseTooFew(settings, known);
-  const nodes = planNodes(settings, known);
+  const sentinelPort = settings['sentinel-port'] ?? settings.port + SENTINEL_PORT_OFFSET;
+  const planned = planNodes({ ...settings, 'sentinel-port': sentinelPort }, known);
   const underNpm = process.env['npm_lifecycle_event'] !== undefined;
   const otherPort = settings.port + 100;
-  await requireFreePorts(portUses(nodes), underNpm ? `npm start -- --port ${otherPort}` : `--port ${otherPort}`);
+  await requireFreePorts(portUses(planned), underNpm ? `npm start -- --port ${otherPort}` : `--port ${otherPort}`);
+  const problem = await sentinelPortProblem(planned);
+  if (problem !== undefined && settings['sentinel-port'] !== undefined) throw new CliError('CLI_PORT_IN_USE', problem);
+  // Most users of this command need no Sentinel, so its default ports must not keep the cluster from starting.
+  const nodes = problem === undefined ? planned : planNodes({ ...settings, 'sentinel-port': 0 }, known);
+  if (problem !== undefined) terminal.out(`starting without Sentinel ports: ${problem}`);
   terminal.out(`starting ${nodes.length} nodes, data in ${settings.data}`);
   return supervise(nodes, settings, supervised, terminal);
+}
+
+async function sentinelPortProblem(nodes: readonly PlannedNode[]): Promise<string | undefined> {
+  const others = new Set(portUses(nodes).map(({ port }) => port));
+  for (const { id, host, sentinelPort: port } of nodes) {
+    if (port === 0 || (!others.has(port) && (await isFree({ host, port })))) continue;
+    const why = port > PORT_MAX ? `is above ${PORT_MAX}` : 'is taken';
+    return `port ${port} (Sentinel of ${id}) ${why}; choose others with --sentinel-port`;
+  }
+  return undefined;
 }
 
 /** Refuses fewer nodes than the cluster has: the missing ones would be considered dead. */
@@ -138,6 +154,7 @@ function announceReady(nodes: readonly PlannedNode[], settings: DevSettings, ter
   const context = { host: settings.host, hasRedisCli: isOnPath('redis-cli'), kvctl, needsPassword };
   terminal.out('kvd ready');
   for (const line of consoleLines(nodes, settings)) terminal.out(line);
+  for (const line of sentinelLines(nodes)) terminal.out(line);
   for (const line of nextSteps(nodes, context)) terminal.out(line);
 }
 

@@ -5,6 +5,7 @@ import { CliError } from '../errors.ts';
 import type { NodeSettings } from '../settings.ts';
 
 export const PEER_PORT_OFFSET = 10_000;
+export const SENTINEL_PORT_OFFSET = 19_000;
 export const ADMIN_PORT_OFFSET = 20_000;
 export const PORT_MAX = 65_535;
 
@@ -31,6 +32,10 @@ function tryPort(host: string, port: number): Promise<string | undefined> {
     server.on('error', (error: NodeJS.ErrnoException) => resolve(error.code ?? error.message));
     server.listen({ host, port, exclusive: true }, () => server.close(() => resolve(undefined)));
   });
+}
+
+export async function isFree({ host, port }: Pick<PortUse, 'host' | 'port'>): Promise<boolean> {
+  return port <= PORT_MAX && (await tryPort(host, port)) === undefined;
 }
 
 /** Throws CliError CLI_PORT_IN_USE that names every taken port and the flag that changes it. */

@@ -70,6 +70,7 @@ test('the flags that a node is given are understood by kvd start, and give every
     flush: 'yes',
     transactions: 'one-slot',
     'client-mode': 'auto',
+    'client-port-sentinel': 'yes',
   });
 });
 

@@ -11,6 +11,7 @@ import { execSpec, watchSpec, whyNotInside } from '../commands/connection/transa
 import { withoutOwnDatabase } from '../commands/keys/copy.ts';
 import { storeEarly } from '../commands/scripts/shipping.ts';
 import { whyNotWhileSubscribed } from '../commands/pubsub/pubsub.ts';
+import { onOwnPort } from '../commands/sentinel/port-commands.ts';
 import { showToMonitors } from '../commands/server/monitor.ts';
 import type { NodeServices } from '../driver/services.ts';
 import { changesRights, whyNotPermitted } from '../commands/access/authorization.ts';
@@ -34,7 +35,7 @@ export function isOnKeys(session: Session, args: Command): boolean {
 
 /** Decides what to run for the command. `bytes`: the size of its arguments, overhead included. */
 export function resolveFor(services: NodeServices, session: Session, args: Command, bytes: number): Resolved {
-  let resolved = resolve(args);
+  let resolved = onOwnPort(services, session, args, resolve(args));
   if (resolved.name !== '') session.lastCommand = resolved.name;
   // The client will get NOAUTH, and nothing may be queued for it.
   if (!session.authenticated) return resolved;

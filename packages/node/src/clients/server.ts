@@ -1,4 +1,7 @@
-/** The listener for Redis clients: accepts connections, bounds them, and ends them all when the node stops. */
+/**
+ * The listeners for Redis clients: accepts connections, bounds them, and ends them all when the node stops. The client port
+ * and the Sentinel port share their users and limits.
+ */
 import { encodeReply, failure, RespWriter } from '@kvd/redis';
 import { AUTHENTICATION_MS, CONNECTIONS_MAX, STALL_LOOK_MS, UNAUTHENTICATED_MAX } from '../settings/client-limits.ts';
 import { ClientRegistry } from '../sessions/client-registry.ts';
@@ -11,7 +14,9 @@ import type { Listener, Socket, TimerHandle } from '../runtime/runtime.ts';
 import type { NodeServices } from '../driver/services.ts';
 import { Session } from '../sessions/session.ts';
 import type { RingChanged } from '../membership/placement.ts';
+import type { SentinelState } from '../messaging/sentinel-state.ts';
 import { beginsToLeave, leaveNotice } from './leave-notice.ts';
+import { SentinelPort } from './sentinel-port.ts';
 
 /**
  * The steps of a stop, in milliseconds from its start. A client that loses its connection resends all that has no reply,
@@ -49,6 +54,9 @@ export class RespServer implements ConnectionOwner {
   #turnedAway = 0;
   #toFlush: Connection[] = [];
   #listener: Listener | undefined;
+  #sentinelPort: SentinelPort | undefined;
+  /** The IDs on the Sentinel port count down, because those on the client port may come from another process. */
+  #sentinelNumber = IDS_PER_MEMBER;
   #emptied: (() => void) | undefined;
 
   /** `clientsMax`: the most clients connected at once. `settings`: the settings of this node's previous server. */
@@ -84,8 +92,18 @@ export class RespServer implements ConnectionOwner {
     });
   }
 
+  /** Call it after `start`. Listens on the Sentinel port, if there is one. Rejects with NODE_PORT_IN_USE or NODE_LISTEN. */
+  async startSentinel(state: SentinelState): Promise<void> {
+    const { host, sentinelPort: port } = this.services.config;
+    this.#sentinelPort = new SentinelPort(this.services, this.clients, state, (socket) => this.accept(socket, state));
+    await this.#sentinelPort.start().catch((error: Error) => {
+      throw listenError(error, host, port, '--sentinel-port');
+    });
+  }
+
   /** Takes no more connections, and ends each one once the commands that it has received are answered. */
   async stop(): Promise<void> {
+    this.#sentinelPort?.stop();
     const listener = this.#listener;
     if (listener === undefined) return;
     this.#listener = undefined;
@@ -174,8 +192,8 @@ export class RespServer implements ConnectionOwner {
     this.#toFlush = [...rest, ...this.#toFlush];
   }
 
-  /** Serves a client, unless a limit or protected mode refuses it. */
-  accept(socket: Socket): void {
+  /** Serves a client, unless a limit or protected mode refuses it. `sentinel` is given on the Sentinel port. */
+  accept(socket: Socket, sentinel?: SentinelState): void {
     if (this.#connections.size >= this.clients.most || this.#listener === undefined) {
       return this.#turnAway(socket, TOO_MANY);
     }
@@ -183,8 +201,10 @@ export class RespServer implements ConnectionOwner {
     if (access.isDenied(socket.remoteAddress)) return this.#turnAway(socket, DENIED);
     if (access.needsPassword && this.#unauthenticated.size >= UNAUTHENTICATED_MAX) this.#endOldestUnauthenticated();
     const memberNumber = this.services.ring().member(this.services.config.id)?.number ?? 1;
+    const number = sentinel === undefined ? (socket.number ?? this.clients.nextId()) : --this.#sentinelNumber;
     const session = new Session({
-      id: (memberNumber - 1) * IDS_PER_MEMBER + (socket.number ?? this.clients.nextId()),
+      id: (memberNumber - 1) * IDS_PER_MEMBER + number,
+      sentinel,
       address: socket.remoteAddress,
       clients: this.clients,
       nowMs: runtime.clock.monotonicMs(),
@@ -240,9 +260,10 @@ export function listenError(
   error: (Error & { readonly code?: string }) | undefined,
   host: string,
   port: number,
+  flag = '--port',
 ): NodeError {
   if (error?.code === 'EADDRINUSE') {
-    const text = `port ${port} on ${host} is taken by another process; choose another with --port`;
+    const text = `port ${port} on ${host} is taken by another process; choose another with ${flag}`;
     return new NodeError('NODE_PORT_IN_USE', text, { cause: error });
   }
   const text = `cannot listen on ${host}:${port}: ${error?.message ?? 'for an unknown reason'}`;

@@ -38,8 +38,8 @@ const COMMANDS: ReadonlyMap<string, string> = new Map([
 
 const SUBCOMMANDS: ReadonlyMap<string, string> = new Map([
   ...because(
-    'nodes choose the masters db0 to db15 by themselves; stop a node to move its clients',
-    'failover monitor remove reset set config flushconfig',
+    'nodes choose the masters by themselves; --sentinel-names adds names, and stopping a node moves its clients',
+    'failover monitor remove reset set config flushconfig debug simulate-failure is-master-down-by-addr info-cache pending-scripts',
     'sentinel',
   ),
   ...because(NO_MODULES, 'load loadex unload', 'module'),

@@ -90,7 +90,7 @@ const BUSY_PING = Buffer.alloc(PING_BYTES);
 /** The ping's bytes, wall clock, agreed time. */
 const TIMED_PONG_BYTES = PING_BYTES + 16;
 /** A connection without a byte for this long is closed. It spans several heartbeats, so a busy peer is not taken for dead. */
-const SILENCE_MS = 3000;
+export const SILENCE_MS = 3000;
 /** A connection without a whole frame for this long is closed. The largest frame crosses the slowest link in less. */
 const FRAME_MS = 30_000;
 /** The longest time from dialling, or being dialled, to the end of the handshake. */

@@ -7,7 +7,7 @@ import { Session } from './session.ts';
 /** One line, with the fields and the order of Redis 7.4; what kvd does not have is 0. */
 export function clientInfo(services: NodeServices, session: Session): string {
   const { clock } = services.runtime;
-  const { host, port } = services.config;
+  const { host, port, sentinelPort } = services.config;
   const seconds = (sinceMs: number): number => Math.floor((clock.monotonicMs() - sinceMs) / 1000);
   const { queued, noEvict, noTouch, subscriber, blocked, tracker } = session;
   const isMonitor = session.clients.monitors.has(session);
@@ -28,7 +28,7 @@ export function clientInfo(services: NodeServices, session: Session): string {
   const fields = [
     `id=${session.id}`,
     `addr=${session.address}`,
-    `laddr=${addressText(host, port)}`,
+    `laddr=${addressText(host, session.sentinel === undefined ? port : sentinelPort)}`,
     'fd=0',
     `name=${session.name}`,
     `age=${seconds(session.createdMs)}`,

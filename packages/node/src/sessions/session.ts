@@ -2,6 +2,7 @@
 import type { Consistency, Keyspace } from '@kvd/replication';
 import type { RespProtocol, RespValue } from '@kvd/redis';
 import type { CausalSession } from './causal-session.ts';
+import type { SentinelState } from '../messaging/sentinel-state.ts';
 import type { Subscriber } from '../messaging/subscriptions.ts';
 import type { Tracker } from '../messaging/tracking/tracker.ts';
 import type { NodeServices } from '../driver/services.ts';
@@ -27,6 +28,8 @@ export interface SessionOptions {
    * @default true
    */
   readonly authenticated?: boolean;
+  /** Given for a client of the Sentinel port. */
+  readonly sentinel?: SentinelState | undefined;
 }
 
 /** A command that waits for a write of another client. */
@@ -41,6 +44,8 @@ export class Session {
   readonly address: string;
   readonly clients: ClientRegistry<Session>;
   readonly createdMs: number;
+  /** Set for a client of the Sentinel port. */
+  readonly sentinel: SentinelState | undefined;
   protocol: RespProtocol = 2;
   authenticated: boolean;
   /** Who has logged in; undefined for the user `default`. */
@@ -104,6 +109,7 @@ export class Session {
     this.id = options.id ?? this.clients.nextId();
     this.address = options.address ?? '0.0.0.0:0';
     this.createdMs = options.nowMs ?? 0;
+    this.sentinel = options.sentinel;
     this.authenticated = options.authenticated ?? true;
     this.lastActiveMs = this.createdMs;
   }

@@ -31,6 +31,21 @@ export interface NodeConfig {
    * @default 0
    */
   readonly announcedPort?: number;
+  /**
+   * Port on which the node behaves as a Redis Sentinel, with the users and TLS of the client port. 0: none.
+   * @default 0
+   */
+  readonly sentinelPort?: number;
+  /**
+   * More master names for clients of Sentinel, each with its database: `mymaster=0,jobs=1`. The same at all members.
+   * @default ''
+   */
+  readonly sentinelNames?: string;
+  /**
+   * Whether the client port answers SENTINEL too. Some tools refuse a database that does.
+   * @default 'yes'
+   */
+  readonly clientPortSentinel?: 'yes' | 'no';
   /** Directory of this node's data; made when missing. */
   readonly dataDirectory: string;
   /**
@@ -240,6 +255,7 @@ export const DEFAULT_CONSISTENCY: Consistency = Object.freeze({
 
 export const VALUE_BYTES_MAX = 64 * 1024 * 1024;
 export const KEY_BYTES_MAX = 64 * 1024;
+export const SENTINEL_NAME_LENGTH_MAX = 64;
 
 /** The most replicas that a ring allows; see its options. */
 const REPLICAS_MAX = 16;
@@ -255,6 +271,9 @@ export const DEFAULTS = Object.freeze({
   host: '127.0.0.1',
   port: 7379,
   announcedPort: 0,
+  sentinelPort: 0,
+  sentinelNames: '',
+  clientPortSentinel: 'yes' as const,
   join: '',
   clusterState: 'new' as const,
   advertise: '',
@@ -358,6 +377,22 @@ export function databasesOf(text: string, setting = 'single-slot-databases'): re
   return all.filter((database) => ranges.some(([from, to]) => from <= database && database <= to));
 }
 
+/** The database of each name in a list such as `mymaster=0,jobs=1`. Throws NODE_BAD_CONFIG. */
+export function sentinelNamesOf(text: string): ReadonlyMap<string, number> {
+  const names = new Map<string, number>();
+  for (const item of text === '' ? [] : text.split(',')) {
+    const [, name = '', database] = /^([A-Za-z0-9._-]+)=(\d+)$/.exec(item.trim()) ?? [];
+    if (!(Number(database) < DATABASES) || name.length > SENTINEL_NAME_LENGTH_MAX) {
+      const form = `each name of up to ${SENTINEL_NAME_LENGTH_MAX} characters of A-Z a-z 0-9 . _ -, each database from 0 to ${DATABASES - 1}`;
+      bad('sentinel-names', text, `name=database,… as in mymaster=0,jobs=1, ${form}`);
+    }
+    if (names.has(name) || /^db(?:\d|1[0-5])$/.test(name))
+      bad('sentinel-names', text, `a list of different names other than db0 to db15, and '${name}' is taken`);
+    names.set(name, Number(database));
+  }
+  return names;
+}
+
 /** If only N is given, R and W are limited to N. */
 function resolveConsistency(given: Partial<Consistency> = {}): Consistency {
   const { n, r, w } = { ...DEFAULT_CONSISTENCY, ...given };
@@ -411,6 +446,7 @@ function check(config: Required<NodeConfig>): void {
     checkRange('link-bytes-per-second', config.linkBytesPerSecond, LINK_BYTES_PER_SECOND_LEAST, 2 ** 40);
   }
   checkAdminPort(config);
+  checkSentinel(config);
   checkSecrets(config);
   checkTls(config);
   checkDefaults(config.consistency as Consistency);
@@ -433,6 +469,15 @@ function checkAdminPort({ adminHost, adminPort, port, peerPort }: Required<NodeC
   if (adminPort === port || adminPort === peerPort) {
     bad('admin-port', String(adminPort), 'a port other than --port and --peer-port');
   }
+}
+
+function checkSentinel(config: Required<NodeConfig>): void {
+  const { sentinelPort, port, peerPort, adminPort, announcedPort } = config;
+  checkRange('sentinel-port', sentinelPort, 0, 65_535);
+  if (sentinelPort !== 0 && [port, peerPort, adminPort, announcedPort].includes(sentinelPort))
+    bad('sentinel-port', String(sentinelPort), 'a port other than --port, --peer-port, --admin-port and --direct-port');
+  checkOneOf('client-port-sentinel', config.clientPortSentinel, ['yes', 'no']);
+  sentinelNamesOf(config.sentinelNames);
 }
 
 function checkTls({ tlsCertFile, tlsKeyFile, tlsCaFile, tlsClients, tlsPeers }: Required<NodeConfig>): void {

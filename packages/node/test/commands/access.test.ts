@@ -234,6 +234,15 @@ describe('rules from Redis and Valkey', () => {
   });
 });
 
+test('a user who may run INFO can read the number of databases, and no other setting', () => {
+  const client = userWith('+@all -@admin -@dangerous +info');
+  expect(client.ask('CONFIG GET databases')).toContain('16');
+  for (const line of ['CONFIG GET dir', 'CONFIG GET databases dir', 'CONFIG GET *'])
+    expect(client.ask(line)).toContain('NOPERM');
+  for (const rules of ['+@all -@admin -@dangerous', '+@all -config'])
+    expect(userWith(rules).ask('CONFIG GET databases')).toContain('NOPERM');
+});
+
 test('no user in the docs has an administrative command of Redis, and applications can publish', () => {
   const pages = ['production', 'security'].map((page) => readFileSync(`docs/${page}.md`, 'utf8')).join('\n');
   const users = [...pages.matchAll(/acl setuser \w+ on (?:"[^"]*"|'[^']*') (.*)|\| `([~+][^`]* [^`]*)` \|$/gm)];

@@ -1,7 +1,7 @@
 /** Decides whether a user may run a command. The user `default` may do everything, and is never checked. */
 import { Buffer } from 'node:buffer';
 import { DATABASES, type KeyspaceTable, type UserEntry } from '@kvd/replication';
-import { Glob, readCopyOptions, readDecimal, readsKeysByPattern, unlessRefused } from '@kvd/redis';
+import { Glob, nameOf, readCopyOptions, readDecimal, readsKeysByPattern, unlessRefused } from '@kvd/redis';
 import type { Session } from '../../sessions/session.ts';
 import { keysOf, takesKeys } from '../command-spec.ts';
 import { commandChain, commandTable, type FoundSpec } from '../command-table.ts';
@@ -100,7 +100,12 @@ class CompiledSelector {
 
   #allows(command: FoundSpec, args: readonly Buffer[]): boolean {
     const rule = this.#decidingRule(command, args);
-    if (!rule.startsWith('+')) return false;
+    if (!rule.startsWith('+')) {
+      // StackExchange.Redis takes kvd for a cluster unless it can read the number of databases, which is a constant. So
+      // the right to INFO includes that, unless a rule names CONFIG.
+      const isLikeInfo = rule.startsWith('-@') && asksForDatabaseCount(command.name, args);
+      return isLikeInfo && this.#allows(commandTable().find('info') as FoundSpec, []);
+    }
     const isByRedisCategory = command.name.startsWith('kvd.') && rule.startsWith('+@') && rule !== '+@clusteradmin';
     const name = isByRedisCategory ? counterpartOf(command) : undefined;
     if (name === undefined) return true;
@@ -135,6 +140,10 @@ class CompiledSelector {
       ({ access, glob }) => !(reads && access === 'W') && !(writes && access === 'R') && glob.matches(key),
     );
   }
+}
+
+function asksForDatabaseCount(name: string, args: readonly Buffer[]): boolean {
+  return name === 'config|get' && args.length === 3 && nameOf(args[2]) === 'databases';
 }
 
 /** The databases that the command uses. `selected` is that of the connection. */

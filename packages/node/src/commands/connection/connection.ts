@@ -93,8 +93,7 @@ function describeServer({ session }: Call): RespValue {
     version: REDIS_VERSION,
     proto: session.protocol,
     id: session.id,
-    mode: 'standalone',
-    role: 'master',
+    ...(session.sentinel === undefined ? { mode: 'standalone', role: 'master' } : { mode: 'sentinel' }),
     modules: [],
   });
 }

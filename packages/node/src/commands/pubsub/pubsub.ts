@@ -1,13 +1,13 @@
 /** The commands of pub/sub. They work through any node, and see the subscribers of the whole cluster (messaging/). */
 import { Buffer } from 'node:buffer';
 import { checkedPattern, encodeReply, failure, Glob, nameOf, type RespValue, wrongUse } from '@kvd/redis';
-import type { SubscriptionKind } from '../../messaging/subscriptions.ts';
+import type { SubscriptionKind, Subscriptions } from '../../messaging/subscriptions.ts';
 import { bytesOfTopic, CHANNEL, PATTERN, SHARD_CHANNEL, Subscriber } from '../../messaging/subscriptions.ts';
 import type { NodeServices } from '../../driver/services.ts';
 import type { Session } from '../../sessions/session.ts';
 import { currentPermissions } from '../access/permissions.ts';
 import type { Call, CommandSpec, Handler } from '../command-spec.ts';
-import { watchMasters } from '../sentinel/switch-events.ts';
+import { watchMasters } from '../sentinel/events.ts';
 import { container, family } from '../spec-builders.ts';
 import { channelName, checkedPublish, publishAtEntry } from './publish.ts';
 
@@ -31,10 +31,16 @@ export function whyNotWhileSubscribed(session: Session, name: string): RespValue
   );
 }
 
+/** The Sentinel port has channels of its own. */
+function subscriptionsOf({ services, session }: Call): Subscriptions {
+  return session.sentinel?.events ?? services.subscriptions;
+}
+
 function subscribe(kind: SubscriptionKind): Handler {
   return (call) => {
     const { session, services } = call;
-    const { subscriptions, config } = services;
+    const { config } = services;
+    const subscriptions = subscriptionsOf(call);
     const names = call.args.slice(1).map((name) => channelName(kind === PATTERN ? checkedPattern(name) : name));
     const bytes = names.reduce((sum, name) => sum + bytesOfTopic(kind + name), subscriptions.bytes);
     if (bytes > config.maxMemoryBytes * MEMORY_SHARE) return call.reply(TOO_MANY);
@@ -43,7 +49,7 @@ function subscribe(kind: SubscriptionKind): Handler {
       if (mayReceive(services, session, topic)) session.push(message);
     }));
     confirm(call, kind, names, (name) => subscriber.add(kind, name));
-    watchMasters(services, names);
+    if (session.sentinel === undefined) watchMasters(services, names);
   };
 }
 
@@ -69,11 +75,12 @@ function unsubscribe(kind: SubscriptionKind): Handler {
  * so that a later PUBLISH through any node reaches the subscriber.
  */
 function confirm(
-  { args, session, services, protocol, reply }: Call,
+  call: Call,
   kind: SubscriptionKind,
   names: readonly (string | undefined)[],
   change: (name: string) => void,
 ): void {
+  const { args, session, protocol, reply } = call;
   const counted: readonly SubscriptionKind[] = kind === SHARD_CHANNEL ? [kind] : [CHANNEL, PATTERN];
   const confirmations = names.map((name) => {
     if (name !== undefined) change(name);
@@ -81,7 +88,7 @@ function confirm(
     const items = [nameOf(args[0]), name === undefined ? null : Buffer.from(name, 'latin1'), count];
     return encodeReply({ kind: 'push', items }, protocol);
   });
-  services.subscriptions.whenKnown(() => reply({ kind: 'encoded', bytes: Buffer.concat(confirmations) }));
+  subscriptionsOf(call).whenKnown(() => reply({ kind: 'encoded', bytes: Buffer.concat(confirmations) }));
 }
 
 function channels(kind: SubscriptionKind): Handler {

@@ -7,11 +7,15 @@ import type { Member } from '@kvd/ring';
 import type { NodeServices } from '../../driver/services.ts';
 import { SLOT_OF_DATABASE } from '../../keyspaces/database-layout.ts';
 import { takesWrites } from '../../maintenance/bootstrap/rebuild-progress.ts';
+import type { SentinelState } from '../../messaging/sentinel-state.ts';
+import { sentinelNamesOf } from '../../settings/config.ts';
+import { clusterIdOf } from '../cluster/cluster-id.ts';
 import { directPortOf } from '../cluster/cluster-ports.ts';
 import { isReachable } from '../cluster/cluster-view.ts';
 
 export interface Master {
   readonly name: string;
+  readonly database: number;
   readonly id: string;
   readonly host: string;
   readonly port: number;
@@ -21,17 +25,28 @@ export interface Master {
   readonly isInterim: boolean;
 }
 
-/** By the number of the database. */
+export interface OtherSentinel {
+  readonly runId: string;
+  readonly host: string;
+  readonly port: number;
+  readonly isReachable: boolean;
+}
+
+/** `db0` to `db15`, and then the names that the operator has given. */
 export function mastersOf(services: NodeServices): readonly Master[] {
+  const masters = mastersByDatabase(services);
+  const named = [...sentinelNamesOf(services.config.sentinelNames)];
+  return [...masters, ...named.map(([name, database]) => ({ ...(masters[database] as Master), name }))];
+}
+
+function mastersByDatabase(services: NodeServices): readonly Master[] {
   const { id: self } = services.config;
   const ring = services.ring();
   const near = ring.near(self);
   const up = services.members().filter(({ id, state }) => state === 'alive' && isReachable(services, id));
   const staying = near.change === undefined || near.change.state === 'staged' ? near.members : near.change.members;
   const usable = staying.filter(({ id }) => up.some((each) => each.id === id && takesWrites(each.health)));
-  const reached = near.members.filter(({ id }) => isReachable(services, id)).length;
-  const consistency = services.consistency({});
-  const lacksQuorum = typeof consistency !== 'string' && reached < Math.min(consistency.r, consistency.w);
+  const lacksQuorum = !reachesQuorum(services, near.members);
   return Array.from({ length: DATABASES }, (_, database) => {
     const group = services.consistent.group(database);
     const leader = group?.forwarder.leader?.node;
@@ -41,8 +56,49 @@ export function mastersOf(services: NodeServices): readonly Master[] {
       ...owners.flatMap((owner) => usable.filter(({ id }) => id === owner)),
     ];
     const isInterim = group !== undefined && leader === undefined;
-    const isDown = group === undefined ? lacksQuorum : isInterim && 2 * reached <= near.members.length;
+    const isDown = group === undefined ? lacksQuorum : isInterim && !reachesMajority(services, group.voters);
     const port = directPortOf(services, member) ?? member.port;
-    return { name: `db${database}`, id: member.id, host: member.host, port, isDown, isInterim };
+    return { name: `db${database}`, database, id: member.id, host: member.host, port, isDown, isInterim };
   });
+}
+
+/** The cores of a node share its client port. */
+function nodeOf({ host, port }: Member): string {
+  return `${host} ${port}`;
+}
+
+/** If each replica can have a node of its own, the cores of a node count once. Otherwise it would be a quorum by itself. */
+function reachesQuorum(services: NodeServices, members: readonly Member[]): boolean {
+  const consistency = services.consistency({});
+  if (typeof consistency === 'string') return true;
+  const reached = members.filter(({ id }) => isReachable(services, id));
+  const countNodes = (some: readonly Member[]): number => new Set(some.map(nodeOf)).size;
+  const count = countNodes(members) >= consistency.n ? countNodes(reached) : reached.length;
+  return count >= Math.min(consistency.r, consistency.w);
+}
+
+function reachesMajority(services: NodeServices, voters: readonly string[]): boolean {
+  return 2 * voters.filter((id) => isReachable(services, id)).length > voters.length;
+}
+
+/**
+ * The other nodes of this data centre. The cores of a node count once. With `state`, they are those that have a Sentinel
+ * port; without it, all of them with their client ports.
+ */
+export function otherSentinels(services: NodeServices, state: SentinelState | undefined): readonly OtherSentinel[] {
+  const { id: self } = services.config;
+  const nodes = Map.groupBy(services.ring().near(self).members, nodeOf);
+  const describe = ({ id, host, port: clientPort }: Member): readonly OtherSentinel[] => {
+    const reachable = isReachable(services, id);
+    const port = state === undefined ? clientPort : state.portOf(id, reachable);
+    return port === undefined ? [] : [{ runId: clusterIdOf(id), host, port, isReachable: reachable }];
+  };
+  return [...nodes.values()].flatMap((cores) =>
+    cores.some(({ id }) => id === self) ? [] : cores.flatMap(describe).slice(0, 1),
+  );
+}
+
+/** The number of sentinels that a majority needs, if there are so many others. */
+export function quorumOf(others: number): number {
+  return Math.floor((others + 1) / 2) + 1;
 }

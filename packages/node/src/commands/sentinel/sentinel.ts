@@ -1,62 +1,104 @@
-/** SENTINEL: what clients ask to find a server. Every node is a sentinel, and the masters are named `db0` to `db15`. */
+/**
+ * SENTINEL: what clients ask to find a server. Every node is a sentinel, on its Sentinel port and on its client port. The
+ * masters are named `db0` to `db15`, and as the operator has chosen.
+ */
 import { failure, fieldMap, NO_ARRAY, Refused, type RespValue, simple } from '@kvd/redis';
 import { DATABASES } from '@kvd/replication';
-import type { Member } from '@kvd/ring';
-import type { NodeServices } from '../../driver/services.ts';
+import { SILENCE_MS } from '../../peers/peer-connection.ts';
+import { hostOf } from '../../runtime/address.ts';
+import { SENTINEL_NAME_LENGTH_MAX } from '../../settings/config.ts';
 import { clusterIdOf } from '../cluster/cluster-id.ts';
-import { isReachable } from '../cluster/cluster-view.ts';
 import type { Call, CommandSpec } from '../command-spec.ts';
 import { container, family } from '../spec-builders.ts';
-import { type Master, mastersOf } from './masters.ts';
+import { type Master, mastersOf, type OtherSentinel, otherSentinels, quorumOf } from './masters.ts';
+
+/** Redis describes its link to each instance. As in CLIENT INFO, what kvd does not have is 0. */
+const LINK_FIELDS = {
+  'link-pending-commands': '0',
+  'link-refcount': '0',
+  'last-ping-sent': '0',
+  'last-ok-ping-reply': '0',
+  'last-ping-reply': '0',
+  'down-after-milliseconds': String(SILENCE_MS),
+};
 
 function findMaster({ services, args }: Call): Master | undefined {
-  return mastersOf(services).find(({ name }) => name === args[2]?.toString('latin1', 0, 8));
+  const asked = args[2]?.toString('latin1', 0, SENTINEL_NAME_LENGTH_MAX + 1);
+  return mastersOf(services).find(({ name }) => name === asked);
 }
 
 function namedMaster(call: Call): Master {
   const master = findMaster(call);
   if (master !== undefined) return master;
   throw new Refused(
-    `ERR No such master with that name; kvd has one for each database, named db0 to db${DATABASES - 1}`,
+    `ERR No such master with that name; kvd has one for each database, named db0 to db${DATABASES - 1}, and those of --sentinel-names`,
   );
+}
+
+/** A master must know which clients can find another node, in case it is cut off (clients/sentinel-port.ts). */
+function refer({ services, session }: Call, masters: readonly Master[]): void {
+  const { cores } = services.ring();
+  // The shared port of a node leads to any of its cores.
+  const members = new Set(masters.flatMap(({ id, isDown }) => (isDown ? [] : [id, ...(cores.get(id) ?? [])])));
+  for (const member of members) session.sentinel?.refer(hostOf(session.address), member);
 }
 
 function address(call: Call): void {
   const master = findMaster(call);
-  call.reply(master === undefined || master.isDown ? NO_ARRAY : [master.host, String(master.port)]);
+  if (master === undefined || master.isDown) return call.reply(NO_ARRAY);
+  refer(call, [master]);
+  call.reply([master.host, String(master.port)]);
 }
 
-/** The other nodes of this data centre. The cores of a node count once. */
-function otherNodes(services: NodeServices): readonly Member[] {
-  const { id: self } = services.config;
-  const byAddress = Map.groupBy(services.ring().near(self).members, ({ host, port }) => `${host} ${port}`);
-  return [...byAddress.values()].flatMap((cores) => (cores.some(({ id }) => id === self) ? [] : cores.slice(0, 1)));
+function othersOf({ services, session }: Call): readonly OtherSentinel[] {
+  return otherSentinels(services, session.sentinel);
 }
 
-function describeMaster(services: NodeServices, { name, id, host, port, isDown }: Master): RespValue {
-  const others = otherNodes(services).length;
+function describeMaster(call: Call, { name, id, host, port, isDown }: Master): RespValue {
+  const others = othersOf(call).length;
   return fieldMap({
     ...{ name, ip: host, port: String(port), runid: clusterIdOf(id) },
     flags: isDown ? 's_down,master' : 'master',
+    ...LINK_FIELDS,
+    'info-refresh': '0',
     'role-reported': 'master',
-    'config-epoch': String(services.ring().epoch),
+    'role-reported-time': '0',
+    'config-epoch': String(call.services.ring().epoch),
     'num-slaves': '0',
     'num-other-sentinels': String(others),
-    quorum: String(Math.floor((others + 1) / 2) + 1),
+    quorum: String(quorumOf(others)),
+    'failover-timeout': '0',
+    'parallel-syncs': '0',
   });
 }
 
-function masters({ services, reply }: Call): void {
-  reply(mastersOf(services).map((master) => describeMaster(services, master)));
+function master(call: Call): void {
+  const found = namedMaster(call);
+  // node-redis and Lettuce ignore the flags, and would connect.
+  if (found.isDown && call.session.sentinel !== undefined)
+    return call.reply(
+      failure(`IDONTKNOW kvd: this node reaches too few others to serve ${found.name}; ask another one`),
+    );
+  refer(call, [found]);
+  call.reply(describeMaster(call, found));
+}
+
+function masters(call: Call): void {
+  const all = mastersOf(call.services);
+  refer(call, all);
+  call.reply(all.map((each) => describeMaster(call, each)));
 }
 
 function sentinels(call: Call): void {
   namedMaster(call);
-  const describe = ({ id, host, port }: Member): RespValue => {
-    const flags = isReachable(call.services, id) ? 'sentinel' : 's_down,sentinel,disconnected';
-    return fieldMap({ name: clusterIdOf(id), ip: host, port: String(port), runid: clusterIdOf(id), flags });
-  };
-  call.reply(otherNodes(call.services).map(describe));
+  const describe = ({ runId, host, port, isReachable }: OtherSentinel): RespValue =>
+    fieldMap({
+      ...{ name: runId, ip: host, port: String(port), runid: runId },
+      flags: isReachable ? 'sentinel' : 's_down,sentinel,disconnected',
+      ...LINK_FIELDS,
+      ...{ 'last-hello-message': '0', 'voted-leader': '?', 'voted-leader-epoch': '0' },
+    });
+  call.reply(othersOf(call).map(describe));
 }
 
 /** Clients check that a replica says so in ROLE. Every node takes writes, so none is listed, and they read from the master. */
@@ -66,9 +108,10 @@ function replicas(call: Call): void {
 }
 
 function checkQuorum(call: Call): void {
-  const usable = 1 + otherNodes(call.services).filter(({ id }) => isReachable(call.services, id)).length;
+  const usable = 1 + othersOf(call).filter(({ isReachable }) => isReachable).length;
   const text = `${usable} usable Sentinels`;
-  call.reply(namedMaster(call).isDown ? failure(`NOQUORUM ${text}`) : simple(`OK ${text}`));
+  if (namedMaster(call).isDown) call.reply(failure(`NOQUORUM ${text}`));
+  else call.reply(simple(`OK ${text}. Quorum and failover authorization can be reached`));
 }
 
 const command = family({ group: 'connection', flags: ['noscript', 'loading', 'stale'] });
@@ -76,7 +119,7 @@ const command = family({ group: 'connection', flags: ['noscript', 'loading', 'st
 export const SENTINEL_COMMAND: CommandSpec = container('sentinel', [
   command('get-master-addr-by-name', 3, address),
   command('masters', 2, masters),
-  command('master', 3, (call) => call.reply(describeMaster(call.services, namedMaster(call)))),
+  command('master', 3, master),
   command('replicas', 3, replicas),
   command('slaves', 3, replicas),
   command('sentinels', 3, sentinels),

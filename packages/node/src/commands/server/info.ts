@@ -8,6 +8,7 @@ import { allocatedBytes, memoryParts } from '../../stats/memory-parts.ts';
 import { clusterIdOf } from '../cluster/cluster-id.ts';
 import type { Call, CommandSpec } from '../command-spec.ts';
 import { family } from '../spec-builders.ts';
+import { mastersOf, otherSentinels } from '../sentinel/masters.ts';
 import { catalogOf } from '../scripts/libraries.ts';
 
 /** The Redis whose commands and replies kvd follows: clients switch features on by it. */
@@ -42,6 +43,11 @@ const SECTIONS: ReadonlyMap<string, Section> = new Map([
   ['keyspace', { title: 'Keyspace', fields: keyspace }],
   ['kvd', { title: 'kvd', fields: kvd }],
 ]);
+/** The Sentinel port has only these. */
+const SENTINEL_SECTIONS: ReadonlyMap<string, Section> = new Map([
+  ...['server', 'clients', 'stats', 'cpu'].map((name) => [name, SECTIONS.get(name) as Section] as const),
+  ['sentinel', { title: 'Sentinel', fields: sentinel }],
+]);
 const ALL = new Set(['all', 'everything', 'default']);
 const PERCENTILES = [50, 99, 99.9];
 
@@ -51,7 +57,7 @@ function info(call: Call): void {
   const isEverything = wanted.has('all') || wanted.has('everything');
   const stats = call.services.stats();
   const texts: string[] = [];
-  for (const [name, section] of SECTIONS) {
+  for (const [name, section] of call.session.sentinel === undefined ? SECTIONS : SENTINEL_SECTIONS) {
     const isShown = wanted.has(name) || (section.isExtra ? isEverything : isAll);
     if (!isShown) continue;
     const fields = section.fields(call, stats).filter(([, value]) => value !== undefined);
@@ -61,22 +67,40 @@ function info(call: Call): void {
   call.reply(verbatim(texts.join('\r\n')));
 }
 
-function server({ services }: Call, stats: NodeStats): Fields {
+function server({ services, session }: Call, stats: NodeStats): Fields {
   const { config, runtime } = services;
   const usage = runtime.processUsage?.();
   const seconds = Math.floor(stats.uptimeMs / 1000);
   return [
     ['redis_version', REDIS_VERSION],
-    ['redis_mode', 'standalone'],
+    ['redis_mode', session.sentinel === undefined ? 'standalone' : 'sentinel'],
     ['arch_bits', 64],
     ['kvd_version', KVD_VERSION],
     ['process_id', usage?.processId],
     ['run_id', clusterIdOf(`${config.id}#${stats.incarnation}`)],
-    ['tcp_port', config.port],
+    ['tcp_port', session.sentinel === undefined ? config.port : config.sentinelPort],
     ['server_time_usec', services.nowMs() * 1000],
     ['uptime_in_seconds', seconds],
     ['uptime_in_days', Math.floor(seconds / 86_400)],
     ['kvd_certificate_expires_at', runtime.tls && runtime.tls.expiresAtMs / 1000],
+  ];
+}
+
+/** Monitoring tools expect the fields about TILT mode and notification scripts, which kvd does not have. */
+function sentinel({ services, session }: Call): Fields {
+  const masters = mastersOf(services);
+  const sentinels = 1 + otherSentinels(services, session.sentinel).length;
+  return [
+    ['sentinel_masters', masters.length],
+    ['sentinel_tilt', 0],
+    ['sentinel_tilt_since_seconds', -1],
+    ['sentinel_running_scripts', 0],
+    ['sentinel_scripts_queue_length', 0],
+    ['sentinel_simulate_failure_flags', 0],
+    ...masters.map(({ name, isDown, host, port }, i) => {
+      const state = `status=${isDown ? 'sdown' : 'ok'},address=${host}:${port}`;
+      return [`master${i}`, `name=${name},${state},slaves=0,sentinels=${sentinels}`] as const;
+    }),
   ];
 }
 

@@ -4,6 +4,7 @@ import { checkedPattern, fieldMap, globMatches, mapOf, nameOf, Refused, setOf, s
 import { arityFits, type Call, type CommandSpec, keysOf, takesKeys } from '../command-spec.ts';
 import { commandTable, type FoundSpec } from '../command-table.ts';
 import { type ArgumentDoc, commandDocs } from '../docs.ts';
+import { isOffered } from '../sentinel/port-commands.ts';
 import { keyFlagsAt, keySpecReply, keySpecsOf, specIndexOf } from './key-specs.ts';
 import { SYNTAX_ERROR } from '../common/reply-errors.ts';
 import { container, family } from '../spec-builders.ts';
@@ -90,12 +91,23 @@ function allSpecs(): readonly FoundSpec[] {
   return commandTable().specs.map((spec) => ({ spec, name: spec.name, refusal: undefined }));
 }
 
+/** Whether the client's port has the command. `name` may include a subcommand. */
+function isOfferedTo({ services, session }: Call, name: string): boolean {
+  return isOffered(services, session, name.split('|')[0] as string);
+}
+
+function offeredSpecs(call: Call): readonly FoundSpec[] {
+  return allSpecs().filter(({ name }) => isOfferedTo(call, name));
+}
+
 const TOO_MANY_NAMES = 'ERR kvd: more names than there are commands; omit the names to list all commands';
 
 /** The commands that the arguments name, or all. Undefined stands for an unknown name. */
-function specsAsked({ args }: Call): readonly (FoundSpec | undefined)[] {
+function specsAsked(call: Call): readonly (FoundSpec | undefined)[] {
+  const { args } = call;
   if (args.length - 2 > commandTable().nameCount) throw new Refused(TOO_MANY_NAMES);
-  return args.length < 3 ? allSpecs() : args.slice(2).map((word) => commandTable().find(nameOf(word)));
+  if (args.length < 3) return offeredSpecs(call);
+  return args.slice(2).map((word) => (isOfferedTo(call, nameOf(word)) ? commandTable().find(nameOf(word)) : undefined));
 }
 
 function info(call: Call): void {
@@ -110,12 +122,13 @@ function docs(call: Call): void {
 /** `COMMAND LIST [FILTERBY MODULE name | ACLCAT category | PATTERN pattern]`. */
 function list(call: Call): void {
   const { args } = call;
-  if (args.length === 2) return call.reply(namesBy('pattern', '*'));
+  const reply = (names: readonly string[]): void => call.reply(names.filter((name) => isOfferedTo(call, name)));
+  if (args.length === 2) return reply(namesBy('pattern', '*'));
   checkedPattern(args.at(-1) as Buffer);
   const kind = nameOf(args[3]);
   const isKnown = kind === 'module' || kind === 'aclcat' || kind === 'pattern';
   if (args.length !== 5 || nameOf(args[2]) !== 'filterby' || !isKnown) return call.reply(SYNTAX_ERROR);
-  call.reply(namesBy(kind, (args[4] as Buffer).toString('latin1').toLowerCase()));
+  reply(namesBy(kind, (args[4] as Buffer).toString('latin1').toLowerCase()));
 }
 
 export function namesBy(kind: 'module' | 'aclcat' | 'pattern', value: string): readonly string[] {
@@ -154,7 +167,7 @@ function getKeysAndFlags(call: Call): void {
 const anyone = family({ flags: ['loading', 'stale'], categories: ['connection'], group: 'server' });
 
 const SUBCOMMANDS: readonly CommandSpec[] = [
-  anyone('count', 2, (call) => call.reply(commandTable().size)),
+  anyone('count', 2, (call) => call.reply(offeredSpecs(call).length)),
   anyone('docs', -2, docs),
   anyone('getkeys', -4, getKeys),
   anyone('getkeysandflags', -4, getKeysAndFlags),
