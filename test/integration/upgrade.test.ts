@@ -12,7 +12,7 @@ import { fromSources } from './support/program.ts';
 import { RollingRestart } from './support/rolling-restart.ts';
 import { rootDirectory } from '../tidy/sources.ts';
 
-const RELEASE_BEFORE = '9c4df096';
+const RELEASE_BEFORE = '41be5441';
 /** An early build of 0.2.0, without scripts, streams and single-slot databases. */
 const EARLY_BUILD = 'dbfe5d2c';
 const hasHistory = spawnSync('git', ['cat-file', '-e', EARLY_BUILD], { cwd: rootDirectory }).status === 0;
@@ -23,8 +23,8 @@ function install(commit) {
   return checkOut(commit, root);
 }
 
-async function startCluster(commit) {
-  const cluster = await ElasticCluster.start(3, { installation: install(commit) });
+async function startCluster(commit, flags = []) {
+  const cluster = await ElasticCluster.start(3, { installation: install(commit), flags });
   onTestFinished(() => cluster.stop());
   const say = async (number, line, ...more) => {
     const channel = await connectTo(cluster.portOf(number));
@@ -51,20 +51,26 @@ async function useFeatures({ cluster, say }, tag, [first, second, third]) {
   const publisher = await createClient({ socket: { port: cluster.portOf(first) } }).connect();
   expect(await publisher.multi().set(`${tag}:k`, 'v').publish(tag, 'set').exec()).toEqual(['OK', 1]);
   await expect.poll(() => messages).toEqual(['added', 'set']);
-  expect(await say(1, `XREAD STREAMS ${tag} +`).then(String, String)).toMatch(/,1-1,a,b$|runs an older release/);
+  expect(String(await say(1, `XREAD STREAMS ${tag} +`))).toMatch(/,1-1,a,b$/);
   const library = "#!lua name=lib\nredis.register_function('f', function() return 1 end)";
-  const loaded = await say(1, 'FUNCTION LOAD', library).then(String, String);
-  if (loaded === 'lib') expect(await say(third, `FCALL f 1 ${tag}`)).toBe(1);
-  else expect(loaded).toContain('runs an older release');
+  expect(String(await say(1, 'FUNCTION LOAD', library))).toBe('lib');
+  expect(await say(third, `FCALL f 1 ${tag}`)).toBe(1);
+  await publisher.select(1);
+  const inConsistent = publisher
+    .multi()
+    .eval(script, { keys: [tag] })
+    .xLen(tag);
+  expect(await inConsistent.exec()).toEqual([null, 1]);
+  await expect.poll(() => messages).toEqual(['added', 'set', 'added']);
   expect([await say(first, 'FUNCTION FLUSH'), await say(second, 'FUNCTION LIST')]).toEqual(['OK', []]);
   publisher.destroy();
   subscriber.destroy();
 }
 
 test.runIf(hasHistory)('three nodes are upgraded one by one under load, and no request fails', async () => {
-  const started = await startCluster(RELEASE_BEFORE);
+  const started = await startCluster(RELEASE_BEFORE, ['--consistent-databases', '1']);
   const { cluster } = started;
-  const rolling = await RollingRestart.start(cluster);
+  const rolling = await RollingRestart.start(cluster, [0, 1]);
   const versions = [];
   cluster.installation = fromSources;
   await rolling.roll(async () => {
@@ -79,7 +85,7 @@ test.runIf(hasHistory)('three nodes are upgraded one by one under load, and no r
       );
   });
   await rolling.finish();
-  expect(versions).toEqual(['0.3.0 0.2.0 0.2.0', '0.3.0 0.3.0 0.2.0', '0.3.0 0.3.0 0.3.0']);
+  expect(versions).toEqual(['0.4.0 0.3.0 0.3.0', '0.4.0 0.4.0 0.3.0', '0.4.0 0.4.0 0.4.0']);
   const backup = await cluster.kvctl(1, 'backup', join(cluster.folderOf(1), '..', 'backup'));
   expect(backup).toMatchObject({ code: 0, output: expect.not.stringContaining('without') });
 });

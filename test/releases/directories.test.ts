@@ -19,7 +19,7 @@ async function expectReply(send: Send, [command, expected]: Read, where: string)
 }
 
 // The tests of one format are the steps of one upgrade, and depend on their order.
-describe.each([1, 2, 3, 4])('a cluster with data format %i', (dataFormat) => {
+describe.each([1, 2, 3, 4, 5])('a cluster with data format %i', (dataFormat) => {
   const cluster = new OpenedCluster(fileURLToPath(new URL(`fixtures/format-${dataFormat}`, import.meta.url)));
   const { reads, keys } = contentsOf(dataFormat);
   const ids = cluster.fixture.nodes.map(({ id }) => id);
@@ -61,7 +61,7 @@ describe.each([1, 2, 3, 4])('a cluster with data format %i', (dataFormat) => {
       for (const [command, reply] of reads) {
         const [name = '', key] = command.split(' ');
         if (name === 'SELECT') await send(command);
-        if (!name.endsWith('GET')) continue;
+        if (name !== 'GET' && name !== 'KVD.GET') continue;
         const { row } = JSON.parse(String(await send(`KVD.LOCATE ${key}`))) as { row: string[] };
         if (row.includes(id)) await expectReply(send, [`KVD.LOCAL ${command}`, reply], id);
       }
@@ -72,7 +72,7 @@ describe.each([1, 2, 3, 4])('a cluster with data format %i', (dataFormat) => {
 
   test('is marked with the format of this release, which earlier releases refuse', () => {
     for (const fileSystem of cluster.disks.values()) {
-      expect(checkFormat({ fileSystem, path: '/data' })).toBe(DIRECTORY_FORMAT);
+      expect(checkFormat({ fileSystem, path: '/data' })).toBe(Math.max(dataFormat, DIRECTORY_FORMAT));
       expect(recordedState('/data/engine', fileSystem).state.features).not.toBe(0);
     }
   });
@@ -85,6 +85,7 @@ describe.each([1, 2, 3, 4])('a cluster with data format %i', (dataFormat) => {
     const send = cluster.connect(AWAY);
     expect([await send('INCR counter'), await send('SET siblings one')]).toEqual([43, 'OK']);
     await expectReply(send, ['KVD.GET siblings', new AnyOrder(['one'])], AWAY);
+    if (dataFormat >= 5) expect([await send('SELECT 4'), await send('FCALL add 1 counter')]).toEqual(['OK', 44]);
     expect(cluster.errors).toEqual([]);
   });
 });

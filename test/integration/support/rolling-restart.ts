@@ -9,16 +9,18 @@ const ROUNDS_PER_STEP = 20;
 
 export class RollingRestart {
   readonly #cluster: ElasticCluster;
+  readonly #databases: readonly number[];
   readonly #failures: string[] = [];
   readonly #rounds = new Map(NODES.map((number) => [number, 0]));
   readonly #stops = new Map<number, () => Promise<void>>();
 
-  private constructor(cluster: ElasticCluster) {
+  private constructor(cluster: ElasticCluster, databases: readonly number[]) {
+    this.#databases = databases;
     this.#cluster = cluster;
   }
 
-  static async start(cluster: ElasticCluster): Promise<RollingRestart> {
-    const rolling = new RollingRestart(cluster);
+  static async start(cluster: ElasticCluster, databases: readonly number[] = [0]): Promise<RollingRestart> {
+    const rolling = new RollingRestart(cluster, databases);
     await cluster.until(1, 'status');
     for (const number of NODES) await rolling.#load(number);
     return rolling;
@@ -44,11 +46,12 @@ export class RollingRestart {
     expect(this.#failures).toEqual([]);
     await this.#cluster.until(1, 'status');
     const client = await createClient({ socket: { port: this.#cluster.portOf(1) } }).connect();
-    for (const [number, rounds] of this.#rounds) {
-      expect([await client.get(`counter:${number}`), await client.lLen(`list:${number}`)]).toEqual([
-        `${rounds}`,
-        rounds,
-      ]);
+    for (const database of this.#databases) {
+      await client.select(database);
+      for (const [number, rounds] of this.#rounds) {
+        const counts = [await client.get(`counter:${number}`), await client.lLen(`list:${number}`)];
+        expect(counts, `database ${database}`).toEqual([`${rounds}`, rounds]);
+      }
     }
     client.destroy();
   }
@@ -60,25 +63,26 @@ export class RollingRestart {
   }
 
   async #load(number: number): Promise<void> {
-    const client = await createClient({
-      socket: { port: this.#cluster.portOf(number), reconnectStrategy: false },
-    }).connect();
+    const socket = { port: this.#cluster.portOf(number), reconnectStrategy: false } as const;
+    const clients = await Promise.all(this.#databases.map((database) => createClient({ socket, database }).connect()));
+    const use = async (client, key) => {
+      try {
+        const [, , , value] = await Promise.all([
+          client.incr(`counter:${number}`),
+          client.rPush(`list:${number}`, 'x'),
+          client.set(key, 'v'),
+          client.get(key),
+        ]);
+        if (value !== 'v') this.#failures.push(`${key} was read as ${value}`);
+      } catch (error) {
+        this.#failures.push(`${nameOf(number)}: ${error}`);
+      }
+    };
     let isRunning = true;
     const running = (async () => {
       while (isRunning) {
         const round = this.#rounds.get(number) + 1;
-        const key = `key:${number}:${round}`;
-        try {
-          const [, , , value] = await Promise.all([
-            client.incr(`counter:${number}`),
-            client.rPush(`list:${number}`, 'x'),
-            client.set(key, 'v'),
-            client.get(key),
-          ]);
-          if (value !== 'v') this.#failures.push(`${key} was read as ${value}`);
-        } catch (error) {
-          this.#failures.push(`${nameOf(number)}: ${error}`);
-        }
+        await Promise.all(clients.map((client) => use(client, `key:${number}:${round}`)));
         this.#rounds.set(number, round);
         await new Promise((resolve) => setTimeout(resolve, 10));
       }
@@ -86,7 +90,7 @@ export class RollingRestart {
     this.#stops.set(number, async () => {
       isRunning = false;
       await running;
-      client.destroy();
+      for (const client of clients) client.destroy();
     });
   }
 }

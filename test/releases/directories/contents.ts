@@ -147,9 +147,67 @@ const APPLICATIONS: Contents = {
   keys: ['stream', 'scripted'],
 };
 
-/** Collections came with data format 2; streams, users and single-slot databases with format 4. */
+const ITEMS = numbered(600, (i) => `item-${i}`);
+const IN_CONSISTENT = [
+  'string',
+  'large',
+  'counter',
+  'expires',
+  'hash',
+  'set',
+  'zset',
+  'list',
+  'stream',
+  'renamed',
+  'later',
+];
+
+/** Database 4 is consistent. Its list and its sorted set take several pages. */
+const CONSISTENT: Contents = {
+  writes: [
+    "FUNCTION LOAD #!lua\tname=library\nredis.register_function('add',function(keys)return(redis.call('INCRBY',keys[1],2))end)",
+    ...['KVD.DATABASE SET 4 CONSISTENT', 'SELECT 4', 'SET string old', `SET large ${LARGE}`, 'INCRBY counter 40'],
+    ...[`SET expires v PXAT ${DEADLINE_MS}`, 'SET expired v EX 3600', 'SET deleted v', 'SADD set a b gone'],
+    ...[
+      'HSET hash a 1 timed 2 expired 3',
+      `HPEXPIREAT hash ${DEADLINE_MS} FIELDS 1 timed`,
+      'HEXPIRE hash 3600 FIELDS 1 expired',
+    ],
+    ...[`RPUSH list ${ITEMS.join(' ')}`, `ZADD zset ${ITEMS.map((item, i) => `${i} ${item}`).join(' ')}`],
+    ...['XADD stream 1-1 n 1', 'XADD stream 2-1 n 2', 'XGROUP CREATE stream group 0'],
+    ...['XREADGROUP GROUP group one STREAMS stream >', `SADD original ${ITEMS.join(' ')}`, 'SELECT 0'],
+  ],
+  laterWrites: [
+    ...['SELECT 4', 'SET string new', 'FCALL add 1 counter', 'DEL deleted', 'SREM set gone', 'XACK stream group 1-1'],
+    ...['MULTI', 'RENAME original renamed', 'LPOP list', 'SET later v', 'EXEC'],
+  ],
+  reads: [
+    ['SELECT 4', 'OK'],
+    ['MGET string large counter expired deleted later', ['new', LARGE, '42', null, null, 'v']],
+    ['PEXPIRETIME expires', DEADLINE_MS],
+    ['HGETALL hash', ['a', '1', 'timed', '2']],
+    ['HPEXPIRETIME hash FIELDS 1 timed', [DEADLINE_MS]],
+    ['SMEMBERS set', new AnyOrder(['a', 'b'])],
+    ['SMEMBERS renamed', new AnyOrder(ITEMS)],
+    ['LRANGE list 0 -1', ITEMS.slice(1)],
+    ['ZRANGE zset 0 -1', ITEMS],
+    ['ZRANK zset item-400', 400],
+    ['XPENDING stream group', [1, '2-1', '2-1', [['one', '1']]]],
+    ['KEYS *', new AnyOrder(IN_CONSISTENT)],
+    ['SELECT 0', 'OK'],
+    ['FUNCTION DUMP', /name=library/],
+  ],
+  keys: [],
+};
+
+/** Collections came with data format 2; streams, users and single-slot databases with 4; consistent ones and functions with 5. */
 export function contentsOf(dataFormat: number): Contents {
-  const parts = [STRINGS, ...(dataFormat >= 2 ? [COLLECTIONS] : []), ...(dataFormat >= 4 ? [APPLICATIONS] : [])];
+  const parts = [
+    STRINGS,
+    ...(dataFormat >= 2 ? [COLLECTIONS] : []),
+    ...(dataFormat >= 4 ? [APPLICATIONS] : []),
+    ...(dataFormat >= 5 ? [CONSISTENT] : []),
+  ];
   return {
     writes: parts.flatMap(({ writes }) => writes),
     laterWrites: parts.flatMap(({ laterWrites }) => laterWrites),
