@@ -19,7 +19,6 @@ const REFCOUNT = different('No value is shared between keys: `OBJECT REFCOUNT` i
 const FAR_TIMES = different('Times beyond the year 287396 are rejected.');
 const PLACES_ORDER = different('Unsorted geo results come in geohash order.');
 const SKETCH = different('HyperLogLogs are always dense and cache no count.');
-const NAMES = different('Lexical ranges over different scores, which Redis leaves unspecified.');
 const CLIENT_FIELDS = different('`CLIENT LIST` and `CLIENT INFO` have the fields of Redis 7.4.');
 const REFUSED_ANYWAY = different('Unsupported commands fail with another error inside `MULTI`.');
 const INNER_COMMANDS = different(
@@ -350,7 +349,6 @@ export const EXPECTED: readonly Difference[] = [
       'PFADD / PFCOUNT cache invalidation works',
     ],
   },
-  { unit: 'unit/type/zset', reason: NAMES, tests: ['ZRANGESTORE BYLEX', 'ZRANGE BYLEX'] },
   { unit: 'unit/introspection', reason: CLIENT_FIELDS, tests: ['CLIENT LIST', 'CLIENT INFO'] },
   { unit: 'unit/multi', reason: REFUSED_ANYWAY, tests: ['MULTI with SAVE', 'MULTI with SHUTDOWN'] },
 ];

@@ -9,6 +9,7 @@ import type { DataCommand, Lookup, Run, Steps } from '../command.ts';
 import { randomElements } from '../collections/random-members.ts';
 import { countOf, integerOf, optionName } from '../arguments/arguments.ts';
 import { scanElements } from '../collections/element-scan.ts';
+import { byName, nameBound, OPEN } from './name-ranges.ts';
 import { compareEdges, double, membersAndScores, readScore, sortedSetAt, storeMembers } from './scores.ts';
 import { SORTED_SET_ALGEBRA_COMMANDS } from './sorted-set-algebra.ts';
 import { collectionSpecs } from '../collections/collection-specs.ts';
@@ -123,29 +124,6 @@ function byScore(min: Buffer, max: Buffer): Range<ScoreEdge> {
 
 /** The most members that are skipped one by one. */
 const PASSED_MAX = 1024;
-const OPEN = 0x28;
-const CLOSED = 0x5b;
-
-function nameBound(argument: Buffer): Buffer | '-' | '+' {
-  const text = argument.toString('latin1');
-  if (text === '-' || text === '+') return text;
-  if (argument[0] !== OPEN && argument[0] !== CLOSED) throw new Refused('ERR min or max not valid string range item');
-  return argument;
-}
-
-/** All members of the set are taken to have one score, as in Redis. */
-function byName(set: SortedSet, min: Buffer, max: Buffer): Range<ScoreEdge> | 'none' {
-  const [low, high] = [nameBound(min), nameBound(max)];
-  if (low === '+' || high === '-') return 'none';
-  const [first] = set.byScore();
-  if (first === undefined) return 'none';
-  const { score } = first;
-  const at = (name: Buffer, isBehind: boolean): ScoreEdge => ({ score, member: isBehind ? after(name) : name });
-  return {
-    from: low === '-' ? undefined : at(low.subarray(1), low[0] === OPEN),
-    until: high === '+' ? undefined : at(high.subarray(1), high[0] === CLOSED),
-  };
-}
 
 interface RangeWanted {
   readonly by: 'rank' | 'score' | 'name';
@@ -165,15 +143,15 @@ function membersIn(set: SortedSet, wanted: RangeWanted): Iterable<Scored> {
     if (first < (set.limits.seeksQuickly ? count : PASSED_MAX)) return sliceOf(set.byScore({ reverse }), first, count);
     return [...set.byRank(set.exactSize - first - count, count)].reverse();
   }
-  const range = between(set, by, min, max);
+  const range = between(set, wanted);
   const { offset, count } = limit ?? { offset: 0, count: -1 };
   if (range === 'none' || offset < 0) return [];
   return sliceOf(set.byScore({ ...range, reverse }), offset, count < 0 ? Infinity : count);
 }
 
 /** The range of the score order between two scores or names; 'none' if it is empty. */
-function between(set: SortedSet, by: 'score' | 'name', min: Buffer, max: Buffer): Range<ScoreEdge> | 'none' {
-  const range = by === 'score' ? byScore(min, max) : byName(set, min, max);
+function between(set: SortedSet, { by, min, max, reverse }: RangeWanted): Range<ScoreEdge> | 'none' {
+  const range = by === 'score' ? byScore(min, max) : byName(set, { min, max, reverse });
   return range !== 'none' && range.from && range.until && compareEdges(range.from, range.until) >= 0 ? 'none' : range;
 }
 
@@ -236,7 +214,7 @@ function count(by: 'score' | 'name'): Run {
     const [, key, min, max] = args as readonly [Buffer, Buffer, Buffer, Buffer];
     checkBounds({ by, min, max, reverse: false });
     const set = sortedSetAt(store, key);
-    const wanted = between(set, by, min, max);
+    const wanted = between(set, { by, min, max, reverse: false });
     if (wanted === 'none') return 0;
     const until = wanted.until === undefined ? set.exactSize : set.rankOf(wanted.until);
     return until - (wanted.from === undefined ? 0 : set.rankOf(wanted.from));
@@ -250,7 +228,7 @@ export function rangeToRemove(
   args: readonly Buffer[],
 ): Range<ScoreEdge> | 'none' {
   const [, , min, max] = args as readonly [Buffer, Buffer, Buffer, Buffer];
-  if (by !== 'rank') return between(set, by, min, max);
+  if (by !== 'rank') return between(set, { by, min, max, reverse: false });
   const { first, count } = ranksIn(set, integerOf(min), integerOf(max));
   const [lowest] = set.byRank(first, Math.min(1, count));
   if (lowest === undefined) return 'none';

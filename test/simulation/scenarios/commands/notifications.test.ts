@@ -60,6 +60,49 @@ describe.each([
     }
   });
 
+  test('expired follows set, also if the key expires before its write is acknowledged', async () => {
+    const { scenario, machines, say, listen } = await start(database);
+    await say(machines[0], 'CONFIG SET notify-keyspace-events K$x');
+    const { primary } = JSON.parse(
+      await say(machines[0], 'KVD.LOCATE ua').then((text) => (database === 0 ? text : '{}')),
+    );
+    const coordinator = machines.find(({ id }) => id === primary) ?? scenario.voters[0];
+    const heard = await listen(coordinator, `SUBSCRIBE __keyspace@${database}__:ua`);
+    // Until its replica is current, the coordinator would read from the others before it writes.
+    await scenario.wait(10_000);
+    scenario.isolate(coordinator);
+    // A leader gathers the later commands in one batch while the first is under way.
+    for (const line of ['SET ub 1', 'SET ua 1 PX 1', 'GET ua']) {
+      const socket = scenario.open(coordinator);
+      socket.session.database = database;
+      socket.send(line.split(' '));
+      await scenario.wait(20);
+    }
+    await scenario.wait(700);
+    scenario.network.mendAll();
+    await scenario.wait(3000);
+    expect(heard()).toEqual(['set', 'expired']);
+  });
+
+  test('no expiry is lost or repeated when another node stops', async () => {
+    const { scenario, say, listen } = await start(database);
+    const keys = Array.from({ length: 200 }, (_, i) => `u${1000 + i}`);
+    const other = scenario.voters[1];
+    const heard = await listen(other, `SUBSCRIBE __keyevent@${database}__:expired`);
+    await say(other, 'CONFIG SET notify-keyspace-events Ex');
+    // Each round stops the node at another moment between two of its steps.
+    for (const afterMs of [1000, 1170, 1340]) {
+      const deadlineMs = other.node.services.nowMs() + 5000;
+      await say(other, ...keys.map((key, i) => `SET ${key} 1 PXAT ${deadlineMs + 10 * i}`));
+      await scenario.wait(deadlineMs + afterMs - other.node.services.nowMs());
+      scenario.cluster.stop(scenario.voters.find((each) => each !== other));
+      await scenario.wait(5000);
+      expect(heard().sort()).toEqual(keys);
+      await scenario.boot();
+      await scenario.wait(10_000);
+    }
+  });
+
   test('keys expire once while a node is down, and it learns the setting when it returns', async () => {
     const { scenario, machines, say, listen } = await start(database);
     const keys = [...'abcdefghijkl'].map((letter) => `u${letter}`);
