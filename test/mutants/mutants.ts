@@ -382,9 +382,9 @@ export const MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: 'packages/node/src/replica/records/record-keeper.ts',
-        find: '    const { sums, expiry, summaries } = this.stores;\n    let [keys, expiring] = [0, 0];\n',
+        find: '    const { expiry, summaries } = this.stores;\n',
         replace:
-          '    const { sums, expiry, engine } = this.stores;\n    using cursor = engine.cursor();\n    while (cursor.next());\n    let [keys, expiring] = [0, 0];\n',
+          '    const { expiry, summaries, engine } = this.stores;\n    using cursor = engine.cursor();\n    while (cursor.next());\n',
       },
     ],
     foundBy: ['I31'],

@@ -245,7 +245,7 @@ export class Machines {
     this.reads = this.readRouter.batches;
     this.preReads = this.local.reads.preReads;
     this.forwarded = new ForwardedWrites({ ...stage, clock, stable, traces, spread, changes }, this.local);
-    this.replicaRequests = new ReplicaRequests({ ...stage, engine: parts.engine, replica, fence }, watch);
+    this.replicaRequests = new ReplicaRequests({ ...stage, engine: parts.engine, budget, replica, fence }, watch);
     this.gateway = new DatacenterGateway({ ...stage, budget, keyspaces, ids }, this.router, this.readRouter);
     this.ringAdmin = new RingAdmin({ ...stage, clusterState, forced, changes }, this.membership);
     this.messaging = nodeMessaging(parts, effects, {

@@ -138,7 +138,7 @@ export function buildParts(node: NodeContext, host: Host, engine: Engine, state:
     isOnlyFirst: (slot) =>
       placement.isFirst(slot) && placement.ring.datacenters.size <= 1 && placement.near.run(slot).move === undefined,
   };
-  const summaries = new Summaries({ engine, gone, emptied, cluster });
+  const summaries = new Summaries({ engine, expiry: index, gone, emptied, cluster });
   const keeper = new RecordKeeper({ ...known, sums, expiry: index, over, summaries, seed });
   // Use the ring's value, not this node's configuration: all owners must compute the same sums.
   const group = ring.replicas;

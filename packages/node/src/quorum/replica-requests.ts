@@ -18,6 +18,8 @@ import type { Placement } from '../membership/placement.ts';
 import { isAddress } from '../replica/records/known-address.ts';
 import { refusedFetch, refusedScan } from '../replica/replica-contract.ts';
 import type { Replica } from '../replica/replica.ts';
+import { StillCounting } from '../replica/transactions/transaction-limits.ts';
+import type { TurnBudget } from '../runtime/turn-budget.ts';
 import type { RequestEffects } from '../requests/effects.ts';
 import type { PrefetchQueue } from './prefetch-queue.ts';
 import type { NodeConfig } from '../settings/config.ts';
@@ -30,6 +32,7 @@ export interface ReplicaRequestsDependencies extends RequestEffects {
   readonly placement: Placement;
   readonly engine: Engine;
   readonly replica: Replica;
+  readonly budget: TurnBudget;
   readonly status: MemberStatus;
   readonly fence: Fence;
   readonly prefetches: PrefetchQueue;
@@ -124,6 +127,8 @@ export class ReplicaRequests {
         () => message.counted === undefined,
       );
     } catch (error) {
+      if (error instanceof StillCounting)
+        return this.#deps.budget.later(() => this.#deps.run(() => this.scan(from, message, diskWait)));
       if (!(error instanceof ColdRead)) throw error;
       return diskWait.whenLoaded(() => this.#deps.run(() => this.scan(from, message, diskWait)));
     }

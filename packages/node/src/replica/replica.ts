@@ -50,6 +50,7 @@ const SHOWN_AS: Readonly<Partial<Record<Standing, Pick<FetchReplyMessage, 'role'
   'unverified-holder': { role: 'fallback', doubt: true },
   fallback: { role: 'fallback', doubt: false },
 };
+import { StillCounting } from './transactions/transaction-limits.ts';
 
 export class Replica {
   readonly store: RecordStore;
@@ -147,7 +148,7 @@ export class Replica {
       if (!copies.answer(fromSlot, toSlot)) return refusedScan('');
       return { status: 'ok', reason: '', doubt: !copies.areInSync(fromSlot, toSlot), ...page };
     } catch (error) {
-      if (error instanceof ColdRead) throw error;
+      if (error instanceof ColdRead || error instanceof StillCounting) throw error;
       this.#deps.unreadable(error);
       this.counters.refused++;
       return refusedScan(isCorruption(error) ? 'corrupt' : '');
@@ -161,9 +162,10 @@ export class Replica {
     const canTell = ({ from, to }: SlotsOfRun): boolean => this.#ownsAll(from, to) && copies.answer(from, to);
     if (isRebuildingCounts() || !runs.every(canTell)) return refusedScan('');
     try {
-      const { keys } = keeper.keys(message.database, runs, this.nowMs());
+      const { keys } = keeper.exactKeys(message.database, runs, this.nowMs());
       return { status: 'ok', reason: '', doubt: false, records: [], covered: NOTHING, count: keys };
-    } catch {
+    } catch (error) {
+      if (error instanceof StillCounting) throw error;
       this.counters.refused++;
       return refusedScan('');
     }

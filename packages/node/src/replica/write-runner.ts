@@ -106,8 +106,6 @@ const OUTRUN = refusal('outdated', 'others may have written to the key while the
 const CONFLICTED = refusal('unclear', WHY_OVERTAKEN);
 
 const NO_KEY: OperationResult = { applied: false, value: undefined };
-/** DEL checks whether a collection is empty only if it has at most this many stored elements. */
-const LOOKED_THROUGH_MAX = 1024;
 
 export class WriteRunner {
   readonly #deps: ReplicaDependencies;
@@ -125,9 +123,13 @@ export class WriteRunner {
     const { operation } = request;
     const refusal = this.#refusalOf(request, slotOfAddress(request.address));
     if (refusal !== undefined) return refusal;
-    return operation.type === 'commands'
-      ? this.#runCommands(request, operation, batch)
-      : this.#runOperation(request, batch);
+    if (operation.type === 'commands') return this.#runCommands(request, operation, batch);
+    try {
+      return this.#runOperation(request, batch);
+    } catch (error) {
+      if (error instanceof StillCounting) return { isToRunAgain: true, diskWait: new DiskWait(this.#deps.engine) };
+      throw error;
+    }
   }
 
   /** For a request that has waited here since the ring of `epoch`: the local copy may no longer be a sufficient base. */
@@ -210,9 +212,7 @@ export class WriteRunner {
   #findsNoKey(request: CoordinateRequest, found: DottedRecord | undefined, batch: WriteBatch): boolean {
     const { address, operation, isPartial, sending } = request;
     if (!isDel(operation) || !hasHeader(found) || isPartial !== false || sending?.repeated === true) return false;
-    const { mayExpire, stored } = this.#deps.summaries.of(address);
-    // In a large collection, looking for a remaining element would take too long.
-    if (!mayExpire || stored > LOOKED_THROUGH_MAX) return false;
+    if (!this.#deps.summaries.of(address).mayExpire) return false;
     return this.#transactionOf(request, batch).hasNoElements(Buffer.from(address));
   }
 

@@ -230,6 +230,7 @@ export class LocalNode {
     const gone = new ExpiryIndex({ ...known, name: 'gone/' });
     this.summaries = new Summaries({
       engine,
+      expiry: index,
       gone,
       emptied: new ExpiryIndex({ ...known, name: 'emptied/' }),
       cluster: { stableMs: () => 0, isOnlyFirst: () => true },

@@ -33,7 +33,7 @@ function* drawn(collection: Members, count: number, few = FEW): Generator<Member
   if (count >= size) return yield* collection.members();
   const all = size <= SMALL && Math.abs(count) > MANY ? allIfSmall(collection.members()) : undefined;
   const at = (rank: number): Member | undefined => (all === undefined ? collection.memberAt(rank) : all[rank]);
-  // Expired elements are still counted for a while, so the last positions may be empty.
+  // Expired elements keep their positions for a while, so the last positions may be empty.
   let most = size;
   const draw = (taken: ReadonlyMap<number, Member> = new Map()): readonly [number, Member] | undefined => {
     while (most > taken.size) {
@@ -60,6 +60,9 @@ function* drawn(collection: Members, count: number, few = FEW): Generator<Member
     if (drawn === undefined) break;
     elements.set(...drawn);
   }
+  // Expired elements keep their positions for a while, so two positions may have given the same element.
+  const names = new Set([...elements.values()].map(({ name }) => name.toString('latin1')));
+  if (names.size < count) return yield* sampled(collection, count);
   yield* [...elements].sort(([left], [right]) => left - right).map(([, element]) => element);
 }
 

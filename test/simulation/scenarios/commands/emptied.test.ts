@@ -43,6 +43,26 @@ it('a header whose elements are on an absent owner is not deleted as an emptied 
   expect(textOf(await scenario.send(second, 'HKEYS', 'uh'))).toContain('kept');
 });
 
+it('DBSIZE leaves out a collection that was made and emptied while its first owner was down', async () => {
+  scenario = new Scenario(1, { nodes: 3, n: 3, r: 1, w: 1, mode: 'sloppy', gossipIntervalMs: 1000 });
+  await scenario.boot();
+  await scenario.wait(3000);
+  const { cluster } = scenario;
+  const { row } = JSON.parse(textOf(await scenario.send(scenario.machine(0), 'KVD.LOCATE', 'us')));
+  const [survivor, ...others] = row.reverse().map((id) => cluster.machines.find((each) => each.id === id));
+  for (const machine of others) cluster.crash(machine, 'keep-all', false);
+  await scenario.wait(3000);
+  for (const command of ['SADD', 'SREM']) expect(await scenario.send(survivor, command, 'us', 'a')).toBe(1);
+  await scenario.wait(3000);
+  for (const machine of others) cluster.start(machine);
+  const sizes = [];
+  for (let second = 0; second < 12; second++) {
+    await scenario.wait(1000);
+    sizes.push(await scenario.send(survivor, 'DBSIZE'));
+  }
+  expect(sizes).toEqual(Array(12).fill(0));
+});
+
 it('DBSIZE leaves out emptied collections while their other owners are down', async () => {
   scenario = new Scenario(1, { nodes: 3, n: 3, r: 1, w: 1, mode: 'sloppy', gossipIntervalMs: 1000 });
   await scenario.boot();

@@ -149,6 +149,7 @@ export class PageIngestion {
       replica.store.receipts.changedAll(slot);
     }
     for (const entry of due.filter(isTaken)) keeper.stores.expiry.put(batch, entry);
+    keeper.forgetExpired();
     for (const entry of over.filter(isTaken)) keeper.stores.over.put(batch, entry);
     for (const { address, entries } of collections.filter(isTaken)) {
       for (const { key, value } of entries) batch.put(key, value);

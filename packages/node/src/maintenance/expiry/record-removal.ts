@@ -51,6 +51,7 @@ export class RecordRemoval {
     if (held === undefined || old === undefined || expiryDueMs(old.record) !== atMs) {
       // A copy was dropped, and its entries were not.
       expiry.remove(batch, address, atMs);
+      this.#keeper.forgetExpired();
       return 0;
     }
     const record = stripExpired(old.record, nowMs);

@@ -26,8 +26,10 @@ export interface KeyCountRequest {
 interface Count {
   readonly request: KeyCountRequest;
   readonly untilMs: Millis;
-  /** Nodes that refused, were lost, or did not answer in time. */
+  /** Nodes that refused or were lost. */
   readonly excluded: Set<string>;
+  /** Nodes that did not answer in time. They may still be counting, and are asked again when no other is left. */
+  readonly silent: Set<string>;
   readonly done: (outcome: KeyCountOutcome) => void;
   keys: number;
   /** Questions without an answer. */
@@ -52,7 +54,15 @@ export class KeyCounter {
 
   start(request: KeyCountRequest, now: Millis, done: (outcome: KeyCountOutcome) => void): void {
     const untilMs = now + request.timeoutMs;
-    const count = { request, untilMs, excluded: new Set<string>(), done, keys: 0, waiting: 0 };
+    const count = {
+      request,
+      untilMs,
+      excluded: new Set<string>(),
+      silent: new Set<string>(),
+      done,
+      keys: 0,
+      waiting: 0,
+    };
     this.#ask(count, this.#deps.ring().runs(), now);
   }
 
@@ -81,7 +91,7 @@ export class KeyCounter {
 
   tick(now: Millis): void {
     for (const [stream, question] of this.#questions) {
-      if (now >= question.untilMs) this.#lost(stream, question, now);
+      if (now >= question.untilMs) this.#lost(stream, question, now, question.count.silent);
     }
   }
 
@@ -96,7 +106,8 @@ export class KeyCounter {
     const byNode = new Map<string, SlotsOfRun[]>();
     for (const { from, to } of runs) {
       const owners = slowLast(ring().row(from), this.#deps);
-      const node = owners.find((each) => !count.excluded.has(each) && reachable(each));
+      const able = owners.filter((each) => !count.excluded.has(each) && reachable(each));
+      const node = able.find((each) => !count.silent.has(each)) ?? able[0];
       if (node === undefined) {
         const why = 'each is unreachable, being rebuilt, or recounting its keys; try again';
         const detail = `no owner of slots ${from} to ${to} can report its number of keys: ${why}`;
@@ -120,10 +131,10 @@ export class KeyCounter {
     }
   }
 
-  #lost(stream: number, { count, node, runs }: Question, now: Millis): void {
+  #lost(stream: number, { count, node, runs }: Question, now: Millis, among: Set<string> = count.excluded): void {
     this.#questions.delete(stream);
     count.waiting--;
-    count.excluded.add(node);
+    among.add(node);
     this.#ask(count, runs, now);
   }
 

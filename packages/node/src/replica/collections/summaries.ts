@@ -26,6 +26,8 @@ import {
 } from '@kvd/replication';
 import { after as nameAfter } from '@kvd/redis';
 import type { ExpiryIndex } from '../records/expiry-index.ts';
+import { LARGE, StillCounting } from '../transactions/transaction-limits.ts';
+import { ENTRIES_AT_ONCE, ExpiredFields } from './expired-fields.ts';
 import { ListSearches } from './list-search.ts';
 import { setName } from './live-names.ts';
 import { moveEnds, splitGap } from './live-ranges.ts';
@@ -44,8 +46,7 @@ import {
   shownOf,
 } from './visibility.ts';
 
-/** In a collection up to this size, SCAN looks for an element that has not expired. */
-const LOOKED_THROUGH_MAX = 1024;
+const HASHED = KEY_TYPES.indexOf('hash');
 const LISTED = KEY_TYPES.indexOf('list');
 /** The due time of entries in the `gone` index: they are due at once, whatever the clock says. */
 export const AT_ONCE = 1;
@@ -60,6 +61,8 @@ export interface ClusterFacts {
 
 export interface SummariesDependencies {
   readonly engine: Engine;
+  /** The index of records that will expire. */
+  readonly expiry: ExpiryIndex;
   /** Keys with elements that are to be taken away. */
   readonly gone: ExpiryIndex;
   /** Keys whose header may have outlived their last element (maintenance/expiry/emptied-collections.ts). */
@@ -121,11 +124,28 @@ export class Summaries {
     known.gaps = gaps;
   }
 
-  /** Whether the collection certainly has no element of this type that a reader sees now. Throws what the engine throws. */
+  /**
+   * The fields that `liveOf` counts although they have expired. If `mayRunAgain`, it throws StillCounting after some
+   * milliseconds, and the next call continues. Throws what the engine throws.
+   */
+  expiredIn(keyAddress: Uint8Array, nowMs: number, mayRunAgain: boolean): ExpiredFields {
+    const known = this.#of(keyAddress);
+    const hash = { ...this.#deps, keyAddress, removed: known.removed };
+    const expired = (known.expired ??= new ExpiredFields());
+    if (!expired.advance(hash, nowMs, mayRunAgain ? ENTRIES_AT_ONCE : Infinity)) throw new StillCounting();
+    return expired;
+  }
+
+  /**
+   * Whether the collection certainly has no element of this type that a reader sees now. Throws StillCounting, and what
+   * the engine throws.
+   */
   isEmptied(keyAddress: Uint8Array, code: number, nowMs: number): boolean {
-    if (this.liveOf(keyAddress, code) === 0) return true;
+    const live = this.liveOf(keyAddress, code);
+    if (live === 0) return true;
     const { mayExpire, stored, removed } = this.#of(keyAddress);
-    if (!mayExpire || stored > LOOKED_THROUGH_MAX) return false;
+    if (!mayExpire || code !== HASHED) return false;
+    if (stored > LARGE) return live === this.expiredIn(keyAddress, nowMs, true).count;
     // Expiry may not have processed the last elements yet.
     const prefix = storageKey(keyAddress, FAMILY.records, Buffer.from([code]));
     using cursor = this.#deps.engine.cursor({ gte: prefix, lt: prefixEnd(prefix) });
@@ -135,17 +155,21 @@ export class Summaries {
 
   /**
    * The keys with a live header and no live element. Such a header stays while one of its owners is absent.
-   * Throws what the engine throws.
+   * `expiring` are keys with an expired field. Throws StillCounting, and what the engine throws.
    */
-  emptiedKeys(database: number, nowMs: number, limit: number): { address: Uint8Array; header: DottedRecord }[] {
-    const noted = this.#deps.emptied.due(database, FOREVER_MS, limit);
-    const addresses = new Map(noted.map(({ address }) => [cacheNameOf(address), address]));
+  emptiedKeys(
+    database: number,
+    { nowMs, limit }: { readonly nowMs: number; readonly limit: number },
+    expiring: readonly Uint8Array[],
+  ): { address: Uint8Array; header: DottedRecord }[] {
+    const noted = this.#deps.emptied.due(database, FOREVER_MS, limit).map(({ address }) => address);
+    const addresses = new Map([...noted, ...expiring].map((address) => [cacheNameOf(address), address]));
     return [...addresses.values()].flatMap((address) => {
       const held = this.#deps.engine.getSync(storageKey(address, FAMILY.records));
       const header = held && decodeTrustedRecord(held);
       const value = header && winner(header, nowMs);
       if (header === undefined || value?.collection !== 'mark') return [];
-      return this.liveOf(address, value.bytes[0] as number) === 0 ? [{ address, header }] : [];
+      return this.isEmptied(address, value.bytes[0] as number, nowMs) ? [{ address, header }] : [];
     });
   }
 
@@ -229,6 +253,7 @@ export class Summaries {
     known.upcoming = undefined;
     known.names = undefined;
     known.ofType = undefined;
+    known.expired = undefined;
     known.gaps = undefined;
     known.writes = (known.writes ?? 0) + 1;
     this.orders.forget(keyAddress);
@@ -283,7 +308,12 @@ export class Summaries {
     if (known.live !== undefined) known.live += Number(isLive) - Number(wasLive);
     if (known.ofType?.code === code) known.ofType.live += Number(isLive) - Number(wasLive);
     const isCountOfType = known.live !== undefined && known.types === 1 << code;
-    if (wasLive && !isLive && (known.live === 0 || !isCountOfType)) this.#mayBeEmptied(batch, keyAddress);
+    // An owner that was away may get an element only after it has ended.
+    const hasEnded = !isLive && (wasLive || (held === undefined && after.record !== undefined && known.live === 0));
+    if (hasEnded && (known.live === 0 || !isCountOfType)) this.#mayBeEmptied(batch, keyAddress);
+    const { expired, removed } = known;
+    if (wasLive && expired?.includes(address, held, removed)) expired.count--;
+    if (isLive && expired?.includes(address, after.record, removed)) expired.count++;
     const name = address.subarray(keyAddress.length + 1);
     if (isLive !== wasLive) this.orders.changed(keyAddress, code, name, isLive ? 1 : -1);
     if (code === LISTED) this.searches.changed(keyAddress, address.subarray(keyAddress.length), shown, known.reruns);

@@ -7,6 +7,7 @@
 import { Buffer } from 'node:buffer';
 import { KEY_TYPES, type Reruns, VersionVector } from '@kvd/replication';
 import { ALL_TYPES } from './element-types.ts';
+import type { ExpiredFields } from './expired-fields.ts';
 
 /** Skipping more deleted records or index entries than this is costly. */
 export const SKIPPED_MAX = 64;
@@ -42,6 +43,8 @@ export interface Summary {
   removed: VersionVector;
   /** Some element has had a deadline. An expired element is counted until expiry processes it. */
   mayExpire: boolean;
+  /** Those that `live` counts for that reason. Readers ask `expiredIn`. Not stored. */
+  expired?: ExpiredFields | undefined;
   /** An element has been a counter. */
   mayCount: boolean;
   /** The scores of a sorted set have changed more often than it has members: see order-cache.ts. */

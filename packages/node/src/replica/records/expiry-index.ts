@@ -23,6 +23,18 @@ export interface DueRecord {
   readonly endsKey: boolean;
 }
 
+/** A place in the index of one database: at an entry, or without an address after all entries of that time. */
+export interface IndexPosition {
+  readonly atMs: number;
+  readonly address?: Uint8Array;
+}
+
+/** Whether the entry is at or before the position. */
+export function isUpTo(entry: Omit<DueRecord, 'endsKey'>, { atMs, address }: IndexPosition): boolean {
+  if (entry.atMs !== atMs) return entry.atMs < atMs;
+  return address === undefined || Buffer.compare(entry.address, address) <= 0;
+}
+
 export interface ExpiryIndexDependencies {
   readonly engine: Engine;
   readonly generations: Generations;
@@ -91,6 +103,40 @@ export class ExpiryIndex {
     using cursor = this.#deps.engine.cursor({ gt, lt: timeKey(prefix, untilMs + 1) });
     while (found.length < limit && cursor.next()) found.push(entryOf(cursor.key, cursor.value, prefix.length));
     return found;
+  }
+
+  /** The entries after the position that are due at that time, the oldest first. */
+  after(database: number, position: IndexPosition, nowMs: number, limit: number): DueRecord[] {
+    const found: DueRecord[] = [];
+    const { prefix, ...range } = this.#rangeAfter(database, position, nowMs);
+    using cursor = this.#deps.engine.cursor(range);
+    while (found.length < limit && cursor.next()) found.push(entryOf(cursor.key, cursor.value, prefix.length));
+    return found;
+  }
+
+  /** Like `after`, for a key and its elements. It skips most other entries, but yields up to two for each millisecond. */
+  *near(keyAddress: Uint8Array, position: IndexPosition, nowMs: number): Generator<DueRecord> {
+    const { prefix, ...range } = this.#rangeAfter(databaseOfAddress(keyAddress), position, nowMs);
+    using cursor = this.#deps.engine.cursor(range);
+    while (cursor.next()) {
+      const entry = entryOf(cursor.key, cursor.value, prefix.length);
+      yield entry;
+      const order = Buffer.compare(entry.address.subarray(0, keyAddress.length), keyAddress);
+      if (order !== 0) cursor.seek(this.#keyOf(keyAddress, order < 0 ? entry.atMs : entry.atMs + 1));
+    }
+  }
+
+  #rangeAfter(
+    database: number,
+    { atMs, address }: IndexPosition,
+    nowMs: number,
+  ): { prefix: Buffer; gte: Buffer; lt: Buffer } {
+    const prefix = generationPrefix(this.#name, database, this.#deps.generations.generationOf(database));
+    const next =
+      address === undefined ? timeKey(prefix, atMs + 1) : Buffer.concat([this.#keyOf(address, atMs), Buffer.of(0)]);
+    const floor = this.#floors.get(database) ?? prefix;
+    const [gte, end] = [next.compare(floor) < 0 ? floor : next, timeKey(prefix, nowMs + 1)];
+    return { prefix, gte, lt: end.compare(gte) < 0 ? gte : end };
   }
 
   /** Called when the database has a new generation, whose entries have another prefix. */

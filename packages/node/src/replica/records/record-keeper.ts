@@ -21,6 +21,7 @@ import {
   hashedRecord,
   isCounter,
   isElement,
+  keyAddressOf,
   shownUntilMs,
   SLOT_MAX,
   type SlotsOfRun,
@@ -29,12 +30,17 @@ import {
 } from '@kvd/replication';
 import { addPlainHash, PlainRecord } from '@kvd/replication/internal';
 import type { DatabaseEngine } from './databases-in-use.ts';
+import { StillCounting } from '../transactions/transaction-limits.ts';
+import { ExpiredKeys } from './expired-keys.ts';
 import type { ExpiryIndex } from './expiry-index.ts';
 import type { Summaries } from '../collections/summaries.ts';
 import { NO_SHARE, type Share, shareOf, shareOfOver, uncounted } from './record-share.ts';
 import { EXPIRING_LANE, type KeyCount, KEYS_LANE, newSums, type SlotSums } from './slot-sums.ts';
 
-/** The most expired keys, and the most emptied collections, that a count leaves out. Any more count until they are removed. */
+/**
+ * The most index entries that a count reads each time. With more expired records, it keeps a running count of the keys
+ * among them. Further emptied collections count until they are removed.
+ */
 const DUE_MAX = 1000;
 
 /** Records that are already decoded. They must match their bytes exactly. */
@@ -65,6 +71,8 @@ export class RecordKeeper {
   onForget: (slot: number) => void = () => {};
   /** The storage key up to which records are counted, itself included; undefined: all are. */
   frontier: Buffer | undefined;
+  /** By database, while many of its records wait for expiry. */
+  readonly #expiredKeys = new Map<number, ExpiredKeys>();
   readonly #change = newSums();
   readonly #old = new PlainRecord();
   readonly #new = new PlainRecord();
@@ -161,26 +169,38 @@ export class RecordKeeper {
 
   /**
    * The number of keys that GET finds here now, in one database and the given runs of slots. While counting is
-   * incomplete, it is extrapolated from the counted part.
+   * incomplete, it is extrapolated from the counted part. After a mass expiry it may be too high for some calls.
    */
   keys(database: number, runs: readonly SlotsOfRun[], nowMs: number): KeyCount {
-    const { sums, expiry, summaries } = this.stores;
-    let [keys, expiring] = [0, 0];
-    for (const { from, to } of runs) {
-      const counted = sums.count(database, from, to);
-      keys += counted.keys;
-      expiring += counted.expiring;
+    try {
+      return this.exactKeys(database, runs, nowMs);
+    } catch (error) {
+      if (!(error instanceof StillCounting)) throw error;
+      return this.#storedKeys(database, runs);
     }
+  }
+
+  /** Like `keys`, but it throws StillCounting after a mass expiry. The next call continues. */
+  exactKeys(database: number, runs: readonly SlotsOfRun[], nowMs: number): KeyCount {
+    const { expiry, summaries } = this.stores;
+    let { keys, expiring } = this.#storedKeys(database, runs);
     const isCounted = ({ address }: { address: Uint8Array }): boolean => {
       const slot = slotOfAddress(address);
       return runs.some(({ from, to }) => from <= slot && slot <= to);
     };
-    if (expiring > 0) {
-      const over = expiry.due(database, nowMs, DUE_MAX).filter((due) => due.endsKey && isCounted(due)).length;
-      keys -= over;
-      expiring -= over;
-    }
-    const emptied = keys > 0 ? summaries.emptiedKeys(database, nowMs, DUE_MAX).filter(isCounted) : [];
+    const due = expiry.due(database, nowMs, DUE_MAX);
+    if (due.length < DUE_MAX) this.#expiredKeys.delete(database);
+    const over =
+      due.length < DUE_MAX
+        ? due.filter((entry) => entry.endsKey && isCounted(entry)).length
+        : this.#countExpired(database, runs, nowMs);
+    keys -= over;
+    expiring -= over;
+    const hashes = due
+      .filter((entry) => isElement(entry.address) && isCounted(entry))
+      .map(({ address }) => keyAddressOf(address));
+    const emptied =
+      keys > 0 ? summaries.emptiedKeys(database, { nowMs, limit: DUE_MAX }, hashes).filter(isCounted) : [];
     keys -= emptied.length;
     expiring -= emptied.filter(({ header }) => shownUntilMs(header) < FOREVER_MS).length;
     const { progress } = this;
@@ -188,9 +208,33 @@ export class RecordKeeper {
     return progress === 1 ? { keys, expiring } : { keys: expected(keys), expiring: expected(expiring) };
   }
 
+  #storedKeys(database: number, runs: readonly SlotsOfRun[]): KeyCount {
+    let [keys, expiring] = [0, 0];
+    for (const { from, to } of runs) {
+      const counted = this.stores.sums.count(database, from, to);
+      keys += counted.keys;
+      expiring += counted.expiring;
+    }
+    return { keys, expiring };
+  }
+
+  #countExpired(database: number, runs: readonly SlotsOfRun[], nowMs: number): number {
+    let expired = this.#expiredKeys.get(database);
+    if (expired === undefined)
+      this.#expiredKeys.set(database, (expired = new ExpiredKeys(this.stores.expiry, database)));
+    if (!expired.advance(nowMs)) throw new StillCounting();
+    return expired.countIn(runs);
+  }
+
+  /** Call it after a change of the expiry index that `move` has not made. */
+  forgetExpired(): void {
+    this.#expiredKeys.clear();
+  }
+
   /** Called when a batch that changed the slot was refused: the slot's state is read from the engine again. */
   forget(slot: number): void {
     this.onForget(slot);
+    this.forgetExpired();
     this.stores.summaries.forget(slot);
     this.stores.sums.forget(slot);
     this.stores.databases.unsaved();
@@ -198,6 +242,7 @@ export class RecordKeeper {
 
   /** Called when the database has a new generation, which is still empty. */
   raised(database: number): void {
+    this.forgetExpired();
     this.stores.summaries.raised(database);
     this.stores.sums.raised(database);
     this.stores.expiry.raised(database);
@@ -239,5 +284,8 @@ export class RecordKeeper {
     if (before?.dueMs === dueMs && (ofElement || before?.endsKey === endsKey)) return;
     if (before?.dueMs !== undefined) expiry.remove(batch, address, before.dueMs);
     if (dueMs !== undefined) expiry.put(batch, { address, atMs: dueMs, endsKey });
+    const expired = ofElement ? undefined : this.#expiredKeys.get(databaseOfAddress(address));
+    if (before?.dueMs !== undefined) expired?.changed({ address, atMs: before.dueMs, endsKey: before.endsKey }, -1);
+    if (dueMs !== undefined) expired?.changed({ address, atMs: dueMs, endsKey }, 1);
   }
 }

@@ -8,6 +8,7 @@ import { memberAt, orderOfScore, type ScoredMember, scoreOf } from '../collectio
 import type { OrderKind } from '../collections/summaries.ts';
 import type { PositionIndex } from '../collections/position-index.ts';
 import { isShown } from '../collections/element-types.ts';
+import type { ExpiredFields } from '../collections/expired-fields.ts';
 import { cachedScores, storedByName, storedByScore } from './stored-elements.ts';
 import { type Sorted, sortKeyOf, type StoredElement, type Touched, TouchedOrder } from './touched-order.ts';
 import { blindPut, DELETE_HELD, subkeyOf, type TouchedKey } from './touched-record.ts';
@@ -116,16 +117,22 @@ export class StoredCollection implements Collection {
     const known = summaries.of(this.keyAddress);
     const isSame = removed.equals(known.removed);
     // The summary counts expired elements, and those added by a lost coordinator, until they are swept. A small collection
-    // is counted exactly instead.
+    // is counted one by one instead. In a large one, the expired elements are subtracted.
     const isExact = known.stored > LARGE || (!known.mayExpire && !known.mayHaveFirstRuns);
     const isSure = !this.transaction.isUncounted;
     const isKnown = isSure && known.live !== undefined && isExact && (isSame || known.stored === 0);
     let size = 0;
     this.key.countsHidden = isKnown;
-    if (isKnown) size = summaries.liveOf(this.keyAddress, this.code) as number;
+    if (isKnown) size = (summaries.liveOf(this.keyAddress, this.code) as number) - (this.#expired()?.count ?? 0);
     else if (!isSure || !removed.includes(known.seen)) for (const _ of storedByName(this, {})) size++;
     for (const element of this.key.elements.values()) if (this.#isOwn(element)) size += this.#newIn(element);
     return size;
+  }
+
+  #expired(): ExpiredFields | undefined {
+    const { summaries, nowMs, mayRunAgain } = this.transaction;
+    const mayExpire = this.type === 'hash' && summaries.of(this.keyAddress).mayExpire;
+    return mayExpire ? summaries.expiredIn(this.keyAddress, nowMs, mayRunAgain) : undefined;
   }
 
   /** The key may have had another type before. */
@@ -136,8 +143,9 @@ export class StoredCollection implements Collection {
   /** How the element changes the stored count: -1, 0 or 1. */
   #newIn({ address, record, before }: Touched): number {
     const { key } = this;
+    const { expired } = this.transaction.summaries.of(this.keyAddress);
     const wasCounted = key.countsHidden
-      ? before !== undefined && isShown(before, key.removed)
+      ? before !== undefined && isShown(before, key.removed) && !expired?.includes(address, before, key.removed)
       : key.valueIn(key.withoutLostRuns(address, before)) !== undefined;
     return Number(key.valueIn(record) !== undefined) - Number(wasCounted);
   }

@@ -96,7 +96,7 @@ export class TransactionScope implements Limits {
 
   /** Whether the first command has changed nothing yet, so that it can cheaply be run again from the start. */
   get mayRunAgain(): boolean {
-    return this.records.commands === 0 && !this.records.hasChanges && this.request.operation.type === 'commands';
+    return this.records.commands === 0 && !this.records.hasChanges;
   }
 
   /** Whether the commands may be run again after a wait for the disk. */
