@@ -29,6 +29,8 @@ const WITNESSES = 2;
 const UNWITNESSED_FACTOR = 10;
 /** A member's longest recent reply time halves in this time. */
 const HALF_LIFE_MS = 2000;
+/** One late reply raises it by at most this factor, so that a single stall of all members hides no slow one afterwards. */
+const PEAK_GROWTH_MAX = 3;
 /** An older reply time says nothing about the present. */
 const RECENT_MS = 2000;
 
@@ -60,6 +62,8 @@ interface Member {
   /** The longest recent reply time, as of `sampledMs`. */
   peakMs: number;
   sampledMs: number;
+  /** When a reply last raised `peakMs` by the most. Replies that were under way then belong to the same stall. */
+  cappedMs: number;
   isBusy: boolean;
   /** When it was last found slow; undefined while it is healthy. */
   slowAtMs: number | undefined;
@@ -100,7 +104,7 @@ export class PeerHealth {
     if (this.#members.has(id)) return;
     const member: Member = {
       ...{ id, request: undefined, probe: undefined, probedMs: -Infinity, probeTookMs: 0 },
-      ...{ peakMs: 0, sampledMs: -Infinity, isBusy: false, slowAtMs: undefined },
+      ...{ peakMs: 0, sampledMs: -Infinity, cappedMs: -Infinity, isBusy: false, slowAtMs: undefined },
     };
     this.#members.set(id, member);
     if (this.#lostWhileSlow.delete(id) || hasRestarted) this.#setSlow(member, this.#deps.clock.monotonicMs());
@@ -132,13 +136,13 @@ export class PeerHealth {
     if (request?.stream === stream) {
       const now = this.#now();
       member.request = undefined;
-      if (request.isSample) sample(member, now - request.sentMs, now);
+      if (request.isSample) this.#sample(member, now - request.sentMs, now);
     } else if (probe?.stream === stream) {
       const now = this.#now();
       this.#judge(member, now);
       member.probe = undefined;
       member.probeTookMs = now - probe.sentMs;
-      sample(member, member.probeTookMs, now);
+      this.#sample(member, member.probeTookMs, now);
     }
   }
 
@@ -171,8 +175,17 @@ export class PeerHealth {
       if (request !== undefined) request.sentMs += lateMs;
       if (probe !== undefined) probe.sentMs += lateMs;
     }
-    sample(this.#members.get(this.#deps.self) as Member, Math.min(lateMs, this.limitMs), now);
+    this.#sample(this.#members.get(this.#deps.self) as Member, lateMs, now);
     return now;
+  }
+
+  #sample(member: Member, tookMs: number, now: number): void {
+    const peakMs = peakOf(member, now);
+    const isSameStall = now - tookMs < member.cappedMs;
+    const mostMs = isSameStall ? peakMs : Math.max(PEAK_GROWTH_MAX * peakMs, this.#deps.limitMinMs / 2);
+    if (tookMs > mostMs && !isSameStall) member.cappedMs = now;
+    member.peakMs = Math.max(peakMs, Math.min(tookMs, mostMs));
+    member.sampledMs = now;
   }
 
   #arm(): void {
@@ -272,9 +285,4 @@ function quantile(values: number[], share: number): number {
 
 function peakOf({ peakMs, sampledMs }: Member, now: number): number {
   return peakMs * 0.5 ** ((now - sampledMs) / HALF_LIFE_MS);
-}
-
-function sample(member: Member, tookMs: number, now: number): void {
-  member.peakMs = Math.max(peakOf(member, now), tookMs);
-  member.sampledMs = now;
 }

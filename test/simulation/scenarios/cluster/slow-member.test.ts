@@ -70,11 +70,11 @@ const COMMANDS = [
 ];
 
 /** Sends a request every 10 ms, whether or not earlier ones are answered. */
-async function load(entry, durationMs) {
+async function load(entry, durationMs, commands = COMMANDS) {
   const results = [];
   const count = durationMs / 10;
   for (let i = 0; i < count; i++) {
-    const words = COMMANDS[i % COMMANDS.length](i);
+    const words = commands[i % commands.length](i);
     scenario.later(i * 10, () => {
       const sentMs = scenario.nowMs;
       request(entry, words, (reply) => results.push({ words, atMs: i * 10, tookMs: scenario.nowMs - sentMs, reply }));
@@ -174,6 +174,19 @@ describe.each(SEEDS)('seed %i', (seed) => {
     await scenario.until(() => clients === 0);
     expect(errors).toEqual([]);
   });
+});
+
+it('one stall of all disks does not hide a stuttering node afterwards', async () => {
+  const machines = await boot(1);
+  const [entry, , slow] = machines;
+  for (let atMs = 0; atMs < 9000; atMs += 300) scenario.later(atMs, () => pause(slow, 250));
+  scenario.later(1000, () => {
+    for (const { disk } of machines) disk.slowness = 1000;
+    scenario.later(100, () => machines.forEach(({ disk }) => void (disk.slowness = 1)));
+  });
+  const results = await load(entry, 9000, COMMANDS.slice(0, 2));
+  const late = results.filter(({ atMs, tookMs }) => atMs > 3500 && tookMs > 2 * QUICK_MS);
+  expect(late.map(({ words, atMs, tookMs }) => `${words[0]} at ${atMs}: ${Math.round(tookMs)} ms`)).toEqual([]);
 });
 
 it('every node names a slow member, until it has been steady for some seconds', async () => {
