@@ -352,9 +352,8 @@ export class Background {
     });
   }
 
-  /** The output size of a compaction is not known in advance, so any size is tried until one finds no room. */
+  /** What the inputs of a compaction should stay within. Each failure lowers it. */
   #compactionBytesMax(): number {
-    if (!this.#isShortOfRoom) return Number.POSITIVE_INFINITY;
     return this.#dependencies.space.roomForCompactionBytes() / Math.max(1, this.#failures.compact.strikes);
   }
 

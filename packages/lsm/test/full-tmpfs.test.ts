@@ -70,6 +70,29 @@ console.log(JSON.stringify({ state: engine.state, isWritable: tries < 200 }));
 await engine.close();
 `;
 
+/** Fills the disk with tables that all overlap, shrinks every fourth value, and compacts. */
+const SHRINKING = `
+import { randomBytes } from 'node:crypto';
+import { statfsSync } from 'node:fs';
+const { Engine, WriteBatch } = await import(process.argv[1]);
+const sizes = { memtableSizeBytes: 200_000, tableSizeBytes: 50_000, level0CompactionTables: 100, level0TablesMax: 300 };
+const engine = await Engine.open(process.argv[2] + '/db', { ...sizes, spaceReserveBytes: 2_000_000, writeDelayMaxMs: 0 });
+const keys = [];
+const put = (key) => engine.put(key, randomBytes(10_000)).then(() => keys.push(key), () => 0);
+for (let i = 0; i < 300; i++) await put(randomBytes(8));
+await engine.flush();
+const free = () => { const { bavail, bsize } = statfsSync(process.argv[2]); return bavail * bsize; };
+(await import('node:fs')).writeFileSync(process.argv[2] + '/ballast', Buffer.alloc(free() - 1_900_000));
+for (const key of keys.filter((_, i) => i % 4 === 0)) {
+  const batch = new WriteBatch().put(key, 'x');
+  batch.countAsDeletes();
+  await engine.write(batch);
+}
+await engine.compactRange();
+await engine.close();
+console.log(JSON.stringify({ isFreed: free() > 2_200_000 }));
+`;
+
 function runOn(bytes: number, script: string, ...args: string[]): unknown {
   const directory = mkdtempSync(join(tmpdir(), 'kvd-full-'));
   try {
@@ -90,6 +113,10 @@ describe.skipIf(!canMount)('on a small tmpfs', () => {
       ...['ENOSPC', 'full', 'v', false, 'LSM_NO_SPACE', 'LSM_LOCKED'],
       ...['open', 'w', true],
     ]);
+  });
+
+  it('a compaction of everything frees space, although no whole level fits beside itself', () => {
+    expect(runOn(20_000_000, SHRINKING)).toEqual({ isFreed: true });
   });
 
   it.each(MEMTABLE_SIZES)('that is filled at full speed the log never meets its end: memtable %i', (size) => {

@@ -1,6 +1,9 @@
 /** A node whose engine keeps the rest of its disk for itself (LSM_NO_SPACE): certainly nothing was written, and others write. */
 import { LsmError } from '@kvd/lsm';
 import { expect, it } from 'vitest';
+import { commandsAtCoordinator } from '../src/commands/execution/coordinator.ts';
+import { OpenReads } from '../src/replica/transactions/open-reads.ts';
+import { ClusterClient } from './cluster-client.ts';
 import { DriverCluster } from './driver-cluster.ts';
 
 const FULL = new LsmError('LSM_NO_SPACE', 'the disk is nearly full: nothing was written');
@@ -67,3 +70,19 @@ it('a node that says that it has room again is given within seconds what it refu
   cluster.advance(4000);
   expect([waiting(), local.read('a')]).toEqual([0, '1']);
 });
+
+it.each(['DEL h', 'DEL h {h}s', 'HDEL h f', 'DEL {h}s'])(
+  'a full node takes %s, whose tombstones are larger than the data',
+  async (line) => {
+    const cluster = await DriverCluster.start(1);
+    const { local, entry, driver } = cluster.node('n1');
+    local.commands = commandsAtCoordinator(() => entry, new OpenReads({ timers: cluster.time, clock: cluster.time }));
+    const client = new ClusterClient(cluster, 'n1');
+    client.say('HSET', 'h', 'f', '', 'g', '');
+    client.say('SET', '{h}s', '');
+    local.refuseCommits(FULL, (batch) => !batch.isOnlyDeletes && !batch.isEssential);
+    driver.machines.membership.setHealth('READ_ONLY');
+    expect(client.say(...line.split(' '))).not.toMatch(/^-/);
+    expect(client.say('HSET', 'h', 'new', 'value')).toMatch(/^-TRYAGAIN/);
+  },
+);

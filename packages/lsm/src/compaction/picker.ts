@@ -68,16 +68,16 @@ export function pickCompaction(
   options: PickerOptions,
   quarantine: Quarantine = NOTHING_DAMAGED,
 ): CompactionPlan | undefined {
-  const fitted = { ...options, levelSizeRatio: fittedRatio(version, options) };
-  const level = quarantine.isUrgent(version) ? 0 : worstLevel(version, fitted, quarantine);
+  const scaled = { ...options, levelSizeRatio: fittedRatio(version, options) };
+  const level = quarantine.isUrgent(version) ? 0 : worstLevel(version, scaled, quarantine);
   if (level === undefined) return undefined;
   const movable = quarantine.movable(version, level);
   const upper = level === 0 ? movable.slice(-LEVEL0_INPUTS_MAX) : [nextTable(movable, pointers[level])];
   // The quarantine expects a table to go down by exactly one level, and its neighbours may be corrupt.
   if (level === 0 || quarantine.tables.size > 0)
     return planOf(version, { level, upper, outputLevel: level + 1 }, options, quarantine);
-  const descent = { level, upper, outputLevel: outputLevelOf(version, level, fitted) };
-  return planOf(version, withNeighbours(version, descent, fitted), options);
+  const descent = { level, upper, outputLevel: outputLevelOf(version, level, scaled) };
+  return planOf(version, withNeighbours(version, descent, scaled), options);
 }
 
 /** The ratio between the targets of two levels. It rises with the data, up to `levelSizeRatio`. */
@@ -124,12 +124,7 @@ function bytesBelow(version: Version, level: number): number {
   return version.levels.slice(level + 1).reduce((sum, tables) => sum + sizeOf(tables), 0);
 }
 
-/**
- * Like `pickCompaction`, when the disk has room for only `bytesMax` of outputs. Inputs are removed only after the
- * outputs are written. In level 0, as many of the oldest tables go down as fit, and the newer ones stay above them. In
- * a deeper level, another table is picked. If none fits, a table of the level below goes first, so that there is less
- * to merge with. Returns the usual plan if there is no smaller one.
- */
+/** Like `pickCompaction`, when the disk has room for only `bytesMax` of outputs. */
 export function pickFitting(
   { version, pointers }: Pick<EngineState, 'version' | 'pointers'>,
   options: PickerOptions,
@@ -137,14 +132,36 @@ export function pickFitting(
   bytesMax: number,
 ): CompactionPlan | undefined {
   const usual = pickCompaction(version, pointers, options, quarantine);
-  const fits = ({ isMove, runs }: CompactionPlan) => isMove || sizeOf(runs.flat()) <= bytesMax;
-  if (usual === undefined || usual.outputLevel === usual.level || fits(usual)) return usual;
+  return usual && fitted(version, usual, options, quarantine, bytesMax);
+}
+
+/**
+ * The plan if its inputs are within `bytesMax`, or else a smaller one that prepares it: inputs are removed only after
+ * the outputs are written. In level 0, as many of the oldest tables go down as fit, and the newer ones stay above them.
+ * In a deeper level, another table is picked, or one is cut into pieces that overlap less. If none fits, a table of the
+ * level below goes first, so that there is less to merge with. Returns the plan itself if there is no smaller one,
+ * because its outputs may still fit.
+ */
+export function fitted(
+  version: Version,
+  usual: CompactionPlan,
+  options: PickerOptions,
+  quarantine: Quarantine,
+  bytesMax: number,
+): CompactionPlan {
+  const fits = ({ isMove, runs }: CompactionPlan): boolean => isMove || sizeOf(runs.flat()) <= bytesMax;
+  if (usual.outputLevel === usual.level || fits(usual)) return usual;
   for (let level = usual.level; level <= usual.outputLevel && level < LEVELS - 1; level++) {
     const tables = quarantine.movable(version, level);
-    for (let i = 0; i < Math.min(tables.length, SMALLER_PLANS_MAX); i++) {
+    const tried = Math.min(tables.length, SMALLER_PLANS_MAX);
+    for (let i = 0; i < tried; i++) {
       const upper = level === 0 ? tables.slice(i) : tables.slice(i, i + 1);
       const plan = planOf(version, { level, upper, outputLevel: level + 1 }, options, quarantine);
       if (fits(plan)) return plan;
+    }
+    for (let i = 0; i < tried && level > 0 && quarantine.tables.size === 0; i++) {
+      const cut = planOf(version, { level, upper: tables.slice(i, i + 1), outputLevel: level }, options);
+      if (cut.cutKeys.length > 0 && fits(cut)) return cut;
     }
   }
   return usual;

@@ -3,10 +3,12 @@
  * any of the range; there, what still has deletes, or entries that were kept for
  * snapshots, is rewritten in place. One table at a time, so that flushes and urgent
  * compactions get their turns.
+ *
+ * Inputs are removed only after the outputs are written. A step that the disk has no room for is made smaller first.
  */
 import { userKeyOf } from '../encoding/internal-key.ts';
 import { hasRangeDeletes, LEVELS, type TableMeta, type Version } from '../version/version.ts';
-import { isBottommost, planOf, rangeOf, type CompactionPlan, type PickerOptions } from './picker.ts';
+import { fitted, isBottommost, planOf, rangeOf, type CompactionPlan, type PickerOptions } from './picker.ts';
 import type { Quarantine } from './quarantine.ts';
 import { garbageOf } from './table-facts.ts';
 
@@ -20,6 +22,8 @@ export interface RangeCompactionOptions {
   /** Rewrite the deepest tables even if they hold no garbage: for a compaction filter. */
   readonly rewritesAll: boolean;
   readonly quarantine: Quarantine;
+  /** What the outputs of one step may take. */
+  readonly bytesMax: () => number;
 }
 
 export class RangeCompaction {
@@ -27,13 +31,23 @@ export class RangeCompaction {
   readonly #options: PickerOptions;
   readonly #rewritesAll: boolean;
   readonly #quarantine: Quarantine;
-  readonly #deepest: number;
+  readonly #bytesMax: () => number;
+  /** The tables of level 0 that the caller has asked for. Later ones may stay. */
+  readonly #asked: ReadonlySet<number>;
+  #deepest: number;
   #level = 0;
   /** Largest user key of the table that was compacted last in the level. */
   #doneUpTo: Buffer | undefined;
+  /** Undefined if the step that was picked last only prepares the next one. */
   #plan: CompactionPlan | undefined;
 
-  constructor(version: Version, limits: KeyLimits, { options, rewritesAll, quarantine }: RangeCompactionOptions) {
+  constructor(
+    version: Version,
+    limits: KeyLimits,
+    { options, rewritesAll, quarantine, bytesMax }: RangeCompactionOptions,
+  ) {
+    this.#bytesMax = bytesMax;
+    this.#asked = new Set(version.level(0).map(({ number }) => number));
     this.#quarantine = quarantine;
     this.#limits = limits;
     this.#options = options;
@@ -45,15 +59,20 @@ export class RangeCompaction {
   pick(version: Version): CompactionPlan | undefined {
     this.#plan = undefined;
     for (; this.#level <= this.#deepest; this.#level++, this.#doneUpTo = undefined) {
-      this.#plan = this.#level === 0 ? this.#level0(version) : this.#nextTable(version);
-      if (this.#plan !== undefined) return this.#plan;
+      const plan = this.#level === 0 ? this.#level0(version) : this.#nextTable(version);
+      if (plan === undefined) continue;
+      const step = fitted(version, plan, this.#options, this.#quarantine, this.#bytesMax());
+      this.#plan = step === plan ? plan : undefined;
+      if (step !== plan) this.#deepest = Math.max(this.#deepest, step.outputLevel);
+      return step;
     }
     return undefined;
   }
 
   /** The step that was picked last is done. */
   installed(): void {
-    const plan = this.#plan as CompactionPlan;
+    const plan = this.#plan;
+    if (plan === undefined) return;
     if (plan.level === 0) this.#level = 1;
     else this.#doneUpTo = userKeyOf((plan.upper[0] as TableMeta).largest);
   }
@@ -61,7 +80,7 @@ export class RangeCompaction {
   #level0(version: Version): CompactionPlan | undefined {
     const movable = this.#quarantine.movable(version, 0);
     const within = movable.filter((table) => isWithin(table, this.#limits));
-    if (within.length === 0) return undefined;
+    if (!within.some(({ number }) => this.#asked.has(number))) return undefined;
     const upper = withOverlapping(within, movable);
     return planOf(version, { level: 0, upper, outputLevel: 1 }, this.#options, this.#quarantine);
   }

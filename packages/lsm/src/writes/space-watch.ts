@@ -111,9 +111,11 @@ export class SpaceWatch {
     return space === undefined || space.freeBytes >= bytes + this.keptFromFlushesBytes;
   }
 
-  /** What a compaction can be expected to have room for. */
+  /** What a compaction should take at most. It leaves room for puts while it can, and else takes half of the reserve. */
   roomForCompactionBytes(): number {
-    return (this.#space()?.freeBytes ?? Number.POSITIVE_INFINITY) - this.keptFromCompactionsBytes;
+    const freeBytes = this.#space()?.freeBytes ?? Number.POSITIVE_INFINITY;
+    const keptBytes = this.keptFromCompactionsBytes;
+    return Math.max((freeBytes - this.#reserveBytes) / 2, Math.min(keptBytes, freeBytes - keptBytes));
   }
 
   /** False when the MANIFEST might meet the end of the disk: the engine would take no more writes. */
@@ -165,7 +167,8 @@ export class SpaceWatch {
     this.#setLow(space.freeBytes < (this.#isLow ? limit * ROOM_AGAIN : limit));
     // Deletes give their room back only once they are in a table; each table of them takes some, too.
     const isDue = !this.#isLow || this.#lookedAtMs - this.#tightMs >= LOOK_MS;
-    if (!isDue || spare >= this.#dependencies.unflushedBytes()) return;
+    // Within the margin there is spare room, but only a flush can end the shortage.
+    if (!isDue || (this.#isLow ? 0 : spare) >= this.#dependencies.unflushedBytes()) return;
     this.#tightMs = this.#lookedAtMs;
     this.#dependencies.onTight();
   }

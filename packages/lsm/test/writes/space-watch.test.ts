@@ -224,3 +224,14 @@ it('the reserve is at most a tenth of the disk, and follows from the options whe
   expect(engine.stats().space.reserveBytes).toBe(10 * MIB);
   await settled(timers, engine.close());
 });
+
+it('flushes deletes while a little more than the reserve is free, and puts are still refused', async () => {
+  const { engine, disk, timers } = await opened(39 * MIB);
+  disk.diskSpace = { freeBytes: 41.5 * MIB, totalBytes: 1000 * MIB };
+  timers.advance(1000);
+  await settled(timers, engine.delete(key(1)));
+  timers.advance(2000);
+  await settled(timers, engine.settled());
+  expect(engine.stats().space.isLow).toBe(true);
+  expect(engine.stats().background.flushes).toBe(1);
+});

@@ -17,6 +17,8 @@ const TIERED_LEVEL_0 = { level0CompactionTables: 16, level0TablesMax: 64 };
 const LEVEL_0_TABLES = 8;
 /** Twice the engine's default, so that the open tables cover twice the data. */
 const TABLE_BYTES = 8 * 1024 * 1024;
+/** The least size of a table or a memtable, however small the disk is. */
+const SMALLEST_BYTES = 64 * 1024;
 /** Every key begins with its slot. */
 const SLOT_BYTES = 2;
 const DATABASE_TABLES_MAX = 2048;
@@ -81,6 +83,8 @@ export async function openDirectory<Loaded>(node: NodeContext, opening: Opening<
 async function openEngine(node: NodeContext, openTablesMax: number): Promise<Engine> {
   const { running, runtime, config } = node;
   const { memtableSizeBytes, sealedMemtablesMax, ...caches } = memoryShares(config.maxMemoryBytes).engine;
+  const diskBytes = runtime.fileSystem.space?.(config.dataDirectory)?.totalBytes ?? Infinity;
+  const small = sizesForSmallDisk(diskBytes, memtableSizeBytes);
   const sizes = { memtableSizeBytes, sealedMemtablesMax, tableSizeBytes: TABLE_BYTES };
   const hasOwnLevel0 = (config.engine.level0CompactionTables ?? config.engine.level0TablesMax) !== undefined;
   running.engine = await openNodeEngine(
@@ -91,13 +95,28 @@ async function openEngine(node: NodeContext, openTablesMax: number): Promise<Eng
       tablePrefixBytes: SLOT_BYTES,
       ...caches,
       // A caller who sizes the memtable gets the engine's defaults for the related sizes.
-      ...(config.engine.memtableSizeBytes === undefined && { ...sizes, ...(!hasOwnLevel0 && TIERED_LEVEL_0) }),
+      ...(config.engine.memtableSizeBytes === undefined && {
+        ...sizes,
+        ...(!hasOwnLevel0 && TIERED_LEVEL_0),
+        ...small,
+      }),
       ...config.engine,
       openTablesMax,
     },
     engineDependencies(node),
   );
   return running.engine;
+}
+
+/**
+ * Deleted data leaves a full disk only by compactions, and these get a twentieth of the disk. On a small disk that must
+ * hold level 0 with level 1, or a table with the dozen that it overlaps. Undefined if the usual tables are small enough.
+ */
+function sizesForSmallDisk(diskBytes: number, memtableBytes: number): EngineOptions | undefined {
+  const share = (parts: number): number => Math.max(SMALLEST_BYTES, Math.floor(diskBytes / 20 / parts));
+  if (share(16) >= TABLE_BYTES) return undefined;
+  const memtableSizeBytes = Math.min(memtableBytes, share(5));
+  return { memtableSizeBytes, tableSizeBytes: share(16), level0CompactionTables: 2, level1SizeBytes: share(3) };
 }
 
 /** Opens the engine of a consistent database. It shares the node's worker thread. */

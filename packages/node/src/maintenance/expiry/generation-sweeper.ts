@@ -28,6 +28,8 @@ const DELETES_PER_STEP = 128;
 /** The engine rewrites each table that has a range delete. So a slot gets one only where it has more keys than this, or larger values. */
 const KEYS_ONE_BY_ONE = 64;
 const BYTES_ONE_BY_ONE = 64 * 1024;
+/** After a pass that has deleted this much, the memtable is flushed. */
+const FLUSHED_BYTES_MIN = 4 * 1024 * 1024;
 const LOOKS_PER_STEP = 1024;
 /** One look skips up to this many empty slots. */
 const SLOTS_PER_LOOK = 32;
@@ -44,6 +46,8 @@ interface Pass {
   readonly generation: number;
   slot: number;
   found: boolean;
+  /** At least this much was deleted. */
+  bytes: number;
 }
 
 export class GenerationSweeper {
@@ -93,7 +97,7 @@ export class GenerationSweeper {
     const [database] = this.#pass === undefined ? this.#due() : [];
     if (database === undefined) return this.#pass;
     const generation = this.#deps.generations.generationOf(database);
-    this.#pass = { database, generation, slot: 0, found: false };
+    this.#pass = { database, generation, slot: 0, found: false, bytes: 0 };
     return this.#pass;
   }
 
@@ -114,7 +118,9 @@ export class GenerationSweeper {
       const present = placeOf(slot, database, generation);
       const next = this.#nextKey(oldest, slot + SLOTS_PER_LOOK);
       if (next !== undefined && Buffer.compare(next, present) < 0) {
-        this.#remove(next, present, batch);
+        const bytes = this.#remove(next, present, batch);
+        pass.bytes += bytes;
+        this.#deps.keeper.freedBytes += bytes;
         pass.found = true;
         this.counters.slots++;
       }
@@ -123,19 +129,21 @@ export class GenerationSweeper {
     return batch;
   }
 
-  /** Deletes all keys from `first`, which exists, up to `end`. */
-  #remove(first: Buffer, end: Buffer, batch: WriteBatch): void {
+  /** Deletes all keys from `first`, which exists, up to `end`. Returns the size of the values that it has seen. */
+  #remove(first: Buffer, end: Buffer, batch: WriteBatch): number {
     batch.savepoint();
     using cursor = this.#deps.engine.cursor({ gte: first, lt: end });
-    for (let [keys, bytes] = [1, 0]; cursor.next(); keys++) {
+    let bytes = 0;
+    for (let keys = 1; cursor.next(); keys++) {
       bytes += cursor.valueView.length;
       if (keys > KEYS_ONE_BY_ONE || bytes > BYTES_ONE_BY_ONE) {
         batch.rollback();
         batch.deleteRange(first, end);
-        return;
+        break;
       }
       batch.delete(cursor.key);
     }
+    return bytes;
   }
 
   /** The next existing key before the slot. Deleted keys are skipped one by one, so each look must be short. */
@@ -151,6 +159,8 @@ export class GenerationSweeper {
       this.#isCommitting = false;
       if (error !== undefined) return this.#failed();
       if (isClean) this.#marks.set(pass.database, pass.generation);
+      // Deletes free no space before they are in a table. The engine logs a failed flush, and retries it.
+      if (pass.slot > SLOT_MAX && pass.bytes >= FLUSHED_BYTES_MIN) this.#deps.engine.flush().catch(() => {});
       this.#next.soon();
     });
   }

@@ -9,7 +9,8 @@
  *   each half second: what the indexes say is due ─► some records at a time, one batch for each step ─► until none is left
  *
  * The old state with its bytes is then still in some table. The engine sees no reason to rewrite that table, because
- * the new state is not a delete. So the tables are compacted once the stripped bytes are a large share of them.
+ * the new state is not a delete. So the tables are compacted once the stripped bytes are a large share of them. The same
+ * holds for a deleted value, which a tombstone replaces. On a nearly full disk, any such space is worth a compaction.
  *
  *   node-local area   `stripped` → u32 little-endian: KiB that were taken from values and may still be in tables
  *
@@ -45,6 +46,9 @@ const UNREAD_MAX = 256;
 const TABLE_BYTES_PER_STRIPPED = 4;
 const RECLAIMED_KIB_MIN = 4096;
 const RECLAIM_EVERY_MS = 30_000;
+/** On a nearly full disk they are compacted once one in this many bytes of the engine's reserve was freed. */
+const RESERVE_PER_FREED = 100;
+const RECLAIM_RETRY_MS = 5000;
 const STRIPPED = localKey(FAMILY.nodeState, Buffer.from('stripped'));
 
 /** One kind of work, with its own index. */
@@ -90,6 +94,9 @@ export class Expiry {
   readonly #next: BackgroundJob;
   /** The number as it is stored, in KiB. */
   #strippedKib = 0;
+  /** The freed bytes that the last compaction has covered. What was freed before the start is unknown. */
+  #reclaimedBytes = -Infinity;
+  #lookAgainMs = 0;
   #restUntilMs = 0;
   #isReclaiming = false;
   /** For each index, the entries whose records were unreadable. Other entries are processed first. */
@@ -172,20 +179,25 @@ export class Expiry {
   #reclaim(): void {
     const { engine, clock } = this.#deps;
     const now = clock.monotonicMs();
-    const kib = this.#strippedKib;
-    if (kib < RECLAIMED_KIB_MIN || this.#isReclaiming || now < this.#restUntilMs) return;
-    const tableBytes = engine.stats().levels.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0);
-    if (kib * 1024 * TABLE_BYTES_PER_STRIPPED < tableBytes) {
-      this.#restUntilMs = now + LOOK_EVERY_MS;
-      return;
-    }
+    const isDue = this.#strippedKib >= RECLAIMED_KIB_MIN && now >= this.#restUntilMs;
+    if (this.#isReclaiming || (!isDue && now < this.#lookAgainMs)) return;
+    if (isDue) this.#restUntilMs = now + LOOK_EVERY_MS;
+    this.#lookAgainMs = now + LOOK_EVERY_MS;
+    const { levels, space } = engine.stats();
+    const [kib, freedBytes] = [this.#strippedKib, this.#deps.keeper.freedBytes + this.counters.bytes];
+    const tableBytes = levels.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0);
+    const isWorthIt = isDue && kib * 1024 * TABLE_BYTES_PER_STRIPPED >= tableBytes;
+    const isNeeded = space.isLow && freedBytes - this.#reclaimedBytes >= space.reserveBytes / RESERVE_PER_FREED;
+    if (!isNeeded && !isWorthIt) return;
     this.#isReclaiming = true;
     const end = (isDone: boolean): void => {
       this.#isReclaiming = false;
       this.#restUntilMs = clock.monotonicMs() + RECLAIM_EVERY_MS;
+      if (!isDone) this.#lookAgainMs = clock.monotonicMs() + RECLAIM_RETRY_MS;
       if (!isDone || this.#next.isStopped) return;
       this.counters.compactions++;
       this.#strippedKib -= kib;
+      this.#reclaimedBytes = freedBytes;
       engine.commit(new WriteBatch().useReserve().merge(STRIPPED, kibBytes(-kib)), 'os', () => {});
     };
     engine.compactRange({ lt: slotPrefix(LOCAL_SLOT) }).then(

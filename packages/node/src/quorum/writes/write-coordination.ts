@@ -338,7 +338,7 @@ export class WriteCoordination {
     const stale = looked?.collections.filter((each) => write.isPartial || collectionSync.isBehind(each)) ?? [];
     // A node with a full disk could not even store what the others have. Another node will answer.
     const isFull = status.healthOf(self) === 'READ_ONLY';
-    if (isFull && (!operation.isReadOnly || stale.length > 0)) return void this.#finish(write, DISK_FULL);
+    if (isFull && stale.length > 0) return void this.#finish(write, DISK_FULL);
     write.parts = looked?.records;
     write.isWhole = looked !== undefined && looked.collections.length > 0;
     if (stale.length > 0)

@@ -73,6 +73,8 @@ export class RecordKeeper {
   frontier: Buffer | undefined;
   /** By database, while many of its records wait for expiry. */
   readonly #expiredKeys = new Map<number, ExpiredKeys>();
+  /** By how much deletes and smaller values have reduced the data since the start. Tables keep it until a compaction. */
+  freedBytes = 0;
   readonly #change = newSums();
   readonly #old = new PlainRecord();
   readonly #new = new PlainRecord();
@@ -97,6 +99,7 @@ export class RecordKeeper {
     const key = storageKey(address, FAMILY.records);
     databases.use(databaseOfAddress(address), batch);
     batch.put(key, state);
+    if (before !== undefined && state.length < before.length) this.freedBytes += before.length - state.length;
     this.onPut(address, state);
     const isPlain = this.#new.read(state) && (before === undefined || this.#old.read(before));
     if (isPlain && this.isCounted(key)) return this.#movePlain(batch, address, before && this.#old, known);
@@ -105,6 +108,8 @@ export class RecordKeeper {
     if (!isElement(address)) this.stores.summaries.keyChanged(batch, address, old?.record, present.record);
     if (this.isCounted(key)) this.move(batch, address, old && this.#heldShare(address, old), shareOf(present));
     else this.move(batch, address, old && uncounted(old), uncounted(present));
+    // A tombstone may be larger than the header or the short value that it replaces. A full disk must take it.
+    if (old !== undefined && shownUntilMs(present.record) === 0) batch.countAsDeletes();
   }
 
   /** The bookkeeping for `#new` in place of `old`. Neither expires, so the indexes stay as they are. */
@@ -142,8 +147,10 @@ export class RecordKeeper {
       into = batch;
       return result;
     } finally {
+      const isOnlyDeletes = batch.count > 0 && batch.isOnlyDeletes;
       sums.write(into);
       summaries.write(into);
+      if (isOnlyDeletes) batch.countAsDeletes();
     }
   }
 
