@@ -101,10 +101,13 @@ export class HintStore {
    * marker. `cursor` ranges over all slots.
    */
   markAgain(slot: number, batch: WriteBatch, cursor: Cursor): void {
+    const marked = new Set<string>();
     for (const prefix of this.#prefixes(slot)) {
       cursor.seek(prefix);
       while (cursor.next() && cursor.key.subarray(0, prefix.length).equals(prefix)) {
         const { target } = parseHintKey(cursor.key);
+        if (marked.has(target)) continue;
+        marked.add(target);
         batch.put(marker(target, slot), EMPTY);
         this.#note(target, slot);
       }

@@ -10,7 +10,7 @@
  */
 import { type Cursor, WriteBatch } from '@kvd/lsm';
 import { datacenterOf, FAMILY, type Hint, LOCAL_SLOT, prefixEnd, slotOfAddress, slotPrefix } from '@kvd/replication';
-import { recountSlot } from '../../replica/records/slot-recount.ts';
+import { clearSlot } from '../../replica/records/slot-recount.ts';
 import { BackgroundJob, type JobDependencies } from '../scheduler.ts';
 import type { Replica } from '../../replica/replica.ts';
 import type { LocalReplicaStore } from '../anti-entropy/local-replica-store.ts';
@@ -82,7 +82,7 @@ export class FormerSlots {
       using cursor = engine.cursor({ lt: slotPrefix(LOCAL_SLOT) });
       for (const slot of slots) {
         this.#deleteAllButHints(slot, batch, cursor);
-        recountSlot(keeper, batch, slot, undefined);
+        clearSlot(keeper, batch, slot);
         hints.dropReferences(slot, batch);
         dots.forget(slot, batch);
       }

@@ -3,7 +3,6 @@ import { Buffer } from 'node:buffer';
 import type { WriteBatch } from '@kvd/lsm';
 import {
   addressOfStorageKey,
-  decodeTrustedRecord,
   encodeRecord,
   endOf,
   expiryDueMs,
@@ -12,11 +11,9 @@ import {
   isElement,
   isLive,
   prefixEnd,
-  type Reruns,
   slotOfAddress,
   storageKey,
   stripExpired,
-  type VersionVector,
   withoutFirstRuns,
   withoutRemoved,
 } from '@kvd/replication';
@@ -103,8 +100,10 @@ export class RecordRemoval {
     const prefix = storageKey(address, FAMILY.records);
     const removal = `${Buffer.from(removed.encode()).toString('latin1')} ${[...reruns.keys()].join()}`;
     const before = this.#sweptTo.get(name);
-    // Elements removed since the last step may lie before its end. Then sweep all again, after this pass is done.
-    const isAgain = before !== undefined && (before.isAgain || before.removal !== removal);
+    const tally = summaries.tallyOf(address, before === undefined);
+    // Elements removed since the last step may lie before its end, or a recount has dropped the tally. Then sweep all
+    // again, after this pass is done.
+    const isAgain = before !== undefined && (before.isAgain || before.removal !== removal || tally.last === undefined);
     let [looks, bytes] = [0, 0];
     using cursor = engine.cursor({ gt: before?.key ?? prefix, lt: prefixEnd(prefix) });
     while (cursor.next()) {
@@ -116,26 +115,14 @@ export class RecordRemoval {
         this.#keeper.dropRecord(batch, part, cursor.valueView);
         bytes += cursor.key.length + cursor.valueView.length;
       } else if (left !== old.record) this.#keeper.put(batch, part, cursor.value, encodeRecord(left));
+      tally.live += Number(left !== undefined && isShown(left, removed));
+      tally.last = part;
       if (++looks < elementsMax) continue;
       this.#sweptTo.set(name, { key: Buffer.from(cursor.key), removal, isAgain });
       return { bytes, elements: looks };
     }
     this.#sweptTo.delete(name);
-    // A count needs a pass of its own: elements may come and go between two steps.
-    if (!isAgain) summaries.swept(batch, address, () => this.#countShown(address, removed, reruns));
+    if (!isAgain) summaries.swept(batch, address, tally.live);
     return { bytes, elements: looks };
-  }
-
-  /** Counts the visible elements. The engine still holds those that this step's batch deletes. */
-  #countShown(address: Uint8Array, removed: VersionVector, reruns: Reruns): number {
-    const prefix = storageKey(address, FAMILY.records);
-    using cursor = this.#keeper.stores.engine.cursor({ gt: prefix, lt: prefixEnd(prefix) });
-    let shown = 0;
-    while (cursor.next()) {
-      const subkey = addressOfStorageKey(cursor.key, FAMILY.records).subarray(address.length);
-      const own = withoutFirstRuns(decodeTrustedRecord(cursor.valueView), reruns, subkey);
-      if (own !== undefined && isShown(own, removed)) shown++;
-    }
-    return shown;
   }
 }

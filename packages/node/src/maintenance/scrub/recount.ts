@@ -14,7 +14,7 @@
 import { Buffer } from 'node:buffer';
 import { type Cursor, type Engine, WriteBatch } from '@kvd/lsm';
 import { FAMILY, LOCAL_SLOT, localKey, SLOT_MAX, slotPrefix } from '@kvd/replication';
-import { recountSlot } from '../../replica/records/slot-recount.ts';
+import { clearSlot, recountSlot } from '../../replica/records/slot-recount.ts';
 import { adoptLeaves, countRecords } from '../compat/format-1-counts.ts';
 import { BackgroundJob, type JobDependencies } from '../scheduler.ts';
 
@@ -74,7 +74,10 @@ export class Recount {
    */
   recount(slots: Iterable<number>): void {
     this.#isRebuilding = this.isRebuilding;
-    for (const slot of slots) this.#again.add(slot);
+    for (const slot of slots) {
+      this.#again.add(slot);
+      this.#deps.keeper.recounted.delete(slot);
+    }
     this.#deps.engine.commit(this.#noteAgain(new WriteBatch().useReserve()), 'os', () => {});
     this.wake();
   }
@@ -112,7 +115,7 @@ export class Recount {
    * command is about to use it. Call it only while nothing is being written.
    */
   countNow(slot: number): void {
-    if (this.#again.has(slot) && !this.#isHeld) this.#countAgain([slot]);
+    if (this.#again.has(slot) && !this.#isHeld) this.#countAgain([slot], Infinity);
   }
 
   /** The fraction of the data that is counted correctly, from 0 to 1. */
@@ -137,18 +140,19 @@ export class Recount {
 
   #goOn(): void {
     if (this.#isHeld) return;
-    if (this.#again.size > 0) this.#countAgain(this.#again);
+    if (this.#again.size > 0) this.#countAgain(this.#again, ENTRIES_PER_STEP);
     else this.#step();
   }
 
-  /** Recounts as many due slots as fit in one step. Each slot is counted in one go, so no write can interleave. */
-  #countAgain(due: Iterable<number>): void {
+  /** Recounts as many due slots as fit in one step. A slot with more than `recordsMax` records goes on in the next. */
+  #countAgain(due: Iterable<number>, recordsMax: number): void {
     const { engine, keeper, hints } = this.#deps;
     const batch = new WriteBatch();
     const slots: number[] = [];
     const failed = (): void => {
       for (const slot of slots) {
         this.#again.add(slot);
+        keeper.recounted.delete(slot);
         keeper.forget(slot);
       }
       if (!this.#next.isDue) this.#next.after(PAUSE_AFTER_ERROR_MS);
@@ -158,11 +162,16 @@ export class Recount {
       using cursor = engine.cursor({ lt: slotPrefix(LOCAL_SLOT) });
       // The slots in [from, next) are empty and are not searched. In a small directory most slots are empty.
       let [from, next] = [0, 0];
+      let records = 0;
       for (const slot of due) {
         slots.push(slot);
         if (slot < from || slot >= next) [from, next] = [slot, firstSlotInUse(cursor, slot)];
-        const records = recountSlot(keeper, batch, slot, slot < next ? undefined : cursor);
-        if (slot >= next) hints.markAgain(slot, batch, cursor);
+        if (slot < next) clearSlot(keeper, batch, slot);
+        else {
+          records += recountSlot(keeper, batch, { slot, recordsMax }, cursor);
+          if (keeper.recounted.has(slot)) break;
+          hints.markAgain(slot, batch, cursor);
+        }
         this.#again.delete(slot);
         if (records >= ENTRIES_PER_STEP || slots.length === SLOTS_PER_STEP) break;
       }

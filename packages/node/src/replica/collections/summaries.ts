@@ -70,6 +70,13 @@ export interface SummariesDependencies {
   readonly cluster: ClusterFacts;
 }
 
+/** The live elements that a sweep has passed. Writes to them keep the number exact between its steps. */
+export interface SweepTally {
+  live: number;
+  /** The address of the last element that it has passed. */
+  last: Uint8Array | undefined;
+}
+
 /** How elements may be ordered: by their names, or the members of a sorted set by score and name. */
 export type OrderKind = 'names' | 'scores';
 
@@ -80,6 +87,8 @@ export class Summaries {
   onEmptied: () => void = () => {};
   readonly #deps: SummariesDependencies;
   readonly #cache = new SummaryCache();
+  /** By key, for the sweeps that are under way. */
+  readonly #tallies = new Map<string, SweepTally>();
   /** Summaries to write once for a batch that changes many elements. If undefined, each change is written separately. */
   #gathered: Map<string, { readonly keyAddress: Uint8Array; readonly known: Summary }> | undefined;
 
@@ -306,6 +315,9 @@ export class Summaries {
     if (known.live === 0) [known.types, known.ofType] = [0, undefined];
     if (isLive) known.types |= 1 << code;
     if (known.live !== undefined) known.live += Number(isLive) - Number(wasLive);
+    const tally = this.#tallies.size === 0 ? undefined : this.#tallies.get(cacheNameOf(keyAddress));
+    if (tally?.last !== undefined && Buffer.compare(address, tally.last) <= 0)
+      tally.live += Number(isLive) - Number(wasLive);
     if (known.ofType?.code === code) known.ofType.live += Number(isLive) - Number(wasLive);
     const isCountOfType = known.live !== undefined && known.types === 1 << code;
     // An owner that was away may get an element only after it has ended.
@@ -365,15 +377,24 @@ export class Summaries {
       for (const { keyAddress, known } of gathered?.values() ?? []) this.#save(batch, keyAddress, known);
   }
 
-  /** Called when all removed elements have been deleted. `count` counts the others, if their number is unknown. */
-  swept(batch: WriteBatch, keyAddress: Uint8Array, count: () => number): void {
+  /** The count of a sweep of the collection. `isNew`: the sweep begins. */
+  tallyOf(keyAddress: Uint8Array, isNew: boolean): SweepTally {
+    const name = cacheNameOf(keyAddress);
+    const tally = (isNew ? undefined : this.#tallies.get(name)) ?? { live: 0, last: undefined };
+    this.#tallies.set(name, tally);
+    return tally;
+  }
+
+  /** Called when all removed elements have been deleted, with the number of the others. */
+  swept(batch: WriteBatch, keyAddress: Uint8Array, live: number): void {
+    this.#tallies.delete(cacheNameOf(keyAddress));
     this.#deps.gone.remove(batch, keyAddress, AT_ONCE);
     const known = this.#of(keyAddress);
     known.mayHaveFirstRuns = false;
     // Members may have had another place while a part of their score was yet to be taken away.
     this.orders.forget(keyAddress);
     if (known.live !== undefined) return;
-    known.live = count();
+    known.live = live;
     this.#save(batch, keyAddress, known);
   }
 
@@ -385,6 +406,7 @@ export class Summaries {
   #forgetWhere(isStale: (name: string) => boolean): void {
     this.orders.forgetWhere(isStale);
     this.#cache.deleteWhere(isStale);
+    for (const name of this.#tallies.keys()) if (isStale(name)) this.#tallies.delete(name);
     this.searches.endWhere(isStale);
   }
 

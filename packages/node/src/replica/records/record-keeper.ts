@@ -73,6 +73,8 @@ export class RecordKeeper {
   frontier: Buffer | undefined;
   /** By database, while many of its records wait for expiry. */
   readonly #expiredKeys = new Map<number, ExpiredKeys>();
+  /** For each slot whose recount is under way, the storage key of the last record that it has reached. */
+  readonly recounted = new Map<number, Buffer>();
   /** By how much deletes and smaller values have reduced the data since the start. Tables keep it until a compaction. */
   freedBytes = 0;
   readonly #change = newSums();
@@ -102,7 +104,8 @@ export class RecordKeeper {
     if (before !== undefined && state.length < before.length) this.freedBytes += before.length - state.length;
     this.onPut(address, state);
     const isPlain = this.#new.read(state) && (before === undefined || this.#old.read(before));
-    if (isPlain && this.isCounted(key)) return this.#movePlain(batch, address, before && this.#old, known);
+    if (isPlain && this.isCounted(key) && !this.#awaitsRecount(address))
+      return this.#movePlain(batch, address, before && this.#old, known);
     const old = before === undefined ? undefined : hashedRecord(seed, address, before, known.before);
     const present = hashedRecord(seed, address, state, known.state);
     if (!isElement(address)) this.stores.summaries.keyChanged(batch, address, old?.record, present.record);
@@ -156,6 +159,12 @@ export class RecordKeeper {
 
   isCounted(key: Buffer): boolean {
     return this.frontier === undefined || Buffer.compare(key, this.frontier) <= 0;
+  }
+
+  /** Whether the recount of the record's slot has begun, and will add the record's share later. */
+  #awaitsRecount(address: Uint8Array): boolean {
+    const last = this.recounted.size === 0 ? undefined : this.recounted.get(slotOfAddress(address));
+    return last !== undefined && last.compare(storageKey(address, FAMILY.records)) < 0;
   }
 
   /** Drops a record that others have forgotten. */
@@ -275,13 +284,14 @@ export class RecordKeeper {
     const { sums, expiry, over, summaries } = this.stores;
     // An element counts only in its collection, not as a key.
     const ofElement = isElement(address);
-    if (ofElement) summaries.elementChanged(batch, address, before, after);
+    const isAwaited = this.#awaitsRecount(address);
+    if (ofElement && !isAwaited) summaries.elementChanged(batch, address, before, after);
     if (before?.expiring && before.record !== undefined) this.onReplaceExpiring(address, before.record);
     const change = this.#change;
     for (let lane = 0; lane < 4; lane++) change[lane] = (after.hash[lane] as number) - (before?.hash[lane] ?? 0);
     change[KEYS_LANE] = ofElement ? 0 : after.keys - (before?.keys ?? 0);
     change[EXPIRING_LANE] = ofElement ? 0 : after.expiring - (before?.expiring ?? 0);
-    sums.add(databaseOfAddress(address), slotOfAddress(address), change, batch);
+    if (!isAwaited) sums.add(databaseOfAddress(address), slotOfAddress(address), change, batch);
     if (before?.overSince !== after.overSince) {
       if (before?.overSince !== undefined) over.remove(batch, address, before.overSince);
       if (after.overSince !== undefined) over.put(batch, { address, atMs: after.overSince, endsKey: false });

@@ -1,8 +1,11 @@
-/** Rebuilds the bookkeeping of a slot that has lost records, by corruption or by a ring change. */
+/**
+ * Rebuilds the bookkeeping of a slot that has lost records, by corruption or by a ring change: its sums, summaries and
+ * expiry entries. A large slot takes many steps. Meanwhile the records that are not reached yet count for nothing
+ * (`RecordKeeper.recounted`), so writes can go on.
+ */
 import { Buffer } from 'node:buffer';
 import type { Cursor, WriteBatch } from '@kvd/lsm';
 import {
-  addHashes,
   addressOfStorageKey,
   FAMILY,
   familyPrefix,
@@ -10,59 +13,65 @@ import {
   isElement,
   keyAddressOf,
   prefixEnd,
-  ZERO_HASH,
 } from '@kvd/replication';
 import type { RecordKeeper } from './record-keeper.ts';
 import { shareOf, uncounted } from './record-share.ts';
 import { newSums } from './slot-sums.ts';
 
+/** Resets the bookkeeping to that of an empty slot. */
+export function clearSlot(keeper: RecordKeeper, batch: WriteBatch, slot: number): void {
+  const { databases, sums, summaries } = keeper.stores;
+  summaries.forget(slot);
+  keeper.recounted.delete(slot);
+  for (const database of databases.list) sums.set(database, slot, newSums(), batch);
+}
+
 /**
- * Rebuilds a slot's sums and expiry entries from the records that remain after corruption; the old sums still include the
- * lost records. Returns the number of records. `cursor` ranges over all slots; it is undefined if the slot is known
- * to be empty.
+ * Counts up to `recordsMax` more records of the slot, and returns their number. The slot is done unless
+ * `keeper.recounted` has it afterwards. `cursor` ranges over all slots.
  */
-export function recountSlot(keeper: RecordKeeper, batch: WriteBatch, slot: number, cursor: Cursor | undefined): number {
-  const { databases, generations, sums, expiry, over, seed, summaries } = keeper.stores;
+export function recountSlot(
+  keeper: RecordKeeper,
+  batch: WriteBatch,
+  { slot, recordsMax }: { readonly slot: number; readonly recordsMax: number },
+  cursor: Cursor,
+): number {
+  const { databases, generations, seed, summaries } = keeper.stores;
+  let last = keeper.recounted.get(slot);
+  if (last === undefined) {
+    clearSlot(keeper, batch, slot);
+    deleteSummaries(keeper, batch, slot, cursor);
+  }
+  keeper.recounted.delete(slot);
+  keeper.forgetExpired();
   let records = 0;
-  /** The collection whose elements are being counted. */
-  let counted: Buffer | undefined;
-  if (cursor === undefined) summaries.forget(slot);
-  else forgetSummaries(keeper, batch, slot, cursor);
-  for (const database of databases.list) {
-    if (cursor === undefined) {
-      sums.set(database, slot, newSums(), batch);
-      continue;
-    }
-    const place = { slot, keyspace: database, generation: generations.generationOf(database) };
-    const prefix = familyPrefix(place, FAMILY.records);
-    let [leaf, keys, expiring] = [ZERO_HASH, 0, 0];
-    cursor.seek(prefix);
+  for (const prefix of databases.prefixes(slot, FAMILY.records, generations)) {
+    cursor.seek(last === undefined || last.compare(prefix) < 0 ? prefix : Buffer.concat([last, Buffer.of(0)]));
     for (; cursor.next() && cursor.key.subarray(0, prefix.length).equals(prefix); records++) {
+      if (records === recordsMax) {
+        keeper.recounted.set(slot, last as Buffer);
+        return records;
+      }
       const address = addressOfStorageKey(cursor.key, FAMILY.records);
       const record = hashedRecord(seed, address, cursor.valueView);
-      const share = keeper.isCounted(cursor.key) ? shareOf(record) : uncounted(record);
-      const ofElement = isElement(address);
-      if (ofElement) {
-        const key = keyAddressOf(address);
-        if (!counted?.equals(key)) summaries.countAnew(batch, (counted = key));
-        summaries.elementChanged(batch, address, undefined, share);
-      }
-      leaf = addHashes(leaf, share.hash);
-      keys += ofElement ? 0 : share.keys;
-      expiring += ofElement ? 0 : share.expiring;
-      const endsKey = share.endsKey && !ofElement;
-      if (share.dueMs !== undefined) expiry.put(batch, { address, atMs: share.dueMs, endsKey });
-      if (share.overSince !== undefined) over.put(batch, { address, atMs: share.overSince, endsKey: false });
+      if (isFirstElement(address, last)) summaries.countAnew(batch, keyAddressOf(address));
+      keeper.move(batch, address, undefined, keeper.isCounted(cursor.key) ? shareOf(record) : uncounted(record));
+      last = cursor.key;
     }
-    sums.set(database, slot, Int32Array.of(...leaf, keys, expiring), batch);
   }
   return records;
 }
 
-/** Drops the slot's collection summaries, which may describe lost records. `cursor` ranges over all slots. */
-function forgetSummaries(keeper: RecordKeeper, batch: WriteBatch, slot: number, cursor: Cursor): void {
-  const { databases, generations, summaries } = keeper.stores;
-  summaries.forget(slot);
+/** `previousKey` is the engine key of the record before. */
+function isFirstElement(address: Buffer, previousKey: Buffer | undefined): boolean {
+  if (!isElement(address)) return false;
+  const previous = previousKey && addressOfStorageKey(previousKey, FAMILY.records);
+  return previous === undefined || !isElement(previous) || !keyAddressOf(previous).equals(keyAddressOf(address));
+}
+
+/** The stored summaries and score indexes may describe lost records. */
+function deleteSummaries(keeper: RecordKeeper, batch: WriteBatch, slot: number, cursor: Cursor): void {
+  const { databases, generations } = keeper.stores;
   for (const keyspace of databases.list) {
     const place = { slot, keyspace, generation: generations.generationOf(keyspace) };
     const [gte, lt] = [familyPrefix(place, FAMILY.parts), prefixEnd(familyPrefix(place, FAMILY.scores)) as Buffer];
