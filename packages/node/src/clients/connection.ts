@@ -571,7 +571,7 @@ export class Connection {
     this.session.clients.admission.start(entry, this.#load, session.lastActiveMs);
     this.#load += entry.load;
     if (this.#admitted > 0) this.#admitted--;
-    if (session.tracker !== undefined) entry.onAnswered = trackCommand(session.tracker, entry, queued?.commands);
+    if (session.tracker !== undefined || queued !== undefined) entry.onAnswered = trackCommand(entry, queued?.commands);
     if (entry.alone) {
       this.#alone = entry;
       this.#aloneWaits = this.#unanswered > 1;

@@ -1,47 +1,101 @@
 /** Notes what a client with CLIENT TRACKING ON reads and writes. */
-import type { Command } from '@kvd/redis';
+import { type Command, nameOf, spells } from '@kvd/redis';
 import { isReadOnly, keysOf } from '../commands/command-spec.ts';
 import { commandChain } from '../commands/command-table.ts';
 import { textOf } from '../messaging/broker.ts';
 import type { Tracker } from '../messaging/tracking/tracker.ts';
+import { some } from '../requests/packed-list.ts';
 import type { RunningCommand } from './running-command.ts';
+
+interface Accesses {
+  readonly read: Set<string>;
+  readonly written: Set<string>;
+  /** True if the reads include a script, which may read further keys. */
+  hasScript: boolean;
+}
 
 /**
  * Call it before the command starts, and call the result when it is answered. An invalidation in between is sent after
  * the reply, so the client never keeps a value that is not tracked. `queued`: the commands since MULTI.
  */
-export function trackCommand(
-  tracker: Tracker,
-  { args, resolved, services: { tracking }, session, mayBlock }: RunningCommand,
-  queued: Iterable<Command> = [],
-): (() => void) | undefined {
-  const { tracksReads } = tracker;
+export function trackCommand(entry: RunningCommand, queued: Iterable<Command> = []): (() => void) | undefined {
+  const { args, resolved, session } = entry;
   const { name, spec } = resolved;
-  if (session.queued === undefined && name !== 'multi' && !name.startsWith('client|')) tracker.isReversed = false;
-  if (spec === undefined) return undefined;
-  const [read, written] = [new Set<string>(), new Set<string>()];
-  for (const [{ spec }, own] of Array.from(name === 'exec' ? queued : [args], (each) =>
-    commandChain(each).slice(-1),
-  ).flat()) {
-    const isScript = spec.group === 'scripting';
-    for (const key of keysOf(spec, own)) {
-      if (tracksReads && (isScript || isReadOnly(spec))) read.add(textOf(key));
-      if (isScript ? !isReadOnly(spec) : spec.flags.includes('write')) written.add(textOf(key));
-    }
-  }
-  const trackReads = (): void => {
-    for (const key of read) tracking.track(tracker, key);
-    tracking.evict(session.clients.settings.trackedKeysMax);
+  const { tracker } = session;
+  const commands = spec === undefined ? [] : name === 'exec' ? queued : [args];
+  const answered = tracker && trackAccesses(tracker, entry, commands);
+  if (name !== 'exec' || !some(commands, isTrackingCommand)) return answered;
+  return () => {
+    answered?.();
+    invalidateReads(entry, commands);
   };
-  trackReads();
+}
+
+function trackAccesses(
+  tracker: Tracker,
+  { resolved: { name }, services: { tracking }, session, mayBlock }: RunningCommand,
+  commands: Iterable<Command>,
+): () => void {
+  const { read, written, hasScript } = accessesOf(commands, (command) => {
+    tracker.isReversed ||= reversesDefault(tracker, command);
+    return tracker.tracksReads;
+  });
+  // As in Redis, CLIENT CACHING lasts for one command or transaction, and other subcommands of CLIENT do not count.
+  const isInTransaction = name === 'multi' || (session.queued !== undefined && name !== 'discard');
+  if (!isInTransaction && !name.startsWith('client|')) tracker.isReversed = false;
+  tracking.track(tracker, read);
+  if (hasScript) tracker.scriptReads.add(read);
   // Changes of a key are held back during a write to it, and a blocked one may never end.
   if (!mayBlock) for (const key of written) tracker.beginWrite(key);
   return () => {
+    tracker.scriptReads.delete(read);
     // Here an invalidation can overtake the reply.
-    if (tracker.options.redirect !== 0 || mayBlock) trackReads();
+    if (tracker.options.redirect !== 0 || mayBlock) tracking.track(tracker, read);
     if (written.size === 0) return;
     tracking.invalidations.send();
     const stale = [...written].filter((key) => tracker.endWrite(key));
     tracking.invalidate(tracker, stale);
   };
+}
+
+/** `tracksReads` gets each command, in order. */
+function accessesOf(commands: Iterable<Command>, tracksReads: (command: Command) => boolean): Accesses {
+  const accesses: Accesses = { read: new Set(), written: new Set(), hasScript: false };
+  for (const command of commands) {
+    const isTracked = tracksReads(command);
+    for (const [{ spec }, own] of commandChain(command).slice(-1)) {
+      const isScript = spec.group === 'scripting';
+      accesses.hasScript ||= isTracked && isScript;
+      for (const key of keysOf(spec, own)) {
+        if (isTracked && (isScript || isReadOnly(spec))) accesses.read.add(textOf(key));
+        if (isScript ? !isReadOnly(spec) : spec.flags.includes('write')) accesses.written.add(textOf(key));
+      }
+    }
+  }
+  return accesses;
+}
+
+/** CLIENT TRACKING in a transaction takes effect only after its reads, so their keys may have changed unnoticed. */
+function invalidateReads(
+  { services: { tracking }, session: { tracker } }: RunningCommand,
+  commands: Iterable<Command>,
+): void {
+  if (tracker === undefined) return;
+  const { read, hasScript } = accessesOf(commands, () => true);
+  if (read.size > 0 || hasScript) tracker.client.invalidate(hasScript ? null : [...read]);
+  // That message may overtake the reply.
+  if (tracker.options.redirect !== 0 && tracker.options.mode !== 'bcast') tracking.track(tracker, read);
+}
+
+function isClientCommand(command: Command, subcommand: string): boolean {
+  return command.length > 2 && spells(command[0] as Buffer, 'client') && spells(command[1] as Buffer, subcommand);
+}
+
+function isTrackingCommand(command: Command): boolean {
+  return isClientCommand(command, 'tracking');
+}
+
+function reversesDefault({ options: { mode } }: Tracker, command: Command): boolean {
+  if (!isClientCommand(command, 'caching')) return false;
+  return mode === 'optin' ? nameOf(command[2]) === 'yes' : mode === 'optout' && nameOf(command[2]) === 'no';
 }

@@ -98,6 +98,29 @@ describe.each([
     expect(await causedBy(() => through(3, 'FLUSHDB'))).toEqual(['all']);
   });
 
+  test.each([
+    ['OPTIN', 'MULTI|CLIENT CACHING YES|GET uk|EXEC', ['uk']],
+    ['OPTIN', 'MULTI|GET uk|CLIENT CACHING YES|EXEC|GET uk', []],
+    ['OPTOUT', 'CLIENT CACHING NO|MULTI|DISCARD|GET uk', ['uk']],
+    ['OPTOUT', 'MULTI|CLIENT CACHING NO|GET uk|EXEC', []],
+    ['OPTOUT', 'MULTI|CLIENT CACHING NO|EXEC|PING|GET uk', ['uk']],
+    ['', 'CLIENT TRACKING OFF|MULTI|CLIENT TRACKING ON|GET uk|EXEC', ['uk']],
+    ['', "EVAL_RO return(redis.call('GET','uk')) 0", ['uk']],
+    ['', "MULTI|EVAL_RO return(redis.call('GET','uk')) 1 u{uk}|EXEC", ['uk']],
+    ['OPTIN', "CLIENT CACHING YES|EVAL return(redis.call('GET','uk')) 0", ['uk']],
+    ['OPTIN', "EVAL return(redis.call('GET','uk')) 0", []],
+  ])('with %j, after %s a write invalidates %j', async (options, lines, expected) => {
+    const { scenario, client, through } = await start(options);
+    const other = new CachingClient(scenario, scenario.machine(3), database, options);
+    await scenario.wait(1000);
+    for (const each of [client, other]) each.send(...lines.split('|'));
+    await scenario.wait(1000);
+    await through(1, 'SET uk new');
+    await scenario.wait(1000);
+    for (const { invalidations } of [client, other])
+      expect(invalidations.filter((key) => key === 'uk')).toEqual(expected);
+  });
+
   test('a client gets the invalidation of its own write with the reply', async () => {
     const { scenario, client, causedBy } = await start();
     await causedBy(async () => {

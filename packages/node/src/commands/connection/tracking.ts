@@ -95,6 +95,8 @@ function withPrefixes(existing: readonly string[], added: readonly string[]): re
 
 function clientOf({ session, services }: Call): TrackingClient {
   return {
+    id: session.id,
+    keysMax: () => session.clients.settings.trackedKeysMax,
     invalidate: (keys) => sendInvalidation(session, keys?.map(bytesOf) ?? null),
     mayRead: ({ database, key }) =>
       session.user === undefined ||
@@ -114,6 +116,7 @@ function sendInvalidation(session: Session, keys: RespValue): void {
   else if (redirect !== 0 && target.isOnlyListening) target.push(['message', '__redis__:invalidate', keys]);
 }
 
+/** It only checks the command. The effect begins when the connection takes it (clients/tracked-commands.ts). */
 function caching({ args, session: { tracker }, reply }: Call): void {
   if (tracker === undefined)
     throw new Refused(
@@ -124,7 +127,6 @@ function caching({ args, session: { tracker }, reply }: Call): void {
   const mode = answer === 'YES' ? 'OPTIN' : 'OPTOUT';
   if (tracker.options.mode !== mode.toLowerCase())
     throw new Refused(`ERR CLIENT CACHING ${answer} is only valid when tracking is enabled in ${mode} mode.`);
-  tracker.isReversed = true;
   reply(OK);
 }
 

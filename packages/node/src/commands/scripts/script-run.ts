@@ -2,6 +2,7 @@
 import type { RespProtocol, RespValue, ScriptHost } from '@kvd/redis';
 import { failure, Interpreter, NOT_AN_INTEGER, notAvailable, OK, readInt64, simple, wrongArity } from '@kvd/redis';
 import type { NodeServices } from '../../driver/services.ts';
+import { textOf } from '../../messaging/broker.ts';
 import type { LogLevel } from '../../runtime/runtime.ts';
 import { detachedClientInfo } from '../../sessions/client-info.ts';
 import { currentPermissions, type Denial, describeDenial } from '../access/permissions.ts';
@@ -34,6 +35,10 @@ export interface Surroundings {
 
 /** A step of a script takes about as long as copying this many bytes. */
 export const WORK_BYTES_PER_STEP = 4;
+
+/** The memory for the keys that one script reads for a tracking client, and what each takes beside its name. */
+const TRACKED_BYTES_MAX = 4 * 1024 * 1024;
+const TRACKED_KEY_BYTES = 64;
 
 const UNKNOWN = failure('ERR Unknown Redis command called from script');
 const WRONG_ARITY = failure('ERR Wrong number of args calling Redis command from script');
@@ -85,6 +90,7 @@ export function runScript(call: ScriptCall, surroundings: Surroundings): RespVal
   const host = new Host(call, surroundings, call.isReadOnly || promisesNoWrites === true);
   const invocation = { user: identityOf(call.user), functionName, keys, args, protocol, seed, host };
   const bytes = withinLimits(services, () => services.lua.run(script, invocation));
+  if (call.reader !== undefined) services.tracking.invalidations.reportReads(call.reader, host.undeclaredReads());
   return { kind: 'encoded', bytes };
 }
 
@@ -92,6 +98,9 @@ class Host implements ScriptHost {
   readonly #call: ScriptCall;
   readonly #surroundings: Surroundings;
   readonly #isReadOnly: boolean;
+  /** The keys that were read for a tracking client, as latin1. */
+  readonly #reads = new Set<string>();
+  #readBytes = 0;
 
   constructor(call: ScriptCall, surroundings: Surroundings, isReadOnly: boolean) {
     this.#call = call;
@@ -112,7 +121,22 @@ class Host implements ScriptHost {
     const keys = keysOf(spec, args);
     let problem = argumentProblem(this.#surroundings, args);
     for (const key of keys) problem ??= keyProblem(key);
-    return problem ?? this.#surroundings.runOnKeys(spec, args, keys);
+    if (problem !== undefined) return problem;
+    if (this.#call.reader !== undefined && isReadOnly(spec)) for (const key of keys) this.#noteRead(key);
+    return this.#surroundings.runOnKeys(spec, args, keys);
+  }
+
+  #noteRead(key: Buffer): void {
+    const name = textOf(key);
+    if (this.#readBytes > TRACKED_BYTES_MAX || this.#reads.has(name)) return;
+    this.#reads.add(name);
+    this.#readBytes += TRACKED_KEY_BYTES + name.length;
+  }
+
+  /** The entry node tracks the declared keys itself. Undefined if there are too many others. */
+  undeclaredReads(): readonly string[] | undefined {
+    for (const key of this.#call.keys) this.#reads.delete(textOf(key));
+    return this.#readBytes > TRACKED_BYTES_MAX ? undefined : [...this.#reads];
   }
 
   isPermitted(args: readonly Buffer[]): boolean | undefined {

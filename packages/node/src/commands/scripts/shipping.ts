@@ -9,6 +9,7 @@
 import { Buffer } from 'node:buffer';
 import { type Command, int64Of, NOTHING, readInt64, Refused, type Source, spells, unlessRefused } from '@kvd/redis';
 import type { NodeServices } from '../../driver/services.ts';
+import type { Reader } from '../../messaging/tracking/invalidations.ts';
 import { RUN_SCRIPT } from '../../requests/internal-operations.ts';
 import type { Session } from '../../sessions/session.ts';
 import type { Call } from '../command-spec.ts';
@@ -25,6 +26,8 @@ export const WRITE_FLAG = 'ERR Can not execute a script with write flag using *_
 const NO_SCRIPT = 'NOSCRIPT No matching script. Please use EVAL.';
 const NAME = Buffer.from(RUN_SCRIPT);
 const READ_ONLY = Buffer.from('ro');
+/** The first protocol version in which a reader may follow the seed. */
+const READER_VERSION = 6;
 const COUNT_AT = 2;
 export const SHIPPED_COUNT_AT = 6;
 
@@ -36,6 +39,8 @@ export interface ScriptCall {
   /** True for EVAL_RO, EVALSHA_RO and a function with the flag `no-writes`. */
   readonly isReadOnly: boolean;
   readonly seed: number;
+  /** Set if the client tracks the keys that the script reads. */
+  readonly reader?: Reader | undefined;
   /** Undefined for the default user. */
   readonly user: Session['user'];
   readonly keys: readonly Buffer[];
@@ -95,7 +100,9 @@ export function storeEarly(services: NodeServices, session: Session, name: strin
 /** Call `fetchScripts` first. Throws Refused. */
 export function scriptCallOf({ services, session }: Call, command: Command, seed: number): ScriptCall {
   const [name, source] = command as [Buffer, Buffer];
-  if (isFunctionCall(command)) return { ...functionCallOf(services, command), seed, user: session.user };
+  const isTracked = (session.tracker?.scriptReads.size ?? 0) > 0 && services.versions.lowest >= READER_VERSION;
+  const reader = isTracked ? { node: services.config.id, clientId: session.id } : undefined;
+  if (isFunctionCall(command)) return { ...functionCallOf(services, command), seed, reader, user: session.user };
   if (isByDigest(command) && digestOf(source) === '') throw new Refused(NO_SCRIPT);
   const { keys, args } = keysAndArguments(command);
   const script = isByDigest(command)
@@ -103,7 +110,7 @@ export function scriptCallOf({ services, session }: Call, command: Command, seed
     : scriptWithBody({ services, session }, source);
   if (script === undefined) throw new Refused(NO_SCRIPT);
   const isReadOnly = spells(name, 'eval_ro') || spells(name, 'evalsha_ro');
-  return { script, isReadOnly, seed, user: session.user, keys, args };
+  return { script, isReadOnly, seed, reader, user: session.user, keys, args };
 }
 
 function functionCallOf(services: NodeServices, command: Command): Omit<ScriptCall, 'seed' | 'user'> {
@@ -151,14 +158,17 @@ export function ship(
   fetchScripts(call.services, commands, () => send(shipped));
 }
 
-function encode({ script, functionName, isReadOnly, seed, user, keys, args }: ScriptCall, hasBody: boolean): Command {
+function encode(
+  { script, functionName, isReadOnly, seed, reader, user, keys, args }: ScriptCall,
+  hasBody: boolean,
+): Command {
   const mode = isReadOnly ? READ_ONLY : NOTHING;
   return [
     NAME,
     Buffer.from(script.digest, 'latin1'),
     hasBody ? script.body : NOTHING,
     functionName === undefined ? mode : Buffer.from(`${mode} ${functionName}`),
-    Buffer.from(String(seed), 'latin1'),
+    Buffer.from(reader === undefined ? String(seed) : `${seed} ${reader.node} ${reader.clientId}`, 'latin1'),
     Buffer.from(identityOf(user)),
     Buffer.from(String(keys.length), 'latin1'),
     ...keys,
@@ -182,6 +192,8 @@ export function decodeShipped(services: NodeServices, command: Command): ScriptC
   const library = functionName === undefined ? undefined : catalogOf(services.keyspaces()).byDigest.get(digest);
   const script = library ?? scripts.get(digest) ?? (hasBody ? scripts.keep(digest, body) : undefined);
   if (script === undefined) throw new Refused(BODY_NEEDED);
+  const [seedText, node, clientId] = seed.toString('latin1').split(' ');
+  const reader = node === undefined ? undefined : { node, clientId: Number(clientId) };
   const space = login.indexOf(' ');
   const user =
     space < 0
@@ -189,5 +201,5 @@ export function decodeShipped(services: NodeServices, command: Command): ScriptC
       : { createdAt: Number(login.toString('latin1', 0, space)), name: login.toString('utf8', space + 1) };
   const keys = declaredKeys(command, SHIPPED_COUNT_AT);
   const args = command.slice(SHIPPED_COUNT_AT + 1 + keys.length);
-  return { script, functionName, isReadOnly: access !== '', seed: Number(seed.toString('latin1')), user, keys, args };
+  return { script, functionName, isReadOnly: access !== '', seed: Number(seedText), reader, user, keys, args };
 }

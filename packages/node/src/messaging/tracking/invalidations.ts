@@ -4,6 +4,8 @@
  *   a replica stores a record, or a leader runs a write ─► one notice for each turn ─► every interested node
  *
  * Every replica reports its own changes, because a client may have read the old value from the slowest one.
+ * The node that runs a script also reports which undeclared keys it has read, ahead of its own changes of them.
+ *
  * Invariant: an interested node learns of each change, or learns afterwards that it may have missed some.
  */
 import { Buffer } from 'node:buffer';
@@ -13,6 +15,7 @@ import { type Broker, textOf } from '../broker.ts';
 
 /** On the wire: docs/reference/protocol.md "Notices". */
 const TOPIC = 't';
+const READS = 'u';
 const NOTICE_BYTES = 256 * 1024;
 
 /** The strings are latin1. */
@@ -23,7 +26,15 @@ export interface Change {
   readonly tag: string;
 }
 
+/** A tracking client, on any node. */
+export interface Reader {
+  readonly node: string;
+  readonly clientId: number;
+}
+
 export interface ChangeListener {
+  /** A script of this node's client has read the keys. */
+  read(clientId: number, keys: readonly string[]): void;
   changed(changes: readonly Change[]): void;
   /** Any key may have changed. */
   invalidateAll(): void;
@@ -50,6 +61,7 @@ export class Invalidations {
       },
       interrupted: () => this.invalidateAll(),
     });
+    broker.handle(READS, { received: (topic, keys) => listener.read(Number(topic.slice(1)), keys.map(textOf)) });
     this.#interest = broker.topics(TOPIC);
   }
 
@@ -75,6 +87,19 @@ export class Invalidations {
     this.#unsent.set(name, (this.#unsent.get(name) ?? tag) === tag ? tag : '');
     this.#unsentBytes += name.length + tag.length;
     if (this.#unsentBytes >= NOTICE_BYTES) this.send();
+  }
+
+  /** Call it right after the script has run, before another write does. Without `keys`, the client drops its cache. */
+  reportReads({ node, clientId }: Reader, keys: readonly string[] | undefined): void {
+    if (keys === undefined) return this.#broker.signal(node, TOPIC);
+    let [args, bytes] = [[] as Buffer[], 0];
+    for (const [i, key] of keys.entries()) {
+      args.push(Buffer.from(key, 'latin1'));
+      bytes += key.length;
+      if (bytes < NOTICE_BYTES && i < keys.length - 1) continue;
+      if (!this.#broker.send(node, [READS + clientId], args)) return this.#broker.signal(node, TOPIC);
+      [args, bytes] = [[], 0];
+    }
   }
 
   invalidateAll(): void {

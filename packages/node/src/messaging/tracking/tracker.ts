@@ -14,6 +14,9 @@ export interface TrackingOptions {
 }
 
 export interface TrackingClient {
+  readonly id: number;
+  /** The most keys that the node tracks. With 0, only memory limits them. */
+  keysMax(): number;
   /** Null stands for all keys. */
   invalidate(keys: readonly string[] | null): void;
   mayRead(change: Change): boolean;
@@ -29,6 +32,8 @@ export class Tracker {
   /** CLIENT CACHING has reversed the default for the next command or transaction. */
   isReversed = false;
   isRedirectBroken = false;
+  /** The unanswered commands with a script whose reads are tracked. Each has the undeclared keys reported so far. */
+  readonly scriptReads = new Set<Set<string>>();
   /** The unanswered writes of the client by key. The tag of a write is known only when it ends. */
   readonly #writes = new Map<string, { count: number; readonly heard: Set<string> }>();
   readonly #ownTags = new Set<string>();

@@ -29,7 +29,8 @@ export interface TrackingDependencies {
 export class TrackingTable implements ChangeListener {
   readonly invalidations: Invalidations;
   readonly #deps: TrackingDependencies;
-  readonly #trackers = new Set<Tracker>();
+  /** By client ID. */
+  readonly #trackers = new Map<number, Tracker>();
   readonly #broadcast = new Set<Tracker>();
   /** Oldest first. */
   readonly #byKey = new Map<string, Set<Tracker>>();
@@ -45,7 +46,7 @@ export class TrackingTable implements ChangeListener {
   }
 
   get counts(): Readonly<Record<'clients' | 'keys' | 'items' | 'prefixes', number>> {
-    const trackers = [...this.#trackers];
+    const trackers = [...this.#trackers.values()];
     const items = trackers.reduce((sum, { keys }) => sum + keys.size, 0);
     const prefixes = new Set(trackers.flatMap(({ options }) => options.prefixes)).size;
     return { clients: trackers.length, keys: this.#byKey.size, items, prefixes };
@@ -58,10 +59,10 @@ export class TrackingTable implements ChangeListener {
       this.#view = this.#deps.view();
       this.#check.after(CHECK_VIEW_MS);
     }
-    this.#trackers.add(tracker);
+    this.#trackers.set(tracker.client.id, tracker);
     if (tracker.options.mode === 'bcast') this.#broadcast.add(tracker);
     this.#deps.broker.whenAnnounced(() => {
-      tracker.isActive = this.#trackers.has(tracker);
+      tracker.isActive = this.#trackers.get(tracker.client.id) === tracker;
       done();
     });
   }
@@ -70,12 +71,24 @@ export class TrackingTable implements ChangeListener {
     tracker.isActive = false;
     for (const key of tracker.keys) this.#forget(tracker, key);
     this.#broadcast.delete(tracker);
-    if (!this.#trackers.delete(tracker) || this.#trackers.size > 0) return;
+    if (!this.#trackers.delete(tracker.client.id) || this.#trackers.size > 0) return;
     this.invalidations.setInterest(false);
     this.#check.cancel();
   }
 
-  track(tracker: Tracker, key: string): void {
+  track(tracker: Tracker, keys: Iterable<string>): void {
+    for (const key of keys) this.#track(tracker, key);
+    this.evict(tracker.client.keysMax());
+  }
+
+  read(clientId: number, keys: readonly string[]): void {
+    const tracker = this.#trackers.get(clientId);
+    if (tracker === undefined) return;
+    if (tracker.options.redirect !== 0) for (const reads of tracker.scriptReads) for (const key of keys) reads.add(key);
+    this.track(tracker, keys);
+  }
+
+  #track(tracker: Tracker, key: string): void {
     if (tracker.keys.has(key) || !tracker.isActive) return;
     tracker.keys.add(key);
     this.#byKey.set(key, (this.#byKey.get(key) ?? new Set<Tracker>()).add(tracker));
@@ -115,7 +128,7 @@ export class TrackingTable implements ChangeListener {
 
   /** The calls of one turn make one message. */
   invalidateAll(): void {
-    if (this.#isFlushDue || ![...this.#trackers].some(({ isActive }) => isActive)) return;
+    if (this.#isFlushDue || ![...this.#trackers.values()].some(({ isActive }) => isActive)) return;
     this.#isFlushDue = true;
     this.#deps.timers.defer(() => this.#flush());
   }
@@ -124,8 +137,8 @@ export class TrackingTable implements ChangeListener {
     this.#isFlushDue = false;
     this.#byKey.clear();
     this.#bytes = 0;
-    for (const tracker of this.#trackers) tracker.keys.clear();
-    for (const tracker of this.#trackers) if (tracker.isActive) tracker.client.invalidate(null);
+    for (const tracker of this.#trackers.values()) tracker.keys.clear();
+    for (const tracker of this.#trackers.values()) if (tracker.isActive) tracker.client.invalidate(null);
   }
 
   #forget(tracker: Tracker, key: string): boolean {
