@@ -3,6 +3,9 @@
  *
  * It follows the expiry index by the time that readers use. The removal of the data cannot do that job, because it stays
  * behind for minutes after a restart (peers/agreed-clock.ts). A record that is replaced first is reported at that moment.
+ *
+ * All owners see an expiry, and one publishes it. The others remember it for a moment, in case that one stops first.
+ * Subscribers get it once, because both publish it under the same ID.
  */
 import { Buffer } from 'node:buffer';
 import {
@@ -13,25 +16,40 @@ import {
   KEY_TYPES,
   keyAddressOf,
   shownUntilMs,
+  slotOfAddress,
 } from '@kvd/replication';
 import { textOf } from '../messaging/broker.ts';
 import type { KeyEvent, KeyspaceEvents } from '../messaging/keyspace-events.ts';
 import type { Invalidations } from '../messaging/tracking/invalidations.ts';
 import type { DueRecord } from '../replica/records/expiry-index.ts';
+import { Fifo } from '../runtime/fifo.ts';
 import type { NodeParts } from './node-parts.ts';
 
 const ENTRIES_PER_STEP = 128;
+/** A few steps: a publisher may be a step behind when it stops, and this node notices that at its own next step. */
+const KEPT_MS = 2500;
+/** Far fewer than the IDs that the node of a subscriber remembers (messaging/broker.ts). */
+const KEPT_MAX = 8192;
+/** With KEPT_MAX, this bounds their memory. */
+const KEPT_ADDRESS_BYTES_MAX = 1024;
 const EXPIRED = { flag: 'x', name: 'expired' };
 const FIELD_EXPIRED = { flag: 'h', name: 'hexpired' };
 const DELETED = { flag: 'g', name: 'del' };
 
+interface Expiry {
+  readonly address: Uint8Array;
+  readonly atMs: number;
+  readonly event: Omit<KeyEvent, 'key'>;
+}
+
 export interface ExpiryReportsDependencies
-  extends Pick<NodeParts, 'self' | 'placement' | 'keeper' | 'databases' | 'replica'> {
+  extends Pick<NodeParts, 'self' | 'placement' | 'keeper' | 'databases' | 'replica' | 'messages'> {
   readonly events: KeyspaceEvents;
   readonly invalidations: Invalidations;
   /** Whether the node is reachable, and has its data. */
   readonly isServing: (node: string) => boolean;
-  readonly holds: (database: number, key: Buffer) => boolean;
+  /** Whether this replica has the key. Without `atMs`, an expired one counts until it is removed. */
+  readonly holds: (database: number, key: Buffer, atMs?: number) => boolean;
 }
 
 export class ExpiryReports {
@@ -40,6 +58,7 @@ export class ExpiryReports {
   #sinceMs: number;
   /** By database: the last entry that was reported, or the time of the first one that was not. */
   readonly #positions = new Map<number, DueRecord | number>();
+  readonly #leftToOthers = new Fifo<Expiry & { publisher: string; readonly seenMs: number }>();
 
   constructor(dependencies: ExpiryReportsDependencies) {
     this.#deps = dependencies;
@@ -50,6 +69,7 @@ export class ExpiryReports {
   step(): boolean {
     const { events, invalidations, databases, keeper, replica } = this.#deps;
     const nowMs = replica.nowMs();
+    this.#takeOver(nowMs);
     const hasGoneBack = databases.list.some((database) => this.#nextMs(database) > nowMs + 1);
     if (hasGoneBack || !(events.isOn || invalidations.isWanted)) {
       this.#sinceMs = nowMs;
@@ -97,19 +117,52 @@ export class ExpiryReports {
     return (atMs - position.atMs || Buffer.compare(address, position.address)) <= 0;
   }
 
-  /** Only the first owner that serves publishes. It coordinates the key's writes, so it knows the latest TTL. */
   #publish(
     address: Uint8Array,
     atMs: number,
     event: Omit<KeyEvent, 'key'> = isElement(address) ? FIELD_EXPIRED : EXPIRED,
   ): void {
-    const { events, placement, self, isServing, holds } = this.#deps;
+    const { events, self, replica } = this.#deps;
     if (!events.isOn) return;
-    const { slot, keyspace, key } = decodeAddress(address);
-    const owners = placement.ring.row(slot);
-    if ((owners.find(isServing) ?? owners[0]) !== self) return;
+    const publisher = this.#publisherOf(address);
+    if (publisher === self) return this.#publishHere({ address, atMs, event });
+    if (address.length > KEPT_ADDRESS_BYTES_MAX) return;
+    this.#leftToOthers.push({ address: Buffer.from(address), atMs, event, publisher, seenMs: replica.nowMs() });
+    if (this.#leftToOthers.length > KEPT_MAX) this.#leftToOthers.shift();
+  }
+
+  /** The first owner that serves. It coordinates the key's writes, so it knows the latest TTL. */
+  #publisherOf(address: Uint8Array): string {
+    const owners = this.#deps.placement.ring.row(slotOfAddress(address));
+    return owners.find(this.#deps.isServing) ?? (owners[0] as string);
+  }
+
+  /** Publishes the recent events whose publisher has gone, because it may not have got to them. */
+  #takeOver(nowMs: number): void {
+    const { self, isServing, holds } = this.#deps;
+    const kept = this.#leftToOthers;
+    while (kept.first !== undefined && kept.first.seenMs < nowMs - KEPT_MS) kept.shift();
+    const recent = kept.toArray();
+    const gone = [...new Set(recent.map(({ publisher }) => publisher))].filter((node) => !isServing(node));
+    if (gone.length === 0) return;
+    for (const expiry of recent.filter(({ publisher }) => gone.includes(publisher))) {
+      expiry.publisher = this.#publisherOf(expiry.address);
+      if (expiry.publisher !== self) continue;
+      // After a later write, the event would tell subscribers that an existing key is gone.
+      const { keyspace, key } = decodeAddress(expiry.address);
+      if (expiry.event === FIELD_EXPIRED || !holds(keyspace, Buffer.from(key), nowMs)) this.#publishHere(expiry);
+    }
+  }
+
+  /** The events of the write that has set the TTL may still wait for its quorum. */
+  #publishHere({ address, atMs, event }: Expiry): void {
+    const { events, holds, messages } = this.#deps;
+    const { slot, keyspace, key: view } = decodeAddress(address);
+    const key = Buffer.from(view);
     // The fields of a deleted hash stay until they are swept.
-    if (isElement(address) && !holds(keyspace, Buffer.from(key))) return;
-    events.publish(keyspace, { ...event, key }, `${event.name} ${keyspace} ${atMs} ${textOf(key)}`);
+    if (isElement(address) && !holds(keyspace, key)) return;
+    messages.afterWrites(slot, () =>
+      events.publish(keyspace, { ...event, key }, `${event.name} ${keyspace} ${atMs} ${textOf(key)}`),
+    );
   }
 }

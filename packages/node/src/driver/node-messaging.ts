@@ -44,7 +44,7 @@ export function nodeMessaging(
     wakeAt,
     flushSoon,
   });
-  const holds = (database: number, key: Buffer): boolean => mayHold(parts, database, key);
+  const holds = (database: number, key: Buffer, atMs?: number): boolean => mayHold(parts, database, key, atMs);
   const waitingClients = new WaitingClients({ broker, timers: runtime.timers, budget, hybridNow, holds });
   const subscriptions = new Subscriptions(broker);
   const events = new KeyspaceEvents(broker, subscriptions, parts.config.notifyKeyspaceEvents);
@@ -74,12 +74,12 @@ function viewOf({ placement: { ring }, consistent }: NodeParts, reaches: Reach):
   return [ring.epoch, ring.members.map(({ id }) => reaches(id)), terms].join();
 }
 
-function mayHold({ keyspaces, replica }: NodeParts, database: number, key: Buffer): boolean {
+function mayHold({ keyspaces, replica }: NodeParts, database: number, key: Buffer, atMs?: number): boolean {
   const generation = keyspaces.generationOf(database);
   const slot = slotIn({ database, generation: () => generation }, key);
   try {
     const record = replica.read(encodeAddress({ slot, keyspace: database, generation, key, subkey: NO_SUBKEY }));
-    return record !== undefined && isLive(decodeTrustedRecord(record));
+    return record !== undefined && isLive(decodeTrustedRecord(record), atMs);
   } catch {
     // The record cannot be read here. The client's attempt will find it elsewhere, or report the error.
     return true;

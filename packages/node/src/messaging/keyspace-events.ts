@@ -12,6 +12,8 @@ import type { Subscriptions } from './subscriptions.ts';
 
 /** On the wire: the kind of the topic that holds the flags. */
 const SETTING = 'e';
+/** On the wire: the kind of a topic that holds a number of expired keys. */
+const EXPIRED = 'x';
 const PUBLISH = Buffer.from('PUBLISH');
 
 export interface KeyEvent {
@@ -24,6 +26,8 @@ export interface KeyEvent {
 export class KeyspaceEvents {
   isOn = false;
   flags = '';
+  /** The keys that have expired in this node's replicas of consistent databases. Only their leaders see that. */
+  expiredKeys = 0;
   readonly #broker: Broker;
   readonly #subscriptions: Subscriptions;
   #setAt = 0;
@@ -33,6 +37,7 @@ export class KeyspaceEvents {
     this.#subscriptions = subscriptions;
     this.#use(readEventFlags(configured) ?? '');
     broker.handle(SETTING, { received: () => {}, announced: (topic, _, setAt) => this.#adopt(topic.slice(1), setAt) });
+    broker.handle(EXPIRED, { received: (topic) => void (this.expiredKeys += Number(topic.slice(1))) });
   }
 
   set(flags: string, hybridNow: number): void {
@@ -58,6 +63,10 @@ export class KeyspaceEvents {
       const publishing = { sentTo: new Set<string>(), id: `${id} ${i}` };
       this.#subscriptions.publish(this.#subscriptions.topicsOf(channel), channel, message, publishing);
     }
+  }
+
+  countExpired(nodes: readonly string[], count: number): void {
+    for (const node of nodes) this.#broker.send(node, [EXPIRED + count], []);
   }
 
   #adopt(flags: string, setAt: number): void {

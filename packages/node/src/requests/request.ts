@@ -166,6 +166,8 @@ export interface WriteMessages {
   has(write: Write): boolean;
   /** `reply` gets the outcome for the client, perhaps in a later turn. */
   settle(write: Write, outcome: WriteOutcome, reply: (outcome: WriteOutcome) => void): void;
+  /** Calls `publish` once the writes that have run in the slot have published their messages, or have failed. */
+  afterWrites(slot: number, publish: () => void): void;
 }
 
 /** The state of a write that has gone to more than one coordinator: see failovers.ts. */

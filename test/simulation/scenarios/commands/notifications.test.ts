@@ -84,6 +84,15 @@ describe.each([
     expect(heard()).toEqual(['set', 'expired']);
   });
 
+  test('each replica counts an expired key', async () => {
+    const { scenario, machines, say } = await start(database);
+    await say(machines[0], 'SET ua 1 PX 100', 'SET ua2 1 PX 100', 'SET ub 1');
+    const counted = () => machines.reduce((sum, { node }) => sum + node.services.stats().counters['expiry_keys'], 0);
+    await scenario.eventually(() => counted() > 0);
+    await scenario.wait(3000);
+    expect(counted()).toBe(6);
+  });
+
   test('no expiry is lost or repeated when another node stops', async () => {
     const { scenario, say, listen } = await start(database);
     const keys = Array.from({ length: 200 }, (_, i) => `u${1000 + i}`);

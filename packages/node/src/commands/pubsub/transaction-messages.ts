@@ -44,8 +44,8 @@ interface Queued {
 
 export class TransactionMessages implements WriteMessages {
   readonly #services: () => NodeServices;
-  /** By slot, in the order of the writes. */
-  readonly #queues = new Map<number, Map<Write, Queued>>();
+  /** By slot, in the order of the writes. An entry of `afterWrites` is its own key. */
+  readonly #queues = new Map<number, Map<Write | Queued, Queued>>();
 
   constructor(services: () => NodeServices) {
     this.#services = services;
@@ -75,13 +75,18 @@ export class TransactionMessages implements WriteMessages {
     return { messages: made.flatMap((event) => events.messagesOf(keyspace, event)) };
   }
 
+  afterWrites(slot: number, publish: () => void): void {
+    const queued: Queued = { messages: [], release: publish };
+    if (this.#queues.get(slot)?.set(queued, queued) === undefined) publish();
+  }
+
   has(write: Write): boolean {
     return this.#queues.size > 0 && this.#queues.get(slotOfAddress(write.address))?.has(write) === true;
   }
 
   settle(write: Write, outcome: WriteOutcome, reply: (outcome: WriteOutcome) => void): void {
     const slot = slotOfAddress(write.address);
-    const queue = this.#queues.get(slot) as Map<Write, Queued>;
+    const queue = this.#queues.get(slot) as Map<Write | Queued, Queued>;
     const queued = queue.get(write) as Queued;
     if (outcome.status === 'ok') {
       const result = queued.replies ? { ...outcome.result, value: encodeResults(queued.replies) } : outcome.result;

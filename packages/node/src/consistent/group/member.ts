@@ -287,6 +287,7 @@ export class Member {
         keepAlive();
         return raft.propose(piecesOf(part), runtime.clock.monotonicMs()) as number;
       },
+      voters: () => raft.membership.voters.map(nodeOf),
       read: (readId) => void raft.read(readId, runtime.clock.monotonicMs()),
     });
     this.#leader = leader;

@@ -44,8 +44,9 @@ export class Executor {
   readonly cache: RecordCache;
   readonly waiters = new Waiters();
   readonly longReplies: LongReplies;
-  /** The keyspace notifications of the expiries in the open batch. */
+  /** The keyspace notifications and the number of the expiries that the leader has not added to a batch yet. */
   readonly expiryMessages: Command[] = [];
+  expiredKeys = 0;
   /** The voters' disk space for new data. */
   spareBytes = Infinity;
   readonly #context: GroupContext;
@@ -196,6 +197,7 @@ export class Executor {
   #commit(store: PagedStore, task?: Task): boolean {
     if (store.keys.changes.changes.size === 0) return false;
     this.cache.add(store.keys.changes);
+    this.expiredKeys += store.keys.expiredKeys;
     this.#signal(store);
     this.#notify(store, task);
     return true;

@@ -62,6 +62,7 @@ export interface Consensus {
   /** The previous leader, if it has failed a short time ago and is not back. */
   failedPredecessor(): string | undefined;
   read(id: number): void;
+  voters(): readonly string[];
   /** Gets every exception that has aborted a transaction. */
   onError(error: unknown): void;
 }
@@ -72,7 +73,9 @@ type Queued = readonly [Task, Request, DiskWait?];
 
 interface Batch {
   readonly tasks: Task[];
-  expiryMessages: readonly Command[];
+  /** The messages of expired keys, by the number of tasks that come before them. */
+  readonly expiryMessages: Map<number, readonly Command[]>;
+  expiredKeys: number;
   replyBytes: number;
   /** The turns of the event loop for which it has waited for more requests. */
   turns: number;
@@ -81,7 +84,15 @@ interface Batch {
   readId: number;
 }
 
-const newBatch = (): Batch => ({ tasks: [], expiryMessages: [], replyBytes: 0, turns: 0, index: 0, readId: 0 });
+const newBatch = (): Batch => ({
+  tasks: [],
+  expiryMessages: new Map(),
+  expiredKeys: 0,
+  replyBytes: 0,
+  turns: 0,
+  index: 0,
+  readId: 0,
+});
 
 export class Leader {
   readonly executor: Executor;
@@ -183,6 +194,7 @@ export class Leader {
       if (task.state === 'queued') this.#run(task, request, diskWait);
       if (this.#overtimeMs > 0) break;
     }
+    this.#noteExpiries(tasksBefore);
     const isGrowing = this.#open.tasks.length > tasksBefore && this.#overtimeMs <= 0;
     if (executor.cache.openBytes + this.#open.replyBytes >= LARGE_BATCH_BYTES) this.#seal();
     else if (this.#sealed.length === 0) {
@@ -199,9 +211,12 @@ export class Leader {
       if (batch.index > commitIndex || batch.readId > readId) break;
       this.#sealed.shift();
       this.#heldBytes -= batch.replyBytes;
-      if (batch.expiryMessages.length > 0)
-        this.#context.commands.publish(batch.expiryMessages, String(randomId(this.#context.runtime)), () => {});
-      for (const task of batch.tasks) this.#finish(task);
+      for (const [i, task] of batch.tasks.entries()) {
+        this.#publishExpiries(batch, i);
+        this.#finish(task);
+      }
+      this.#publishExpiries(batch, batch.tasks.length);
+      if (batch.expiredKeys > 0) this.#context.events().countExpired(this.#consensus.voters(), batch.expiredKeys);
       this.#context.soon();
     }
     for (const session of this.#sessions.byId.values())
@@ -367,6 +382,22 @@ export class Leader {
     this.#open.tasks.push(task);
   }
 
+  /** Time stands still within `work`, so its expiries come after all earlier tasks, and may come before its own. */
+  #noteExpiries(tasksBefore: number): void {
+    const { executor } = this;
+    const { expiryMessages } = this.#open;
+    this.#open.expiredKeys += executor.expiredKeys;
+    executor.expiredKeys = 0;
+    if (executor.expiryMessages.length === 0) return;
+    expiryMessages.set(tasksBefore, (expiryMessages.get(tasksBefore) ?? []).concat(executor.expiryMessages.splice(0)));
+  }
+
+  #publishExpiries({ expiryMessages }: Batch, tasksBefore: number): void {
+    const messages = expiryMessages.get(tasksBefore);
+    if (messages !== undefined)
+      this.#context.commands.publish(messages, String(randomId(this.#context.runtime)), () => {});
+  }
+
   #seal(): void {
     const { cache, nowMs } = this.executor;
     const batch = this.#open;
@@ -376,7 +407,6 @@ export class Leader {
       batch.index = Infinity;
       this.#proposal = { batch, parts: (effects as Iterable<EffectsPart>)[Symbol.iterator]() };
       this.#proposePart();
-      batch.expiryMessages = this.executor.expiryMessages.splice(0);
     } else if (batch.tasks.length > 0) {
       batch.readId = ++this.#lastReadId;
       this.#consensus.read(batch.readId);

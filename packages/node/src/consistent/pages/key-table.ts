@@ -23,6 +23,7 @@ export class KeyTable {
   changed: Set<Binary> | undefined = undefined;
   /** If set, it collects the events of expired keys and fields. */
   expiries: KeyEvent[] | undefined = undefined;
+  expiredKeys = 0;
   isCleared = false;
   #generation: Binary;
   /** The keys that the current command has changed, by address, as they were before it. */
@@ -130,6 +131,7 @@ export class KeyTable {
   run<Result>(command: () => Result): Result {
     const generation = this.#generation;
     const expiries = this.expiries?.length ?? 0;
+    const { expiredKeys } = this;
     this.changes.beginCommand();
     try {
       const result = command();
@@ -138,6 +140,7 @@ export class KeyTable {
     } catch (error) {
       this.#generation = generation;
       this.expiries?.splice(expiries);
+      this.expiredKeys = expiredKeys;
       this.changes.undoCommand();
       throw error;
     } finally {

@@ -37,6 +37,7 @@ function removeExpired(scope: Scope, address: Binary, most: number): number {
   const isKeyExpired = (keys.get(address)?.deadlineMs ?? Infinity) <= nowMs;
   const count = isKeyExpired ? 1 : new PagedHash(scope, address, 'hash').removeExpired(most);
   if (isKeyExpired || isEmptied(keys.get(address))) keys.replace(address, undefined);
+  if (isKeyExpired) keys.expiredKeys++;
   keys.expiries?.push(...eventsOf(bufferOf(splitAddress(address)[1]), isKeyExpired, keys.get(address) === undefined));
   return count;
 }
