@@ -53,8 +53,8 @@ export const RECOVERY_MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: 'packages/node/src/replica/replica-merge.ts',
-        find: 'held !== undefined && isConflict(',
-        replace: 'held !== undefined && !isElement(address) && isConflict(',
+        find: 'writer !== undefined && isConflict(',
+        replace: 'writer !== undefined && !isElement(address) && isConflict(',
       },
       {
         file: 'packages/node/src/quorum/writes/slot-leases.ts',

@@ -27,10 +27,20 @@ export interface Writer {
   readonly settled: HybridTime;
 }
 
-/** Whether the incoming state of a string, a collection header or an element conflicts with the stored one. */
-export function isConflict(incoming: DottedRecord, held: DottedRecord, writer: Writer): boolean {
-  if (haveConcurrentDeadlines(incoming, held, writer)) return true;
-  if (!hasChanged(held, incoming.context, writer) && !isMergedWithOthers(incoming, held, writer)) return false;
+/**
+ * Whether the incoming state of a string, a collection header or an element conflicts with the stored one. A writer
+ * starts an element anew once its collection has `removed` it, so those dots count as seen. The headers show whether
+ * the writer knew of the removal.
+ */
+export function isConflict(
+  incoming: DottedRecord,
+  held: DottedRecord,
+  writer: Writer,
+  removed: VersionVector,
+): boolean {
+  const seen = removed.isEmpty ? incoming.context : incoming.context.join(removed);
+  if (haveConcurrentDeadlines(incoming, held, writer, seen)) return true;
+  if (!hasChanged(held, seen, writer) && !isMergedWithOthers(incoming, held, writer, seen)) return false;
   return !areHeadersOfOneCollection(incoming, held);
 }
 
@@ -49,20 +59,25 @@ function isRival(actor: Actor, writer: Writer): boolean {
 }
 
 /** Both sides have run EXPIRE or PERSIST without seeing the other. A deadline that came with its value has its dot. */
-function haveConcurrentDeadlines(incoming: DottedRecord, held: DottedRecord, writer: Writer): boolean {
+function haveConcurrentDeadlines(
+  incoming: DottedRecord,
+  held: DottedRecord,
+  writer: Writer,
+  seen: VersionVector,
+): boolean {
   const isSetApart = (value: Value, dot: Dot): boolean => compareDots(dot, value.dot) !== 0;
   const has = ({ values }: DottedRecord, isNew: (dot: Dot) => boolean): boolean =>
     values.some((value) => value.deadlines.some(({ dot }) => isSetApart(value, dot) && isNew(dot)));
   return (
-    has(held, (dot) => !incoming.context.covers(dot) && isRival(dot.actor, writer)) &&
+    has(held, (dot) => !seen.covers(dot) && isRival(dot.actor, writer)) &&
     has(incoming, (dot) => !held.context.covers(dot))
   );
 }
 
 /** A later write has arrived first, and has replaced both this one and a write of another coordinator. */
-function isMergedWithOthers(incoming: DottedRecord, held: DottedRecord, writer: Writer): boolean {
+function isMergedWithOthers(incoming: DottedRecord, held: DottedRecord, writer: Writer, seen: VersionVector): boolean {
   if (!held.context.includes(incoming.context)) return false;
-  const unseen = held.context.without(incoming.context);
+  const unseen = held.context.without(seen);
   for (let i = 0; i < unseen.size; i++) if (isRival(unseen.actorAt(i), writer)) return true;
   return false;
 }

@@ -27,7 +27,6 @@ import {
   OVERTAKEN,
   wallMsOf,
   type WatchedState,
-  withoutRemoved,
 } from '@kvd/replication';
 import { PlainRecord } from '@kvd/replication/internal';
 import { removedIn } from './collections/visibility.ts';
@@ -247,14 +246,10 @@ export class ReplicaMerge {
     if (held !== undefined && state.length < held.length) batch.countAsDeletes();
   }
 
-  /** A writer starts an element anew once it was removed with its collection. The headers show whether it knew of that. */
-  #isConflict(address: Uint8Array, incoming: DottedRecord, known: DottedRecord): boolean {
+  #isConflict(address: Uint8Array, incoming: DottedRecord, held: DottedRecord): boolean {
     const writer = this.#writer;
-    if (writer === undefined) return false;
-    const held = isElement(address)
-      ? withoutRemoved(known, this.#deps.summaries.of(keyAddressOf(address)).removed)
-      : known;
-    return held !== undefined && isConflict(incoming, held, writer);
+    const removed = isElement(address) ? this.#deps.summaries.of(keyAddressOf(address)).removed : VersionVector.EMPTY;
+    return writer !== undefined && isConflict(incoming, held, writer, removed);
   }
 
   /**
