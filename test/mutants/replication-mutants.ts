@@ -42,10 +42,10 @@ export const REPLICATION_MUTANTS: readonly TestMutant[] = [
     edits: [
       {
         file: 'packages/node/src/replica/conflicts.ts',
-        find: '!hasChanged(held, incoming.context, writer) &&',
+        find: '!hasChanged(held, seen, writer) &&',
         replace: `!held.values.some((value) =>
           incoming.values.every(({ hybridTime }) => hybridTime < value.hybridTime) &&
-          isUnseen(value, incoming.context, writer)) &&`,
+          isUnseen(value, seen, writer)) &&`,
       },
       {
         file: 'packages/node/src/replica/conflicts.ts',

@@ -36,7 +36,7 @@ export function isConflict(
   incoming: DottedRecord,
   held: DottedRecord,
   writer: Writer,
-  removed: VersionVector,
+  removed: VersionVector = VersionVector.EMPTY,
 ): boolean {
   const seen = removed.isEmpty ? incoming.context : incoming.context.join(removed);
   if (haveConcurrentDeadlines(incoming, held, writer, seen)) return true;
