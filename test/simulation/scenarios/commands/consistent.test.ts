@@ -1,6 +1,7 @@
 /** What commands do in a consistent database, through the leader and through other nodes. */
-import { afterAll, beforeAll, beforeEach, expect, it } from 'vitest';
+import { afterAll, beforeAll, beforeEach, expect, it, vi } from 'vitest';
 import { ClientRegistry } from '../../../../packages/node/src/sessions/client-registry.ts';
+import { PagedHash } from '../../../../packages/node/src/consistent/store/hash.ts';
 import { textOf } from '../../workloads/kind.ts';
 import { ClientSocket } from '../../world/client-socket.ts';
 import { Scenario } from '../scenario.ts';
@@ -58,6 +59,23 @@ beforeAll(async () => {
 });
 beforeEach(() => say('FLUSHDB'));
 afterAll(() => scenario.end());
+
+it.each([
+  ['HLEN h', '1'],
+  ["EVAL return(redis.pcall('hlen','h')) 1 h", '1'],
+  ['MULTI; INCR n; HLEN h; EXEC', 'OK; QUEUED; QUEUED; 1,1'],
+])('%s removes many expired fields in steps, and runs once', async (script, reply) => {
+  const fields = Array.from({ length: 3000 }, (_, i) => `f${i}`);
+  const client = connect();
+  await client.say(`HSET h kept v ${fields.map((field) => `${field} v`).join(' ')}`);
+  const removals = vi.spyOn(PagedHash.prototype, 'removeExpired');
+  await client.say(`HPEXPIRE h 1 FIELDS ${fields.length} ${fields.join(' ')}`);
+  await scenario.wait(2);
+  expect(await client.say(script)).toBe(reply);
+  const most = Math.max(...removals.mock.results.map(({ value }) => value));
+  removals.mockRestore();
+  expect(most).toBe(1024);
+});
 
 it('blocked clients of all nodes are served in order, within the write that wakes them', async () => {
   const [first, second] = [await blocked('BLPOP q 0'), await blocked('BLMOVE q next LEFT LEFT 0', leader())];

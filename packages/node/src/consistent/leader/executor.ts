@@ -15,7 +15,7 @@ import { splitAddress } from '../pages/addresses.ts';
 import { binaryOf } from '../pages/binary.ts';
 import { RecordCache } from '../pages/record-cache.ts';
 import type { Result, Transaction } from '../protocol.ts';
-import { sweep } from '../store/expiry.ts';
+import { removeSomeExpired, StillExpiring, sweep } from '../store/expiry.ts';
 import { PagedStore } from '../store/paged-store.ts';
 import type { TransactionOptions } from '../store/scope.ts';
 import { LongReplies } from './long-replies.ts';
@@ -93,7 +93,7 @@ export class Executor {
     this.#options.nowMs = Math.max(this.nowMs, Math.floor(this.#context.nowMs()));
   }
 
-  /** Notes the effects and messages of the transaction in the task. It may throw MemoryInUse or ColdRead, without effect. */
+  /** Notes the effects and messages of the transaction in the task. It may throw MemoryInUse, ColdRead or StillExpiring, without effect. */
   run(task: Task, transaction: Transaction, protocol: RespProtocol, diskWait?: DiskWait): Result {
     const { commands, watched, takesPieces = false } = transaction;
     const { database } = this.#context;
@@ -113,6 +113,7 @@ export class Executor {
       if (watched.some(({ key, version }) => this.#versionOf(key) !== version)) return CHANGED;
       store = this.#begin();
       store.takesPieces = takesPieces;
+      store.mayRunAgain = diskWait !== undefined;
       this.#running = task;
       const run = (): List<Buffer> => this.#context.commands.run(store, execution);
       replies = diskWait === undefined ? run() : diskWait.run(run, ALWAYS);
@@ -121,6 +122,7 @@ export class Executor {
       if (execution.addsData && keptBytes > SMALL_REQUEST_BYTES && !this.#hasSpaceFor(keptBytes))
         throw new TooMuch(DISK_FULL);
     } catch (error) {
+      if (error instanceof StillExpiring) return this.#expireSome(error);
       if (error instanceof ColdRead || error instanceof MemoryInUse) throw error;
       return this.#aborted(error);
     } finally {
@@ -163,6 +165,16 @@ export class Executor {
       this.#aborted(error);
       return false;
     }
+  }
+
+  /** Throws `waiting` again, unless the removal fails. */
+  #expireSome(waiting: StillExpiring): Result {
+    try {
+      this.#transact((store) => removeSomeExpired(store, waiting));
+    } catch (error) {
+      return this.#aborted(error);
+    }
+    throw waiting;
   }
 
   #hasSpaceFor(bytes: number): boolean {

@@ -32,6 +32,7 @@ import {
   transferMs,
   type WaitRequest,
 } from '../protocol.ts';
+import { StillExpiring } from '../store/expiry.ts';
 import { Executor } from './executor.ts';
 import { LeaderMemory } from './leader-memory.ts';
 import { type Session, Sessions, Task } from './sessions.ts';
@@ -114,6 +115,8 @@ export class Leader {
   #lastReadId = 0;
   #sliceEndMs = 0;
   #isSweepDue = false;
+  /** Since the last tick. */
+  #hasWaitedForExpiry = false;
 
   /** The engine must have applied all earlier terms. Throws what the engine does. */
   constructor(context: GroupContext, consensus: Consensus) {
@@ -171,7 +174,8 @@ export class Leader {
     this.#sessions.tick((node) => this.#context.ring().member(node) !== undefined);
     this.#isSweepDue = true;
     this.#context.soon();
-    const isWaiting = this.#memory.tick() || this.#publishing > 0;
+    const isWaiting = this.#memory.tick() || this.#publishing > 0 || this.#hasWaitedForExpiry;
+    this.#hasWaitedForExpiry = false;
     if (!isWaiting && !(hasWritten && (this.#isFull || this.isProposing))) return;
     // Requests may wait for longer than their timeout, as long as the work that delays them goes on.
     for (const session of this.#sessions.byId.values()) if (session.tasks.size > 0) this.#send(session, 0, []);
@@ -344,6 +348,10 @@ export class Leader {
       } catch (error) {
         const again = (): unknown => results.length === 0 && this.#loaded([task, request, diskWait]);
         if (error instanceof ColdRead) return diskWait.whenLoaded(again);
+        if (error instanceof StillExpiring) {
+          this.#hasWaitedForExpiry = true;
+          return void again();
+        }
         if (!(error instanceof MemoryInUse)) throw error;
         return results.length === 0 ? this.#memory.reserveRun(task, again) : undefined;
       }

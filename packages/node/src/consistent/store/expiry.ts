@@ -1,5 +1,5 @@
 /** Expiry is a change like any other: a command removes what it finds expired, and a sweep removes the rest. */
-import { Refused } from '@kvd/redis';
+import { Refused, TooMuch } from '@kvd/redis';
 import { KEY_BYTES_MAX } from '../../settings/config.ts';
 import type { KeyEvent } from '../../messaging/keyspace-events.ts';
 import { splitAddress } from '../pages/addresses.ts';
@@ -8,13 +8,34 @@ import { isEmptied } from '../pages/key-table.ts';
 import { PagedHash } from './hash.ts';
 import type { Scope } from './scope.ts';
 
-/** The address of the key, once nothing of it is expired. */
+/** The most expired fields that one transaction removes, if it can run again: some milliseconds. */
+const FIELDS_AT_ONCE = 1024;
+
+/** A hash has too many expired fields. Call `removeSomeExpired`, and run the transaction again later. */
+export class StillExpiring extends TooMuch {
+  readonly address: Binary;
+
+  constructor(address: Binary) {
+    super('TRYAGAIN kvd: the expired fields of the hash are still being removed; try again');
+    this.address = address;
+  }
+}
+
+export function removeSomeExpired(scope: Scope, { address }: StillExpiring): void {
+  scope.keys.run(() => removeExpired(scope, address, FIELDS_AT_ONCE));
+}
+
+/** The address of the key, once nothing of it is expired. Throws StillExpiring. */
 export function liveAddress(scope: Scope, key: Binary): Binary {
   // The engine would refuse the effects only after they were committed.
   if (key.length > KEY_BYTES_MAX)
     throw new Refused(`ERR kvd: key of ${key.length} bytes exceeds ${KEY_BYTES_MAX} bytes`);
   const address = scope.keys.addressOf(key);
-  if (scope.keys.dueMs(address) <= scope.nowMs) removeExpired(scope, address, Infinity);
+  if (scope.keys.dueMs(address) > scope.nowMs) return address;
+  const areFieldsDue = scope.mayRunAgain && (scope.keys.get(address)?.deadlineMs ?? Infinity) > scope.nowMs;
+  if (areFieldsDue && new PagedHash(scope, address, 'hash').hasMoreExpiredThan(FIELDS_AT_ONCE))
+    throw new StillExpiring(address);
+  removeExpired(scope, address, Infinity);
   return address;
 }
 

@@ -66,6 +66,13 @@ export class PagedHash extends PagedMembers<Buffer> implements Hash {
     return { applied: true, value: undefined };
   }
 
+  hasMoreExpiredThan(most: number): boolean {
+    let count = 0;
+    for (const _ of this.tree(FIELDS_BY_DEADLINE).range({ until: binaryOfNumber(this.limits.nowMs + 1) }))
+      if (++count > most) return true;
+    return false;
+  }
+
   /** Removes up to `most` expired fields, the earliest first, and returns their number. */
   removeExpired(most: number): number {
     let count = 0;

@@ -24,6 +24,8 @@ export class Scope implements Limits {
   readonly draw: Limits['draw'];
   /** True while the command may return a LongRead. */
   isLoneRead = false;
+  /** Whether the transaction may be ended with StillExpiring, and run again. */
+  mayRunAgain = false;
   readonly seeksQuickly = true;
 
   constructor(cache: RecordCache, options: TransactionOptions) {
