@@ -138,7 +138,7 @@ export class Background {
     const { directory, options, random, tree, snapshots, open, rewrites, space } = dependencies;
     this.#picker = new WorkPicker({
       ...{ snapshots, options, open, rewrites, quarantine: this.#quarantine },
-      bytesMax: () => this.#compactionBytesMax(),
+      bytesMax: () => this.compactionBytesMax(),
       freeBytes: () => space.freeBytes,
       isLow: () => space.isLow,
     });
@@ -352,8 +352,12 @@ export class Background {
     });
   }
 
-  /** What the inputs of a compaction should stay within. Each failure lowers it. */
-  #compactionBytesMax(): number {
+  /**
+   * What the inputs of a compaction should stay within. Each failure lowers it. On a nearly full disk any size is tried
+   * after a flush, because its deletes may leave little to write.
+   */
+  compactionBytesMax(): number {
+    if (this.#dependencies.space.isLow && !this.#isShortOfRoom) return Number.POSITIVE_INFINITY;
     return this.#dependencies.space.roomForCompactionBytes() / Math.max(1, this.#failures.compact.strikes);
   }
 
@@ -571,7 +575,7 @@ export class Background {
   }
 
   #updateStall(): void {
-    const { tree, stall, options } = this.#dependencies;
+    const { tree, stall, options, space } = this.#dependencies;
     const version = tree.versions.current;
     const pressure = {
       level0Tables: this.#level0Tables,
@@ -579,7 +583,8 @@ export class Background {
       debtBytes: compactionDebtBytes(version, options, this.#quarantine),
     };
     const before = stall.delayMs;
-    stall.setDelay(this.#stopped ? 0 : writeDelayMs(options, pressure));
+    // A nearly full disk takes only deletes, and the compactions need those to get ahead.
+    stall.setDelay(this.#stopped || space.isLow ? 0 : writeDelayMs(options, pressure));
     const { delayMs } = stall;
     // Deferred: a listener may write, and must not do so inside the write that caused the stall.
     if (before > 0 !== delayMs > 0) this.#dependencies.timers.defer(() => this.#emit({ type: 'stall', delayMs }));

@@ -390,14 +390,10 @@ export class Engine implements AsyncDisposable {
     const [gt, gte = gt, lt, lte] = [range.gt, range.gte, range.lt, range.lte].map(boundBytesOf);
     const limits = { gte: gte && Buffer.from(gte), lt: lt ? Buffer.from(lt) : lte && Buffer.concat([lte, ZERO]) };
     await this.flush();
-    const { background, versions, options, space } = this.#parts;
+    const { background, versions, options } = this.#parts;
     const rewritesAll = options.compactionFilterName !== '';
-    const context = {
-      options,
-      rewritesAll,
-      quarantine: background.damaged,
-      bytesMax: () => space.roomForCompactionBytes(),
-    };
+    const bytesMax = (): number => background.compactionBytesMax();
+    const context = { options, rewritesAll, quarantine: background.damaged, bytesMax };
     const compaction = new RangeCompaction(versions.current, limits, context);
     const pick = (version: Version): TableWork | undefined => {
       const plan = compaction.pick(version);

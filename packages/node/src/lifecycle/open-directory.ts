@@ -116,7 +116,13 @@ function sizesForSmallDisk(diskBytes: number, memtableBytes: number): EngineOpti
   const share = (parts: number): number => Math.max(SMALLEST_BYTES, Math.floor(diskBytes / 20 / parts));
   if (share(16) >= TABLE_BYTES) return undefined;
   const memtableSizeBytes = Math.min(memtableBytes, share(5));
-  return { memtableSizeBytes, tableSizeBytes: share(16), level0CompactionTables: 2, level1SizeBytes: share(3) };
+  return {
+    memtableSizeBytes,
+    tableSizeBytes: share(16),
+    level0CompactionTables: 2,
+    level0TablesMax: 8,
+    level1SizeBytes: share(3),
+  };
 }
 
 /** Opens the engine of a consistent database. It shares the node's worker thread. */

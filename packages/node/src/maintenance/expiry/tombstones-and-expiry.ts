@@ -18,7 +18,7 @@
  * because it may jump back (peers/agreed-clock.ts). So nothing is stripped that a reader still sees, or may see again.
  */
 import { Buffer } from 'node:buffer';
-import { WriteBatch } from '@kvd/lsm';
+import { type EngineStats, WriteBatch } from '@kvd/lsm';
 import { FAMILY, LOCAL_SLOT, localKey, slotOfAddress, slotPrefix } from '@kvd/replication';
 import type { DueRecord, ExpiryIndex } from '../../replica/records/expiry-index.ts';
 import { AT_ONCE } from '../../replica/collections/summaries.ts';
@@ -49,6 +49,8 @@ const RECLAIM_EVERY_MS = 30_000;
 /** On a nearly full disk they are compacted once one in this many bytes of the engine's reserve was freed. */
 const RESERVE_PER_FREED = 100;
 const RECLAIM_RETRY_MS = 5000;
+/** How many looks that waits for deletes to stop: ten seconds. */
+const BURST_LOOKS_MAX = 20;
 const STRIPPED = localKey(FAMILY.nodeState, Buffer.from('stripped'));
 
 /** One kind of work, with its own index. */
@@ -96,6 +98,8 @@ export class Expiry {
   #strippedKib = 0;
   /** The freed bytes that the last compaction has covered. What was freed before the start is unknown. */
   #reclaimedBytes = -Infinity;
+  #seenFreedBytes = 0;
+  #looksWaited = 0;
   #lookAgainMs = 0;
   #restUntilMs = 0;
   #isReclaiming = false;
@@ -187,8 +191,7 @@ export class Expiry {
     const [kib, freedBytes] = [this.#strippedKib, this.#deps.keeper.freedBytes + this.counters.bytes];
     const tableBytes = levels.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0);
     const isWorthIt = isDue && kib * 1024 * TABLE_BYTES_PER_STRIPPED >= tableBytes;
-    const isNeeded = space.isLow && freedBytes - this.#reclaimedBytes >= space.reserveBytes / RESERVE_PER_FREED;
-    if (!isNeeded && !isWorthIt) return;
+    if (!this.#isReclaimNeeded(space, freedBytes) && !isWorthIt) return;
     this.#isReclaiming = true;
     const end = (isDone: boolean): void => {
       this.#isReclaiming = false;
@@ -204,6 +207,15 @@ export class Expiry {
       () => end(true),
       () => end(false),
     );
+  }
+
+  /** The more of a burst of deletes a compaction has, the less it writes. So it waits a while for the burst to end. */
+  #isReclaimNeeded({ isLow, reserveBytes }: EngineStats['space'], freedBytes: number): boolean {
+    const isEnough = freedBytes - this.#reclaimedBytes >= reserveBytes / RESERVE_PER_FREED;
+    const isRising = freedBytes > this.#seenFreedBytes;
+    this.#seenFreedBytes = freedBytes;
+    this.#looksWaited = isEnough && isRising ? this.#looksWaited + 1 : 0;
+    return isLow && isEnough && (!isRising || this.#looksWaited > BURST_LOOKS_MAX);
   }
 
   /** The due entries of the first database that has any, starting with the database whose turn it is. */
