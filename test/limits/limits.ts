@@ -22,6 +22,7 @@ const [KIB, MIB] = [1024, 1024 ** 2];
 const ARGUMENT_BYTES = 100;
 const FILLER = Buffer.alloc(80 * MIB, 'a value that compresses well, ');
 const VALUE = bytes(MIB - 200);
+const LIBRARY = "#!lua name=large\nredis.register_function('one', function() return 1 end)";
 const TOO_MUCH_MEMORY = /^ERR kvd: a command or transaction can use at most \d+ MB/;
 
 function bytes(length: number): Buffer {
@@ -54,7 +55,7 @@ function members(count: number, key: string): Words[] {
 const transactionBytes = (memoryBytes: number): number => (memoryBytes * 3) / 16;
 const atomicRecords = (memoryBytes: number): number => Math.min(65_536, memoryBytes / (16 * KIB));
 const queuedArguments = (): number => (65 * MIB) / (ARGUMENT_BYTES + 4);
-const writtenBytes = (memoryBytes: number): number => Math.min(memoryBytes / 16, 256 * MIB);
+const writtenBytes = (memoryBytes: number): number => Math.min(memoryBytes / 16 + MIB, 256 * MIB);
 
 export const LIMITS: readonly Limit[] = [
   {
@@ -104,15 +105,15 @@ export const LIMITS: readonly Limit[] = [
   },
   {
     name: 'MiB of a MULTI',
-    size: () => 65,
-    // The default database has a lower limit on what one transaction leaves written.
-    request: (size, key, kind) => multi(times(size, (i) => ['SET', key + (kind === 'default' ? i % 8 : i), VALUE])),
-    error: /^ERR kvd: the commands of a transaction exceed/,
+    size: (memoryBytes, kind) => (kind === 'consistent' ? 65 : Math.min(65, writtenBytes(memoryBytes) / MIB)),
+    request: (size, key) => multi(times(size, (i) => ['SET', key + i, VALUE])),
+    error: /^ERR kvd: (the commands of a transaction exceed|a command or transaction can write at most)/,
   },
   {
     name: 'arguments of a MULTI',
     size: queuedArguments,
-    request: (size, key) => multi(times(size / 3, (i) => ['SET', key + (i % 1000), 'v'])),
+    // The default database does not write so often in one transaction.
+    request: (size, key, kind) => multi(times(size / 3, (i) => [kind === 'default' ? 'HGET' : 'SET', key + (i % 1000), 'v'])),
     error: /^ERR kvd: the commands of a transaction exceed/,
   },
   {
@@ -179,6 +180,32 @@ export const LIMITS: readonly Limit[] = [
     size: () => 1000,
     request: (size, key) => [['EVAL', 'local t = {} for i = 2, ARGV[1] do t = {t} end return t', 1, key, size]],
     error: /^ERR/,
+  },
+  {
+    name: 'bytes of a function library',
+    size: () => 4 * MIB,
+    request: (size) => [['FUNCTION', 'LOAD', 'REPLACE', `${LIBRARY} --`.padEnd(size, '-')]],
+    error: /^ERR kvd: .*librar/,
+  },
+  {
+    name: 'bytes of the rules of a user',
+    size: () => 16 * KIB,
+    request: (size, key) => [['ACL', 'SETUSER', key, 'reset', '~'.padEnd(size, 'k')]],
+    error: /^ERR .*rules/,
+  },
+  {
+    name: 'bytes of the prefix of a keyspace',
+    only: 'default',
+    size: () => 256,
+    request: (size, key) => [['KVD.KEYSPACE', 'SET', key.padEnd(size, 'p'), 'R', 2]],
+    error: /^ERR .*prefix/,
+  },
+  {
+    name: 'siblings of a key',
+    only: 'default',
+    size: () => 64,
+    request: (size, key) => times(size, (i) => ['KVD.PUT', key, i]),
+    error: /siblings/,
   },
   {
     name: 'records written atomically',

@@ -27,6 +27,7 @@ import { RecordStore } from './records/record-store.ts';
 import { ReplicaMerge } from './replica-merge.ts';
 import { ReplicaReads } from './replica-reads.ts';
 import { ReplicaWrites } from './replica-writes.ts';
+import { StillCounting } from './transactions/transaction-limits.ts';
 
 const NOTHING = Buffer.alloc(0);
 const BATCH_REPLY_BYTES_MAX = 256 * 1024;
@@ -50,7 +51,6 @@ const SHOWN_AS: Readonly<Partial<Record<Standing, Pick<FetchReplyMessage, 'role'
   'unverified-holder': { role: 'fallback', doubt: true },
   fallback: { role: 'fallback', doubt: false },
 };
-import { StillCounting } from './transactions/transaction-limits.ts';
 
 export class Replica {
   readonly store: RecordStore;

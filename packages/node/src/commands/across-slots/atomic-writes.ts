@@ -1,7 +1,8 @@
 /** MSET and DEL on several keys of one slot and keyspace: one transaction if an owner can run it, else key by key. */
 import { Buffer } from 'node:buffer';
 import { type Consistency, decodeRecordContext, encodeSeen, isLive, seenIn } from '@kvd/replication';
-import { errorOf, firstsOf, type RespValue } from '@kvd/redis';
+import { bytesIn, errorOf, firstsOf, type RespValue } from '@kvd/redis';
+import { writtenBytesMax } from '../../settings/transaction-sizes.ts';
 import type { Call } from '../command-spec.ts';
 import { READ_RECORDS, recordsIn, SEEN_LIVE } from '../execution/internal-commands.ts';
 import { scatter, type Settled } from '../common/scatter.ts';
@@ -18,7 +19,8 @@ export function writeAtomically(call: Call, keys: readonly Buffer[], writeOne: W
   const consistency = consistencyOf(call, keys[0]);
   if ('refusal' in consistency) return call.reply(consistency.refusal);
   const separately = (): void => writeSeparately(call, consistency, keys, writeOne);
-  if (areOneKey(keys) || spansDatacenters(services, consistency)) return separately();
+  const isTooLarge = bytesIn(args) > writtenBytesMax(services.config);
+  if (isTooLarge || areOneKey(keys) || spansDatacenters(services, consistency)) return separately();
   const recover = orElse(separately, consistency.mode === 'sloppy');
   const { causal } = session;
   const madeIn = { generation: services.generation() };
@@ -45,9 +47,9 @@ function writeSeparately(call: Call, consistency: Consistency, keys: readonly Bu
     if (keys.length === 1 || isNew(call.args[at] as Buffer)) writeOne(call, consistency, at, settled);
     else settled(false);
   };
-  scatter(call.services.budget, keys.length, each, (changed, failed) =>
-    call.reply(failed ?? changed.filter(Boolean).length),
-  );
+  const done = (changed: readonly (boolean | undefined)[], failed: RespValue | undefined): void =>
+    call.reply(failed ?? changed.filter(Boolean).length);
+  scatter(call.services.budget, keys.length, each, done, { bytes: bytesIn(call.args) });
 }
 
 /**

@@ -3,7 +3,7 @@
  * as a command of its own: a read sees one moment, and a write is atomic.
  */
 import type { Keyspace } from '@kvd/replication';
-import { errorOf, type RespValue } from '@kvd/redis';
+import { bytesIn, errorOf, type RespValue } from '@kvd/redis';
 import { slotIn } from '../../keyspaces/database-layout.ts';
 import { type Call, derivedCall } from '../command-spec.ts';
 import { scatter, type Settled } from '../common/scatter.ts';
@@ -48,7 +48,7 @@ export function runBySlot(call: Call, { width, isWrite, runGroup, take, result }
       (i, settled) => runFrom(groups[i] as number[], 0, false, settled),
       (_, failed) => call.reply(failed ?? result()),
       // Repeating a group of several commands would take the first replies twice.
-      { mayRepeat: !isWrite && groups.every(({ length }) => length <= GROUP_KEYS_MAX) },
+      { mayRepeat: !isWrite && groups.every(({ length }) => length <= GROUP_KEYS_MAX), bytes: bytesIn(args) },
     ),
   );
 }

@@ -5,6 +5,8 @@ import { withoutResend } from './several-writes.ts';
 
 /** Keys of one command that are on their way at once: enough to fill a group commit, too few to flood a node. */
 const AT_ONCE_MAX = 128;
+/** The same for their values, each of which is in memory several times. */
+const BYTES_AT_ONCE = 4 * 1024 * 1024;
 /** Many answers come synchronously, so the turn's budget is checked each time this many items have been started. */
 const BETWEEN_LOOKS = 16;
 
@@ -16,7 +18,8 @@ export type Settled<Result> = (result: Result | undefined, failed?: RespValue) =
  * After a failure no more is started. When a turn of the event loop is spent, the rest leaves room for others.
  *
  * Large values that are read together can exceed the node's memory for reads, and a client that tried again would fail
- * in the same way. So with `mayRepeat`, an item that gets TRYAGAIN is run once more, alone.
+ * in the same way. So with `mayRepeat`, an item that gets TRYAGAIN is run once more, alone. `bytes` is the size of all
+ * values that are written.
  *
  * Without `mayRepeat` the items are writes, and the result `true` means that one took effect. After that, or after an
  * uncertain write, the failure has no prefix on which clients resend.
@@ -26,8 +29,9 @@ export function scatter<Result>(
   count: number,
   each: (index: number, settled: Settled<Result>) => void,
   done: (results: readonly (Result | undefined)[], failed: RespValue | undefined) => void,
-  { mayRepeat = false }: { readonly mayRepeat?: boolean } = {},
+  { mayRepeat = false, bytes = 0 }: { readonly mayRepeat?: boolean; readonly bytes?: number } = {},
 ): void {
+  const atOnce = bytes <= BYTES_AT_ONCE ? AT_ONCE_MAX : Math.min(AT_ONCE_MAX, (count * BYTES_AT_ONCE) / bytes);
   const results = new Array<Result | undefined>(count);
   let next = 0;
   // Reading and checking a large number of arguments may already have spent the turn.
@@ -52,7 +56,7 @@ export function scatter<Result>(
     // An answer may come within the call: the loop below goes on then.
     if (isStarting) return;
     isStarting = true;
-    while ((next < count || repeats.length > 0) && underWay < AT_ONCE_MAX && failure === undefined) {
+    while ((next < count || repeats.length > 0) && underWay < atOnce && failure === undefined) {
       if (repeats.length > 0) {
         if (underWay > 0) break;
         underWay++;

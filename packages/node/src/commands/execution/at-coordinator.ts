@@ -15,7 +15,7 @@ import { SMALL_REQUEST_BYTES } from '../../requests/memory-account.ts';
 import { noteRead } from '../../sessions/queued.ts';
 import { TIMEOUT_MS_MAX } from '../../settings/config.ts';
 import { writtenBytesMax } from '../../settings/transaction-sizes.ts';
-import { MEMORY_IN_USE } from '../../replica/transactions/request-budget.ts';
+import { MEMORY_IN_USE, tooManyBytes } from '../../replica/transactions/request-budget.ts';
 import { type Call, type CommandSpec, derivedCall, isReadOnly, keysOf } from '../command-spec.ts';
 import { publishLeftMessages } from '../compat/old-coordinators.ts';
 import { ARGUMENTS_AT_ONCE, isTooMuch, needsSteps, runInSteps, type RunStep } from './in-steps.ts';
@@ -160,6 +160,9 @@ function send(call: Call, request: CommandsThere, done: OnReplies, tries = 1): v
   if ('refusal' in consistency) return call.reply(consistency.refusal);
   const commands = request.isPipelined ? [...request.commands, PIPELINE_END] : request.commands;
   const operation: CommandsOperation = { type: 'commands', commands, protocol, isReadOnly: isRead, watched };
+  const [bytes, bytesMax] = [valueBytesOf(operation), writtenBytesMax(call.services.config)];
+  // The coordinator would refuse it only after it has taken that much memory there. A lone RESTORE needs its checks.
+  if (!isRead && commands.length > 1 && bytes > bytesMax) return call.reply(failure(tooManyBytes(bytesMax).message));
   const settled = (outcome: WriteOutcome): void => {
     if (outcome.status !== 'ok') {
       if (isRejected(outcome) && outcome.detail === MEMORY_IN_USE && tries < MEMORY_TRIES_MAX)
@@ -178,7 +181,7 @@ function send(call: Call, request: CommandsThere, done: OnReplies, tries = 1): v
     else collect(call, reply, (whole) => (whole === undefined ? call.reply(REST_LOST) : done([whole])));
   };
   const timed =
-    hasScripts(operation) || valueBytesOf(operation) > SMALL_REQUEST_BYTES
+    hasScripts(operation) || bytes > SMALL_REQUEST_BYTES
       ? withScriptTimeout(call, consistency)
       : consistency;
   sendWrite(call, key, operation, isRead ? ofReads(timed) : timed, settled, request.options);

@@ -139,6 +139,8 @@ function memory({ services, session }: Call, { engine }: NodeStats): Fields {
     ['used_memory_rss', resident],
     ['used_memory_rss_human', resident === undefined ? undefined : inMegabytes(resident)],
     ['mem_fragmentation_ratio', resident === undefined ? undefined : (resident / Math.max(1, bytes)).toFixed(2)],
+    ['kvd_requests_memory', services.memory.bytes],
+    ['kvd_requests_waiting_for_memory', services.memory.waiting],
     // Only replies are counted, not incomplete requests.
     ['mem_clients_normal', session.clients.output.bytes],
     ['used_memory_lua', services.lua.usedBytes],

@@ -55,6 +55,12 @@ export function tooLargeAfterDeath(node: string, bytesMax: number): TooMuch {
 
 export const UNLIMITED: BudgetLimits = { memoryBytes: Infinity, workBytes: Infinity };
 
+export function tooManyBytes(writtenBytes: number): TooMuch {
+  return new TooMuch(
+    `ERR kvd: a command or transaction can write at most ${Math.floor(writtenBytes / MEBIBYTE)} MB here; send it in smaller parts, or raise max-memory-bytes; nothing was done`,
+  );
+}
+
 export class RequestBudget {
   #limits: BudgetLimits;
   #keptBytes = 0;
@@ -84,9 +90,7 @@ export class RequestBudget {
     const { writtenBytes = Infinity } = this.#limits;
     this.#writtenBytes += bytes;
     if (this.#writtenBytes <= writtenBytes) return this.keep(bytes);
-    throw new TooMuch(
-      `ERR kvd: a command or transaction can write at most ${Math.floor(writtenBytes / MEBIBYTE)} MB here; send it in smaller parts, or raise max-memory-bytes; nothing was done`,
-    );
+    throw tooManyBytes(writtenBytes);
   }
 
   /** Counts memory that is needed until the current command ends, and the work of filling it. */
