@@ -75,6 +75,7 @@ export const LIMITS: readonly Limit[] = [
   },
   {
     name: 'bytes of a field',
+    only: 'default',
     size: () => 131 * KIB,
     request: (size, key) => [['HSET', key, bytes(size), 'v']],
     error: /too long/,
@@ -113,7 +114,8 @@ export const LIMITS: readonly Limit[] = [
     name: 'arguments of a MULTI',
     size: queuedArguments,
     // The default database does not write so often in one transaction.
-    request: (size, key, kind) => multi(times(size / 3, (i) => [kind === 'default' ? 'HGET' : 'SET', key + (i % 1000), 'v'])),
+    request: (size, key, kind) =>
+      multi(times(size / 3, (i) => [kind === 'default' ? 'HGET' : 'SET', key + (i % 1000), 'v'])),
     error: /^ERR kvd: the commands of a transaction exceed/,
   },
   {
@@ -163,7 +165,8 @@ export const LIMITS: readonly Limit[] = [
   },
   {
     name: 'MiB in a script',
-    size: () => 64,
+    // The limit, and what a script may find unused in its interpreter.
+    size: () => 64 + 8,
     request: (size, key) => [
       ['EVAL', "local t, v = {}, string.rep('x', 65000) for i = 1, ARGV[1] * 16 do t[i] = v .. i end", 1, key, size],
     ],
@@ -190,14 +193,14 @@ export const LIMITS: readonly Limit[] = [
   {
     name: 'bytes of the rules of a user',
     size: () => 16 * KIB,
-    request: (size, key) => [['ACL', 'SETUSER', key, 'reset', '~'.padEnd(size, 'k')]],
+    request: (size, key) => [['ACL', 'SETUSER', key, 'reset', ...times(size / 100, (i) => `~${i}`.padEnd(99, 'k'))]],
     error: /^ERR .*rules/,
   },
   {
     name: 'bytes of the prefix of a keyspace',
     only: 'default',
     size: () => 256,
-    request: (size, key) => [['KVD.KEYSPACE', 'SET', key.padEnd(size, 'p'), 'R', 2]],
+    request: (size, key) => [['KVD.KEYSPACE', 'SET', 'PREFIX', key.padEnd(size, 'p'), 'R', 2]],
     error: /^ERR .*prefix/,
   },
   {

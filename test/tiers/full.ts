@@ -19,6 +19,7 @@ const REAL_STEPS: readonly Step[] = [
   ['test'],
   ['check:packages'],
   ['test:deploy'],
+  ['test:limits'],
   ['bench:jobs', '--', '--faults'],
   ['sim:mutants'],
   ['lsm:mutants'],

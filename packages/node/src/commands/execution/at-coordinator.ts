@@ -181,9 +181,7 @@ function send(call: Call, request: CommandsThere, done: OnReplies, tries = 1): v
     else collect(call, reply, (whole) => (whole === undefined ? call.reply(REST_LOST) : done([whole])));
   };
   const timed =
-    hasScripts(operation) || bytes > SMALL_REQUEST_BYTES
-      ? withScriptTimeout(call, consistency)
-      : consistency;
+    hasScripts(operation) || bytes > SMALL_REQUEST_BYTES ? withScriptTimeout(call, consistency) : consistency;
   sendWrite(call, key, operation, isRead ? ofReads(timed) : timed, settled, request.options);
 }
 
