@@ -100,6 +100,8 @@ export class Expiry {
   #reclaimedBytes = -Infinity;
   #seenFreedBytes = 0;
   #looksWaited = 0;
+  /** Whether the disk was nearly full since bytes were freed. A little space may return before they do. */
+  #wasFull = false;
   #lookAgainMs = 0;
   #restUntilMs = 0;
   #isReclaiming = false;
@@ -215,7 +217,8 @@ export class Expiry {
     const isRising = freedBytes > this.#seenFreedBytes;
     this.#seenFreedBytes = freedBytes;
     this.#looksWaited = isEnough && isRising ? this.#looksWaited + 1 : 0;
-    return isLow && isEnough && (!isRising || this.#looksWaited > BURST_LOOKS_MAX);
+    this.#wasFull = isEnough && (this.#wasFull || isLow);
+    return this.#wasFull && (!isRising || this.#looksWaited > BURST_LOOKS_MAX);
   }
 
   /** The due entries of the first database that has any, starting with the database whose turn it is. */
