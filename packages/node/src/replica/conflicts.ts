@@ -44,6 +44,24 @@ export function isConflict(
   return !areHeadersOfOneCollection(incoming, held);
 }
 
+/**
+ * The writer of a run that the next coordinator sends on. The later writes of the member that has run it may have
+ * arrived first. That member is known if all dots of the records are its own.
+ */
+export function writerOfResumed<Sender extends Writer>(sender: Sender, records: () => readonly DottedRecord[]): Sender {
+  let authors: ReadonlySet<number> | undefined;
+  const competesWith = (memberNumber: number): boolean => {
+    if (!sender.competesWith(memberNumber)) return false;
+    authors ??= new Set(
+      records()
+        .flatMap(({ values }) => values.flatMap((value) => [value, ...value.deadlines]))
+        .map(({ dot }) => memberNumberOf(dot.actor)),
+    );
+    return authors.size > 1 || !authors.has(memberNumber);
+  };
+  return { ...sender, competesWith };
+}
+
 /** Whether the stored record has a value or an increment that the writer has not seen. */
 export function hasChanged(held: DottedRecord, seen: VersionVector, writer: Writer): boolean {
   return held.values.some((value) => isUnseen(value, seen, writer));

@@ -30,7 +30,7 @@ import {
 } from '@kvd/replication';
 import { PlainRecord } from '@kvd/replication/internal';
 import { removedIn } from './collections/visibility.ts';
-import { hasChanged, isConflict, type Writer } from './conflicts.ts';
+import { hasChanged, isConflict, type Writer, writerOfResumed } from './conflicts.ts';
 import type { ReplicaDependencies } from './dependencies.ts';
 import { GroupedMerge } from './grouped-merge.ts';
 import { addressProblem, isCurrent } from './records/known-address.ts';
@@ -171,6 +171,8 @@ export class ReplicaMerge {
       this.#isOvertaken = known.isOvertaken;
       return '';
     }
+    if (receipt !== undefined && this.#writer !== undefined)
+      this.#writer = writerOfResumed(this.#writer, () => items.map(({ record }) => decodeRecord(record)));
     if (watched.some((key) => this.#hasChanged(key))) this.#isOvertaken = true;
     const refusal = this.#deps.keeper.together(batch, () => {
       let count = 0;

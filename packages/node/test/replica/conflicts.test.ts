@@ -7,7 +7,7 @@ import {
   VersionVector,
 } from '@kvd/replication';
 import { describe, expect, it } from 'vitest';
-import { hasChanged, isConflict } from '../../src/replica/conflicts.ts';
+import { hasChanged, isConflict, writerOfResumed } from '../../src/replica/conflicts.ts';
 
 const [A, B] = [1, 2];
 const BY_A = { competesWith: (member) => member !== A, settled: 0 };
@@ -118,5 +118,25 @@ describe('an element that is written anew after its collection was replaced', ()
   ])('does not conflict with a removed one that %s', (_, held) => {
     expect(isConflict(incoming, held, BY_A)).toBe(true);
     expect(isConflict(incoming, held, BY_A, earlier.context)).toBe(false);
+  });
+});
+
+describe('a run of a lost coordinator that the next one sends on', () => {
+  const run = write(undefined, B, 1);
+  const later = write(run, B, 2);
+  const judge = (held, ...records) =>
+    isConflict(
+      run,
+      held,
+      writerOfResumed(BY_A, () => records),
+    );
+
+  it('does not conflict with the later writes of that coordinator', () => {
+    expect(judge(later, run)).toBe(false);
+  });
+
+  it('conflicts with those of a third one, and with any if its author is not known', () => {
+    expect(judge(write(undefined, 3, 2), run)).toBe(true);
+    expect(judge(later, run, write(undefined, A, 1))).toBe(true);
   });
 });
