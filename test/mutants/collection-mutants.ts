@@ -61,7 +61,7 @@ export const SEEDED_COLLECTION_MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: 'packages/node/src/commands/across-slots/atomic-writes.ts',
-        find: 'if (areOneKey(keys) || spansDatacenters(services, consistency)) return',
+        find: 'if (isTooLarge || areOneKey(keys) || spansDatacenters(services, consistency)) return',
         replace: 'if (keys.length > 0) return',
       },
       // Requests of one turn share a batch, which would hide the bug.
