@@ -44,6 +44,7 @@ export class Changes implements Effects {
   /** The address decides the kind. The caller must not change the record. */
   get<Kind extends PagedRecord>(address: Binary): Kind | undefined {
     if (address !== this.#lastAddress) {
+      this.budget.work(address.length);
       const own = this.changes.get(address);
       this.#lastRecord = own === undefined ? this.#cache.get(address) : own.record;
       this.#lastAddress = address;
