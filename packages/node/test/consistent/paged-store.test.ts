@@ -169,3 +169,10 @@ test('sweeps remove what has expired in bounded steps, and leave nothing of it',
   // The header, two keys, and the index entry of one.
   expect([steps, keyCount(), await database.storedRecords()]).toEqual([12, 2, 4]);
 });
+
+test('a command that finds none of its keys gives signs of life', () => {
+  let signs = 0;
+  Object.assign(database.options, { keepAlive: () => signs++ });
+  run('MGET', numbers(3000));
+  expect(signs).toBeGreaterThan(10);
+});
