@@ -14,6 +14,8 @@ import { type NodeContext, pause, reportHealth, throwIfStopped } from './node-co
 export const DISK_RETRY_MS = 500;
 /** Keys are spread by their hash, so each compaction of level 0 rewrites all of level 1. A tall level 0 makes that rare. */
 const TIERED_LEVEL_0 = { level0CompactionTables: 16, level0TablesMax: 64 };
+/** For a small disk. */
+const SHORT_LEVEL_0 = { level0CompactionTables: 2, level0TablesMax: 8 };
 const LEVEL_0_TABLES = 8;
 /** Twice the engine's default, so that the open tables cover twice the data. */
 const TABLE_BYTES = 8 * 1024 * 1024;
@@ -97,8 +99,8 @@ async function openEngine(node: NodeContext, openTablesMax: number): Promise<Eng
       // A caller who sizes the memtable gets the engine's defaults for the related sizes.
       ...(config.engine.memtableSizeBytes === undefined && {
         ...sizes,
-        ...(!hasOwnLevel0 && TIERED_LEVEL_0),
         ...small,
+        ...(!hasOwnLevel0 && (small === undefined ? TIERED_LEVEL_0 : SHORT_LEVEL_0)),
       }),
       ...config.engine,
       openTablesMax,
@@ -116,13 +118,7 @@ function sizesForSmallDisk(diskBytes: number, memtableBytes: number): EngineOpti
   const share = (parts: number): number => Math.max(SMALLEST_BYTES, Math.floor(diskBytes / 20 / parts));
   if (share(16) >= TABLE_BYTES) return undefined;
   const memtableSizeBytes = Math.min(memtableBytes, share(5));
-  return {
-    memtableSizeBytes,
-    tableSizeBytes: share(16),
-    level0CompactionTables: 2,
-    level0TablesMax: 8,
-    level1SizeBytes: share(3),
-  };
+  return { memtableSizeBytes, tableSizeBytes: share(16), level1SizeBytes: share(3) };
 }
 
 /** Opens the engine of a consistent database. It shares the node's worker thread. */
