@@ -15,7 +15,8 @@ import { onOwnPort } from '../commands/sentinel/port-commands.ts';
 import { showToMonitors } from '../commands/server/monitor.ts';
 import type { NodeServices } from '../driver/services.ts';
 import { changesRights, whyNotPermitted } from '../commands/access/authorization.ts';
-import { type WatchedKey, watchName } from '../sessions/queued.ts';
+import { COMMAND, PackedList } from '../requests/packed-list.ts';
+import { type QueuedCommands, type WatchedKey, watchName } from '../sessions/queued.ts';
 import type { Session } from '../sessions/session.ts';
 
 const QUEUED = simple('QUEUED');
@@ -62,7 +63,7 @@ export function resolveFor(services: NodeServices, session: Session, args: Comma
     return { ...resolved, spec: watchSpec(watchedKeys(session, keys)) };
   }
   if (queued === undefined) return resolved;
-  if (resolved.spec === undefined) queued.isBroken = true;
+  if (resolved.spec === undefined) abandon(session, queued);
   if (resolved.spec === undefined || ABOUT_IT.has(nameOf(args[0] as Buffer))) return resolved;
   if (isEnd) {
     session.forgetTransaction();
@@ -71,12 +72,18 @@ export function resolveFor(services: NodeServices, session: Session, args: Comma
   const problem =
     whyNotInside(session.servicesOf(services), queued, resolved.spec, args) ??
     whyTooMuch(session, queued.bytes + bytes);
-  if (problem === undefined) {
+  if (problem !== undefined) abandon(session, queued);
+  else if (!queued.isBroken) {
     queued.commands.push(withoutOwnDatabase(args, session.database));
     queued.bytes += bytes;
     queued.changesRights ||= changesRights(session, resolved.name, args);
-  } else queued.isBroken = true;
+  }
   return { spec: undefined, name: resolved.name, refusal: problem ?? QUEUED };
+}
+
+/** None of the transaction's commands will run, so other clients get their memory. */
+function abandon(session: Session, queued: QueuedCommands): void {
+  session.queued = { ...queued, commands: new PackedList(COMMAND), bytes: 0, isBroken: true };
 }
 
 /** The user may have lost a right since a command was queued, so EXEC checks them all again. */

@@ -8,8 +8,8 @@ export interface QueuedCommands {
   readonly commands: PackedList<Command>;
   /** The size of the commands' arguments, overhead included. */
   bytes: number;
-  /** True if a command was refused when it was queued. Then none is run. */
-  isBroken: boolean;
+  /** True if a command was refused when it was queued. Then none is kept or run. */
+  readonly isBroken: boolean;
   /** True if a queued command logs in, or changes the connection's own user. */
   changesRights: boolean;
   /** The options of `KVD.WITH … MULTI`. */

@@ -400,6 +400,7 @@ describe('MULTI', () => {
     expect(requests.bytes).toBeGreaterThan(64 * 1024 * 1024);
     const refused = '-ERR kvd: the commands of a transaction exceed 68157440 bytes\r\n';
     expect(client.send(set).take()).toBe(refused);
+    expect([client.send(set).take(), requests.bytes]).toEqual(['+QUEUED\r\n', 0]);
     expect(client.send('EXEC\r\n').take()).toMatch(/^-EXECABORT/);
     expect([requests.bytes, services.recordCount]).toEqual([0, 0]);
     expect(client.send(`MULTI\r\n${set}DISCARD\r\nPING\r\n`).take()).toBe('+OK\r\n+QUEUED\r\n+OK\r\n+PONG\r\n');
