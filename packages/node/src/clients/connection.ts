@@ -778,10 +778,13 @@ export class Connection {
 
   /** Runs when no more work can be done now: pauses or resumes reading, and closes after the last reply. */
   #settle(): void {
-    const takenBytes = this.#requestBytes + (this.session.queued?.bytes ?? 0) + this.session.watchedBytes;
+    const { queued, watchedBytes } = this.session;
+    const takenBytes = this.#requestBytes + (queued?.bytes ?? 0);
+    const neededBytes = takenBytes + this.#decoder.declaredBytes;
+    // A client that only watches keys may do so for long, and must not keep others from their turn.
     this.#countInput(
-      takenBytes + this.#decoder.waitingBytes + this.#aheadBytes,
-      takenBytes + this.#decoder.declaredBytes,
+      takenBytes + watchedBytes + this.#decoder.waitingBytes + this.#aheadBytes,
+      neededBytes === 0 ? 0 : neededBytes + watchedBytes,
     );
     this.#postponed.resume(this.#entries.first);
     this.#waits = !this.session.closing && (this.#held !== undefined || this.#awaitsTurn || !this.#hasCapacity());

@@ -456,6 +456,14 @@ describe('MULTI', () => {
     expect(requests.bytes).toBe(0);
   });
 
+  test('clients that only watch many keys do not delay a large request', () => {
+    const bulk = (i) => `$4194304\r\n${String(i).padStart(4194304)}\r\n`;
+    const client = new Client();
+    for (let i = 0; i < 15; i++) client.send(`*2\r\n$5\r\nWATCH\r\n${bulk(i)}`);
+    expect(services.memory.bytesIn('arguments')).toBe(0);
+    expect(new Client().send(`*3\r\n$3\r\nSET\r\n$1\r\nk\r\n${bulk(0)}`).take()).toBe('+OK\r\n');
+  });
+
   test('WATCH of a key that is watched already costs nothing (each made the list longer)', () => {
     const client = new Client().send('SET k 1\r\nWATCH k k j\r\nSET k 2\r\nWATCH k\r\n'.repeat(2));
     const [session] = server.clients.sessions();
