@@ -77,6 +77,19 @@ it.each([
   expect(most).toBe(1024);
 });
 
+it.each([
+  ['DBSIZE', 3, '1'],
+  ['DBSIZE', 1000, '1'],
+  ['MULTI; INCR n; DBSIZE; EXEC', 1000, 'OK; QUEUED; QUEUED; 1,2'],
+])('%s does not count %i keys that have just expired', async (script, count, reply) => {
+  const client = connect();
+  await client.say('SET kept v; HSET h f v');
+  const expire = `for\ti=1,${count}\tdo\tredis.call('set',i,i,'PX',1)end\tredis.call('hpexpire','h',1,'FIELDS',1,'f')`;
+  await client.say(`EVAL ${expire} 0`);
+  await scenario.wait(2);
+  expect(await client.say(script)).toBe(reply);
+});
+
 it('blocked clients of all nodes are served in order, within the write that wakes them', async () => {
   const [first, second] = [await blocked('BLPOP q 0'), await blocked('BLMOVE q next LEFT LEFT 0', leader())];
   const third = await blocked('BRPOP other next 0');

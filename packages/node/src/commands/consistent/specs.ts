@@ -1,5 +1,6 @@
 /** Says for each command what it does in a consistent database. Most run unchanged, on the leader's paged store. */
 import { checkedPattern, type DataCommand, Glob, OK, readScanOptions, Refused, restore, type Run } from '@kvd/redis';
+import { removeAllExpired } from '../../consistent/store/expiry.ts';
 import type { PagedStore } from '../../consistent/store/paged-store.ts';
 import { type CommandSpec, type Handler, takesKeys } from '../command-spec.ts';
 import { checkFlushOptions } from '../keys/flush.ts';
@@ -27,6 +28,11 @@ const randomKey: Run<PagedStore> = (store) => {
   return null;
 };
 
+const countKeys: Run<PagedStore> = (store) => {
+  removeAllExpired(store);
+  return store.keyCount;
+};
+
 const flushDatabase: Run<PagedStore> = (store, args) => {
   checkFlushOptions(args);
   store.flush();
@@ -37,7 +43,7 @@ const flushDatabase: Run<PagedStore> = (store, args) => {
 const OWN_RUNS: Readonly<Record<string, Run<PagedStore>>> = {
   scan,
   keys: (store, args) => store.scan(0, Infinity, new Glob(checkedPattern(args[1] as Buffer)))[1],
-  dbsize: (store) => store.keyCount,
+  dbsize: countKeys,
   randomkey: randomKey,
   flushdb: flushDatabase,
   restore,

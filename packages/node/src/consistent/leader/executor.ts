@@ -15,7 +15,7 @@ import { splitAddress } from '../pages/addresses.ts';
 import { binaryOf } from '../pages/binary.ts';
 import { RecordCache } from '../pages/record-cache.ts';
 import type { Result, Transaction } from '../protocol.ts';
-import { removeSomeExpired, StillExpiring, sweep } from '../store/expiry.ts';
+import { KEYS_AT_ONCE, removeSomeExpired, StillExpiring, sweep } from '../store/expiry.ts';
 import { PagedStore } from '../store/paged-store.ts';
 import type { TransactionOptions } from '../store/scope.ts';
 import { LongReplies } from './long-replies.ts';
@@ -29,7 +29,6 @@ const TOO_LONG = `ERR kvd: a command or transaction can run for at most ${TRANSA
 const WORK_BYTES_MAX = 10 * 1024 ** 3;
 /** A value is in a log entry and in the data, and both pass through the engine's own log. */
 const COPIES_ON_DISK = 4;
-const EXPIRED_AT_ONCE = 256;
 const ALWAYS = (): boolean => true;
 const CHANGED: Result = { status: 'changed', replies: [] };
 
@@ -51,12 +50,11 @@ export class Executor {
   spareBytes = Infinity;
   readonly #context: GroupContext;
   readonly #onError: (error: unknown) => void;
-  readonly #options: Omit<TransactionOptions, 'nowMs'> & { nowMs: number };
+  readonly #options: Omit<TransactionOptions, 'nowMs' | 'sweptUntilMs'> & { nowMs: number; sweptUntilMs: number };
   /** Watched keys that have not changed since. An evicted key counts as changed, so UNWATCH needs no message. */
   readonly #watched: SizedCache<{ readonly version: string; readonly exists: boolean }>;
   /** It starts at a random number, so that no version of another leader matches. */
   #lastVersion: number;
-  #sweptUntilMs = 0;
   #startedMs = 0;
   #running: Task | undefined;
 
@@ -71,6 +69,7 @@ export class Executor {
     this.#lastVersion = randomId(runtime);
     this.#options = {
       nowMs: lastMs,
+      sweptUntilMs: 0,
       memoryBytes: transactionBytes,
       workBytes: WORK_BYTES_MAX,
       valueBytesMax: config.maxValueBytes,
@@ -158,19 +157,25 @@ export class Executor {
   /** Removes some expired keys. Returns true if more are due. */
   sweep(): boolean {
     try {
-      const fromMs = this.#sweptUntilMs;
-      this.#sweptUntilMs = this.#transact((store) => sweep(store, { fromMs, most: EXPIRED_AT_ONCE }));
-      return this.#sweptUntilMs <= this.nowMs;
+      this.#sweep();
+      return this.#options.sweptUntilMs <= this.nowMs;
     } catch (error) {
       this.#aborted(error);
       return false;
     }
   }
 
+  #sweep(): void {
+    const fromMs = this.#options.sweptUntilMs;
+    this.#options.sweptUntilMs = this.#transact((store) => sweep(store, { fromMs, most: KEYS_AT_ONCE }));
+  }
+
   /** Throws `waiting` again, unless the removal fails. */
   #expireSome(waiting: StillExpiring): Result {
+    const { address } = waiting;
     try {
-      this.#transact((store) => removeSomeExpired(store, waiting));
+      if (address === undefined) this.#sweep();
+      else this.#transact((store) => removeSomeExpired(store, address));
     } catch (error) {
       return this.#aborted(error);
     }

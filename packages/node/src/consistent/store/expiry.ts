@@ -10,19 +10,29 @@ import type { Scope } from './scope.ts';
 
 /** The most expired fields that one transaction removes, if it can run again: some milliseconds. */
 const FIELDS_AT_ONCE = 1024;
+/** The same for expired keys. */
+export const KEYS_AT_ONCE = 256;
 
-/** A hash has too many expired fields. Call `removeSomeExpired`, and run the transaction again later. */
+/** Too much has expired at once. Remove some of it, and run the transaction again later. */
 export class StillExpiring extends TooMuch {
-  readonly address: Binary;
+  /** The hash with the expired fields. Undefined: the whole database needs a sweep. */
+  readonly address: Binary | undefined;
 
-  constructor(address: Binary) {
-    super('TRYAGAIN kvd: the expired fields of the hash are still being removed; try again');
+  constructor(address?: Binary) {
+    super('TRYAGAIN kvd: expired keys or fields are still being removed; try again');
     this.address = address;
   }
 }
 
-export function removeSomeExpired(scope: Scope, { address }: StillExpiring): void {
+export function removeSomeExpired(scope: Scope, address: Binary): void {
   scope.keys.run(() => removeExpired(scope, address, FIELDS_AT_ONCE));
+}
+
+/** Throws StillExpiring. */
+export function removeAllExpired(scope: Scope): void {
+  if (scope.sweptUntilMs > scope.nowMs) return;
+  scope.sweptUntilMs = sweep(scope, { fromMs: scope.sweptUntilMs, most: scope.mayRunAgain ? KEYS_AT_ONCE : Infinity });
+  if (scope.sweptUntilMs <= scope.nowMs) throw new StillExpiring();
 }
 
 /** The address of the key, once nothing of it is expired. Throws StillExpiring. */

@@ -61,7 +61,7 @@ export class PagedStore extends Scope implements Store {
     }
   }
 
-  /** As in Redis, it includes expired keys that have not been removed yet. */
+  /** It includes expired keys that have not been removed yet. */
   get keyCount(): number {
     return this.keys.header.keyCount;
   }

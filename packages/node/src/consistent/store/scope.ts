@@ -13,6 +13,8 @@ const ELEMENT_BYTES = 64;
 export interface TransactionOptions extends BudgetLimits, Pick<Limits, 'valueBytesMax' | 'draw'> {
   /** In whole milliseconds, and never before that of an earlier transaction. */
   readonly nowMs: number;
+  /** Nothing that was due before this time is left. */
+  readonly sweptUntilMs?: number;
 }
 
 export class Scope implements Limits {
@@ -26,12 +28,14 @@ export class Scope implements Limits {
   isLoneRead = false;
   /** Whether the transaction may be ended with StillExpiring, and run again. */
   mayRunAgain = false;
+  sweptUntilMs: number;
   readonly seeksQuickly = true;
 
   constructor(cache: RecordCache, options: TransactionOptions) {
     this.budget = new RequestBudget(options);
     this.keys = new KeyTable(new Changes(cache, this.budget));
     this.nowMs = options.nowMs;
+    this.sweptUntilMs = options.sweptUntilMs ?? 0;
     this.valueBytesMax = options.valueBytesMax;
     this.changesMax = Math.floor(options.memoryBytes / ELEMENT_BYTES);
     this.draw = options.draw;
