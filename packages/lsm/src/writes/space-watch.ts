@@ -126,7 +126,12 @@ export class SpaceWatch {
 
   #space(): DiskSpace | undefined {
     const { fileSystem, directory } = this.#dependencies;
-    return fileSystem.space?.(directory);
+    try {
+      return fileSystem.space?.(directory);
+    } catch {
+      // The next write meets the same failure, and reports it.
+      return undefined;
+    }
   }
 
   /** Why the batch is not taken; `undefined` when it is. */
