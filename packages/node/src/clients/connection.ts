@@ -708,13 +708,8 @@ export class Connection {
         this.#output.add(writer.take());
         this.#output.add(piece);
         if (!entry.pieces.isDone) continue;
-      } else if (value instanceof Uint8Array && value.length >= LONG_REPLY_BYTES && !entry.silent) {
-        writer.beginBulk(value.length);
-        bytes += writer.lengthBytes + value.length;
-        this.#output.add(writer.take());
-        this.#output.add(value);
-        writer.endBulk();
-      } else if (!this.#write(entry, value)) break;
+      } else if (isLongBulk(value) && !entry.silent) bytes += this.#writeUncopied(value);
+      else if (!this.#write(entry, value)) break;
       this.#entries.shift();
       this.#repliesSent++;
       this.#output.addAnswered(-entry.weight);
@@ -738,9 +733,30 @@ export class Connection {
     const push = this.#pushes.first;
     if (push === undefined || push.after > this.#repliesSent || next?.isHalfSent === true) return false;
     this.#pushes.shift();
-    this.#owner.writer.write(push.value, push.protocol);
-    this.#output.addAnswered(-weightOf(push.value));
+    const { writer } = this.#owner;
+    const { value, protocol } = push;
+    const items =
+      typeof value === 'object' && value !== null && 'kind' in value && value.kind === 'push' ? value.items : [];
+    const last = items.at(-1);
+    // All subscribers share the bytes of a long message.
+    if (isLongBulk(last)) {
+      writer.beginPush(items.length, protocol);
+      for (const item of items.slice(0, -1)) writer.write(item, protocol);
+      this.session.clients.bytesSent += this.#writeUncopied(last);
+    } else writer.write(value, protocol);
+    this.#output.addAnswered(-weightOf(value));
     return true;
+  }
+
+  /** Returns the bytes that it has moved to the output, which include all that the writer had. */
+  #writeUncopied(bulk: Uint8Array): number {
+    const { writer } = this.#owner;
+    writer.beginBulk(bulk.length);
+    const head = writer.take();
+    this.#output.add(head);
+    this.#output.add(bulk);
+    writer.endBulk();
+    return head.length + bulk.length;
   }
 
   /** Decided when the reply is sent, because by then more of the client's pipeline is known. */
@@ -860,4 +876,8 @@ export class Connection {
     this.#owner.services.runtime.log('warn', event, { client: this.session.address, ...fields });
     this.#socket.destroy();
   }
+}
+
+function isLongBulk(value: RespValue | undefined): value is Uint8Array {
+  return value instanceof Uint8Array && value.length >= LONG_REPLY_BYTES;
 }

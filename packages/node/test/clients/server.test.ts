@@ -1,10 +1,11 @@
 /** A server over a network in memory, where bytes arrive in small pieces, and a store that answers when the test says so. */
 import { type CommandsOperation, encodeResults } from '@kvd/replication';
 import { beginChange, nextStep, type Ring, slotOf, stageMembers } from '@kvd/ring';
-import { beforeEach, describe, expect, test } from 'vitest';
+import { beforeEach, describe, expect, test, vi } from 'vitest';
 import { ARGUMENT_OVERHEAD_BYTES } from '../../../redis/src/resp/limits.ts';
 import { CONNECTIONS_MAX, IN_FLIGHT_MAX } from '../../src/settings/client-limits.ts';
 import type { Socket } from '../../src/runtime/runtime.ts';
+import { ConnectionOutput } from '../../src/clients/connection-output.ts';
 import { RespServer } from '../../src/clients/server.ts';
 import { MemoryServices } from '../fakes/memory-services.ts';
 import { MemoryNetwork } from '../fakes/memory-network.ts';
@@ -769,6 +770,18 @@ describe('bounds', () => {
     for (const client of clients) client.socket.resume();
     services.time.advance(2000);
     expect(clients.map((client) => client.take().length)).toEqual(clients.map(() => 5_000_012));
+  });
+
+  test.for([2, 3])('subscribers share the bytes of a long message (RESP%i)', (protocol) => {
+    const clients = Array.from({ length: 3 }, () => new Client().send(`HELLO ${protocol}\r\nSUBSCRIBE c\r\n`));
+    for (const client of clients) client.take();
+    const [message, add] = ['m'.repeat(100_000), vi.spyOn(ConnectionOutput.prototype, 'add')];
+    new Client().send(`*3\r\n$7\r\nPUBLISH\r\n$1\r\nc\r\n$100000\r\n${message}\r\nPUBLISH c next\r\n`);
+    const head = `${protocol === 3 ? '>' : '*'}3\r\n$7\r\nmessage\r\n$1\r\nc\r\n`;
+    for (const client of clients) expect(client.take()).toBe(`${head}$100000\r\n${message}\r\n${head}$4\r\nnext\r\n`);
+    const long = add.mock.calls.flat().filter(({ length }) => length >= message.length);
+    add.mockRestore();
+    expect([long.length, new Set(long).size]).toEqual([3, 1]);
   });
 
   test('a read that waits for memory is not overtaken by the later commands of its connection', () => {

@@ -58,6 +58,11 @@ export class RespWriter {
     this.#header('*', length);
   }
 
+  /** Writes the header of a push of `length` items. */
+  beginPush(length: number, protocol: RespProtocol): void {
+    this.#header(protocol === 3 ? '>' : '*', length);
+  }
+
   write(value: RespValue, protocol: RespProtocol): void {
     if (typeof value === 'number' || typeof value === 'bigint') return this.#header(':', value);
     if (typeof value === 'string') return this.#text('$', value);
