@@ -8,6 +8,7 @@ type Words = readonly (string | number)[];
 
 const LARGE = 'a'.repeat(1_000_000);
 const MEMORY = /^-ERR kvd: a command or transaction can use at most 128 MB/;
+const WRITTEN = /^-ERR kvd: a command or transaction can write at most 33 MB/;
 const WORK = /^-ERR kvd: this command or transaction would keep other clients waiting/;
 const COLLECTED = /-ERR kvd: a command that combines sets or reads inside MULTI can load at most 64 MB/;
 
@@ -46,7 +47,7 @@ afterAll(async () => {
 test.for<readonly [string, readonly Words[], RegExp]>([
   ['SORT with many GET', [['SORT', '{a}ones', ...times(2000, () => ['GET', '#']).flat()]], MEMORY],
   ['SORT that gets a large value for each element', [['SORT', '{a}ones', 'GET', '{a}w*']], MEMORY],
-  ['SORT that stores it', [['SORT', '{a}ones', 'GET', '{a}w*', 'STORE', '{a}new']], MEMORY],
+  ['SORT that stores it', [['SORT', '{a}ones', 'GET', '{a}w*', 'STORE', '{a}new']], WRITTEN],
   ['SORT by large values', [['SORT', '{a}ones', 'BY', '{a}w*', 'ALPHA']], WORK],
   ['HMGET of one field again and again', [['HMGET', '{a}h', ...times(1000, () => 'f')]], MEMORY],
   ['SMISMEMBER of very many', [['SMISMEMBER', '{a}s', ...times(150_000, (i) => i)]], MEMORY],
@@ -57,7 +58,7 @@ test.for<readonly [string, readonly Words[], RegExp]>([
   ['many LRANGE of large values', multi(500, () => ['LRANGE', '{a}large', 0, -1]), MEMORY],
   ['many LPOS that pass a large value', multi(2000, () => ['LPOS', '{a}large', 'none']), WORK],
   ['one long HRANDFIELD', multi(1, () => ['HRANDFIELD', '{a}h', -2000, 'WITHVALUES']), COLLECTED],
-  ['many SETBIT that make large strings', multi(100, (i) => ['SETBIT', `{a}new${i || ''}`, 6e7, 1]), MEMORY],
+  ['many SETBIT that make large strings', multi(100, (i) => ['SETBIT', `{a}new${i || ''}`, 6e7, 1]), WRITTEN],
   ['many SETBIT of a large string', multi(2000, (i) => ['SETBIT', '{a}new', 8e6 + i, 1]), WORK],
   ['many SETRANGE of a large string', multi(2000, (i) => ['SETRANGE', '{a}new', 1e6, i]), WORK],
   ['many BITCOUNT', multi(2000, () => ['BITCOUNT', '{a}w1']), WORK],
