@@ -5,6 +5,7 @@ import { rootDirectory } from './shared/places.ts';
 
 const BENCHMARKS: Readonly<Record<string, string>> = {
   throughput: 'kvd beside Redis, Valkey, etcd and Kvrocks, and the CPU time of its commands',
+  work: 'the JavaScript calls and heap bytes of a request, counted in simulated time',
   commands: "all of redis-benchmark's tests, beside Redis",
   requests: 'SET and GET with pipelines and many clients',
   consistent: 'SET, GET and BullMQ in a consistent database, beside Valkey and etcd',

@@ -1,0 +1,93 @@
+/** `npm run bench -- work`: counts the work of a request, which shows changes that are too small to time. */
+import { execFile } from 'node:child_process';
+import { readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { parseArgs, promisify } from 'node:util';
+import { replaceFigures } from '../shared/docs.ts';
+import { resultsDirectory } from '../shared/places.ts';
+import type { Task } from './meter.ts';
+import { COMMANDS, KINDS, RISE_PERCENT_MAX, regressions, topSites, type Work, workTable } from './report.ts';
+
+const HELP = `npm run bench -- work [flags]
+
+Counts the JavaScript calls and heap bytes of a request, summed over three nodes in simulated time.
+
+  --commands A,B  some of ${COMMANDS.join(',')}
+                  Earlier commands warm up shared code, so compare only runs with the same list.
+  --kinds A,B     the kinds of database: ${KINDS.join(',')}
+  --top N         also list the N functions that are called most, and the N that allocate most
+  --json          print JSON; with --top, it has all functions
+  --record        write benchmarks/results/work.json and the table in docs/performance.md
+  --check         fail if a count is more than ${RISE_PERCENT_MAX} % above the recorded one`;
+
+const RECORD = join(resultsDirectory, 'work.json');
+const ENGINE = `Node.js ${process.versions.node} on ${process.arch}`;
+/** Optimized code allocates less, so neither other threads nor the machine's memory may decide when V8 optimizes. */
+const V8_FLAGS = [
+  '--predictable',
+  '--no-flush-bytecode',
+  '--no-allocation-site-pretenuring',
+  '--no-incremental-marking',
+  '--min-semi-space-size=32',
+  '--max-semi-space-size=32',
+  '--initial-old-space-size=1024',
+  '--max-old-space-size=2048',
+];
+
+function choose<Name extends string>(all: readonly Name[], list = all.join()): Name[] {
+  const names = list.toLowerCase().split(',');
+  const unknown = names.find((name) => !all.some((each) => each.toLowerCase() === name));
+  if (unknown !== undefined) throw new Error(`'${unknown}' is not one of ${all.join(', ')}`);
+  return all.filter((each) => names.includes(each.toLowerCase()));
+}
+
+async function measure(task: Task): Promise<Work[]> {
+  const args = ['--conditions=source', ...V8_FLAGS, join(import.meta.dirname, 'meter.ts'), JSON.stringify(task)];
+  const { stdout, stderr } = await promisify(execFile)(process.execPath, args, { maxBuffer: Infinity });
+  process.stderr.write(stderr);
+  return JSON.parse(stdout);
+}
+
+function check(work: readonly Work[]): void {
+  const recorded = JSON.parse(readFileSync(RECORD, 'utf8')) as { engine: string; work: Work[] };
+  const found = regressions(work, recorded.work);
+  if (found.length === 0) return console.error(`work: no count is more than ${RISE_PERCENT_MAX} % above its record`);
+  const lines = [
+    'requests take more work than is recorded.',
+    ...found.map((line) => `  ${line}`),
+    ...(recorded.engine === ENGINE ? [] : [`The record is from ${recorded.engine}, and this is ${ENGINE}.`]),
+    'To find the cause, compare `npm run bench -- work --top 30` before and after the change.',
+    'If the work is needed, run `npm run bench -- work --record`, and give the reason in the commit.',
+  ];
+  throw new Error(lines.join('\n'));
+}
+
+async function main(): Promise<void> {
+  const [text, flag] = [{ type: 'string' }, { type: 'boolean' }] as const;
+  const { values } = parseArgs({
+    options: { commands: text, kinds: text, top: text, json: flag, record: flag, check: flag, help: flag },
+  });
+  if (values.help) return console.log(HELP);
+  const [commands, kinds, top] = [
+    choose(COMMANDS, values.commands),
+    choose(KINDS, values.kinds),
+    Number(values.top ?? 0),
+  ];
+  if (!Number.isInteger(top) || top < 0) throw new Error(`--top takes a number of functions, not '${values.top}'`);
+  if ((values.record || values.check) && (values.commands ?? values.kinds ?? values.top) !== undefined)
+    throw new Error('--record and --check need a plain run: drop --commands, --kinds and --top');
+  const work = (await Promise.all(kinds.map((kind) => measure({ kind, commands, withSites: top > 0 })))).flat();
+  const json = JSON.stringify({ engine: ENGINE, work }, undefined, 2);
+  const sites = top > 0 ? work.map((each) => topSites(each, top)) : [];
+  console.log(values.json ? json : [...sites, workTable(work)].join('\n'));
+  if (values.check) check(work);
+  if (values.record) {
+    writeFileSync(RECORD, `${json}\n`);
+    replaceFigures({ page: 'docs/performance.md', benchmark: 'work' }, `${workTable(work)}\n\n${ENGINE}.`);
+  }
+}
+
+await main().catch((error: Error) => {
+  console.error(`work: ${error.message}`);
+  process.exitCode = 1;
+});

@@ -1,0 +1,124 @@
+/** The process that counts for one kind of database. It takes a `Task` as its argument, and prints `Work[]`, both as JSON. */
+import type { HeapProfiler } from 'node:inspector';
+import { Session } from 'node:inspector/promises';
+import { getHeapStatistics } from 'node:v8';
+import { CLIENTS, Clients, type Exchange, NODES, type Round, startCluster } from './cluster.ts';
+import { type Command, type Kind, type Site, sumOf, type Work } from './report.ts';
+import { WORKLOADS } from './workloads.ts';
+
+export interface Task {
+  readonly kind: Kind;
+  readonly commands: readonly Command[];
+  readonly withSites: boolean;
+}
+
+/** The samples of each stage. The lowest counts, because the compiler and periodic jobs add to some. */
+const SAMPLES = { warmUp: 6, heap: 6, sites: 1, calls: 2 };
+/** The background work that a command has caused ends within this time. */
+const REST_MS = 3000;
+/** The simulated world, and the parts of Node.js that only it uses. */
+const HARNESS =
+  /\/(benchmarks\/work|test\/simulation\/world|lsm\/src\/testing)\/|^node:.*(timers|inspector|async_|task_queues)/;
+
+const { kind, commands, withSites } = JSON.parse(process.argv[2] as string) as Task;
+// As in startNode.
+Buffer.poolSize = 8 * 1024;
+const world = await startCluster(NODES, {
+  // A flush would run on this thread, and count towards whichever command filled the memtable.
+  engine: { memtableSizeBytes: 128 << 20 },
+  ...(kind === 'consistent' && { consistentDatabases: '0' }),
+});
+const clients = new Clients(world);
+const inspector = new Session();
+inspector.connect();
+
+/** Measures `run`, which performs this many operations. */
+type Instrument<Result> = (run: () => Promise<void>, operations: number) => Promise<Result>;
+
+const nothing: Instrument<void> = (run) => run();
+
+const heapBytes: Instrument<number> = async (run, operations) => {
+  const before = getHeapStatistics().total_allocated_bytes;
+  await run();
+  return (getHeapStatistics().total_allocated_bytes - before) / operations;
+};
+
+const allocationSites: Instrument<Site[]> = async (run, operations) => {
+  const collected = { includeObjectsCollectedByMajorGC: true, includeObjectsCollectedByMinorGC: true };
+  await inspector.post('HeapProfiler.startSampling', { samplingInterval: 512, ...collected });
+  await run();
+  const { profile } = await inspector.post('HeapProfiler.stopSampling');
+  // What V8's built-in functions and Node's library allocate counts towards their caller.
+  const sitesOf = (
+    { callFrame, selfSize, children }: HeapProfiler.SamplingHeapProfileNode,
+    caller = callFrame,
+  ): Site[] => {
+    const frame = callFrame.url.startsWith('file:') ? callFrame : caller;
+    const name = `${frame.functionName || '(anonymous)'}:${frame.lineNumber + 1}`;
+    return [siteOf(frame.url, name, selfSize / operations), ...children.flatMap((child) => sitesOf(child, frame))];
+  };
+  const groups = Map.groupBy(sitesOf(profile.head), ({ file, name }) => `${file} ${name}`);
+  return Array.from(groups.values(), (sites) => ({ ...(sites[0] as Site), amount: sumOf(sites) }));
+};
+
+const callSites: Instrument<Site[]> = async (run, operations) => {
+  await inspector.post('Profiler.takePreciseCoverage');
+  await run();
+  const { result } = await inspector.post('Profiler.takePreciseCoverage');
+  return result
+    .filter(({ url }) => !HARNESS.test(url))
+    .flatMap(({ url, functions }) =>
+      functions.map(({ functionName, ranges }) => siteOf(url, functionName, (ranges[0]?.count ?? 0) / operations)),
+    );
+};
+
+function siteOf(url: string, name: string, amount: number): Site {
+  const file = url.replace(/.*\/(packages|node_modules|benchmarks)\//, '');
+  return { file: file || '(no file)', name: name || '(anonymous)', amount };
+}
+
+function roundsOf(exchangesOf: (client: number) => Exchange[]): Round[] {
+  const byClient = Array.from({ length: CLIENTS }, (_, client) => exchangesOf(client));
+  return (byClient[0] ?? []).map((_, step) => byClient.map((exchanges) => exchanges[step] as Exchange));
+}
+
+/** Sets the command's data up. Returns a function that takes its next samples. */
+async function samplerOf(command: Command) {
+  const { repeats, setUp, operation } = WORKLOADS[command];
+  const operations = repeats * Object.values(SAMPLES).reduce((sum, count) => sum + count);
+  const first = roundsOf((client) => setUp?.(client, operations) ?? []);
+  await clients.run(first);
+  clients.check(first);
+  let next = 0;
+  return async <Result>(count: number, instrument: Instrument<Result>): Promise<Result[]> => {
+    const results: Result[] = [];
+    while (results.length < count) {
+      const rounds = Array.from({ length: repeats }, () => roundsOf(() => operation(next++))).flat();
+      results.push(await instrument(() => clients.run(rounds), repeats * CLIENTS));
+      clients.check(rounds);
+    }
+    return results;
+  };
+}
+
+const measured = [];
+for (const command of commands) {
+  const sample = await samplerOf(command);
+  await sample(SAMPLES.warmUp, nothing);
+  const bytes = Math.min(...(await sample(SAMPLES.heap, heapBytes)));
+  // These requests run also without the profiler, so that the later ones find the same data.
+  const allocations = await sample(SAMPLES.sites, withSites ? allocationSites : (run) => run().then((): Site[] => []));
+  measured.push({ command, sample, bytes, allocations: allocations.flat() });
+  await world.wait(REST_MS);
+}
+
+// Counting calls turns the optimizer off, so it comes last.
+await inspector.post('Profiler.enable');
+await inspector.post('Profiler.startPreciseCoverage', { callCount: true });
+const results: Work[] = [];
+for (const { command, sample, bytes, allocations } of measured) {
+  const [calls = []] = (await sample(SAMPLES.calls, callSites)).sort((a, b) => sumOf(a) - sumOf(b));
+  const counts = { calls: Math.round(sumOf(calls)), heapBytes: Math.round(bytes) };
+  results.push({ kind, command, ...counts, ...(withSites && { sites: { calls, heapBytes: allocations } }) });
+}
+console.log(JSON.stringify(results));

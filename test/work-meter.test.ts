@@ -1,0 +1,25 @@
+import { expect, test } from 'vitest';
+import { CLIENTS, Clients, NODES, startCluster } from '../benchmarks/work/cluster.ts';
+import { regressions, type Work } from '../benchmarks/work/report.ts';
+
+const SET: Work = { kind: 'default', command: 'SET', calls: 1000, heapBytes: 5000 };
+
+test.each<[string, Partial<Work>, string[]]>([
+  ['counts that fell', { calls: 500, heapBytes: 2500 }, []],
+  ['a rise of exactly 3%', { calls: 1030, heapBytes: 5150 }, []],
+  ['more calls', { calls: 1031, heapBytes: 1 }, ['SET, default: 1031 calls, 3.1 % above the recorded 1000']],
+  ['more heap bytes', { heapBytes: 5500 }, ['SET, default: 5500 heap bytes, 10.0 % above the recorded 5000']],
+  ['a command without a record', { command: 'GET' }, ['GET, default: nothing is recorded']],
+  ['a kind without a record', { kind: 'consistent' }, ['SET, consistent: nothing is recorded']],
+])('judges %s', (_, change, lines) => {
+  expect(regressions([{ ...SET, ...change }], [SET])).toEqual(lines);
+});
+
+test('a wrong reply fails the measurement', async () => {
+  const clients = new Clients(await startCluster(NODES, {}));
+  const rounds = ['SET a b\r\n', 'GET a\r\n'].map((line) =>
+    Array(CLIENTS).fill({ request: Buffer.from(line), reply: /^\+OK/ }),
+  );
+  await clients.run(rounds);
+  expect(() => clients.check(rounds)).toThrow('the reply is "$1\\r\\nb\\r\\n"');
+});
