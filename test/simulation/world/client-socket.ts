@@ -59,7 +59,6 @@ export class ClientSocket {
     const owner: ConnectionOwner = {
       services,
       writer: new RespWriter(),
-      output: clients.output,
       flushLater: (connection) => timers.defer(() => connection.flush()),
       authenticationChanged: () => {},
       closed: () => {},

@@ -13,6 +13,8 @@ import type { ByteGauge } from '../sessions/byte-gauge.ts';
 import type { Socket } from '../runtime/runtime.ts';
 
 export class ConnectionOutput {
+  /** Bytes that are encoded, and not given to the socket. */
+  unsentBytes = 0;
   readonly #socket: Socket;
   readonly #gauge: ByteGauge;
   readonly #account: MemoryAccount;
@@ -23,7 +25,6 @@ export class ConnectionOutput {
   readonly #unsent = new Fifo<Uint8Array>();
   /** Bytes of the first unsent piece that the socket has got. */
   #sentOfFirst = 0;
-  #unsentBytes = 0;
   /** Bytes in the socket when it last signalled back-pressure; 0 once it has drained. */
   #blockedBytes = 0;
   /** How often the socket has drained. */
@@ -43,7 +44,7 @@ export class ConnectionOutput {
 
   /** Bytes of replies that are ready and not sent yet. */
   get bytes(): number {
-    return this.#answeredBytes + this.#unsentBytes + this.#socket.bufferedBytes;
+    return this.#answeredBytes + this.unsentBytes + this.#socket.bufferedBytes;
   }
 
   /** The socket must take what it was offered before anything more is encoded. */
@@ -51,9 +52,13 @@ export class ConnectionOutput {
     return this.#unsent.length > 0;
   }
 
+  get isSocketFull(): boolean {
+    return this.#blockedBytes > 0;
+  }
+
   /** The client has not taken what was offered to it. */
   get isHeldUp(): boolean {
-    return this.#unsent.length > 0 || this.#blockedBytes > 0;
+    return this.isBlocked || this.isSocketFull;
   }
 
   /** True if all clients together have too much output waiting, and this one has at least the mean share. */
@@ -61,7 +66,7 @@ export class ConnectionOutput {
     return this.#gauge.isTooLarge(this.#counted);
   }
 
-  /** Counts a reply that waits for its turn. `bytes` is negative when it leaves the queue. */
+  /** Counts a reply that waits for its turn. */
   addAnswered(bytes: number): void {
     this.#answeredBytes += bytes;
     this.#recount();
@@ -76,33 +81,37 @@ export class ConnectionOutput {
   /** Queues a piece for the next `send`. The caller must not change it afterwards. */
   add(piece: Uint8Array): void {
     if (piece.length > 0) this.#unsent.push(piece);
-    this.#unsentBytes += piece.length;
+    this.unsentBytes += piece.length;
   }
 
-  /** Returns whether the operating system has taken all pieces, so that their memory may be reused. */
-  send(lastPiece: Uint8Array): boolean {
+  /**
+   * The pieces replace `answeredBytes` of the waiting replies. Returns whether the operating system has taken them all,
+   * so that their memory may be reused.
+   */
+  send(lastPiece: Uint8Array, answeredBytes = 0): boolean {
+    this.#answeredBytes -= answeredBytes;
     this.add(lastPiece);
-    this.writeOn();
+    this.#writeOn();
     return this.#unsent.length === 0 && this.#socket.bufferedBytes === 0;
   }
 
   drained(): void {
     this.#drains++;
     this.#blockedBytes = 0;
-    this.writeOn();
+    this.#writeOn();
   }
 
   /**
    * Writes as much as the socket takes. Short output is one write; long output continues when the client has read some.
    */
-  writeOn(): void {
+  #writeOn(): void {
     for (let piece = this.#unsent.first; piece !== undefined; piece = this.#unsent.first) {
       const from = this.#sentOfFirst;
       const isLast = piece.length - from <= WRITE_BYTES;
       const bytes = isLast && from === 0 ? piece : piece.subarray(from, from + WRITE_BYTES);
       this.#sentOfFirst = isLast ? 0 : from + WRITE_BYTES;
       if (isLast) this.#unsent.shift();
-      this.#unsentBytes -= bytes.length;
+      this.unsentBytes -= bytes.length;
       if (this.#socket.write(bytes)) continue;
       this.#blockedBytes = this.#socket.bufferedBytes;
       break;
@@ -114,7 +123,7 @@ export class ConnectionOutput {
   close(): void {
     this.#answeredBytes = 0;
     this.#unsent.clear();
-    this.#unsentBytes = 0;
+    this.unsentBytes = 0;
     this.#blockedBytes = 0;
     this.#recount();
   }
@@ -136,10 +145,10 @@ export class ConnectionOutput {
   }
 
   #recount(): void {
-    const bytes = this.#answeredBytes + this.#unsentBytes + this.#blockedBytes;
-    this.#parked.set(this.#isParked ? this.#answeredBytes : 0);
-    this.#sendable.set(bytes - this.#parked.bytes);
-    if (bytes === this.#counted) return;
+    const bytes = this.#answeredBytes + this.unsentBytes + this.#blockedBytes;
+    const parkedBytes = this.#isParked ? this.#answeredBytes : 0;
+    this.#parked.set(parkedBytes);
+    this.#sendable.set(bytes - parkedBytes);
     this.#gauge.change(this.#counted, bytes);
     this.#counted = bytes;
   }

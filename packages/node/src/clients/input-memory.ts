@@ -4,21 +4,24 @@
  * halves of requests cannot fill the memory.
  */
 import { Holding, type MemoryAccount, SMALL_REQUEST_BYTES } from '../requests/memory-account.ts';
+import type { ByteGauge } from '../sessions/byte-gauge.ts';
 
 /** A request grows beside others only while there is room for the copies that it will need on its way. */
 const COPIES = 4;
 
 export class InputMemory {
+  heldBytes = 0;
   readonly #account: MemoryAccount;
+  readonly #gauge: ByteGauge;
   readonly #onTurn: () => void;
   readonly #granted: Holding;
   readonly #buffered: Holding;
   #neededBytes = 0;
-  #heldBytes = 0;
   #neededAtLook = 0;
   #hasTurn = false;
 
-  constructor(account: MemoryAccount, onTurn: () => void) {
+  constructor(account: MemoryAccount, gauge: ByteGauge, onTurn: () => void) {
+    this.#gauge = gauge;
     this.#account = account;
     this.#onTurn = onTurn;
     this.#granted = new Holding(account, 'arguments');
@@ -30,16 +33,20 @@ export class InputMemory {
     return this.#granted.isWaiting;
   }
 
-  /** `neededBytes`: the commands that were taken, with the declared size of an incomplete one. */
-  update(heldBytes: number, neededBytes: number): void {
-    const hasShrunk = neededBytes < this.#neededBytes;
-    this.#heldBytes = heldBytes;
+  /** `neededBytes`: the commands that were taken, with the declared size of an incomplete one. Returns false while it waits. */
+  update(heldBytes: number, neededBytes: number): boolean {
+    const before = this.#neededBytes;
+    const isLarge = neededBytes > SMALL_REQUEST_BYTES;
+    this.#gauge.change(this.heldBytes, heldBytes);
+    this.heldBytes = heldBytes;
     this.#neededBytes = neededBytes;
-    if (hasShrunk || neededBytes <= SMALL_REQUEST_BYTES) this.#hasTurn = false;
-    if (neededBytes <= SMALL_REQUEST_BYTES) this.#granted.release();
-    else if (!this.isWaiting && neededBytes > this.#granted.bytes) this.#grow();
-    else if (!this.isWaiting && hasShrunk) this.#granted.set(neededBytes);
+    if (neededBytes < before) this.#hasTurn = false;
+    if (isLarge && !this.isWaiting) {
+      if (neededBytes > this.#granted.bytes) this.#grow();
+      else if (neededBytes < before) this.#granted.set(neededBytes);
+    } else if (!isLarge && before > SMALL_REQUEST_BYTES) this.#granted.release();
     this.#countRest();
+    return !isLarge || !this.isWaiting;
   }
 
   /** Call it every few seconds. A client that sends little or nothing loses its turn, unless its commands are running. */
@@ -70,6 +77,6 @@ export class InputMemory {
   }
 
   #countRest(): void {
-    this.#buffered.set(Math.max(0, this.#heldBytes - this.#granted.bytes));
+    this.#buffered.set(Math.max(0, this.heldBytes - this.#granted.bytes));
   }
 }

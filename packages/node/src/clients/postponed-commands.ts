@@ -32,34 +32,44 @@ export class PostponedCommands {
     return entry === this.#next && !this.#reserved.isWaiting;
   }
 
+  /**
+   * Call it before a command starts. Returns true if it is postponed instead: the node's output is full, and this
+   * client's replies are long or it does not read them. Clients that read short replies are still served.
+   */
+  delays(entry: RunningCommand, expectedBytes: number): boolean {
+    const { gauge, output } = this.#deps;
+    if (!gauge.isFull || entry.kind === 'other' || this.hasTurn(entry)) return false;
+    if (expectedBytes >= REFUSED_REPLY_BYTES || output.isHeldUp) this.#postpone(entry, expectedBytes);
+    return entry.stage === 'postponed';
+  }
+
   /** Call it with each reply. Returns true if the command is postponed instead. */
   refuses(entry: RunningCommand, weight: number, isOldest: boolean): boolean {
     if (entry === this.#next) this.release();
-    else if (entry.isOvertaken || (entry.isRepeatable && !this.#fits(weight, isOldest))) {
-      this.postpone(entry, weight);
+    else if (entry.stage === 'overtaken' || (entry.isRepeatable && !this.#fits(weight, isOldest))) {
+      this.#postpone(entry, weight);
       // The reads that have shared its request must not show an earlier state than its next run.
-      for (let later = entry.next; later?.hasBegun && !later.isOvertaken; later = later.next) later.isOvertaken = true;
+      for (let later = entry.next; later?.stage === 'running'; later = later.next) later.stage = 'overtaken';
       return true;
     }
     return false;
   }
 
-  postpone(entry: RunningCommand, replyBytes: number): void {
-    entry.postponedBytes = Math.max(1, replyBytes);
-    entry.hasBegun = false;
-    entry.isOvertaken = false;
+  #postpone(entry: RunningCommand, replyBytes: number): void {
+    entry.weight = replyBytes;
+    entry.stage = 'postponed';
     entry.grouping = 'none';
   }
 
-  /** Call it whenever the oldest command may have changed. */
-  resume(oldest: RunningCommand | undefined): void {
-    if (oldest === undefined || oldest.postponedBytes === 0 || oldest === this.#next) return;
+  /** Call it when the connection's oldest command is a postponed one. */
+  resume(oldest: RunningCommand): void {
+    if (oldest === this.#next) return;
     const { output, start } = this.#deps;
     this.#next = oldest;
     output.park(true);
-    this.#reserved.reserve(oldest.postponedBytes, () => {
+    this.#reserved.reserve(oldest.weight, () => {
       output.park(false);
-      oldest.postponedBytes = 0;
+      oldest.stage = 'waiting';
       start(oldest);
     });
   }

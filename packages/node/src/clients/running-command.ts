@@ -1,18 +1,18 @@
 /** One command of a connection, from its arguments to its reply. It is the call that its handler gets. */
 import { slotOf } from '@kvd/ring';
-import { type Command, errorOf, type LongReply, type RespProtocol, type RespValue } from '@kvd/redis';
+import type { Command, LongReply, RespProtocol, RespValue } from '@kvd/redis';
 import { ORDERED_KEYS_MAX } from '../settings/client-limits.ts';
 import { commonSlot } from '../keyspaces/database-layout.ts';
-import { isReadOnly, keysOf, takesKeys } from '../commands/command-spec.ts';
+import { type CommandSpec, isReadOnly, keysOf, takesKeys } from '../commands/command-spec.ts';
 import { commandChain } from '../commands/command-table.ts';
 import { aloneOf, mayBlock, type Resolved } from '../commands/dispatch.ts';
 import type { NodeServices } from '../driver/services.ts';
 import type { ConsistencyOverrides } from '../keyspaces/consistency.ts';
 import type { ReplyInPieces } from './reply-in-pieces.ts';
-import type { Admitted, Cohort } from '../sessions/admission.ts';
+import { type Admitted, type Cohort, loadOf } from '../sessions/admission.ts';
 import type { Place } from '../sessions/large-requests.ts';
 import type { Session } from '../sessions/session.ts';
-import type { Grouping, PipelinedCall } from '../commands/execution/pipeline.ts';
+import type { Grouping, PipelinedCall, Stage } from '../commands/execution/pipeline.ts';
 import type { QueuedCommand, QueueEntry, SlotQueues } from './slot-queues.ts';
 
 /** With ORDERED ON, all commands on keys wait in this one queue. */
@@ -20,7 +20,7 @@ const ONLY_QUEUE = 0;
 const NO_ENTRIES: readonly QueueEntry<RunningCommand>[] = [];
 const NO_KEYS: readonly Buffer[] = [];
 
-/** What the connection does once a handler has answered. */
+/** Starts the command, and takes its answer. */
 export interface CommandOwner {
   readonly session: Session;
   readonly queues: SlotQueues<RunningCommand>;
@@ -28,83 +28,71 @@ export interface CommandOwner {
 }
 
 export class RunningCommand implements PipelinedCall, QueuedCommand<RunningCommand>, Admitted {
-  readonly #connection: CommandOwner;
+  readonly #owner: CommandOwner;
   readonly services: NodeServices;
   readonly session: Session;
   readonly args: Command;
   readonly resolved: Resolved;
   readonly overrides: ConsistencyOverrides | undefined = undefined;
-  readonly requestToken = undefined;
-  readonly via = undefined;
   readonly local = false;
-  readonly reply = (value: RespValue): void => this.#connection.answered(this, value);
+  readonly reply: (value: RespValue) => void = this.#reply.bind(this);
+  /** Bytes of the command's arguments, overhead included. */
+  readonly requestBytes: number;
+  /** `other`: it has no keys. */
+  kind: 'read' | 'write' | 'other' = 'other';
+  /** What it waits for: nothing, the earlier commands on its slots, all earlier ones, or also for another client. */
+  order: 'none' | 'slot' | 'barrier' | 'blocking' = 'none';
   /** Empty if the command has no keys, or too many to list. */
   keys: readonly Buffer[] = NO_KEYS;
   slot: number | undefined = undefined;
   entries: readonly QueueEntry<RunningCommand>[] = NO_ENTRIES;
   waitsFor = 0;
-  hasBegun = false;
+
+  stage: Stage = 'waiting';
   /** True if it and all that share its request are reads, so that it may run again. */
   isRepeatable = false;
-  /** Above 0 while it waits for this much memory for its reply (postponed-commands.ts). */
-  postponedBytes = 0;
-  /** True if an earlier read of its request is postponed. */
-  isOvertaken = false;
   grouping: Grouping = 'slot';
   failure: RespValue | undefined = undefined;
-  hasKeys = false;
-  /** True if the command has keys and may change them. */
-  writes = false;
-  /** Takes effect after all earlier commands of its connection and before all later ones. */
-  alone = false;
-  value: RespValue | undefined = undefined;
-  /** True from the reply until it is sent, if it is an error or the reply of EXEC. */
-  mayHoldError = false;
-  weight = 0;
-  /** Bytes of the command's arguments, overhead included. */
-  requestBytes = 0;
   /** What the command counts towards the limit on all clients' commands. */
   load = 0;
   cohort: Cohort | undefined = undefined;
   /** The room that a large write holds once it has started. */
   place: Place | undefined = undefined;
-  /** When the command arrived, or for a large one when it started; monotonic ms. */
+  /** When it arrived, or for a large one when it started. Infinity once it has blocked, so its time does not count. */
   startedMs = 0;
-  mayBlock = false;
-  /** True if the command has waited for another client. Its time is then not counted. */
-  hasBlocked = false;
-  protocol: RespProtocol;
-  /** True when CLIENT REPLY has switched the reply off. */
-  silent = false;
-  /** The rest of a long reply of which a part has been sent. */
-  rest: LongReply | undefined = undefined;
-  /** A long reply that comes in pieces. */
-  pieces: ReplyInPieces | undefined = undefined;
   /** Set for a client with tracking. */
   onAnswered: (() => void) | undefined = undefined;
 
-  constructor(connection: CommandOwner, services: NodeServices, args: Command, resolved: Resolved) {
-    this.#connection = connection;
+  value: RespValue | undefined = undefined;
+  hasFailed = false;
+  /** The size of the reply. While the command is postponed, the expected size. */
+  weight = 0;
+  protocol: RespProtocol;
+  /** True when CLIENT REPLY has switched the reply off. */
+  silent = false;
+  /** The rest of a long reply of which a part may have been sent. */
+  rest: LongReply | ReplyInPieces | undefined = undefined;
+
+  constructor(owner: CommandOwner, services: NodeServices, args: Command, resolved: Resolved, requestBytes = 0) {
+    this.#owner = owner;
     this.services = services;
-    this.session = connection.session;
+    this.session = owner.session;
     this.args = args;
     this.resolved = resolved;
+    this.requestBytes = requestBytes;
     this.protocol = this.session.protocol;
     this.startedMs = this.session.lastActiveMs;
+    if (resolved.spec !== undefined) this.#classify(resolved.spec);
+    this.load = loadOf(this);
   }
 
-  /** Unlike `writes`, also true for writes without keys, such as FLUSHDB. */
+  /** Also true for writes without keys, such as FLUSHDB. */
   get mayWrite(): boolean {
-    return this.writes || (!this.hasKeys && this.resolved.spec?.flags.includes('write') === true);
+    return this.kind === 'write' || (this.kind === 'other' && this.resolved.spec?.flags.includes('write') === true);
   }
 
   get isTimed(): boolean {
-    return this.hasKeys && !this.mayBlock;
-  }
-
-  /** Whether a part of its reply may have been sent. */
-  get isHalfSent(): boolean {
-    return this.pieces !== undefined || this.rest !== undefined;
+    return this.kind !== 'other' && this.order !== 'blocking';
   }
 
   get next(): RunningCommand | undefined {
@@ -112,30 +100,30 @@ export class RunningCommand implements PipelinedCall, QueuedCommand<RunningComma
   }
 
   restart(): void {
-    this.#connection.queues.start(this);
+    this.#owner.queues.start(this);
   }
 
-  /** Finds the command's keys, and what it has to wait for: the queues of their slots, or everything if it is `alone`. */
-  classify(): void {
-    const { spec } = this.resolved;
-    if (spec === undefined) return;
+  #reply(value: RespValue): void {
+    this.#owner.answered(this, value);
+  }
+
+  /** Finds the command's keys, and what it has to wait for. */
+  #classify(spec: CommandSpec): void {
     // A command may have 100,000 keys: do not even list them.
     const isLong = this.args.length - 1 > ORDERED_KEYS_MAX * (spec.keyStep ?? 1);
-    const keys = isLong ? NO_KEYS : keysOf(spec, this.args);
-    this.keys = keys;
-    this.hasKeys = isLong ? takesKeys(spec) : keys.length > 0;
-    this.writes = this.hasKeys && !isReadOnly(spec);
+    const keys = (this.keys = isLong ? NO_KEYS : keysOf(spec, this.args));
+    const hasKeys = isLong ? takesKeys(spec) : keys.length > 0;
+    if (hasKeys) this.kind = isReadOnly(spec) ? 'read' : 'write';
     const innermost = spec.behind && commandChain(this.args).at(-1)?.[0].spec;
-    const alone = this.hasKeys ? (innermost ?? spec).alone : aloneOf(spec, this.args);
-    this.alone = isLong || alone === true || (alone === 'behind-keys' && !this.#connection.queues.isEmpty);
-    this.mayBlock = mayBlock(spec, this.args);
-    this.alone ||= this.mayBlock;
-    this.isRepeatable = this.hasKeys && !this.writes && !this.mayBlock && spec.flags.includes('readonly');
-    if (this.alone || !this.hasKeys) return;
+    const alone = hasKeys ? (innermost ?? spec).alone : aloneOf(spec, this.args);
+    const isBarrier = isLong || alone === true || (alone === 'behind-keys' && !this.#owner.queues.isEmpty);
+    this.order = mayBlock(spec, this.args) ? 'blocking' : isBarrier ? 'barrier' : hasKeys ? 'slot' : 'none';
+    this.isRepeatable = this.kind === 'read' && this.order !== 'blocking';
+    if (this.order !== 'slot') return;
     this.slot = commonSlot(this.services, keys);
     const queue = this.session.isOrdered ? ONLY_QUEUE : this.slot;
     if (queue !== undefined) this.entries = [this.#entryIn(queue)];
-    else this.entries = Array.from(new Set(keys.map((key) => slotOf(key))), (slot) => this.#entryIn(slot));
+    else this.entries = Array.from(new Set(keys.map((key) => slotOf(key))), this.#entryIn, this);
   }
 
   #entryIn(queue: number): QueueEntry<RunningCommand> {
@@ -148,18 +136,16 @@ const SECRET_COMMANDS = new Set(['auth', 'hello', 'config|set', 'acl|setuser', '
 /** Records the statistics of an answered command: its duration, whether it failed, and the slow log. */
 export function measure(entry: RunningCommand, nowMs: number): void {
   const { session, services } = entry;
-  const elapsedMs = entry.hasBlocked ? 0 : nowMs - entry.startedMs;
+  const elapsedMs = Math.max(0, nowMs - entry.startedMs);
   const { times, slowLog, commandStats, admission } = session.clients;
   admission.answered(entry, elapsedMs);
   const { name } = entry.resolved;
   if (name !== '') {
     if (entry.resolved.spec === undefined) commandStats.reject(name);
-    else commandStats.add(name, elapsedMs, errorOf(entry.value as RespValue) !== undefined);
+    else commandStats.add(name, elapsedMs, entry.hasFailed);
   }
   if (slowLog.admits(elapsedMs, nowMs)) noteSlow(entry, elapsedMs, session, services);
-  if (!entry.hasKeys) times.other.observe(elapsedMs);
-  else if (entry.writes) times.write.observe(elapsedMs);
-  else times.read.observe(elapsedMs);
+  times[entry.kind].observe(elapsedMs);
 }
 
 /** Passwords and unknown commands are not logged. */

@@ -9,7 +9,6 @@ import { liveSettings } from '../settings/live-settings.ts';
 import { Connection, type ConnectionOwner } from './connection.ts';
 import { memberReport } from '../commands/cluster/kvd.ts';
 import { NodeError } from '../errors.ts';
-import type { ByteGauge } from '../sessions/byte-gauge.ts';
 import type { Listener, Socket, TimerHandle } from '../runtime/runtime.ts';
 import type { NodeServices } from '../driver/services.ts';
 import { Session } from '../sessions/session.ts';
@@ -63,10 +62,6 @@ export class RespServer implements ConnectionOwner {
   constructor(services: NodeServices, clientsMax = CONNECTIONS_MAX, settings = liveSettings()) {
     this.services = services;
     this.clients = new ClientRegistry<Session>(clientsMax, services.config.maxMemoryBytes, settings, services.denials);
-  }
-
-  get output(): ByteGauge {
-    return this.clients.output;
   }
 
   /** The port that is listened on; after `start`. */
@@ -129,7 +124,7 @@ export class RespServer implements ConnectionOwner {
     if (elapsedMs >= STOP.refuseMs || pause.isOn) for (const each of this.#connections) each.refuseCommands();
     pause.end(this.services.runtime);
     for (const connection of [...this.#connections]) {
-      if (elapsedMs >= STOP.abandonMs) connection.abandonCommands();
+      if (elapsedMs >= STOP.abandonMs) connection.scheduler.abandon();
       connection.finishIfCaughtUp();
       if (elapsedMs >= STOP.cutOffMs) connection.destroy();
     }
@@ -146,7 +141,7 @@ export class RespServer implements ConnectionOwner {
     if (connection.isFlushAwaited) return;
     connection.isFlushAwaited = true;
     this.#toFlush.push(connection);
-    if (this.#toFlush.length === 1) this.services.runtime.timers.defer(() => this.#flush());
+    if (this.#toFlush.length === 1) this.services.runtime.timers.defer(this.#flush);
   }
 
   authenticationChanged(connection: Connection): void {
@@ -175,20 +170,22 @@ export class RespServer implements ConnectionOwner {
     });
   }
 
-  #flush(): void {
+  readonly #flush = (): void => {
     const connections = this.#toFlush;
     this.#toFlush = [];
-    const { budget } = this.services;
-    for (const [i, connection] of connections.entries()) {
+    const { budget, runtime } = this.services;
+    const nowMs = runtime.clock.monotonicMs();
+    for (let i = 0; i < connections.length; i++) {
+      const connection = connections[i] as Connection;
       if (i > 0 && budget.isSpent) return this.#flushRest(connections.slice(i));
       connection.isFlushAwaited = false;
-      connection.flush();
+      connection.flush(nowMs);
     }
-  }
+  };
 
   /** Flushes these connections in the next turn, before those that have been added meanwhile. */
   #flushRest(rest: Connection[]): void {
-    if (this.#toFlush.length === 0) this.services.runtime.timers.defer(() => this.#flush());
+    if (this.#toFlush.length === 0) this.services.runtime.timers.defer(this.#flush);
     this.#toFlush = [...rest, ...this.#toFlush];
   }
 

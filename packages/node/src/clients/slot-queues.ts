@@ -9,6 +9,7 @@
  * The first command may take those behind it along (commands/execution/pipeline.ts). Those have then begun, and are
  * answered in order.
  */
+import type { Stage } from '../commands/execution/pipeline.ts';
 
 /** A command's place in one queue. */
 export interface QueueEntry<Command> {
@@ -24,7 +25,7 @@ export interface QueuedCommand<Command> {
   readonly entries: readonly QueueEntry<Command>[];
   /** The queues in which it is not first. */
   waitsFor: number;
-  readonly hasBegun: boolean;
+  readonly stage: Stage;
 }
 
 const BUCKETS = 64;
@@ -49,7 +50,7 @@ export class SlotQueues<Command extends QueuedCommand<Command>> {
 
   /** Adds the command after all earlier ones. Call `startHeld` when no more commands follow for now. */
   enter(command: Command): void {
-    if (command.entries[0]?.queue !== this.#held?.entries[0]?.queue) this.startHeld();
+    if (this.#held !== undefined && command.entries[0]?.queue !== this.#held.entries[0]?.queue) this.startHeld();
     this.#size++;
     for (const entry of command.entries) {
       const tail = this.#removeTail(entry.queue);
@@ -75,7 +76,7 @@ export class SlotQueues<Command extends QueuedCommand<Command>> {
     this.#size--;
     for (const { queue, behind } of command.entries) {
       if (behind === undefined) this.#removeTail(queue);
-      else if (--behind.command.waitsFor === 0 && !behind.command.hasBegun) this.start(behind.command);
+      else if (--behind.command.waitsFor === 0 && behind.command.stage === 'waiting') this.start(behind.command);
     }
   }
 

@@ -33,7 +33,7 @@ export function trackCommand(entry: RunningCommand, queued: Iterable<Command> = 
 
 function trackAccesses(
   tracker: Tracker,
-  { resolved: { name }, services: { tracking }, session, mayBlock }: RunningCommand,
+  { resolved: { name }, services: { tracking }, session, order }: RunningCommand,
   commands: Iterable<Command>,
 ): () => void {
   const { read, written, hasScript } = accessesOf(commands, (command) => {
@@ -46,11 +46,11 @@ function trackAccesses(
   tracking.track(tracker, read);
   if (hasScript) tracker.scriptReads.add(read);
   // Changes of a key are held back during a write to it, and a blocked one may never end.
-  if (!mayBlock) for (const key of written) tracker.beginWrite(key);
+  if (order !== 'blocking') for (const key of written) tracker.beginWrite(key);
   return () => {
     tracker.scriptReads.delete(read);
     // Here an invalidation can overtake the reply.
-    if (tracker.options.redirect !== 0 || mayBlock) tracking.track(tracker, read);
+    if (tracker.options.redirect !== 0 || order === 'blocking') tracking.track(tracker, read);
     if (written.size === 0) return;
     tracking.invalidations.send();
     const stale = [...written].filter((key) => tracker.endWrite(key));

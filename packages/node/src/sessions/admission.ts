@@ -140,7 +140,7 @@ export class Admission {
     this.#load -= command.load;
     (command.cohort as Cohort).load -= command.load;
     command.load = 0;
-    this.#excusedLoad = Math.min(this.#excusedLoad, this.#load - this.#recentLoad);
+    if (this.#excusedLoad > 0) this.#excusedLoad = Math.min(this.#excusedLoad, this.#load - this.#recentLoad);
     this.#queue?.resumeSoon();
   }
 

@@ -748,7 +748,7 @@ describe('bounds', () => {
     const other = new Client();
     const client = new Client();
     askForMuch(client, 20);
-    expect(server.output.bytes).toBeLessThanOrEqual(services.memory.limitBytes);
+    expect(server.clients.output.bytes).toBeLessThanOrEqual(services.memory.limitBytes);
     expect(other.send('GET k\r\n').take()).toBe('');
     services.time.advance(9000);
     expect(client.isClosed).toBe(false);
@@ -766,7 +766,7 @@ describe('bounds', () => {
     for (const client of clients) client.socket.pause();
     for (const client of clients) client.send('GET k\r\n');
     services.time.advance(1000);
-    expect(server.output.bytes).toBeLessThanOrEqual(services.memory.limitBytes);
+    expect(server.clients.output.bytes).toBeLessThanOrEqual(services.memory.limitBytes);
     for (const client of clients) client.socket.resume();
     services.time.advance(2000);
     expect(clients.map((client) => client.take().length)).toEqual(clients.map(() => 5_000_012));
@@ -825,7 +825,7 @@ describe('replies of all clients that wait', () => {
   test('above their share of the memory those with the largest are not read until they take some; others are', () => {
     const small = new Client();
     const client = new Client().send(set(900_000));
-    for (let i = 0; i < 100; i++) server.output.change(0, 700_000);
+    for (let i = 0; i < 100; i++) server.clients.output.change(0, 700_000);
     client.socket.pause();
     client.send('GET k\r\n');
     client.received = '';
@@ -836,12 +836,12 @@ describe('replies of all clients that wait', () => {
     services.time.advance(200);
     expect(services.peek('k')).toBe('2');
     expect(client.take().endsWith('+OK\r\n')).toBe(true);
-    for (let i = 0; i < 100; i++) server.output.change(700_000, 0);
-    expect(server.output.bytes).toBe(0);
+    for (let i = 0; i < 100; i++) server.clients.output.change(700_000, 0);
+    expect(server.clients.output.bytes).toBe(0);
   });
 
   const changeOutput = (before: number, now: number): void => {
-    server.output.change(before, now);
+    server.clients.output.change(before, now);
     services.memory.add('replies', now - before);
     services.time.advance(10);
   };
@@ -872,7 +872,7 @@ describe('replies of all clients that wait', () => {
   test('a client that takes nothing of a large share is cut off after 10 s, though its own limit is far', () => {
     const client = new Client().send(set(900_000));
     client.take();
-    for (let i = 0; i < 100; i++) server.output.change(0, 700_000);
+    for (let i = 0; i < 100; i++) server.clients.output.change(0, 700_000);
     client.socket.pause();
     client.send('GET k\r\n');
     services.time.advance(9000);

@@ -73,7 +73,7 @@ export class LocalEntry {
     const owner: CommandOwner = {
       session: this.session,
       queues: new SlotQueues<RunningCommand>((command) => {
-        command.hasBegun = true;
+        command.stage = 'running';
         if (command.failure === undefined) runPipeline(command);
         else command.reply(command.failure);
       }),
@@ -91,7 +91,6 @@ export class LocalEntry {
       const args = line.split(' ').map((word) => Buffer.from(word));
       const command = new RunningCommand(owner, services, args, resolveFor(services, this.session, args, 0));
       commands.push(command);
-      command.classify();
       if (command.entries.length > 0) owner.queues.enter(command);
       else owner.queues.start(command);
     }

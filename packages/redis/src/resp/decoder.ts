@@ -58,7 +58,7 @@ export class RespDecoder {
 
   /** The same with the rest of the bulk string that is being read. */
   get declaredBytes(): number {
-    return this.#bulkLength < 0 ? this.waitingBytes : this.#argumentBytes;
+    return this.#argumentBytes + (this.#bulkLength < 0 ? this.#end - this.#start : 0);
   }
 
   /** The size of the last command that `next` returned, overhead included, so that callers need not add it up again. */
@@ -66,10 +66,11 @@ export class RespDecoder {
     return this.#commandBytes;
   }
 
-  /** Copies the chunk: its memory may be reused, and arguments live as long as their command. */
-  push(chunk: Uint8Array): void {
+  /** Arguments live as long as their command, so the chunk is copied unless the decoder `mayKeep` it. */
+  push(chunk: Buffer, mayKeep = false): void {
     if (this.#failed !== undefined) return;
     const left = this.#end - this.#start;
+    if (left === 0 && mayKeep) return this.#hold(chunk);
     if (this.#held.length - this.#end < chunk.length) this.#move(left, chunk.length);
     this.#held.set(chunk, this.#end);
     this.#end += chunk.length;
@@ -81,18 +82,27 @@ export class RespDecoder {
    */
   next(): Command | undefined {
     if (this.#failed !== undefined) throw this.#failed;
-    for (;;) {
-      const command = this.#arguments === undefined ? this.#begin() : this.#continue(this.#arguments);
-      if (command === undefined) return undefined;
-      if (command.length > 0) return command;
-    }
+    let command: Command | undefined;
+    do {
+      if (this.#start === this.#end) return undefined;
+      command = this.#arguments === undefined ? this.#begin() : this.#continue(this.#arguments);
+      // Between two requests a connection holds no memory.
+      if (this.#start === this.#end) this.#hold(NOTHING);
+    } while (command?.length === 0);
+    return command;
+  }
+
+  #hold(bytes: Buffer): void {
+    this.#held = bytes;
+    this.#start = this.#searched = 0;
+    this.#end = bytes.length;
   }
 
   /** Replaces the memory: what has been handed out stays where it is. Doubling keeps the copying linear. */
   #move(left: number, more: number): void {
     const size = left === 0 ? more : Math.max(left + more, 2 * left);
     const held = Buffer.allocUnsafe(size);
-    this.#held.copy(held, 0, this.#start, this.#end);
+    if (left > 0) this.#held.copy(held, 0, this.#start, this.#end);
     this.#searched -= this.#start;
     this.#held = held;
     this.#start = 0;
@@ -101,20 +111,9 @@ export class RespDecoder {
 
   /** An empty command stands for "nothing to do here, go on". */
   #begin(): Command | undefined {
-    if (this.#start === this.#end) return this.#release();
     const first = this.#held[this.#start];
-    if (first === STAR) return this.#beginArray();
     if (first === TLS_HANDSHAKE) this.#fail('this looks like TLS, and this port speaks plain RESP');
-    return this.#inline();
-  }
-
-  /** Between two requests a connection holds no memory. */
-  #release(): undefined {
-    this.#held = NOTHING;
-    this.#start = this.#end = this.#searched = 0;
-  }
-
-  #beginArray(): Command | undefined {
+    if (first !== STAR) return this.#inline();
     const count = this.#length('too big mbulk count string');
     if (count === undefined) return undefined;
     if (Number.isNaN(count) || count > REQUEST_LIMITS.argumentsMax) this.#fail('invalid multibulk length');
@@ -124,8 +123,7 @@ export class RespDecoder {
     this.#arguments = count > ARGUMENTS_EXPECTED_MAX ? [] : new Array<Buffer>(count);
     this.#argumentCount = count;
     this.#argumentsLeft = count;
-    this.#argumentBytes = 0;
-    return [];
+    return this.#continue(this.#arguments);
   }
 
   #continue(args: Buffer[]): Command | undefined {
@@ -135,7 +133,7 @@ export class RespDecoder {
       if (this.#end < after + 2) return undefined;
       args[this.#argumentCount - this.#argumentsLeft] = this.#held.subarray(this.#start, after);
       // Like Redis, do not check the two bytes after a bulk string.
-      this.#advance(after + 2);
+      this.#start = after + 2;
       this.#bulkLength = -1;
       this.#argumentsLeft--;
     }
@@ -167,7 +165,7 @@ export class RespDecoder {
     }
     if (this.#end < lineEnd + 2) return undefined;
     const value = readDecimal(this.#held, this.#start + 1, lineEnd);
-    this.#advance(lineEnd + 2);
+    this.#start = lineEnd + 2;
     return value;
   }
 
@@ -177,7 +175,7 @@ export class RespDecoder {
     const hasReturn = lineEnd > this.#start && this.#held[lineEnd - 1] === CR;
     const args = splitInline(this.#held.subarray(this.#start, hasReturn ? lineEnd - 1 : lineEnd));
     if (args === undefined) this.#fail('unbalanced quotes in request');
-    this.#advance(lineEnd + 1);
+    this.#start = lineEnd + 1;
     this.#commandBytes = args.reduce((sum, { length }) => sum + length + ARGUMENT_OVERHEAD_BYTES, 0);
     return args;
   }
@@ -196,15 +194,10 @@ export class RespDecoder {
     return at === this.#end ? -1 : at;
   }
 
-  #advance(to: number): void {
-    this.#start = to;
-    this.#searched = to;
-  }
-
   #fail(what: string): never {
     this.#failed = new FormatError('NODE_BAD_RESP', `Protocol error: ${what}`);
-    this.#held = NOTHING;
-    this.#start = this.#end = this.#argumentBytes = 0;
+    this.#hold(NOTHING);
+    this.#argumentBytes = 0;
     this.#bulkLength = -1;
     this.#arguments = undefined;
     throw this.#failed;

@@ -10,8 +10,6 @@ export type RespProtocol = 2 | 3;
 
 const CHUNK_BYTES = 64 * 1024;
 const LINE_BREAKS = /[\r\n]/g;
-/** Room for any header line: a type byte, a number of at most 24 characters, CR LF. */
-const HEADER_BYTES_MAX = 32;
 const CR = 0x0d;
 const LF = 0x0a;
 
@@ -120,8 +118,7 @@ export class RespWriter {
   }
 
   #bulk(bytes: Uint8Array): void {
-    this.#header('$', bytes.length);
-    this.#reserve(bytes.length + 2);
+    this.#header('$', bytes.length, bytes.length + 2);
     this.#chunk.set(bytes, this.#end);
     this.#end += bytes.length;
     this.#lineEnd();
@@ -129,8 +126,7 @@ export class RespWriter {
 
   #text(type: string, text: string): void {
     const length = Buffer.byteLength(text);
-    this.#header(type, length);
-    this.#reserve(length + 2);
+    this.#header(type, length, length + 2);
     this.#end += this.#chunk.write(text, this.#end, length, 'utf8');
     this.#lineEnd();
   }
@@ -146,10 +142,12 @@ export class RespWriter {
     this.#lineEnd();
   }
 
-  #header(type: string, count: number | bigint): void {
-    this.#reserve(HEADER_BYTES_MAX);
+  /** Also makes room for the `bodyBytes` that follow. */
+  #header(type: string, count: number | bigint, bodyBytes = 0): void {
+    const digits = String(count);
+    this.#reserve(digits.length + 3 + bodyBytes);
     this.#chunk[this.#end++] = type.charCodeAt(0);
-    this.#ascii(String(count));
+    for (let i = 0; i < digits.length; i++) this.#chunk[this.#end++] = digits.charCodeAt(i);
     this.#lineEnd();
   }
 

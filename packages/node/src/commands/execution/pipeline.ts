@@ -43,6 +43,9 @@ const OVERTAKEN = failure(
 /** Which neighbours a command may share a request with. */
 export type Grouping = 'slot' | 'key' | 'none';
 
+/** `postponed`: it waits for memory for its reply. `overtaken`: it runs, but an earlier read of its request is postponed. */
+export type Stage = 'waiting' | 'running' | 'overtaken' | 'postponed';
+
 export interface PipelinedCall extends Call {
   readonly resolved: Resolved;
   readonly keys: readonly Buffer[];
@@ -51,7 +54,7 @@ export interface PipelinedCall extends Call {
   readonly requestBytes: number;
   /** The next command in its queue. */
   readonly next: PipelinedCall | undefined;
-  hasBegun: boolean;
+  stage: Stage;
   /** Whether it may run again if there is no memory for its reply. */
   isRepeatable: boolean;
   grouping: Grouping;
@@ -65,9 +68,12 @@ type Group = readonly PipelinedCall[];
 
 /** Runs the first command of a queue, and those that can share its request. */
 export function runPipeline(first: PipelinedCall): void {
-  if (first.next === undefined || first.grouping === 'none' || !mayShare(first, first))
-    return run(first.resolved, first);
-  if (isConsistent(first.services)) return sendToLeader(first);
+  if (first.next === undefined || first.grouping === 'none' || !mayShare(first, first)) run(first.resolved, first);
+  else if (isConsistent(first.services)) sendToLeader(first);
+  else sendToReplicas(first);
+}
+
+function sendToReplicas(first: PipelinedCall): void {
   const consistency = consistencyOf(first, first.keys[0]);
   if ('refusal' in consistency) return run(first.resolved, first);
   if (!isPlainSession(first, consistency)) first.grouping = 'key';
@@ -152,7 +158,7 @@ function gatherTransaction(first: PipelinedCall, { r, w }: Consistency): Group {
 function begin(first: PipelinedCall, count: number): Group {
   const group = [first];
   for (let call = first.next; call !== undefined && group.length < count; call = call.next) {
-    call.hasBegun = true;
+    call.stage = 'running';
     // The request itself counts only for one command.
     first.services.hot.note(first.services.database, first.slot as number, call.keys[0] as Buffer);
     group.push(call);
@@ -168,7 +174,7 @@ function regroup(group: Group, grouping: Grouping): void {
     for (const call of group) call.reply(call.failure ?? readFailed(CLIENT_GONE));
     return;
   }
-  for (const call of group) [call.hasBegun, call.grouping] = [false, grouping];
+  for (const call of group) [call.stage, call.grouping] = ['waiting', grouping];
   first.restart();
 }
 

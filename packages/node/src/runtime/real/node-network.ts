@@ -114,7 +114,7 @@ export class NodeNetwork implements Network {
   #connect(where: net.NetConnectOpts, remoteAddress: string, handlers: SocketHandlers): Socket {
     const buffer = this.#readBuffer;
     const callback = (bytes: number): boolean => {
-      connection.received(buffer.subarray(0, bytes));
+      connection.received(buffer.subarray(0, bytes), false);
       return true;
     };
     const connection = new NodeSocket(net.connect({ ...where, onread: { buffer, callback } }), this.arrivals, {
@@ -207,12 +207,12 @@ class NodeSocket implements Socket {
     const first = this.#handlers === NO_HANDLERS;
     this.#handlers = handlers;
     // Listening to 'data' starts the flow, so it is done when somebody takes the bytes.
-    if (first) this.#socket.on('data', (chunk: Buffer) => this.received(chunk));
+    if (first) this.#socket.on('data', (chunk: Buffer) => this.received(chunk, true));
   }
 
-  received(chunk: Buffer): void {
+  received(chunk: Buffer, mayKeep: boolean): void {
     this.#arrivals.count++;
-    this.#handlers.data(chunk);
+    this.#handlers.data(chunk, mayKeep);
   }
 
   write(bytes: Uint8Array): boolean {

@@ -1,0 +1,40 @@
+/** No client holds the event loop: when a turn is spent, its commands and the rest of a long reply wait for a later one. */
+import type { TurnBudget } from '../runtime/turn-budget.ts';
+
+export class ConnectionTurn {
+  readonly #budget: TurnBudget;
+  readonly #work: () => void;
+  /**
+   * - `shared`: the connection works unless the turn is spent or others wait for one.
+   * - `granted`: its turn has come, and one command starts even if others have spent it.
+   * - `own`: it goes on until the turn is spent.
+   */
+  #state: 'shared' | 'awaited' | 'granted' | 'own' = 'shared';
+
+  constructor(budget: TurnBudget, work: () => void) {
+    this.#budget = budget;
+    this.#work = work;
+  }
+
+  get isAwaited(): boolean {
+    return this.#state === 'awaited';
+  }
+
+  /** Whether one more command may start now. If not, the work goes on in a later turn. */
+  mayWork(): boolean {
+    if (this.#state === 'granted') this.#state = 'own';
+    else if (this.#state === 'own' ? this.#budget.isSpent : this.#budget.isTaken) this.wait();
+    return this.#state !== 'awaited';
+  }
+
+  wait(): void {
+    if (!this.isAwaited) this.#budget.later(this.grant);
+    this.#state = 'awaited';
+  }
+
+  readonly grant = (): void => {
+    this.#state = 'granted';
+    this.#work();
+    if (!this.isAwaited) this.#state = 'shared';
+  };
+}
