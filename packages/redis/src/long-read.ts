@@ -150,13 +150,14 @@ export function inSlices<Item>(collection: Collection, options: LongReadOptions<
   const isLong = collection.size >= LONG || (options.count ?? 0) >= LONG;
   const { shape, items, reply } = options;
   const { limits } = collection;
-  const few = limits.isLoneRead && !isLong ? allIfSmall(present(items())) : undefined;
+  const few = limits.isLoneRead && !isLong ? allIfSmall(items()) : undefined;
   if (limits.isLoneRead && few === undefined) return new LongRead(options);
-  const replies = (few ?? limits.gather(present(items()))).map(reply);
-  const pairs = replies.map(([first = null, second = null]) => [first, second] as const);
-  if (shape === 'map') return mapOf(pairs);
-  if (shape === 'pairs') return { kind: 'pairs', pairs };
-  const values = replies.map(([value]) => value as RespValue);
+  const all = few ?? limits.gather(present(items()));
+  if (shape === 'map' || shape === 'pairs') {
+    const pairs = all.map(reply) as (readonly [RespValue, RespValue])[];
+    return shape === 'map' ? mapOf(pairs) : { kind: 'pairs', pairs };
+  }
+  const values = all.map((item) => reply(item)[0] as RespValue);
   if (shape === 'one') return values[0] as RespValue;
   return shape === 'set' ? setOf(values) : values;
 }
@@ -179,10 +180,11 @@ export function inTurns(
 }
 
 /** All items, unless together they are more than a few pieces. */
-export function allIfSmall<Item>(items: Iterable<Item>): Item[] | undefined {
+export function allIfSmall<Item>(items: Iterable<Item | undefined>): Item[] | undefined {
   const all: Item[] = [];
   let bytes = 0;
   for (const item of items) {
+    if (item === undefined) continue;
     bytes += bytesIn(item);
     if (bytes > SMALL_BYTES) return undefined;
     all.push(item);
@@ -202,6 +204,7 @@ export function bytesIn(value: unknown): number {
   if (value instanceof Uint8Array || typeof value === 'string') return value.length + ITEM_BYTES;
   if (typeof value !== 'object' || value === null) return ITEM_BYTES;
   let bytes = 0;
-  for (const each of Array.isArray(value) ? value : Object.values(value)) bytes += bytesIn(each);
+  if (Array.isArray(value)) for (const each of value) bytes += bytesIn(each);
+  else for (const name in value) bytes += bytesIn(value[name as keyof object]);
   return bytes;
 }

@@ -191,11 +191,13 @@ export class Forwarder {
     const { term } = leader.announcement;
     if (!this.#context.send(leader.node, { type: 'requests', session: this.#session, term, requests })) return;
     this.#unsent = [];
-    for (const [i, pending] of unsent.entries()) {
+    for (let i = 0; i < unsent.length; i++) {
+      const pending = unsent[i] as Pending;
       const isOffered = requests[i] !== pending;
       pending.state = isOffered ? 'offered' : 'sent';
-      pending.sentForMs = isOffered ? 0 : -transferMs(pending.bytes);
+      pending.sentForMs = 0;
       if (isOffered) continue;
+      pending.sentForMs -= transferMs(pending.bytes);
       pending.sentInTerm = term;
       pending.mayHaveRun ||= pending.request.kind === 'write' || pending.request.kind === 'wait';
     }

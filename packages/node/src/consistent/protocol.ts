@@ -58,6 +58,8 @@ export interface Answer {
   readonly id: number;
   /** Undefined: the client now waits, or the offer is accepted. Another answer follows. */
   readonly results: readonly Result[] | undefined;
+  /** The size of the results, if the sender knows it. It is not sent. */
+  readonly replyBytes?: number;
 }
 
 /** A session is one life of an entry node. Its messages count only in the term that they name. */
@@ -244,25 +246,32 @@ export function bytesOfRequest(request: Request, overheadBytes = ARGUMENT_OVERHE
   if (request.kind === 'watch') return bytesOfAll(request.keys, overheadBytes);
   if (request.kind !== 'read' && request.kind !== 'write') return 0;
   let bytes = 0;
-  for (const { commands, watched } of request.transactions) {
-    for (const command of commands) bytes += bytesOfAll(command, overheadBytes);
-    for (const { key, version } of watched) bytes += 2 * overheadBytes + key.length + version.length;
+  for (let i = 0; i < request.transactions.length; i++) {
+    const { commands, watched } = request.transactions[i] as Transaction;
+    bytes += bytesOfCommands(commands, overheadBytes);
+    if (watched.length > 0)
+      for (const { key, version } of watched) bytes += 2 * overheadBytes + key.length + version.length;
   }
   return bytes;
 }
 
 /** Spares a large message the copies that it would take to grow its buffer. */
 export function sizeHintOf(body: Body): number {
-  let bytes = 256;
-  if (body.type === 'requests') for (const { request } of body.requests) bytes += bytesOfRequest(request, 4);
-  else if (body.type === 'answers')
-    for (const { results = [] } of body.answers) for (const { replies } of results) bytes += bytesOfAll(replies);
+  if (body.type === 'requests')
+    return body.requests.reduce((sum, { request }) => sum + bytesOfRequest(request, 4), 256);
+  return body.type === 'answers' ? body.answers.reduce((sum, { replyBytes = 0 }) => sum + 8 + replyBytes, 256) : 256;
+}
+
+export function bytesOfCommands(commands: List<Command>, overheadBytes = 8): number {
+  let bytes = 0;
+  for (let i = 0; i < commands.length; i++) bytes += bytesOfAll(commands.at(i) as Command, overheadBytes);
   return bytes;
 }
 
-export function bytesOfAll(buffers: Iterable<Buffer>, overheadBytes = 4): number {
+/** Lists come in several kinds, for which `for … of` would allocate at each step. */
+export function bytesOfAll(buffers: List<Buffer>, overheadBytes = 4): number {
   let bytes = 0;
-  for (const { length } of buffers) bytes += overheadBytes + length;
+  for (let i = 0; i < buffers.length; i++) bytes += overheadBytes + (buffers.at(i) as Buffer).length;
   return bytes;
 }
 

@@ -133,7 +133,7 @@ const MINUS = 0x2d;
 export function weightOf(value: RespValue): number {
   if (typeof value === 'number' || typeof value === 'bigint' || value === null) return 16;
   if (typeof value === 'string' || value instanceof Uint8Array) return value.length + 16;
-  if (!('kind' in value)) return value.reduce<number>((sum, item) => sum + weightOf(item), 16);
+  if (!('kind' in value)) return weightOfAll(value);
   switch (value.kind) {
     case 'simple':
     case 'error':
@@ -143,7 +143,7 @@ export function weightOf(value: RespValue): number {
       return value.entries.reduce((sum, [key, item]) => sum + weightOf(key) + weightOf(item), 16);
     case 'set':
     case 'push':
-      return value.items.reduce<number>((sum, item) => sum + weightOf(item), 16);
+      return weightOfAll(value.items);
     case 'pairs':
       return value.pairs.reduce((sum, [key, item]) => sum + weightOf(key) + weightOf(item), 16);
     case 'encoded':
@@ -152,4 +152,10 @@ export function weightOf(value: RespValue): number {
     default:
       return 32;
   }
+}
+
+function weightOfAll(items: readonly RespValue[]): number {
+  let weight = 16;
+  for (const item of items) weight += weightOf(item);
+  return weight;
 }

@@ -26,14 +26,10 @@ export function commandsAtLeader(services: () => NodeServices): LeaderCommands {
   return {
     run: (store, execution) => {
       const transaction = new LeaderTransaction(store, services().inDatabase(execution.database), execution);
+      const { commands } = execution;
+      if (commands.length === 1) return [transaction.answer(commands.at(0) as Command, writer)];
       const replies = new PackedList(BUFFER);
-      for (const command of execution.commands) {
-        const reply = transaction.replyTo(command);
-        store.budget.endCommand();
-        transaction.countOutput(weightOf(reply));
-        writer.write(reply, execution.protocol);
-        replies.push(writer.take());
-      }
+      for (const command of commands) replies.push(transaction.answer(command, writer));
       return replies;
     },
     keysOf: (command) => {
@@ -66,7 +62,16 @@ class LeaderTransaction implements Surroundings {
     this.#execution = execution;
   }
 
-  replyTo(command: Command): RespValue {
+  /** Runs the command, and encodes its reply. */
+  answer(command: Command, writer: RespWriter): Buffer {
+    const reply = this.#replyTo(command);
+    this.#store.budget.endCommand();
+    this.countOutput(weightOf(reply));
+    writer.write(reply, this.protocol);
+    return writer.take();
+  }
+
+  #replyTo(command: Command): RespValue {
     if (isShipped(command)) return this.#runScript(command);
     const { args, attempt } = unwrapped(command);
     const { spec, refusal } = resolve(args);

@@ -52,6 +52,8 @@ export function encoded(bytes: Buffer): RespValue {
 
 export interface ClientTransaction extends Transaction {
   readonly isReadOnly: boolean;
+  /** False if none of the commands is a script. */
+  readonly mayHaveScripts?: boolean;
   /** Gets the error if the whole transaction fails. */
   readonly call: Call;
   /** Gets undefined if a watched key has changed. Absent: the client gets the only reply. */
@@ -65,6 +67,7 @@ export function transactionOf(call: Call, spec: CommandSpec): ClientTransaction 
     commands: spec.queued ?? [call.args],
     watched: NOT_WATCHED,
     isReadOnly: isReadOnly(spec),
+    mayHaveScripts: spec.group === 'scripting' || done !== undefined,
     takesPieces: done === undefined,
     call,
     done,
@@ -72,16 +75,19 @@ export function transactionOf(call: Call, spec: CommandSpec): ClientTransaction 
 }
 
 /** The error for a FLUSHDB or FLUSHALL that this node does not allow. */
-export function flushProblem({ config }: Call['services'], [name]: Command): RespValue | undefined {
-  const isForbidden =
-    config.flush === 'no' && (spells(name as Buffer, 'flushdb') || spells(name as Buffer, 'flushall'));
+export function flushProblem({ config }: Call['services'], args: Command): RespValue | undefined {
+  const name = args[0] as Buffer;
+  const isForbidden = config.flush === 'no' && (spells(name, 'flushdb') || spells(name, 'flushall'));
   const why = 'flushing is disabled on this node; enable it with kvd start --flush yes';
   return isForbidden ? notAvailable(String(name).toUpperCase(), why) : undefined;
 }
 
 export function problemOf({ call, commands }: ClientTransaction): RespValue | undefined {
   let problem: RespValue | undefined;
-  for (const args of commands) problem ??= argumentProblem(call, args) ?? flushProblem(call.services, args);
+  for (let i = 0; i < commands.length && problem === undefined; i++) {
+    const args = commands.at(i) as Command;
+    problem = argumentProblem(call, args) ?? flushProblem(call.services, args);
+  }
   return problem;
 }
 
@@ -113,8 +119,8 @@ function* commandsOf(transactions: readonly Transaction[]): Generator<Command> {
   for (const { commands } of transactions) yield* commands;
 }
 
-function hasScripts({ commands }: Transaction): boolean {
-  return some(commands, isScript);
+function hasScripts({ commands, mayHaveScripts = true }: ClientTransaction): boolean {
+  return mayHaveScripts && some(commands, isScript);
 }
 
 function send(transactions: readonly ClientTransaction[], sent: readonly Transaction[]): void {

@@ -106,7 +106,8 @@ export function unwrapped(command: readonly Buffer[]): {
   readonly progress?: Buffer;
   readonly attempt?: AttemptOptions;
 } {
-  const [name, detail] = command as readonly [Buffer, Buffer];
+  const name = command[0] as Buffer;
+  const detail = command[1] as Buffer;
   if (spells(name, REMOVAL_STEP)) return { args: command.slice(2), progress: detail };
   const isFirst = spells(name, FIRST_ATTEMPT);
   if (!isFirst && !spells(name, NEXT_ATTEMPT)) return { args: command };

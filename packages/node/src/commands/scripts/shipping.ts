@@ -52,12 +52,12 @@ export function isScript(command: Command): boolean {
   return spells(name, 'eval') || spells(name, 'eval_ro') || isByDigest(command) || isFunctionCall(command);
 }
 
-export function isFunctionCall([name]: Command): boolean {
-  return spells(name as Buffer, 'fcall') || spells(name as Buffer, 'fcall_ro');
+export function isFunctionCall(command: Command): boolean {
+  return spells(command[0] as Buffer, 'fcall') || spells(command[0] as Buffer, 'fcall_ro');
 }
 
-function isByDigest([name]: Command): boolean {
-  return spells(name as Buffer, 'evalsha') || spells(name as Buffer, 'evalsha_ro');
+function isByDigest(command: Command): boolean {
+  return spells(command[0] as Buffer, 'evalsha') || spells(command[0] as Buffer, 'evalsha_ro');
 }
 
 /** The keys after their number. None if the number is invalid. */

@@ -5,7 +5,7 @@
 import { Buffer } from 'node:buffer';
 import type { Engine } from '@kvd/lsm';
 import { ColdRead, type DiskWait } from '@kvd/lsm/internal';
-import { bytesIn, type Command, type RespProtocol, TooMuch } from '@kvd/redis';
+import { type Command, type RespProtocol, TooMuch } from '@kvd/redis';
 import { MemoryInUse } from '../../replica/transactions/request-budget.ts';
 import { SMALL_REQUEST_BYTES } from '../../requests/memory-account.ts';
 import { COMMAND, type List, PackedList } from '../../requests/packed-list.ts';
@@ -14,7 +14,7 @@ import { DISK_FULL, type Execution, type GroupContext, randomId } from '../conte
 import { splitAddress } from '../pages/addresses.ts';
 import { binaryOf } from '../pages/binary.ts';
 import { RecordCache } from '../pages/record-cache.ts';
-import type { Result, Transaction } from '../protocol.ts';
+import { bytesOfCommands, type Result, type Transaction } from '../protocol.ts';
 import { KEYS_AT_ONCE, removeSomeExpired, StillExpiring, sweep } from '../store/expiry.ts';
 import { PagedStore } from '../store/paged-store.ts';
 import type { TransactionOptions } from '../store/scope.ts';
@@ -96,7 +96,8 @@ export class Executor {
   run(task: Task, transaction: Transaction, protocol: RespProtocol, diskWait?: DiskWait): Result {
     const { commands, watched, takesPieces = false } = transaction;
     const { database } = this.#context;
-    const [isWrite, isDiskFull] = [task.kind !== 'read', !this.#hasSpaceFor(bytesOfCommands(commands))];
+    const isWrite = task.kind !== 'read';
+    const isDiskFull = isWrite && !this.#hasSpaceFor(bytesOfCommands(commands));
     const execution: Execution = {
       database,
       protocol,
@@ -109,7 +110,7 @@ export class Executor {
     let store: PagedStore;
     let replies: List<Buffer>;
     try {
-      if (watched.some(({ key, version }) => this.#versionOf(key) !== version)) return CHANGED;
+      if (watched.some(this.#hasChanged, this)) return CHANGED;
       store = this.#begin();
       store.takesPieces = takesPieces;
       store.mayRunAgain = diskWait !== undefined;
@@ -186,6 +187,10 @@ export class Executor {
     return COPIES_ON_DISK * (this.cache.pinnedBytes + bytes) < this.spareBytes;
   }
 
+  #hasChanged({ key, version }: Transaction['watched'][number]): boolean {
+    return this.#versionOf(key) !== version;
+  }
+
   #versionOf(key: Buffer): string {
     // If the key has expired, this removes it, which is a change.
     const exists = this.#transact((store) => store.keys.run(() => store.typeOf(key))) !== undefined;
@@ -221,7 +226,8 @@ export class Executor {
   }
 
   #signal({ keys }: PagedStore): void {
-    for (const address of keys.changed ?? []) {
+    if (keys.changed === undefined) return;
+    for (const address of keys.changed) {
       const [, key] = splitAddress(address);
       this.#watched.delete(key);
       this.waiters.wake(key);
@@ -248,12 +254,6 @@ export class Executor {
     this.#onError(error);
     return { status: 'aborted', replies: [this.#context.commands.replyOfError(error)] };
   }
-}
-
-function bytesOfCommands(commands: Iterable<Command>): number {
-  let bytes = 0;
-  for (const command of commands) bytes += bytesIn(command);
-  return bytes;
 }
 
 function addMessages(task: Task, messages: List<Command>): void {

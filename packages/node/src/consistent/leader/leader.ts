@@ -22,16 +22,8 @@ import { generationPrefix, HEADER_ADDRESS, keyAddress } from '../pages/addresses
 import { binaryOf, bufferOf } from '../pages/binary.ts';
 import type { EffectsPart } from '../pages/effects.ts';
 import type { Header } from '../pages/records.ts';
-import {
-  type Answer,
-  bytesOfAll,
-  type OpenRequests,
-  type Request,
-  type Requests,
-  type Result,
-  transferMs,
-  type WaitRequest,
-} from '../protocol.ts';
+import type { Answer, OpenRequests, Request, Requests, Result, Transaction, WaitRequest } from '../protocol.ts';
+import { bytesOfAll, transferMs } from '../protocol.ts';
 import { StillExpiring } from '../store/expiry.ts';
 import { Executor } from './executor.ts';
 import { LeaderMemory } from './leader-memory.ts';
@@ -70,7 +62,7 @@ export interface Consensus {
 
 type TransactionsRequest = Extract<Request, { readonly transactions: unknown }>;
 /** A request that has waited for the disk keeps its DiskWait. */
-type Queued = readonly [Task, Request, DiskWait?];
+type Queued = { readonly task: Task; readonly request: Request; readonly diskWait?: DiskWait };
 
 interface Batch {
   readonly tasks: Task[];
@@ -194,7 +186,7 @@ export class Leader {
     if (this.#isSweepDue && !this.#isFull) this.#isSweepDue = executor.sweep();
     executor.waiters.serve(this.#attempt);
     while (this.#queue.length > 0 && !this.#isFull) {
-      const [task, request, diskWait] = this.#queue.shift() as Queued;
+      const { task, request, diskWait } = this.#queue.shift() as Queued;
       if (task.state === 'queued') this.#run(task, request, diskWait);
       if (this.#overtimeMs > 0) break;
     }
@@ -215,9 +207,9 @@ export class Leader {
       if (batch.index > commitIndex || batch.readId > readId) break;
       this.#sealed.shift();
       this.#heldBytes -= batch.replyBytes;
-      for (const [i, task] of batch.tasks.entries()) {
+      for (let i = 0; i < batch.tasks.length; i++) {
         this.#publishExpiries(batch, i);
-        this.#finish(task);
+        this.#finish(batch.tasks[i] as Task);
       }
       this.#publishExpiries(batch, batch.tasks.length);
       if (batch.expiredKeys > 0) this.#context.events().countExpired(this.#consensus.voters(), batch.expiredKeys);
@@ -288,12 +280,15 @@ export class Leader {
    * message is lost: a client's next request is sent only after the answer.
    */
   #enqueue(task: Task, request: Request): void {
-    const { engine } = this.#consensus;
-    if (!engine.isDiskSlow) return this.#queue.push([task, request]);
-    const loaded = (): void => this.#loaded([task, request]);
+    if (this.#consensus.engine.isDiskSlow) this.#prefetch(task, request);
+    else this.#queue.push({ task, request });
+  }
+
+  #prefetch(task: Task, request: Request): void {
+    const loaded = (): void => this.#loaded({ task, request });
     if (request.kind === 'piece' && request.isWanted) this.executor.longReplies.whenLoaded(request.name, loaded);
     else if (request.kind !== 'read' && request.kind !== 'write') loaded();
-    else engine.prefetch(this.#addressesOf(request), loaded);
+    else this.#consensus.engine.prefetch(this.#addressesOf(request), loaded);
   }
 
   #loaded(queued: Queued): void {
@@ -325,39 +320,45 @@ export class Leader {
     else if (request.kind === 'watch') this.#hold(task, [executor.watch(request.keys)]);
     else if (request.kind === 'piece')
       this.#hold(task, [this.#counted(task, executor.nextPiece(request.name, request.isWanted))]);
-    else if (request.kind === 'wait') {
-      executor.waiters.add(task, request);
-      if (!request.attempts.some(({ command }) => this.#serves(task, command))) this.#answer(task);
-    } else this.#runTransactions(task, request, diskWait ?? new DiskWait(this.#consensus.engine));
+    else if (request.kind === 'wait') this.#runWait(task, request);
+    else this.#runTransactions(task, request, diskWait ?? new DiskWait(this.#consensus.engine));
     executor.waiters.serve(this.#attempt);
     this.#memory.setPending(this.#pendingBytes);
   }
 
+  #runWait(task: Task, request: WaitRequest): void {
+    this.executor.waiters.add(task, request);
+    if (!request.attempts.some(({ command }) => this.#serves(task, command))) this.#answer(task);
+  }
+
   /** It answers at least the first one. The entry node sends the rest again. */
   #runTransactions(task: Task, request: TransactionsRequest, diskWait: DiskWait): void {
-    const { executor } = this;
-    const results: Result[] = [];
-    for (const transaction of request.transactions) {
-      if (
-        results.length > 0 &&
-        (this.#isFull || this.#overtimeMs > PIPELINE_MS || results.at(-1)?.status === 'aborted')
-      )
-        break;
-      try {
-        results.push(this.#counted(task, executor.run(task, transaction, request.protocol, diskWait)));
-      } catch (error) {
-        const again = (): unknown => results.length === 0 && this.#loaded([task, request, diskWait]);
-        if (error instanceof ColdRead) return diskWait.whenLoaded(again);
-        if (error instanceof StillExpiring) {
-          this.#hasWaitedForExpiry = true;
-          return void again();
-        }
-        if (!(error instanceof MemoryInUse)) throw error;
-        return results.length === 0 ? this.#memory.reserveRun(task, again) : undefined;
+    const { transactions, protocol } = request;
+    let results: Result[] | undefined;
+    try {
+      for (let i = 0; i < transactions.length; i++) {
+        const result = this.#counted(task, this.executor.run(task, transactions[i] as Transaction, protocol, diskWait));
+        if (results === undefined) this.#hold(task, (results = [result]));
+        else results.push(result);
+        if (i + 1 === transactions.length || result.status === 'aborted') return;
+        this.executor.waiters.serve(this.#attempt);
+        if (this.#isFull || this.#overtimeMs > PIPELINE_MS) return;
       }
-      if (results.length === 1) this.#hold(task, results);
-      executor.waiters.serve(this.#attempt);
+    } catch (error) {
+      this.#interrupted({ task, request, diskWait }, error);
     }
+  }
+
+  /** A task without any result runs again, once it has what it was waiting for. */
+  #interrupted(queued: Required<Queued>, error: unknown): void {
+    const hasResults = queued.task.state === 'held';
+    const again = (): unknown => hasResults || this.#loaded(queued);
+    if (error instanceof ColdRead) queued.diskWait.whenLoaded(again);
+    else if (error instanceof StillExpiring) {
+      this.#hasWaitedForExpiry = true;
+      again();
+    } else if (!(error instanceof MemoryInUse)) throw error;
+    else if (!hasResults) this.#memory.reserveRun(queued.task, again);
   }
 
   readonly #attempt = (task: Task, command: Command): AttemptOutcome => {
@@ -375,6 +376,7 @@ export class Leader {
 
   #counted(task: Task, result: Result): Result {
     const bytes = bytesOfAll(result.replies) + task.messageBytes;
+    task.replyBytes += bytes - task.messageBytes;
     task.messageBytes = 0;
     task.outputBytes += bytes;
     this.#open.replyBytes += bytes;
@@ -453,7 +455,7 @@ export class Leader {
     else if (task.kind === 'read' && !task.hasEffects) this.#sessions.close(task);
   }
 
-  #answer({ session, id, state, results }: Task): void {
-    session.unsent.push({ id, results: state === 'waiting' ? undefined : results });
+  #answer({ session, id, state, results, replyBytes }: Task): void {
+    session.unsent.push({ id, results: state === 'waiting' ? undefined : results, replyBytes });
   }
 }

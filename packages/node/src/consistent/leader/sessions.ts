@@ -40,6 +40,7 @@ export class Task {
   results: readonly Result[] = NONE;
   /** What it has yet to publish. */
   messages: List<Command> = NONE;
+  replyBytes = 0;
   /** The size of its replies and messages. */
   outputBytes = 0;
   /** The size of the messages of its latest transaction, until that is counted in `outputBytes`. */
@@ -171,16 +172,7 @@ export class Sessions {
     for (const task of kept) task.record = record;
     const bySession = Map.groupBy(kept, ({ session }) => session);
     const stored = Array.from(bySession, ([{ node, id }, tasks]) => ({ node, session: id, tasks }));
-    return [
-      ...changes,
-      [
-        record.address,
-        fields.encode(
-          RECEIPTS,
-          stored,
-          kept.reduce((sum, { outputBytes }) => sum + 32 + outputBytes, 0),
-        ),
-      ],
-    ];
+    const sizeHint = kept.reduce((sum, { outputBytes }) => sum + 32 + outputBytes, 0);
+    return [...changes, [record.address, fields.encode(RECEIPTS, stored, sizeHint)]];
   }
 }

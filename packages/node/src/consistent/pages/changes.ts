@@ -21,8 +21,18 @@ interface OwnChange {
   bytes: number;
 }
 
+/** A linked list, latest first. An array would take room for 17 items, and most commands have one or two. */
+interface Link {
+  readonly own: OwnChange;
+  readonly replaced: OwnChange | undefined;
+  readonly next: Link | undefined;
+}
+
+/** Shared by all transactions until their first change. */
+const NO_CHANGES = new Map<Binary, OwnChange>();
+
 export class Changes implements Effects {
-  readonly changes = new Map<Binary, OwnChange>();
+  changes = NO_CHANGES;
   readonly removedPrefixes: Binary[] = [];
   readonly budget: RequestBudget;
   #cache: RecordCache;
@@ -31,10 +41,10 @@ export class Changes implements Effects {
   #lastRecord: PagedRecord | undefined = undefined;
   #command = 0;
   /** The changes of the current command, each with the one that it has replaced. */
-  #undo: (readonly [OwnChange, OwnChange | undefined])[] = [];
+  #undo: Link | undefined;
   #prefixesBefore = 0;
   /** Changes whose records may have grown since they were charged. */
-  readonly #uncharged: OwnChange[] = [];
+  #uncharged: Link | undefined;
 
   constructor(cache: RecordCache, budget: RequestBudget) {
     this.#cache = cache;
@@ -56,7 +66,7 @@ export class Changes implements Effects {
   edit<Kind extends PagedRecord>(address: Binary, ifMissing: () => Kind): Kind {
     const own = this.changes.get(address);
     if (own?.command === this.#command && own.record !== undefined) {
-      this.#uncharged.push(own);
+      this.#uncharged = { own, replaced: undefined, next: this.#uncharged };
       return own.record as Kind;
     }
     const before = this.get<Kind>(address);
@@ -71,13 +81,14 @@ export class Changes implements Effects {
     if (own?.command !== this.#command) {
       const before = own;
       own = { address, command: this.#command, record, bytes: before?.bytes ?? 0 };
+      if (this.changes === NO_CHANGES) this.changes = new Map();
       this.changes.set(address, own);
-      this.#undo.push([own, before]);
+      this.#undo = { own, replaced: before, next: this.#undo };
     }
     own.record = record;
     this.#lastAddress = address;
     this.#lastRecord = record;
-    this.#uncharged.push(own);
+    this.#uncharged = { own, replaced: undefined, next: this.#uncharged };
   }
 
   /** Reads may still find the records, so nothing may refer to them any more. */
@@ -96,12 +107,13 @@ export class Changes implements Effects {
   /** Charges the memory of the latest changes to the budget. Throws TooMuch. */
   charge(): void {
     let more = 0;
-    for (let own = this.#uncharged.pop(); own !== undefined; own = this.#uncharged.pop()) {
+    for (; this.#uncharged !== undefined; this.#uncharged = this.#uncharged.next) {
+      const { own } = this.#uncharged;
       const bytes = CHANGE_BYTES + own.address.length + memoryOf(own.record);
       more += bytes - own.bytes;
       own.bytes = bytes;
     }
-    this.budget.keep(more);
+    if (more !== 0) this.budget.keep(more);
   }
 
   /** Lets reads go on after the transaction has ended. */
@@ -111,7 +123,7 @@ export class Changes implements Effects {
 
   beginCommand(): void {
     this.#command++;
-    if (this.#undo.length > 0) this.#undo = [];
+    this.#undo = undefined;
     this.#prefixesBefore = this.removedPrefixes.length;
     this.budget.endCommand();
   }
@@ -119,12 +131,13 @@ export class Changes implements Effects {
   undoCommand(): void {
     this.#lastAddress = '';
     let freed = 0;
-    for (const [{ address, bytes }, before] of this.#undo) {
-      freed += bytes - (before?.bytes ?? 0);
-      if (before === undefined) this.changes.delete(address);
-      else this.changes.set(address, before);
+    for (let link = this.#undo; link !== undefined; link = link.next) {
+      const { own, replaced } = link;
+      freed += own.bytes - (replaced?.bytes ?? 0);
+      if (replaced === undefined) this.changes.delete(own.address);
+      else this.changes.set(own.address, replaced);
     }
-    this.#uncharged.length = 0;
+    this.#uncharged = undefined;
     this.removedPrefixes.length = this.#prefixesBefore;
     this.beginCommand();
     this.budget.keep(-freed);

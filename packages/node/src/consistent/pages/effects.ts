@@ -127,7 +127,7 @@ export class EffectsReader {
   }
 
   #varint(): number {
-    for (let [value, scale] = [0, 1]; ; scale *= 0x80) {
+    for (let value = 0, scale = 1; ; scale *= 0x80) {
       const byte = this.#byte();
       value += (byte & 0x7f) * scale;
       if (byte < 0x80) return value;

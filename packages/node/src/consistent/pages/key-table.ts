@@ -27,10 +27,7 @@ export class KeyTable {
   isCleared = false;
   #generation: Binary;
   /** The keys that the current command has changed, by address, as they were before it. */
-  readonly #before = new Map<
-    Binary,
-    { readonly existed: boolean; readonly hadDeadline: boolean; readonly dueMs: number }
-  >();
+  #before: Map<Binary, { address: Binary; existed: boolean; hadDeadline: boolean; dueMs: number }> | undefined;
 
   constructor(changes: Changes) {
     this.changes = changes;
@@ -62,14 +59,18 @@ export class KeyTable {
   /** Removes the key with its pages, and puts the record in its place. */
   replace(address: Binary, record: KeyRecord | undefined): void {
     this.#touch(address);
-    const { objectId = 0, roots = [] } = this.get(address) ?? {};
+    const old = this.get(address);
+    if (old !== undefined && old.objectId !== 0) this.#removePages(old);
+    this.changes.set(address, record);
+    this.changes.charge();
+  }
+
+  #removePages({ objectId, roots }: Readonly<KeyRecord>): void {
     // Every range delete slows the engine's reads a little, so a few pages are deleted one by one.
     if (roots.some(({ height }) => height > 1)) this.changes.removePrefix(addressIn(this.#generation, 'p', objectId));
     else
       for (const [tree, { children }] of roots.entries())
         for (const number of children) this.changes.set(this.pageAddress(objectId, tree, number), undefined);
-    this.changes.set(address, record);
-    this.changes.charge();
   }
 
   /** The source must exist, and differ from the target. */
@@ -119,8 +120,7 @@ export class KeyTable {
   }
 
   /** When the key or the first of its fields expires. */
-  dueMs(address: Binary): number {
-    const record = this.get(address);
+  dueMs(address: Binary, record = this.get(address)): number {
     const deadlineMs = record?.deadlineMs ?? Infinity;
     if (record?.type !== 'hash' || record.roots.length <= FIELDS_BY_DEADLINE) return deadlineMs;
     const first = this.tree(address, 'hash', FIELDS_BY_DEADLINE).at(0);
@@ -144,7 +144,7 @@ export class KeyTable {
       this.changes.undoCommand();
       throw error;
     } finally {
-      if (this.#before.size > 0) this.#before.clear();
+      this.#before = undefined;
     }
   }
 
@@ -161,23 +161,30 @@ export class KeyTable {
   }
 
   #touch(address: Binary): void {
+    this.#before ??= new Map();
     if (this.#before.has(address)) return;
     const record = this.get(address);
     const hadDeadline = record?.deadlineMs !== undefined;
-    this.#before.set(address, { existed: record !== undefined, hadDeadline, dueMs: this.dueMs(address) });
+    this.#before.set(address, {
+      address,
+      existed: record !== undefined,
+      hadDeadline,
+      dueMs: this.dueMs(address, record),
+    });
   }
 
   #settle(): void {
-    if (this.#before.size === 0) return;
-    for (const [address, before] of this.#before) {
-      if (isEmptied(this.get(address))) this.replace(address, undefined);
-      const record = this.get(address);
+    if (this.#before === undefined) return;
+    for (const before of this.#before.values()) {
+      const { address } = before;
+      let record = this.get(address);
+      if (isEmptied(record)) this.replace(address, (record = undefined));
       if (record !== undefined || before.existed) this.changed?.add(address);
       const expiring = Number(record?.deadlineMs !== undefined) - Number(before.hadDeadline);
       if (expiring !== 0) this.#editHeader().expiringCount += expiring;
       const added = Number(record !== undefined) - Number(before.existed);
       if (added !== 0) this.#editHeader().keyCount += added;
-      const dueMs = this.dueMs(address);
+      const dueMs = this.dueMs(address, record);
       if (dueMs === before.dueMs) continue;
       const [, key] = splitAddress(address);
       if (before.dueMs !== Infinity) this.changes.set(addressIn(this.#generation, 'x', before.dueMs, key), undefined);

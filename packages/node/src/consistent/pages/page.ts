@@ -1,6 +1,6 @@
 /** Searching, splitting and joining single pages of a tree. */
 import { type Binary, binaryOf, bufferOf } from './binary.ts';
-import { lengthOf, type Page, pageOf } from './records.ts';
+import { type Page, pageOf } from './records.ts';
 
 /** Each write logs its whole leaf and all branches above it, so pages are small. */
 const PAGE_BYTES = 2048;
@@ -55,8 +55,11 @@ export function countBefore({ counts }: Page, index: number): number {
 
 /** Leaves `size` to the caller. */
 export function removeItems(page: Page, index: number, count: number): void {
-  page.bytes -= lengthOf(page.names.splice(index, count)) + lengthOf(page.values.splice(index, count));
-  page.children.splice(index, count);
+  for (let i = index; i < index + count; i++)
+    page.bytes -= (page.names[i] as Binary).length + (page.values[i]?.length ?? 0);
+  page.names = page.names.toSpliced(index, count);
+  if (page.height === 0) page.values = page.values.toSpliced(index, count);
+  else page.children = page.children.toSpliced(index, count);
   page.counts.splice(index, count);
 }
 

@@ -79,15 +79,17 @@ export class RecordCache {
 
   /** Adds a finished transaction to the open batch. */
   add({ changes, removedPrefixes }: Effects): void {
-    for (const [address, change] of changes) {
-      this.#onRecord();
-      const more = change.bytes - (this.#open.get(address)?.bytes ?? 0);
-      this.pinnedBytes += more;
-      this.openBytes += more;
-      this.#open.set(address, change);
-      this.#pinned.set(address, change);
-    }
-    for (const prefix of removedPrefixes) this.#removedPrefixes.push(prefix);
+    changes.forEach(this.#pin, this);
+    for (let i = 0; i < removedPrefixes.length; i++) this.#removedPrefixes.push(removedPrefixes[i] as Binary);
+  }
+
+  #pin(change: Change, address: Binary): void {
+    this.#onRecord();
+    const more = change.bytes - (this.#open.get(address)?.bytes ?? 0);
+    this.pinnedBytes += more;
+    this.openBytes += more;
+    this.#open.set(address, change);
+    this.#pinned.set(address, change);
   }
 
   /** Ends the open batch, and returns its effects. Undefined if it has changed nothing; otherwise `applied` must follow. */
@@ -103,13 +105,13 @@ export class RecordCache {
 
   /** The engine has the effects of the oldest sealed batch. */
   applied(): void {
-    for (const [address, change] of this.#sealed.shift() ?? []) {
+    this.#sealed.shift()?.forEach((change, address) => {
       this.#onRecord();
       this.pinnedBytes -= change.bytes;
-      if (this.#pinned.get(address) !== change) continue;
+      if (this.#pinned.get(address) !== change) return;
       if (this.#sealed.length > 0) this.#pinned.delete(address);
       this.#clean.set(address, change.record ?? null, memoryOf(change.record));
-    }
+    });
     // An old Map with many deletions keeps its former values alive until a major garbage collection.
     if (this.#sealed.length === 0) this.#pinned = new Map(this.#open);
   }

@@ -8,10 +8,10 @@ export interface Page {
   /** 0 for a leaf. */
   readonly height: number;
   /** In a branch, the lower bound of each child. That of the first child is ignored. */
-  readonly names: Binary[];
-  readonly values: Binary[];
+  names: readonly Binary[];
+  values: readonly Binary[];
   /** Page numbers. */
-  readonly children: number[];
+  children: readonly number[];
   /** The number of elements below each child. */
   readonly counts: number[];
   /** The length of all names and values. */
@@ -55,9 +55,9 @@ const ITEM_BYTES = 56;
 
 export function pageOf(
   height: number,
-  names: Binary[] = [],
-  values: Binary[] = [],
-  children: number[] = [],
+  names: readonly Binary[] = [],
+  values: readonly Binary[] = [],
+  children: readonly number[] = [],
   counts: number[] = [],
 ): Page {
   const size = height === 0 ? names.length : counts.reduce((sum, count) => sum + count, 0);
@@ -78,24 +78,15 @@ export function copyOf<Kind extends PagedRecord>(record: Kind): Kind {
   return record.kind === 'key' ? { ...record, roots: record.roots.map(copyOfPage) } : { ...record };
 }
 
-/** The arrays that a page of this height does not use stay empty, so copies share them. */
+/** Only the counts of a branch change in place. The other arrays are replaced, so copies share them. */
 function copyOfPage({ height, names, values, children, counts, bytes, size }: Page): Page {
-  return {
-    kind: 'page',
-    height,
-    names: names.slice(),
-    values: height === 0 ? values.slice() : values,
-    children: height === 0 ? children : children.slice(),
-    counts: height === 0 ? counts : counts.slice(),
-    bytes,
-    size,
-  };
+  return { kind: 'page', height, names, values, children, counts: height === 0 ? counts : counts.slice(), bytes, size };
 }
 
 export function memoryOf(record: PagedRecord | undefined): number {
   if (record?.kind === 'page') return RECORD_BYTES + record.bytes + ITEM_BYTES * record.names.length;
   if (record?.kind !== 'key') return 0;
   let bytes = RECORD_BYTES + record.value.length;
-  for (const root of record.roots) bytes += memoryOf(root);
+  for (let i = 0; i < record.roots.length; i++) bytes += memoryOf(record.roots[i]);
   return bytes;
 }

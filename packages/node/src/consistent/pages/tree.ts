@@ -24,6 +24,9 @@ import { type Page, pageOf } from './records.ts';
 
 export type Item = readonly [name: Binary, value: Binary];
 
+/** Neighbouring elements of one leaf. */
+type Run = Pick<Page, 'names' | 'values'>;
+
 export const ROOT = 0;
 /** For the budget: the work of passing one element, beside its bytes. */
 const ITEM_WORK_BYTES = 256;
@@ -79,21 +82,21 @@ export class Tree {
   }
 
   at(rank: number): Item | undefined {
-    return rank >= 0 && rank < this.size ? this.#run(rank, 1, false)[0] : undefined;
+    return rank >= 0 && rank < this.size ? itemsOf(this.#run(rank, 1, false))[0] : undefined;
   }
 
-  /** The elements with these ranks. The tree must not change meanwhile. */
-  *slice(first: number, count: number, reverse = false): Generator<Item> {
+  /** The elements with these ranks, leaf by leaf. The tree must not change meanwhile. */
+  *runs(first: number, count: number, reverse: boolean): Generator<Run> {
     const total = Math.min(count, this.size - first);
     for (let done = 0; done < total; ) {
-      const items = this.#run(
-        reverse ? first + total - 1 - done : first + done,
-        Math.min(total - done, 8 * done + 1),
-        reverse,
-      );
-      done += items.length;
-      yield* items;
+      const run = this.#run(reverse ? first + total - 1 - done : first + done, total - done, reverse);
+      done += run.names.length;
+      yield run;
     }
+  }
+
+  *slice(first: number, count: number, reverse = false): Generator<Item> {
+    for (const run of this.runs(first, count, reverse)) yield* itemsOf(run);
   }
 
   /** The elements with these names. The caller may change or remove those that it has been given. */
@@ -102,7 +105,7 @@ export class Tree {
     for (let most = 1; ; most *= 8) {
       const [first, count] = this.ranksOf({ from, until });
       if (count === 0) return;
-      const items = this.#run(reverse ? first + count - 1 : first, Math.min(count, most), reverse);
+      const items = itemsOf(this.#run(reverse ? first + count - 1 : first, Math.min(count, most), reverse));
       yield* items;
       const [last] = items.at(-1) as Item;
       if (reverse) until = last;
@@ -154,7 +157,7 @@ export class Tree {
   }
 
   /** Up to `most` elements from the rank on, as far as its leaf goes. */
-  #run(rank: number, most: number, reverse: boolean): readonly Item[] {
+  #run(rank: number, most: number, reverse: boolean): Run {
     let page = this.pages.get(ROOT);
     let at = rank;
     while (page.height > 0) {
@@ -162,11 +165,11 @@ export class Tree {
       at -= countBefore(page, index);
       page = this.#child(page, index);
     }
-    const items: Item[] = [];
-    for (; at >= 0 && at < page.size && items.length < most; at += reverse ? -1 : 1)
-      items.push([page.names[at] as Binary, page.values[at] as Binary]);
-    this.pages.charge(items.length * (ITEM_WORK_BYTES + page.bytes / page.size));
-    return items;
+    const from = reverse ? Math.max(0, at + 1 - most) : at;
+    const names = page.names.slice(from, reverse ? at + 1 : at + most);
+    const values = page.values.slice(from, from + names.length);
+    this.pages.charge(names.length * (ITEM_WORK_BYTES + page.bytes / page.size));
+    return reverse ? { names: names.reverse(), values: values.reverse() } : { names, values };
   }
 
   #write(place: Binary | number, value: Binary): boolean {
@@ -198,8 +201,8 @@ export class Tree {
     this.pages.set(branch.children[index] as number, first);
     branch.counts[index] = first.size;
     for (const [bound, part] of others.reverse()) {
-      branch.names.splice(index + 1, 0, bound);
-      branch.children.splice(index + 1, 0, this.pages.add(part));
+      branch.names = branch.names.toSpliced(index + 1, 0, bound);
+      branch.children = branch.children.toSpliced(index + 1, 0, this.pages.add(part));
       branch.counts.splice(index + 1, 0, part.size);
       branch.bytes += bound.length;
     }
@@ -245,22 +248,26 @@ export class Tree {
     this.pages.set(kept, page);
     this.pages.delete(left + right - kept);
     removeItems(branch, index + 1, 1);
-    branch.children[index] = kept;
+    branch.children = branch.children.with(index, kept);
     branch.counts[index] = page.size;
     return true;
   }
+}
+
+function itemsOf({ names, values }: Run): readonly Item[] {
+  return names.map((name, i) => [name, values[i] as Binary]);
 }
 
 function writeInLeaf(leaf: Page, place: Binary | number, value: Binary): boolean {
   const index = typeof place === 'number' ? place : lowerBound(leaf, place);
   if (leaf.names[index] === place) {
     leaf.bytes += value.length - (leaf.values[index] as Binary).length;
-    leaf.values[index] = value;
+    leaf.values = leaf.values.with(index, value);
     return false;
   }
   const name = typeof place === 'number' ? '' : place;
-  leaf.names.splice(index, 0, name);
-  leaf.values.splice(index, 0, value);
+  leaf.names = leaf.names.toSpliced(index, 0, name);
+  leaf.values = leaf.values.toSpliced(index, 0, value);
   leaf.bytes += name.length + value.length;
   leaf.size++;
   return true;

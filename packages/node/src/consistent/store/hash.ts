@@ -96,6 +96,7 @@ export class PagedHash extends PagedMembers<Buffer> implements Hash {
   }
 
   #persist(field: Binary): void {
+    if (this.limits.keys.get(this.address)?.roots[DEADLINES] === undefined) return;
     const deadline = this.tree(DEADLINES).remove(field);
     if (deadline !== undefined) this.tree(FIELDS_BY_DEADLINE).remove(deadline + field);
   }

@@ -15,11 +15,16 @@ export class PagedList extends PagedCollection implements List {
     return taken.map(({ value }) => value);
   }
 
-  *slice(first: number, count: number, reverse = false): Generator<RdbElement> {
-    for (const [, value] of this.elements.slice(first, count, reverse)) yield { name: NOTHING, value: bufferOf(value) };
+  /** The values of a leaf are converted together, which costs far less than one by one. */
+  *slice(first: number, count: number, reverse = false): Generator<{ readonly value: Buffer }> {
+    for (const { values } of this.elements.runs(first, count, reverse)) {
+      const bytes = bufferOf(values.join(''));
+      for (let i = 0, at = 0; i < values.length; i++)
+        yield { value: bytes.subarray(at, (at += (values[i] as string).length)) };
+    }
   }
 
-  all(reverse: boolean): Iterable<RdbElement> {
+  all(reverse: boolean): Iterable<{ readonly value: Buffer }> {
     return this.slice(0, this.size, reverse);
   }
 
@@ -48,8 +53,8 @@ export class PagedList extends PagedCollection implements List {
     return ranks.length;
   }
 
-  export(): Iterable<RdbElement> {
-    return this.all(false);
+  *export(): Generator<RdbElement> {
+    for (const { value } of this.all(false)) yield { name: NOTHING, value };
   }
 
   import({ value }: RdbElement): void {
