@@ -46,12 +46,11 @@ export class CommandScheduler implements CommandOwner {
   readonly #unmeasured = new Fifo<RunningCommand>();
 
   constructor(context: SchedulerContext) {
-    const { session, services, output } = context;
     const start = this.#start.bind(this);
     this.#context = context;
-    this.session = session;
+    this.session = context.session;
     this.queues = new SlotQueues(start);
-    this.postponed = new PostponedCommands({ account: services.memory, gauge: session.clients.output, output, start });
+    this.postponed = new PostponedCommands(context, start);
   }
 
   /** True while the last command may wait for another client. */

@@ -11,7 +11,7 @@ import { type Command, REQUEST_LIMITS, RespDecoder, UNAUTHENTICATED_LIMITS } fro
 import type { MemoryAccount } from '../requests/memory-account.ts';
 import type { Socket } from '../runtime/runtime.ts';
 import type { Session } from '../sessions/session.ts';
-import { READ_AHEAD_BYTES_MAX, REQUEST_STALL_MS } from '../settings/client-limits.ts';
+import { COUNTED_BYTES_MIN, READ_AHEAD_BYTES_MAX, REQUEST_STALL_MS } from '../settings/client-limits.ts';
 import { InputMemory } from './input-memory.ts';
 
 type Flow = 'reading' | 'reading-ahead' | 'paused';
@@ -19,6 +19,8 @@ type Flow = 'reading' | 'reading-ahead' | 'paused';
 export class ConnectionInput {
   readonly memory: InputMemory;
   flow: Flow = 'reading';
+  /** True if there is a command, or a part of one. */
+  hasMore = false;
   /** A command that was put back. Nothing behind it is decoded. */
   held: Command | undefined;
   /** The client has closed its side. */
@@ -40,11 +42,6 @@ export class ConnectionInput {
     this.updateLimits();
   }
 
-  /** True if there is a command, or a part of one. */
-  get hasMore(): boolean {
-    return this.held !== undefined || this.#aheadBytes > 0 || this.#decoder.isWithinCommand;
-  }
-
   /** The size of the last command that `next` returned. */
   get commandBytes(): number {
     return this.#decoder.commandBytes;
@@ -52,7 +49,8 @@ export class ConnectionInput {
 
   add(chunk: Buffer, mayKeep: boolean): void {
     this.#stalledSinceMs = undefined;
-    if (this.flow === 'reading') return this.#decoder.push(chunk, mayKeep);
+    this.hasMore = true;
+    if (this.flow === 'reading' && this.#aheadBytes === 0) return this.#decoder.push(chunk, mayKeep);
     this.#ahead.push(Buffer.from(chunk));
     this.#aheadBytes += chunk.length;
   }
@@ -67,19 +65,24 @@ export class ConnectionInput {
       this.#decoder.push(chunk, true);
       args = this.#decoder.next();
     }
+    this.hasMore = this.#aheadBytes > 0 || this.#decoder.isWithinCommand;
     return args;
+  }
+
+  putBack(args: Command): void {
+    this.held = args;
+    this.hasMore = true;
   }
 
   /** Counts the input with the bytes of the commands in flight, and sets the flow as far as the memory allows. */
   update(requestBytes: number, wanted: Flow): void {
     const { queued, watchedBytes } = this.#session;
     const takenBytes = requestBytes + (queued?.bytes ?? 0);
-    const neededBytes = takenBytes + this.#decoder.declaredBytes;
+    const heldBytes = takenBytes + watchedBytes + (this.hasMore ? this.#decoder.waitingBytes + this.#aheadBytes : 0);
+    const neededBytes = takenBytes + (this.hasMore ? this.#decoder.declaredBytes : 0);
+    const isCounted = Math.max(heldBytes, neededBytes) >= COUNTED_BYTES_MIN || this.memory.heldBytes > 0;
     // A client that only watches keys may do so for long, and must not keep others from their turn.
-    const hasMemory = this.memory.update(
-      takenBytes + watchedBytes + this.#decoder.waitingBytes + this.#aheadBytes,
-      neededBytes === 0 ? 0 : neededBytes + watchedBytes,
-    );
+    const hasMemory = !isCounted || this.memory.update(heldBytes, neededBytes === 0 ? 0 : neededBytes + watchedBytes);
     const before = this.flow;
     this.flow = !hasMemory || (wanted === 'reading-ahead' && this.isAheadFull) ? 'paused' : wanted;
     if (this.flow === before) return;
@@ -104,7 +107,7 @@ export class ConnectionInput {
   /** True if an incomplete command must be refused. If we only stopped reading, its bytes would stay for ever. */
   get isOverLimit(): boolean {
     const { requests } = this.#session.clients;
-    const isGrowing = this.flow !== 'paused' && this.#decoder.isWithinCommand;
+    const isGrowing = this.hasMore && this.flow !== 'paused' && this.#decoder.isWithinCommand;
     return isGrowing && requests.isFull && requests.isTooLarge(this.memory.heldBytes);
   }
 

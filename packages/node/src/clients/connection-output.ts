@@ -4,11 +4,11 @@
  *   answered, behind what is not ─► encoded, not given to the socket ─► in the socket's buffer ─► the client
  *
  * Invariants: the socket gets WRITE_BYTES at a time, so that we can see whether the client reads. The node's gauge
- * counts all bytes that wait here, except the rest of a write that the socket took without back-pressure.
+ * counts all bytes that wait here, except a short reply and the rest of a write that caused no back-pressure.
  */
 import { Holding, type MemoryAccount } from '../requests/memory-account.ts';
 import { Fifo } from '../runtime/fifo.ts';
-import { WRITE_BYTES } from '../settings/client-limits.ts';
+import { COUNTED_BYTES_MIN, WRITE_BYTES } from '../settings/client-limits.ts';
 import type { ByteGauge } from '../sessions/byte-gauge.ts';
 import type { Socket } from '../runtime/runtime.ts';
 
@@ -23,16 +23,12 @@ export class ConnectionOutput {
   #isParked = false;
   #answeredBytes = 0;
   readonly #unsent = new Fifo<Uint8Array>();
-  /** Bytes of the first unsent piece that the socket has got. */
-  #sentOfFirst = 0;
   /** Bytes in the socket when it last signalled back-pressure; 0 once it has drained. */
   #blockedBytes = 0;
-  /** How often the socket has drained. */
-  #drains = 0;
   /** Bytes last reported to the gauge. */
   #counted = 0;
-  /** Since when too much output has waited, and the number of drains at that time; undefined if there is no stall. */
-  #stall: { readonly sinceMs: number; readonly drains: number } | undefined;
+  /** Since when too much output has waited without the client reading any. */
+  #stalledSinceMs: number | undefined;
 
   constructor(socket: Socket, gauge: ByteGauge, account: MemoryAccount) {
     this.#account = account;
@@ -80,7 +76,8 @@ export class ConnectionOutput {
 
   /** Queues a piece for the next `send`. The caller must not change it afterwards. */
   add(piece: Uint8Array): void {
-    if (piece.length > 0) this.#unsent.push(piece);
+    for (let at = 0; at < piece.length; at += WRITE_BYTES)
+      this.#unsent.push(piece.length <= WRITE_BYTES ? piece : piece.subarray(at, at + WRITE_BYTES));
     this.unsentBytes += piece.length;
   }
 
@@ -96,7 +93,7 @@ export class ConnectionOutput {
   }
 
   drained(): void {
-    this.#drains++;
+    this.#stalledSinceMs = undefined;
     this.#blockedBytes = 0;
     this.#writeOn();
   }
@@ -105,12 +102,8 @@ export class ConnectionOutput {
    * Writes as much as the socket takes. Short output is one write; long output continues when the client has read some.
    */
   #writeOn(): void {
-    for (let piece = this.#unsent.first; piece !== undefined; piece = this.#unsent.first) {
-      const from = this.#sentOfFirst;
-      const isLast = piece.length - from <= WRITE_BYTES;
-      const bytes = isLast && from === 0 ? piece : piece.subarray(from, from + WRITE_BYTES);
-      this.#sentOfFirst = isLast ? 0 : from + WRITE_BYTES;
-      if (isLast) this.#unsent.shift();
+    while (this.#unsent.length > 0) {
+      const bytes = this.#unsent.shift() as Uint8Array;
       this.unsentBytes -= bytes.length;
       if (this.#socket.write(bytes)) continue;
       this.#blockedBytes = this.#socket.bufferedBytes;
@@ -136,16 +129,13 @@ export class ConnectionOutput {
   isStalled(nowMs: number, bytesMax: number, stallMs: number): boolean {
     const isInTheWay = this.#account.isAwaited('replies') && this.isHeldUp;
     const isMuch = this.bytes > bytesMax || this.isTooLarge || isInTheWay;
-    if (!isMuch || this.#socket.bufferedBytes === 0) {
-      this.#stall = undefined;
-      return false;
-    }
-    if (this.#stall?.drains !== this.#drains) this.#stall = { sinceMs: nowMs, drains: this.#drains };
-    return nowMs - this.#stall.sinceMs >= stallMs;
+    this.#stalledSinceMs = isMuch && this.#socket.bufferedBytes > 0 ? (this.#stalledSinceMs ?? nowMs) : undefined;
+    return nowMs - (this.#stalledSinceMs ?? nowMs) >= stallMs;
   }
 
   #recount(): void {
     const bytes = this.#answeredBytes + this.unsentBytes + this.#blockedBytes;
+    if (bytes < COUNTED_BYTES_MIN && this.#counted === 0) return;
     const parkedBytes = this.#isParked ? this.#answeredBytes : 0;
     this.#parked.set(parkedBytes);
     this.#sendable.set(bytes - parkedBytes);

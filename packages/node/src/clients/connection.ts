@@ -139,7 +139,8 @@ export class Connection {
 
   #takeCommands(): void {
     const { scheduler } = this;
-    while (this.#takeOne() || scheduler.queues.startHeld());
+    while ((this.#takeOne() || scheduler.queues.startHeld()) && this.input.hasMore);
+    scheduler.queues.startHeld();
     scheduler.measure();
     this.services.runtime.doing?.('');
   }
@@ -147,13 +148,13 @@ export class Connection {
   /** Returns false if the next command is incomplete, or has to wait. */
   #takeOne(): boolean {
     const { input } = this;
-    if (!input.hasMore || this.session.closing || !this.#gate.hasCapacity() || !this.turn.mayWork()) return false;
+    if (this.session.closing || !this.#gate.hasCapacity() || !this.turn.mayWork()) return false;
     try {
       const args = input.next();
       if (args === undefined) return false;
       if (isHttp(args)) this.#endWith(HTTP_REFUSAL);
       else if (this.#gate.admits(args)) this.scheduler.take(args, input.commandBytes);
-      else input.held = args;
+      else input.putBack(args);
     } catch (error) {
       if (!(error instanceof NodeError) || error.code !== 'NODE_BAD_RESP') throw error;
       this.#endWith(failure(`ERR ${error.message}`));

@@ -3,29 +3,22 @@
  * come. So a read whose reply does not fit is dropped, and runs again when it is the connection's oldest command and
  * the memory is reserved. It keeps its place in its slot's queue meanwhile, so no later write overtakes it.
  */
-import { Holding, type MemoryAccount } from '../requests/memory-account.ts';
+import { Holding } from '../requests/memory-account.ts';
 import { LONG_REPLY_BYTES, REFUSED_REPLY_BYTES } from '../settings/client-limits.ts';
-import type { ByteGauge } from '../sessions/byte-gauge.ts';
-import type { ConnectionOutput } from './connection-output.ts';
+import type { ReplyContext } from './reply-queue.ts';
 import type { RunningCommand } from './running-command.ts';
 
-export interface PostponedDependencies {
-  readonly account: MemoryAccount;
-  /** The output of all connections, and of this one. */
-  readonly gauge: ByteGauge;
-  readonly output: ConnectionOutput;
-  readonly start: (entry: RunningCommand) => void;
-}
-
 export class PostponedCommands {
-  readonly #deps: PostponedDependencies;
+  readonly #context: ReplyContext;
+  readonly #start: (entry: RunningCommand) => void;
   readonly #reserved: Holding;
   /** The command that has the reservation, or waits for it. */
   #next: RunningCommand | undefined;
 
-  constructor(dependencies: PostponedDependencies) {
-    this.#deps = dependencies;
-    this.#reserved = new Holding(dependencies.account, 'replies');
+  constructor(context: ReplyContext, start: (entry: RunningCommand) => void) {
+    this.#context = context;
+    this.#start = start;
+    this.#reserved = new Holding(context.services.memory, 'replies');
   }
 
   hasTurn(entry: RunningCommand): boolean {
@@ -37,8 +30,8 @@ export class PostponedCommands {
    * client's replies are long or it does not read them. Clients that read short replies are still served.
    */
   delays(entry: RunningCommand, expectedBytes: number): boolean {
-    const { gauge, output } = this.#deps;
-    if (!gauge.isFull || entry.kind === 'other' || this.hasTurn(entry)) return false;
+    const { session, output } = this.#context;
+    if (!session.clients.output.isFull || entry.kind === 'other' || this.hasTurn(entry)) return false;
     if (expectedBytes >= REFUSED_REPLY_BYTES || output.isHeldUp) this.#postpone(entry, expectedBytes);
     return entry.stage === 'postponed';
   }
@@ -46,7 +39,10 @@ export class PostponedCommands {
   /** Call it with each reply. Returns true if the command is postponed instead. */
   refuses(entry: RunningCommand, weight: number, isOldest: boolean): boolean {
     if (entry === this.#next) this.release();
-    else if (entry.stage === 'overtaken' || (entry.isRepeatable && !this.#fits(weight, isOldest))) {
+    else if (
+      entry.stage === 'overtaken' ||
+      (weight >= REFUSED_REPLY_BYTES && entry.isRepeatable && !this.#fits(weight, isOldest))
+    ) {
       this.#postpone(entry, weight);
       // The reads that have shared its request must not show an earlier state than its next run.
       for (let later = entry.next; later?.stage === 'running'; later = later.next) later.stage = 'overtaken';
@@ -64,26 +60,26 @@ export class PostponedCommands {
   /** Call it when the connection's oldest command is a postponed one. */
   resume(oldest: RunningCommand): void {
     if (oldest === this.#next) return;
-    const { output, start } = this.#deps;
+    const { output } = this.#context;
     this.#next = oldest;
     output.park(true);
     this.#reserved.reserve(oldest.weight, () => {
       output.park(false);
       oldest.stage = 'waiting';
-      start(oldest);
+      this.#start(oldest);
     });
   }
 
   release(): void {
     this.#next = undefined;
     this.#reserved.release();
-    this.#deps.output.park(false);
+    this.#context.output.park(false);
   }
 
   /** Only the oldest reply can be sent at once, so only it may use the share of its stage. */
   #fits(weight: number, isOldest: boolean): boolean {
-    const { account, gauge } = this.#deps;
-    if (weight < LONG_REPLY_BYTES) return weight < REFUSED_REPLY_BYTES || !gauge.isFull;
+    const account = this.#context.services.memory;
+    if (weight < LONG_REPLY_BYTES) return !this.#context.session.clients.output.isFull;
     return isOldest ? account.admits('replies', weight) : account.bytes + weight <= account.limitBytes;
   }
 }

@@ -17,7 +17,6 @@ import type { QueuedCommand, QueueEntry, SlotQueues } from './slot-queues.ts';
 
 /** With ORDERED ON, all commands on keys wait in this one queue. */
 const ONLY_QUEUE = 0;
-const NO_ENTRIES: readonly QueueEntry<RunningCommand>[] = [];
 const NO_KEYS: readonly Buffer[] = [];
 
 /** Starts the command, and takes its answer. */
@@ -45,7 +44,7 @@ export class RunningCommand implements PipelinedCall, QueuedCommand<RunningComma
   /** Empty if the command has no keys, or too many to list. */
   keys: readonly Buffer[] = NO_KEYS;
   slot: number | undefined = undefined;
-  entries: readonly QueueEntry<RunningCommand>[] = NO_ENTRIES;
+  entry: QueueEntry<RunningCommand> | undefined = undefined;
   waitsFor = 0;
 
   stage: Stage = 'waiting';
@@ -96,7 +95,7 @@ export class RunningCommand implements PipelinedCall, QueuedCommand<RunningComma
   }
 
   get next(): RunningCommand | undefined {
-    return this.entries[0]?.behind?.command;
+    return this.entry?.behind?.command;
   }
 
   restart(): void {
@@ -122,12 +121,12 @@ export class RunningCommand implements PipelinedCall, QueuedCommand<RunningComma
     if (this.order !== 'slot') return;
     this.slot = commonSlot(this.services, keys);
     const queue = this.session.isOrdered ? ONLY_QUEUE : this.slot;
-    if (queue !== undefined) this.entries = [this.#entryIn(queue)];
-    else this.entries = Array.from(new Set(keys.map((key) => slotOf(key))), this.#entryIn, this);
+    if (queue !== undefined) this.#addEntry(queue);
+    else for (const slot of [...new Set(keys.map((key) => slotOf(key)))].reverse()) this.#addEntry(slot);
   }
 
-  #entryIn(queue: number): QueueEntry<RunningCommand> {
-    return { command: this, queue, behind: undefined, sibling: undefined };
+  #addEntry(queue: number): void {
+    this.entry = { command: this, queue, other: this.entry, behind: undefined, sibling: undefined };
   }
 }
 

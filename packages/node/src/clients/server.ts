@@ -30,6 +30,9 @@ const TURNED_AWAY_MS = 250;
 const TURNED_AWAY_MAX = 32;
 const CROWD_AWAY_MS = 5;
 
+/** The turn's budget is checked after this many connections. Long replies and new commands check it themselves. */
+const FLUSHED_AT_ONCE = 8;
+
 /** Client IDs differ between members, so a REDIRECT through a load balancer cannot name the wrong client. */
 const IDS_PER_MEMBER = 1_000_000_000;
 const TOO_MANY = encodeReply(failure('ERR max number of clients reached'), 2);
@@ -177,7 +180,7 @@ export class RespServer implements ConnectionOwner {
     const nowMs = runtime.clock.monotonicMs();
     for (let i = 0; i < connections.length; i++) {
       const connection = connections[i] as Connection;
-      if (i > 0 && budget.isSpent) return this.#flushRest(connections.slice(i));
+      if (i % FLUSHED_AT_ONCE === 0 && i > 0 && budget.isSpent) return this.#flushRest(connections.slice(i));
       connection.isFlushAwaited = false;
       connection.flush(nowMs);
     }

@@ -15,14 +15,15 @@ import type { Stage } from '../commands/execution/pipeline.ts';
 export interface QueueEntry<Command> {
   readonly command: Command;
   readonly queue: number;
+  /** The same command's place in its next queue. */
+  readonly other: QueueEntry<Command> | undefined;
   behind: QueueEntry<Command> | undefined;
   /** For the last entry of a queue: the last entry of the next queue in the same bucket. */
   sibling: QueueEntry<Command> | undefined;
 }
 
 export interface QueuedCommand<Command> {
-  /** One entry for each of its queues. */
-  readonly entries: readonly QueueEntry<Command>[];
+  readonly entry: QueueEntry<Command> | undefined;
   /** The queues in which it is not first. */
   waitsFor: number;
   readonly stage: Stage;
@@ -50,9 +51,9 @@ export class SlotQueues<Command extends QueuedCommand<Command>> {
 
   /** Adds the command after all earlier ones. Call `startHeld` when no more commands follow for now. */
   enter(command: Command): void {
-    if (this.#held !== undefined && command.entries[0]?.queue !== this.#held.entries[0]?.queue) this.startHeld();
+    if (this.#held !== undefined && command.entry?.queue !== this.#held.entry?.queue) this.startHeld();
     this.#size++;
-    for (const entry of command.entries) {
+    for (let entry = command.entry; entry !== undefined; entry = entry.other) {
       const tail = this.#removeTail(entry.queue);
       entry.sibling = this.#tails[entry.queue % BUCKETS];
       this.#tails[entry.queue % BUCKETS] = entry;
@@ -74,7 +75,8 @@ export class SlotQueues<Command extends QueuedCommand<Command>> {
   /** Removes an answered command, and starts those that were waiting only for it. */
   leave(command: Command): void {
     this.#size--;
-    for (const { queue, behind } of command.entries) {
+    for (let entry = command.entry; entry !== undefined; entry = entry.other) {
+      const { queue, behind } = entry;
       if (behind === undefined) this.#removeTail(queue);
       else if (--behind.command.waitsFor === 0 && behind.command.stage === 'waiting') this.start(behind.command);
     }

@@ -98,7 +98,7 @@ export class Admission {
   }
 
   get #admitsFirst(): boolean {
-    return this.hasCapacity || this.#holders < HOLDERS_MIN || this.#recentLoad < PROBES;
+    return this.#holders < HOLDERS_MIN || this.hasCapacity || this.#recentLoad < PROBES;
   }
 
   get #recentLoad(): number {

@@ -10,6 +10,8 @@ export const OUTPUT_BYTES_MAX = 64 * 1024 * 1024;
 export const OUTPUT_STALL_MS = 10_000;
 /** A client that gets values without asking, as under MONITOR, is disconnected when more output than this waits. */
 export const PUSHED_BYTES_MAX = 32 * 1024 * 1024;
+/** A connection's input or output counts towards the node's limits from this size. Its socket alone takes more. */
+export const COUNTED_BYTES_MIN = 1024;
 /** Bytes written to a client's socket at a time. */
 export const WRITE_BYTES = 256 * 1024;
 /** When commands whose replies are not sent yet hold more bytes than this, nothing more is taken or read. */

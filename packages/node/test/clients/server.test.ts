@@ -128,6 +128,11 @@ describe('a turn of the event loop', () => {
 });
 
 describe('order', () => {
+  test('a pipeline without replies runs to its end, although it exceeds the commands in flight', () => {
+    const silent = 'PING\r\n'.repeat(3 * IN_FLIGHT_MAX);
+    expect(new Client().send(`CLIENT REPLY OFF\r\n${silent}CLIENT REPLY ON\r\n`).take()).toBe('+OK\r\n');
+  });
+
   test('replies leave in the order of the requests, whatever is done first, in one write', () => {
     services.hold = true;
     const client = new Client().send('GET a\r\nSET b 1\r\nPING\r\nGET c\r\n');

@@ -82,7 +82,7 @@ export class LocalEntry {
           replies[commands.indexOf(command)] = plain(all);
           waiting--;
         });
-        if (command.entries.length > 0) owner.queues.leave(command);
+        if (command.order === 'slot') owner.queues.leave(command);
       },
     };
     const commands: RunningCommand[] = [];
@@ -91,7 +91,7 @@ export class LocalEntry {
       const args = line.split(' ').map((word) => Buffer.from(word));
       const command = new RunningCommand(owner, services, args, resolveFor(services, this.session, args, 0));
       commands.push(command);
-      if (command.entries.length > 0) owner.queues.enter(command);
+      if (command.order === 'slot') owner.queues.enter(command);
       else owner.queues.start(command);
     }
     owner.queues.startHeld();

@@ -195,3 +195,15 @@ describe('forms of requests', () => {
     expect(all(bytes)).toEqual(wanted);
   });
 });
+
+test('a chunk that may be kept is neither copied nor written to', () => {
+  const text = '*1\r\n$4\r\nPING\r\n*1\r\n$4\r\nQU';
+  const memory = Buffer.alloc(64, `${text}....`);
+  const decoder = new RespDecoder();
+  decoder.push(memory.subarray(0, text.length), true);
+  expect(decoder.next()?.[0]?.buffer).toBe(memory.buffer);
+  expect(decoder.next()).toBeUndefined();
+  decoder.push(Buffer.from('IT\r\n'), true);
+  expect(decoder.next()?.map(String)).toEqual(['QUIT']);
+  expect(memory).toEqual(Buffer.alloc(64, `${text}....`));
+});

@@ -132,18 +132,21 @@ export function operate(
   );
 }
 
+/** Like `Settled`. It also gets the call, so that one function can serve all commands of a kind. */
+export type OnRecord = (record: Uint8Array | undefined, failed: RespValue | undefined, call: Call) => void;
+
 /** Reads the key's encoded record. Behind KVD.LOCAL it is the one that this node holds. */
-export function readBytes(call: Call, consistency: Consistency, key: Buffer, settled: Settled<Uint8Array>): void {
+export function readBytes(call: Call, consistency: Consistency, key: Buffer, settled: OnRecord): void {
   const problem = keyProblem(key);
-  if (problem !== undefined) return settled(undefined, problem);
+  if (problem !== undefined) return settled(undefined, problem, call);
   if (call.local) {
     const held = call.services.readLocal(key);
-    return held === null ? settled(undefined, NOT_HERE_YET) : settled(held);
+    return settled(held ?? undefined, held === null ? NOT_HERE_YET : undefined, call);
   }
   sendRead(call, key, consistency, (outcome) => {
-    if (outcome.status !== 'ok') return settled(undefined, readFailed(outcome));
+    if (outcome.status !== 'ok') return settled(undefined, readFailed(outcome), call);
     noteIfWatched(call, key, outcome.record);
-    settled(outcome.record);
+    settled(outcome.record, undefined, call);
   });
 }
 

@@ -13,6 +13,7 @@ import {
   consistencyOf,
   keyProblem,
   noteIfWatched,
+  type OnRecord,
   readBytes,
   sendRead,
   spansDatacenters,
@@ -30,16 +31,15 @@ const EXISTS = Buffer.from('EXISTS');
 
 /** Completes the spec of a read of one key. */
 export function atEntry(spec: CommandSpec, read: Read): CommandSpec {
-  return { ...spec, local: true, handler: (call) => readKey(call, read) };
-}
-
-function readKey(call: Call, read: Read): void {
-  const key = call.args[1] as Buffer;
-  const consistency = consistencyOf(call, key);
-  if ('refusal' in consistency) return call.reply(consistency.refusal);
-  readBytes(call, consistency, key, (record, failed) =>
-    failed === undefined ? replyFromRecords(call, read, [key], [record]) : call.reply(failed),
-  );
+  const onRecord: OnRecord = (record, failed, call) =>
+    failed === undefined ? replyFromRecords(call, read, [call.args[1] as Buffer], [record]) : call.reply(failed);
+  const handler = (call: Call): void => {
+    const key = call.args[1] as Buffer;
+    const consistency = consistencyOf(call, key);
+    if ('refusal' in consistency) call.reply(consistency.refusal);
+    else readBytes(call, consistency, key, onRecord);
+  };
+  return { ...spec, local: true, handler };
 }
 
 /** `keys` must share a slot and a keyspace. */

@@ -181,10 +181,7 @@ class NodeSocket implements Socket {
   constructor(
     socket: Duplex & Partial<Pick<net.Socket, 'remoteAddress' | 'remotePort'>>,
     arrivals: Arrivals,
-    {
-      remoteAddress,
-      number,
-    }: { readonly remoteAddress?: string | undefined; readonly number?: number | undefined } = {},
+    { remoteAddress, number }: Partial<Pick<Socket, 'remoteAddress' | 'number'>>,
   ) {
     this.number = number;
     this.#socket = socket;
@@ -192,7 +189,7 @@ class NodeSocket implements Socket {
     this.remoteAddress = remoteAddress ?? addressText(socket.remoteAddress ?? '?', socket.remotePort ?? '?');
     socket.on(socket instanceof tls.TLSSocket ? 'secureConnect' : 'connect', () => this.#handlers.connected?.());
     socket.on('drain', () => this.#handlers.drained?.());
-    socket.on('end', () => this.#ended());
+    socket.on('end', () => (this.#handlers.ended === undefined ? socket.end() : this.#handlers.ended()));
     socket.on('error', (error) => {
       this.#error = error;
     });
@@ -207,7 +204,12 @@ class NodeSocket implements Socket {
     const first = this.#handlers === NO_HANDLERS;
     this.#handlers = handlers;
     // Listening to 'data' starts the flow, so it is done when somebody takes the bytes.
-    if (first) this.#socket.on('data', (chunk: Buffer) => this.received(chunk, true));
+    if (!first) return;
+    this.#socket.on('data', (chunk: Buffer) => {
+      // Unless the next read has been asked for, the stream schedules a tick after each chunk to do that.
+      this.#socket.read(0);
+      this.received(chunk, true);
+    });
   }
 
   received(chunk: Buffer, mayKeep: boolean): void {
@@ -234,11 +236,6 @@ class NodeSocket implements Socket {
 
   destroy(): void {
     this.#socket.destroy();
-  }
-
-  #ended(): void {
-    if (this.#handlers.ended) this.#handlers.ended();
-    else this.#socket.end();
   }
 
   #closed(): void {
