@@ -10,16 +10,17 @@
  * A large batch enters the log in parts, as fast as they are committed. Nothing runs, and nothing else enters the log,
  * until its last part has.
  */
-import { type Engine, KEY_BYTES_MAX } from '@kvd/lsm';
+import type { Engine } from '@kvd/lsm';
 import { ColdRead, DiskWait } from '@kvd/lsm/internal';
 import type { Command } from '@kvd/redis';
 import { fields } from '@kvd/replication/internal';
 import { MemoryInUse } from '../../replica/transactions/request-budget.ts';
 import { SMALL_REQUEST_BYTES } from '../../requests/memory-account.ts';
 import { Fifo } from '../../runtime/fifo.ts';
+import { KEY_BYTES_MAX } from '../../settings/config.ts';
 import { type GroupContext, randomId } from '../context.ts';
-import { generationPrefix, HEADER_ADDRESS, keyAddress } from '../pages/addresses.ts';
-import { binaryOf, bufferOf } from '../pages/binary.ts';
+import { HEADER_ADDRESS, keyAddress } from '../pages/addresses.ts';
+import { bufferOf } from '../pages/binary.ts';
 import type { EffectsPart } from '../pages/effects.ts';
 import type { Header } from '../pages/records.ts';
 import type { Answer, OpenRequests, Request, Requests, Result, Transaction, WaitRequest } from '../protocol.ts';
@@ -299,13 +300,13 @@ export class Leader {
   #addressesOf({ transactions }: TransactionsRequest): readonly Buffer[] {
     try {
       const header = this.executor.cache.get(HEADER_ADDRESS) as Header | undefined;
-      const generation = generationPrefix(header?.generation ?? 0);
+      const generation = header?.generation ?? 0;
       const addresses: Buffer[] = [];
       for (const { commands } of transactions)
         for (const command of commands)
           for (const key of this.#context.commands.keysOf(command)) {
-            const address = bufferOf(keyAddress(generation, binaryOf(key)));
-            if (address.length <= KEY_BYTES_MAX && addresses.push(address) === PREFETCHED_KEYS_MAX) return addresses;
+            if (key.length <= KEY_BYTES_MAX) addresses.push(bufferOf(keyAddress(generation, key)));
+            if (addresses.length === PREFETCHED_KEYS_MAX) return addresses;
           }
       return addresses;
     } catch {

@@ -6,30 +6,54 @@
  *   d | generation | p | object id | tree | number    a page
  *   d | generation | x | time | key                   the key, or one of its fields, expires then
  */
+import { Buffer } from 'node:buffer';
 import { LOADING_PREFIX } from '../../keyspaces/loading-markers.ts';
+import { KEY_BYTES_MAX } from '../../settings/config.ts';
 import { type Binary, binaryOfNumber, NUMBER_BYTES, numberAt } from './binary.ts';
 
 export const HEADER_ADDRESS = 'h';
 const NUMBER_AT = 2 + NUMBER_BYTES;
+const REST_AT = NUMBER_AT + NUMBER_BYTES;
+/** A concatenated string has to be flattened for its first lookup. Building the bytes here costs less. */
+const SCRATCH = Buffer.alloc(REST_AT + KEY_BYTES_MAX, 'd');
 
 export function generationPrefix(generation: number): Binary {
   return `d${binaryOfNumber(generation)}`;
 }
 
-export function addressIn(generation: Binary, family: 'k' | 'p' | 'x', number: number, rest: Binary = ''): Binary {
-  return generation + family + binaryOfNumber(number) + rest;
+export function addressIn(generation: number, family: 'k' | 'p' | 'x', number: number, rest: Binary = ''): Binary {
+  return fromScratch(generation, family, number, 0) + rest;
 }
 
-export function keyAddress(generation: Binary, key: Binary): Binary {
-  // The first page of a scan has all loading markers.
-  if (key.startsWith(LOADING_PREFIX)) return addressIn(generation, 'k', 0, key);
+export function pageAddress(generation: number, objectId: number, tree: number, number: number): Binary {
+  SCRATCH[REST_AT] = tree;
+  putNumber(REST_AT + 1, number);
+  return fromScratch(generation, 'p', objectId, 1 + NUMBER_BYTES);
+}
+
+/** The key must not exceed KEY_BYTES_MAX. */
+export function keyAddress(generation: number, key: Uint8Array): Binary {
   // FNV-1a. A collision only makes one page of SCAN longer.
   let hash = 0x811c9dc5;
-  for (let i = 0; i < key.length; i++) hash = Math.imul(hash ^ key.charCodeAt(i), 0x01000193);
-  return addressIn(generation, 'k', hash >>> 0, key);
+  for (let i = 0; i < key.length; i++) hash = Math.imul(hash ^ (key[i] as number), 0x01000193);
+  SCRATCH.set(key, REST_AT);
+  const address = fromScratch(generation, 'k', hash >>> 0, key.length);
+  // The first page of a scan has all loading markers.
+  return address.startsWith(LOADING_PREFIX, REST_AT) ? fromScratch(generation, 'k', 0, key.length) : address;
+}
+
+function fromScratch(generation: number, family: string, number: number, restBytes: number): Binary {
+  putNumber(1, generation);
+  SCRATCH[NUMBER_AT - 1] = family.charCodeAt(0);
+  putNumber(NUMBER_AT, number);
+  return Buffer.prototype.latin1Slice.call(SCRATCH, 0, REST_AT + restBytes);
+}
+
+function putNumber(at: number, value: number): void {
+  for (let i = NUMBER_BYTES - 1, left = value; i >= 0; i--, left = Math.floor(left / 256)) SCRATCH[at + i] = left;
 }
 
 /** The hash or time, and the key, of an address in the families `k` and `x`. */
 export function splitAddress(address: Binary): readonly [number: number, key: Binary] {
-  return [numberAt(address, NUMBER_AT), address.slice(NUMBER_AT + NUMBER_BYTES)];
+  return [numberAt(address, NUMBER_AT), address.slice(REST_AT)];
 }

@@ -5,8 +5,8 @@
 import type { ValueType } from '@kvd/redis';
 import { NodeError } from '../../errors.ts';
 import type { KeyEvent } from '../../messaging/keyspace-events.ts';
-import { addressIn, generationPrefix, HEADER_ADDRESS, keyAddress, splitAddress } from './addresses.ts';
-import { type Binary, binaryOfNumber, NUMBER_BYTES, numberAt } from './binary.ts';
+import { addressIn, generationPrefix, HEADER_ADDRESS, keyAddress, pageAddress, splitAddress } from './addresses.ts';
+import { type Binary, NUMBER_BYTES, numberAt } from './binary.ts';
 import type { Changes } from './changes.ts';
 import { copyOf, type Header, INDEX_ENTRY, type KeyRecord, newKey, type Page, pageOf } from './records.ts';
 import { type Pages, ROOT, Tree } from './tree.ts';
@@ -25,20 +25,20 @@ export class KeyTable {
   expiries: KeyEvent[] | undefined = undefined;
   expiredKeys = 0;
   isCleared = false;
-  #generation: Binary;
+  #generation: number;
   /** The keys that the current command has changed, by address, as they were before it. */
   #before: Map<Binary, { address: Binary; existed: boolean; hadDeadline: boolean; dueMs: number }> | undefined;
 
   constructor(changes: Changes) {
     this.changes = changes;
-    this.#generation = generationPrefix(this.header.generation);
+    this.#generation = this.header.generation;
   }
 
   get header(): Readonly<Header> {
     return this.changes.get<Header>(HEADER_ADDRESS) ?? newHeader();
   }
 
-  addressOf(key: Binary): Binary {
+  addressOf(key: Buffer): Binary {
     return keyAddress(this.#generation, key);
   }
 
@@ -102,11 +102,11 @@ export class KeyTable {
   /** Removes all keys. It must be a command of its own. */
   clear(): void {
     const header = this.#editHeader();
-    this.changes.removePrefix(this.#generation);
+    this.changes.removePrefix(generationPrefix(this.#generation));
     header.keyCount = 0;
     header.expiringCount = 0;
     this.isCleared = true;
-    this.#generation = generationPrefix(++header.generation);
+    this.#generation = ++header.generation;
   }
 
   /** The keys by hash (`k`), or by when they are due (`x`), from that number on and below `until`. */
@@ -153,7 +153,7 @@ export class KeyTable {
   }
 
   pageAddress(objectId: number, tree: number, number: number): Binary {
-    return addressIn(this.#generation, 'p', objectId, String.fromCharCode(tree) + binaryOfNumber(number));
+    return pageAddress(this.#generation, objectId, tree, number);
   }
 
   #editHeader(): Header {

@@ -36,7 +36,7 @@ export function removeAllExpired(scope: Scope): void {
 }
 
 /** The address of the key, once nothing of it is expired. Throws StillExpiring. */
-export function liveAddress(scope: Scope, key: Binary): Binary {
+export function liveAddress(scope: Scope, key: Buffer): Binary {
   // The engine would refuse the effects only after they were committed.
   if (key.length > KEY_BYTES_MAX)
     throw new Refused(`ERR kvd: key of ${key.length} bytes exceeds ${KEY_BYTES_MAX} bytes`);
@@ -57,7 +57,7 @@ export function sweep(scope: Scope, { fromMs, most }: { readonly fromMs: number;
   const { keys, nowMs } = scope;
   let left = most;
   for (const [dueMs, key] of keys.list('x', fromMs, nowMs + 1)) {
-    left -= keys.run(() => removeExpired(scope, keys.addressOf(key), left));
+    left -= keys.run(() => removeExpired(scope, keys.addressOf(bufferOf(key)), left));
     if (left <= 0) return dueMs;
   }
   return nowMs + 1;

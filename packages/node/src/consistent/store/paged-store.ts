@@ -17,7 +17,7 @@ import {
   valueTooLarge,
   WRONG_TYPE,
 } from '@kvd/redis';
-import { type Binary, binaryOf, bufferOf } from '../pages/binary.ts';
+import { bufferOf } from '../pages/binary.ts';
 import type { KeyRecord } from '../pages/records.ts';
 import type { PagedCollection } from './collection.ts';
 import { liveAddress } from './expiry.ts';
@@ -91,7 +91,7 @@ export class PagedStore extends Scope implements Store {
   }
 
   find(key: Buffer): Readonly<KeyRecord> | undefined {
-    return this.keys.get(this.#addressOf(key));
+    return this.keys.get(liveAddress(this, key));
   }
 
   typeOf(key: Buffer): ValueType | undefined {
@@ -117,18 +117,18 @@ export class PagedStore extends Scope implements Store {
   }
 
   collection<Type extends keyof Collections>(key: Buffer, type: Type): Collections[Type] & PagedCollection {
-    const address = this.#addressOf(key);
+    const address = liveAddress(this, key);
     if ((this.keys.get(address)?.type ?? type) !== type) throw new Refused(WRONG_TYPE);
     const collection: PagedCollection = new CLASSES[type](this, address, type);
     return collection as Collections[Type] & PagedCollection;
   }
 
   whole(key: Buffer): ReturnType<Store['whole']> {
-    const address = this.#addressOf(key);
+    const address = liveAddress(this, key);
     if (this.keys.get(address) === undefined) return undefined;
     return {
-      copyTo: (target) => this.keys.copy(address, this.#addressOf(target)),
-      moveTo: (target) => this.keys.move(address, this.#addressOf(target)),
+      copyTo: (target) => this.keys.copy(address, liveAddress(this, target)),
+      moveTo: (target) => this.keys.move(address, liveAddress(this, target)),
     };
   }
 
@@ -166,9 +166,5 @@ export class PagedStore extends Scope implements Store {
     const { bytes, isLast } = this.readOn(read, protocol, this.takesPieces ? FIRST_PIECE_BYTES : REPLY_BYTES_MAX);
     if (!isLast) this.unfinished = this.takesPieces ? read : refuse(replyTooLarge(REPLY_BYTES_MAX));
     return { kind: 'encoded', bytes };
-  }
-
-  #addressOf(key: Buffer): Binary {
-    return liveAddress(this, binaryOf(key));
   }
 }

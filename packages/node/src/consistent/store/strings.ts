@@ -17,14 +17,14 @@ export class PagedStrings implements KeyWriter {
 
   /** Throws Refused if the key has another type. */
   get(key: Buffer): Buffer | undefined {
-    const value = this.#valueAt(this.#addressOf(key));
+    const value = this.#valueAt(liveAddress(this.#scope, key));
     return value === undefined ? undefined : this.#scope.loaded(value);
   }
 
   set(key: Buffer, value: Buffer, { condition, deadline, returnsOld }: SetOptions = {}): WriteResult {
     const { keys, nowMs } = this.#scope;
     const old = returnsOld ? this.get(key) : undefined;
-    const address = this.#addressOf(key);
+    const address = liveAddress(this.#scope, key);
     const before = keys.get(address);
     const applied = condition === undefined || (condition === 'present') === (before !== undefined);
     const deadlineMs = deadline === 'keep' ? before?.deadlineMs : deadline;
@@ -34,20 +34,20 @@ export class PagedStrings implements KeyWriter {
   }
 
   increment(key: Buffer, delta: bigint | string): WriteResult {
-    const address = this.#addressOf(key);
+    const address = liveAddress(this.#scope, key);
     const sum = sumOf(this.#valueAt(address), delta);
     this.#scope.keys.edit(address, 'string').value = sum;
     return { applied: true, value: bufferOf(sum) };
   }
 
   append(key: Buffer, value: Buffer): WriteResult {
-    const address = this.#addressOf(key);
+    const address = liveAddress(this.#scope, key);
     const before = this.#valueAt(address) ?? '';
     return this.#resize(address, before.length + value.length, () => before + binaryOf(value));
   }
 
   setRange(key: Buffer, offset: number, value: Buffer): WriteResult {
-    const address = this.#addressOf(key);
+    const address = liveAddress(this.#scope, key);
     const before = this.#valueAt(address) ?? '';
     if (value.length === 0) return { applied: false, value: bufferOf(String(before.length)) };
     const length = Math.max(before.length, offset + value.length);
@@ -60,7 +60,7 @@ export class PagedStrings implements KeyWriter {
 
   expire(key: Buffer, atMs: number, condition?: ExpireCondition): WriteResult {
     const { keys, nowMs } = this.#scope;
-    const address = this.#addressOf(key);
+    const address = liveAddress(this.#scope, key);
     const record = keys.get(address);
     if (record === undefined || !mayExpire(record.deadlineMs, atMs, condition))
       return { applied: false, value: undefined };
@@ -76,10 +76,6 @@ export class PagedStrings implements KeyWriter {
 
   getAndDelete(key: Buffer): WriteResult {
     return this.getAndExpire(key, 0);
-  }
-
-  #addressOf(key: Buffer): Binary {
-    return liveAddress(this.#scope, binaryOf(key));
   }
 
   #valueAt(address: Binary): Binary | undefined {
