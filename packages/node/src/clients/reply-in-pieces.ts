@@ -24,17 +24,14 @@ export class ReplyInPieces {
     const piece = this.#piece;
     this.#piece = undefined;
     if (this.#rest.isOver) this.isDone = true;
-    else if (!this.#isAsked) this.#ask();
-    return piece;
-  }
-
-  #ask(): void {
+    if (this.isDone || this.#isAsked) return piece;
     this.#isAsked = true;
     this.#rest.next((piece) => {
       this.#isAsked = false;
       this.#piece = piece;
       this.#wake(piece === undefined);
     });
+    return piece;
   }
 
   /** The client wants no more of it. */

@@ -4,8 +4,8 @@ import type { Command, LongReply, RespProtocol, RespValue } from '@kvd/redis';
 import { ORDERED_KEYS_MAX } from '../settings/client-limits.ts';
 import { commonSlot } from '../keyspaces/database-layout.ts';
 import { type CommandSpec, isReadOnly, keysOf, takesKeys } from '../commands/command-spec.ts';
-import { commandChain } from '../commands/command-table.ts';
-import { aloneOf, mayBlock, type Resolved } from '../commands/dispatch.ts';
+import { commandChain, type Resolved } from '../commands/command-table.ts';
+import { isScript } from '../commands/scripts/shipping.ts';
 import type { NodeServices } from '../driver/services.ts';
 import type { ConsistencyOverrides } from '../keyspaces/consistency.ts';
 import type { ReplyInPieces } from './reply-in-pieces.ts';
@@ -113,10 +113,13 @@ export class RunningCommand implements PipelinedCall, QueuedCommand<RunningComma
     const keys = (this.keys = isLong ? NO_KEYS : keysOf(spec, this.args));
     const hasKeys = isLong ? takesKeys(spec) : keys.length > 0;
     if (hasKeys) this.kind = isReadOnly(spec) ? 'read' : 'write';
-    const innermost = spec.behind && commandChain(this.args).at(-1)?.[0].spec;
-    const alone = hasKeys ? (innermost ?? spec).alone : aloneOf(spec, this.args);
-    const isBarrier = isLong || alone === true || (alone === 'behind-keys' && !this.#owner.queues.isEmpty);
-    this.order = mayBlock(spec, this.args) ? 'blocking' : isBarrier ? 'barrier' : hasKeys ? 'slot' : 'none';
+    // KVD.WITH is ordered like the command that it runs. A script that declares no keys may use any.
+    const inner = spec.behind && commandChain(this.args).at(-1);
+    const { alone, mayBlock } = inner?.[0].spec ?? spec;
+    const args = inner?.[1] ?? this.args;
+    const mayUseAny = isLong || (!hasKeys && isScript(args));
+    const isBarrier = mayUseAny || alone === true || (alone === 'behind-keys' && !this.#owner.queues.isEmpty);
+    this.order = mayBlock?.(args) ? 'blocking' : isBarrier ? 'barrier' : hasKeys ? 'slot' : 'none';
     this.isRepeatable = this.kind === 'read' && this.order !== 'blocking';
     if (this.order !== 'slot') return;
     this.slot = commonSlot(this.services, keys);

@@ -9,6 +9,7 @@ import { liveSettings } from '../settings/live-settings.ts';
 import { Connection, type ConnectionOwner } from './connection.ts';
 import { memberReport } from '../commands/cluster/kvd.ts';
 import { NodeError } from '../errors.ts';
+import { NextStep } from '../runtime/next-step.ts';
 import type { Listener, Socket, TimerHandle } from '../runtime/runtime.ts';
 import type { NodeServices } from '../driver/services.ts';
 import { Session } from '../sessions/session.ts';
@@ -49,12 +50,12 @@ export class RespServer implements ConnectionOwner {
   readonly writer = new RespWriter();
   readonly clients: ClientRegistry<Session>;
   readonly #connections = new Set<Connection>();
-  /** One timer for all connections; unset while there are no connections. */
-  #lookTimer: TimerHandle | undefined;
+  /** The check for clients that read or send nothing. It is not due while there are no connections. */
+  readonly #look: NextStep;
   /** Unauthenticated connections, each with the timer that ends it. */
   readonly #unauthenticated = new Map<Connection, TimerHandle>();
   #turnedAway = 0;
-  #toFlush: Connection[] = [];
+  readonly #toFlush: Connection[] = [];
   #listener: Listener | undefined;
   #sentinelPort: SentinelPort | undefined;
   /** The IDs on the Sentinel port count down, because those on the client port may come from another process. */
@@ -65,6 +66,11 @@ export class RespServer implements ConnectionOwner {
   constructor(services: NodeServices, clientsMax = CONNECTIONS_MAX, settings = liveSettings()) {
     this.services = services;
     this.clients = new ClientRegistry<Session>(clientsMax, services.config.maxMemoryBytes, settings, services.denials);
+    this.#look = new NextStep(services.runtime.timers, () => {
+      this.#look.after(STALL_LOOK_MS);
+      const nowMs = services.runtime.clock.monotonicMs();
+      for (const connection of this.#connections) connection.look(nowMs);
+    });
   }
 
   /** The port that is listened on; after `start`. */
@@ -158,39 +164,24 @@ export class RespServer implements ConnectionOwner {
     void this.services.checkpoints.end(connection.session);
     this.#connections.delete(connection);
     if (this.#connections.size > 0) return;
-    if (this.#lookTimer !== undefined) this.services.runtime.timers.clear(this.#lookTimer);
-    this.#lookTimer = undefined;
+    this.#look.cancel();
     this.#emptied?.();
   }
 
-  /** Schedules the check for clients that read nothing, or do not finish sending a command. */
-  #lookLater(): void {
-    const { clock, timers } = this.services.runtime;
-    this.#lookTimer = timers.set(STALL_LOOK_MS, () => {
-      this.#lookLater();
-      const nowMs = clock.monotonicMs();
-      for (const connection of this.#connections) connection.look(nowMs);
-    });
-  }
-
   readonly #flush = (): void => {
-    const connections = this.#toFlush;
-    this.#toFlush = [];
     const { budget, runtime } = this.services;
     const nowMs = runtime.clock.monotonicMs();
-    for (let i = 0; i < connections.length; i++) {
-      const connection = connections[i] as Connection;
-      if (i % FLUSHED_AT_ONCE === 0 && i > 0 && budget.isSpent) return this.#flushRest(connections.slice(i));
+    // The connections that are added meanwhile wait for the next turn.
+    let done = 0;
+    for (const count = this.#toFlush.length; done < count; ) {
+      const connection = this.#toFlush[done++] as Connection;
       connection.isFlushAwaited = false;
       connection.flush(nowMs);
+      if (done % FLUSHED_AT_ONCE === 0 && budget.isSpent) break;
     }
+    this.#toFlush.splice(0, done);
+    if (this.#toFlush.length > 0) runtime.timers.defer(this.#flush);
   };
-
-  /** Flushes these connections in the next turn, before those that have been added meanwhile. */
-  #flushRest(rest: Connection[]): void {
-    if (this.#toFlush.length === 0) this.services.runtime.timers.defer(this.#flush);
-    this.#toFlush = [...rest, ...this.#toFlush];
-  }
 
   /** Serves a client, unless a limit or protected mode refuses it. `sentinel` is given on the Sentinel port. */
   accept(socket: Socket, sentinel?: SentinelState): void {
@@ -213,7 +204,7 @@ export class RespServer implements ConnectionOwner {
     this.clients.add(session);
     const connection = new Connection(this, socket, session);
     this.#connections.add(connection);
-    if (this.#lookTimer === undefined) this.#lookLater();
+    if (!this.#look.isDue) this.#look.after(STALL_LOOK_MS);
     if (!session.authenticated) this.#addUnauthenticated(connection);
   }
 

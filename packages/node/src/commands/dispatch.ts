@@ -106,19 +106,3 @@ function mayWrite(spec: CommandSpec, args: readonly Buffer[], known: KnownScript
   const body = spec.name === 'eval' ? given : known?.scripts.get(digestOf(given))?.body;
   return body === undefined || unlessRefused(() => !flagsOf(body)?.includes('no-writes')) === true;
 }
-
-/** Whether the command, or the one behind its prefix, may wait for a write of another client. */
-export function mayBlock(spec: CommandSpec, args: readonly Buffer[]): boolean {
-  if (spec.behind === undefined) return spec.mayBlock?.(args) === true;
-  return commandChain(args).some(([each, own]) => each.spec.mayBlock?.(own) === true);
-}
-
-/**
- * How a command without keys is ordered among those of its connection. KVD.WITH is ordered like the command that it runs.
- * A script that declares no keys may use any.
- */
-export function aloneOf(spec: CommandSpec, args: readonly Buffer[]): CommandSpec['alone'] {
-  const behind = spec.behind?.(args) ?? [];
-  if (isScript(behind.length === 0 ? args : behind)) return true;
-  return behind.length === 0 ? spec.alone : resolve(behind).spec?.alone;
-}

@@ -23,24 +23,23 @@ export type Stage = (typeof STAGES)[number];
 /** A request that holds less never waits for the account. The limits on running commands bound all of them together. */
 export const SMALL_REQUEST_BYTES = 1024 * 1024;
 
+function byStage<Value>(make: () => Value): Record<Stage, Value> {
+  return { buffered: make(), arguments: make(), forwarded: make(), changes: make(), replies: make() };
+}
+
 export class MemoryAccount {
   readonly limitBytes: number;
   /** What each stage may use whatever the others hold. */
   readonly shareBytes: number;
   /** Rises whenever a request has ended its wait. */
   resumed = 0;
+  bytes = 0;
+  /** The requests that wait for memory. */
+  waiting = 0;
   readonly #timers: Pick<Timers, 'defer'>;
-  readonly #held: Record<Stage, number> = { buffered: 0, arguments: 0, forwarded: 0, changes: 0, replies: 0 };
+  readonly #held = byStage(() => 0);
   /** In arrival order, each with the bytes that it needs. */
-  readonly #waiting: Record<Stage, Map<() => void, number>> = {
-    buffered: new Map(),
-    arguments: new Map(),
-    forwarded: new Map(),
-    changes: new Map(),
-    replies: new Map(),
-  };
-  #bytes = 0;
-  #waitingCount = 0;
+  readonly #queues = byStage(() => new Map<() => void, number>());
   #isResumeDue = false;
 
   constructor(limitBytes: number, timers: Pick<Timers, 'defer'>) {
@@ -49,32 +48,23 @@ export class MemoryAccount {
     this.#timers = timers;
   }
 
-  get bytes(): number {
-    return this.#bytes;
-  }
-
-  /** The requests that wait for memory. */
-  get waiting(): number {
-    return this.#waitingCount;
-  }
-
   bytesIn(stage: Stage): number {
     return this.#held[stage];
   }
 
   isAwaited(stage: Stage): boolean {
-    return this.#waiting[stage].size > 0;
+    return this.#queues[stage].size > 0;
   }
 
   /** A negative number gives memory back. */
   add(stage: Stage, bytes: number): void {
     this.#held[stage] += bytes;
-    this.#bytes += bytes;
+    this.bytes += bytes;
     if (bytes < 0) this.#resumeSoon();
   }
 
   fits(stage: Stage, bytes: number): boolean {
-    return this.#held[stage] < this.shareBytes || this.#bytes + bytes <= this.limitBytes;
+    return this.#held[stage] < this.shareBytes || this.bytes + bytes <= this.limitBytes;
   }
 
   /** Whether a new request may take the bytes now. It does not overtake those that wait. */
@@ -84,19 +74,19 @@ export class MemoryAccount {
 
   /** Calls `resume` once, in a later event, when the bytes fit. It must add them before it returns. */
   wait(stage: Stage, bytes: number, resume: () => void): void {
-    if (!this.#waiting[stage].has(resume)) this.#waitingCount++;
-    this.#waiting[stage].set(resume, bytes);
+    if (!this.#queues[stage].has(resume)) this.waiting++;
+    this.#queues[stage].set(resume, bytes);
     this.#resumeSoon();
   }
 
   forget(stage: Stage, resume: () => void): void {
-    if (!this.#waiting[stage].delete(resume)) return;
-    this.#waitingCount--;
+    if (!this.#queues[stage].delete(resume)) return;
+    this.waiting--;
     this.#resumeSoon();
   }
 
   #resumeSoon(): void {
-    if (this.#waitingCount === 0 || this.#isResumeDue) return;
+    if (this.waiting === 0 || this.#isResumeDue) return;
     this.#isResumeDue = true;
     this.#timers.defer(this.#resume);
   }
@@ -105,10 +95,10 @@ export class MemoryAccount {
   readonly #resume = (): void => {
     this.#isResumeDue = false;
     for (const stage of STAGES.toReversed()) {
-      for (const [resume, bytes] of this.#waiting[stage]) {
+      for (const [resume, bytes] of this.#queues[stage]) {
         if (!this.fits(stage, bytes)) break;
-        this.#waiting[stage].delete(resume);
-        this.#waitingCount--;
+        this.#queues[stage].delete(resume);
+        this.waiting--;
         this.resumed++;
         resume();
       }
@@ -118,9 +108,9 @@ export class MemoryAccount {
 
 /** What one holder has in one stage of the account. */
 export class Holding {
+  bytes = 0;
   readonly #account: MemoryAccount;
   readonly #stage: Stage;
-  #bytes = 0;
   #resume: (() => void) | undefined;
 
   constructor(account: MemoryAccount, stage: Stage) {
@@ -128,17 +118,13 @@ export class Holding {
     this.#stage = stage;
   }
 
-  get bytes(): number {
-    return this.#bytes;
-  }
-
   get isWaiting(): boolean {
     return this.#resume !== undefined;
   }
 
   set(bytes: number): void {
-    if (bytes !== this.#bytes) this.#account.add(this.#stage, bytes - this.#bytes);
-    this.#bytes = bytes;
+    if (bytes !== this.bytes) this.#account.add(this.#stage, bytes - this.bytes);
+    this.bytes = bytes;
   }
 
   /** Waits for its turn, takes the bytes, and calls back. */

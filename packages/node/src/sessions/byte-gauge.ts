@@ -7,41 +7,36 @@
 
 export interface ByteGaugeLimits {
   readonly pauseBytes: number;
-  /** @default Infinity */
-  readonly bytesMax?: number;
+  readonly bytesMax: number;
 }
 
 export class ByteGauge {
+  bytes = 0;
   readonly #pauseBytes: number;
   readonly #bytesMax: number;
-  #bytes = 0;
   /** Connections with bytes that count. */
   #holders = 0;
 
-  constructor({ pauseBytes, bytesMax = Infinity }: ByteGaugeLimits) {
+  constructor({ pauseBytes, bytesMax }: ByteGaugeLimits) {
     this.#pauseBytes = pauseBytes;
     this.#bytesMax = bytesMax;
   }
 
-  get bytes(): number {
-    return this.#bytes;
-  }
-
   /** No room is left. */
   get isFull(): boolean {
-    return this.#bytes > this.#bytesMax;
+    return this.bytes > this.#bytesMax;
   }
 
   /** Replaces the number of bytes counted for a connection. */
   change(before: number, now: number): void {
     if (before === now) return;
-    this.#bytes += now - before;
+    this.bytes += now - before;
     if (before === 0) this.#holders++;
     if (now === 0) this.#holders--;
   }
 
   /** True if the total is more than `spareBytes` too high and a connection with `bytes` holds at least the mean share. */
   isTooLarge(bytes: number, spareBytes = 0): boolean {
-    return this.#bytes > this.#pauseBytes + spareBytes && bytes * this.#holders >= this.#bytes;
+    return this.bytes > this.#pauseBytes + spareBytes && bytes * this.#holders >= this.bytes;
   }
 }

@@ -48,7 +48,8 @@ export class CausalSession {
   /** In order of use, the latest last. */
   readonly #seen = new Map<string, Seen>();
   readonly #keysMax: number;
-  #isForgetful = false;
+  /** True once a key was dropped: a key that is not in the table may still have been seen. */
+  isForgetful = false;
 
   constructor(keysMax = KEYS_MAX) {
     this.#keysMax = keysMax;
@@ -56,11 +57,6 @@ export class CausalSession {
 
   get size(): number {
     return this.#seen.size;
-  }
-
-  /** True once a key was dropped: a key that is not in the table may still have been seen. */
-  get isForgetful(): boolean {
-    return this.#isForgetful;
   }
 
   /**
@@ -71,7 +67,7 @@ export class CausalSession {
     const name = nameOf(services.database, generation, key);
     const seen = this.#seen.get(name);
     const context = record === undefined ? VersionVector.EMPTY : decodeRecordContext(record);
-    if (seen === undefined ? this.#isForgetful : !services.isStable(seen.mark) && !context.includes(seen.context))
+    if (seen === undefined ? this.isForgetful : !services.isStable(seen.mark) && !context.includes(seen.context))
       return false;
     if (record !== undefined) this.#note(services, name, context);
     return true;
@@ -99,7 +95,7 @@ export class CausalSession {
     };
     const seen = this.#seen.get(name);
     if (seen === undefined) {
-      const from = this.#isForgetful ? fromAllOwners(consistency) : consistency;
+      const from = this.isForgetful ? fromAllOwners(consistency) : consistency;
       via.read(key, from, settle, { ...options, madeIn });
       return;
     }
@@ -127,16 +123,11 @@ export class CausalSession {
     options: RequestOptions | undefined,
   ): void {
     const madeIn = options?.madeIn ?? { generation: services.generation() };
-    via.write(
-      key,
-      operation,
-      consistency,
-      (outcome) => {
-        if (outcome.status === 'ok') this.wrote(services, madeIn.generation, key, decodeSeen(outcome.context).vector);
-        done(outcome);
-      },
-      { ...options, madeIn },
-    );
+    const settle = (outcome: WriteOutcome): void => {
+      if (outcome.status === 'ok') this.wrote(services, madeIn.generation, key, decodeSeen(outcome.context).vector);
+      done(outcome);
+    };
+    via.write(key, operation, consistency, settle, { ...options, madeIn });
   }
 
   #note(services: NodeServices, name: string, context: VersionVector): void {
@@ -147,7 +138,7 @@ export class CausalSession {
     if (this.#seen.size <= this.#keysMax) return;
     const [oldest] = this.#seen.keys();
     this.#seen.delete(oldest as string);
-    this.#isForgetful = true;
+    this.isForgetful = true;
   }
 }
 

@@ -14,7 +14,8 @@ export type PauseMode = 'write' | 'all';
 export class ClientPause {
   /** False while no pause is on; then nothing else needs to be checked. */
   isOn = false;
-  #mode: PauseMode = 'write';
+  /** What is held back while `isOn`. */
+  mode: PauseMode = 'write';
   #untilMs = 0;
   #timer: TimerHandle | undefined;
   readonly #held = new Set<() => void>();
@@ -27,15 +28,10 @@ export class ClientPause {
   /** Pauses for `forMs` from now, or until the current pause ends if that is later. If the modes differ, `all` wins. */
   begin(mode: PauseMode, forMs: number, runtime: Pick<Runtime, 'clock' | 'timers'>): void {
     const untilMs = runtime.clock.monotonicMs() + forMs;
-    this.#mode = this.isOn && this.#mode === 'all' ? 'all' : mode;
+    this.mode = this.isOn && this.mode === 'all' ? 'all' : mode;
     this.#untilMs = this.isOn ? Math.max(this.#untilMs, untilMs) : untilMs;
     this.isOn = true;
     if (this.#timer === undefined) this.#wait(runtime);
-  }
-
-  /** What is held back while `isOn`. */
-  get mode(): PauseMode {
-    return this.#mode;
   }
 
   /** A client is held back: `goOn` is called once, after the end. */

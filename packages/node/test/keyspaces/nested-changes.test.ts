@@ -42,7 +42,7 @@ it('what a pipeline has flushed behind a setting that is refused stays away', as
   const others = new ClusterClient(cluster, 'n1');
   others.begin('KVD.KEYSPACE', 'SET', 'PREFIX', 'a', 'RULE', 'lww');
   let flushed: unknown;
-  // As clients/connection.ts does it: what is to run alone begins when all before it is answered.
+  // As clients/command-scheduler.ts does it: what is to run alone begins when all before it is answered.
   const next = (): void =>
     execute(cluster.node('n1').entry, client.session, [Buffer.from('FLUSHALL')], (value) => (flushed = value));
   const bad = ['KVD.KEYSPACE', 'SET', 'PREFIX', 'b', 'R', '3'].map((word) => Buffer.from(word));

@@ -31,6 +31,8 @@ export type Command = readonly Buffer[];
 export class RespDecoder {
   /** May be replaced between two commands. */
   limits: RequestLimits = REQUEST_LIMITS;
+  /** The size of the last command that `next` returned, overhead included, so that callers need not add it up again. */
+  commandBytes = 0;
   #held: Buffer = NOTHING;
   #start = 0;
   #end = 0;
@@ -41,7 +43,6 @@ export class RespDecoder {
   #argumentCount = 0;
   #argumentsLeft = 0;
   #argumentBytes = 0;
-  #commandBytes = 0;
   /** Length of the bulk string that is being read; -1: its header has not been read. */
   #bulkLength = -1;
   #failed: FormatError | undefined;
@@ -59,11 +60,6 @@ export class RespDecoder {
   /** The same with the rest of the bulk string that is being read. */
   get declaredBytes(): number {
     return this.#argumentBytes + (this.#bulkLength < 0 ? this.#end - this.#start : 0);
-  }
-
-  /** The size of the last command that `next` returned, overhead included, so that callers need not add it up again. */
-  get commandBytes(): number {
-    return this.#commandBytes;
   }
 
   /** Arguments live as long as their command, so the chunk is copied unless the decoder `mayKeep` it. */
@@ -138,7 +134,7 @@ export class RespDecoder {
       this.#argumentsLeft--;
     }
     this.#arguments = undefined;
-    this.#commandBytes = this.#argumentBytes;
+    this.commandBytes = this.#argumentBytes;
     this.#argumentBytes = 0;
     return args;
   }
@@ -176,7 +172,7 @@ export class RespDecoder {
     const args = splitInline(this.#held.subarray(this.#start, hasReturn ? lineEnd - 1 : lineEnd));
     if (args === undefined) this.#fail('unbalanced quotes in request');
     this.#start = lineEnd + 1;
-    this.#commandBytes = args.reduce((sum, { length }) => sum + length + ARGUMENT_OVERHEAD_BYTES, 0);
+    this.commandBytes = args.reduce((sum, { length }) => sum + length + ARGUMENT_OVERHEAD_BYTES, 0);
     return args;
   }
 

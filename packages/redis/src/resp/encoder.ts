@@ -47,8 +47,7 @@ export class RespWriter {
   }
 
   endBulk(): void {
-    this.#reserve(2);
-    this.#lineEnd();
+    this.#ascii('\r\n');
   }
 
   /** Writes the header of an array of `length` items. */
@@ -133,8 +132,7 @@ export class RespWriter {
 
   /** A status or an error cannot hold a line break: it would be the start of another reply. */
   #line(type: string, text: string): void {
-    const line = LINE_BREAKS.test(text) ? text.replace(LINE_BREAKS, ' ') : text;
-    LINE_BREAKS.lastIndex = 0;
+    const line = text.replace(LINE_BREAKS, ' ');
     const length = Buffer.byteLength(line);
     this.#reserve(length + 3);
     this.#chunk[this.#end++] = type.charCodeAt(0);

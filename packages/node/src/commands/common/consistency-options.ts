@@ -64,8 +64,7 @@ export function readOptions(args: readonly Buffer[], from = 1, before: Consisten
     } else if (word === 'DURABILITY') {
       const value = args[++at]?.toString('latin1', 0, WORD_BYTES).toLowerCase() ?? refuse(SYNTAX_ERROR);
       if (overrides.durability !== undefined) refuse(givenTwice(word));
-      if (!isDurability(value)) refuse(BAD_DURABILITY);
-      overrides.durability = value;
+      overrides.durability = DURABILITIES.find((each) => each === value) ?? refuse(BAD_DURABILITY);
     } else if (word === 'DATACENTERS') {
       const value = args[++at]?.toString('latin1', 0, WORD_BYTES).toLowerCase() ?? refuse(SYNTAX_ERROR);
       if (overrides.datacenters !== undefined) refuse(givenTwice(word));
@@ -105,8 +104,4 @@ function readCopies(value: Buffer): Readonly<Record<string, number>> {
 /** The 128-bit hash of the id that the record keeps. It is the same on every node. */
 function requestTokenOf(id: Buffer): Uint8Array {
   return Buffer.from(leafBytes(murmur3(id, id.length, REQUEST_ID_SEED)));
-}
-
-function isDurability(word: string): word is Durability {
-  return (DURABILITIES as readonly string[]).includes(word);
 }

@@ -37,18 +37,6 @@ export function withConsistency(call: Call, key: Buffer | undefined, go: (consis
   else go(consistency);
 }
 
-/** Like `withConsistency`, for one of several keys. Each key may be in another keyspace. */
-export function withEach<Result>(
-  call: Call,
-  key: Buffer,
-  settled: Settled<Result>,
-  go: (consistency: Consistency) => void,
-): void {
-  const consistency = consistencyOf(call, key);
-  if ('refusal' in consistency) settled(undefined, consistency.refusal);
-  else go(consistency);
-}
-
 /**
  * The consistency for commands that only read at the coordinator. Unless the mode is strict, no other node has to store
  * anything before the client is answered.

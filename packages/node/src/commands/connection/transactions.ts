@@ -13,7 +13,7 @@ import { whyNotPermitted } from '../access/authorization.ts';
 import { argumentProblem, runThere } from '../execution/at-coordinator.ts';
 import { type Call, type CommandSpec, derivedCall, isReadOnly, keysOf } from '../command-spec.ts';
 import { resolve, run } from '../command-table.ts';
-import { keyProblem, sendRead, withEach } from '../common/records.ts';
+import { consistencyOf, keyProblem, sendRead } from '../common/records.ts';
 import { CROSS_SLOT, readFailed } from '../common/reply-errors.ts';
 import { scatter } from '../common/scatter.ts';
 import { isPublish } from '../pubsub/publish.ts';
@@ -72,17 +72,17 @@ function watch(call: Call, keys: readonly WatchedKey[]): void {
       watched.sinceMs = services.nowMs();
       const problem = keyProblem(watched.key);
       if (problem !== undefined) return settled(undefined, problem);
-      withEach(call, watched.key, settled, (consistency) =>
-        sendRead(call, watched.key, consistency, (outcome) => {
-          if (outcome.status !== 'ok') return settled(undefined, readFailed(outcome));
-          const record = outcome.record && decodeRecord(outcome.record);
-          const untilMs = record === undefined ? 0 : shownUntilMs(record);
-          noteRead(watched, record?.context ?? VersionVector.EMPTY);
-          watched.untilMs = untilMs > services.nowMs() ? untilMs : 0;
-          watched.isSeen = true;
-          settled(true);
-        }),
-      );
+      const consistency = consistencyOf(call, watched.key);
+      if ('refusal' in consistency) return settled(undefined, consistency.refusal);
+      sendRead(call, watched.key, consistency, (outcome) => {
+        if (outcome.status !== 'ok') return settled(undefined, readFailed(outcome));
+        const record = outcome.record && decodeRecord(outcome.record);
+        const untilMs = record === undefined ? 0 : shownUntilMs(record);
+        noteRead(watched, record?.context ?? VersionVector.EMPTY);
+        watched.untilMs = untilMs > services.nowMs() ? untilMs : 0;
+        watched.isSeen = true;
+        settled(true);
+      });
     },
     (_, failed) => call.reply(failed ?? OK),
     { mayRepeat: true },

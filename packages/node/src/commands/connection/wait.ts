@@ -74,12 +74,8 @@ function ask(
   const limitMs = Math.min(timeoutMs || LONGEST_MS, LONGEST_MS);
   if (isConsistent(call.services)) {
     const copies = votersWithAll(call);
-    return whenTrue(
-      call,
-      limitMs,
-      () => isEnough(copies()),
-      () => call.reply(reply(copies())),
-    );
+    const hasEnough = (): boolean => isEnough(copies());
+    return whenTrue(call, limitMs, hasEnough, () => call.reply(reply(copies())));
   }
   const { writes } = call.session;
   if (writes.flushed !== undefined) return call.reply(reply({ nodes: writes.flushed, here: true }));

@@ -17,7 +17,6 @@ import {
   readBytes,
   sendRead,
   spansDatacenters,
-  withEach,
 } from '../common/records.ts';
 import type { Call, CommandSpec, Handler } from '../command-spec.ts';
 import { READ_RECORDS, recordsIn } from './internal-commands.ts';
@@ -140,14 +139,14 @@ export function readRecords(
 
 /** Reads each key from R replicas. */
 function readSeparately(call: Call, keys: readonly Buffer[], settled: Settled<EncodedRecords>): void {
+  const consistency = consistencyOf(call, keys[0]);
+  if ('refusal' in consistency) return settled(undefined, consistency.refusal);
   let bytes = 0;
   const readOne = (i: number, done: Settled<Uint8Array>): void =>
-    withEach(call, keys[i] as Buffer, done, (consistency) =>
-      readBytes(call, consistency, keys[i] as Buffer, (record, failed) => {
-        bytes += record?.length ?? 0;
-        done(record, bytes > 2 * REPLY_BYTES_MAX ? replyTooLarge(REPLY_BYTES_MAX) : failed);
-      }),
-    );
+    readBytes(call, consistency, keys[i] as Buffer, (record, failed) => {
+      bytes += record?.length ?? 0;
+      done(record, bytes > 2 * REPLY_BYTES_MAX ? replyTooLarge(REPLY_BYTES_MAX) : failed);
+    });
   const finish = (records: EncodedRecords, failed: RespValue | undefined): void =>
     settled(failed === undefined ? records : undefined, failed);
   scatter(call.services.budget, keys.length, readOne, finish, { mayRepeat: true });

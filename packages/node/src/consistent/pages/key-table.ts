@@ -25,13 +25,13 @@ export class KeyTable {
   expiries: KeyEvent[] | undefined = undefined;
   expiredKeys = 0;
   isCleared = false;
-  #generation: number;
+  generation: number;
   /** The keys that the current command has changed, by address, as they were before it. */
   #before: Map<Binary, { address: Binary; existed: boolean; hadDeadline: boolean; dueMs: number }> | undefined;
 
   constructor(changes: Changes) {
     this.changes = changes;
-    this.#generation = this.header.generation;
+    this.generation = this.header.generation;
   }
 
   get header(): Readonly<Header> {
@@ -39,7 +39,7 @@ export class KeyTable {
   }
 
   addressOf(key: Buffer): Binary {
-    return keyAddress(this.#generation, key);
+    return keyAddress(this.generation, key);
   }
 
   get(address: Binary): Readonly<KeyRecord> | undefined {
@@ -67,10 +67,11 @@ export class KeyTable {
 
   #removePages({ objectId, roots }: Readonly<KeyRecord>): void {
     // Every range delete slows the engine's reads a little, so a few pages are deleted one by one.
-    if (roots.some(({ height }) => height > 1)) this.changes.removePrefix(addressIn(this.#generation, 'p', objectId));
+    if (roots.some(({ height }) => height > 1)) this.changes.removePrefix(addressIn(this.generation, 'p', objectId));
     else
       for (const [tree, { children }] of roots.entries())
-        for (const number of children) this.changes.set(this.pageAddress(objectId, tree, number), undefined);
+        for (const number of children)
+          this.changes.set(pageAddress(this.generation, objectId, tree, number), undefined);
   }
 
   /** The source must exist, and differ from the target. */
@@ -102,11 +103,11 @@ export class KeyTable {
   /** Removes all keys. It must be a command of its own. */
   clear(): void {
     const header = this.#editHeader();
-    this.changes.removePrefix(generationPrefix(this.#generation));
+    this.changes.removePrefix(generationPrefix(this.generation));
     header.keyCount = 0;
     header.expiringCount = 0;
     this.isCleared = true;
-    this.#generation = ++header.generation;
+    this.generation = ++header.generation;
   }
 
   /** The keys by hash (`k`), or by when they are due (`x`), from that number on and below `until`. */
@@ -115,7 +116,7 @@ export class KeyTable {
     from: number,
     until = Number.MAX_SAFE_INTEGER,
   ): Generator<readonly [number: number, key: Binary]> {
-    const [first, end] = [addressIn(this.#generation, family, from), addressIn(this.#generation, family, until)];
+    const [first, end] = [addressIn(this.generation, family, from), addressIn(this.generation, family, until)];
     for (const address of this.changes.addresses(first, end)) yield splitAddress(address);
   }
 
@@ -129,7 +130,7 @@ export class KeyTable {
 
   /** Runs one command. If it throws, its changes are undone. */
   run<Result>(command: () => Result): Result {
-    const generation = this.#generation;
+    const generation = this.generation;
     const expiries = this.expiries?.length ?? 0;
     const { expiredKeys } = this;
     this.changes.beginCommand();
@@ -138,7 +139,7 @@ export class KeyTable {
       this.#settle();
       return result;
     } catch (error) {
-      this.#generation = generation;
+      this.generation = generation;
       this.expiries?.splice(expiries);
       this.expiredKeys = expiredKeys;
       this.changes.undoCommand();
@@ -150,10 +151,6 @@ export class KeyTable {
 
   newObjectId(): number {
     return ++this.#editHeader().lastObjectId;
-  }
-
-  pageAddress(objectId: number, tree: number, number: number): Binary {
-    return pageAddress(this.#generation, objectId, tree, number);
   }
 
   #editHeader(): Header {
@@ -187,8 +184,8 @@ export class KeyTable {
       const dueMs = this.dueMs(address, record);
       if (dueMs === before.dueMs) continue;
       const [, key] = splitAddress(address);
-      if (before.dueMs !== Infinity) this.changes.set(addressIn(this.#generation, 'x', before.dueMs, key), undefined);
-      if (dueMs !== Infinity) this.changes.set(addressIn(this.#generation, 'x', dueMs, key), INDEX_ENTRY);
+      if (before.dueMs !== Infinity) this.changes.set(addressIn(this.generation, 'x', before.dueMs, key), undefined);
+      if (dueMs !== Infinity) this.changes.set(addressIn(this.generation, 'x', dueMs, key), INDEX_ENTRY);
     }
     this.changes.charge();
   }
@@ -258,7 +255,12 @@ class KeyPages implements Pages {
   }
 
   #addressOf(number: number): Binary {
-    return this.#keys.pageAddress((this.#keys.get(this.#address) as KeyRecord).objectId, this.#tree, number);
+    return pageAddress(
+      this.#keys.generation,
+      (this.#keys.get(this.#address) as KeyRecord).objectId,
+      this.#tree,
+      number,
+    );
   }
 }
 
