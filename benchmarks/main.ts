@@ -4,11 +4,11 @@ import { join } from 'node:path';
 import { rootDirectory } from './shared/places.ts';
 
 const BENCHMARKS: Readonly<Record<string, string>> = {
-  throughput: 'kvd beside Redis, Valkey, etcd and Kvrocks, and the CPU time of its commands',
+  throughput: 'both kinds of database beside Redis, Valkey, etcd and Kvrocks',
   work: 'the JavaScript calls and heap bytes of a request, counted in simulated time',
   commands: "all of redis-benchmark's tests, beside Redis",
   requests: 'SET and GET with pipelines and many clients',
-  consistent: 'SET, GET and BullMQ in a consistent database, beside Valkey and etcd',
+  consistent: 'throughput --systems consistent,valkey,etcd',
   backlog: 'peak memory with a queue of 2 GiB, while a voter is replaced',
   jobs: 'BullMQ and Celery, beside Redis or under faults',
   cores: 'the CPU time of a request on a node with two cores',
@@ -34,8 +34,12 @@ const BENCHMARKS: Readonly<Record<string, string>> = {
   suite: 'engine, requests and commands in one run; the default',
   profile: 'the shares of each layer in the profiles of --cpu-prof',
 };
-/** These are sections of the suite, and take its flags. */
-const SECTIONS: Readonly<Record<string, string>> = { commands: 'commands', requests: 'server' };
+/** These run another benchmark with some of its flags set. */
+const ALIASES: Readonly<Record<string, readonly string[]>> = {
+  commands: ['suite', '--only', 'commands'],
+  requests: ['suite', '--only', 'server'],
+  consistent: ['throughput', '--systems', 'consistent,valkey,etcd'],
+};
 
 const HELP = [
   'npm run bench -- NAME [flags]\n',
@@ -53,7 +57,7 @@ else if (!Object.hasOwn(BENCHMARKS, name)) {
   // The build reports to stderr, because stdout is for the results.
   const build = spawnSync(process.execPath, [join(rootDirectory, 'scripts/run.mjs'), '--build'], { stdio: [0, 2, 2] });
   if (build.status !== 0) process.exit(1);
-  const section = SECTIONS[name];
-  process.argv.splice(2, Infinity, ...(section === undefined ? [] : ['--only', section]), ...flags);
-  await import(`./${section === undefined ? name : 'suite'}/main.ts`);
+  const [folder, ...preset] = ALIASES[name] ?? [name];
+  process.argv.splice(2, Infinity, ...preset, ...flags);
+  await import(`./${folder}/main.ts`);
 }

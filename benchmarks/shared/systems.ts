@@ -10,17 +10,21 @@ import { isInstalled, whenReady } from './server-subjects.ts';
 import { etcdLoad, type Figures, HOST, type Load, respLoad } from './load.ts';
 
 export type Operation = 'write' | 'read';
+/** `command` replaces SET or GET, for a system that speaks RESP. */
+export type Measure = (operation: Operation, load: Load, command?: readonly string[]) => Promise<Figures>;
 
 export interface System {
   readonly name: string;
   /** The program whose `--version` is recorded. */
   readonly program?: string;
+  /** Set if it is already running. */
+  readonly port?: number;
   /** Why it cannot run here, and what to install. */
   missing(): string | undefined;
   /** Starts its processes on up to `PORTS` ports from `port`. */
   serve(port: number, directory: string): Service[];
   /** Waits until it is ready, and stores keys for the reads to find. */
-  prepare(place: Place, load: Load): Promise<(operation: Operation, load: Load) => Promise<Figures>>;
+  prepare(place: Place, load: Load): Promise<Measure>;
 }
 
 export interface Place {
@@ -45,6 +49,8 @@ export function kvd(nodes: number, more: readonly string[] = []): System {
     ],
     async prepare({ port, services }, load) {
       await until(services, 'kvd', async () => services[0].hasPrinted('kvd ready'));
+      // A consistent database refuses reads until it has a leader.
+      await until(services, 'kvd', async () => (await ask(port, 'EXISTS', 'ready')).trim() === '0');
       return prefilled(port, load);
     },
   };
@@ -73,9 +79,9 @@ export const VALKEY: System = {
       async () => (await ask(port, 'INFO', 'replication')).split('state=online').length === 3,
     );
     const measure = await prefilled(port, load);
-    const write = ['--', 'SET', 'key:__rand_int__', '__data__', ';', 'WAITAOF', '1', '1', '0'];
-    return async (operation, load) => {
-      if (operation === 'read') return measure(operation, load);
+    return async (operation, load, command) => {
+      if (operation === 'read') return measure(operation, load, command);
+      const write = ['--', ...(command ?? ['SET', 'key:__rand_int__', '__data__']), ';', 'WAITAOF', '1', '1', '0'];
       // A replica reports its sync when the next WAITAOF asks, or once a second. Without this extra client, the last
       // requests would wait up to a second and lower the rate of the whole run.
       const socket = connect(port, HOST)
@@ -171,9 +177,13 @@ export function etcdClientPort(first: number, index: number): number {
 }
 
 /** Writes two values per key at random, so that 86 % of the reads find one. This also warms the server up. */
-async function prefilled(port: number, load: Load): ReturnType<System['prepare']> {
+export async function prefilled(port: number, load: Load): Promise<Measure> {
   await respLoad('redis-benchmark', port, { ...load, requests: 2 * load.keys }, ['-P', '16', ...TESTS.write]);
-  return (operation, load) => respLoad('redis-benchmark', port, load, TESTS[operation]);
+  return respMeasure(port);
+}
+
+export function respMeasure(port: number): Measure {
+  return (operation, load, command) => respLoad('redis-benchmark', port, load, command ?? TESTS[operation]);
 }
 
 export function flags(settings: Readonly<Record<string, string | number>>): string[] {

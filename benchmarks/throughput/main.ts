@@ -1,5 +1,5 @@
 /**
- * `npm run bench -- throughput`: kvd beside Valkey, etcd and Kvrocks, and the CPU time of kvd's commands beside each other.
+ * `npm run bench -- throughput`: both kinds of database beside their peers, or the CPU time of kvd's commands.
  * All systems of a comparison run at once and take turns under load, so that the machine's drift affects them alike.
  */
 import { spawnSync } from 'node:child_process';
@@ -7,6 +7,7 @@ import { mkdirSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
+import { choose } from '../shared/choose.ts';
 import { describeMachine, machineLine, noiseWarning } from '../shared/machine.ts';
 import { removeDataAtExit, withDirectory } from '../shared/places.ts';
 import type { Service } from '../shared/processes.ts';
@@ -14,30 +15,28 @@ import { median } from '../shared/results.ts';
 import { freePort, isInstalled } from '../shared/server-subjects.ts';
 import { type Figures, type Load, respLoad } from '../shared/load.ts';
 import { type Cost, draw, type Results, type Throughput, tables } from './report.ts';
-import { ETCD, kvd, kvrocks, type Place, PORTS, REDIS, type System, VALKEY } from '../shared/systems.ts';
+import { kvd, PORTS, type System } from '../shared/systems.ts';
+import { COUNTERPARTS, external, ROWS, type Row, type Running, SYSTEMS } from './rows.ts';
 import { writeDocs } from './write-docs.ts';
 
 const HELP = `npm run bench -- throughput [flags]
 
-Compares three kvd nodes with Valkey (two replicas) and etcd, and one node with Kvrocks and Redis.
-Then compares the CPU time of kvd's commands. A system that is not on the PATH is skipped.
+Compares a default and a consistent database on three nodes with Valkey (two replicas) and etcd, and one node with
+Kvrocks and Redis. A system that is not on the PATH is skipped.
 
-  --only PART    throughput or cpu (default both)
+  --systems A,B  some of ${Object.keys(SYSTEMS).join(',')}
+  --rows A,B     some of ${ROWS.map(({ name }) => name).join(',')}
+  --also NAME=PORT  also measures a running server on this host, and writes to it
+  --only cpu     compares the CPU time of kvd's commands instead
   --clients N    connections, each with one request in flight (default 64)
   --keys N       distinct keys (default 100000)
-  --seconds N    about how long each measurement lasts (default 2)
-  --warm-up N    requests of the same load before a system's first measurement (default 60000)
+  --seconds N    about how long each measurement lasts (default 1)
+  --warm-up N    requests before kvd's first SET and GET count; other rows get a share (default 60000)
   --rounds N     measurements of each kind; the median counts (default 3)
-  --port N       the first of 36 ports (default: free ones)
+  --port N       the first of 42 ports (default: free ones)
   --json FILE    also write the results as JSON; with -, print them instead of the tables
   --plot FILE    draw the throughput as SVG
   --write-docs   replace the figures in README.md and docs/performance.md; needs all systems`;
-
-/** Each kvd cluster, followed by the systems that it is compared with. */
-const COMPARISONS: readonly (readonly [System, ...System[]])[] = [
-  [kvd(3), VALKEY, ETCD],
-  [kvd(1), kvrocks(), REDIS],
-];
 
 /** redis-benchmark's own tests, which use one collection each. RPOP takes what LPUSH has added. */
 const COMMANDS = [
@@ -49,7 +48,11 @@ const COMMANDS = [
 /** Flushes and compactions that follow a run within this time count towards it. */
 const SETTLE_MS = 500;
 /** Each run has at least this many requests per client. */
-const REQUESTS_MIN = 50;
+const REQUESTS_MIN = 5;
+/** The peers need no compiler, so their warm-up only estimates their rate. */
+const PEER_WARM_UP_SHARE = 1 / 4;
+/** The rest between two systems' turns. */
+const REST_MS = 100;
 /** Reads are cheap. With too few of them, the nodes' idle work would hide the difference between two commands. */
 const READS_PER_WRITE = 4;
 const BAR_WIDTH = 30;
@@ -63,12 +66,13 @@ function parseSettings() {
   const { values } = parseArgs({
     options: {
       ...{ only: text, clients: text, keys: text, seconds: text, rounds: text, port: text, json: text, plot: text },
-      'warm-up': text,
+      ...{ systems: text, rows: text, 'warm-up': text },
+      also: { type: 'string', multiple: true, default: [] },
       'write-docs': { type: 'boolean' },
       help: { type: 'boolean' },
     },
   });
-  const number = (name: Exclude<keyof typeof values, 'help' | 'write-docs'>, otherwise: number): number => {
+  const number = (name: Exclude<keyof typeof values, 'help' | 'write-docs' | 'also'>, otherwise: number): number => {
     const isTime = name === 'seconds';
     const value = Number(values[name] ?? otherwise);
     if (values[name] === undefined || (value > 0 && (isTime || Number.isInteger(value)))) return value;
@@ -78,8 +82,21 @@ function parseSettings() {
   if (values.only === 'cpu' && values.plot !== undefined)
     throw new Error('--plot draws the throughput: drop --only cpu');
   const load = { clients: number('clients', 64), keys: number('keys', 100_000) };
-  const times = { seconds: number('seconds', 2), warmUpRequests: number('warm-up', 60_000) };
-  return { ...values, ...load, ...times, rounds: number('rounds', 3), port: number('port', 0) };
+  const times = { seconds: number('seconds', 1), warmUpRequests: number('warm-up', 60_000) };
+  if (values['write-docs'] && (values.only ?? values.systems ?? values.rows ?? values.also[0]) !== undefined)
+    throw new Error('--write-docs needs a complete run: drop --only, --systems, --rows and --also');
+  const systems = choose(Object.keys(SYSTEMS) as (keyof typeof SYSTEMS)[], values.systems).map((name) => SYSTEMS[name]);
+  for (const each of values.also) {
+    const [, name, port] = /^(.+)=(\d+)$/.exec(each) ?? [];
+    if (name === undefined) throw new Error(`--also takes NAME=PORT, not '${each}'`);
+    systems.push(external(name, Number(port)));
+  }
+  const names = choose(
+    ROWS.map(({ name }) => name),
+    values.rows,
+  );
+  const rows = ROWS.filter(({ name }) => names.includes(name));
+  return { ...values, ...load, ...times, systems, rows, rounds: number('rounds', 3), port: number('port', 0) };
 }
 
 type Settings = ReturnType<typeof parseSettings>;
@@ -92,11 +109,6 @@ function progressOf(part: string, steps: number): (doing: string) => void {
     const text = `${part} ${++done}/${steps}: ${doing}`;
     process.stderr.write(process.stderr.isTTY ? `\r\x1b[K${bar} ${text}` : `${text}\n`);
   };
-}
-
-interface Running extends Place {
-  readonly system: System;
-  readonly measure: Awaited<ReturnType<System['prepare']>>;
 }
 
 /** Runs the systems while `use` runs. Their processes and data are gone afterwards. */
@@ -113,7 +125,7 @@ function withSystems<Result>(
     try {
       for (const [i, system] of systems.entries()) {
         step(`starting and filling ${system.name}`);
-        const [port, directory] = [first + i * PORTS, join(root, `${i}`)];
+        const [port, directory] = [system.port ?? first + i * PORTS, join(root, `${i}`)];
         mkdirSync(directory);
         const place = { port, directory, services: system.serve(port, directory) as [Service] };
         started.push(...place.services);
@@ -145,34 +157,43 @@ function medianRatio(left: readonly number[], right: readonly number[]): number 
 }
 
 function compareThroughput(systems: readonly System[], settings: Settings): Promise<Throughput[]> {
-  const step = progressOf('throughput', systems.length * (1 + 2 * settings.rounds));
+  const step = progressOf('throughput', systems.length + settings.rows.length);
   return withSystems(systems, settings, step, async (running) => {
-    const rows: Throughput[] = [];
-    for (const operation of ['write', 'read'] as const) {
-      const loads = new Map<System, Load>();
-      const runs = new Map(systems.map((system) => [system, [] as Figures[]]));
-      for (let round = 0; round < settings.rounds; round++) {
-        for (const { system, measure } of running) {
-          step(`${operation}s of ${system.name}`);
-          const load = loads.get(system) ?? (await calibrated(settings, (probe) => measure(operation, probe)));
-          loads.set(system, load);
-          runs.get(system)?.push(await measure(operation, load));
-          if (operation === 'write') await sleep(SETTLE_MS);
-        }
-      }
-      const all = (system: System, figure: keyof Figures): number[] =>
-        (runs.get(system) ?? []).map((run) => run[figure]);
-      for (const system of systems) {
-        const [ours] = COMPARISONS.find((group) => group.includes(system)) ?? [system];
-        const ratio = medianRatio(all(ours, 'perSecond'), all(system, 'perSecond'));
-        rows.push({
-          ...{ system: system.name, operation, perSecond: median(all(system, 'perSecond')) },
-          ...{ p50Ms: median(all(system, 'p50Ms')), p99Ms: median(all(system, 'p99Ms')) },
-          ...(system !== ours && { kvd: { system: ours.name, ratio } }),
-        });
-      }
+    const results: Throughput[] = [];
+    for (const row of settings.rows) {
+      step(row.name);
+      results.push(...(await measureRow(row, running, settings)));
     }
-    return rows;
+    return results;
+  });
+}
+
+async function measureRow(row: Row, running: readonly Running[], settings: Settings): Promise<Throughput[]> {
+  const columns: { on: Running; load: Load; runs: Figures[] }[] = [];
+  for (const on of running.filter(({ system }) => row.runsOn(system))) {
+    const warmUpRequests =
+      settings.warmUpRequests * row.warmUpShare * (COUNTERPARTS.has(on.system) ? PEER_WARM_UP_SHARE : 1);
+    columns.push({
+      on,
+      load: await calibrated({ ...settings, warmUpRequests }, (load) => row.measure(on, load)),
+      runs: [],
+    });
+  }
+  for (let round = 0; round < settings.rounds; round++) {
+    for (const { on, load, runs } of columns) {
+      await sleep(REST_MS);
+      runs.push(await row.measure(on, load));
+    }
+  }
+  const all = (runs: readonly Figures[], figure: keyof Figures = 'perSecond'): number[] =>
+    runs.map((run) => run[figure]);
+  return columns.map(({ on: { system }, runs }) => {
+    const ours = columns.find(({ on }) => on.system === COUNTERPARTS.get(system));
+    return {
+      ...{ system: system.name, workload: row.name, perSecond: median(all(runs)) },
+      ...{ p50Ms: median(all(runs, 'p50Ms')), p99Ms: median(all(runs, 'p99Ms')) },
+      ...(ours && { kvd: { system: ours.on.system.name, ratio: medianRatio(all(ours.runs), all(runs)) } }),
+    };
   });
 }
 
@@ -215,15 +236,15 @@ async function main(): Promise<void> {
   removeDataAtExit();
   const machine = describeMachine();
   const skipped: string[] = [];
-  const systems = (settings.only === 'cpu' ? [] : COMPARISONS.flat()).filter(({ name, missing }) => {
+  const systems = (settings.only === 'cpu' ? [] : settings.systems).filter(({ name, missing }) => {
     const reason = missing();
     if (reason !== undefined) skipped.push(`Skipped ${name}: ${reason}.`);
     return reason === undefined;
   });
-  const hasCosts = settings.only !== 'throughput' && process.platform === 'linux';
-  if (settings.only !== 'throughput' && !hasCosts) skipped.push('Skipped the CPU times: they need Linux.');
-  if (settings['write-docs'] && (settings.only !== undefined || skipped.length > 0))
-    throw new Error(['--write-docs needs all systems, and no --only.', ...skipped].join('\n'));
+  const hasCosts = settings.only === 'cpu';
+  if (hasCosts && process.platform !== 'linux') throw new Error('the CPU times need Linux');
+  if (settings['write-docs'] && skipped.length > 0)
+    throw new Error(['--write-docs needs all systems.', ...skipped].join('\n'));
   const versions: Record<string, string> = {};
   for (const { program } of systems) {
     if (program === undefined) continue;
@@ -246,3 +267,5 @@ await main().catch((error: Error) => {
   console.error(`throughput: ${error.message}`);
   process.exitCode = 1;
 });
+// A BullMQ worker that was closed by force may keep a connection.
+process.stdout.write('', () => process.exit());

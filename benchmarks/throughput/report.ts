@@ -3,12 +3,14 @@ import { hardwareLine, type Machine } from '../shared/machine.ts';
 import { table } from '../shared/report.ts';
 import { drawPage, round } from '../shared/svg.ts';
 import { type Figures, VALUE_BYTES } from '../shared/load.ts';
-import type { Operation } from '../shared/systems.ts';
+
+/** The workloads that have latencies, a picture, and a place in the README. */
+export const HEADLINES = ['SET', 'GET'];
 
 /** Medians of the rounds. A ratio is the median of each round's ratio, so that drift affects both sides alike. */
 export interface Throughput extends Figures {
   readonly system: string;
-  readonly operation: Operation;
+  readonly workload: string;
   /** The kvd cluster that this system is compared with, and kvd's throughput divided by this system's. */
   readonly kvd?: { readonly system: string; readonly ratio: number };
 }
@@ -34,25 +36,30 @@ export interface Results {
 
 const count = (value: number): string => Number(value.toPrecision(3)).toLocaleString('en-US').replaceAll(',', ' ');
 
-export function tables({ throughput, costs }: Results): string {
-  const rates = throughput.map(({ system, operation, perSecond, p50Ms, p99Ms, kvd }) => [
-    ...[
-      `${operation}s: ${system}`,
-      count(perSecond),
-      ...[p50Ms, p99Ms].map((ms) => (Number.isNaN(ms) ? '' : ms.toFixed(1))),
-    ],
-    kvd?.ratio.toFixed(2) ?? '',
+/** A column for each system. A cell is empty if there is no such figure. */
+function comparison(throughput: readonly Throughput[]): string {
+  const systems = [...new Set(throughput.map(({ system }) => system))];
+  const workloads = [...new Set(throughput.map(({ workload }) => workload))];
+  const cells = (workload: string, figure: keyof Figures): string[] =>
+    systems.map((system) => {
+      const value = throughput.find((each) => each.system === system && each.workload === workload)?.[figure];
+      if (value === undefined || Number.isNaN(value)) return '';
+      return figure === 'perSecond' ? count(value) : value.toFixed(1);
+    });
+  const rates = workloads.map((name) => [`${name}, per second`, ...cells(name, 'perSecond')]);
+  const latencies = HEADLINES.filter((name) => workloads.includes(name)).flatMap((name) => [
+    [`${name}, p50 ms`, ...cells(name, 'p50Ms')],
+    [`${name}, p99 ms`, ...cells(name, 'p99Ms')],
   ]);
+  return table(['workload', ...systems], [...rates, ...latencies]);
+}
+
+export function tables({ throughput, costs }: Results): string {
   const times = costs.map(({ name, microseconds, relativeTo, ratio }) => [
     ...[name, count(microseconds)],
     name === relativeTo ? '' : `${ratio.toFixed(2)} × ${relativeTo}`,
   ]);
-  return [
-    rates.length === 0 ? '' : table(['system', 'per second', 'p50 ms', 'p99 ms', 'kvd / system'], rates),
-    times.length === 0 ? '' : table(['command', 'CPU µs', 'relative'], times),
-  ]
-    .join('\n\n')
-    .trim();
+  return times.length === 0 ? comparison(throughput) : table(['command', 'CPU µs', 'relative'], times);
 }
 
 const [WIDTH, LEFT, PANEL, BAR, TOP, ROW, GAP] = [760, 130, 315, 235, 34, 24, 12];
@@ -61,14 +68,14 @@ const [WIDTH, LEFT, PANEL, BAR, TOP, ROW, GAP] = [760, 130, 315, 235, 34, 24, 12
 export function draw({ throughput, machine, clients }: Results): string {
   const parts: string[] = [];
   let y = TOP;
-  for (const [panel, operation] of (['write', 'read'] as const).entries()) {
-    const rows = throughput.filter((row) => row.operation === operation);
+  for (const [panel, workload] of HEADLINES.entries()) {
+    const rows = throughput.filter((row) => row.workload === workload);
     const most = Math.max(...rows.map(({ perSecond }) => perSecond));
     const x = LEFT + panel * PANEL;
-    parts.push(`<text x="${x}" y="20" font-weight="bold">${operation}s per second</text>`);
-    y = TOP - GAP;
-    for (const { system, perSecond, kvd } of rows) {
-      if (kvd === undefined) y += GAP;
+    parts.push(`<text x="${x}" y="20" font-weight="bold">${workload} per second</text>`);
+    y = TOP;
+    for (const [i, { system, perSecond, kvd }] of rows.entries()) {
+      if (kvd === undefined && rows[i - 1]?.kvd !== undefined) y += GAP;
       const width = round((perSecond / most) * BAR);
       if (panel === 0) parts.push(`<text x="${LEFT - 8}" y="${y + 13}" text-anchor="end">${system}</text>`);
       parts.push(

@@ -3,6 +3,7 @@ import { execFile } from 'node:child_process';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { parseArgs, promisify } from 'node:util';
+import { choose } from '../shared/choose.ts';
 import { replaceFigures } from '../shared/docs.ts';
 import { resultsDirectory } from '../shared/places.ts';
 import type { Task } from './meter.ts';
@@ -33,13 +34,6 @@ const V8_FLAGS = [
   '--initial-old-space-size=1024',
   '--max-old-space-size=2048',
 ];
-
-function choose<Name extends string>(all: readonly Name[], list = all.join()): Name[] {
-  const names = list.toLowerCase().split(',');
-  const unknown = names.find((name) => !all.some((each) => each.toLowerCase() === name));
-  if (unknown !== undefined) throw new Error(`'${unknown}' is not one of ${all.join(', ')}`);
-  return all.filter((each) => names.includes(each.toLowerCase()));
-}
 
 async function measure(task: Task): Promise<Work[]> {
   const args = ['--conditions=source', ...V8_FLAGS, join(import.meta.dirname, 'meter.ts'), JSON.stringify(task)];
