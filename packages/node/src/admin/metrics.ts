@@ -59,7 +59,10 @@ export class Metrics {
   constructor(sources: () => MetricSources | undefined, turns = new TimeHistogram()) {
     this.#sources = sources;
     this.#turns = turns;
-    collectDefaultMetrics({ register: this.#process });
+    // By default prom-client wakes the process every 10 ms to sample its lag. `turns` measures that without a timer.
+    collectDefaultMetrics({ register: this.#process, eventLoopMonitoringPrecision: 2 ** 31 - 1 });
+    for (const sampled of ['min', 'max', 'mean', 'stddev', 'p50', 'p90', 'p99'])
+      this.#process.removeSingleMetric(`nodejs_eventloop_lag_${sampled}_seconds`);
   }
 
   async text(): Promise<string> {

@@ -20,7 +20,7 @@ export type TimerHandle = object | number;
 
 export interface Timers {
   /**
-   * Calls back once, `delayMs` or a little more from now; 0 means the next turn or later. When the process has was paused, what has
+   * Calls back once, `delayMs` or a little more from now; 0 means the next turn or later. When the process was paused, what has
    * come over the network meanwhile is delivered first: a timer that judges somebody's silence must not judge this node's own.
    */
   set(delayMs: number, callback: () => void): TimerHandle;

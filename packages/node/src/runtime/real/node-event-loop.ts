@@ -21,7 +21,7 @@ const CPU_STEP_MS = 10;
  */
 export class NodeEventLoop {
   readonly #ended: (turn: TurnOfLoop) => void;
-  #isOn = true;
+  #immediate = this.#next();
   #beganMs = performance.now();
   #idleMs = performance.nodeTiming.idleTime;
   #cpuMs = cpuMs();
@@ -29,7 +29,6 @@ export class NodeEventLoop {
 
   constructor(ended: (turn: TurnOfLoop) => void) {
     this.#ended = ended;
-    this.#next();
   }
 
   /** How long this turn has worked so far. Below WORK_MS it may include idle time, because reading that costs more. */
@@ -45,22 +44,21 @@ export class NodeEventLoop {
   }
 
   stop(): void {
-    this.#isOn = false;
+    clearImmediate(this.#immediate);
   }
 
-  #next(): void {
-    setImmediate(() => this.#turn()).unref();
+  #next(): NodeJS.Immediate {
+    return setImmediate(() => this.#turn()).unref();
   }
 
   #turn(): void {
-    if (!this.#isOn) return;
+    this.#immediate = this.#next();
     const { idleTime } = performance.nodeTiming;
     const nowMs = performance.now();
     const busyMs = Math.max(0, nowMs - this.#beganMs - (idleTime - this.#idleMs));
     this.#beganMs = nowMs;
     this.#idleMs = idleTime;
     this.#ended({ busyMs, cpuMs: this.#cpuOf(busyMs) });
-    this.#next();
   }
 
   #cpuOf(busyMs: number): number {

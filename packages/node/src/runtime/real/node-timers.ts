@@ -1,7 +1,7 @@
 /**
  * The clock of the process, and the timers of its event loop. Timers keep the process alive: what stops a node clears its own.
  *
- * When the process has was paused, the loop runs the timers that are due before it reads what has come over the
+ * When the process was paused, the loop runs the timers that are due before it reads what has come over the
  * network meanwhile. A timer would then blame others for this node's own silence. So a late timer waits until a whole
  * round of the loop has read nothing new. On a busy node, where input never stops, it waits only a few rounds, which
  * read all that had arrived by then.
