@@ -1,4 +1,5 @@
 /** What other kvd packages need from this one. Any release may change or remove these exports. */
+export { PauseDetector } from './pause-detector.ts';
 export { addPlainHash } from './anti-entropy/record-hash.ts';
 export { formatDecimal, parseDecimal } from './crdt/decimal.ts';
 export { mayExpire } from './records/operation.ts';

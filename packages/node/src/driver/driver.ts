@@ -10,6 +10,7 @@
  * machine has returned, so that none is entered twice.
  */
 import type { Message } from '@kvd/replication';
+import { PauseDetector } from '@kvd/replication/internal';
 import type { RequestEffects } from '../requests/effects.ts';
 import { Inbox } from './inbox.ts';
 import { Links } from './links.ts';
@@ -26,6 +27,10 @@ import { StreamIds } from '../requests/stream-ids.ts';
 /** The most turns of the event loop by which a tick is postponed. */
 const TICKS_PUT_OFF_MAX = 200;
 
+/** After a pause of this length, writes meant for this node may have gone to others. */
+const PAUSE_MS = 500;
+/** The alarm is always due within this time, so every pause that outlasts an entry node's timeout is noticed. */
+const BEAT_MS = 250;
 /** After a pause, this node has its connections back within this time. */
 const RECONNECT_MS = 3000;
 
@@ -36,10 +41,10 @@ export class Driver {
   readonly #inbox: Inbox;
   readonly #alarm: WakeTimer;
   readonly #events = new EventQueue();
+  readonly #pauses = new PauseDetector(PAUSE_MS);
   #stopped = false;
   #takesRequests = true;
-  /** When this node last resumed after a pause. */
-  #resumedMs = -Infinity;
+  #nextBeatMs = 0;
   #ticksPutOff = 0;
   #isFlushAsked = false;
 
@@ -177,7 +182,8 @@ export class Driver {
       const now = this.now();
       this.#doing('membership');
       machines.membership.tick(now);
-      machines.watch.tick(now);
+      machines.watch.hints.tick(now);
+      if (now >= this.#nextBeatMs) this.#alarm.at((this.#nextBeatMs = now + BEAT_MS));
       machines.tickInBackground(now);
       machines.settle(now);
       this.#doing('requests that are due');
@@ -203,10 +209,12 @@ export class Driver {
 
   noticePause(now: number, dueMs: number = this.#alarm.dueMs): number {
     const { machines } = this;
-    if (!machines.watch.wasPaused(now, dueMs)) return this.#resumedMs;
-    this.#resumedMs = now;
+    const pauseMs = this.#pauses.check(now, dueMs);
+    this.#pauses.running(now);
+    if (pauseMs === 0) return this.#pauses.resumedMs;
+    this.parts.currentSlots.paused();
     this.#events.run(() => {
-      machines.watch.resumed();
+      for (const peer of this.parts.currentSlots.toAsk()) machines.membership.reachable(peer);
       machines.writes.stoodStill(now);
     });
     return now;
@@ -226,7 +234,7 @@ export class Driver {
       machines.changes.stop();
       machines.messaging.broker.stop();
     });
-    machines.watch.stop();
+    machines.watch.hints.stop();
     machines.ringAdmin.stop();
     machines.status.stop();
     this.#stopped = true;

@@ -11,6 +11,7 @@
  * - Time in which this node did not run counts against nobody, and neither does announced long work.
  * - While all requests are answered in time, nothing is sent.
  */
+import { PauseDetector } from '@kvd/replication/internal';
 import { NextStep } from '../runtime/next-step.ts';
 import type { Runtime } from '../runtime/runtime.ts';
 
@@ -79,6 +80,7 @@ export class PeerHealth {
   /** Members that were slow when their connection closed. */
   readonly #lostWhileSlow = new Set<string>();
   readonly #timer: NextStep;
+  readonly #pauses = new PauseDetector(OWN_PAUSE_MS);
   #dueMs = Infinity;
   #nextWitness = 0;
 
@@ -168,9 +170,8 @@ export class PeerHealth {
   /** The time. If the timer is overdue, this node has not run, and that time is taken off all waits. */
   #now(): number {
     const now = this.#deps.clock.monotonicMs();
-    const lateMs = now - this.#dueMs;
-    if (lateMs < OWN_PAUSE_MS) return now;
-    this.#dueMs = now;
+    const lateMs = this.#pauses.check(now, this.#dueMs);
+    if (lateMs === 0) return now;
     for (const { request, probe } of this.#members.values()) {
       if (request !== undefined) request.sentMs += lateMs;
       if (probe !== undefined) probe.sentMs += lateMs;

@@ -13,6 +13,7 @@
 import type { BackgroundDependencies } from '../background.ts';
 import type { Millis } from '../effects.ts';
 import type { GossipMessage, GossipReplyMessage, MemberDigest, NodeId } from '../wire/messages.ts';
+import { PauseDetector } from '../pause-detector.ts';
 import { below } from '../random.ts';
 import { confirmationsNeeded, judge, patience } from './failure-detector.ts';
 import {
@@ -81,13 +82,14 @@ export class Membership {
   readonly #told = new Set<NodeId>();
   #self: MemberView;
   #evidence: Evidence;
-  #lastTickMs: Millis | undefined;
+  readonly #pauses: PauseDetector;
   #nextRoundMs: Millis = 0;
 
   constructor(dependencies: MembershipDependencies) {
     const { self, members } = dependencies;
     this.#deps = dependencies;
     this.#options = resolveMembershipOptions(dependencies.options);
+    this.#pauses = new PauseDetector(2 * this.#options.gossipIntervalMs);
     this.#self = {
       ...unheardMember(self, 0),
       incarnation: self.incarnation,
@@ -135,7 +137,7 @@ export class Membership {
   /** The first call starts the rounds; each asks for the next by `wakeAt`. */
   tick(now: Millis): void {
     this.#forgivePause(now);
-    this.#lastTickMs = now;
+    this.#pauses.running(now);
     if (now < this.#nextRoundMs) return;
     this.#nextRoundMs = now + this.#options.gossipIntervalMs;
     this.#judgeAll(now);
@@ -265,13 +267,10 @@ export class Membership {
 
   /** At the first tick, and after a pause of the process, nobody has been silent for longer than this node has listened. */
   #forgivePause(now: Millis): void {
-    const gap = now - (this.#lastTickMs ?? 0);
-    const expected = this.#lastTickMs === undefined ? 0 : this.#options.gossipIntervalMs * 2;
-    if (gap <= expected) return;
-    for (const member of this.#table.values()) {
-      const movedAtMs = this.#lastTickMs === undefined ? now : Math.min(now, member.movedAtMs + gap);
-      this.#table.set(member.id, { ...member, movedAtMs });
-    }
+    const pauseMs = this.#pauses.check(now, -Infinity);
+    if (pauseMs === 0) return;
+    for (const member of this.#table.values())
+      this.#table.set(member.id, { ...member, movedAtMs: Math.min(now, member.movedAtMs + pauseMs) });
   }
 
   #weighEvidence(): Evidence {

@@ -1,5 +1,6 @@
 /** Decides whether the leader counts as alive, and when to start an election. Only availability depends on it. */
 import type { Millis } from '../effects.ts';
+import { PauseDetector } from '../pause-detector.ts';
 import { below } from '../random.ts';
 import type { NodeId } from '../wire/messages.ts';
 import type { RaftContext } from './context.ts';
@@ -7,6 +8,7 @@ import { type MemberId, nodeOf } from './membership.ts';
 
 export class ElectionTimer {
   readonly #context: RaftContext;
+  readonly #pauses: PauseDetector;
   #leader: MemberId | undefined;
   #heardAtMs: Millis = -Infinity;
   #aliveUntilMs: Millis = -Infinity;
@@ -16,6 +18,7 @@ export class ElectionTimer {
 
   constructor(context: RaftContext) {
     this.#context = context;
+    this.#pauses = new PauseDetector(context.options.heartbeatIntervalMs);
   }
 
   get leader(): MemberId | undefined {
@@ -72,9 +75,8 @@ export class ElectionTimer {
   /** Returns whether an election should start, and schedules the next attempt. */
   expire(now: Millis): boolean {
     if (now < this.#dueMs) return false;
-    const { heartbeatIntervalMs } = this.#context.options;
-    // A late timer means that this process was paused. Heartbeats may be waiting in its sockets.
-    this.#wasPostponed = !this.#wasPostponed && now - this.#dueMs > heartbeatIntervalMs;
+    // After a pause, heartbeats may be waiting in the sockets.
+    this.#wasPostponed = !this.#wasPostponed && this.#pauses.check(now, this.#dueMs) > 0;
     this.#dueMs = now + this.#retryMs();
     if (!this.#wasPostponed) this.forgetLeader();
     return !this.#wasPostponed;

@@ -1,5 +1,5 @@
 /**
- * Reacts to events that affect this node's own copies: links going up or down, hints, and pauses. It informs
+ * Reacts to events that affect this node's own copies: links going up or down, and hints. It informs
  * CurrentSlots, asks peers which hints they keep, and notifies the targets of hints kept here. See decision 0010.
  */
 import {
@@ -20,13 +20,6 @@ import type { Replica } from '../../replica/replica.ts';
 import type { RequestEffects } from '../../requests/effects.ts';
 import type { TurnBudget } from '../../runtime/turn-budget.ts';
 
-/**
- * A timer that is this late means that the process was paused. A timer is always due within BEAT_MS, so every pause as
- * long as an entry node's patience with a coordinator is noticed (failovers.ts).
- */
-const PAUSE_MS = 500;
-const BEAT_MS = 250;
-
 export interface PeerWatchDependencies extends Pick<RequestEffects, 'wakeAt' | 'now' | 'run'> {
   readonly self: string;
   readonly copies: ReplicaStates;
@@ -41,31 +34,17 @@ export interface PeerWatchDependencies extends Pick<RequestEffects, 'wakeAt' | '
 
 export class PeerWatch {
   readonly #deps: PeerWatchDependencies;
-  readonly #hints: HintKeeper;
-  #nextBeatMs = 0;
-  /** The time of the last check for a pause. The process was running then. */
-  #lookedMs = -Infinity;
+  readonly hints: HintKeeper;
 
   constructor(deps: PeerWatchDependencies) {
     const { replica, budget, now, run, wakeAt } = deps;
     this.#deps = deps;
     const kept = (target: string): void => run(() => this.kept(target, now()));
-    this.#hints = new HintKeeper({ replica, budget, wakeAt, now, kept });
-  }
-
-  tick(now: number): void {
-    this.#hints.tick(now);
-    if (now < this.#nextBeatMs) return;
-    this.#nextBeatMs = now + BEAT_MS;
-    this.#deps.wakeAt(this.#nextBeatMs);
-  }
-
-  stop(): void {
-    this.#hints.stop();
+    this.hints = new HintKeeper({ replica, budget, wakeAt, now, kept });
   }
 
   keepHint(target: string, address: Uint8Array, record: Uint8Array): void {
-    this.#hints.keep(target, address, record);
+    this.hints.keep(target, address, record);
   }
 
   connected(node: string, now: number): void {
@@ -111,22 +90,5 @@ export class PeerWatch {
     if (target === this.#deps.self || !reachable(target)) return;
     if (datacenterOf(target) === undefined) membership.keepsFor(target);
     handoff.added(target, now);
-  }
-
-  /**
-   * Returns true if nothing has run since a timer was due, so writes meant for this node may have gone to others. If
-   * other work ran meanwhile, the timer is late only because of load.
-   */
-  wasPaused(now: number, dueMs: number): boolean {
-    const sinceMs = Math.max(dueMs, this.#lookedMs);
-    this.#lookedMs = now;
-    if (now - sinceMs < PAUSE_MS) return false;
-    this.#deps.currentSlots.paused();
-    return true;
-  }
-
-  /** Called after a pause: asks the peers which hints they keep. */
-  resumed(): void {
-    for (const peer of this.#deps.currentSlots.toAsk()) this.#deps.membership.reachable(peer);
   }
 }
