@@ -17,13 +17,16 @@ Counts the JavaScript calls and heap bytes of a request, summed over three nodes
                   Earlier commands warm up shared code, so compare only runs with the same list.
   --kinds A,B     the kinds of database: ${KINDS.join(',')}
   --top N         also list the N functions that are called most, and the N that allocate most
+  --optimized     leave V8's optimizer on: heap bytes are as in production, but vary by up to 5 %
   --json          print JSON; with --top, it has all functions
   --record        write benchmarks/results/work.json and the table in docs/performance.md
   --check         fail if a count is more than ${RISE_PERCENT_MAX} % above the recorded one`;
 
 const RECORD = join(resultsDirectory, 'work.json');
 const ENGINE = `Node.js ${process.versions.node} on ${process.arch}`;
-/** Optimized code allocates less, so neither other threads nor the machine's memory may decide when V8 optimizes. */
+/** The optimizer removes allocations, and what it removes differs between runs, even with V8_FLAGS. */
+const NO_OPTIMIZER = ['--no-turbofan', '--no-maglev'];
+/** These keep other threads and the machine's memory from deciding when V8 compiles and collects. */
 const V8_FLAGS = [
   '--predictable',
   '--no-flush-bytecode',
@@ -36,7 +39,8 @@ const V8_FLAGS = [
 ];
 
 async function measure(task: Task): Promise<Work[]> {
-  const args = ['--conditions=source', ...V8_FLAGS, join(import.meta.dirname, 'meter.ts'), JSON.stringify(task)];
+  const flags = ['--conditions=source', ...V8_FLAGS, ...(task.isOptimized ? [] : NO_OPTIMIZER)];
+  const args = [...flags, join(import.meta.dirname, 'meter.ts'), JSON.stringify(task)];
   const { stdout, stderr } = await promisify(execFile)(process.execPath, args, { maxBuffer: Infinity });
   process.stderr.write(stderr);
   return JSON.parse(stdout);
@@ -59,7 +63,16 @@ function check(work: readonly Work[]): void {
 async function main(): Promise<void> {
   const [text, flag] = [{ type: 'string' }, { type: 'boolean' }] as const;
   const { values } = parseArgs({
-    options: { commands: text, kinds: text, top: text, json: flag, record: flag, check: flag, help: flag },
+    options: {
+      commands: text,
+      kinds: text,
+      top: text,
+      optimized: flag,
+      json: flag,
+      record: flag,
+      check: flag,
+      help: flag,
+    },
   });
   if (values.help) return console.log(HELP);
   const [commands, kinds, top] = [
@@ -68,9 +81,16 @@ async function main(): Promise<void> {
     Number(values.top ?? 0),
   ];
   if (!Number.isInteger(top) || top < 0) throw new Error(`--top takes a number of functions, not '${values.top}'`);
-  if ((values.record || values.check) && (values.commands ?? values.kinds ?? values.top) !== undefined)
-    throw new Error('--record and --check need a plain run: drop --commands, --kinds and --top');
-  const work = (await Promise.all(kinds.map((kind) => measure({ kind, commands, withSites: top > 0 })))).flat();
+  if (
+    (values.record || values.check) &&
+    (values.commands ?? values.kinds ?? values.top ?? values.optimized) !== undefined
+  )
+    throw new Error('--record and --check need a plain run: drop --commands, --kinds, --top and --optimized');
+  const isOptimized = values.optimized === true;
+  if (!isOptimized) console.error("work: V8's optimizer is off; --optimized gives the heap bytes of production");
+  const work = (
+    await Promise.all(kinds.map((kind) => measure({ kind, commands, withSites: top > 0, isOptimized })))
+  ).flat();
   const json = JSON.stringify({ engine: ENGINE, work }, undefined, 2);
   const sites = top > 0 ? work.map((each) => topSites(each, top)) : [];
   console.log(values.json ? json : [...sites, workTable(work)].join('\n'));

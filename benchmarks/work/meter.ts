@@ -10,17 +10,19 @@ export interface Task {
   readonly kind: Kind;
   readonly commands: readonly Command[];
   readonly withSites: boolean;
+  readonly isOptimized: boolean;
 }
 
+const { kind, commands, withSites, isOptimized } = JSON.parse(process.argv[2] as string) as Task;
+
 /** The samples of each stage. The lowest counts, because the compiler and periodic jobs add to some. */
-const SAMPLES = { warmUp: 6, heap: 6, sites: 1, calls: 2 };
+const SAMPLES = { ...(isOptimized ? { warmUp: 6, heap: 6 } : { warmUp: 4, heap: 2 }), sites: 1, calls: 2 };
 /** The background work that a command has caused ends within this time. */
 const REST_MS = 3000;
 /** The simulated world, and the parts of Node.js that only it uses. */
 const HARNESS =
   /\/(benchmarks\/work|test\/simulation\/world|lsm\/src\/testing)\/|^node:.*(timers|inspector|async_|task_queues)/;
 
-const { kind, commands, withSites } = JSON.parse(process.argv[2] as string) as Task;
 // As in startNode.
 Buffer.poolSize = 8 * 1024;
 const world = await startCluster(NODES, {
