@@ -7,15 +7,15 @@ export const DATACENTER_MUTANTS: readonly TestMutant[] = [
     bug: 'DC: a write that needs a quorum here counts what another data centre has answered',
     edits: [
       {
-        file: 'packages/node/src/quorum/writes/write-coordination.ts',
-        find: "      if (hasOthers && operation.type !== 'merge') across.spread(remoteStream, address, state, absent);\n",
-        replace: `      const { near } = this.#deps.placement;
-      const another = near.row(slotOfAddress(address)).find((id) => id !== self) as string;
-      const reply = { kind: 'replicate-reply', stream, status: 'stored', reason: '', refused: [] } as const;
+        file: 'packages/node/src/quorum/writes/local-commits.ts',
+        find: '      if (hasOthers) across.spread(received.remoteStream, address, effect.state, this.absent);\n',
+        replace: `      const { near } = this.#context.placement;
+      const another = near.row(slot).find((id) => id !== self) as string;
+      const reply = { kind: 'replicate-reply', stream: this.request.stream, status: 'stored', reason: '', refused: [] } as const;
       const told = (_: string, isHeld: boolean): void =>
-        void (isHeld && this.#deps.run(() => this.batches.receive(another, reply, this.#deps.now())));
+        void (isHeld && this.#context.run(() => batches.receive(another, reply, this.#context.now())));
       if (operation.type !== 'merge')
-        for (const name of across.others) across.writes.spread(name, address, state, now, { mode: 'sloppy', told });
+        for (const name of across.others) across.writes.spread(name, address, effect.state, now, { mode: 'sloppy', told });
 `,
       },
     ],

@@ -116,7 +116,7 @@ export class DriverNode {
       copies: local.copies,
       keyspaces: local.keyspaces,
       rules: local.rules,
-      hybridNow: () => local.dots.hybrid.now(cluster.time.wallMs()),
+      hybridNow: (count) => local.dots.takeTimes(count),
       databases: local.databases,
       budget: new TurnBudget(runtime),
       keeper: local.keeper,

@@ -10,9 +10,11 @@ export { PreReads } from './coordinator/writes/pre-reads.ts';
 export { ReadBatches } from './coordinator/reads/read-batches.ts';
 export type { BatchedRead } from './coordinator/reads/read-entry.ts';
 export {
-  type BatchedWrite,
+  type BatchedOperation,
   type Holders,
   MADE,
+  NOT_RUN,
+  type WriteEffect,
   type PreRead,
   type WriteBatchRequest,
 } from './coordinator/writes/write-batch.ts';

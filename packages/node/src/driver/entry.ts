@@ -45,7 +45,7 @@ import type { Driver } from './driver.ts';
 import type { KeyCountOutcome } from '../quorum/reads/key-count.ts';
 import type { NodeParts } from './node-parts.ts';
 import type { Trace } from '../requests/request-traces.ts';
-import { Read, type RequestOptions, Write } from '../requests/request.ts';
+import { Read, type RequestOptions, Routed } from '../requests/request.ts';
 import { retryOrEnd, withRetries } from '../retries/backoff.ts';
 import { Checkpoints } from '../backup/checkpoints.ts';
 import type { ScanPage, ScanRange } from '../replica/records/record-scan.ts';
@@ -311,8 +311,8 @@ export class Entry implements NodeServices {
   ): void {
     if (isConsistent(this)) return done(BECAME_CONSISTENT);
     const slot = slotIn(this, key);
-    const id = this.#driver.machines.ids.next(requestsIn(operation));
-    const write = new Write(this.#addressOf(slot, key), consistency, done, operation, id);
+    const id = this.#driver.machines.ids.reserve(requestsIn(operation));
+    const write = new Routed(this.#addressOf(slot, key), consistency, done, operation, id);
     if (tries === 1) this.hot.note(this.database, slot, key);
     write.tries = tries;
     write.keyspaceVersion = this.keyspaceOf(key).version;
@@ -321,7 +321,7 @@ export class Entry implements NodeServices {
     this.#driver.machines.router.write(write);
   }
 
-  readonly #retryWrite = (failed: Write, failure: WriteOutcome): void =>
+  readonly #retryWrite = (failed: Routed, failure: WriteOutcome): void =>
     retryOrEnd(
       this.runtime,
       failed,
@@ -333,7 +333,7 @@ export class Entry implements NodeServices {
       this.#driver,
     );
 
-  #apply(options: RequestOptions, request: Read | Write): void {
+  #apply(options: RequestOptions, request: Read | Routed): void {
     request.options = options;
     if (options.madeIn !== undefined) options.madeIn.generation = this.generation();
     if (options.trace === undefined) return;

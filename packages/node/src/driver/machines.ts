@@ -37,12 +37,13 @@ import { PrefetchQueue } from '../quorum/prefetch-queue.ts';
 import type { RequestEffects } from '../requests/effects.ts';
 import { IN_FLIGHT_MAX } from '../requests/refusals.ts';
 import { RequestTraces } from '../requests/request-traces.ts';
-import type { Read, Write } from '../requests/request.ts';
+import type { Read } from '../requests/request.ts';
 import { STREAM_BACKGROUND, STREAM_GROUP, STREAM_READ } from '../requests/stream-ids.ts';
 import { RequestIds } from '../retries/request-ids.ts';
 import { backgroundMachines } from './background-machines.ts';
 import { type Messaging, nodeMessaging } from './node-messaging.ts';
 import type { NodeParts } from './node-parts.ts';
+import type { Planned, PlannedWrite } from '../requests/stages.ts';
 
 export interface DriverHooks {
   /** Gives the message to the transport as it is. Returns false if it will not arrive. */
@@ -71,10 +72,10 @@ export class Machines {
   readonly slotComparison: SlotComparison;
   readonly router: WriteRouter;
   readonly readRouter: ReadRouter;
-  readonly writes: WriteBatches<Write>;
+  readonly writes: WriteBatches<PlannedWrite>;
   readonly reads: ReadBatches<Read>;
   /** Those of commands that only read; `writes` has its own. */
-  readonly preReads: PreReads<Write>;
+  readonly preReads: PreReads<Planned>;
   readonly groups: WriteGroups;
   readonly scans: ScanReader;
   readonly copies: CopyCounter;

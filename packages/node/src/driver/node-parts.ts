@@ -6,7 +6,7 @@ import type { Interpreter } from '@kvd/redis';
 import type { ConsistentDatabases } from '../consistent/databases.ts';
 import type { BackgroundScheduler } from '../maintenance/scheduler.ts';
 import type { ReplicaParts } from '../replica/dependencies.ts';
-import type { LookedAt, WriteMessages } from '../requests/request.ts';
+import type { LookedAt, WriteMessages } from '../requests/stages.ts';
 import type { Access } from '../settings/access.ts';
 import type { NodeConfig } from '../settings/config.ts';
 import type { KeyspaceRegistry } from '../keyspaces/registry.ts';
@@ -63,7 +63,7 @@ export interface NodeParts extends Pick<ReplicaParts, OfReplica> {
   readonly stable: StableTime;
   readonly keyspaces: KeyspaceRegistry;
   /** The next time of this node's hybrid clock. */
-  readonly hybridNow: () => HybridTime;
+  readonly hybridNow: (count?: number) => HybridTime;
   readonly counting: Recount;
   readonly expiry: Expiry;
   readonly emptiedCollections: EmptiedCollections;

@@ -118,7 +118,7 @@ export function buildParts(node: NodeContext, host: Host, engine: Engine, state:
     probe: (name) => runtime.probe?.(name),
   });
   clock.ranAt(wallMsOf(dots.hybrid.highWater));
-  const hybridNow = () => dots.hybrid.now(clock.wallMs());
+  const hybridNow = (count?: number) => dots.takeTimes(count);
   const raiseFormat = () =>
     recordFormat({ fileSystem: runtime.fileSystem, path: config.dataDirectory }, CONSISTENT_FORMAT);
   const keyspaces = new KeyspaceRegistry({ engine, self, hybridNow, raiseFormat });

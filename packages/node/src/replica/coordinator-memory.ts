@@ -1,10 +1,6 @@
-/**
- * A coordinator's part in the node's memory account. A transaction that outgrows the free memory is refused before it
- * has any effect, and its entry node sends it again. It cannot wait here, because its timeout is running.
- */
-import { type CoordinateRequest, slotOfAddress } from '@kvd/replication';
 import { type MemoryAccount, SMALL_REQUEST_BYTES } from '../requests/memory-account.ts';
 import { bytesAfterDeath, MemoryInUse, tooLargeAfterDeath } from './transactions/request-budget.ts';
+import type { Received } from '../requests/stages.ts';
 
 /** Until its outcome, a write is in its bundle, in the memtable, and in the messages to two other owners. */
 const COPIES = 4;
@@ -18,30 +14,30 @@ export interface CoordinatorMemoryDependencies {
 
 export class CoordinatorMemory {
   readonly #deps: CoordinatorMemoryDependencies;
-  readonly #held = new Map<CoordinateRequest, number>();
+  readonly #held = new Map<Received, number>();
 
   constructor(dependencies: CoordinatorMemoryDependencies) {
     this.#deps = dependencies;
   }
 
   /** Throws TooMuch if the request may not take this much of its limit now. */
-  check({ address, sending }: CoordinateRequest, bytes: number, limitBytes: number): void {
+  check({ slot, sending }: Received, bytes: number, limitBytes: number): void {
     const { account, maxValueBytes, lostOwner } = this.#deps;
     const cautiousBytes = bytesAfterDeath(limitBytes, maxValueBytes);
-    const lost = sending?.repeated && bytes > cautiousBytes ? lostOwner(slotOfAddress(address)) : undefined;
+    const lost = sending?.repeated && bytes > cautiousBytes ? lostOwner(slot) : undefined;
     if (lost !== undefined) throw tooLargeAfterDeath(lost, cautiousBytes);
     if (!account.admits('changes', bytes)) throw new MemoryInUse();
   }
 
   /** Counts a write that has run, with the size of its records and replies, until `release`. */
-  hold(request: CoordinateRequest, bytes: number): void {
+  hold(request: Received, bytes: number): void {
     if (COPIES * bytes < SMALL_REQUEST_BYTES) return;
     this.release(request);
     this.#held.set(request, COPIES * bytes);
     this.#deps.account.add('changes', COPIES * bytes);
   }
 
-  release(request: CoordinateRequest): void {
+  release(request: Received): void {
     const bytes = this.#held.size === 0 ? undefined : this.#held.get(request);
     if (bytes === undefined) return;
     this.#held.delete(request);

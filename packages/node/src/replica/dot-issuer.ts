@@ -28,6 +28,7 @@ import {
   type TenureReason,
   TenureTable,
   type VersionVector,
+  wallMsOf,
 } from '@kvd/replication';
 import { type ChangedRun, SLOT_COUNT } from '@kvd/ring';
 import type { Clock, Random, Secrets } from '../runtime/runtime.ts';
@@ -96,6 +97,13 @@ export class DotIssuer {
     if (!isCovered) this.#waiting.push(callback);
     if (isDue || !isCovered) this.#extend(now, wallTime);
     if (isCovered) callback();
+  }
+
+  /** Takes `count` consecutive hybrid times with one reading of the clock, and returns the first. */
+  takeTimes(count = 1): HybridTime {
+    const first = this.hybrid.now(this.#deps.clock.wallMs());
+    if (count > 1) this.hybrid.observe(first + count - 1, wallMsOf(first));
+    return first;
   }
 
   /** Takes a new lease, because the stored one may be lost. */

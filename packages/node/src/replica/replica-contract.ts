@@ -1,16 +1,14 @@
-/** The local replica's callbacks for a write that it coordinates, and its reasons for refusing. */
+/** The local replica's reasons for refusing, and its long replies. */
 import { Buffer } from 'node:buffer';
 import { LsmError } from '@kvd/lsm';
 import type { DiskWait } from '@kvd/lsm/internal';
 import {
-  type CoordinateRequest,
   type FailureReason,
   type FetchReplyMessage,
   ReplicationError,
   type ScanReplyMessage,
   type SequenceResult,
 } from '@kvd/replication';
-import type { BatchedWrite } from '@kvd/replication/internal';
 
 /** Read-only commands with a long reply. */
 export interface UnfinishedCommands {
@@ -18,17 +16,6 @@ export interface UnfinishedCommands {
   goOn(): readonly SequenceResult[] | undefined;
   /** Says when the next slice can run without waiting for the disk. */
   readonly diskWait: DiskWait;
-}
-
-/** Learns what becomes of a batch of writes. Each write is refused, or postponed, or among those of `merged`. */
-export interface WriteListener<Write> {
-  refused(write: Write, reason: FailureReason, detail: string): void;
-  /** The writes will run later, as a batch of their own. Returns the listener for that batch. */
-  postponed(writes: readonly Write[]): WriteListener<Write>;
-  /** These writes have run and are in the memtable. Called at most once, and never without a write. */
-  merged(writes: readonly Write[]): void;
-  /** Follows `merged`, when the writes and all that they have read are as durable as asked, or never will be. */
-  stored(error?: Error): void;
 }
 
 const NOTHING = Buffer.alloc(0);
@@ -81,21 +68,3 @@ export function reasonOfRefusal(error: Error): FailureReason {
 
 /** A loop over the records of one request calls `keepAlive` after this many. */
 export const KEEP_ALIVE_RECORDS = 128;
-
-/** The replica sets `state`, `context` and `result`. */
-export type LocalWrite = CoordinateRequest &
-  Pick<BatchedWrite, 'state' | 'context' | 'result'> & {
-    /** Whether the key had a value before an operation on it. */
-    keyExisted?: boolean;
-    /** The time with which that operation compared deadlines. */
-    ranAtMs?: number;
-    readonly origin?: { isAbandoned?(operation: CoordinateRequest['operation']): boolean } | undefined;
-    /** The coordinator may have its own reason not to run a write that has waited here. */
-    readonly coordinator?:
-      | {
-          refusalIfHandedOver(
-            write: CoordinateRequest,
-          ): { readonly reason: FailureReason; readonly detail: string } | undefined;
-        }
-      | undefined;
-  };

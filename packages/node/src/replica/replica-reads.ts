@@ -3,12 +3,13 @@
  * fit into one turn of the event loop continues in later ones.
  */
 import { WriteBatch } from '@kvd/lsm';
-import { encodeResults, type SequenceResult, slotOfAddress, type WriteOutcome } from '@kvd/replication';
+import { encodeResults, type SequenceResult, type WriteOutcome } from '@kvd/replication';
 import { WORK_MS } from '../runtime/turn-budget.ts';
 import type { ReplicaDependencies } from './dependencies.ts';
 import type { RecordStore } from './records/record-store.ts';
-import { detailOfError, type LocalWrite, reasonOfError, type UnfinishedCommands } from './replica-contract.ts';
+import { detailOfError, reasonOfError, type UnfinishedCommands } from './replica-contract.ts';
 import { type Ran, WriteRunner } from './write-runner.ts';
+import type { Planned } from '../requests/stages.ts';
 
 /** When the replies of a batch are this large, its other reads wait for a later turn. */
 const BATCH_BYTES_MAX = 128 * 1024;
@@ -19,7 +20,12 @@ const TOO_LATE: WriteOutcome = {
   detail: 'the coordinator is still reading the key from a slow disk, or counting its elements; try again',
 };
 
-type ReadDone<Read> = (read: Read, outcome: WriteOutcome) => void;
+interface ReadBatch {
+  /** The ring's epoch when the batch began. */
+  readonly epoch: number;
+  readonly deadline: number;
+  readonly done: (read: Planned, outcome: WriteOutcome) => void;
+}
 
 export class ReplicaReads {
   readonly #deps: ReplicaDependencies;
@@ -33,51 +39,52 @@ export class ReplicaReads {
   }
 
   /** `done` is called once for each read, possibly within this call. */
-  run<Read extends LocalWrite>(reads: readonly Read[], done: ReadDone<Read>): void {
+  run(reads: readonly Planned[], deadline: number, done: ReadBatch['done']): void {
     const { clock, placement } = this.#deps;
-    const { epoch } = placement.ring;
+    const batch = { epoch: placement.ring.epoch, deadline, done };
     const untilMs = clock.monotonicMs() + WORK_MS;
     let bytes = 0;
     for (const [i, read] of reads.entries()) {
-      if (i > 0 && (bytes >= BATCH_BYTES_MAX || clock.monotonicMs() > untilMs)) this.#runLater(read, epoch, done);
-      else bytes += this.#run(read, epoch, done);
+      if (i > 0 && (bytes >= BATCH_BYTES_MAX || clock.monotonicMs() > untilMs)) this.#runLater(read, batch);
+      else bytes += this.#run(read, batch);
     }
   }
 
-  #runLater<Read extends LocalWrite>(read: Read, epoch: number, done: ReadDone<Read>): void {
+  #runLater(read: Planned, batch: ReadBatch): void {
     this.#deps.budget.later(() => {
-      const stale = this.#runner.refusalAfterWait(read, epoch);
-      if (stale === undefined) this.#run(read, epoch, done);
-      else this.#refuse(read, stale, done);
+      const stale = this.#runner.refusalAfterWait(read, batch.epoch);
+      if (stale === undefined) this.#run(read, batch);
+      else this.#refuse(read, stale, batch);
     });
   }
 
   /** Returns the size of the reply, if it is ready. */
-  #run<Read extends LocalWrite>(read: Read, epoch: number, done: ReadDone<Read>): number {
+  #run(read: Planned, batch: ReadBatch): number {
     const { dots, clock } = this.#deps;
+    const { deadline, done } = batch;
     let ran: Ran;
     try {
       ran = this.#runner.run(read, this.#scratch.clear());
     } catch (error) {
       ran = { refused: reasonOfError(error), detail: detailOfError(error) };
     }
-    if (this.#scratch.count > 0) dots.unsaved(slotOfAddress(read.address));
+    if (this.#scratch.count > 0) dots.unsaved(read.slot);
     if ('state' in ran) {
       done(read, { status: 'ok', context: ran.context, acknowledged: 0, hinted: 0, result: ran.result });
       return ran.result.value?.length ?? 0;
     }
-    if ('refused' in ran) this.#refuse(read, ran, done);
+    if ('refused' in ran) this.#refuse(read, ran, batch);
     else if ('unfinished' in ran) this.#buildLongReply(ran, (outcome) => done(read, outcome));
-    else if (clock.monotonicMs() < read.deadline) ran.diskWait.whenLoaded(() => this.#runLater(read, epoch, done));
+    else if (clock.monotonicMs() < deadline) ran.diskWait.whenLoaded(() => this.#runLater(read, batch));
     else {
       done(read, TOO_LATE);
       // Go on counting, so that less is left for the next request.
-      ran.diskWait.whenLoaded(() => this.#runLater(read, epoch, () => {}));
+      ran.diskWait.whenLoaded(() => this.#runLater(read, { ...batch, done() {} }));
     }
     return 0;
   }
 
-  #refuse<Read extends LocalWrite>(read: Read, ran: Extract<Ran, { refused: unknown }>, done: ReadDone<Read>): void {
+  #refuse(read: Planned, ran: Extract<Ran, { refused: unknown }>, { done }: ReadBatch): void {
     this.#deps.summaries.endWait(read.address);
     done(read, { status: 'failed', reason: ran.refused, detail: ran.detail });
   }

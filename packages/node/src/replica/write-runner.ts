@@ -10,7 +10,6 @@ import {
   applyOperation,
   buildsOnHeld,
   type CommandsOperation,
-  type CoordinateRequest,
   datacenterOf,
   decodeBundle,
   decodeRecord,
@@ -31,7 +30,6 @@ import {
   restsOnHeld,
   seenByClient,
   seenByWriter,
-  slotOfAddress,
   VersionVector,
   type WatchedState,
   type WriteOperation,
@@ -52,6 +50,7 @@ import { StillCounting, tooManyChanges } from './transactions/transaction-limits
 import { KEEP_ALIVE_RECORDS, type UnfinishedCommands } from './replica-contract.ts';
 import type { RecordStore } from './records/record-store.ts';
 import { ReplicatedStore } from './store/replicated-store.ts';
+import { type Effect, isStrict, mayLackElements, type Planned, requestIdOf } from '../requests/stages.ts';
 
 /**
  * The most records that a group of pipelined writes may change. The group runs in one turn of the event loop and blocks
@@ -71,13 +70,7 @@ const VALUES_IN_MEMORY = 5;
 export type Ran =
   | { readonly isToRunAgain: true; readonly diskWait: DiskWait }
   | { readonly unfinished: UnfinishedCommands; readonly context: Buffer }
-  | {
-      readonly state: Buffer | undefined;
-      readonly context: Buffer;
-      readonly result: OperationResult;
-      readonly keyExisted?: boolean;
-      readonly ranAtMs?: number;
-    }
+  | Effect
   | Refusal;
 
 interface Refusal {
@@ -111,7 +104,7 @@ export class WriteRunner {
   readonly #deps: ReplicaDependencies;
   readonly #store: RecordStore;
   /** Of the requests that are to run again. */
-  readonly #diskWaits = new WeakMap<CoordinateRequest, DiskWait>();
+  readonly #diskWaits = new WeakMap<Planned, DiskWait>();
 
   constructor(dependencies: ReplicaDependencies, store: RecordStore) {
     this.#deps = dependencies;
@@ -119,9 +112,9 @@ export class WriteRunner {
   }
 
   /** Throws LeaseUsedUp, and what the engine or the operation throws. */
-  run(request: CoordinateRequest, batch: WriteBatch): Ran {
+  run(request: Planned, batch: WriteBatch): Ran {
     const { operation } = request;
-    const refusal = this.#refusalOf(request, slotOfAddress(request.address));
+    const refusal = this.#refusalOf(request, request.slot);
     if (refusal !== undefined) return refusal;
     if (operation.type === 'commands') return this.#runCommands(request, operation, batch);
     try {
@@ -133,14 +126,13 @@ export class WriteRunner {
   }
 
   /** For a request that has waited here since the ring of `epoch`: the local copy may no longer be a sufficient base. */
-  refusalAfterWait({ address, operation, isApart }: CoordinateRequest, epoch: number): Refusal | undefined {
-    const slot = slotOfAddress(address);
+  refusalAfterWait({ slot, operation, freshness }: Planned, epoch: number): Refusal | undefined {
     const mayLack =
-      (isApart === false && this.#store.events.isApart(slot)) || this.#deps.placement.isOutdated(slot, epoch);
+      (freshness === 'current' && this.#store.events.isApart(slot)) || this.#deps.placement.isOutdated(slot, epoch);
     return mayLack && buildsOnHeld(operation) ? OUTRUN : undefined;
   }
 
-  #refusalOf(write: CoordinateRequest, slot: number): Refusal | undefined {
+  #refusalOf(write: Planned, slot: number): Refusal | undefined {
     const { generations, copies, placement } = this.#deps;
     const isCommands = write.operation.type === 'commands';
     // After corruption, a sorted set would seem to have fewer members than it has.
@@ -150,23 +142,24 @@ export class WriteRunner {
       return FLUSHED;
     }
     // Lost data would look deleted, and the delete would spread to the nodes that still have it.
-    if (write.isLacking === false && copies.isMissing(slot)) return CORRUPTED;
+    if (copies.isMissing(slot) && write.freshness !== 'incomplete' && write.freshness !== 'rebuilding')
+      return CORRUPTED;
     // It waited here for dots or for a count, and the slot moved away meanwhile.
     if (isCommands && !placement.holds(slot)) return MOVED;
     return this.#mayBuildOnDeleted(write) ? REBUILDING : undefined;
   }
 
   /** Whether the operation would read a value that may have been deleted since. A plain SET reads none. */
-  #mayBuildOnDeleted({ address, operation }: CoordinateRequest): boolean {
-    const doubtedBefore = this.#store.doubtedBefore(slotOfAddress(address));
+  #mayBuildOnDeleted({ slot, address, operation }: Planned): boolean {
+    const doubtedBefore = this.#store.doubtedBefore(slot);
     if (doubtedBefore === 0 || isPlainSet(operation)) return false;
     if (operation.type === 'commands') return true;
     const held = this.#store.held(address, true);
     return recentBytes(held, doubtedBefore) !== held;
   }
 
-  #runOperation(request: CoordinateRequest, batch: WriteBatch): Ran {
-    const isHolder = this.#deps.placement.holds(slotOfAddress(request.address));
+  #runOperation(request: Planned, batch: WriteBatch): Ran {
+    const isHolder = this.#deps.placement.holds(request.slot);
     const held = this.#store.held(request.address, isHolder);
     const mine = held === undefined ? undefined : this.#store.decode(request.address, held);
     const found = this.#baseOf(request, mine, batch);
@@ -184,8 +177,7 @@ export class WriteRunner {
     const keyExisted = base !== undefined && isLive(base, ranAtMs);
     if (isHolder && base !== undefined && record !== undefined && this.#endsCounters(request.address, base, record)) {
       // It is already decided whether the write may be run again.
-      const { sending: _, ...once } = request;
-      const { records } = this.#transactionOf(once, batch);
+      const { records } = this.#transactionOf({ ...request, sending: undefined }, batch);
       records.replace(records.key(request.address), record);
       return { state: this.#putChanges(batch, request, records.changes()), context, result, keyExisted, ranAtMs };
     }
@@ -196,30 +188,25 @@ export class WriteRunner {
   }
 
   /** A collection whose last element has expired no longer exists: string operations find no key there. */
-  #withoutEmptied(
-    request: CoordinateRequest,
-    base: DottedRecord | undefined,
-    batch: WriteBatch,
-  ): DottedRecord | undefined {
-    const { address, operation, isPartial } = request;
-    if (!hasHeader(base) || isPartial !== false || isDel(operation) || operation.type === 'merge') return base;
+  #withoutEmptied(request: Planned, base: DottedRecord | undefined, batch: WriteBatch): DottedRecord | undefined {
+    const { address, operation } = request;
+    if (!hasHeader(base) || mayLackElements(request) || isDel(operation) || operation.type === 'merge') return base;
     if (!this.#transactionOf(request, batch).hasNoElements(Buffer.from(address))) return base;
     const emptied = this.#apply({ ...request, operation: DELETE_HELD }, base, batch);
     return 'record' in emptied ? (emptied.record ?? base) : base;
   }
 
   /** Whether DEL hits an emptied collection. It then removes the record, and replies that there was no key. */
-  #findsNoKey(request: CoordinateRequest, found: DottedRecord | undefined, batch: WriteBatch): boolean {
-    const { address, operation, isPartial, sending } = request;
-    if (!isDel(operation) || !hasHeader(found) || isPartial !== false || sending?.repeated === true) return false;
+  #findsNoKey(request: Planned, found: DottedRecord | undefined, batch: WriteBatch): boolean {
+    const { address, operation, sending } = request;
+    if (!isDel(operation) || !hasHeader(found) || mayLackElements(request) || sending?.repeated === true) return false;
     if (!this.#deps.summaries.of(address).mayExpire) return false;
     return this.#transactionOf(request, batch).hasNoElements(Buffer.from(address));
   }
 
-  #transactionOf(request: CoordinateRequest, batch: WriteBatch): ReplicatedStore {
+  #transactionOf(request: Planned, batch: WriteBatch): ReplicatedStore {
     const { dots, engine, summaries, rules, clock, placement, maxValueBytes: valueBytesMax, changesMax } = this.#deps;
-    const slot = slotOfAddress(request.address);
-    const { operation } = request;
+    const { slot, operation, received } = request;
     const isJoined = operation.type === 'commands' && isOfPipeline(operation);
     const atOnceMax = isJoined ? PIPELINED_CHANGES_MAX : Infinity;
     const passedMax = isJoined ? PIPELINED_PASSED_MAX : undefined;
@@ -233,7 +220,7 @@ export class WriteRunner {
     const memoryBytes = Math.max(changesMax * MEMORY_BYTES_PER_CHANGE, VALUES_IN_MEMORY * valueBytesMax);
     const workBytes = isJoined ? PIPELINED_WORK_BYTES_MAX : WORK_BYTES_MAX;
     const { keepAlive, memory, writtenBytesMax: writtenBytes } = this.#deps;
-    const onLarge = (bytes: number): void => memory.check(request, bytes, memoryBytes);
+    const onLarge = (bytes: number): void => memory.check(received, bytes, memoryBytes);
     const limits =
       operation.type === 'commands' ? { memoryBytes, workBytes, writtenBytes, keepAlive, onLarge } : UNLIMITED;
     const own = this.#store;
@@ -260,50 +247,51 @@ export class WriteRunner {
     );
   }
 
-  #mayRepeatOn({ operation, sending }: CoordinateRequest): TransactionDependencies['mayRepeatOn'] {
+  #mayRepeatOn({ operation, sending }: Planned): TransactionDependencies['mayRepeatOn'] {
     if (sending?.repeated !== true || operation.type !== 'commands' || !this.#deps.areRepeatable(operation))
       return undefined;
     return (keyAddress) => this.#store.receipts.isUnseen(keyAddress, sending.since);
   }
 
   /** Another coordinator has run the request, and this copy has its records. They are replicated again. */
-  #resumeRun({ address, hintFor }: CoordinateRequest, { bundle, isOvertaken }: ReceivedRun, batch: WriteBatch): Ran {
+  #resumeRun(request: Planned, { bundle, isOvertaken }: ReceivedRun, batch: WriteBatch): Ran {
     if (isOvertaken) return CONFLICTED;
     const { items, receipt } = decodeBundle(bundle);
     for (const item of items)
-      for (const target of hintFor) this.#store.putHint(batch, target, item.address, item.record);
+      for (const target of hintTargets(request)) this.#store.putHint(batch, target, item.address, item.record);
     this.#deps.probe('request-found-by-receipt');
-    const own = items.find((item) => Buffer.compare(item.address, address) === 0);
+    const own = items.find((item) => Buffer.compare(item.address, request.address) === 0);
     const context = (own === undefined ? VersionVector.EMPTY : decodeRecordContext(own.record)).encode();
     return { state: bundle, context, result: { applied: true, value: receipt?.reply } };
   }
 
   /** Commands on keys that this node owns, and on the elements of their collections. */
-  #runCommands(request: CoordinateRequest, operation: CommandsOperation, batch: WriteBatch): Ran {
+  #runCommands(request: Planned, operation: CommandsOperation, batch: WriteBatch): Ran {
     this.#observeSeen(request, batch);
-    const firstRun = request.sending?.repeated ? this.#store.receipts.find(request.requestId) : undefined;
+    const firstRun = request.sending?.repeated ? this.#store.receipts.find(requestIdOf(request.received)) : undefined;
     if (firstRun !== undefined) return this.#resumeRun(request, firstRun, batch);
     if (!operation.isReadOnly && this.#store.isLate(request)) return LATE;
     const { commands } = this.#deps;
     const transaction = this.#transactionOf(request, batch);
     const { diskWait } = transaction;
-    const mayWrite = !operation.isReadOnly || request.strict === true;
+    const mayWrite = !operation.isReadOnly || isStrict(request);
+    const isWhole = request.scope.collections !== undefined;
     // If a key's record from other nodes were stored here, its elements would wrongly seem to be known here too.
     let results: readonly SequenceResult[] | UnfinishedCommands | undefined;
     let items: readonly Changed[] = [];
     try {
-      const behind = request.isWhole || mayWrite ? transaction.records.behind() : [];
+      const behind = isWhole || mayWrite ? transaction.records.behind() : [];
       for (const address of behind) this.#store.events.onBehind(address);
-      if (request.isWhole && behind.length > 0) return BEHIND;
+      if (isWhole && behind.length > 0) return BEHIND;
       for (const { address } of operation.watched) transaction.watch(address);
       if (transaction.areUnchanged(operation.watched))
         results = diskWait.run(
           () => commands(transaction, operation),
           () => transaction.mayWaitForDisk,
         );
-      if (request.acceptsKeys?.(transaction.records.keyAddresses()) === false) return UNDECLARED;
+      if (request.scope.acceptsKeys?.(transaction.records.keyAddresses()) === false) return UNDECLARED;
       // The first elements of a missed write may have arrived since the comparison.
-      if (request.isWhole && transaction.records.keyAddresses().some(this.#store.events.isArriving)) return BEHIND;
+      if (isWhole && transaction.records.keyAddresses().some(this.#store.events.isArriving)) return BEHIND;
       if (mayWrite && !(results !== undefined && 'goOn' in results)) items = transaction.records.changes();
     } catch (error) {
       if (error instanceof StillCounting || error instanceof ColdRead) {
@@ -316,7 +304,8 @@ export class WriteRunner {
     const context = transaction.contextOf(request.address);
     if (results !== undefined && 'goOn' in results) return { unfinished: results, context };
     const result = { applied: items.length > 0, value: results && encodeResults(results) };
-    const receipt = result.applied && result.value ? this.#store.receipts.issue(request, result.value) : undefined;
+    const receipt =
+      result.applied && result.value ? this.#store.receipts.issue(request.received, result.value) : undefined;
     const state = this.#putChanges(batch, request, items, transaction.watched, receipt);
     if (receipt !== undefined && state !== undefined) this.#store.receipts.ran(receipt, state);
     return { state, context, result };
@@ -325,7 +314,7 @@ export class WriteRunner {
   /** Returns the state to send to the other owners; undefined if nothing changed. */
   #putChanges(
     batch: WriteBatch,
-    request: CoordinateRequest,
+    request: Planned,
     items: readonly Changed[],
     watched: readonly WatchedState[] = [],
     receipt?: Receipt,
@@ -335,7 +324,7 @@ export class WriteRunner {
       let count = 0;
       for (const { address, held, record, known } of items) {
         if (++count % KEEP_ALIVE_RECORDS === 0) this.#deps.keepAlive?.();
-        for (const target of request.hintFor) this.#store.putHint(batch, target, address, record);
+        for (const target of hintTargets(request)) this.#store.putHint(batch, target, address, record);
         keeper.put(batch, address, held, record, known);
         if (held !== undefined && record.length < held.length) batch.countAsDeletes();
       }
@@ -354,12 +343,11 @@ export class WriteRunner {
   }
 
   /** Checks the records that other nodes hold for the commands' keys. */
-  #observeSeen({ address, seen }: CoordinateRequest, batch: WriteBatch): void {
+  #observeSeen({ slot, address, seen }: Planned, batch: WriteBatch): void {
     for (const record of seen) {
       for (const item of itemsOf({ address, record })) {
         const theirs = decodeRecord(item.record);
         if (this.#store.isForgotten(theirs)) continue;
-        const slot = slotOfAddress(address);
         const held = this.#store.held(item.address, true);
         const mine = held === undefined ? undefined : this.#store.decode(item.address, held);
         this.#store.noteOthers(slot, theirs);
@@ -370,40 +358,39 @@ export class WriteRunner {
 
   /** What is held here and what others were seen to hold. */
   #baseOf(
-    { address, seen }: CoordinateRequest,
+    { slot, address, operation, seen }: Planned,
     mine: DottedRecord | undefined,
     batch: WriteBatch,
   ): DottedRecord | undefined {
     const { rules } = this.#deps;
     let base = mine === undefined ? undefined : this.#store.present(rules.reduce(address, mine));
     if (base !== undefined && this.#store.mayForget(address, base)) base = undefined;
-    for (const bytes of seen) {
+    for (const bytes of operation.type === 'merge' ? [...seen, operation.record] : seen) {
       const record = this.#store.notRemoved(address, this.#store.present(decodeRecord(bytes)));
       if (record === undefined || this.#store.isForgotten(record)) continue;
-      this.#store.noteOthers(slotOfAddress(address), record);
-      this.#store.checkTenure(batch, slotOfAddress(address), base, record);
+      this.#store.noteOthers(slot, record);
+      this.#store.checkTenure(batch, slot, base, record);
       base = rules.merge(address, base, record);
     }
     return base;
   }
 
   #apply(
-    { address, operation, requestId, sending, isApart, unanswered }: CoordinateRequest,
+    { slot, address, operation, sending, freshness, received, batch: running }: Planned,
     base: DottedRecord | undefined,
     batch: WriteBatch,
     nowMs: number = this.#deps.clock.wallMs(),
   ): Applied {
     const { dots, rules, maxValueBytes } = this.#deps;
-    const slot = slotOfAddress(address);
     const seen = seenByClient(operation);
     if (seen !== undefined) dots.observeClient(slot, seen.vector, base?.context, batch);
     return applyOperation(base, rules.fitted(address, operation, base), {
       stamp: () => dots.issue(slot, batch, rules.timeBefore(address, base)),
       nowMs,
-      requestId,
+      requestId: requestIdOf(received),
       sending,
-      isApart,
-      unanswered,
+      isApart: freshness !== 'current',
+      unanswered: running?.idsToRemember(received),
       stable: this.#deps.stable(),
       valueBytesMax: maxValueBytes,
     });
@@ -411,21 +398,22 @@ export class WriteRunner {
 
   #storeAsOwner(
     batch: WriteBatch,
-    request: CoordinateRequest,
+    request: Planned,
     held: Buffer | undefined,
     state: Buffer,
     known: KnownRecords,
   ): void {
-    for (const target of request.hintFor) this.#store.putHint(batch, target, request.address, state);
+    for (const target of hintTargets(request)) this.#store.putHint(batch, target, request.address, state);
     if (!held?.equals(state)) this.#deps.keeper.put(batch, request.address, held, state, known);
     if (held !== undefined && state.length < held.length) batch.countAsDeletes();
   }
 
-  #storeAsFallback(batch: WriteBatch, { address, hintFor }: CoordinateRequest, state: Buffer): void {
+  #storeAsFallback(batch: WriteBatch, request: Planned, state: Buffer): void {
+    const [{ slot, address }, hintFor] = [request, hintTargets(request)];
     this.#deps.probe('coordinate-as-fallback');
     // A hint for another data centre does not keep the write for any owner in this one.
     const isForOwner = hintFor.some((target) => datacenterOf(target) === undefined);
-    const [first = ''] = this.#deps.placement.near.row(slotOfAddress(address));
+    const [first = ''] = this.#deps.placement.near.row(slot);
     for (const target of isForOwner ? hintFor : [first, ...hintFor]) this.#store.putHint(batch, target, address, state);
   }
 }
@@ -439,15 +427,17 @@ export class WriteRunner {
  * before the client is answered. Strict mode does this for everything that an answer relies on, because a value held by
  * only one owner may still be lost.
  */
-function newlySeen(
-  { seen, strict }: CoordinateRequest,
-  held: Uint8Array | undefined,
-  base: DottedRecord | undefined,
-): Buffer | undefined {
-  if (base === undefined || (seen.length === 0 && strict !== true)) return undefined;
+function newlySeen(request: Planned, held: Uint8Array | undefined, base: DottedRecord | undefined): Buffer | undefined {
+  if (base === undefined || (request.seen.length === 0 && !isStrict(request))) return undefined;
   const state = encodeRecord(base);
-  const isHeld = strict !== true && held !== undefined && state.equals(held);
+  const isHeld = !isStrict(request) && held !== undefined && state.equals(held);
   return isHeld ? undefined : state;
+}
+
+/** A record from another data centre is not passed on to a third. */
+function hintTargets({ batch, operation }: Planned): readonly string[] {
+  const all = batch?.hintFor ?? [];
+  return operation.type === 'merge' ? all.filter((target) => datacenterOf(target) === undefined) : all;
 }
 
 function isPlainSet(operation: WriteOperation): boolean {

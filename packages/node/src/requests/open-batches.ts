@@ -1,7 +1,7 @@
 /** Gathers the requests of one turn of the event loop into batches: one for each target and consistency. */
 import { databaseOfAddress, type Consistency } from '@kvd/replication';
 import type { RequestEffects } from './effects.ts';
-import type { Read, Write } from './request.ts';
+import type { Read, Routed } from './request.ts';
 
 /** A batch leaves at once when it has this many requests. They run well within one turn's budget. */
 export const BATCH_REQUESTS_MAX = 64;
@@ -15,7 +15,7 @@ export interface Batch<Target, Request> {
   bytes: number;
 }
 
-export class OpenBatches<Target, Request extends Read | Write> {
+export class OpenBatches<Target, Request extends Read | Routed> {
   readonly #effects: RequestEffects;
   readonly #start: (batch: Batch<Target, Request>) => void;
   #open: Batch<Target, Request>[] = [];
@@ -59,7 +59,7 @@ export class OpenBatches<Target, Request extends Read | Write> {
 }
 
 /** Whether two requests agree on everything that their batch would decide for both. */
-function mayShareBatch(a: Read | Write, b: Read | Write): boolean {
+function mayShareBatch(a: Read | Routed, b: Read | Routed): boolean {
   return (
     a.traceId === b.traceId &&
     a.ringEpoch === b.ringEpoch &&

@@ -1,30 +1,19 @@
-/**
- * One attempt at a read or a write of one key, from the entry to its outcome. Every stage reads and fills the same
- * object. What a whole batch has in common is not stored here.
- */
-import type { Refusal } from './refusals.ts';
 import type {
   ConflictRule,
   Consistency,
-  CoordinateRequest,
-  Durability,
   HybridTime,
-  OperationResult,
   ReadOutcome,
-  RequestId,
   Sending,
   VersionVector,
   WriteOperation,
   WriteOutcome,
+  ForwardedWrite,
 } from '@kvd/replication';
-import { type BatchedRead, type BatchedWrite, MADE, type WriteBatchRequest } from '@kvd/replication/internal';
+import type { BatchedRead } from '@kvd/replication/internal';
 import type { Trace } from './request-traces.ts';
 
 const NONE: readonly never[] = Object.freeze([]);
-const NO_BYTES = new Uint8Array(0);
-
-/** For a write whose outcome only its `origin` needs. */
-export const NO_REPLY = (): void => {};
+const UNSENT: Sending = { since: 0, repeated: false };
 
 export abstract class Request<Outcome extends ReadOutcome | WriteOutcome> {
   readonly address: Uint8Array;
@@ -64,66 +53,27 @@ export class Read extends Request<ReadOutcome> implements BatchedRead {
   includes: VersionVector | undefined = undefined;
 }
 
-/** Who has asked this node to coordinate a write. */
-export interface WriteOrigin {
-  coordinated(write: Write, outcome: WriteOutcome): void;
-  /** Whether the client may have been answered by way of another coordinator. */
-  isAbandoned?(operation: WriteOperation): boolean;
-}
-
-export class Write extends Request<WriteOutcome> implements BatchedWrite, CoordinateRequest {
+/** A request that the coordinator of its slot runs: a write, or commands that read a collection or several keys. */
+export class Routed extends Request<WriteOutcome> implements ForwardedWrite {
   readonly operation: WriteOperation;
-  readonly requestId: RequestId;
-
-  // At the entry node.
-  /** The nodes that may coordinate the write, best first. */
+  /** Its number at this node. */
+  readonly n: number;
+  /** The nodes that may coordinate it, best first. */
   candidates: readonly string[] = NONE;
-  sending: Sending | undefined = undefined;
+  sending: Sending = UNSENT;
   /** Set once the first coordinator has failed, or is silent. */
   failover: Failover | undefined = undefined;
-
-  // At the coordinator. See BatchedWrite and CoordinateRequest.
-  origin: WriteOrigin | undefined = undefined;
-  hasOutcome = false;
-  /** Whether slot-leases.ts counts it as running. */
-  isAdmitted = false;
-  /** The write's index in the message that has brought it. */
-  item = 0;
-  /** Not 0 if other data centres must hold the write too: its number in across-datacenters.ts. */
-  remoteStream = 0;
-  parts: readonly Uint8Array[] | undefined = undefined;
-  acceptsKeys: CoordinateRequest['acceptsKeys'] = undefined;
-  seen: readonly Uint8Array[] = NONE;
-  hintFor: readonly string[] = NONE;
-  durability: Durability = 'sync';
-  unanswered = 0;
-  strict = false;
-  isApart = false;
-  isWhole = false;
-  isPartial = false;
-  isLacking = false;
-  state: Uint8Array | undefined = undefined;
-  context: Uint8Array = NO_BYTES;
-  result: OperationResult = MADE;
-  keyExisted = false;
-  ranAtMs = Number.NaN;
-  isOvertaken = false;
-  isFenced = false;
-  /** Set if the write has skipped its pre-read: its batch, for a later check with another owner. */
-  unchecked: WriteBatchRequest<Write> | undefined = undefined;
-  /** Not a closure: V8 puts a function that is assigned to a property into the old heap, which keeps the write alive. */
-  coordinator: { refusalIfHandedOver(write: Write): Refusal | undefined } | undefined = undefined;
 
   constructor(
     address: Uint8Array,
     consistency: Consistency,
-    done: (outcome: WriteOutcome) => void,
+    done: Routed['done'],
     operation: WriteOperation,
-    requestId: RequestId,
+    n: number,
   ) {
     super(address, consistency, done);
     this.operation = operation;
-    this.requestId = requestId;
+    this.n = n;
   }
 }
 
@@ -146,34 +96,10 @@ export interface RequestOptions {
   readonly at?: string;
 }
 
-/** What commands look at beside the record of their first key. */
-export interface LookedAt {
-  /** Records of other keys, and of single parts. */
-  readonly records: readonly Uint8Array[];
-  /** Keys that have to be up to date: all of them, where the commands look at a collection as a whole, else none. */
-  readonly collections: readonly Uint8Array[];
-  /** Whether any of the commands returns what it removes. */
-  readonly isTaking: boolean;
-  /** Scripts may also read keys that they have not declared. */
-  readonly hasScripts: boolean;
-}
-
-/** Publishes the messages of the writes that this node coordinates. */
-export interface WriteMessages {
-  /** Call it in the order in which the writes have run. */
-  ran(write: Write): void;
-  /** Whether the write has messages. `settle` must then get its outcome. */
-  has(write: Write): boolean;
-  /** `reply` gets the outcome for the client, perhaps in a later turn. */
-  settle(write: Write, outcome: WriteOutcome, reply: (outcome: WriteOutcome) => void): void;
-  /** Calls `publish` once the writes that have run in the slot have published their messages, or have failed. */
-  afterWrites(slot: number, publish: () => void): void;
-}
-
 /** The state of a write that has gone to more than one coordinator: see failovers.ts. */
 export interface Failover {
   readonly number: number;
-  readonly write: Write;
+  readonly write: Routed;
   readonly deadline: number;
   tried: readonly string[];
   /** Nodes that have the request and may still run it: neither answered nor lost. One, nearly always. */

@@ -20,7 +20,7 @@ import {
   type AddOperation,
   type AddFloatOperation,
 } from '@kvd/replication';
-import { type Failover, NO_REPLY, Write } from '../requests/request.ts';
+import { type Failover, Routed } from '../requests/request.ts';
 import { failed, FORWARD_AGE_MAX_MS, type Refusal } from '../requests/refusals.ts';
 
 /** A silent coordinator that is not known to be responsive is given up after this share of the request's time. */
@@ -41,9 +41,9 @@ export interface Coordinators {
 
 export interface FailoverEffects extends Wakeups {
   /** Gives the attempt to that node. `answer` or `unreachable` must follow, unless the node stays silent. */
-  send(node: string, attempt: Write, now: number): void;
+  send(node: string, attempt: Routed, now: number): void;
   /** Called once for each write. */
-  finish(write: Write, outcome: WriteOutcome): void;
+  finish(write: Routed, outcome: WriteOutcome): void;
   /** The next time of this node's hybrid clock. */
   hybridNow(): HybridTime;
 }
@@ -65,22 +65,22 @@ export class Failovers {
   }
 
   /** Takes over a write that no node has been given yet. */
-  start(write: Write, now: number): void {
+  start(write: Routed, now: number): void {
     this.#next(this.#enter(write), now);
   }
 
   /** Takes over a write that only `node` has been given. `answer`, `silent` or `unreachable` must follow. */
-  adopt(write: Write, node: string): Failover {
+  adopt(write: Routed, node: string): Failover {
     const failover = this.#enter(write);
     failover.at = node;
     failover.unwarned = node;
     failover.tried = [node];
     failover.open = [node];
-    failover.since = write.sending?.since ?? 0;
+    failover.since = write.sending.since;
     return failover;
   }
 
-  #enter(write: Write): Failover {
+  #enter(write: Routed): Failover {
     const { deadline } = write;
     const failover: Failover = {
       number: ++this.#lastNumber,
@@ -245,7 +245,7 @@ export class Failovers {
     const patience = node === this.#self ? remainingMs : failoverDelayOf(remainingMs);
     this.#giveUp(failover, now + patience);
     const operation = mayHaveBegun ? repeated(write.operation) : write.operation;
-    const attempt = new Write(write.address, write.consistency, NO_REPLY, operation, write.requestId);
+    const attempt = new Routed(write.address, write.consistency, write.done, operation, write.n);
     attempt.keyspaceVersion = write.keyspaceVersion;
     attempt.ringEpoch = write.ringEpoch;
     attempt.traceId = write.traceId;

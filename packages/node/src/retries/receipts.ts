@@ -11,7 +11,6 @@
  */
 import { Buffer } from 'node:buffer';
 import {
-  type CoordinateRequest,
   databaseOfAddress,
   generationOfAddress,
   type HybridTime,
@@ -22,6 +21,7 @@ import {
   slotOfAddress,
 } from '@kvd/replication';
 import { onlySlotOf } from '../keyspaces/database-layout.ts';
+import type { Received } from '../requests/stages.ts';
 
 /** Between one and two times this much is kept. Only the requests that were in flight last are ever asked for. */
 const KEPT_BYTES = 2 * 1024 * 1024;
@@ -68,12 +68,11 @@ export class Receipts {
   }
 
   /** The receipt for a write that this node has run; undefined outside single-slot databases. */
-  issue({ address, requestId: { entry, n } }: CoordinateRequest, reply: Uint8Array): Receipt | undefined {
+  issue({ slot, address, origin, n }: Received, reply: Uint8Array): Receipt | undefined {
     if (!hasReceipts(address)) return undefined;
-    const slot = slotOfAddress(address);
     const previous = this.#issued.get(slot) ?? 0;
     this.#issued.set(slot, n);
-    return { entry, n, previous, reply };
+    return { entry: origin.id.entry, n, previous, reply };
   }
 
   /** Call it with the bundle that carries a receipt of this node. */

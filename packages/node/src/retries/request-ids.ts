@@ -3,7 +3,7 @@ import { Buffer } from 'node:buffer';
 import { databaseOfAddress, type RequestHeader, type RequestId } from '@kvd/replication';
 import type { Placement } from '../membership/placement.ts';
 import type { Runtime, Secrets } from '../runtime/runtime.ts';
-import type { Read, Write } from '../requests/request.ts';
+import type { Read, Routed } from '../requests/request.ts';
 
 /** Longer than a forwarded batch may be on its way, by any clock that its coordinator believes. */
 const REMEMBER_MS = 10_000;
@@ -35,11 +35,13 @@ export class RequestIds {
     this.#next = firstRequestNumber(deps.runtime.secrets);
   }
 
-  /** Reserves `requests` numbers, starting at that of the id. */
-  next(requests = 1): RequestId {
-    const n = this.#next;
-    this.#next += requests;
-    return { entry: this.#deps.self, incarnation: this.#deps.incarnation, n };
+  /** Reserves `requests` numbers, and returns the first. */
+  reserve(requests: number): number {
+    return (this.#next += requests) - requests;
+  }
+
+  next(): RequestId {
+    return { entry: this.#deps.self, incarnation: this.#deps.incarnation, n: this.#next++ };
   }
 
   /** A header with an id of its own. */
@@ -49,7 +51,7 @@ export class RequestIds {
   }
 
   /** The header of the batch that begins with this request. */
-  headerOf({ address, ringEpoch, keyspaceVersion, traceId }: Read | Write, remainingMs: number): RequestHeader {
+  headerOf({ address, ringEpoch, keyspaceVersion, traceId }: Read | Routed, remainingMs: number): RequestHeader {
     const keyspace = databaseOfAddress(address);
     return { id: this.next(), remainingMs, ringEpoch, slotPhase: 0, keyspace, keyspaceVersion, traceId };
   }
@@ -74,4 +76,9 @@ export class RecentRequests {
     numbers.add(n);
     return true;
   }
+}
+
+/** The header with the remaining time. A write that runs after that time could replace the client's later writes. */
+export function afterWait(header: RequestHeader, waitedMs: number): RequestHeader {
+  return { ...header, remainingMs: Math.max(0, Math.floor(header.remainingMs - waitedMs)) };
 }

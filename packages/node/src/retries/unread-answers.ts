@@ -3,9 +3,9 @@
  * resumes, it may think that the coordinator is silent, and have the addition run elsewhere. The addition counts once
  * as long as both nodes remember its id (replication crdt/delta.ts), so a counter is told how many ids have come since.
  */
-import { slotOfAddress, type WriteOperation } from '@kvd/replication';
+import type { WriteOperation } from '@kvd/replication';
 import { SLOT_COUNT } from '@kvd/ring';
-import type { Write } from '../requests/request.ts';
+import type { Received } from '../requests/stages.ts';
 
 /** The most ids that a counter remembers. */
 export const IDS_MAX = 1024;
@@ -17,7 +17,7 @@ interface Unread {
   readonly untilMs: number;
 }
 
-type CountedWrite = Pick<Write, 'address' | 'operation'>;
+type CountedWrite = Pick<Received, 'slot' | 'operation'>;
 
 export class UnreadAnswers {
   /** By slot, the ids in all writes that this node has begun to coordinate. */
@@ -27,22 +27,19 @@ export class UnreadAnswers {
   /** By asker and slot, the first answer since the asker was last heard. */
   readonly #first = new Map<string, Map<number, Unread>>();
 
-  begins({ address, operation }: CountedWrite): void {
-    const slot = slotOfAddress(address);
+  begins({ slot, operation }: CountedWrite): void {
     const ids = idsIn(operation);
     this.#begun[slot] = (this.#begun[slot] as number) + ids;
     this.#open[slot] = (this.#open[slot] as number) + ids;
   }
 
-  ends({ address, operation }: CountedWrite): void {
-    const slot = slotOfAddress(address);
+  ends({ slot, operation }: CountedWrite): void {
     this.#open[slot] = (this.#open[slot] as number) - idsIn(operation);
   }
 
   /** Call it after `ends` for a write of another node. `untilMs`: when that node gives up. */
-  answered(asker: string, { address, operation }: CountedWrite, untilMs: number): void {
+  answered(asker: string, { slot, operation }: CountedWrite, untilMs: number): void {
     if (!mayAdd(operation)) return;
-    const slot = slotOfAddress(address);
     let answers = this.#first.get(asker);
     if (answers === undefined) this.#first.set(asker, (answers = new Map()));
     const at = (this.#begun[slot] as number) - (this.#open[slot] as number) - idsIn(operation);
@@ -50,8 +47,7 @@ export class UnreadAnswers {
   }
 
   /** How many ids a counter in the write's slot must remember, because their writes may be run elsewhere too. */
-  idsToRemember({ address, operation }: CountedWrite, nowMs: number): number {
-    const slot = slotOfAddress(address);
+  idsToRemember({ slot, operation }: CountedWrite, nowMs: number): number {
     const open = this.#open[slot] as number;
     return mayAdd(operation) ? Math.max(open, this.#since(slot, nowMs)) : open;
   }

@@ -17,6 +17,7 @@ import {
   recordHash,
   winner,
   ZERO_HASH,
+  slotOfAddress,
 } from '@kvd/replication';
 import { parseInitialMembers, Ring, slotOf } from '@kvd/ring';
 import { KeyspaceRegistry } from '../../src/keyspaces/registry.ts';
@@ -46,6 +47,7 @@ import { Replica } from '../../src/replica/replica.ts';
 import { SlotSums } from '../../src/replica/records/slot-sums.ts';
 import { Expiry } from '../../src/maintenance/expiry/tombstones-and-expiry.ts';
 import { CHANGES_MAX } from '../../src/settings/memory-shares.ts';
+import { NOT_RUN } from '@kvd/replication/internal';
 
 export const CLUSTER_ID = Buffer.alloc(16, 7);
 const SEED = hashOfCluster(CLUSTER_ID);
@@ -406,24 +408,35 @@ export class LocalNode {
       hintFor: [],
       ...more,
     };
-    const write = { ...request, state: undefined, context: Buffer.alloc(0), result: { applied: false } };
-    const listener = {
-      postponed: () => listener,
+    const { address, requestId: id, isPartial, isApart = isPartial } = request;
+    const consistency = { mode: request.strict ? 'strict' : 'sloppy' };
+    const received = { ...request, slot: slotOfAddress(address), origin: { id }, n: id.n, consistency };
+    const batch = {
+      deadline: request.deadline,
+      hintFor: request.hintFor,
+      idsToRemember: () => request.unanswered,
+      refusalOf: () => undefined,
+      postponed() {},
       refused: (_, reason, detail) => {
         told.detail = detail;
         told.events.push(`failed ${reason}`);
       },
       merged: () => {
-        told.context = write.context;
-        told.result = write.result;
-        if (write.state === undefined) return;
-        told.state = Buffer.from(write.state);
+        told.context = write.effect.context;
+        told.result = write.effect.result;
+        if (write.effect.state === undefined) return;
+        told.state = Buffer.from(write.effect.state);
         told.events.push('merged');
       },
       stored: (error) =>
-        told.events.push(error !== undefined ? 'lost' : write.state === undefined ? 'unchanged' : 'stored'),
+        told.events.push(error !== undefined ? 'lost' : write.effect.state === undefined ? 'unchanged' : 'stored'),
     };
-    this.replica.writes.coordinate([write], listener);
+    const isLacking = request.isLacking ?? this.copies.isMissing(received.slot);
+    const freshness = isLacking ? 'incomplete' : isApart ? 'possibly-stale' : 'current';
+    const isCompared = request.isWhole || (isLacking && !isPartial);
+    const scope = { collections: isCompared ? (isPartial ? 'partial' : 'complete') : undefined };
+    const write = { ...received, received, freshness, scope, batch, effect: NOT_RUN };
+    this.replica.writes.coordinate([write], request.durability);
     return told;
   }
 

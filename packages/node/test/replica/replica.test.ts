@@ -119,6 +119,7 @@ describe('coordinate', () => {
     ['the database was emptied', (node: LocalNode) => void (node.keyspaces.generationOf = () => 1)],
   ])('waits for no count any more once %s (what was counted of the collection stayed for ever)', async (_, happen) => {
     const node = await readyNode();
+    node.agree();
     const order = node.summaries.orders.positionsOf(addressOf('a'), 1);
     node.commands = () => {
       order.isAwaited = true;

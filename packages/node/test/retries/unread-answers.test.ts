@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { UnreadAnswers } from '../../src/retries/unread-answers.ts';
 
-const additionIn = (slot) => ({ address: Buffer.of(0, slot), operation: { type: 'add', delta: 1n } });
+const additionIn = (slot) => ({ slot, operation: { type: 'add', delta: 1n } });
 const [ADD, ELSEWHERE] = [additionIn(7), additionIn(8)];
 
 function run(unread, write = ADD) {

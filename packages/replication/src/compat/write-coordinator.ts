@@ -14,7 +14,7 @@ import type {
 } from '../wire/messages.ts';
 import type { CoordinatorOptions } from '../options.ts';
 import type { WriteCounters } from '../coordinator/counters.ts';
-import { type BatchedWrite, MADE, type PreRead } from '../coordinator/writes/write-batch.ts';
+import { type BatchedWrite, MADE, type PreRead, NOT_RUN, type WriteEffect } from '../coordinator/writes/write-batch.ts';
 import { WriteBatches } from '../coordinator/writes/write-batches.ts';
 import { localDurability } from '../coordinator/writes/write-plan.ts';
 
@@ -73,8 +73,6 @@ interface LoneWrite extends BatchedWrite {
   request: WriteRequest;
 }
 
-const NO_BYTES = new Uint8Array(0);
-
 export class WriteCoordinator {
   readonly counters: WriteCounters;
   readonly #batches: WriteBatches<LoneWrite>;
@@ -113,17 +111,7 @@ export class WriteCoordinator {
   /** Begins a write. Throws RangeError for a stream in use or an empty row: mistakes of the driver, not of a client. */
   start(request: WriteRequest, now: Millis): void {
     const { stream, header, consistency, address, operation, parts, seen = [], isApart = false } = request;
-    const write = {
-      request,
-      address,
-      operation,
-      parts,
-      seen,
-      state: undefined,
-      context: NO_BYTES,
-      result: MADE,
-      isOvertaken: false,
-    };
+    const write = { request, address, operation, parts, seen, effect: NOT_RUN };
     this.#batches.start(
       { stream, header, consistency, holders: request, isApart, preRead: preReadOf(request), writes: [write] },
       now,
@@ -147,9 +135,9 @@ export class WriteCoordinator {
   }
 
   /** False if the write is not waiting for the local replica. */
-  #ran(stream: number, made: Pick<BatchedWrite, 'state' | 'context' | 'result'>): boolean {
+  #ran(stream: number, effect: WriteEffect): boolean {
     const write = this.#batches.awaitingReplica(stream)?.[0];
-    if (write !== undefined) Object.assign(write, made);
+    if (write !== undefined) write.effect = effect;
     return write !== undefined;
   }
 

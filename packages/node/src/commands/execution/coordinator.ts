@@ -17,7 +17,7 @@ import {
 } from '@kvd/redis';
 import type { NodeServices } from '../../driver/services.ts';
 import { PIPELINED } from '../../requests/internal-operations.ts';
-import type { LookedAt } from '../../requests/request.ts';
+import type { LookedAt } from '../../requests/stages.ts';
 import type { OpenRead, OpenReads } from '../../replica/transactions/open-reads.ts';
 import type { UnfinishedCommands } from '../../replica/replica-contract.ts';
 import { changedSince } from '../../replica/transactions/transaction-limits.ts';

@@ -8,11 +8,11 @@
  * coordinator takes over publishes under the same IDs, so subscribers get each message once.
  */
 import type { SequenceResult, WriteOutcome } from '@kvd/replication';
-import { decodeAddress, encodeResults, sequenceResults, slotOfAddress } from '@kvd/replication';
+import { decodeAddress, encodeResults, sequenceResults } from '@kvd/replication';
 import { type Command, encodeReply } from '@kvd/redis';
 import { DELIVER_MS } from '../../messaging/broker.ts';
 import { hasScripts } from '../../requests/internal-operations.ts';
-import type { Write, WriteMessages } from '../../requests/request.ts';
+import { type Received, type WriteMessages, requestIdOf, type RunningWrite } from '../../requests/stages.ts';
 import type { NodeServices } from '../../driver/services.ts';
 import { bulkStrings, bytesOfReply } from '../common/encoded-replies.ts';
 import { operationEvents } from '../notifications/operation-events.ts';
@@ -38,6 +38,7 @@ interface Queued {
   readonly messages: readonly Command[];
   /** Set if the write's result also holds the messages. */
   readonly replies?: readonly SequenceResult[];
+  deadline?: number;
   /** Set once the write has its outcome. */
   release?: () => void;
 }
@@ -45,20 +46,22 @@ interface Queued {
 export class TransactionMessages implements WriteMessages {
   readonly #services: () => NodeServices;
   /** By slot, in the order of the writes. An entry of `afterWrites` is its own key. */
-  readonly #queues = new Map<number, Map<Write | Queued, Queued>>();
+  readonly #queues = new Map<number, Map<Received | Queued, Queued>>();
 
   constructor(services: () => NodeServices) {
     this.#services = services;
   }
 
-  ran(write: Write): void {
+  ran(write: RunningWrite): void {
     const queued = this.#messagesOf(write);
     if (queued === undefined || queued.messages.length === 0) return;
-    const slot = slotOfAddress(write.address);
-    this.#queues.set(slot, (this.#queues.get(slot) ?? new Map()).set(write, queued));
+    const { slot } = write;
+    queued.deadline = write.batch.deadline;
+    this.#queues.set(slot, (this.#queues.get(slot) ?? new Map()).set(write.received, queued));
   }
 
-  #messagesOf({ operation, result, address, keyExisted, ranAtMs }: Write): Queued | undefined {
+  #messagesOf({ operation, address, effect }: RunningWrite): Queued | undefined {
+    const { result, keyExisted = false, ranAtMs = 0 } = effect;
     const { events } = this.#services();
     if (operation.type === 'commands') {
       const mayPublish =
@@ -80,17 +83,17 @@ export class TransactionMessages implements WriteMessages {
     if (this.#queues.get(slot)?.set(queued, queued) === undefined) publish();
   }
 
-  has(write: Write): boolean {
-    return this.#queues.size > 0 && this.#queues.get(slotOfAddress(write.address))?.has(write) === true;
+  has(write: Received): boolean {
+    return this.#queues.size > 0 && this.#queues.get(write.slot)?.has(write) === true;
   }
 
-  settle(write: Write, outcome: WriteOutcome, reply: (outcome: WriteOutcome) => void): void {
-    const slot = slotOfAddress(write.address);
-    const queue = this.#queues.get(slot) as Map<Write | Queued, Queued>;
+  settle(write: Received, outcome: WriteOutcome, reply: (outcome: WriteOutcome) => void): void {
+    const { slot } = write;
+    const queue = this.#queues.get(slot) as Map<Received | Queued, Queued>;
     const queued = queue.get(write) as Queued;
     if (outcome.status === 'ok') {
       const result = queued.replies ? { ...outcome.result, value: encodeResults(queued.replies) } : outcome.result;
-      const done = this.#inTime(write, () => reply({ ...outcome, result }));
+      const done = this.#inTime(queued, () => reply({ ...outcome, result }));
       queued.release = () => this.#publish(write, queued.messages, done);
     } else {
       queue.delete(write);
@@ -105,7 +108,7 @@ export class TransactionMessages implements WriteMessages {
   }
 
   /** Returns a function that replies once. A timer calls it too, so that a slow message cannot fail a finished write. */
-  #inTime({ deadline }: Write, reply: () => void): () => void {
+  #inTime({ deadline = 0 }: Queued, reply: () => void): () => void {
     const { clock, timers } = this.#services().runtime;
     let hasReplied = false;
     const once = (): void => {
@@ -118,7 +121,8 @@ export class TransactionMessages implements WriteMessages {
     return once;
   }
 
-  #publish({ requestId: { entry, incarnation, n } }: Write, messages: readonly Command[], done: () => void): void {
+  #publish(write: Received, messages: readonly Command[], done: () => void): void {
+    const { entry, incarnation, n } = requestIdOf(write);
     const services = this.#services();
     const sentTo = new Set<string>();
     for (const [i, command] of messages.entries())

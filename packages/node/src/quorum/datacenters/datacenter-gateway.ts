@@ -19,7 +19,7 @@ import type { TurnBudget } from '../../runtime/turn-budget.ts';
 import type { NodeConfig } from '../../settings/config.ts';
 import type { ReadRouter } from '../reads/read-router.ts';
 import { NOT_UNDERSTOOD, OTHER_GENERATION } from '../../requests/refusals.ts';
-import { Read, Write } from '../../requests/request.ts';
+import { Read, Routed } from '../../requests/request.ts';
 import type { WriteRouter } from '../writes/write-router.ts';
 
 export interface DatacenterGatewayDependencies extends RequestEffects {
@@ -85,7 +85,7 @@ export class DatacenterGateway {
     if (!isAddress(address)) return done(NOT_UNDERSTOOD);
     if (!isCurrent(address, keyspaces)) return done(OTHER_GENERATION);
     const id = this.#deps.ids.next();
-    this.#writes.write(new Write(address, this.#quorumHere(address, mode), done, { type: 'merge', record }, id));
+    this.#writes.write(new Routed(address, this.#quorumHere(address, mode), done, { type: 'merge', record }, id.n));
   }
 
   copiesOf(datacenter: string, address: Uint8Array): number {

@@ -6,13 +6,13 @@
  *
  * A write that has skipped its pre-read and changed nothing is a read too. It meets R afterwards (`confirm`).
  */
-import { slotOfAddress, type WriteOutcome } from '@kvd/replication';
+import type { WriteOutcome } from '@kvd/replication';
 import { type PreRead, PreReads, type WriteBatchRequest } from '@kvd/replication/internal';
 import type { Placement } from '../../membership/placement.ts';
 import type { Replica } from '../../replica/replica.ts';
 import type { RequestEffects } from '../../requests/effects.ts';
 import { PASSED_OVER } from '../../requests/refusals.ts';
-import type { Write } from '../../requests/request.ts';
+import type { Planned } from '../../requests/stages.ts';
 import { STREAM_WRITE } from '../../requests/stream-ids.ts';
 import type { MemberStatus } from '../routing/member-status.ts';
 
@@ -26,46 +26,45 @@ export interface CoordinatedReadsDependencies extends RequestEffects {
 }
 
 export class CoordinatedReads {
-  readonly preReads: PreReads<Write>;
+  readonly preReads: PreReads<Planned>;
   readonly #deps: CoordinatedReadsDependencies;
-  readonly #finish: (read: Write, outcome: WriteOutcome) => void;
+  readonly #finish: (read: Planned, outcome: WriteOutcome) => void;
   /** The outcomes that wait for another owner's answer. */
-  readonly #unconfirmed = new WeakMap<Write, WriteOutcome>();
+  readonly #unconfirmed = new WeakMap<Planned, WriteOutcome>();
   /** The writes of this event that need one, by their batch. */
-  readonly #toConfirm = new Map<WriteBatchRequest<Write>, Write[]>();
+  readonly #toConfirm = new Map<WriteBatchRequest<Planned>, Planned[]>();
 
-  constructor(deps: CoordinatedReadsDependencies, finish: (read: Write, outcome: WriteOutcome) => void) {
+  constructor(deps: CoordinatedReadsDependencies, finish: (read: Planned, outcome: WriteOutcome) => void) {
     this.#deps = deps;
     this.#finish = finish;
     const { self, placement } = deps;
-    this.preReads = new PreReads<Write>({
+    this.preReads = new PreReads<Planned>({
       self,
       reach: deps.status,
       out: {
         send: (to, message) => deps.send(to, message),
         wakeAt: (at) => deps.wakeAt(at),
-        ready: (batch, { startedAt }) => {
+        ready: (batch, { startedAt, isFenced }) => {
           if (batch.preRead !== CONFIRMATION) return this.#run(batch, startedAt);
           for (const write of batch.writes)
-            finish(write, write.isFenced ? PASSED_OVER : (this.#unconfirmed.get(write) as WriteOutcome));
+            finish(write, isFenced ? PASSED_OVER : (this.#unconfirmed.get(write) as WriteOutcome));
         },
         fail: ({ writes }, reason, detail) => {
           for (const read of writes) finish(read, { status: 'failed', reason, detail });
         },
       },
       nextStream: () => deps.nextStream(STREAM_WRITE),
-      hasMoved: ({ header, writes }) =>
-        writes.some(({ address }) => placement.isOutdated(slotOfAddress(address), header.ringEpoch)),
+      hasMoved: ({ header, writes }) => writes.some(({ slot }) => placement.isOutdated(slot, header.ringEpoch)),
     });
   }
 
-  start(batch: WriteBatchRequest<Write>, now: number): void {
+  start(batch: WriteBatchRequest<Planned>, now: number): void {
     if (batch.preRead === undefined) this.#run(batch, now);
     else this.preReads.start(batch, now);
   }
 
   /** Ends the write of that batch with the outcome, unless another owner says that this node was passed over (fence.ts). */
-  confirm(write: Write, batch: WriteBatchRequest<Write>, outcome: WriteOutcome): void {
+  confirm(write: Planned, batch: WriteBatchRequest<Planned>, outcome: WriteOutcome): void {
     const deps = this.#deps;
     this.#unconfirmed.set(write, outcome);
     const others = this.#toConfirm.get(batch);
@@ -79,12 +78,10 @@ export class CoordinatedReads {
     });
   }
 
-  #run({ writes: reads, header, isApart }: WriteBatchRequest<Write>, startedAt: number): void {
+  #run({ writes: reads, header }: WriteBatchRequest<Planned>, startedAt: number): void {
     const deps = this.#deps;
-    for (const read of reads) {
-      read.deadline = startedAt + header.remainingMs;
-      read.isApart = isApart;
-    }
-    deps.replica.reads.run(reads, (read, outcome) => deps.run(() => this.#finish(read, outcome)));
+    deps.replica.reads.run(reads, startedAt + header.remainingMs, (read, outcome) =>
+      deps.run(() => this.#finish(read, outcome)),
+    );
   }
 }

@@ -6,18 +6,7 @@ import { buildsOnHeld, type Consistency } from '@kvd/replication';
 import type { Holders, PreRead } from '@kvd/replication/internal';
 import { type PreferenceList, preferenceList, type Ring } from '@kvd/ring';
 import { writeHolders } from '../../membership/placement.ts';
-import type { Write } from '../../requests/request.ts';
-
-/**
- * How far the local copy of a slot can be trusted.
- *
- * - `current`: this node is the first owner and lacks no acknowledged write.
- * - `possibly-stale`: other nodes may write without this one, or have done so.
- * - `unverified`: it has not been compared with all other owners since it may have lost writes, or was handed over.
- * - `incomplete`: it lacks data, but no reachable owner has more, so it answers sloppy reads.
- * - `rebuilding`: it lacks data, and answers no reads.
- */
-export type Freshness = 'current' | 'possibly-stale' | 'unverified' | 'incomplete' | 'rebuilding';
+import type { Freshness, Received } from '../../requests/stages.ts';
 
 export interface SlotFacts {
   readonly self: string;
@@ -136,7 +125,7 @@ function fallbacksOf({ owners, fallbacks }: PreferenceList, { ring, reachable }:
  */
 export type WritePlan = 'write' | 'read-first' | 'read-quorum-first';
 
-export type WriteFacts = Pick<Write, 'operation' | 'consistency' | 'sending'>;
+export type WriteFacts = Pick<Received, 'operation' | 'consistency' | 'sending'>;
 
 /** `isBehind`: other owners may hold more than this node, although its copy of the slot counts as current. */
 export function planWrite(replicas: WriteReplicas, write: WriteFacts, isBehind: boolean): WritePlan {

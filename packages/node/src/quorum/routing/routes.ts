@@ -9,7 +9,8 @@ import type { CurrentSlots } from '../../membership/current-slots.ts';
 import type { Placement } from '../../membership/placement.ts';
 import type { ReplicaStates } from '../../membership/replica-states.ts';
 import type { MemberStatus } from './member-status.ts';
-import { type Freshness, type Route, type ReadReplicas, type WriteReplicas, planRoute } from './planner.ts';
+import { type Route, type ReadReplicas, type WriteReplicas, planRoute } from './planner.ts';
+import type { Freshness } from '../../requests/stages.ts';
 
 export interface RoutesDependencies {
   readonly self: string;

@@ -7,9 +7,9 @@ import {
   type ForwardBatchMessage,
   type ForwardedOutcome,
   type HybridTime,
-  type RequestHeader,
   wallMsOf,
   type WriteOutcome,
+  type ForwardedWrite,
 } from '@kvd/replication';
 import type { KeyspaceSpread } from '../../keyspaces/spread.ts';
 import type { StableTime } from '../../maintenance/expiry/stable-time.ts';
@@ -20,32 +20,25 @@ import { isAddress } from '../../replica/records/known-address.ts';
 import type { RequestEffects } from '../../requests/effects.ts';
 import { hasScripts } from '../../requests/internal-operations.ts';
 import type { Runtime } from '../../runtime/runtime.ts';
-import { afterWait, type WriteCoordination } from './write-coordination.ts';
+import type { WriteCoordination } from './write-coordination.ts';
 import { BATCH_REQUESTS_MAX } from '../../requests/open-batches.ts';
 import { NOT_UNDERSTOOD, STOPPING, FORWARD_AGE_MAX_MS, refusalOfAll } from '../../requests/refusals.ts';
-import { RecentRequests } from '../../retries/request-ids.ts';
+import { RecentRequests, afterWait } from '../../retries/request-ids.ts';
 import { type RequestTraces, Trace } from '../../requests/request-traces.ts';
-import { Write, type WriteOrigin, NO_REPLY } from '../../requests/request.ts';
+import type { Origin, Received } from '../../requests/stages.ts';
 
 /** A reply leaves at once when its values are this large. */
 const REPLY_BYTES_MAX = 128 * 1024;
 
-interface ReceivedBatch {
+interface ReceivedBatch extends Origin {
   readonly from: string;
   readonly message: ForwardBatchMessage;
-  /** When the sender gives up. */
-  readonly untilMs: number;
+  readonly receivedMs: number;
   /** Writes without an outcome. */
   open: number;
   /** Outcomes that have not been sent. */
   outcomes: ForwardedOutcome[];
   bytes: number;
-}
-
-interface WaitingBatch {
-  readonly header: RequestHeader;
-  readonly writes: readonly Write[];
-  readonly receivedMs: number;
 }
 
 export interface ForwardedWritesDependencies extends RequestEffects {
@@ -64,7 +57,7 @@ export class ForwardedWrites {
   readonly #recent = new RecentRequests();
   /** Batches that have unsent outcomes, and wait for more. */
   readonly #partlyDone = new Set<ReceivedBatch>();
-  #waiting: WaitingBatch[] = [];
+  #waiting: ReceivedBatch[] = [];
   #waitingWrites = 0;
   #isLeaving = false;
 
@@ -108,29 +101,23 @@ export class ForwardedWrites {
     if (!isSound || checkConsistency(consistency, length) !== undefined)
       return deps.send(from, refusalOfAll(message, NOT_UNDERSTOOD));
     if (this.#isLeaving) return deps.send(from, refusalOfAll(message, STOPPING));
-    const batch = {
+    const { writes } = message;
+    const batch: ReceivedBatch = {
+      id: header.id,
+      consistency,
       from,
       message,
-      untilMs: now + header.remainingMs,
-      open: message.writes.length,
+      receivedMs: now,
+      open: writes.length,
       outcomes: [],
       bytes: 0,
-    };
-    const origin: WriteOrigin = {
-      coordinated: (write, outcome) => this.#coordinated(batch, write, outcome),
+      answer: (write, outcome) => this.#coordinated(batch, write, outcome),
       // A long script looks like a pause. No other node runs it, so it may take all the time of its request.
-      isAbandoned: (operation) => this.#isAbandoned(staleAt) && !(hasScripts(operation) && deps.now() < batch.untilMs),
+      isAbandoned: (operation) =>
+        this.#isAbandoned(staleAt) && !(hasScripts(operation) && deps.now() < now + header.remainingMs),
     };
-    const { entry, incarnation } = header.id;
-    const writes = message.writes.map(({ n, address, operation, sending }, item) => {
-      const write = new Write(address, consistency, NO_REPLY, operation, { entry, incarnation, n });
-      write.sending = sending;
-      write.origin = origin;
-      write.item = item;
-      return write;
-    });
-    if (header.traceId !== 0) deps.traces.begin(header, (writes[0] as Write).address, new Trace(() => deps.now()));
-    this.#waiting.push({ header, writes, receivedMs: now });
+    if (header.traceId !== 0) deps.traces.begin(header, (writes[0] as ForwardedWrite).address, new Trace(deps.now));
+    this.#waiting.push(batch);
     this.#waitingWrites += writes.length;
     if (this.#waitingWrites >= BATCH_REQUESTS_MAX) this.start();
     else deps.flushSoon();
@@ -147,12 +134,18 @@ export class ForwardedWrites {
     const [waiting, now] = [this.#waiting, this.#deps.now()];
     this.#waiting = [];
     this.#waitingWrites = 0;
-    for (const { header, writes, receivedMs } of waiting)
-      this.#local.coordinate(now - receivedMs < 1 ? header : afterWait(header, now - receivedMs), writes);
+    for (const batch of waiting) {
+      const { header, writes } = batch.message;
+      this.#local.coordinate(
+        now - batch.receivedMs < 1 ? header : afterWait(header, now - batch.receivedMs),
+        writes,
+        batch,
+      );
+    }
   }
 
-  #coordinated(batch: ReceivedBatch, write: Write, outcome: WriteOutcome): void {
-    this.#local.additions.answered(batch.from, write, batch.untilMs);
+  #coordinated(batch: ReceivedBatch, write: Received, outcome: WriteOutcome): void {
+    this.#local.additions.answered(batch.from, write, batch.receivedMs + batch.message.header.remainingMs);
     batch.outcomes.push({ item: write.item, outcome });
     if (outcome.status === 'ok') batch.bytes += outcome.result.value?.length ?? 0;
     if (--batch.open === 0 || batch.bytes >= REPLY_BYTES_MAX) this.#reply(batch);

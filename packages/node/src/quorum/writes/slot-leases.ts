@@ -20,11 +20,10 @@ import {
   type Millis,
   type RequestHeader,
   restsOnHeld,
-  slotOfAddress,
 } from '@kvd/replication';
 import { SLOT_COUNT } from '@kvd/ring';
 import type { RequestEffects } from '../../requests/effects.ts';
-import type { Write } from '../../requests/request.ts';
+import type { Received } from '../../requests/stages.ts';
 import { STREAM_BACKGROUND } from '../../requests/stream-ids.ts';
 import type { Fence } from '../routing/fence.ts';
 
@@ -42,7 +41,7 @@ const LAST_SHARE = 1 / 4;
 const POLL_MS = 2;
 
 export interface WaitingWrite {
-  readonly write: Write;
+  readonly write: Received;
   readonly header: RequestHeader;
   readonly sinceMs: Millis;
 }
@@ -56,7 +55,7 @@ export interface SlotLeasesDependencies extends Pick<RequestEffects, 'send' | 'w
   /** The writes may run now. `ended` must follow for each. */
   readonly resume: (writes: readonly WaitingWrite[]) => void;
   /** The write has waited too long, and has not run. `ended` must follow. */
-  readonly refuse: (write: Write) => void;
+  readonly refuse: (write: Received) => void;
 }
 
 interface Claim {
@@ -101,6 +100,8 @@ export class SlotLeases {
   readonly #released: WaitingWrite[] = [];
   #received: ReceivedClaim[] = [];
   #time = 0;
+  /** The time of the last turn with requests, or of the last tick. */
+  #nowMs = 0;
   #wakeMs = Infinity;
 
   constructor(dependencies: SlotLeasesDependencies) {
@@ -108,8 +109,8 @@ export class SlotLeases {
   }
 
   /** Whether the write may run now. If so, `ended` must follow. If not, `wait` may. */
-  admits(write: Write, header: RequestHeader, owners: readonly string[], now: Millis): boolean {
-    const slot = slotOfAddress(write.address);
+  admits(write: Received, header: RequestHeader, owners: readonly string[], now: Millis): boolean {
+    const { slot } = write;
     const isFree = now < (this.#heldUntilMs[slot] as number) || !this.#needsLease(write, slot, owners, now);
     if (!isFree && timeToWait(write, header) > 0) return false;
     this.#admit(write, slot);
@@ -117,28 +118,27 @@ export class SlotLeases {
   }
 
   /** Claims the write's slot. `resume` or `refuse` follows. */
-  wait(write: Write, header: RequestHeader, owners: readonly string[], now: Millis): void {
+  wait(write: Received, header: RequestHeader, owners: readonly string[], now: Millis): void {
     const waiting = { write, header, sinceMs: now };
-    this.#enqueue(slotOfAddress(write.address), owners, waiting);
+    this.#enqueue(write.slot, owners, waiting);
     this.#wakeAt(endOfWait(waiting));
   }
 
   /** Whether the other owners could fence the write. They cannot after a pre-read (fence.ts). */
-  mustPreRead({ isAdmitted, address, operation }: Write): boolean {
-    return isAdmitted && this.#wasTakenOver[slotOfAddress(address)] === 1 && restsOnHeld(operation);
+  mustPreRead({ status, slot, operation }: Received): boolean {
+    return status === 'admitted' && this.#wasTakenOver[slot] === 1 && restsOnHeld(operation);
   }
 
-  /** Call it when any write has its outcome. */
-  ended(write: Write, now: Millis): void {
-    if (!write.isAdmitted) return;
-    const slot = slotOfAddress(write.address);
-    write.isAdmitted = false;
+  /** Call it once for each write, when it has its outcome. */
+  ended({ status, slot }: Received): void {
+    if (status !== 'admitted') return;
     this.#running[slot] = (this.#running[slot] as number) - 1;
-    this.#endedMs[slot] = now;
+    this.#endedMs[slot] = this.#nowMs;
   }
 
   /** Starts the writes whose wait has ended in this turn, unless it was too long. They then share a commit. */
   start(now: Millis): void {
+    this.#nowMs = now;
     if (this.#released.length === 0) return;
     const all = this.#released.splice(0);
     const isStale = ({ sinceMs }: WaitingWrite): boolean => now >= sinceMs + WAIT_MS;
@@ -183,6 +183,7 @@ export class SlotLeases {
   }
 
   tick(now: Millis): void {
+    this.#nowMs = now;
     if (now < this.#wakeMs) return;
     this.#wakeMs = Infinity;
     for (const [stream, claim] of [...this.#sent]) if (now >= claim.sentMs + LEASE_MS) this.#repeat(stream, claim);
@@ -203,7 +204,7 @@ export class SlotLeases {
   }
 
   /** Returns the writes that still wait. */
-  stop(): readonly Write[] {
+  stop(): readonly Received[] {
     const claims = [...this.#sent.values(), ...this.#unsent.values()];
     for (const table of [this.#sent, this.#unsent, this.#claimOfSlot]) table.clear();
     const waiting = claims.flatMap(({ slots }) => [...slots.values()].flat());
@@ -212,7 +213,7 @@ export class SlotLeases {
 
   // Own claims.
 
-  #needsLease({ operation, consistency }: Write, slot: number, owners: readonly string[], now: Millis): boolean {
+  #needsLease({ operation, consistency }: Received, slot: number, owners: readonly string[], now: Millis): boolean {
     if (owners.length === 1) return false;
     // With a lower W, the client has chosen not to wait for a majority.
     if (restsOnHeld(operation) && 2 * consistency.w > owners.length) return true;
@@ -220,8 +221,8 @@ export class SlotLeases {
     return false;
   }
 
-  #admit(write: Write, slot: number): void {
-    write.isAdmitted = true;
+  #admit(write: Received, slot: number): void {
+    write.status = 'admitted';
     this.#running[slot] = (this.#running[slot] as number) + 1;
   }
 
@@ -277,7 +278,7 @@ export class SlotLeases {
 
   #release(all: readonly WaitingWrite[]): void {
     for (const waiting of all) {
-      this.#admit(waiting.write, slotOfAddress(waiting.write.address));
+      this.#admit(waiting.write, waiting.write.slot);
       this.#released.push(waiting);
     }
     if (all.length > 0) this.#deps.flushSoon();
@@ -345,7 +346,7 @@ function newClaim(owners: readonly string[]): Claim {
 }
 
 /** For how long the write can wait before it must go on without a lease. */
-function timeToWait({ consistency }: Write, { remainingMs }: RequestHeader): Millis {
+function timeToWait({ consistency }: Received, { remainingMs }: RequestHeader): Millis {
   return remainingMs - consistency.timeoutMs * LAST_SHARE;
 }
 

@@ -12,9 +12,9 @@
  * Fetching thousands of keys would take too long. So a run is stopped once it has touched many, and the whole slot is
  * compared instead. If the owners have equal copies, as they usually do, the next run may touch any key.
  */
-import { type RequestHeader, slotOfAddress } from '@kvd/replication';
+import type { RequestHeader } from '@kvd/replication';
 import { textOf } from '../../replica/collections/order-cache.ts';
-import type { LookedAt, Write } from '../../requests/request.ts';
+import { type LookedAt, type Received, isReadOnly, type Scope } from '../../requests/stages.ts';
 
 const ROUNDS_MAX = 16;
 
@@ -34,16 +34,16 @@ interface Search {
 export interface UndeclaredKeysDependencies {
   readonly now: () => number;
   /** Plans the write again, in a later event. `header` is the one that it had at `begunMs`. */
-  readonly replan: (write: Write, header: RequestHeader, begunMs: number) => void;
+  readonly replan: (write: Received, header: RequestHeader, begunMs: number) => void;
   /** Finds out whether the local copy of the write's slot lacks nothing that a pre-read could bring. */
-  readonly compareSlot: (write: Write, done: (isEqual: boolean) => void) => void;
+  readonly compareSlot: (write: Received, done: (isEqual: boolean) => void) => void;
 }
 
 export class UndeclaredKeys {
   readonly #deps: UndeclaredKeysDependencies;
-  readonly #searches = new Map<Write, Search>();
+  readonly #searches = new Map<Received, Search>();
   /** By slot. The first write of a line runs, and the others wait. */
-  readonly #lines = new Map<number, Write[]>();
+  readonly #lines = new Map<number, Received[]>();
 
   constructor(dependencies: UndeclaredKeysDependencies) {
     this.#deps = dependencies;
@@ -54,31 +54,32 @@ export class UndeclaredKeys {
   }
 
   /** For a request with scripts. True if it was put in line; it is planned again when its turn comes. */
-  waits(write: Write, header: RequestHeader): boolean {
-    const line = this.#lines.get(slotOfAddress(write.address));
-    if (line === undefined || line[0] === write || isReadOnly(write)) return false;
+  waits(write: Received, header: RequestHeader): boolean {
+    const line = this.#lines.get(write.slot);
+    if (line === undefined || line[0] === write || isReadOnly(write.operation)) return false;
     this.#searchOf(write, header);
     line.push(write);
     return true;
   }
 
   /** Adds the keys that earlier rounds have found. A script may read them whole. */
-  withFound(write: Write, declared: LookedAt): LookedAt {
+  withFound(write: Received, declared: LookedAt): LookedAt {
     const found = this.#searches.get(write)?.found ?? [];
     if (found.length === 0) return declared;
     const records = [...declared.records, ...found.filter((address) => textOf(address) !== textOf(write.address))];
     return { ...declared, records, collections: [...declared.collections, ...found] };
   }
 
-  /** Has the next run of the write discarded if it touches a key that `mayBeStale` and is not among `fresh`. */
+  /** The check that discards the write's next run if it touches a key that `mayBeStale` and is not among `fresh`. */
   guard(
-    write: Write,
+    write: Received,
     header: RequestHeader,
-    { fresh, mayBeStale }: { readonly fresh: readonly Uint8Array[]; readonly mayBeStale: (key: Uint8Array) => boolean },
-  ): void {
+    fresh: readonly Uint8Array[],
+    mayBeStale: (key: Uint8Array) => boolean,
+  ): Scope['acceptsKeys'] {
     const search = this.#searchOf(write, header);
     const names = new Set(fresh.map(textOf));
-    write.acceptsKeys = (touched, isUnfinished) => {
+    return (touched, isUnfinished) => {
       if (search.slot === 'equal' || (isUnfinished && search.slot === 'unequal')) return true;
       const stale = touched.filter((address) => !names.has(textOf(address)) && mayBeStale(address));
       if (!isUnfinished) for (const address of stale) search.found.push(address);
@@ -89,12 +90,12 @@ export class UndeclaredKeys {
   }
 
   /** Call it when the write has failed. True if it gets another round. */
-  runsAgain(write: Write): boolean {
+  runsAgain(write: Received): boolean {
     const search = this.#searches.get(write);
     if (search === undefined || !search.isDiscarded || ++search.rounds > ROUNDS_MAX) return false;
-    const slot = slotOfAddress(write.address);
+    const { slot } = write;
     search.isDiscarded = false;
-    if (!isReadOnly(write) && !this.#lines.has(slot)) this.#lines.set(slot, [write]);
+    if (!isReadOnly(write.operation) && !this.#lines.has(slot)) this.#lines.set(slot, [write]);
     const replan = (): void => this.#deps.replan(write, search.header, search.begunMs);
     if (search.slot !== 'due') replan();
     else
@@ -106,9 +107,9 @@ export class UndeclaredKeys {
   }
 
   /** Call it when the write has run, or has ended. */
-  release(write: Write): void {
+  release(write: Received): void {
     if (this.#searches.size === 0 || !this.#searches.delete(write)) return;
-    const slot = slotOfAddress(write.address);
+    const { slot } = write;
     const line = this.#lines.get(slot);
     if (line?.[0] !== write) return;
     line.shift();
@@ -118,7 +119,7 @@ export class UndeclaredKeys {
     this.#deps.replan(next, header, begunMs);
   }
 
-  #searchOf(write: Write, header: RequestHeader): Search {
+  #searchOf(write: Received, header: RequestHeader): Search {
     const search: Search = this.#searches.get(write) ?? {
       header,
       begunMs: this.#deps.now(),
@@ -130,8 +131,4 @@ export class UndeclaredKeys {
     this.#searches.set(write, search);
     return search;
   }
-}
-
-function isReadOnly({ operation }: Write): boolean {
-  return operation.type === 'commands' && operation.isReadOnly;
 }

@@ -1,102 +1,75 @@
 /**
- * Coordinates writes on this node, for its own clients and for other nodes. It sorts them into batches by their
- * replicas and their plan (planner.ts), and joins the batch coordinator to the local replica. The batches of one turn
- * share a commit (shared-commit.ts), and a message to each peer (WriteGroups).
+ * Coordinates requests on this node, for its own clients and for other nodes. It admits them, sorts them into batches
+ * by their replicas and their plan (planner.ts), and gives each outcome to its origin.
  *
- *   coordinate ─► prefetch ─► refuse, or lease ─► plan ─► batch ─► pre-read ─► replica runs it ─► replicate ─► outcome
+ *   prefetch ─► refuse, or lease ─► plan ─┬─► WriteBatches ─► local-commits.ts ─┬─► outcome
+ *                                         └─► coordinated-reads.ts ─────────────┘
  */
 import {
   buildsOnHeld,
-  type CommandsOperation,
-  type Durability,
-  hintTargetOf,
-  isElement,
   type RequestHeader,
   restsOnHeld,
   slotOfAddress,
   type WriteOutcome,
   wallMsOf,
+  type ForwardedWrite,
 } from '@kvd/replication';
-import { localDurability, valueBytesOf, WriteBatches, type WriteBatchRequest } from '@kvd/replication/internal';
-import { fitted } from '../../keyspaces/consistency.ts';
+import { valueBytesOf, WriteBatches, NOT_RUN } from '@kvd/replication/internal';
 import type { KeyspaceRegistry } from '../../keyspaces/registry.ts';
 import type { AgreedClock } from '../../peers/agreed-clock.ts';
 import { collectionReads } from '../further-reads.ts';
 import type { PrefetchQueue } from '../prefetch-queue.ts';
-import type { RequestTraces } from '../../requests/request-traces.ts';
 import type { NodeConfig } from '../../settings/config.ts';
 import { memoryShares } from '../../settings/memory-shares.ts';
 import { isCurrent } from '../../replica/records/known-address.ts';
-import type { WriteListener } from '../../replica/replica-contract.ts';
-import type { AcrossDatacenters } from '../datacenters/across-datacenters.ts';
-import { CoordinatedReads, type CoordinatedReadsDependencies } from '../reads/coordinated-reads.ts';
-import type { Fence } from '../routing/fence.ts';
-import type { PeerWatch } from '../routing/peer-watch.ts';
+import { CoordinatedReads } from '../reads/coordinated-reads.ts';
 import { type WriteReplicas, type WritePlan, planWrite, preReadOf } from '../routing/planner.ts';
 import {
   ENGINE_FAILED,
   HANDING_OVER,
   STOPPING,
   OVERLOADED,
-  NO_OWNER,
-  DISK_FULL,
   NOT_ACROSS,
-  NOT_IN_SYNC,
   OTHER_GENERATION,
   OTHER_RING,
   PASSED_OVER,
-  SCRIPTS_WAITING,
   type Refusal,
 } from '../../requests/refusals.ts';
-import type { LookedAt, Write, WriteMessages, WriteOrigin } from '../../requests/request.ts';
-import type { Routes } from '../routing/routes.ts';
-import { sharedListener } from './shared-commit.ts';
+import { type CommandPlan, CommandPlans, type CommandPlansDependencies } from './command-plans.ts';
+import { LocalCommits, type LocalCommitsDependencies } from './local-commits.ts';
 import { SlotLeases, type WaitingWrite } from './slot-leases.ts';
 import { STREAM_WRITE } from '../../requests/stream-ids.ts';
-import { UndeclaredKeys } from './undeclared-keys.ts';
 import { UnreadAnswers } from '../../retries/unread-answers.ts';
-import type { CollectionSync } from '../reads/collection-sync.ts';
-import type { SlotComparison } from '../reads/slot-comparison.ts';
-
-/**
- * How long a write waits for its collection to be brought up to date; a later write will find it so. No write may wait
- * longer, because its client may have had it run elsewhere.
- */
-const COMPARE_WITHIN_MS = 900;
+import {
+  isReadOnly,
+  type Origin,
+  type Planned,
+  type PlannedWrite,
+  type Received,
+  type Scope,
+} from '../../requests/stages.ts';
+import { afterWait } from '../../retries/request-ids.ts';
 
 /** All nodes have heard within this time that a member has become slow or steady, or has begun or ended a rebuild. */
 const REPORT_MS = 200;
+
+const NONE: readonly never[] = [];
+const ONE_RECORD: Scope = {};
 
 interface PlannedBatch {
   readonly replicas: WriteReplicas;
   readonly plan: WritePlan;
   /** Whether coordinated-reads.ts runs the batch. */
   readonly isRead: boolean;
-  readonly writes: Write[];
+  readonly writes: PlannedWrite[];
 }
 
-/** A batch that the local replica is about to run. */
-interface ReadyBatch {
-  readonly batch: WriteBatchRequest<Write>;
-  readonly absentOwners: readonly string[];
-  readonly deadline: number;
-}
-
-export interface WriteCoordinationDependencies extends CoordinatedReadsDependencies {
+export interface WriteCoordinationDependencies extends CommandPlansDependencies, LocalCommitsDependencies {
   readonly config: Required<NodeConfig>;
   readonly clock: AgreedClock;
   readonly keyspaces: KeyspaceRegistry;
-  readonly messages: WriteMessages;
-  readonly routes: Routes;
-  readonly fence: Fence;
   readonly prefetches: PrefetchQueue;
-  readonly traces: RequestTraces;
-  readonly across: AcrossDatacenters;
   readonly failed: () => boolean;
-  readonly lookedAt: (operation: CommandsOperation, address: Uint8Array) => LookedAt;
-  readonly collectionSync: CollectionSync;
-  readonly slotComparison: SlotComparison;
-  readonly watch: PeerWatch;
   /** Called when this node coordinates in place of a reachable first owner, until that time. */
   readonly bypasses: (firstOwner: string, untilMs: number) => void;
   readonly isOverloaded: () => boolean;
@@ -107,112 +80,108 @@ export interface WriteCoordinationDependencies extends CoordinatedReadsDependenc
 export class WriteCoordination {
   /** Writes that this node coordinates and has not answered. */
   inFlight = 0;
-  readonly batches: WriteBatches<Write>;
+  readonly batches: WriteBatches<PlannedWrite>;
   readonly reads: CoordinatedReads;
   readonly leases: SlotLeases;
   readonly additions = new UnreadAnswers();
   readonly #deps: WriteCoordinationDependencies;
-  readonly #undeclared: UndeclaredKeys;
-  #ready: ReadyBatch[] = [];
+  readonly #commands: CommandPlans;
 
   constructor(deps: WriteCoordinationDependencies) {
     this.#deps = deps;
     const { self, config, placement, traces } = deps;
-    this.#undeclared = new UndeclaredKeys({
-      now: () => deps.now(),
-      replan: (write, header, begunMs) => deps.run(() => this.#replan(write, header, begunMs)),
-      compareSlot: (write, done) => this.#compareSlot(write, done),
+    this.#commands = new CommandPlans(deps, {
+      mustPreRead: (request) => this.leases.mustPreRead(request),
+      resume: (request, header, seen, plan) => this.#startAlone(request, header, seen, plan),
+      refuse: (request, refusal) => this.#finish(request, refusal),
     });
     this.leases = new SlotLeases({
       ...deps,
       reachable: (node) => deps.status.reachable(node),
-      isReplicatingTo: (node, slots) =>
-        this.batches.awaitsOwner(node, ({ address }) => slots.has(slotOfAddress(address))),
+      isReplicatingTo: (node, slots) => this.batches.awaitsOwner(node, ({ slot }) => slots.has(slot)),
       resume: (writes) => this.#resume(writes),
       refuse: (write) => this.#finish(write, HANDING_OVER),
     });
-    this.reads = new CoordinatedReads(deps, (read, outcome) => this.#finish(read, outcome));
-    this.batches = new WriteBatches<Write>({
+    this.reads = new CoordinatedReads(deps, ({ received }, outcome) => {
+      if (!this.#runsAgain(received, outcome)) this.#finish(received, outcome);
+    });
+    this.batches = new WriteBatches<PlannedWrite>({
       self: self,
       reach: deps.status,
       options: { awaitingBytesMax: memoryShares(config.maxMemoryBytes).awaitingBytes },
       out: {
-        send: (to, message) => deps.send(to, message),
-        wakeAt: (at) => deps.wakeAt(at),
-        coordinate: (batch, absentOwners, deadline) => {
-          if (this.#ready.push({ batch, absentOwners, deadline }) === 1) deps.run(() => this.#runOnReplica());
-        },
+        send: deps.send,
+        wakeAt: deps.wakeAt,
+        coordinate: (batch, absentOwners, deadline) => commits.add(batch, absentOwners, deadline),
         keepHint: (target, address, record) => {
           if (!traces.isIdle) traces.hint(target, address);
           deps.watch.keepHint(target, address, record);
         },
-        finish: (write, outcome) => this.#finish(write, outcome),
+        finish: (write, outcome) => this.#written(write, outcome),
       },
       nextStream: () => deps.nextStream(STREAM_WRITE),
-      reroute: ({ header, consistency }, { address }) => {
-        const slot = slotOfAddress(address);
+      reroute: ({ header, consistency }, { slot }) => {
         if (!placement.isOutdated(slot, header.ringEpoch)) return undefined;
         const { holders } = deps.routes.of(slot, consistency.n).writes;
         return { header: { ...header, ringEpoch: placement.ring.epoch }, holders };
       },
     });
+    const { batches, additions } = this;
+    const refusalOf = (write: Received): Refusal | undefined => this.#refusalIfHandedOver(write);
+    const commits = new LocalCommits({ ...deps, batches, additions, refusalOf, undeclared: this.#commands.undeclared });
   }
 
-  /** The writes have one consistency. Each one's `origin` gets its outcome. Call it within an event. */
-  coordinate(header: RequestHeader, writes: readonly Write[]): void {
+  /** The origin gets one answer for each request. Call it within an event. */
+  coordinate(header: RequestHeader, writes: readonly ForwardedWrite[], origin: Origin): void {
     const { prefetches, lookedAt } = this.#deps;
-    if (!prefetches.isNeeded) return this.#coordinate(header, writes);
+    this.inFlight += writes.length;
+    if (!prefetches.isNeeded) return this.#receive(header, writes, origin);
     const reads = writes.flatMap(({ address, operation }) =>
       operation.type === 'commands' ? lookedAt(operation, address) : [],
     );
     const addresses = [...writes.map(({ address }) => address), ...reads.flatMap(({ records }) => records)];
     const bytes = writes.reduce((sum, { operation }) => sum + valueBytesOf(operation), 0);
     const begunMs = this.#deps.now();
-    this.inFlight += writes.length;
-    const run = (): void => {
-      this.inFlight -= writes.length;
-      this.#coordinate(afterWait(header, this.#deps.now() - begunMs), writes);
-    };
+    const run = (): void => this.#receive(afterWait(header, this.#deps.now() - begunMs), writes, origin);
     prefetches.add(addresses, bytes, run, collectionReads(reads.flatMap(({ collections }) => collections)));
   }
 
-  #coordinate(header: RequestHeader, writes: readonly Write[]): void {
-    const now = this.#deps.now();
-    this.inFlight += writes.length;
-    for (const write of writes) {
-      this.additions.begins(write);
-      write.hasOutcome = false;
-      // A record from another data centre is never late here, whoever has written since.
-      if (write.operation.type === 'merge') write.sending = undefined;
-    }
-    this.#begin(header, writes, now);
+  #receive(header: RequestHeader, writes: readonly ForwardedWrite[], origin: Origin): void {
+    const { consistency } = origin;
+    const all = writes.map(({ n, address, operation, sending: sent }, item): Received => {
+      const slot = slotOfAddress(address);
+      const sending = operation.type === 'merge' ? undefined : sent;
+      return { origin, item, n, slot, address, operation, consistency, sending, status: 'new', remoteStream: 0 };
+    });
+    for (const request of all) this.additions.begins(request);
+    this.#begin(header, all, this.#deps.now());
   }
 
-  /** For new writes, and for those that have waited for a lease. */
-  #begin(header: RequestHeader, writes: readonly Write[], now: number): void {
-    const { failed, across } = this.#deps;
+  /** For new requests, and for those that have waited for a lease. */
+  #begin(header: RequestHeader, requests: readonly Received[], now: number): void {
+    const { failed, across, routes } = this.#deps;
     const ofAll = failed() ? ENGINE_FAILED : this.#deps.isOverloaded() ? OVERLOADED : undefined;
+    const hasLeases = this.#deps.hasLeases();
     const planned: PlannedBatch[] = [];
     this.#deps.noticePause(now);
-    for (const write of writes) {
-      const { address, consistency, operation } = write;
-      const refusal = ofAll ?? this.#refusalOf(write);
-      if (refusal !== undefined) this.#finish(write, refusal);
-      else if (!this.#admit(write, header, now)) continue;
-      else if (operation.type === 'merge' || !across.crosses('write', consistency, address))
-        this.#plan(write, header, planned);
-      else this.#consultDatacenters(write, header, now);
+    for (const request of requests) {
+      const { slot, address, consistency, operation } = request;
+      const refusal = ofAll ?? this.#refusalOf(request);
+      const replicas = routes.of(slot, consistency.n).writes;
+      if (refusal !== undefined) this.#finish(request, refusal);
+      else if (operation.type === 'merge') this.#plan(request, header, replicas, planned);
+      else if (hasLeases && !this.#admit(request, header, replicas, now)) continue;
+      else if (across.crosses('write', consistency, address)) this.#consultDatacenters(request, header, now);
+      else this.#plan(request, header, replicas, planned);
     }
     for (const batch of planned) this.#start(batch, header, now);
   }
 
   /** Returns false if the write waits for the lease of its slot, or is refused. */
-  #admit(write: Write, header: RequestHeader, now: number): boolean {
-    const { address, consistency, operation } = write;
-    if (write.isAdmitted || operation.type === 'merge' || isReadOnly(operation) || !this.#deps.hasLeases()) return true;
-    const { isOwner, holders } = this.#deps.routes.of(slotOfAddress(address), consistency.n).writes;
-    if (!isOwner || this.leases.admits(write, header, holders.row, now)) return true;
-    const refusal = this.refusalIfHandedOver(write);
+  #admit(write: Received, header: RequestHeader, { isOwner, holders }: WriteReplicas, now: number): boolean {
+    if (write.status === 'admitted' || !isOwner || isReadOnly(write.operation)) return true;
+    if (this.leases.admits(write, header, holders.row, now)) return true;
+    const refusal = this.#refusalIfHandedOver(write);
     if (refusal === undefined) this.leases.wait(write, header, holders.row, now);
     else this.#finish(write, refusal);
     return false;
@@ -231,7 +200,7 @@ export class WriteCoordination {
     for (const write of this.leases.stop()) this.#finish(write, STOPPING);
   }
 
-  #refusalOf({ address, consistency, operation }: Write): Refusal | undefined {
+  #refusalOf({ address, consistency, operation }: Received): Refusal | undefined {
     const { keyspaces, lookedAt, across } = this.#deps;
     if (!isCurrent(address, keyspaces)) return OTHER_GENERATION;
     if (operation.type !== 'commands' || !across.crosses(operation.isReadOnly ? 'read' : 'write', consistency, address))
@@ -242,138 +211,64 @@ export class WriteCoordination {
   }
 
   /** Reads what the other data centres hold, and then runs the write alone. */
-  #consultDatacenters(write: Write, header: RequestHeader, begunMs: number): void {
+  #consultDatacenters(write: Received, header: RequestHeader, begunMs: number): void {
     const deps = this.#deps;
     const { consistency, address, operation } = write;
     write.remoteStream = deps.nextStream(STREAM_WRITE);
     deps.across.prepare({ stream: write.remoteStream, header, consistency, address, operation }, (seen, problem) =>
       deps.run(() => {
-        if (problem !== undefined) return this.#finish(write, problem);
-        const now = deps.now();
-        const left = afterWait(header, now - begunMs);
-        const planned: PlannedBatch[] = [];
-        deps.noticePause(now);
-        write.seen = seen;
-        this.#plan(write, left, planned);
-        for (const batch of planned) this.#start(batch, left, now);
+        if (problem === undefined) this.#startAlone(write, afterWait(header, deps.now() - begunMs), seen);
+        else this.#finish(write, problem);
       }),
     );
   }
 
-  /** For scripts that need another round, or have waited for those that do. */
-  #replan(write: Write, header: RequestHeader, begunMs: number): void {
-    const deps = this.#deps;
-    const now = deps.now();
-    const isLate = now - begunMs >= Math.min(COMPARE_WITHIN_MS, header.remainingMs);
-    const refusal = deps.refusal() ?? (isLate ? SCRIPTS_WAITING : undefined);
-    if (refusal !== undefined) return this.#finish(write, refusal);
-    const left = afterWait(header, now - begunMs);
+  /** For a request that has waited. `seen`: what other data centres hold. */
+  #startAlone(request: Received, header: RequestHeader, seen: readonly Uint8Array[], made?: CommandPlan): void {
+    const now = this.#deps.now();
     const planned: PlannedBatch[] = [];
-    deps.noticePause(now);
-    write.seen = [];
-    write.acceptsKeys = undefined;
-    this.#plan(write, left, planned);
-    for (const batch of planned) this.#start(batch, left, now);
+    this.#deps.noticePause(now);
+    this.#plan(request, header, this.#deps.routes.of(request.slot, request.consistency.n).writes, planned, seen, made);
+    for (const batch of planned) this.#start(batch, header, now);
   }
 
-  /** Equal leaves say nothing about what is durable, and nothing about the hints of a fallback. */
-  #compareSlot({ address, consistency, sending }: Write, done: (isEqual: boolean) => void): void {
-    const { routes, status, self, slotComparison } = this.#deps;
-    const slot = slotOfAddress(address);
-    const { holders, suspects, freshness } = routes.of(slot, consistency.n).writes;
-    const owners = holders.row.filter((node) => node !== self && status.reachable(node) && !status.isSlow(node));
-    const isInSync = freshness === 'current' || freshness === 'possibly-stale';
-    const areEnough = owners.length + 1 >= consistency.r && suspects.every((node) => holders.row.includes(node));
-    if (consistency.mode === 'strict' || sending?.repeated || !isInSync || !areEnough) return done(false);
-    slotComparison.compare(slot, owners, done);
-  }
-
-  /** Adds the write to the batch with its replicas and plan, unless it is refused or has to wait. */
-  #plan(write: Write, header: RequestHeader, planned: PlannedBatch[]): void {
-    const { placement, routes } = this.#deps;
-    const { address, consistency, operation } = write;
-    const slot = slotOfAddress(address);
-    const replicas = routes.of(slot, consistency.n).writes;
-    if (!replicas.isOwner && consistency.mode === 'strict' && placement.isOutdated(slot, header.ringEpoch))
-      return this.#finish(write, OTHER_RING);
-    write.isPartial = replicas.freshness !== 'current';
-    const plan =
-      operation.type === 'commands'
-        ? this.#planCommands(write, operation, header, replicas)
-        : planWrite(replicas, write, this.leases.mustPreRead(write));
-    if (plan === undefined) return;
-    const isRead = isSloppyRead(write);
+  /** Adds the request to the batch with its replicas and plan, unless it is refused or has to wait. */
+  #plan(
+    received: Received,
+    header: RequestHeader,
+    replicas: WriteReplicas,
+    planned: PlannedBatch[],
+    seen: readonly Uint8Array[] = NONE,
+    made?: CommandPlan,
+  ): void {
+    const { slot, address, consistency, operation, sending } = received;
+    const { freshness, isOwner } = replicas;
+    if (!isOwner && consistency.mode === 'strict' && this.#deps.placement.isOutdated(slot, header.ringEpoch))
+      return this.#finish(received, OTHER_RING);
+    if (operation.type === 'commands') {
+      made ??= this.#commands.plan(received, header, replicas, seen);
+      if (made === undefined) return;
+    }
+    const plan = made?.plan ?? planWrite(replicas, received, this.leases.mustPreRead(received));
+    const scope = made ?? ONE_RECORD;
+    const write = {
+      received,
+      slot,
+      address,
+      operation,
+      sending,
+      freshness,
+      scope,
+      parts: scope.records,
+      seen,
+      batch: undefined,
+      effect: NOT_RUN,
+    };
+    const isRead = isReadOnly(operation) && consistency.mode === 'sloppy';
     for (const batch of planned)
       if (batch.replicas === replicas && batch.plan === plan && batch.isRead === isRead)
         return void batch.writes.push(write);
     planned.push({ replicas, plan, isRead, writes: [write] });
-  }
-
-  /** Undefined if the commands are refused, or wait until their collections are up to date. */
-  #planCommands(
-    write: Write,
-    operation: CommandsOperation,
-    header: RequestHeader,
-    replicas: WriteReplicas,
-  ): WritePlan | undefined {
-    const { lookedAt, self, status } = this.#deps;
-    const { collectionSync } = this.#deps;
-    const { address } = write;
-    if (!replicas.isOwner) return void this.#finish(write, NO_OWNER);
-    const slot = slotOfAddress(address);
-    const undeclared = this.#undeclared;
-    const look = (): LookedAt => undeclared.withFound(write, lookedAt(operation, address));
-    if (undeclared.hasLine(slot) && look().hasScripts && undeclared.waits(write, header)) return undefined;
-    const suspect = collectionSync.mayBeBehind(slot) ? look() : undefined;
-    const behind =
-      suspect === undefined
-        ? []
-        : [address, ...suspect.records].filter((each) => !isElement(each) && collectionSync.isBehind(each));
-    const plan = planWrite(replicas, write, behind.length > 0 || this.leases.mustPreRead(write));
-    const looked = plan === 'write' ? undefined : (suspect ?? look());
-    if ((looked ?? suspect)?.hasScripts) {
-      const mayBeStale = (key: Uint8Array): boolean => plan !== 'write' || collectionSync.isBehind(key);
-      undeclared.guard(write, header, { fresh: looked?.collections ?? [], mayBeStale });
-    }
-    const stale = looked?.collections.filter((each) => write.isPartial || collectionSync.isBehind(each)) ?? [];
-    // A node with a full disk could not even store what the others have. Another node will answer.
-    const isFull = status.healthOf(self) === 'READ_ONLY';
-    if (isFull && stale.length > 0) return void this.#finish(write, DISK_FULL);
-    write.parts = looked?.records;
-    write.isWhole = looked !== undefined && looked.collections.length > 0;
-    if (stale.length > 0)
-      this.#compareFirst(stale, { replicas, plan, isRead: isSloppyRead(write), writes: [write] }, header);
-    if (!isFull) for (const key of behind) collectionSync.catchUp(key);
-    return stale.length > 0 ? undefined : plan;
-  }
-
-  /** Brings collections up to date before commands read them: other nodes may have written to them without this one. */
-  #compareFirst(collections: readonly Uint8Array[], batch: PlannedBatch, header: RequestHeader): void {
-    const deps = this.#deps;
-    const { placement } = deps;
-    const write = batch.writes[0] as Write;
-    const slot = slotOfAddress(write.address);
-    const { n, r, w, mode } = fitted(write.consistency, placement.near.row(slot).length);
-    const isWrite = write.operation.type === 'commands' && !write.operation.isReadOnly;
-    const mayLack = mode === 'sloppy' && (isWrite || batch.plan === 'read-first');
-    const [begunMs, { epoch }] = [deps.now(), placement.ring];
-    let open = collections.length;
-    let [least, leastInSync] = [Infinity, Infinity];
-    for (const address of collections) {
-      this.#deps.collectionSync.ensure(address, { enough: r, withinMs: header.remainingMs }, (compared) => {
-        least = Math.min(least, compared.nodes);
-        leastInSync = Math.min(leastInSync, compared.inSync);
-        if (--open > 0) return;
-        const now = deps.now();
-        if (least < (mayLack ? 1 : r) || now - begunMs > COMPARE_WITHIN_MS) return this.#finish(write, NOT_IN_SYNC);
-        // The comparison was with the earlier owners.
-        if (placement.isOutdated(slot, epoch)) return this.#finish(write, OTHER_RING);
-        // Any N - W + 1 in-sync copies together hold every write that W nodes have acknowledged.
-        write.isPartial = leastInSync < n - w + 1;
-        const replicas = deps.routes.of(slot, write.consistency.n).writes;
-        this.#start({ ...batch, replicas }, afterWait(header, now - begunMs), now);
-      });
-    }
   }
 
   #start({ replicas, plan, isRead, writes }: PlannedBatch, sent: RequestHeader, now: number): void {
@@ -385,15 +280,9 @@ export class WriteCoordination {
     const [first = self] = holders.row;
     if (!isRead && first !== self && status.reachable(first)) this.#deps.bypasses(first, now + header.remainingMs);
     if (!traces.isIdle) traces.coordinates(header, stream, plan === 'write' ? '' : 'asks others first');
-    const isLacking = freshness === 'incomplete' || freshness === 'rebuilding';
-    const { consistency } = writes[0] as Write;
-    const [isApart, preRead] = [freshness !== 'current', preReadOf(plan, replicas)];
-    const batch = { stream, header, consistency, holders, isApart, preRead, writes };
-    const unchecked = preRead === undefined && consistency.r > 1 && holders.row.length > 1 ? batch : undefined;
-    for (const write of writes) {
-      write.isLacking = isLacking;
-      write.unchecked = unchecked;
-    }
+    const { consistency } = (writes[0] as Planned).received;
+    const preRead = preReadOf(plan, replicas);
+    const batch = { stream, header, consistency, holders, isApart: freshness !== 'current', preRead, writes };
     (isRead ? this.reads : this.batches).start(batch, now);
   }
 
@@ -401,12 +290,12 @@ export class WriteCoordination {
    * Refuses a write that was sent here before its entry node heard that another owner comes first. Later ones are
    * run, because their entry node may be unable to reach the better coordinator.
    */
-  refusalIfHandedOver({ address, operation, sending, consistency, isAdmitted }: Write): Refusal | undefined {
+  #refusalIfHandedOver({ slot, operation, sending, consistency, status: stage }: Received): Refusal | undefined {
     const { status, routes, self, clock } = this.#deps;
     // The next coordinator waits for a conditional write that was admitted.
-    if (sending?.repeated !== false || isReadOnly(operation) || (isAdmitted && restsOnHeld(operation)))
+    if (sending?.repeated !== false || isReadOnly(operation) || (stage === 'admitted' && restsOnHeld(operation)))
       return undefined;
-    const { candidates, coordinator } = routes.of(slotOfAddress(address), consistency.n).owners;
+    const { candidates, coordinator } = routes.of(slot, consistency.n).owners;
     if (coordinator === self || !candidates.includes(self)) return undefined;
     const sentMs = this.#deps.now() - Math.max(0, clock.wallMs() - wallMsOf(sending.since));
     // A plain write does no harm at a second healthy coordinator.
@@ -414,122 +303,38 @@ export class WriteCoordination {
     return sentMs > changedMs + REPORT_MS + status.lateMs ? undefined : PASSED_OVER;
   }
 
-  /** Runs the batches that have become ready, in one commit for each durability. */
-  #runOnReplica(): void {
-    const ready = this.#ready;
-    const commits = new Map<Durability, Map<Write, WriteListener<Write>>>();
-    this.#ready = [];
-    for (const each of ready) {
-      const durability = localDurability(each.batch.consistency);
-      if (!commits.has(durability)) commits.set(durability, new Map());
-      this.#prepare(each, commits.get(durability) as Map<Write, WriteListener<Write>>);
-    }
-    for (const listeners of commits.values())
-      if (listeners.size > 0) this.#deps.replica.writes.coordinate([...listeners.keys()], sharedListener(listeners));
+  #runsAgain(request: Received, outcome: WriteOutcome): boolean {
+    return outcome.status === 'failed' && this.#commands.undeclared.runsAgain(request);
   }
 
-  /** Tells the writes of the batch how to run, and adds them to the commit. */
-  #prepare({ batch, absentOwners, deadline }: ReadyBatch, commit: Map<Write, WriteListener<Write>>): void {
-    const { self, across, traces } = this.#deps;
-    const { stream, consistency, isApart } = batch;
-    for (const write of this.batches.awaitingReplica(stream) ?? []) {
-      const refusal = this.refusalIfHandedOver(write);
-      if (refusal !== undefined) this.batches.refused(stream, write, refusal.reason, refusal.detail);
-    }
-    // Undefined if the node has stopped meanwhile.
-    const writes = this.batches.awaitingReplica(stream);
-    if (writes === undefined) return;
-    const { absent } = across;
-    const hintFor = absent.length === 0 ? absentOwners : [...absentOwners, ...absent.map(hintTargetOf)];
-    const [durability, now] = [localDurability(consistency), this.#deps.now()];
-    const listener = this.#listenerFor(stream, writes.length, absent);
-    for (const write of writes) {
-      const { operation } = write;
-      commit.set(write, listener);
-      write.durability = durability;
-      write.coordinator = this;
-      write.deadline = deadline;
-      write.isApart = isApart;
-      write.unanswered = this.additions.idsToRemember(write, now);
-      // A record from another data centre is replicated even if this node holds it already: the other owners may not.
-      write.strict = consistency.mode === 'strict' || operation.type === 'merge';
-      write.hintFor = operation.type === 'merge' ? absentOwners : hintFor;
-      if (operation.type === 'merge') write.seen = [...write.seen, operation.record];
-    }
-    if (!traces.isIdle) traces.operation(stream, hintFor);
-    this.#deps.status.slow.asked(self, stream, true);
+  #written(write: PlannedWrite, outcome: WriteOutcome): void {
+    if (this.#runsAgain(write.received, outcome)) return;
+    const batch = write.batch?.request;
+    const isUnchecked = batch && batch.preRead === undefined && batch.consistency.r > 1 && batch.holders.row.length > 1;
+    if (isUnchecked && isLocalAnswer(write, outcome)) this.reads.confirm(write, batch, outcome);
+    else this.#finish(write.received, outcome);
   }
 
-  /** The replica may call back synchronously, so the coordinator is told through the event queue. */
-  #listenerFor(stream: number, count: number, absent: readonly string[]): WriteListener<Write> {
-    const deps = this.#deps;
-    const { batches } = this;
-    let left = count;
-    const listener: WriteListener<Write> = {
-      refused: (write, reason, detail) => {
-        left--;
-        deps.run(() => batches.refused(stream, write, reason, detail));
-      },
-      postponed: (writes) => {
-        if (writes.length === left) return listener;
-        const to = deps.nextStream(STREAM_WRITE);
-        left -= writes.length;
-        deps.run(() => batches.detach(stream, writes, to));
-        return this.#listenerFor(to, writes.length, absent);
-      },
-      merged: (writes) => deps.run(() => this.#merged(stream, writes, absent)),
-      stored: (error) =>
-        deps.run(() => {
-          deps.status.slow.answered(deps.self, stream);
-          if (!deps.traces.isIdle) deps.traces.stored(stream, error);
-          batches.stored(stream, error, deps.now());
-        }),
-    };
-    return listener;
-  }
-
-  #merged(stream: number, writes: readonly Write[], absent: readonly string[]): void {
-    const { messages, self, across, traces, fence } = this.#deps;
-    const now = this.#deps.now();
-    const hasOthers = across.others.length > 0;
-    const { state: first } = writes[0] as Write;
-    if (!traces.isIdle && first !== undefined) traces.merged(stream, first);
-    for (const write of writes) if (!write.hasOutcome) messages.ran(write);
-    this.batches.merged(stream, now);
-    for (const write of writes) this.#undeclared.release(write);
-    for (const { state, address, operation, remoteStream, hintFor } of writes) {
-      if (state === undefined) continue;
-      if (operation.type !== 'merge') fence.wrote(self, slotOfAddress(address), now);
-      if (hasOthers && operation.type !== 'merge') across.spread(remoteStream, address, state, absent);
-      for (const target of hintFor) this.#deps.watch.kept(target, now);
-    }
-  }
-
-  #finish(write: Write, outcome: WriteOutcome): void {
-    if (outcome.status === 'failed' && this.#undeclared.runsAgain(write)) return;
-    const { unchecked } = write;
-    write.unchecked = undefined;
-    if (unchecked !== undefined && isLocalAnswer(write, outcome)) return this.reads.confirm(write, unchecked, outcome);
-    const origin = write.origin as WriteOrigin;
-    this.#undeclared.release(write);
-    this.leases.ended(write, this.#deps.now());
-    this.#deps.replica.memory.release(write);
-    write.hasOutcome = true;
-    if (this.#deps.messages.has(write)) return this.#finishWithMessages(write, outcome);
+  #finish(request: Received, outcome: WriteOutcome): void {
+    this.#commands.undeclared.release(request);
+    this.leases.ended(request);
+    this.#deps.replica.memory.release(request);
+    request.status = 'answered';
+    if (this.#deps.messages.has(request)) return this.#finishWithMessages(request, outcome);
     this.inFlight--;
-    this.additions.ends(write);
-    if (write.remoteStream === 0) origin.coordinated(write, outcome);
-    else this.#deps.across.settle(write.remoteStream, outcome, (final) => origin.coordinated(write, final));
+    this.additions.ends(request);
+    if (request.remoteStream === 0) request.origin.answer(request, outcome);
+    else this.#deps.across.settle(request.remoteStream, outcome, request.origin.answer.bind(request.origin, request));
   }
 
   /** The write stays in flight until its messages are delivered. */
-  #finishWithMessages(write: Write, outcome: WriteOutcome): void {
+  #finishWithMessages(write: Received, outcome: WriteOutcome): void {
     const deps = this.#deps;
     const reply = (final: WriteOutcome): void =>
       deps.run(() => {
         this.inFlight--;
         this.additions.ends(write);
-        write.origin?.coordinated(write, final);
+        write.origin.answer(write, final);
       });
     const publish = (final: WriteOutcome): void => deps.run(() => deps.messages.settle(write, final, reply));
     if (write.remoteStream === 0) publish(outcome);
@@ -538,19 +343,8 @@ export class WriteCoordination {
 }
 
 /** Whether the outcome says something about the data, and no other replica has had a part in it. */
-function isLocalAnswer({ operation, state }: Write, outcome: WriteOutcome): boolean {
-  return (outcome.status === 'ok' ? state === undefined : outcome.reason === 'rejected') && buildsOnHeld(operation);
-}
-
-function isReadOnly(operation: Write['operation']): boolean {
-  return operation.type === 'commands' && operation.isReadOnly;
-}
-
-function isSloppyRead({ operation, consistency }: Write): boolean {
-  return isReadOnly(operation) && consistency.mode === 'sloppy';
-}
-
-/** The header with the remaining time. A write that runs after that time could replace the client's later writes. */
-export function afterWait(header: RequestHeader, waitedMs: number): RequestHeader {
-  return { ...header, remainingMs: Math.max(0, Math.floor(header.remainingMs - waitedMs)) };
+function isLocalAnswer({ operation, effect }: PlannedWrite, outcome: WriteOutcome): boolean {
+  return (
+    (outcome.status === 'ok' ? effect.state === undefined : outcome.reason === 'rejected') && buildsOnHeld(operation)
+  );
 }

@@ -10,7 +10,6 @@ import {
   type ForwardBatchReplyMessage,
   type HybridTime,
   restsOnHeld,
-  type Sending,
   slotOfAddress,
   type WriteOutcome,
 } from '@kvd/replication';
@@ -27,8 +26,9 @@ import type { Routes } from '../routing/routes.ts';
 import type { WriteCoordination } from './write-coordination.ts';
 import { type Batch, OpenBatches } from '../../requests/open-batches.ts';
 import { failed, UNSURE_AND_ALONE, STOPPING, type Refusal } from '../../requests/refusals.ts';
-import type { Failover, Write, WriteOrigin } from '../../requests/request.ts';
+import type { Failover, Routed } from '../../requests/request.ts';
 import { STREAM_FORWARD } from '../../requests/stream-ids.ts';
+import type { Origin } from '../../requests/stages.ts';
 
 /** Nodes that can reach each other reconnect within this time. */
 const RECONNECT_MS = 400;
@@ -40,7 +40,7 @@ interface SentBatch {
   readonly node: string;
   readonly deadline: number;
   /** By index in the message; undefined once answered. */
-  readonly writes: (Write | undefined)[];
+  readonly writes: (Routed | undefined)[];
   wakeAt: number;
 }
 
@@ -53,10 +53,11 @@ export interface WriteRouterDependencies extends RequestEffects {
   readonly routes: Routes;
   readonly ids: RequestIds;
   readonly spread: KeyspaceSpread;
-  readonly hybridNow: () => HybridTime;
+  /** Takes `count` consecutive times, and returns the first. */
+  readonly hybridNow: (count?: number) => HybridTime;
 }
 
-export class WriteRouter implements WriteOrigin {
+export class WriteRouter {
   /** Client writes without an outcome. */
   inFlight = 0;
   readonly #deps: WriteRouterDependencies;
@@ -64,7 +65,7 @@ export class WriteRouter implements WriteOrigin {
   readonly #failovers: Failovers;
   readonly #sent = new Map<number, SentBatch>();
   readonly #deadlines: DeadlineQueue;
-  readonly #open: OpenBatches<string, Write>;
+  readonly #open: OpenBatches<string, Routed>;
   #forwarded = 0;
   #isStopped = false;
 
@@ -90,7 +91,7 @@ export class WriteRouter implements WriteOrigin {
   }
 
   /** Routes the write. It ends exactly once, possibly within this call. */
-  write(write: Write): void {
+  write(write: Routed): void {
     const { routes, spread, status } = this.#deps;
     const { consistency, operation } = write;
     const refusal = this.#deps.refusal();
@@ -109,16 +110,12 @@ export class WriteRouter implements WriteOrigin {
         : { candidates: [at], coordinator: status.reachable(at) ? at : undefined };
     write.candidates = candidates;
     write.ringEpoch = this.#deps.placement.ring.epoch;
-    if (
-      coordinator === undefined ||
-      this.#hasJustResumed() ||
-      (coordinator !== candidates[0] && this.#awaitsFirstOwner(write))
-    )
+    if (coordinator === undefined || (coordinator !== candidates[0] && this.#awaitsFirstOwner(write)))
       this.#routeAlone(write);
     else this.#open.add(write, coordinator, write.address.length + valueBytesOf(operation));
   }
 
-  #refuse(write: Write, refusal: Refusal): void {
+  #refuse(write: Routed, refusal: Refusal): void {
     write.deadline = this.#deps.now() + write.consistency.timeoutMs;
     // As an event: otherwise each refusal would start the pipeline's next write, and recurse.
     this.#deps.run(() => {
@@ -132,44 +129,35 @@ export class WriteRouter implements WriteOrigin {
     this.#open.flush();
   }
 
-  #start({ target: node, requests: writes, deadline }: Batch<string, Write>): void {
+  #start({ target: node, requests: writes, deadline }: Batch<string, Routed>): void {
     const { hybridNow, status } = this.#deps;
     const now = this.#deps.now();
     if (this.#isStopped) for (const write of writes) this.#finish(write, STOPPING);
-    else if (now >= deadline || !status.reachable(node)) for (const write of writes) this.#routeAlone(write);
+    else if (now >= deadline || !status.reachable(node) || this.#hasJustResumed(now))
+      for (const write of writes) this.#routeAlone(write);
     else {
       // Each write has a time of its own: that identifies what two coordinators have made of it.
-      for (const write of writes) write.sending = { since: hybridNow(), repeated: false };
+      let since = hybridNow(writes.length);
+      for (const write of writes) write.sending = { since: since++, repeated: false };
       this.#send(node, writes, deadline, now);
     }
   }
 
-  #send(node: string, writes: readonly Write[], deadline: number, now: number): void {
+  #send(node: string, writes: readonly Routed[], deadline: number, now: number): void {
     const deps = this.#deps;
-    const first = writes[0] as Write;
+    const first = writes[0] as Routed;
     const { consistency } = first;
     const header = deps.ids.headerOf(first, Math.max(1, Math.floor(deadline - now)));
     if (node === deps.self) {
-      for (const write of writes) write.origin = this;
-      return deps.run(() => this.#local.coordinate(header, writes));
+      const answer: Origin['answer'] = ({ item }, outcome) => this.#answered(writes[item] as Routed, node, outcome);
+      return deps.run(() => this.#local.coordinate(header, writes, { id: header.id, consistency, answer }));
     }
     const patience = failoverDelayOf(deadline - now);
-    const forwarded = writes.map(({ requestId: { n }, address, operation, sending }) => ({
-      n,
-      address,
-      operation,
-      sending: sending as Sending,
-    }));
     const stream = deps.nextStream(STREAM_FORWARD);
     this.#sent.set(stream, { node, deadline, writes: [...writes], wakeAt: now + patience });
     this.#deadlines.schedule(now + patience, stream);
     this.#forwarded += writes.length;
-    deps.send(node, { kind: 'forward-batch', stream, header, consistency, writes: forwarded });
-  }
-
-  /** The outcome of a write that this node has coordinated itself. */
-  coordinated(write: Write, outcome: WriteOutcome): void {
-    this.#answered(write, this.#deps.self, outcome);
+    deps.send(node, { kind: 'forward-batch', stream, header, consistency, writes });
   }
 
   receive(from: string, { stream, outcomes, isLast }: ForwardBatchReplyMessage): void {
@@ -185,7 +173,7 @@ export class WriteRouter implements WriteOrigin {
     if (isLast && sent.writes.every((write) => write === undefined)) this.#sent.delete(stream);
   }
 
-  #answered(write: Write, from: string, outcome: WriteOutcome): void {
+  #answered(write: Routed, from: string, outcome: WriteOutcome): void {
     if (write.failover === undefined && (outcome.status !== 'failed' || this.#isStopped))
       return this.#finish(write, outcome);
     const failover = write.failover ?? this.#failovers.adopt(write, from);
@@ -234,14 +222,13 @@ export class WriteRouter implements WriteOrigin {
     );
   }
 
-  #finish(write: Write, outcome: WriteOutcome): void {
+  #finish(write: Routed, outcome: WriteOutcome): void {
     this.inFlight--;
     write.end(outcome);
   }
 
   /** A write that is sent on a closed connection would have an unknown outcome. */
-  #hasJustResumed(): boolean {
-    const now = this.#deps.now();
+  #hasJustResumed(now: number): boolean {
     const sinceMs = now - this.#deps.noticePause(now);
     return sinceMs < RESUME_MS || (sinceMs < RECONNECT_MS && this.#deps.transport.isBehind);
   }
@@ -250,7 +237,7 @@ export class WriteRouter implements WriteOrigin {
    * Whether the write should wait for its first owner, which is only briefly disconnected: this node was paused, or that
    * owner has just dialled in. It still coordinates for other nodes, and a second coordinator would not see its writes.
    */
-  #awaitsFirstOwner({ operation, candidates: [first] }: Write): boolean {
+  #awaitsFirstOwner({ operation, candidates: [first] }: Routed): boolean {
     const { status } = this.#deps;
     if (first === undefined || !restsOnHeld(operation) || status.reachable(first)) return false;
     const now = this.#deps.now();
@@ -258,7 +245,7 @@ export class WriteRouter implements WriteOrigin {
   }
 
   /** For a write that cannot go to its coordinator now. It may wait a little for connections. */
-  #routeAlone(write: Write): void {
+  #routeAlone(write: Routed): void {
     const deps = this.#deps;
     const { timeoutMs } = write.consistency;
     write.deadline ||= deps.now() + timeoutMs;
@@ -268,7 +255,7 @@ export class WriteRouter implements WriteOrigin {
       if (this.#isStopped) this.#finish(write, STOPPING);
       else if (now >= write.deadline)
         this.#finish(write, failed('unreachable', `${write.candidates[0]} was waited for`));
-      else if (now >= untilMs || !(this.#hasJustResumed() || this.#awaitsFirstOwner(write)))
+      else if (now >= untilMs || !(this.#hasJustResumed(now) || this.#awaitsFirstOwner(write)))
         this.#failovers.start(write, now);
       else deps.runtime.timers.set(RECONNECT_POLL_MS, () => deps.run(poll));
     };

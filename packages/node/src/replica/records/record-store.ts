@@ -9,7 +9,6 @@ import { Buffer } from 'node:buffer';
 import { type Engine, KEY_BYTES_MAX, WriteBatch } from '@kvd/lsm';
 import { ColdRead } from '@kvd/lsm/internal';
 import {
-  type CoordinateRequest,
   decodeTrustedRecord,
   type DottedRecord,
   encodeRecord,
@@ -35,6 +34,7 @@ import type { DotIssuer } from '../dot-issuer.ts';
 import type { HintStore } from '../hint-store.ts';
 import type { RecordKeeper } from './record-keeper.ts';
 import type { RecordRules } from './record-rules.ts';
+import type { Planned } from '../../requests/stages.ts';
 
 const NOTHING = Buffer.alloc(0);
 
@@ -163,9 +163,9 @@ export class RecordStore {
     else this.counters.refused++;
   }
 
-  isLate({ address, sending }: CoordinateRequest): boolean {
+  isLate({ slot, sending }: Planned): boolean {
     if (sending === undefined || sending.repeated) return false;
-    const latest = this.#othersWroteAt[slotOfAddress(address)] as number;
+    const latest = this.#othersWroteAt[slot] as number;
     return latest >= sending.since && !this.#isOfWrongClocks(latest);
   }
 

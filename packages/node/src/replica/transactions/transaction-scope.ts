@@ -1,7 +1,7 @@
 /** What the collections of one transaction share: its records, its limits, its time and its random numbers. */
 import { Buffer } from 'node:buffer';
 import { bytesIn, type Limits, TooMuch } from '@kvd/redis';
-import type { CoordinateRequest, KeyType, WatchedState } from '@kvd/replication';
+import type { KeyType, WatchedState } from '@kvd/replication';
 import { databaseOfAddress, VersionVector } from '@kvd/replication';
 import type { Engine } from '@kvd/lsm';
 import type { DiskWait } from '@kvd/lsm/internal';
@@ -16,6 +16,7 @@ import {
   tooManyChanges,
 } from './transaction-limits.ts';
 import { type TransactionDependencies, WorkingSet } from './working-set.ts';
+import { isReadOnly, mayLackElements, type Planned } from '../../requests/stages.ts';
 
 const TWO_21 = 2 ** 21;
 const TWO_53 = 2 ** 53;
@@ -42,7 +43,7 @@ export class TransactionScope implements Limits {
   readonly isUncounted: boolean;
   readonly watched: WatchedState[] = [];
   readonly #deps: TransactionDependencies;
-  protected readonly request: CoordinateRequest;
+  protected readonly request: Planned;
   /** The collections that the current command has changed. */
   #written: { settle(): void }[] = [];
   #gathered = 0;
@@ -51,7 +52,7 @@ export class TransactionScope implements Limits {
   /** The bytes of the keys that the commands copy as a whole: see contents.ts. */
   copiedBytes = 0;
 
-  constructor(dependencies: TransactionDependencies, request: CoordinateRequest) {
+  constructor(dependencies: TransactionDependencies, request: Planned) {
     this.#deps = dependencies;
     this.request = request;
     this.nowMs = dependencies.nowMs;
@@ -71,7 +72,7 @@ export class TransactionScope implements Limits {
 
   /** Whether this node is the slot's in-sync first owner in its data centre. */
   get isFirstOwner(): boolean {
-    return this.request.isApart !== true;
+    return this.request.freshness === 'current';
   }
 
   get database(): number {
@@ -107,8 +108,7 @@ export class TransactionScope implements Limits {
 
   /** Whether a collection in which no elements are found may be treated as empty. */
   get mayEmpty(): boolean {
-    const { isPartial, operation } = this.request;
-    return isPartial !== true && !(operation.type === 'commands' && operation.isReadOnly);
+    return !mayLackElements(this.request) && !isReadOnly(this.request.operation);
   }
 
   mayChange(records: number): void {

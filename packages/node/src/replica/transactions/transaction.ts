@@ -10,7 +10,6 @@ import {
   encodeAddress,
   encodeRecord,
   generationOfAddress,
-  slotOfAddress,
   VersionVector,
 } from '@kvd/replication';
 import { slotOf } from '@kvd/ring';
@@ -21,6 +20,7 @@ import { DELETE_HELD, type TouchedKey } from './touched-record.ts';
 import { StoredCollection } from './collection.ts';
 import { CROSS_SLOT, LARGE, UNSURE_OF_TYPE } from './transaction-limits.ts';
 import { TransactionScope } from './transaction-scope.ts';
+import { isStrict, mayLackElements } from '../../requests/stages.ts';
 
 type CollectionClass<Opened> = new (
   transaction: Transaction,
@@ -48,13 +48,9 @@ export class Transaction extends TransactionScope {
   liveValueOf(key: Uint8Array): LiveValue | undefined {
     const type = this.typeOf(key);
     // Elements may be missing here, unless the collection was just compared with the other owners.
-    const { isPartial, isWhole } = this.request;
+    const isPartial = this.request.scope.collections === 'partial';
     const isEmpty =
-      type !== undefined &&
-      type !== 'string' &&
-      isPartial &&
-      isWhole &&
-      this.open(key, type, StoredCollection).size === 0;
+      type !== undefined && type !== 'string' && isPartial && this.open(key, type, StoredCollection).size === 0;
     return type === undefined || isEmpty ? undefined : this.winnerOf(key);
   }
 
@@ -67,7 +63,7 @@ export class Transaction extends TransactionScope {
   exportRecord(key: Uint8Array): Buffer | undefined {
     const touched = this.#touch(key);
     const { record } = touched.own;
-    touched.mustReplicate = this.request.strict === true && !hasHeader(record);
+    touched.mustReplicate = isStrict(this.request) && !hasHeader(record);
     const bytes = record && encodeRecord(record);
     this.budget.borrow(bytes?.length ?? 0);
     return bytes;
@@ -81,7 +77,7 @@ export class Transaction extends TransactionScope {
   /** A collection without elements has no type. Its record may still exist after its last element has expired. */
   typeOf(key: Uint8Array): KeyType | undefined {
     const touched = this.#touch(key);
-    return this.request.isPartial !== true && this.#isEmpty(touched) ? undefined : touched.type;
+    return !mayLackElements(this.request) && this.#isEmpty(touched) ? undefined : touched.type;
   }
 
   /** The key under the address is a collection, and nothing is in it. */
@@ -112,11 +108,11 @@ export class Transaction extends TransactionScope {
     const key = this.#withoutEmptied(name);
     const found = key.type;
     // A large collection is not counted just for this check.
-    if (found === type && this.request.isPartial && this.summaries.of(key.address).stored <= LARGE)
+    if (found === type && mayLackElements(this.request) && this.summaries.of(key.address).stored <= LARGE)
       key.isFoundEmpty = this.#isEmpty(key);
     if (found === undefined || found === type) return new Class(this, key, type, found === type);
     if (!this.#isEmpty(key)) throw new Refused(WRONG_TYPE);
-    if (this.request.isPartial) throw new Refused(UNSURE_OF_TYPE);
+    if (mayLackElements(this.request)) throw new Refused(UNSURE_OF_TYPE);
     return new Class(this, key, type, false);
   }
 
@@ -128,8 +124,7 @@ export class Transaction extends TransactionScope {
   }
 
   #touch(key: Uint8Array): TouchedKey {
-    const { address } = this.request;
-    const slot = slotOfAddress(address);
+    const { slot, address } = this.request;
     const [keyspace, generation] = [databaseOfAddress(address), generationOfAddress(address)];
     if ((onlySlotOf(keyspace, generation) ?? slotOf(key)) !== slot) throw new Refused(CROSS_SLOT);
     return this.records.key(encodeAddress({ slot, keyspace, generation, key, subkey: NOTHING }));

@@ -13,7 +13,6 @@ import {
   applyWrite,
   type Bound,
   collectionHeaderBytes,
-  type CoordinateRequest,
   deadlineMsOf,
   decodeRecord,
   decodeTrustedRecord,
@@ -60,6 +59,7 @@ import type { Summaries } from '../collections/summaries.ts';
 import type { RecordRules } from '../records/record-rules.ts';
 import type { RecordStore } from '../records/record-store.ts';
 import { changedSince, NAME_TOO_LONG, tooManyChanges } from './transaction-limits.ts';
+import { type Planned, requestIdOf } from '../../requests/stages.ts';
 
 const NAMED_AT_ONCE = 64;
 /** A run that has touched this many keys asks whether it may go on. */
@@ -111,7 +111,7 @@ export class WorkingSet {
   /** A repeated write goes on although one of its keys has changed since it was first sent. */
   hasChangedKeys = false;
   readonly #deps: TransactionDependencies;
-  readonly #request: CoordinateRequest;
+  readonly #request: Planned;
   readonly #budget: RequestBudget;
   /** Whether this is a repeated write. Read-only commands may safely run any number of times. */
   readonly isRepeated: boolean;
@@ -122,7 +122,7 @@ export class WorkingSet {
   /** The previous state of each record that the current command has changed. */
   #undo: { readonly key: TouchedKey; readonly touched: Touched; readonly record: DottedRecord | undefined }[] = [];
 
-  constructor(dependencies: TransactionDependencies, request: CoordinateRequest, budget: RequestBudget) {
+  constructor(dependencies: TransactionDependencies, request: Planned, budget: RequestBudget) {
     const { address, seen, sending, operation } = request;
     this.#deps = dependencies;
     this.#request = request;
@@ -153,7 +153,7 @@ export class WorkingSet {
     const key = new TouchedKey(this.#read(Buffer.isBuffer(address) ? address : Buffer.from(address)), this.#deps.nowMs);
     this.#keys.set(name, key);
     if (this.isRepeated) this.#checkKey(key.own);
-    if (this.#keys.size === MANY_KEYS && this.#request.acceptsKeys?.(this.keyAddresses(), true) === false)
+    if (this.#keys.size === MANY_KEYS && this.#request.scope.acceptsKeys?.(this.keyAddresses(), true) === false)
       throw new TooMuch('ERR kvd: the script uses many keys that it has not declared; pass them in KEYS');
     return key;
   }
@@ -255,15 +255,15 @@ export class WorkingSet {
     bound?: Bound,
   ): { readonly record: DottedRecord | undefined; readonly result: OperationResult } {
     const { rules, stamp, stable, valueBytesMax, nowMs } = this.#deps;
-    const { sending, isApart, unanswered } = this.#request;
+    const { sending, freshness, batch, received } = this.#request;
     const isAddition = operation.type === 'add' || operation.type === 'add-float';
     const applied = applyOperation(base, isAddition && this.isRepeated ? { ...operation, repeated: true } : operation, {
       stamp: () => stamp(rules.timeBefore(address, base)),
       nowMs,
       requestId: this.#idOfCommand(),
       sending: sending?.repeated ? { since: sending.since, repeated: false } : sending,
-      isApart,
-      unanswered,
+      isApart: freshness !== 'current',
+      unanswered: isAddition ? batch?.idsToRemember(received) : undefined,
       stable,
       valueBytesMax,
       isPart: isElement,
@@ -278,7 +278,7 @@ export class WorkingSet {
    * numbers after those belong to other requests, so the commands of scripts are told apart by the name instead.
    */
   #idOfCommand(): RequestId {
-    const { requestId } = this.#request;
+    const requestId = requestIdOf(this.#request.received);
     if (this.commands === 0) return requestId;
     if (this.hasScripts) return { ...requestId, entry: `${requestId.entry} ${this.commands}` };
     return { ...requestId, n: requestId.n + this.commands };
@@ -352,7 +352,7 @@ export class WorkingSet {
 
   /** Any node that runs the request again gets the same hash. */
   hashOfRequest(suffix = ''): Hash128 {
-    const { entry, incarnation, n } = this.#request.requestId;
+    const { entry, incarnation, n } = requestIdOf(this.#request.received);
     const name = Buffer.from(`${entry} ${incarnation} ${n}${suffix}`);
     return murmur3(name, name.length, 0);
   }

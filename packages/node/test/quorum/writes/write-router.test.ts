@@ -3,7 +3,7 @@ import type { Consistency, Sending, WriteOperation, WriteOutcome } from '@kvd/re
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { EventQueue } from '../../../src/driver/event-queue.ts';
-import { Write } from '../../../src/requests/request.ts';
+import { Routed } from '../../../src/requests/request.ts';
 import { WriteRouter } from '../../../src/quorum/writes/write-router.ts';
 
 const CONSISTENCY: Consistency = {
@@ -87,9 +87,9 @@ class Scene {
         this.#wakeAt = Math.min(this.#wakeAt, at);
       },
     };
-    const coordinate = (_, [write]) => {
+    const coordinate = (_header, _writes, origin) => {
       this.sent.push('here');
-      this.#replies.set(self, (outcome) => this.router.coordinated(write, outcome));
+      this.#replies.set(self, (outcome) => origin.answer({ item: 0 }, outcome));
     };
     this.router = new WriteRouter(context, { coordinate });
   }
@@ -97,9 +97,7 @@ class Scene {
   start(candidates = ['n1', 'n2', 'n3'], operation: WriteOperation = PUT): this {
     const done = (outcome) => void this.outcomes.push(outcome);
     this.#candidates = candidates;
-    this.router.write(
-      new Write(Buffer.from('address'), CONSISTENCY, done, operation, { entry: 'n0', incarnation: 1, n: 77 }),
-    );
+    this.router.write(new Routed(Buffer.from('address'), CONSISTENCY, done, operation, 77));
     this.router.flush();
     return this;
   }

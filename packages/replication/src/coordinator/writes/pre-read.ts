@@ -23,7 +23,7 @@ import {
 } from '../../wire/messages.ts';
 import { ReadTally } from '../../quorum.ts';
 import { isSoundRecord } from '../reads/merge-answers.ts';
-import type { BatchedWrite, PreRead, WriteBatchRequest } from './write-batch.ts';
+import type { BatchedOperation, PreRead, WriteBatchRequest } from './write-batch.ts';
 
 /** The delay that a busy event loop may add to `preReadTimeoutMs`. */
 const LATE_MS = 200;
@@ -34,7 +34,7 @@ const READS_AGAIN_MAX = 8;
 
 export type PreReadState = 'wait' | 'enough' | 'too-few';
 
-export class PreReadEntry<Item extends BatchedWrite> {
+export class PreReadEntry<Item extends BatchedOperation> {
   readonly request: WriteBatchRequest<Item>;
   readonly startedAt: Millis;
   readonly deadline: Millis;
@@ -48,6 +48,8 @@ export class PreReadEntry<Item extends BatchedWrite> {
   wakeAt: Millis = Infinity;
   /** An owner is in another generation of the database, or uses another ring. */
   isOutdated = false;
+  /** A replica has answered with FENCED. */
+  isFenced = false;
   /** The owners that do not answer because they are being rebuilt. This node may be one of them. */
   filling: number;
   /** The owners that answer reads: while the slot moves, only those from before. */
@@ -142,9 +144,9 @@ export class PreReadEntry<Item extends BatchedWrite> {
       return true;
     }
     if (!this.tally.answer(from, reply.role, reply.doubt) && !wasSuspect) return true;
+    this.isFenced ||= reply.reason === FENCED;
     let next = 0;
     for (const write of writes) {
-      if (reply.reason === FENCED) write.isFenced = true;
       const addresses = addressesOf(write);
       const items = addresses.flatMap((address) => {
         const record = reply.records[next++];
@@ -180,6 +182,6 @@ export class PreReadEntry<Item extends BatchedWrite> {
   }
 }
 
-function addressesOf({ address, parts = [] }: BatchedWrite): readonly Uint8Array[] {
+function addressesOf({ address, parts = [] }: BatchedOperation): readonly Uint8Array[] {
   return [address, ...parts];
 }

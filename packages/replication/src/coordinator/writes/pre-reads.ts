@@ -11,16 +11,16 @@ import type { FailureReason, FetchReplyMessage, NodeId } from '../../wire/messag
 import type { CoordinatorOptions } from '../../options.ts';
 import { PreReadEntry } from './pre-read.ts';
 import { Waits } from '../waits.ts';
-import type { BatchedWrite, WriteBatchRequest } from './write-batch.ts';
+import type { BatchedOperation, WriteBatchRequest } from './write-batch.ts';
 import { STILL_REBUILDING } from './write-failure.ts';
 
-export interface PreReadEffects<Item extends BatchedWrite> extends Sender, Wakeups {
+export interface PreReadEffects<Item extends BatchedOperation> extends Sender, Wakeups {
   /** The records are in each item's `seen`. `isComplete` is false if some that were wanted are missing. */
-  ready(batch: WriteBatchRequest<Item>, read: { startedAt: Millis; now: Millis; isComplete: boolean }): void;
+  ready(batch: WriteBatchRequest<Item>, read: { startedAt: Millis; isComplete: boolean; isFenced: boolean }): void;
   fail(batch: WriteBatchRequest<Item>, reason: FailureReason, detail: string): void;
 }
 
-export interface PreReadsDependencies<Item extends BatchedWrite> {
+export interface PreReadsDependencies<Item extends BatchedOperation> {
   readonly self: NodeId;
   readonly options?: CoordinatorOptions | undefined;
   readonly reach: Reachability;
@@ -31,7 +31,7 @@ export interface PreReadsDependencies<Item extends BatchedWrite> {
   readonly hasMoved: (batch: WriteBatchRequest<Item>) => boolean;
 }
 
-export class PreReads<Item extends BatchedWrite> {
+export class PreReads<Item extends BatchedOperation> {
   readonly #deps: PreReadsDependencies<Item>;
   readonly #waits: Waits;
   readonly #entries = new Map<number, PreReadEntry<Item>>();
@@ -127,7 +127,7 @@ export class PreReads<Item extends BatchedWrite> {
     const unasked = isComplete ? [] : entry.chooseNewSources(this.#deps.reach);
     if (unasked.length > 0) return this.#ask(entry, unasked, now);
     this.#entries.delete(request.stream);
-    this.#deps.out.ready(request, { startedAt, now, isComplete });
+    this.#deps.out.ready(request, { startedAt, isComplete, isFenced: entry.isFenced });
   }
 
   #failShort(entry: PreReadEntry<Item>, now: Millis): void {
@@ -148,7 +148,7 @@ export class PreReads<Item extends BatchedWrite> {
   }
 }
 
-function whyNotRead({ request, tally, startedAt }: PreReadEntry<BatchedWrite>, now: Millis): string {
+function whyNotRead({ request, tally, startedAt }: PreReadEntry<BatchedOperation>, now: Millis): string {
   const { r } = request.consistency;
   const ms = Math.round(now - startedAt);
   const isRead = request.writes.every(({ operation }) => operation.type === 'commands' && operation.isReadOnly);

@@ -11,23 +11,28 @@ export interface Holders {
   readonly fallbacks: readonly NodeId[];
 }
 
-export interface BatchedWrite {
+/** What a pre-read needs to know of a write, or of commands that only read. */
+export interface BatchedOperation {
   readonly address: Uint8Array;
   readonly operation: WriteOperation;
   /** Other records of the same slot that the operation reads. A pre-read fetches them too. */
   readonly parts: readonly Uint8Array[] | undefined;
   /** The records of other replicas. A pre-read adds to them. */
   seen: readonly Uint8Array[];
-  /** Set by the local replica: the record after the write, or undefined if there is nothing to replicate. */
-  state: Uint8Array | undefined;
-  /** Set by the local replica: what the writer has seen. */
-  context: Uint8Array;
-  /** Set by the local replica. */
-  result: OperationResult;
-  /** An owner held a write of another coordinator that this one has not seen. */
-  isOvertaken: boolean;
-  /** A replica has answered the pre-read with FENCED. */
-  isFenced?: boolean;
+}
+
+/** What the local replica has made of a write. */
+export interface WriteEffect {
+  /** The record after the write, or undefined if there is nothing to replicate. */
+  readonly state: Uint8Array | undefined;
+  /** What the writer has seen. */
+  readonly context: Uint8Array;
+  readonly result: OperationResult;
+}
+
+export interface BatchedWrite extends BatchedOperation {
+  /** NOT_RUN until the local replica has run the write. */
+  effect: WriteEffect;
 }
 
 /** How the records of R replicas are read before the writes run. */
@@ -40,7 +45,7 @@ export interface PreRead {
   readonly suspects: readonly NodeId[] | undefined;
 }
 
-export interface WriteBatchRequest<Write extends BatchedWrite = BatchedWrite> {
+export interface WriteBatchRequest<Write extends BatchedOperation = BatchedWrite> {
   /** Not 0, and not in use: replies to an earlier use must no longer be able to arrive. */
   readonly stream: number;
   readonly header: RequestHeader;
@@ -55,3 +60,5 @@ export interface WriteBatchRequest<Write extends BatchedWrite = BatchedWrite> {
 
 /** The result of an operation that was applied and returns no value. */
 export const MADE: OperationResult = Object.freeze({ applied: true, value: undefined });
+
+export const NOT_RUN: WriteEffect = { state: undefined, context: new Uint8Array(0), result: MADE };

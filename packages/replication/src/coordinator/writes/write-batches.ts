@@ -180,7 +180,7 @@ export class WriteBatches<Write extends BatchedWrite> {
     if (entry.writes.length === 0) this.#entries.release(entry, stream);
   }
 
-  /** The local replica has run the writes, and has set their `state`, `context` and `result`. */
+  /** The local replica has run the writes, and has set their `effect`. */
   merged(stream: number, now: Millis): void {
     const entry = this.#entries.get(stream);
     if (entry?.phase !== 'coordinating') return;
@@ -427,7 +427,7 @@ export class WriteBatches<Write extends BatchedWrite> {
       const write = entry.writes[each.item];
       const isConflict = each.reason === OVERTAKEN || (each.reason === FENCED && entry.request.preRead === undefined);
       if (!isStoredDespite(each.reason)) refusals++;
-      else if (isConflict && write !== undefined) write.isOvertaken = true;
+      else if (isConflict && write !== undefined) entry.overtaken = [...entry.overtaken, write];
     }
     if (status === 'stored') this.#acknowledge(entry, from, now);
     else if (refusals > 0 && refusals < entry.writes.length) this.#resendEach(entry, now);
@@ -511,7 +511,7 @@ export class WriteBatches<Write extends BatchedWrite> {
   /** Answers the writes, except those that must wait for more owners. */
   #succeed(entry: WriteEntry<Write>, now: Millis): void {
     const { acknowledged, hinted } = entry.tally;
-    const { isUnchecked, isAwaited, startedAt } = entry;
+    const { isUnchecked, isAwaited, startedAt, overtaken } = entry;
     const isInDoubt = now < entry.doubtUntil && entry.awaitsHealthyOwner(this.#reach);
     let writes = entry.takeUnanswered();
     if (isAwaited && (isInDoubt || isUnchecked)) {
@@ -522,14 +522,15 @@ export class WriteBatches<Write extends BatchedWrite> {
     }
     const isUnsure = isUnchecked && startedAt < this.#resumedAt + RECONNECT_MS;
     for (const write of writes) {
-      if ((write.isOvertaken || isUnsure) && isConditional(write)) {
-        const detail = write.isOvertaken ? WHY_OVERTAKEN : WHY_UNCHECKED;
+      if ((overtaken.includes(write) || isUnsure) && isConditional(write)) {
+        const detail = overtaken.includes(write) ? WHY_OVERTAKEN : WHY_UNCHECKED;
         this.#report([write], { status: 'indeterminate', reason: 'quorum', detail });
         continue;
       }
       this.counters.ok++;
-      const outcome = { status: 'ok', context: write.context, acknowledged, hinted, result: write.result } as const;
-      const siblings = siblingsLeft(write.operation, write.state as Uint8Array);
+      const { state, context, result } = write.effect;
+      const outcome = { status: 'ok', context, acknowledged, hinted, result } as const;
+      const siblings = siblingsLeft(write.operation, state as Uint8Array);
       this.#out.finish(write, siblings === undefined ? outcome : { ...outcome, siblings });
     }
   }
@@ -541,14 +542,10 @@ export class WriteBatches<Write extends BatchedWrite> {
     if (error !== undefined)
       return this.#report(writes, { status: 'indeterminate', reason: 'engine', detail: error.message });
     this.counters.ok += writes.length;
-    for (const write of writes)
-      this.#out.finish(write, {
-        status: 'ok',
-        context: write.context,
-        acknowledged: 0,
-        hinted: 0,
-        result: write.result,
-      });
+    for (const write of writes) {
+      const { context, result } = write.effect;
+      this.#out.finish(write, { status: 'ok', context, acknowledged: 0, hinted: 0, result });
+    }
   }
 
   #report(writes: readonly Write[], outcome: Exclude<WriteOutcome, { readonly status: 'ok' }>): void {
@@ -582,6 +579,6 @@ export class WriteBatches<Write extends BatchedWrite> {
   }
 }
 
-function isUnchanged({ state }: BatchedWrite): boolean {
-  return state === undefined;
+function isUnchanged({ effect }: BatchedWrite): boolean {
+  return effect.state === undefined;
 }

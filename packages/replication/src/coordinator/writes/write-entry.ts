@@ -48,6 +48,8 @@ export class WriteEntry<Write extends BatchedWrite = BatchedWrite> {
   writes: readonly Write[] = NONE;
   /** Those of them that have no outcome yet. */
   unanswered: readonly Write[] = NONE;
+  /** Those for which an owner held a write of another coordinator that this one has not seen. */
+  overtaken: readonly Write[] = NONE;
   /** The new record of each write, once merged. */
   items: readonly ReplicaItem[] = NONE;
   startedAt: Millis = 0;
@@ -101,6 +103,7 @@ export class WriteEntry<Write extends BatchedWrite = BatchedWrite> {
   inherit(parent: WriteEntry<Write>, stream: number, writes: readonly Write[]): void {
     this.begin({ ...parent.request, stream, writes }, parent.startedAt);
     this.unanswered = writes.filter((write) => parent.unanswered.includes(write));
+    this.overtaken = parent.overtaken;
     this.phase = parent.phase;
     this.expired = parent.expired;
     this.selfState = parent.selfState;
@@ -148,6 +151,7 @@ export class WriteEntry<Write extends BatchedWrite = BatchedWrite> {
     this.#awaitingBytes = 0;
     this.writes = NONE;
     this.unanswered = NONE;
+    this.overtaken = NONE;
     this.items = NONE;
     this.message = undefined;
   }
@@ -225,7 +229,7 @@ export class WriteEntry<Write extends BatchedWrite = BatchedWrite> {
   /** The local replica has run the operations, and each has a new record. */
   takeRecords(): void {
     this.phase = 'merged';
-    this.items = this.writes.map(({ address, state }) => ({ address, record: state as Uint8Array }));
+    this.items = this.writes.map(({ address, effect }) => ({ address, record: effect.state as Uint8Array }));
   }
 
   /** The next time at which a timer may change what must be done. */
@@ -313,8 +317,8 @@ export class WriteEntry<Write extends BatchedWrite = BatchedWrite> {
 }
 
 /** Whether the write has changed something, and its reply is wrong if another coordinator has written meanwhile. */
-export function isConditional({ result, operation }: BatchedWrite): boolean {
-  return result.applied && restsOnHeld(operation);
+export function isConditional({ effect, operation }: BatchedWrite): boolean {
+  return effect.result.applied && restsOnHeld(operation);
 }
 
 /** Whether the write waits for all owners while the batch is in doubt. */

@@ -1,40 +1,17 @@
 import { expect, it } from 'vitest';
-import { sharedListener } from '../../../src/quorum/writes/shared-commit.ts';
 import { DriverCluster } from '../../driver-cluster.ts';
 
-function recorder(name, events) {
-  return {
-    refused: (write, reason) => events.push(`${name} refused ${write} ${reason}`),
-    postponed: (writes) => {
-      events.push(`${name} postponed ${writes}`);
-      return recorder(`${name}'`, events);
-    },
-    merged: (writes) => events.push(`${name} merged ${writes}`),
-    stored: (error) => events.push(`${name} stored ${error?.message}`),
-  };
-}
-
-it('tells each batch about its own writes, and of the sync only if one of them has run', () => {
-  const events = [];
-  const [a, b, c] = ['a', 'b', 'c'].map((name) => recorder(name, events));
-  const shared = sharedListener(new Map(Object.entries({ a1: a, b1: b, a2: a, b2: b, c1: c })));
-  shared.refused('c1', 'limit', '');
-  const later = shared.postponed(['a2', 'b2']);
-  shared.merged(['a1', 'b1']);
-  later.merged(['b2']);
-  shared.stored();
-  later.stored(new Error('EIO'));
-  expect(events).toEqual([
-    'c refused c1 limit',
-    'a postponed a2',
-    'b postponed b2',
-    'a merged a1',
-    'b merged b1',
-    "b' merged b2",
-    'a stored undefined',
-    'b stored undefined',
-    "b' stored EIO",
-  ]);
+it('answers each write of a shared commit once, although some are refused and others have to wait', async () => {
+  const cluster = await DriverCluster.start(6);
+  cluster.agree();
+  const keys = Array.from({ length: 180 }, (_, i) => `key${i}`).filter((key) => cluster.rowOf(key)[0] === 'n1');
+  const large = { type: 'put', value: Buffer.alloc(20_000), supersedes: 'held' };
+  const invalid = { type: 'add-float', delta: 'x' };
+  const outcomes = keys.map((key, i) => cluster.node(`n${2 + (i % 5)}`).run(key, i % 3 === 0 ? invalid : large));
+  cluster.advance(100);
+  expect(outcomes.map((all) => all.map(({ status, reason }) => reason ?? status))).toEqual(
+    keys.map((_, i) => [i % 3 === 0 ? 'rejected' : 'ok']),
+  );
 });
 
 it('runs the writes of a turn together, with one message to each peer, whatever their entry nodes and replicas', async () => {
@@ -45,9 +22,9 @@ it('runs the writes of a turn together, with one message to each peer, whatever 
   const { writes } = cluster.node('n1').driver.parts.replica;
   const coordinate = writes.coordinate.bind(writes);
   const runs = [];
-  writes.coordinate = (batch, listener) => {
+  writes.coordinate = (batch, durability) => {
     runs.push(batch.length);
-    coordinate(batch, listener);
+    coordinate(batch, durability);
   };
   cluster.said.length = 0;
   const put = { type: 'put', value: Buffer.from('v'), supersedes: 'held' };

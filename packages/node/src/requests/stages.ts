@@ -1,0 +1,146 @@
+/**
+ * The stages of a request at its coordinator. A request that is planned again gets a new plan.
+ *
+ *   Received ─► Planned                                  commands that only read
+ *            └► PlannedWrite ─► RunningWrite ─► Effect   writes, and strict reads
+ */
+import type { Consistency, FailureReason, RequestId, Sending, WriteOperation, WriteOutcome } from '@kvd/replication';
+import type { BatchedOperation, WriteBatchRequest, WriteEffect } from '@kvd/replication/internal';
+import type { Refusal } from './refusals.ts';
+
+/** The batch in which requests have come from their entry node, which may be this node. */
+export interface Origin {
+  readonly id: RequestId;
+  readonly consistency: Consistency;
+  answer(request: Received, outcome: WriteOutcome): void;
+  /** Whether the client may have been answered by way of another coordinator. */
+  isAbandoned?(operation: WriteOperation): boolean;
+}
+
+export interface Received {
+  readonly origin: Origin;
+  /** Its index in the origin's batch. */
+  readonly item: number;
+  /** Its number at the entry node. */
+  readonly n: number;
+  readonly slot: number;
+  readonly address: Uint8Array;
+  readonly operation: WriteOperation;
+  readonly consistency: Consistency;
+  /** Undefined for a record from another data centre, which is never late. */
+  readonly sending: Sending | undefined;
+  /** slot-leases.ts counts it as running while it is `admitted`. */
+  status: 'new' | 'admitted' | 'answered';
+  /** Not 0 if other data centres must hold the write too: its number in across-datacenters.ts. */
+  remoteStream: number;
+}
+
+/**
+ * How far the local copy of a slot can be trusted.
+ *
+ * - `current`: this node is the first owner and lacks no acknowledged write.
+ * - `possibly-stale`: other nodes may write without this one, or have done so.
+ * - `unverified`: it has not been compared with all other owners since it may have lost writes, or was handed over.
+ * - `incomplete`: it lacks data, but no reachable owner has more, so it answers sloppy reads.
+ * - `rebuilding`: it lacks data, and answers no reads.
+ */
+export type Freshness = 'current' | 'possibly-stale' | 'unverified' | 'incomplete' | 'rebuilding';
+
+/** What commands look at beside the record of their first key. */
+export interface LookedAt {
+  /** Records of other keys, and of single parts. */
+  readonly records: readonly Uint8Array[];
+  /** Keys that have to be up to date: all of them, where the commands look at a collection as a whole, else none. */
+  readonly collections: readonly Uint8Array[];
+  /** Whether any of the commands returns what it removes. */
+  readonly isTaking: boolean;
+  /** Scripts may also read keys that they have not declared. */
+  readonly hasScripts: boolean;
+}
+
+/** What was done to bring the local copy up to date for commands. */
+export interface Scope {
+  /** Other records of the slot that a pre-read fetches. */
+  readonly records?: readonly Uint8Array[];
+  /**
+   * Set if the commands read whole collections, of which other replicas must then not know more. `partial`: too few
+   * in-sync owners were compared to have all acknowledged elements.
+   */
+  readonly collections?: 'complete' | 'partial' | undefined;
+  /** Gets all keys that scripts have touched: at their end, and earlier if there are many. False discards the run. */
+  readonly acceptsKeys?: ((addresses: readonly Uint8Array[], isUnfinished?: boolean) => boolean) | undefined;
+}
+
+export interface Planned extends BatchedOperation, Pick<Received, 'slot' | 'sending'> {
+  readonly received: Received;
+  /** That of the local copy when the request was planned. */
+  readonly freshness: Freshness;
+  readonly scope: Scope;
+  /** Only a write has one, from the end of its pre-read on. */
+  batch: RunningBatch | undefined;
+}
+
+export interface PlannedWrite extends Planned {
+  effect: Effect;
+}
+
+export interface RunningWrite extends PlannedWrite {
+  batch: RunningBatch;
+}
+
+export interface Effect extends WriteEffect {
+  /** Whether the key had a value before an operation on it. */
+  readonly keyExisted?: boolean;
+  /** The time with which that operation compared deadlines. */
+  readonly ranAtMs?: number;
+}
+
+/** Writes with one tally, while the local replica has them. Each is refused, or postponed, or among those of `merged`. */
+export interface RunningBatch {
+  readonly request: WriteBatchRequest<PlannedWrite>;
+  /** The client may write again from this time on, so a write that still waits is dropped. */
+  readonly deadline: number;
+  /** Unreachable owners and data centres. Their hints go into the same commit. */
+  readonly hintFor: readonly string[];
+  /** How many ids a counter must remember, because their writes may be run elsewhere too. */
+  idsToRemember(write: Received): number;
+  /** The coordinator's reason not to run a write that has waited. */
+  refusalOf(write: Received): Refusal | undefined;
+  refused(write: RunningWrite, reason: FailureReason, detail: string): void;
+  /** The writes will run later. They may get another `batch`. */
+  postponed(writes: readonly RunningWrite[]): void;
+  /** These writes have their `effect`, and are in the memtable. Called at most once, and never without a write. */
+  merged(writes: readonly RunningWrite[]): void;
+  /** Follows `merged`, when the writes and all that they have read are as durable as asked, or never will be. */
+  stored(error?: Error): void;
+}
+
+/** Publishes the messages of the writes that this node coordinates. */
+export interface WriteMessages {
+  /** Call it in the order in which the writes have run. */
+  ran(write: RunningWrite): void;
+  /** Whether the write has messages. `settle` must then get its outcome. */
+  has(write: Received): boolean;
+  /** `reply` gets the outcome for the client, perhaps in a later turn. */
+  settle(write: Received, outcome: WriteOutcome, reply: (outcome: WriteOutcome) => void): void;
+  /** Calls `publish` once the writes that have run in the slot have published their messages, or have failed. */
+  afterWrites(slot: number, publish: () => void): void;
+}
+
+export function requestIdOf({ origin: { id }, n }: Received): RequestId {
+  return { entry: id.entry, incarnation: id.incarnation, n };
+}
+
+export function isReadOnly(operation: WriteOperation): boolean {
+  return operation.type === 'commands' && operation.isReadOnly;
+}
+
+/** Whether other nodes may hold elements that are not here. A collection without elements is then not known to be empty. */
+export function mayLackElements({ scope: { collections }, freshness }: Planned): boolean {
+  return collections === undefined ? freshness !== 'current' : collections === 'partial';
+}
+
+/** Whether W owners must hold all that the reply rests on. The others may lack a record from another data centre. */
+export function isStrict({ received: { consistency }, operation }: Planned): boolean {
+  return consistency.mode === 'strict' || operation.type === 'merge';
+}
