@@ -2,8 +2,9 @@
 export { PauseDetector } from './pause-detector.ts';
 export { addPlainHash } from './anti-entropy/record-hash.ts';
 export { formatDecimal, parseDecimal } from './crdt/decimal.ts';
-export { mayExpire } from './records/operation.ts';
-export { asBuffer, ByteReader, ByteWriter } from './wire/encoding.ts';
+export { transientKey } from './records/address.ts';
+export { mayExpire, timeOfWrite } from './records/operation.ts';
+export { asBuffer, ByteReader, ByteWriter, uint32At, writeUint32 } from './wire/encoding.ts';
 export { PlainRecord } from './records/plain-record.ts';
 export { valueBytesOf } from './wire/message-size.ts';
 export { PreReads } from './coordinator/writes/pre-reads.ts';

@@ -145,7 +145,8 @@ export class Arena {
   /** The key's newest version with at most this sequence. It passes all newer versions, unless there is none to find. */
   newestUpTo(key: number, sequence: number): number {
     let version = this.newest(key);
-    if (this.sequence(version) > sequence && this.sequence(this.oldest(key)) > sequence) return 0;
+    if (this.sequence(version) <= sequence) return version;
+    if (this.sequence(this.oldest(key)) > sequence) return 0;
     while (this.sequence(version) > sequence) version = this.older(version);
     return version;
   }

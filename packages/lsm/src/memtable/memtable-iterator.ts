@@ -27,6 +27,8 @@ export class MemtableIterator implements InternalIterator {
   #internalKey = NO_KEY;
   /** The key whose bytes are in `#internalKey`. */
   #copiedKey = 0;
+  /** The version whose trailer is there. */
+  #copiedVersion = 0;
 
   constructor(arena: Arena, sorted: SortedKeys) {
     this.#arena = arena;
@@ -73,6 +75,8 @@ export class MemtableIterator implements InternalIterator {
   }
 
   key(): Buffer {
+    if (this.#copiedVersion === this.#version) return this.#internalKey;
+    this.#copiedVersion = this.#version;
     const arena = this.#arena;
     const length = arena.keyLength(this.#key);
     if (this.#copiedKey !== this.#key) {

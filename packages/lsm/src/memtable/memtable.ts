@@ -107,7 +107,7 @@ export class Memtable {
     const entries = this.#entries;
     const newest = entries.newest(key);
     const isOperand = newest !== 0 && entries.kind(newest) === KIND_MERGE && entries.valueLength(newest) === length;
-    if (isOperand && entries.sequence(newest) > this.#lastRangeDelete) return newest;
+    if (isOperand && (this.#lastRangeDelete === 0 || entries.sequence(newest) > this.#lastRangeDelete)) return newest;
     const operand = entries.addVersion(key, sequence, KIND_MERGE, length);
     entries.bytes.fill(0, entries.valueStart(operand), entries.valueStart(operand) + length);
     return operand;

@@ -47,7 +47,7 @@ export class WriteBatch {
   static {
     internal = {
       add(batch, key, addition) {
-        batch.#append(KIND_ADDITION, key, addition);
+        batch.#append(KIND_ADDITION, keyBytesOf(key), addition);
         batch.#merges++;
         batch.#operandBytes += operandBytesOf(addition, 0);
       },
@@ -105,17 +105,17 @@ export class WriteBatch {
 
   /** Sets `key` to `value`; both are copied. RangeError if one is too long or the key is empty. */
   put(key: Data, value: Data): this {
-    return this.#append(KIND_PUT, key, value);
+    return this.#append(KIND_PUT, keyBytesOf(key), valueBytesOf(value));
   }
 
   /** Removes `key`. */
   delete(key: Data): this {
-    return this.#append(KIND_DELETE, key, EMPTY);
+    return this.#append(KIND_DELETE, keyBytesOf(key), EMPTY);
   }
 
   /** Gives `operand` to the merge operator for `key`. */
   merge(key: Data, operand: Data): this {
-    this.#append(KIND_MERGE, key, operand);
+    this.#append(KIND_MERGE, keyBytesOf(key), valueBytesOf(operand));
     this.#merges++;
     return this;
   }
@@ -128,7 +128,7 @@ export class WriteBatch {
     const [from, end] = [bytesOf(gte, 'gte'), keyBytesOf(lt)];
     if (from.compare(end) > 0) throw new RangeError('a range must not end before it begins');
     const start = from.length === 0 ? FIRST_KEY : from;
-    return start.compare(end) < 0 ? this.#append(KIND_RANGE_DELETE, start, end) : this;
+    return start.compare(end) < 0 ? this.#append(KIND_RANGE_DELETE, keyBytesOf(start), end) : this;
   }
 
   /** Empties the batch; its buffer is used again. */
@@ -189,9 +189,7 @@ export class WriteBatch {
     return this.#buffer.subarray(0, this.#length);
   }
 
-  #append(kind: number, keyData: Data, valueData: Data): this {
-    const key = keyBytesOf(keyData);
-    const value = valueBytesOf(valueData);
+  #append(kind: number, key: Uint8Array, value: Uint8Array): this {
     const room = 1 + varintLength(key.length) + key.length + varintLength(value.length) + value.length;
     this.#reserve(room);
     const buffer = this.#buffer;

@@ -19,9 +19,9 @@ import {
   type WriteOperation,
   type WriteOutcome,
 } from '@kvd/replication';
-import { preferenceList, type Ring } from '@kvd/ring';
+import { preferenceList, type Ring, slotOf } from '@kvd/ring';
 import type { Interpreter } from '@kvd/redis';
-import { type DatabaseLayout, isConsistent, slotIn } from '../keyspaces/database-layout.ts';
+import { type DatabaseLayout, slotIn, layoutOf, onlySlotOf } from '../keyspaces/database-layout.ts';
 import {
   checkedTable,
   type ConsistencyLimits,
@@ -259,18 +259,27 @@ export class Entry implements NodeServices {
     done: (outcome: ReadOutcome) => void,
     options?: RequestOptions,
   ): void {
-    const slot = slotIn(this, key);
-    this.hot.note(this.database, slot, key);
-    this.#read(key, new Read(this.#addressOf(slot, key), consistency, done), options, options?.includes);
+    this.#read(key, consistency, done, options, options?.includes);
   }
 
-  #read(key: Uint8Array, read: Read, options: RequestOptions | undefined, includes: Read['includes']): void {
-    if (isConsistent(this)) return read.done(BECAME_CONSISTENT);
+  #read(
+    key: Uint8Array,
+    consistency: Consistency,
+    done: Read['done'],
+    options: RequestOptions | undefined,
+    includes: Read['includes'],
+    tries = 1,
+  ): void {
+    const generation = this.generation();
+    if (layoutOf(generation) === 'consistent') return done(BECAME_CONSISTENT);
+    const read = new Read(this.#addressOf(key, generation), consistency, done);
+    if (tries === 1) this.hot.note(this.database, read.slot, key);
+    read.tries = tries;
     const { rule, version } = this.keyspaceOf(key);
     read.rule = rule;
     read.keyspaceVersion = version;
     read.includes = includes;
-    read.elements = options?.subkeys?.map((subkey) => Buffer.concat([read.address, subkey]));
+    read.elements = options?.subkeys && elementsOf(read.address, options.subkeys);
     read.onFailure = this.#retryRead;
     if (options !== undefined) this.#apply(options, read);
     this.#driver.machines.readRouter.read(read);
@@ -283,10 +292,10 @@ export class Entry implements NodeServices {
       failure,
       (leftMs) => {
         const { key, generation } = decodeAddress(failed.address);
-        const read = new Read(this.#addressOf(slotIn(this, key), key), within(failed.consistency, leftMs), failed.done);
-        read.tries = failed.tries + 1;
+        const { consistency, done, options, tries } = failed;
         // What the connection has seen is gone if the database was emptied since.
-        this.#read(key, read, failed.options, generation === this.generation() ? failed.includes : undefined);
+        const includes = generation === this.generation() ? failed.includes : undefined;
+        this.#read(key, within(consistency, leftMs), done, options, includes, tries + 1);
       },
       this.#driver,
     );
@@ -297,23 +306,13 @@ export class Entry implements NodeServices {
     consistency: Consistency,
     done: (outcome: WriteOutcome) => void,
     options?: RequestOptions,
-  ): void {
-    this.#write(key, operation, consistency, done, options);
-  }
-
-  #write(
-    key: Uint8Array,
-    operation: WriteOperation,
-    consistency: Consistency,
-    done: (outcome: WriteOutcome) => void,
-    options: RequestOptions | undefined,
     tries = 1,
   ): void {
-    if (isConsistent(this)) return done(BECAME_CONSISTENT);
-    const slot = slotIn(this, key);
+    const generation = this.generation();
+    if (layoutOf(generation) === 'consistent') return done(BECAME_CONSISTENT);
     const id = this.#driver.machines.ids.reserve(requestsIn(operation));
-    const write = new Routed(this.#addressOf(slot, key), consistency, done, operation, id);
-    if (tries === 1) this.hot.note(this.database, slot, key);
+    const write = new Routed(this.#addressOf(key, generation), consistency, done, operation, id);
+    if (tries === 1) this.hot.note(this.database, write.slot, key);
     write.tries = tries;
     write.keyspaceVersion = this.keyspaceOf(key).version;
     write.onFailure = this.#retryWrite;
@@ -328,7 +327,7 @@ export class Entry implements NodeServices {
       failure,
       (leftMs) => {
         const { address, operation, consistency, done, options, tries } = failed;
-        this.#write(decodeAddress(address).key, operation, within(consistency, leftMs), done, options, tries + 1);
+        this.write(decodeAddress(address).key, operation, within(consistency, leftMs), done, options, tries + 1);
       },
       this.#driver,
     );
@@ -404,7 +403,7 @@ export class Entry implements NodeServices {
       consistency,
       (outcome) => {
         if (outcome.status !== 'ok' || outcome.record === undefined) return done(seen(new Set()));
-        const request = { address: this.#addressOf(slot, key), record: outcome.record, owners, durability, timeoutMs };
+        const request = { address: this.#addressOf(key), record: outcome.record, owners, durability, timeoutMs };
         const enough = (holders: ReadonlySet<string>): boolean => isEnough(seen(holders));
         const count = (now: number): void =>
           this.#driver.machines.copies.start({ ...request, isEnough: enough }, now, (holders) => done(seen(holders)));
@@ -417,11 +416,12 @@ export class Entry implements NodeServices {
   readLocal(key: Uint8Array): Uint8Array | undefined | null {
     const { replica, copies } = this.#parts;
     const slot = slotIn(this, key);
-    return replica.read(this.#addressOf(slot, key)) ?? (copies.isMissing(slot) ? null : undefined);
+    return replica.read(this.#addressOf(key)) ?? (copies.isMissing(slot) ? null : undefined);
   }
 
-  #addressOf(slot: number, key: Uint8Array): Buffer {
-    return encodeAddress({ slot, keyspace: this.database, generation: this.generation(), key, subkey: NO_SUBKEY });
+  #addressOf(key: Uint8Array, generation = this.generation()): Buffer {
+    const slot = onlySlotOf(this.database, generation) ?? slotOf(key);
+    return encodeAddress({ slot, keyspace: this.database, generation, key, subkey: NO_SUBKEY });
   }
 }
 
@@ -433,4 +433,8 @@ function requestsIn(operation: WriteOperation): number {
 
 function within(consistency: Consistency, timeoutMs: number): Consistency {
   return timeoutMs === consistency.timeoutMs ? consistency : { ...consistency, timeoutMs };
+}
+
+function elementsOf(address: Uint8Array, subkeys: readonly Uint8Array[]): readonly Uint8Array[] {
+  return subkeys.map((subkey) => Buffer.concat([address, subkey]));
 }

@@ -12,10 +12,10 @@ import {
   type ScanMessage,
   type ScanReplyMessage,
   slotOfAddress,
+  SLOT_MAX,
 } from '@kvd/replication';
 import { FENCED, isStoredDespite } from '@kvd/replication/internal';
 import type { Placement } from '../membership/placement.ts';
-import { isAddress } from '../replica/records/known-address.ts';
 import { refusedFetch, refusedScan } from '../replica/replica-contract.ts';
 import type { Replica } from '../replica/replica.ts';
 import { StillCounting } from '../replica/transactions/transaction-limits.ts';
@@ -73,11 +73,13 @@ export class ReplicaRequests {
     const { fence } = this.#deps;
     const now = this.#deps.now();
     const fenced: RefusedItem[] = [];
-    items.forEach(({ address }, item) => {
-      if (!isAddress(address)) return;
-      if (fence.stops(from, slotOfAddress(address), now)) fenced.push({ item, reason: FENCED });
-      fence.wrote(from, slotOfAddress(address), now);
-    });
+    const isSlow = this.#deps.status.isSlow(from);
+    for (let item = 0; item < items.length; item++) {
+      const slot = slotOfAddress((items[item] as ReplicaItem).address);
+      if (slot > SLOT_MAX) continue;
+      if (isSlow && fence.stops(from, slot, now)) fenced.push({ item, reason: FENCED });
+      fence.wrote(from, slot, now);
+    }
     return fenced;
   }
 

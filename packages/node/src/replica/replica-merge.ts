@@ -283,21 +283,22 @@ export class ReplicaMerge {
     const theirs = isNamed ? decodeRecordContext(bytes) : VersionVector.EMPTY;
     if (dots.observe(slot, theirs, isNamed ? held && decodeRecordContext(held) : undefined, batch))
       probe('tenure-lost');
-    this.#reportForeign(address, state);
-    keeper.put(batch, address, held, bytes, state && { before: undefined, state });
+    if (state === undefined) this.#store.events.onForeign(address);
+    else this.#reportForeign(address, state);
+    keeper.putPlain(batch, address, held && this.#held, incoming, state && { before: undefined, state });
     if (held !== undefined && bytes.length < held.length) batch.countAsDeletes();
     return true;
   }
 
-  /** `incoming` is needed only for an element. Without `known`, all its values are new here. */
-  #reportForeign(address: Uint8Array, incoming: DottedRecord | undefined, known?: DottedRecord): void {
+  /** Without `known`, all incoming values are new here. */
+  #reportForeign(address: Uint8Array, incoming: DottedRecord, known?: DottedRecord): void {
     const { events } = this.#store;
     const { copies, placement, clock } = this.#deps;
     if (!isElement(address)) return events.onForeign(address);
     if (this.#writer !== undefined || !copies.areInSync(slotOfAddress(address))) return;
     const key = keyAddressOf(address);
     events.onBehind(key);
-    for (const { dot, hybridTime } of incoming?.values ?? []) {
+    for (const { dot, hybridTime } of incoming.values) {
       const coordinator = placement.ring.memberByNumber(memberNumberOf(dot.actor));
       if (coordinator !== undefined && !known?.context.covers(dot))
         events.onMissed(key, coordinator.id, clock.wallMs() - wallMsOf(hybridTime));

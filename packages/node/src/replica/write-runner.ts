@@ -33,8 +33,9 @@ import {
   VersionVector,
   type WatchedState,
   type WriteOperation,
+  type PutOperation,
 } from '@kvd/replication';
-import { WHY_OVERTAKEN } from '@kvd/replication/internal';
+import { WHY_OVERTAKEN, MADE, PlainRecord, timeOfWrite } from '@kvd/replication/internal';
 import { Refused } from '@kvd/redis';
 import { isOfPipeline } from '../requests/internal-operations.ts';
 import { hasHeader } from './collections/visibility.ts';
@@ -98,11 +99,14 @@ const OUTRUN = refusal('outdated', 'others may have written to the key while the
 
 const CONFLICTED = refusal('unclear', WHY_OVERTAKEN);
 
+const REPLACED: OperationResult = { applied: true, value: Buffer.alloc(0) };
 const NO_KEY: OperationResult = { applied: false, value: undefined };
 
 export class WriteRunner {
   readonly #deps: ReplicaDependencies;
   readonly #store: RecordStore;
+  readonly #old = new PlainRecord();
+  readonly #new = new PlainRecord();
   /** Of the requests that are to run again. */
   readonly #diskWaits = new WeakMap<Planned, DiskWait>();
 
@@ -161,6 +165,7 @@ export class WriteRunner {
   #runOperation(request: Planned, batch: WriteBatch): Ran {
     const isHolder = this.#deps.placement.holds(request.slot);
     const held = this.#store.held(request.address, isHolder);
+    if (isHolder && this.#mayOverwrite(request, held)) return this.#overwrite(request, held, batch);
     const mine = held === undefined ? undefined : this.#store.decode(request.address, held);
     const found = this.#baseOf(request, mine, batch);
     const base = this.#withoutEmptied(request, found, batch);
@@ -185,6 +190,34 @@ export class WriteRunner {
     if (state !== undefined && isHolder) this.#storeAsOwner(batch, request, held, state, { before: mine, state: now });
     else if (state !== undefined) this.#storeAsFallback(batch, request, state);
     return { state, context, result, keyExisted, ranAtMs };
+  }
+
+  /** Whether the write replaces a plain string with another one, so that nothing has to be merged. Sets `#old`. */
+  #mayOverwrite({ operation, seen, sending }: Planned, held: Buffer | undefined): boolean {
+    if (
+      !isPlainSet(operation) ||
+      (operation as PutOperation).deadline !== undefined ||
+      seen.length > 0 ||
+      sending?.repeated
+    )
+      return false;
+    if (held === undefined) this.#old.readAbsent();
+    return held === undefined || (this.#old.read(held) && this.#old.mayOverwrite(this.#deps.stable()));
+  }
+
+  #overwrite(request: Planned, held: Buffer | undefined, batch: WriteBatch): Ran {
+    if (this.#store.isLate(request)) return LATE;
+    const { dots, rules, keeper } = this.#deps;
+    const { slot, address, operation, sending } = request;
+    const old = this.#old;
+    const stamp = dots.issue(slot, batch, rules.isLww(address) ? old.hybridTime : 0);
+    const time = timeOfWrite(stamp, sending?.since ?? 0, old.hybridTime);
+    const state = old.overwritten(stamp.dot, time, (operation as PutOperation).value);
+    this.#new.read(state);
+    for (const target of hintTargets(request)) this.#store.putHint(batch, target, address, state);
+    keeper.putPlain(batch, address, held && old, this.#new);
+    if (held !== undefined && state.length < held.length) batch.countAsDeletes();
+    return { state, context: this.#new.context(), result: held ? REPLACED : MADE, keyExisted: held !== undefined };
   }
 
   /** A collection whose last element has expired no longer exists: string operations find no key there. */

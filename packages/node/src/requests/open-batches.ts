@@ -1,5 +1,5 @@
 /** Gathers the requests of one turn of the event loop into batches: one for each target and consistency. */
-import { databaseOfAddress, type Consistency } from '@kvd/replication';
+import type { Consistency } from '@kvd/replication';
 import type { RequestEffects } from './effects.ts';
 import type { Read, Routed } from './request.ts';
 
@@ -64,7 +64,7 @@ function mayShareBatch(a: Read | Routed, b: Read | Routed): boolean {
     a.traceId === b.traceId &&
     a.ringEpoch === b.ringEpoch &&
     a.keyspaceVersion === b.keyspaceVersion &&
-    databaseOfAddress(a.address) === databaseOfAddress(b.address) &&
+    a.database === b.database &&
     (a.consistency === b.consistency || areEqual(a.consistency, b.consistency))
   );
 }

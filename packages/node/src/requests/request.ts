@@ -1,13 +1,15 @@
-import type {
-  ConflictRule,
-  Consistency,
-  HybridTime,
-  ReadOutcome,
-  Sending,
-  VersionVector,
-  WriteOperation,
-  WriteOutcome,
-  ForwardedWrite,
+import {
+  type ConflictRule,
+  type Consistency,
+  type HybridTime,
+  type ReadOutcome,
+  type Sending,
+  type VersionVector,
+  type WriteOperation,
+  type WriteOutcome,
+  type ForwardedWrite,
+  databaseOfAddress,
+  slotOfAddress,
 } from '@kvd/replication';
 import type { BatchedRead } from '@kvd/replication/internal';
 import type { Trace } from './request-traces.ts';
@@ -17,6 +19,8 @@ const UNSENT: Sending = { since: 0, repeated: false };
 
 export abstract class Request<Outcome extends ReadOutcome | WriteOutcome> {
   readonly address: Uint8Array;
+  readonly slot: number;
+  readonly database: number;
   readonly consistency: Consistency;
   readonly done: (outcome: Outcome) => void;
   options: RequestOptions | undefined = undefined;
@@ -35,6 +39,8 @@ export abstract class Request<Outcome extends ReadOutcome | WriteOutcome> {
 
   constructor(address: Uint8Array, consistency: Consistency, done: (outcome: Outcome) => void) {
     this.address = address;
+    this.slot = slotOfAddress(address);
+    this.database = databaseOfAddress(address);
     this.consistency = consistency;
     this.done = done;
   }

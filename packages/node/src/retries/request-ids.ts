@@ -1,6 +1,6 @@
 /** Numbers the requests that this node makes, and recognizes a forwarded batch that arrives twice. */
 import { Buffer } from 'node:buffer';
-import { databaseOfAddress, type RequestHeader, type RequestId } from '@kvd/replication';
+import type { RequestHeader, RequestId } from '@kvd/replication';
 import type { Placement } from '../membership/placement.ts';
 import type { Runtime, Secrets } from '../runtime/runtime.ts';
 import type { Read, Routed } from '../requests/request.ts';
@@ -51,8 +51,10 @@ export class RequestIds {
   }
 
   /** The header of the batch that begins with this request. */
-  headerOf({ address, ringEpoch, keyspaceVersion, traceId }: Read | Routed, remainingMs: number): RequestHeader {
-    const keyspace = databaseOfAddress(address);
+  headerOf(
+    { database: keyspace, ringEpoch, keyspaceVersion, traceId }: Read | Routed,
+    remainingMs: number,
+  ): RequestHeader {
     return { id: this.next(), remainingMs, ringEpoch, slotPhase: 0, keyspace, keyspaceVersion, traceId };
   }
 }

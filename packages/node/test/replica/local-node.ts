@@ -393,7 +393,12 @@ export class LocalNode {
     };
   }
 
-  coordinate(key: string, value: string | undefined, more: Partial<CoordinateRequest> = {}): Coordinated {
+  coordinate(
+    key: string,
+    value: string | undefined,
+    more: Partial<CoordinateRequest> = {},
+    listener = {},
+  ): Coordinated {
     const told: Coordinated = { events: [], state: undefined, result: undefined, context: undefined };
     const request: CoordinateRequest = {
       requestId: { entry: 'n1', incarnation: 1, n: ++this.#requests },
@@ -435,7 +440,7 @@ export class LocalNode {
     const freshness = isLacking ? 'incomplete' : isApart ? 'possibly-stale' : 'current';
     const isCompared = request.isWhole || (isLacking && !isPartial);
     const scope = { collections: isCompared ? (isPartial ? 'partial' : 'complete') : undefined };
-    const write = { ...received, received, freshness, scope, batch, effect: NOT_RUN };
+    const write = { ...received, received, freshness, scope, batch: { ...batch, ...listener }, effect: NOT_RUN };
     this.replica.writes.coordinate([write], request.durability);
     return told;
   }

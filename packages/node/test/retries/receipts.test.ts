@@ -13,7 +13,10 @@ let [coordinator, replica] = [];
 
 /** The coordinator runs request `n`. */
 const issue = (n, address = QUEUE) =>
-  coordinator.issue({ address, requestId: { entry: 'e', incarnation: 1, n } }, Buffer.from(`reply ${n}`));
+  coordinator.issue(
+    { slot: address.readUInt16BE(), address, origin: { id: { entry: 'e' } }, n },
+    Buffer.from(`reply ${n}`),
+  );
 
 function deliver(n, bytes = 100) {
   now++;

@@ -9,7 +9,7 @@ import { Buffer } from 'node:buffer';
 import type { DottedRecord } from '../records/record-types.ts';
 import { asBuffer } from '../wire/encoding.ts';
 import type { Hash128 } from '../wire/messages.ts';
-import { murmur3, murmur3Into } from '../wire/murmur3.ts';
+import { murmur3, murmur3Into, hashInput } from '../wire/murmur3.ts';
 import type { PlainRecord } from '../records/plain-record.ts';
 import { decodeTrustedRecord, headerOf, recordHeaderBytes } from '../records/record-codec.ts';
 
@@ -17,9 +17,6 @@ export { murmur3 } from '../wire/murmur3.ts';
 
 export const LEAF_BYTES = 16;
 export const ZERO_HASH: Hash128 = [0, 0, 0, 0];
-
-/** What is hashed is put together here; grows to the longest address and header seen. */
-let scratch = Buffer.allocUnsafe(512);
 
 /** The seed of a cluster: every node of it hashes alike, and two clusters differ. */
 export function hashOfCluster(clusterId: Uint8Array): number {
@@ -49,7 +46,7 @@ export function hashedRecord(
   return { hash: hashOfHeader(seed, address, headerOf(record, recordBytes)), record };
 }
 
-const lanes = new Int32Array(4);
+const lanes = new Uint32Array(4);
 
 /** Adds the record's hash to the first four lanes of `sums`, or subtracts it if `sign` is -1. Allocates nothing. */
 export function addPlainHash(
@@ -59,26 +56,23 @@ export function addPlainHash(
   address: Uint8Array,
   record: PlainRecord,
 ): void {
-  const length = assemble(address, record.bytes, record.headerBytes);
-  murmur3Into(lanes, scratch, length, seed);
+  hashIntoLanes(seed, address, record.bytes, record.headerBytes);
   for (let lane = 0; lane < 4; lane++) sums[lane] = (sums[lane] as number) + Math.imul(sign, lanes[lane] as number);
 }
 
 function hashOfHeader(seed: number, address: Uint8Array, header: Buffer): Hash128 {
-  const length = assemble(address, header, header.length);
-  return murmur3(scratch, length, seed);
+  hashIntoLanes(seed, address, header, header.length);
+  return [lanes[0] as number, lanes[1] as number, lanes[2] as number, lanes[3] as number];
 }
 
-/** Puts the hashed bytes into `scratch`, which it may replace, and returns their length. */
-function assemble(address: Uint8Array, record: Uint8Array, headerBytes: number): number {
+function hashIntoLanes(seed: number, address: Uint8Array, record: Uint8Array, headerBytes: number): void {
   const headerAt = 4 + address.length;
-  if (scratch.length < headerAt + headerBytes) scratch = Buffer.allocUnsafe((headerAt + headerBytes) * 2);
-  const target = scratch;
-  // The length of the address comes first, so that no two pairs give the same bytes.
-  target.writeUInt32LE(address.length, 0);
+  const target = hashInput(headerAt + headerBytes);
+  // The length of the address comes first, little-endian, so that no two pairs give the same bytes.
+  for (let at = 0; at < 4; at++) target[at] = address.length >>> (8 * at);
   target.set(address, 4);
   for (let at = 0; at < headerBytes; at++) target[headerAt + at] = record[at] as number;
-  return headerAt + headerBytes;
+  murmur3Into(lanes, target, headerAt + headerBytes, seed);
 }
 
 export function addHashes(left: Hash128, right: Hash128): Hash128 {

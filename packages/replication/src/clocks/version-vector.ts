@@ -199,9 +199,9 @@ export class VersionVector {
    */
   with(dot: Dot): VersionVector {
     if (!(dot.counter >= 1 && dot.counter <= COUNTER_MAX)) throw new RangeError(`counter ${dot.counter}`);
-    if (this.covers(dot)) return this;
     const index = this.indexOf(dot.actor);
-    if (index >= 0 && this.counterAt(index) > dot.counter) return this.join(VersionVector.span(dot.counter, dot));
+    if (index >= 0 && this.counterAt(index) >= dot.counter)
+      return this.covers(dot) ? this : this.join(VersionVector.span(dot.counter, dot));
     if (index >= 0) return new VersionVector(this.#actors, this.#counters.with(index, dot.counter), this.#gaps);
     if (this.isEmpty) return new VersionVector([dot.actor], [dot.counter], undefined);
     let at = 0;
@@ -228,6 +228,7 @@ export class VersionVector {
     let length = varintLength(this.size);
     for (let i = 0; i < this.size; i++) {
       length += ACTOR_BYTES + varintLength(this.counterAt(i));
+      if (this.#gaps === undefined) continue;
       const gaps = this.#gapNumbers(i);
       if (gaps.length > 0) length += varintLength(GAPS_FOLLOW);
       for (const number of gaps) length += varintLength(number);

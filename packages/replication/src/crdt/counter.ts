@@ -142,6 +142,7 @@ function withRepeated({ latest, byActor }: AbsorbedRequests, deltas: readonly Do
 
 /** The values without deltas that add nothing: other coordinators have run all their requests again. */
 export function withoutRepeats(values: readonly DottedValue[]): readonly DottedValue[] {
+  if (values.length === 1 && values[0]?.extensions === undefined) return values;
   const deltas = values.filter((value) => value.delta);
   if (deltas.length < 2 && !(deltas.length === 1 && values.some(({ extensions }) => extensions !== undefined)))
     return values;

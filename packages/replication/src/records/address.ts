@@ -9,7 +9,7 @@
  * kept, and no key is a prefix of another.
  */
 import { Buffer } from 'node:buffer';
-import { asBuffer } from '../wire/encoding.ts';
+import { asBuffer, writeUint32 } from '../wire/encoding.ts';
 import { ReplicationError } from '../errors.ts';
 
 /**
@@ -86,15 +86,14 @@ export function decodeAddress(bytes: Uint8Array): RecordAddress {
 }
 
 /** Whether `decodeAddress` accepts the bytes. Allocates nothing. */
-export function isRecordAddress(bytes: Uint8Array): boolean {
-  const source = asBuffer(bytes);
+export function isRecordAddress(source: Uint8Array): boolean {
   const isInRange = slotOfAddress(source) <= SLOT_MAX && databaseOfAddress(source) !== NO_KEYSPACE;
   return source.length >= PLACE_BYTES && isInRange && findEndOfEscaped(source, PLACE_BYTES) !== undefined;
 }
 
 /** Whether the address belongs to an element (a field, a member or a list item) and not to a key. */
 export function isElement(address: Uint8Array): boolean {
-  return endOfEscaped(asBuffer(address), PLACE_BYTES) < address.length;
+  return endOfEscaped(address, PLACE_BYTES) < address.length;
 }
 
 /** The address of the key to which an element belongs; that of a key itself. A view. */
@@ -135,6 +134,17 @@ export function storageKey(address: Uint8Array, family: Family, suffix?: Uint8Ar
   const target = Buffer.allocUnsafe(suffix === undefined ? length : length + suffix.length);
   insertFamily(target, address, family);
   if (suffix !== undefined) target.set(suffix, length);
+  return target;
+}
+
+/** By length. */
+const transientKeys = new Array<Buffer | undefined>(256).fill(undefined);
+
+/** Like `storageKey`, in memory that the next call may overwrite. For a lookup, or for a batch, which copies it. */
+export function transientKey(address: Uint8Array, family: Family): Buffer {
+  if (address.length >= transientKeys.length) return storageKey(address, family);
+  const target = (transientKeys[address.length] ??= Buffer.alloc(address.length + 1));
+  insertFamily(target, address, family);
   return target;
 }
 
@@ -248,18 +258,18 @@ function namedKey(place: Place, family: Family, name: Uint8Array): Buffer {
   return Buffer.concat([familyPrefix(place, family), name]);
 }
 
-function writePlace(target: Buffer, place: Place): void {
-  target.writeUInt16BE(place.slot, 0);
-  target.writeUInt16BE(place.keyspace, 2);
-  target.writeUInt32BE(place.generation, 4);
+function writePlace(target: Buffer, { slot, keyspace, generation }: Place): void {
+  if (Math.min(slot, keyspace, generation) < 0 || Math.max(slot, keyspace) > 0xffff || generation > NO_GENERATION)
+    throw new RangeError(`slot ${slot}, keyspace ${keyspace}, generation ${generation}`);
+  writeUint32(target, writeUint32(target, 0, (slot << 16) | keyspace), generation);
 }
 
 function readPlace(source: Buffer): Place {
-  const slot = source.readUInt16BE(0);
-  const keyspace = source.readUInt16BE(2);
+  const slot = slotOfAddress(source);
+  const keyspace = databaseOfAddress(source);
   if (slot > SLOT_MAX) throw badAddress(`names slot ${slot}`);
   if (keyspace === NO_KEYSPACE) throw badAddress('names no keyspace');
-  return { slot, keyspace, generation: source.readUInt32BE(4) };
+  return { slot, keyspace, generation: generationOfAddress(source) };
 }
 
 function escapedLength(text: Uint8Array): number {
@@ -285,13 +295,13 @@ function writeEscaped(target: Buffer, at: number, text: Uint8Array): number {
 }
 
 /** The offset behind the terminator of the escaped string that begins at `from`. */
-function endOfEscaped(source: Buffer, from: number): number {
+function endOfEscaped(source: Uint8Array, from: number): number {
   const end = findEndOfEscaped(source, from);
   if (end === undefined) throw badAddress('has a key that is not escaped or not terminated');
   return end;
 }
 
-function findEndOfEscaped(source: Buffer, from: number): number | undefined {
+function findEndOfEscaped(source: Uint8Array, from: number): number | undefined {
   for (let zero = nextEscape(source, from); zero >= 0; zero = nextEscape(source, zero + 2)) {
     const next = source[zero + 1];
     if (next === TERMINATOR) return zero + 2;

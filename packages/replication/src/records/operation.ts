@@ -173,11 +173,14 @@ export function stampOf(
   { stamp, sending, stable, isPart: isElement }: OperationContext,
 ): MarkedStamp {
   const issued = stamp();
-  const since = sending?.since ?? 0;
-  const newest = base === undefined ? 0 : newestTimeOf(base);
-  const isLater = since > newest || (isElement === true && since > 0 && since === newest);
-  const fits = since <= issued.hybridTime && isLater;
-  return { dot: issued.dot, hybridTime: fits ? since : issued.hybridTime, stable };
+  const hybridTime = timeOfWrite(issued, sending?.since ?? 0, base === undefined ? 0 : newestTimeOf(base), isElement);
+  return { dot: issued.dot, hybridTime, stable };
+}
+
+/** The time of `stampOf`. `newest`: that of the latest value held. */
+export function timeOfWrite(issued: Stamp, since: HybridTime, newest: HybridTime, isElement = false): HybridTime {
+  const isLater = since > newest || (isElement && since > 0 && since === newest);
+  return since <= issued.hybridTime && isLater ? since : issued.hybridTime;
 }
 
 function winnerOf(base: DottedRecord | undefined, { nowMs }: OperationContext): LiveValue | undefined {

@@ -1,23 +1,28 @@
 /**
  * Reads the usual record in place: one live value, without deadlines, extensions or counter additions, under a context
- * without gaps. Only a collection's header may have a vector of removed elements. Replicas compare, hash and count
- * such records from their bytes, and decode only the others.
+ * without gaps. Only a collection's header may have a vector of removed elements. Replicas overwrite, compare, hash
+ * and count such records as bytes, and decode only the others.
  *
  *   format | type | actors | per actor: actor, counter | removed, alike | 1 | dot | flags | hybrid time | checksum | length | value
  *
  * An instance is a reusable view. Its fields are valid after `read` has returned true, until the next `read`.
  */
 import { crc32 } from '../wire/checksum.ts';
-import { ACTOR_BYTES } from '../clocks/dot.ts';
+import { ACTOR_BYTES, type Dot, formatDot } from '../clocks/dot.ts';
 import type { HybridTime } from '../clocks/hybrid-clock.ts';
 import { FLAG_HEADER, FLAG_PART, FORMAT, TYPE_WITH_REMOVED } from './record-codec.ts';
 import { RECORD_TYPE_STRING } from './record-types.ts';
+import { uint32At, varintLength, writeUint32, writeUint64, writeVarint } from '../wire/encoding.ts';
+import { ReplicationError } from '../errors.ts';
+import { Buffer } from 'node:buffer';
 
 /** A record with more actors is decoded. */
 const ACTORS_MAX = 16;
 const VARINT_BYTES_MAX = 8;
 /** Flags, hybrid time and checksum. */
 const FIXED_BYTES = 13;
+/** After format, type and the number of actors. */
+const ENTRIES_AT = 3;
 const NOTHING = new Uint8Array(0);
 
 export class PlainRecord {
@@ -48,10 +53,10 @@ export class PlainRecord {
     this.#removedAt = this.#at;
     if (actors === 0 || (hasRemoved && this.#vector(ACTORS_MAX) === 0)) return false;
     this.#removedBytes = this.#at - this.#removedAt;
-    if (this.#varint() !== 1) return false;
-    const index = this.#varint();
+    if (bytes[this.#at++] !== 1) return false;
+    const index = bytes[this.#at++] ?? actors;
     const distance = this.#varint();
-    if (index < 0 || index >= actors || distance < 0 || distance >= (this.#counters[index] as number)) return false;
+    if (index >= actors || distance < 0 || distance >= (this.#counters[index] as number)) return false;
     this.#dotIndex = index;
     this.#dotCounter = (this.#counters[index] as number) - distance;
     const at = this.#at;
@@ -80,6 +85,68 @@ export class PlainRecord {
       this.#counters[i] = counter;
     }
     return size;
+  }
+
+  /** Makes this the view of a key without a record, for `overwritten`. */
+  readAbsent(): void {
+    this.bytes = NOTHING;
+    this.actors = 0;
+    this.isHeader = false;
+    this.hybridTime = 0;
+    this.#removedAt = ENTRIES_AT;
+  }
+
+  /**
+   * The bytes of what `applyWrite` makes of this string with a value that supersedes all. Throws
+   * REPLICATION_DOT_REUSED.
+   */
+  overwritten(dot: Dot, hybridTime: HybridTime, value: Uint8Array): Buffer {
+    const { bytes, actors } = this;
+    let [index, order] = [0, -1];
+    while (index < actors && (order = this.#compareTo(index, dot.actor)) < 0) index++;
+    if (order === 0 && dot.counter <= (this.#counters[index] as number))
+      throw new ReplicationError('REPLICATION_DOT_REUSED', `dot ${formatDot(dot)} stands for two writes`);
+    // The dot's entry replaces the bytes from `cut` to `rest`.
+    const cut = this.#entryAt(index);
+    const rest = order === 0 ? this.#entryAt(index + 1) : cut;
+    const contextEnd = cut + ACTOR_BYTES + varintLength(dot.counter) + this.#removedAt - rest;
+    const target = Buffer.allocUnsafe(contextEnd + 3 + FIXED_BYTES + varintLength(value.length) + value.length);
+    target[0] = FORMAT;
+    target[1] = RECORD_TYPE_STRING;
+    target[2] = order === 0 ? actors : actors + 1;
+    let at = ENTRIES_AT;
+    for (; at < cut; at++) target[at] = bytes[at] as number;
+    for (let i = 0; i < ACTOR_BYTES; i++) target[at++] = dot.actor.charCodeAt(i);
+    at = writeVarint(target, at, dot.counter);
+    for (let from = rest; at < contextEnd; from++) target[at++] = bytes[from] as number;
+    // One value, its actor's index, no distance from that actor's counter, and no flags.
+    at = writeUint32(target, at, (1 << 24) | (index << 16));
+    at = writeUint32(target, writeUint64(target, at, hybridTime), crc32(value));
+    target.set(value, writeVarint(target, at, value.length));
+    return target;
+  }
+
+  /** A copy of the encoded context. */
+  context(): Buffer {
+    const copy = Buffer.allocUnsafe(this.#removedAt - 2);
+    for (let at = 0; at < copy.length; at++) copy[at] = this.bytes[at + 2] as number;
+    return copy;
+  }
+
+  /** Whether `overwritten` gives a plain record. Former actors go once the value is stable, which needs decoding. */
+  mayOverwrite(stable: HybridTime): boolean {
+    return !this.isHeader && this.actors < ACTORS_MAX && (this.actors < 2 || this.hybridTime >= stable);
+  }
+
+  #entryAt(index: number): number {
+    return index < this.actors ? (this.#actorAt[index] as number) : this.#removedAt;
+  }
+
+  #compareTo(index: number, actor: string): number {
+    const at = this.#actorAt[index] as number;
+    let order = 0;
+    for (let i = 0; order === 0 && i < ACTOR_BYTES; i++) order = (this.bytes[at + i] as number) - actor.charCodeAt(i);
+    return order;
   }
 
   /** The member that has coordinated the write of the value. */
@@ -148,9 +215,4 @@ export class PlainRecord {
     }
     return -1;
   }
-}
-
-function uint32At(bytes: Uint8Array, at: number): number {
-  const low = ((bytes[at + 1] as number) << 16) | ((bytes[at + 2] as number) << 8) | (bytes[at + 3] as number);
-  return (bytes[at] as number) * 0x1000000 + low;
 }

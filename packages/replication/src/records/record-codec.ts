@@ -12,7 +12,15 @@ import { Buffer } from 'node:buffer';
 import { crc32 } from '../wire/checksum.ts';
 import { decodeDelta } from '../crdt/delta.ts';
 import { ACTOR_BYTES, type Dot } from '../clocks/dot.ts';
-import { arrayFor, asBuffer, ByteReader, varintLength, writeUint64, writeVarint } from '../wire/encoding.ts';
+import {
+  arrayFor,
+  asBuffer,
+  ByteReader,
+  varintLength,
+  writeUint64,
+  writeVarint,
+  writeUint32,
+} from '../wire/encoding.ts';
 import { ReplicationError } from '../errors.ts';
 import { type DottedRecord, type DottedValue, type LiveValue, RECORD_TYPE_STRING } from './record-types.ts';
 import type { Deadline } from './record.ts';
@@ -95,7 +103,7 @@ function writeHeader(target: Buffer, at: number, value: DottedValue, context: Ve
     (collection === undefined ? 0 : collection === 'mark' ? FLAG_HEADER : FLAG_PART);
   at = writeUint64(target, at, value.hybridTime);
   if (!tombstone) {
-    at = target.writeUInt32BE(value.checksum, at);
+    at = writeUint32(target, at, value.checksum);
     at = writeVarint(target, at, value.lengthBytes);
   }
   if (deadlines.length > 0) {

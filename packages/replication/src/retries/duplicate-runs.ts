@@ -12,7 +12,7 @@ import { KEY_TYPES, STREAM_ENTRY } from '../records/address.ts';
 import { bagOf } from '../crdt/counter-absorption.ts';
 import { ACTOR_BYTES, type Actor } from '../clocks/dot.ts';
 import type { DottedRecord, DottedValue } from '../records/record-types.ts';
-import { asBuffer, ByteReader, ByteWriter } from '../wire/encoding.ts';
+import { asBuffer, ByteReader, ByteWriter, writeUint32 } from '../wire/encoding.ts';
 import { type HybridTime, hybridTimeOf } from '../clocks/hybrid-clock.ts';
 import { murmur3 } from '../wire/murmur3.ts';
 
@@ -52,7 +52,8 @@ export const NO_RERUNS: Reruns = new Map();
 /** The value of a collection's mark. `type`: its place among KEY_TYPES. `request`: a hash of the write's id, u32. */
 export function collectionHeaderBytes(type: number, request: number): Buffer {
   const bytes = Buffer.allocUnsafe(1 + REQUEST_BYTES);
-  bytes.writeUInt32BE(request, bytes.writeUInt8(type, 0));
+  bytes[0] = type;
+  writeUint32(bytes, 1, request);
   return bytes;
 }
 

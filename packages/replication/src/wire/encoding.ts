@@ -15,7 +15,7 @@ const VARINT_BYTES_MAX = 8;
 
 /** The same memory as a Buffer. */
 export function asBuffer(bytes: Uint8Array): Buffer {
-  return Buffer.isBuffer(bytes) ? bytes : Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength);
+  return bytes instanceof Buffer ? bytes : Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength);
 }
 
 /** Bytes that `writeVarint` uses for `value`. */
@@ -42,10 +42,25 @@ export function writeVarint(target: Uint8Array, at: number, value: number): numb
   return at + 1;
 }
 
+/** Unlike Buffer's methods, these two check neither offset nor value, which costs more than the access. */
+export function uint32At(bytes: Uint8Array, at: number): number {
+  const low = ((bytes[at + 1] as number) << 16) | ((bytes[at + 2] as number) << 8) | (bytes[at + 3] as number);
+  return (bytes[at] as number) * 0x1000000 + low;
+}
+
+/** Writes the value modulo 2^32; returns the offset behind it. */
+export function writeUint32(target: Uint8Array, at: number, value: number): number {
+  target[at] = value >>> 24;
+  target[at + 1] = value >>> 16;
+  target[at + 2] = value >>> 8;
+  target[at + 3] = value;
+  return at + 4;
+}
+
 /** Writes a safe non-negative integer as u64 big-endian; returns the offset behind it. */
-export function writeUint64(target: Buffer, at: number, value: number): number {
-  target.writeUInt32BE(Math.floor(value / TWO_32), at);
-  return target.writeUInt32BE(value % TWO_32, at + 4);
+export function writeUint64(target: Uint8Array, at: number, value: number): number {
+  if (value < 0) throw new RangeError(`u64 of ${value}`);
+  return writeUint32(target, writeUint32(target, at, value / TWO_32), value);
 }
 
 /** Reads forward; whatever is not there or not canonical throws a ReplicationError with the code given. */
@@ -79,31 +94,24 @@ export class ByteReader {
   }
 
   uint32(): number {
-    return this.bytes.readUInt32BE(this.#take(4));
+    return uint32At(this.bytes, this.#take(4));
   }
 
   /** At most 2^53 - 1. */
   uint64(): number {
     const at = this.#take(8);
-    const high = this.bytes.readUInt32BE(at);
+    const high = uint32At(this.bytes, at);
     if (high > 0x1fffff) this.fail('integer above 2^53 - 1');
-    return high * TWO_32 + this.bytes.readUInt32BE(at + 4);
+    return high * TWO_32 + uint32At(this.bytes, at + 4);
   }
 
   varint(): number {
-    const first = this.bytes[this.at];
-    if (first !== undefined && first < 0x80) {
-      this.at++;
-      return first;
-    }
-    return this.#longVarint();
-  }
-
-  #longVarint(): number {
+    const { bytes } = this;
     let value = 0;
     let scale = 1;
     for (let count = 1; count <= VARINT_BYTES_MAX; count++) {
-      const byte = this.uint8();
+      const byte = bytes[this.at] ?? this.fail('1 bytes expected, end');
+      this.at++;
       value += (byte & 0x7f) * scale;
       scale *= 0x80;
       if (byte >= 0x80) continue;
@@ -194,7 +202,8 @@ export class ByteWriter {
 
   uint8(value: number): void {
     const at = this.#reserve(1);
-    this.#bytes.writeUInt8(value, at);
+    if (value < 0 || value > 0xff) throw new RangeError(`u8 of ${value}`);
+    this.#bytes[at] = value;
   }
 
   uint32(value: number): void {
@@ -214,8 +223,9 @@ export class ByteWriter {
   }
 
   varint(value: number): void {
-    const at = this.#reserve(varintLength(value));
-    writeVarint(this.#bytes, at, value);
+    // The length is needed only near the end of the buffer.
+    const at = this.#at + VARINT_BYTES_MAX <= this.#bytes.length ? this.#at : this.#reserve(varintLength(value));
+    this.#at = writeVarint(this.#bytes, at, value);
   }
 
   /** The bytes written so far. */
@@ -254,7 +264,7 @@ export class ByteWriter {
   framed<Value>(write: (writer: ByteWriter, value: Value) => void, value: Value): void {
     const at = this.#reserve(4);
     write(this, value);
-    this.#bytes.writeUInt32BE(this.#at - at - 4, at);
+    writeUint32(this.#bytes, at, this.#at - at - 4);
   }
 
   finish(): Buffer {

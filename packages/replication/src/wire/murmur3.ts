@@ -9,65 +9,57 @@ const C2 = 0xab0e9789;
 const C3 = 0x38b34ae5;
 const C4 = 0xa1e38b93;
 
-function rotate(value: number, bits: number): number {
-  return (value << bits) | (value >>> (32 - bits));
-}
-
-function mixKey(key: number, first: number, bits: number, second: number): number {
-  return Math.imul(rotate(Math.imul(key, first), bits), second);
-}
-
 function finalMix(hash: number): number {
   hash = Math.imul(hash ^ (hash >>> 16), 0x85ebca6b);
   hash = Math.imul(hash ^ (hash >>> 13), 0xc2b2ae35);
   return hash ^ (hash >>> 16);
 }
 
-function wordAt(bytes: Uint8Array, at: number): number {
-  return (
-    (bytes[at] as number) |
-    ((bytes[at + 1] as number) << 8) |
-    ((bytes[at + 2] as number) << 16) |
-    ((bytes[at + 3] as number) << 24)
-  );
-}
-
-/** The little-endian word at `at` of which only the bytes before `end` exist; the others are zero. */
-function partialWordAt(bytes: Uint8Array, at: number, end: number): number {
-  let word = 0;
-  for (let i = Math.min(at + 4, end) - 1; i >= at; i--) word = (word << 8) | (bytes[i] as number);
-  return word;
-}
-
+const BLOCK_BYTES = 16;
+const KEPT_BYTES = 4096;
+const kept = new Uint8Array(KEPT_BYTES + BLOCK_BYTES);
+const keptWords = new DataView(kept.buffer);
 const lanes = new Uint32Array(4);
 
 /** MurmurHash3_x86_128 of the first `length` bytes. */
 export function murmur3(bytes: Uint8Array, length: number, seed: number): Hash128 {
-  murmur3Into(lanes, bytes, length, seed);
+  const input = hashInput(length);
+  input.set(length === bytes.length ? bytes : bytes.subarray(0, length));
+  murmur3Into(lanes, input, length, seed);
   return [lanes[0] as number, lanes[1] as number, lanes[2] as number, lanes[3] as number];
 }
 
-/** Like `murmur3`, but writes the four lanes into `hash` and allocates nothing. */
-export function murmur3Into(hash: Uint32Array | Int32Array, bytes: Uint8Array, length: number, seed: number): void {
+/** Memory for the input of the next hash. It has room for padding, so that the input is read in whole words. */
+export function hashInput(length: number): Uint8Array {
+  return length <= KEPT_BYTES ? kept : new Uint8Array(length + BLOCK_BYTES);
+}
+
+/** Writes the four lanes into `hash`. `input` must come from `hashInput`. */
+export function murmur3Into(hash: Uint32Array | Int32Array, input: Uint8Array, length: number, seed: number): void {
+  const words = input === kept ? keptWords : new DataView(input.buffer);
+  for (let at = length; at < length + BLOCK_BYTES; at += 4) words.setInt32(at, 0);
   let h1 = seed | 0;
   let h2 = h1;
   let h3 = h1;
   let h4 = h1;
-  const tail = length & ~15;
-  for (let at = 0; at < tail; at += 16) {
-    h1 ^= mixKey(wordAt(bytes, at), C1, 15, C2);
-    h1 = (Math.imul(rotate(h1, 19) + h2, 5) + 0x561ccd1b) | 0;
-    h2 ^= mixKey(wordAt(bytes, at + 4), C2, 16, C3);
-    h2 = (Math.imul(rotate(h2, 17) + h3, 5) + 0x0bcaa747) | 0;
-    h3 ^= mixKey(wordAt(bytes, at + 8), C3, 17, C4);
-    h3 = (Math.imul(rotate(h3, 15) + h4, 5) + 0x96cd1c35) | 0;
-    h4 ^= mixKey(wordAt(bytes, at + 12), C4, 18, C1);
-    h4 = (Math.imul(rotate(h4, 13) + h1, 5) + 0x32ac3b17) | 0;
+  for (let at = 0; ; at += BLOCK_BYTES) {
+    let k1 = Math.imul(words.getInt32(at, true), C1);
+    let k2 = Math.imul(words.getInt32(at + 4, true), C2);
+    let k3 = Math.imul(words.getInt32(at + 8, true), C3);
+    let k4 = Math.imul(words.getInt32(at + 12, true), C4);
+    k1 = h1 ^ Math.imul((k1 << 15) | (k1 >>> 17), C2);
+    k2 = h2 ^ Math.imul((k2 << 16) | (k2 >>> 16), C3);
+    k3 = h3 ^ Math.imul((k3 << 17) | (k3 >>> 15), C4);
+    k4 = h4 ^ Math.imul((k4 << 18) | (k4 >>> 14), C1);
+    if (at + BLOCK_BYTES > length) return finish(hash, k1 ^ length, k2 ^ length, k3 ^ length, k4 ^ length);
+    h1 = (Math.imul(((k1 << 19) | (k1 >>> 13)) + h2, 5) + 0x561ccd1b) | 0;
+    h2 = (Math.imul(((k2 << 17) | (k2 >>> 15)) + h3, 5) + 0x0bcaa747) | 0;
+    h3 = (Math.imul(((k3 << 15) | (k3 >>> 17)) + h4, 5) + 0x96cd1c35) | 0;
+    h4 = (Math.imul(((k4 << 13) | (k4 >>> 19)) + h1, 5) + 0x32ac3b17) | 0;
   }
-  h1 ^= mixKey(partialWordAt(bytes, tail, length), C1, 15, C2) ^ length;
-  h2 ^= mixKey(partialWordAt(bytes, tail + 4, length), C2, 16, C3) ^ length;
-  h3 ^= mixKey(partialWordAt(bytes, tail + 8, length), C3, 17, C4) ^ length;
-  h4 ^= mixKey(partialWordAt(bytes, tail + 12, length), C4, 18, C1) ^ length;
+}
+
+function finish(hash: Uint32Array | Int32Array, h1: number, h2: number, h3: number, h4: number): void {
   h1 = (h1 + h2 + h3 + h4) | 0;
   h2 = finalMix((h2 + h1) | 0);
   h3 = finalMix((h3 + h1) | 0);

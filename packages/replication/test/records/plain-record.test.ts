@@ -110,3 +110,35 @@ test('a record supersedes another if it is a new write that has seen all of it, 
     { numRuns: 3000 },
   );
 });
+
+test('overwriting the bytes of a string gives what overwriting the decoded record gives', () => {
+  const string = fc.option(
+    plain.filter(({ values }) => values[0].collection === undefined),
+    { nil: undefined },
+  );
+  const view = new PlainRecord();
+  const outcomeOf = (write) => {
+    try {
+      return write();
+    } catch (error) {
+      return error.code;
+    }
+  };
+  fc.assert(
+    fc.property(
+      string,
+      dot,
+      fc.maxSafeNat(),
+      fc.uint8Array({ maxLength: 300, size: 'max' }),
+      (held, dot, hybridTime, value) => {
+        if (held === undefined) view.readAbsent();
+        else view.read(encodeRecord(held));
+        if (held !== undefined) expect(view.context()).toEqual(held.context.encode());
+        expect(outcomeOf(() => view.overwritten(dot, hybridTime, value))).toEqual(
+          outcomeOf(() => encodeRecord(applyWrite(held, { dot, hybridTime, value, supersedes: 'held' }))),
+        );
+      },
+    ),
+    { numRuns: 2000 },
+  );
+});

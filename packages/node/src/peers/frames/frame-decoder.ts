@@ -14,6 +14,7 @@ import {
   FRAME_MAGIC,
   FRAME_PAYLOAD_BYTES_MAX,
 } from './frame.ts';
+import { uint32At } from '@kvd/replication/internal';
 
 export interface FrameSink {
   /** `payload` is a view that is valid only during the call. */
@@ -92,13 +93,13 @@ export class FrameDecoder {
 
   /** Length of the frame whose header is at `at`, checked as far as a header can be. */
   #frameBytes(bytes: Buffer, at: number): number {
-    if (bytes.readUInt16BE(at + FRAME.magic) !== FRAME_MAGIC) badFrame('does not begin with the magic of a frame');
+    if (uint32At(bytes, at + FRAME.magic) >>> 16 !== FRAME_MAGIC) badFrame('does not begin with the magic of a frame');
     const flags = bytes[at + FRAME.flags] as number;
     if (flags & FLAG_COMPRESSED && !this.takesCompressed) badFrame('is compressed, which was not negotiated');
     if (flags & ~KNOWN_FLAGS) badFrame(`has unknown flags ${flags}`);
     if (bytes[at + FRAME.type] === 0) badFrame('has type 0');
-    if (bytes.readUInt32BE(at + FRAME.credit) !== 0) badFrame('carries credit, which was not negotiated');
-    const payloadBytes = bytes.readUInt32BE(at + FRAME.length);
+    if (uint32At(bytes, at + FRAME.credit) !== 0) badFrame('carries credit, which was not negotiated');
+    const payloadBytes = uint32At(bytes, at + FRAME.length);
     if (payloadBytes > this.payloadBytesMax) {
       badFrame(`claims ${payloadBytes} bytes of payload, more than ${this.payloadBytesMax}`);
     }
@@ -107,11 +108,11 @@ export class FrameDecoder {
 
   #deliver(bytes: Buffer, at: number, frameBytes: number): void {
     const end = at + frameBytes;
-    const expected = bytes.readUInt32BE(at + FRAME.crc);
+    const expected = uint32At(bytes, at + FRAME.crc);
     const found = checksum(bytes, at + FRAME.magic, end);
     if (found !== expected) badFrame(`has checksum ${found.toString(16)}, its header says ${expected.toString(16)}`);
     this.frames++;
-    const stream = bytes.readUInt32BE(at + FRAME.stream);
+    const stream = uint32At(bytes, at + FRAME.stream);
     const payload = bytes.subarray(at + FRAME_HEADER_BYTES, end);
     this.#sink.frame(bytes[at + FRAME.type] as number, bytes[at + FRAME.flags] as number, stream, payload);
   }

@@ -13,6 +13,7 @@
 import { Buffer } from 'node:buffer';
 import { crc32 } from '@kvd/lsm/internal';
 import { NodeError } from '../../errors.ts';
+import { writeUint32 } from '@kvd/replication/internal';
 
 /** 'kv'. */
 export const FRAME_MAGIC = 0x6b76;
@@ -91,8 +92,8 @@ export function writePart(
   const start = index * CHUNK_BYTES;
   const bytes = partBytes(payload.length, index);
   const body = at + FRAME_HEADER_BYTES;
-  target.writeUInt32BE(index, body);
-  target.writeUInt32BE(payload.length, body + 4);
+  writeUint32(target, body, index);
+  writeUint32(target, body + 4, payload.length);
   target.set(payload.subarray(start, start + bytes), body + PART_HEADER_BYTES);
   const flags = ofAll | (start + bytes < payload.length ? FLAG_PART | FLAG_MORE : FLAG_PART);
   return sealFrame(target, at, { type, flags, stream, payloadBytes: PART_HEADER_BYTES + bytes });
@@ -105,13 +106,11 @@ function sealFrame(
   header: { type: number; flags: number; stream: number; payloadBytes: number },
 ): number {
   const end = at + FRAME_HEADER_BYTES + header.payloadBytes;
-  target.writeUInt16BE(FRAME_MAGIC, at + FRAME.magic);
-  target[at + FRAME.type] = header.type;
-  target[at + FRAME.flags] = header.flags;
-  target.writeUInt32BE(header.payloadBytes, at + FRAME.length);
-  target.writeUInt32BE(header.stream, at + FRAME.stream);
-  target.writeUInt32BE(0, at + FRAME.credit);
-  target.writeUInt32BE(checksum(target, at + FRAME.magic, end), at + FRAME.crc);
+  writeUint32(target, at + FRAME.magic, (FRAME_MAGIC << 16) | (header.type << 8) | header.flags);
+  writeUint32(target, at + FRAME.length, header.payloadBytes);
+  writeUint32(target, at + FRAME.stream, header.stream);
+  writeUint32(target, at + FRAME.credit, 0);
+  writeUint32(target, at + FRAME.crc, checksum(target, at + FRAME.magic, end));
   return end;
 }
 

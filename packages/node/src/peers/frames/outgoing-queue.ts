@@ -71,6 +71,7 @@ export class OutgoingQueue {
    * messages, and on those of long ones. With 0, only control frames are sent.
    */
   next(now: number, room = Number.POSITIVE_INFINITY): Buffer | undefined {
+    if (this.#control.length + this.#short.length + this.#long.length === 0) return undefined;
     const controlBytes = this.#control.reduce((sum, frame) => sum + frame.length, 0);
     const shortBytes = this.#pickShort(now, Math.min(room, WRITE_BYTES));
     const shorts = this.#picked.length;

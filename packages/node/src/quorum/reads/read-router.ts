@@ -2,7 +2,7 @@
  * The entry node's part of a read. The reads of one turn that ask the same replicas leave as one batch: one message to
  * each replica, one tally, one deadline.
  */
-import { type Consistency, slotOfAddress } from '@kvd/replication';
+import type { Consistency } from '@kvd/replication';
 import { ReadBatches } from '@kvd/replication/internal';
 import { fitted } from '../../keyspaces/consistency.ts';
 import type { KeyspaceSpread } from '../../keyspaces/spread.ts';
@@ -16,7 +16,7 @@ import { type Batch, BATCH_BYTES_MAX, OpenBatches } from '../../requests/open-ba
 import type { AcrossDatacenters } from '../datacenters/across-datacenters.ts';
 import type { MemberStatus } from '../routing/member-status.ts';
 import type { ReadReplicas } from '../routing/planner.ts';
-import { NEW_AND_ALONE } from '../../requests/refusals.ts';
+import { NEW_AND_ALONE, type Refusal } from '../../requests/refusals.ts';
 import { Read } from '../../requests/request.ts';
 import { STREAM_READ } from '../../requests/stream-ids.ts';
 import type { Routes } from '../routing/routes.ts';
@@ -75,12 +75,17 @@ export class ReadRouter {
   read(read: Read): void {
     const deps = this.#deps;
     const { address } = read;
-    const replicas = deps.routes.of(slotOfAddress(address), read.consistency.n).reads;
+    const replicas = deps.routes.of(read.slot, read.consistency.n).reads;
     const consistency = fitted(read.consistency, replicas.row.length);
     // This node would answer from its own copy alone, and that may be empty only because it is new.
     const isUnsure = consistency.r <= 1 && deps.spread.mayHaveMissedFlush();
     const refusal = deps.refusal() ?? (isUnsure ? NEW_AND_ALONE : undefined);
-    if (refusal === undefined && !deps.across.crosses('read', consistency, address)) return this.#add(read, replicas);
+    if (refusal === undefined && !deps.across.crosses('read', consistency, address)) this.#add(read, replicas);
+    else this.#readAlone(read, consistency, refusal);
+  }
+
+  #readAlone(read: Read, consistency: Consistency, refusal: Refusal | undefined): void {
+    const deps = this.#deps;
     read.deadline = deps.now() + consistency.timeoutMs;
     deps.run(() => {
       if (refusal === NEW_AND_ALONE) deps.spread.exchangeWithAll();
@@ -100,7 +105,7 @@ export class ReadRouter {
         const here = new Read(address, quorum, done);
         here.rule = rule;
         here.traceId = read.traceId;
-        this.#add(here, routes.of(slotOfAddress(address), read.consistency.n).reads);
+        this.#add(here, routes.of(read.slot, read.consistency.n).reads);
       },
     );
   }

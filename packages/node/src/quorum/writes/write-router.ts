@@ -10,7 +10,6 @@ import {
   type ForwardBatchReplyMessage,
   type HybridTime,
   restsOnHeld,
-  slotOfAddress,
   type WriteOutcome,
 } from '@kvd/replication';
 import { valueBytesOf } from '@kvd/replication/internal';
@@ -99,7 +98,7 @@ export class WriteRouter {
     if (refusal !== undefined) return this.#refuse(write, refusal);
     // With W above 1, the second node refuses a generation that a flush has ended.
     if (consistency.w <= 1 && spread.mayHaveMissedFlush()) return this.#refuse(write, UNSURE_AND_ALONE);
-    const route = routes.of(slotOfAddress(write.address), consistency.n);
+    const route = routes.of(write.slot, consistency.n);
     const needsOwner = consistency.mode === 'strict' || operation.type === 'commands';
     const at = write.options?.at;
     const { candidates, coordinator } =

@@ -8,6 +8,7 @@ import { Buffer } from 'node:buffer';
 import { KEY_TYPES, type Reruns, VersionVector } from '@kvd/replication';
 import { ALL_TYPES } from './element-types.ts';
 import type { ExpiredFields } from './expired-fields.ts';
+import { writeUint32 } from '@kvd/replication/internal';
 
 /** Skipping more deleted records or index entries than this is costly. */
 export const SKIPPED_MAX = 64;
@@ -104,12 +105,12 @@ export function encodeSummary(known: Summary): Buffer {
   const hasStream = (types & STREAM_BIT) !== 0;
   const seenBytes = seen.encodedLength;
   const bytes = Buffer.allocUnsafe(HEAD_BYTES + seenBytes + removed.encodedLength + (hasStream ? ENTRIES_BYTES : 0));
-  bytes.writeUInt32BE(live === undefined ? 0 : live + 1, 0);
-  bytes.writeUInt32BE(stored, 4);
+  writeUint32(bytes, 0, live === undefined ? 0 : live + 1);
+  writeUint32(bytes, 4, stored);
   const flags = (mayExpire ? MAY_EXPIRE : 0) | (mayCount ? MAY_COUNT : 0) | (isVolatile ? IS_VOLATILE : 0);
-  bytes.writeUInt8(flags | ((types & ~STREAM_BIT) << TYPES_SHIFT) | (hasStream ? HAS_STREAM : 0), 8);
-  if (hasStream) bytes.writeUInt32BE(entries === undefined ? 0 : entries + 1, bytes.length - ENTRIES_BYTES);
-  bytes.writeUInt32BE(seenBytes, 9);
+  bytes[8] = flags | ((types & ~STREAM_BIT) << TYPES_SHIFT) | (hasStream ? HAS_STREAM : 0);
+  if (hasStream) writeUint32(bytes, bytes.length - ENTRIES_BYTES, entries === undefined ? 0 : entries + 1);
+  writeUint32(bytes, 9, seenBytes);
   removed.writeTo(bytes, seen.writeTo(bytes, HEAD_BYTES));
   return bytes;
 }

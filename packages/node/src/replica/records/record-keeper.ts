@@ -28,7 +28,7 @@ import {
   slotOfAddress,
   storageKey,
 } from '@kvd/replication';
-import { addPlainHash, PlainRecord } from '@kvd/replication/internal';
+import { addPlainHash, PlainRecord, transientKey } from '@kvd/replication/internal';
 import type { DatabaseEngine } from './databases-in-use.ts';
 import { StillCounting } from '../transactions/transaction-limits.ts';
 import { ExpiredKeys } from './expired-keys.ts';
@@ -97,28 +97,49 @@ export class RecordKeeper {
     state: Uint8Array,
     known: KnownRecords = NOTHING_KNOWN,
   ): void {
-    const { databases, seed } = this.stores;
-    const key = storageKey(address, FAMILY.records);
-    databases.use(databaseOfAddress(address), batch);
-    batch.put(key, state);
+    if (this.#new.read(state) && (before === undefined || this.#old.read(before)))
+      this.putPlain(batch, address, before && this.#old, this.#new, known);
+    else this.#putDecoded(batch, address, before, state, known);
+  }
+
+  #store(batch: WriteBatch, address: Uint8Array, before: Uint8Array | undefined, state: Uint8Array): void {
+    this.stores.databases.use(databaseOfAddress(address), batch);
+    batch.put(transientKey(address, FAMILY.records), state);
     if (before !== undefined && state.length < before.length) this.freedBytes += before.length - state.length;
     this.onPut(address, state);
-    const isPlain = this.#new.read(state) && (before === undefined || this.#old.read(before));
-    if (isPlain && this.isCounted(key) && !this.#awaitsRecount(address))
-      return this.#movePlain(batch, address, before && this.#old, known);
+  }
+
+  #putDecoded(
+    batch: WriteBatch,
+    address: Uint8Array,
+    before: Uint8Array | undefined,
+    state: Uint8Array,
+    known: KnownRecords,
+  ): void {
+    const { seed } = this.stores;
+    this.#store(batch, address, before, state);
     const old = before === undefined ? undefined : hashedRecord(seed, address, before, known.before);
     const present = hashedRecord(seed, address, state, known.state);
     if (!isElement(address)) this.stores.summaries.keyChanged(batch, address, old?.record, present.record);
-    if (this.isCounted(key)) this.move(batch, address, old && this.#heldShare(address, old), shareOf(present));
+    if (this.isCounted(transientKey(address, FAMILY.records)))
+      this.move(batch, address, old && this.#heldShare(address, old), shareOf(present));
     else this.move(batch, address, old && uncounted(old), uncounted(present));
     // A tombstone may be larger than the header or the short value that it replaces. A full disk must take it.
     if (old !== undefined && shownUntilMs(present.record) === 0) batch.countAsDeletes();
   }
 
-  /** The bookkeeping for `#new` in place of `old`. Neither expires, so the indexes stay as they are. */
-  #movePlain(batch: WriteBatch, address: Uint8Array, old: PlainRecord | undefined, known: KnownRecords): void {
+  /** Like `put`, for records that the caller has read in place. Neither expires, so the indexes stay as they are. */
+  putPlain(
+    batch: WriteBatch,
+    address: Uint8Array,
+    old: PlainRecord | undefined,
+    present: PlainRecord,
+    known = NOTHING_KNOWN,
+  ): void {
+    if (this.frontier !== undefined || this.#awaitsRecount(address))
+      return this.#putDecoded(batch, address, old?.bytes, present.bytes, known);
     const { sums, summaries, seed } = this.stores;
-    const present = this.#new;
+    this.#store(batch, address, old?.bytes, present.bytes);
     const ofElement = isElement(address);
     // A header that replaces a header changes nothing in the collection's summary, unless it removes more.
     if (ofElement || (present.isHeader ? !old?.isHeader || !present.removesLike(old) : old?.isHeader)) {

@@ -74,6 +74,10 @@ export class RecordRules {
 
   /** What a write on top of the record must be later than. */
   timeBefore(address: Uint8Array, base: DottedRecord | undefined): HybridTime {
-    return this.#rules.ruleOf(address) === 'lww' ? latestTimeOf(base) : 0;
+    return this.isLww(address) ? latestTimeOf(base) : 0;
+  }
+
+  isLww(address: Uint8Array): boolean {
+    return this.#rules.ruleOf(address) === 'lww';
   }
 }

@@ -20,7 +20,6 @@ import {
   mergeRecords,
   SLOT_MAX,
   slotOfAddress,
-  storageKey,
   withoutFormerActors,
   withoutFirstRuns,
   withoutRemoved,
@@ -35,6 +34,7 @@ import type { HintStore } from '../hint-store.ts';
 import type { RecordKeeper } from './record-keeper.ts';
 import type { RecordRules } from './record-rules.ts';
 import type { Planned } from '../../requests/stages.ts';
+import { transientKey } from '@kvd/replication/internal';
 
 const NOTHING = Buffer.alloc(0);
 
@@ -109,7 +109,7 @@ export class RecordStore {
     // No record has so long an address. The engine's error would be taken for corruption.
     if (address.length >= KEY_BYTES_MAX) return undefined;
     try {
-      return this.#deps.engine.getSync(storageKey(address, FAMILY.records));
+      return this.#deps.engine.getSync(transientKey(address, FAMILY.records));
     } catch (error) {
       this.#deps.unreadable(error);
       throw error;

@@ -64,6 +64,7 @@ export class SlotSums {
   #changedSlot = 0;
   #isGathering = false;
   readonly #addition = Buffer.alloc(2 + SUMS_BYTES, SLOTS_PER_PAGE * LANES);
+  readonly #additionView = new DataView(this.#addition.buffer, this.#addition.byteOffset);
 
   constructor(dependencies: DatabaseEngine) {
     this.#deps = dependencies;
@@ -135,7 +136,7 @@ export class SlotSums {
   /** Changes the sums of the slot here and in the batch. */
   add(database: number, slot: number, change: Sums, batch: WriteBatch): void {
     const part = this.#part(database);
-    if (part !== this.#changedElement || slot !== this.#changedSlot) this.#log(batch);
+    if (this.#isGathering && (part !== this.#changedElement || slot !== this.#changedSlot)) this.#log(batch);
     this.#changedElement = part;
     this.#changedSlot = slot;
     for (let lane = 0, at = slot * LANES; lane < LANES; lane++, at++) {
@@ -163,7 +164,7 @@ export class SlotSums {
     const addition = this.#addition;
     addition[1] = (this.#changedSlot % SLOTS_PER_PAGE) * LANES;
     for (let lane = 0; lane < LANES; lane++) {
-      addition.writeInt32LE(this.#change[lane] as number, 2 + lane * 4);
+      this.#additionView.setInt32(2 + lane * 4, this.#change[lane] as number, true);
       this.#change[lane] = 0;
     }
     if (batch !== undefined) addLanes(batch, pageKeyOf(part, this.#changedSlot), addition);
@@ -230,7 +231,9 @@ export function newSums(): Sums {
 }
 
 function pageKeyOf({ pageKey }: Part, slot: number): Buffer {
-  pageKey.writeUInt16BE(FIRST_PAGE + Math.floor(slot / SLOTS_PER_PAGE), pageKey.length - 2);
+  const page = FIRST_PAGE + Math.floor(slot / SLOTS_PER_PAGE);
+  pageKey[pageKey.length - 2] = page >>> 8;
+  pageKey[pageKey.length - 1] = page;
   return pageKey;
 }
 

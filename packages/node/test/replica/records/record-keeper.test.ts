@@ -101,28 +101,29 @@ class History {
 
   #write(key: string, value: string): void {
     const { node } = this;
-    const address = addressOf(key);
-    const operation = { type: 'put', value: Buffer.from(value), supersedes: 'held' } as const;
+    const operation = { type: 'put', value: Buffer.from(value), supersedes: 'held', answer: 'presence' } as const;
     let state: Buffer | undefined;
-    const requestId = { entry: 'n1', incarnation: 1, n: 1 };
-    const asked = { requestId, address, operation, seen: [], hintFor: [] } as const;
-    const request = { ...asked, durability: 'sync', deadline: Infinity } as const;
-    node.replica.writes.coordinate([{ ...request, result: {} }], {
-      postponed: () => expect.unreachable(),
-      merged: ([{ state: bytes }]) => {
-        state = Buffer.from(bytes);
-        const { context, values } = decodeRecord(state);
-        const dot = values[0]?.dot;
-        const name = `${dot?.actor} ${dot?.counter}`;
-        expect(this.#dots.has(name), 'no dot twice').toBe(false);
-        this.#dots.add(name);
-        expect(context.covers(dot as never)).toBe(true);
+    node.coordinate(
+      key,
+      value,
+      { operation },
+      {
+        postponed: () => expect.unreachable(),
+        merged: ([{ effect }]) => {
+          state = Buffer.from(effect.state);
+          const { context, values } = decodeRecord(state);
+          const dot = values[0]?.dot;
+          const name = `${dot?.actor} ${dot?.counter}`;
+          expect(this.#dots.has(name), 'no dot twice').toBe(false);
+          this.#dots.add(name);
+          expect(context.covers(dot as never)).toBe(true);
+        },
+        refused: () => {},
+        stored: (error) => {
+          if (error === undefined) this.#acknowledged.push({ key, state: state as Buffer });
+        },
       },
-      refused: () => {},
-      stored: (error) => {
-        if (error === undefined) this.#acknowledged.push({ key, state: state as Buffer });
-      },
-    });
+    );
   }
 
   #merge(key: string, member: number): void {
