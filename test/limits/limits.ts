@@ -14,6 +14,8 @@ export interface Limit {
   readonly request: (size: number, key: string, kind: Kind) => (Words | Buffer)[];
   /** The error above the limit. Absent: the node applies back-pressure instead. */
   readonly error?: RegExp;
+  /** The error of the node's own limit, if several clients reach that first. */
+  readonly sharedError?: RegExp;
   /** The manual gives a round figure, so a request above it may succeed too. */
   readonly isRound?: boolean;
 }
@@ -126,12 +128,15 @@ export const LIMITS: readonly Limit[] = [
   },
   {
     name: 'watched keys',
-    size: () => (65 * MIB) / 420,
+    size: (memoryBytes, kind) =>
+      Math.min((65 * MIB) / 420, kind === 'default' ? (atomicRecords(memoryBytes) * 4 * KIB) / 1300 : Infinity),
     request: (size, key) => [
       ...times(size / 1000, (i) => ['WATCH', ...times(1000, (j) => `${key}${i}:${j}`)]),
       ...multi([['GET', key]]),
     ],
-    error: /^ERR kvd: the watched keys exceed/,
+    error: /^ERR kvd: (the watched keys exceed|a command or transaction can use at most)/,
+    // They are held until their client goes on, so clients that waited for each other's would wait for ever.
+    sharedError: /^TRYAGAIN\w* kvd: waiting requests use a quarter of --max-memory-bytes/,
   },
   {
     name: 'MiB of the reply to MGET',

@@ -99,7 +99,8 @@ async function run(cluster: DevCluster, { limit, kind, memoryBytes, factor, clie
   const seconds = (performance.now() - startedMs) / 1000;
   const mayFail = factor > 1 && limit.error !== undefined;
   for (const error of errors)
-    if (error !== undefined && !(mayFail && limit.error.test(error))) problems.add(error.slice(0, 150));
+    if (clients > 1 && limit.sharedError?.test(error)) continue;
+    else if (error !== undefined && !(mayFail && limit.error.test(error))) problems.add(error.slice(0, 150));
     else if (error === undefined && mayFail && !limit.isRound) problems.add('it was not refused');
   await sleep(500);
   const peaks = pids.map(peakBytes);

@@ -50,6 +50,8 @@ interface Attempt<Result> {
   readonly tries: number;
   readonly consistency: { readonly timeoutMs: number };
   readonly done: (outcome: Result) => void;
+  /** Set if a coordinator runs the request. */
+  readonly operation?: unknown;
 }
 
 /** Calls `again` with the time that is left after a delay, or ends the request with the outcome. */
@@ -68,7 +70,7 @@ export function retryOrEnd<Result extends Outcome>(
     pauses.resumedMs + consistency.timeoutMs > attempt.deadline;
   const deadline = wasPaused ? clock.monotonicMs() + consistency.timeoutMs : attempt.deadline;
   const isShortage = outcome.status === 'failed' && outcome.reason === 'unreachable';
-  if (!wasPaused && !(isShortage ? pauses.isShortageBrief : isTemporary(outcome, tries))) return done(outcome);
+  if (!wasPaused && !(isShortage ? pauses.isShortageBrief : isTemporary(outcome, attempt))) return done(outcome);
   const delayMs = Math.min(FIRST_DELAY_MS * 2 ** (tries - 1), DELAY_MS_MAX);
   if (clock.monotonicMs() + delayMs + Math.min(ATTEMPT_MS_MIN, consistency.timeoutMs / 2) > deadline)
     return done(outcome);
@@ -76,9 +78,17 @@ export function retryOrEnd<Result extends Outcome>(
   timers.set(delayMs, () => again(leftMs));
 }
 
-/** A replica is being rebuilt or compared, or a member has another ring or database generation. */
-function isTemporary({ status, reason }: Outcome, tries: number): boolean {
-  return status === 'failed' && (reason === 'filling' || (reason === 'outdated' && tries < OUTDATED_TRIES_MAX));
+/**
+ * A replica is being rebuilt or compared, a member has another ring or database generation, or busy owners were too
+ * late for a pre-read, which ends long before its request's timeout.
+ */
+function isTemporary({ status, reason }: Outcome, { tries, operation }: Attempt<never>): boolean {
+  if (status !== 'failed') return false;
+  return (
+    reason === 'filling' ||
+    (reason === 'outdated' && tries < OUTDATED_TRIES_MAX) ||
+    (reason === 'quorum' && operation !== undefined)
+  );
 }
 
 function mayBeDueToPause({ status, reason = '' }: Outcome): boolean {

@@ -35,3 +35,14 @@ it.each(['filling', 'outdated'])('a short timeout holds while the failure is %s'
 it('other failures are final', () => {
   expect(run('unreachable', { failsMs: 10, timeoutMs: 4000 })).toMatchObject({ status: 'failed', atMs: 0 });
 });
+
+it('owners that are too busy for a pre-read delay the request', async () => {
+  const cluster = await DriverCluster.start(3);
+  cluster.agree();
+  cluster.isLate = ({ message }) => message.kind === 'fetch-reply';
+  const outcomes = cluster.node(cluster.rowOf('a')[0]).write('a', 'v', { mode: 'strict', timeoutMs: 10_000 });
+  cluster.advance(2500);
+  cluster.isLate = () => false;
+  cluster.advance(3000);
+  expect(outcomes).toMatchObject([{ status: 'ok' }]);
+});

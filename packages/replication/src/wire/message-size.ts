@@ -49,13 +49,15 @@ export function sizeHint(message: Message): number {
   }
 }
 
-/** About how many bytes of values and arguments the operation has. */
+/** About how many bytes of values, arguments and watched keys the operation has. */
 export function valueBytesOf(operation: WriteOperation): number {
   if (operation.type === 'sequence') return operation.operations.reduce((sum, each) => sum + valueBytesOf(each), 0);
   if (operation.type === 'merge') return operation.record.length;
-  if (operation.type === 'commands')
-    return operation.commands.reduce((all, words) => words.reduce((sum, word) => sum + word.length + 2, all), 0);
-  return 'value' in operation ? operation.value.length : 0;
+  if (operation.type !== 'commands') return 'value' in operation ? operation.value.length : 0;
+  let bytes = 0;
+  for (const words of operation.commands) for (const word of words) bytes += word.length + 2;
+  for (const { address } of operation.watched) bytes += address.length + ITEM_BYTES;
+  return bytes;
 }
 
 function tablePageBytes({ items, covered, table, derived }: TablePage): number {

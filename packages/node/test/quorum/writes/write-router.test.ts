@@ -187,7 +187,12 @@ describe('a routed write', () => {
 
   it('that only reads is answered by the next at once, though the silent one still has it', () => {
     const command = [Buffer.from('HGETALL')];
-    const operation = { type: 'commands', isReadOnly: true, commands: [command] } as unknown as WriteOperation;
+    const operation = {
+      type: 'commands',
+      isReadOnly: true,
+      watched: [],
+      commands: [command],
+    } as unknown as WriteOperation;
     const scene = new Scene().start(undefined, operation);
     scene.advance(1000);
     const read: WriteOutcome = { ...OK, result: { applied: false, value: Buffer.from('[]') } };
