@@ -48,7 +48,7 @@ export class RowCache {
 
   /** A copy of the key's value; `undefined` if it is not cached. `hash` is the key's `filterHash`. */
   get(hash: number, key: Buffer): Buffer | undefined {
-    const pair = this.#find(hash, key, 0, key.length);
+    const pair = this.#head === this.#oldest ? NONE : this.#find(hash, key, 0, key.length);
     if (pair === NONE) return undefined;
     const position = this.#buckets[pair + 1] as number;
     const at = this.#offsetOf(position);

@@ -83,8 +83,10 @@ export class DeadSpans {
 
   /** The key at `start` of `source` gets a value. */
   revive(source: Buffer, start: number, length: number): void {
-    if (this.#spans.length === 0) return;
-    const end = start + length;
+    if (this.#spans.length > 0) this.#dropSpansAt(source, start, start + length);
+  }
+
+  #dropSpansAt(source: Buffer, start: number, end: number): void {
     const isOutside = ({ from, to, written }: DeadSpan) => {
       const isBehind = compareRanges(to, 0, to.length, source, start, end) < 0;
       if (!isBehind && compareRanges(from, 0, from.length, source, start, end) <= 0) return false;

@@ -10,10 +10,10 @@ const NOT_COPIED = Buffer.alloc(0);
  * with range deletes sets `cover` before its entries: what is older than that is deleted, in it and in all older sources.
  */
 export class Lookup {
-  readonly userKey: Buffer;
-  readonly sequence: number;
+  userKey: Buffer;
+  sequence: number;
   /** The hash of the user key, computed once for all memtables and filters; see filter.ts. */
-  readonly filterHash: number;
+  filterHash: number;
   /** A copy of the value; `undefined` when absent or deleted. */
   value: Buffer | undefined;
   /** Sequence of the newest visible range delete over the key that was met so far; 0 when there is none. */
@@ -28,6 +28,15 @@ export class Lookup {
     this.sequence = sequence;
     this.filterHash = filterHash;
     this.#needsBytes = needsBytes;
+  }
+
+  /** Begins another read. */
+  reset(userKey: Buffer, sequence: number, filterHash: number): this {
+    this.userKey = userKey;
+    this.sequence = sequence;
+    this.filterHash = filterHash;
+    this.cover = 0;
+    return this;
   }
 
   /** Takes an entry whose value is `length` bytes of `source`. True when no older entry matters. */

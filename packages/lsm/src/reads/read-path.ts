@@ -42,6 +42,8 @@ export class ReadPath {
   readonly #open: OpenTableOf;
   readonly #rows: RowCache | undefined;
   readonly #seeks: SeekBudget;
+  /** The last read's lookup, without its values. */
+  #spare: Lookup | undefined;
   readonly resolve: Resolve;
   readonly deadSpans: DeadSpans;
 
@@ -61,10 +63,14 @@ export class ReadPath {
     const rows = view === undefined && sequence === this.#tree.lastSequence ? this.#rows : undefined;
     const cached = rows?.get(hash, userKey);
     if (cached !== undefined) return cached;
-    const lookup = new Lookup(userKey, sequence, hash);
-    this.#find(lookup, view);
+    const lookup = this.#spare?.reset(userKey, sequence, hash) ?? new Lookup(userKey, sequence, hash);
+    this.#spare = undefined;
+    const isInMemtable = this.#find(lookup, view);
     const value = lookup.operands === undefined ? lookup.value : this.resolve(lookup.value, lookup.operands);
-    if (value !== undefined) rows?.add(hash, userKey, value);
+    // A memtable finds a value as quickly as the row cache does.
+    if (value !== undefined && !(isInMemtable && lookup.operands === undefined)) rows?.add(hash, userKey, value);
+    lookup.value = lookup.operands = undefined;
+    this.#spare = lookup;
     return value;
   }
 
@@ -105,15 +111,13 @@ export class ReadPath {
     return new VisibleIterator(source, { gte, gt, lte, lt, sequence: view.sequence, resolve, covers, deadSpans });
   }
 
-  #find(lookup: Lookup, view: TreeView | undefined): void {
-    if (view !== undefined) {
-      for (const { memtable } of view.memtables) if (memtable.find(lookup)) return;
-      return this.#findInTables(view.version, lookup);
-    }
+  /** Returns true if no table was needed. */
+  #find(lookup: Lookup, view: TreeView | undefined): boolean {
     const tree = this.#tree;
-    if (tree.active.find(lookup)) return;
-    for (const { memtable } of tree.sealed) if (memtable.find(lookup)) return;
-    this.#findInTables(tree.versions.current, lookup);
+    if (view === undefined && tree.active.find(lookup)) return true;
+    for (const { memtable } of view?.memtables ?? tree.sealed) if (memtable.find(lookup)) return true;
+    this.#findInTables(view?.version ?? tree.versions.current, lookup);
+    return false;
   }
 
   #findInTables(version: Version, lookup: Lookup): void {

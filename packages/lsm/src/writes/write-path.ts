@@ -168,8 +168,9 @@ export class WritePath {
     const memtable = this.#dependencies.tree.active;
     const reader = this.#reader.reset(payload);
     const { rows, deadSpans } = this.#dependencies;
+    const hasRows = rows !== undefined && rows.sizeBytes > 0;
     for (let sequence = firstSequence; reader.next(); sequence++) {
-      if (rows !== undefined && rows.sizeBytes > 0) updateRow(rows, reader);
+      if (hasRows) updateRow(rows, reader);
       if (reader.kind !== KIND_DELETE && reader.kind !== KIND_RANGE_DELETE)
         deadSpans.revive(payload, reader.key.start, reader.key.length);
       memtable.add(payload, reader.key, reader.value, sequence, reader.kind, this.#readers);

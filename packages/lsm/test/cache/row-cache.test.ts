@@ -51,9 +51,10 @@ test.each([1, 100, 700, 5000])(
   },
 );
 
-test('a key that was read and then written is still cached after a flush', async () => {
+test('a key that was read from a table and then written is still cached after a flush', async () => {
   await using engine = await new Machine().open({ rowCacheSizeBytes: 100_000 });
   await engine.put('k', 'old');
+  await engine.flush();
   engine.getSync('k');
   using before = engine.snapshot();
   await engine.put('k', 'new');

@@ -102,6 +102,9 @@ async function openEngine(node: NodeContext, openTablesMax: number): Promise<Eng
         ...small,
         ...(!hasOwnLevel0 && (small === undefined ? TIERED_LEVEL_0 : SHORT_LEVEL_0)),
       }),
+      rowCacheSizeBytes: Math.floor(
+        { ...memoryShares(config.maxMemoryBytes).engine, ...config.engine }.blockCacheSizeBytes / 3,
+      ),
       ...config.engine,
       openTablesMax,
     },

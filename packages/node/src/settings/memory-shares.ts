@@ -24,7 +24,8 @@ const MEMTABLE_FROM_BYTES = 256 * MEBIBYTE;
 const SEALED_MEMTABLES = 2;
 /** Larger memtables save little work, and each flush and compaction takes longer. */
 const MEMTABLE_BYTES_MAX = 64 * MEBIBYTE;
-const BLOCK_CACHE = 8;
+/** A row cache of a third of its size comes on top. */
+const BLOCK_CACHE = 6;
 /** The share for replies that clients have not read. Above it, the clients that hold most are held back. */
 const REPLIES = 16;
 /**
