@@ -4,11 +4,12 @@ export { addPlainHash } from './anti-entropy/record-hash.ts';
 export { formatDecimal, parseDecimal } from './crdt/decimal.ts';
 export { transientKey } from './records/address.ts';
 export { mayExpire, timeOfWrite } from './records/operation.ts';
-export { asBuffer, ByteReader, ByteWriter, uint32At, writeUint32 } from './wire/encoding.ts';
+export { asBuffer, ByteReader, ByteWriter, uint32At, writeUint32, writeUint64 } from './wire/encoding.ts';
 export { PlainRecord } from './records/plain-record.ts';
 export { valueBytesOf } from './wire/message-size.ts';
 export { PreReads } from './coordinator/writes/pre-reads.ts';
 export { ReadBatches } from './coordinator/reads/read-batches.ts';
+export { headerToCheck, unlessHeld } from './coordinator/reads/version-checks.ts';
 export type { BatchedRead } from './coordinator/reads/read-entry.ts';
 export {
   type BatchedOperation,

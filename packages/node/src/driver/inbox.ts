@@ -21,7 +21,9 @@ const AHEAD_MAX = 16_384;
 
 interface AheadOfRing {
   readonly epoch: number;
-  readonly run: () => void;
+  readonly from: string;
+  readonly message: Message;
+  readonly staleAt: number;
 }
 
 interface InboxEffects extends Pick<RequestEffects, 'now' | 'run' | 'send'> {
@@ -53,23 +55,24 @@ export class Inbox {
     else if (message.kind === 'forward-batch' && staleAt === -Infinity)
       this.#effects.send(from, refusalOfAll(message, STALE));
     else if ('header' in message && message.header.ringEpoch > this.#parts.placement.ring.epoch) {
-      this.#waitForRing(message.header.ringEpoch, () => this.dispatch(from, message, staleAt));
+      this.#waitForRing({ epoch: message.header.ringEpoch, from, message, staleAt });
       machines.changes.behind(from, this.#effects.now());
     } else this.dispatch(from, message, staleAt);
   }
 
   /** The sender has a later ring. The request waits until this node has learned it. */
-  #waitForRing(epoch: number, run: () => void): void {
+  #waitForRing(request: AheadOfRing): void {
     if (this.#ahead.length === AHEAD_MAX) this.#ahead.shift();
-    this.#ahead.push({ epoch, run });
+    this.#ahead.push(request);
   }
 
   ringChanged(ringEpoch: number): void {
     const ahead = this.#ahead;
     this.#ahead = [];
-    for (const { epoch, run } of ahead) {
-      if (epoch <= ringEpoch) this.#effects.run(run);
-      else this.#waitForRing(epoch, run);
+    for (const request of ahead) {
+      if (request.epoch <= ringEpoch)
+        this.#effects.run(() => this.dispatch(request.from, request.message, request.staleAt));
+      else this.#waitForRing(request);
     }
   }
 

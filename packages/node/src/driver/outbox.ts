@@ -23,9 +23,12 @@ export class Outbox {
     if (!this.#machines.traces.isIdle) this.#machines.traces.sending(to, message);
     const datacenter = datacenterOf(to);
     if (datacenter !== undefined) this.#sendAcross(datacenter, message as ReplicateMessage);
-    else if (to === this.#parts.self) this.#effects.run(() => this.#effects.deliver(to, message));
-    else if (!this.#sendOn(to, message))
-      this.#effects.run(() => reportUndelivered(this.#machines, to, message, this.#effects.now()));
+    else if (to === this.#parts.self) this.#effects.run(this.#effects.deliver.bind(undefined, to, message));
+    else if (!this.#sendOn(to, message)) this.#report(to, message);
+  }
+
+  #report(to: string, message: Message): void {
+    this.#effects.run(() => reportUndelivered(this.#machines, to, message, this.#effects.now()));
   }
 
   reply(to: string, reply: Message & { readonly reason: string }): void {

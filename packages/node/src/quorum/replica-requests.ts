@@ -96,8 +96,13 @@ export class ReplicaRequests {
   }
 
   /** A strict reader sees only what has reached the disk. */
-  #fetch(from: string, { stream, header, addresses, durability, isBatch }: FetchMessage): void {
-    const { status, reason, role, doubt, records } = this.#deps.replica.fetch(addresses, header.ringEpoch, isBatch);
+  #fetch(from: string, { stream, header, addresses, durability, isBatch, held }: FetchMessage): void {
+    const { status, reason, role, doubt, records } = this.#deps.replica.fetch(
+      addresses,
+      header.ringEpoch,
+      isBatch,
+      held,
+    );
     const isFenced = status === 'ok' && this.#deps.status.isSlow(from) && this.#isFenced(from, addresses);
     const reply = {
       kind: 'fetch-reply',

@@ -38,6 +38,8 @@ export function isConflict(
   writer: Writer,
   removed: VersionVector = VersionVector.EMPTY,
 ): boolean {
+  // The usual case: the writer has seen all that is held.
+  if (incoming.context.includes(held.context)) return false;
   const seen = removed.isEmpty ? incoming.context : incoming.context.join(removed);
   if (haveConcurrentDeadlines(incoming, held, writer, seen)) return true;
   if (!hasChanged(held, seen, writer) && !isMergedWithOthers(incoming, held, writer, seen)) return false;

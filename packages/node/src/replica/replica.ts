@@ -16,8 +16,9 @@ import {
   SLOT_MAX,
   slotOfAddress,
   type SlotsOfRun,
+  type FetchMessage,
 } from '@kvd/replication';
-import { MIXED } from '@kvd/replication/internal';
+import { MIXED, headerToCheck, unlessHeld } from '@kvd/replication/internal';
 import type { ReplicaDependencies } from './dependencies.ts';
 import { type AddressProblem, addressProblem } from './records/known-address.ts';
 import { recentBytes } from './records/old-values.ts';
@@ -93,6 +94,7 @@ export class Replica {
     addresses: readonly Uint8Array[],
     ringEpoch: number = Number.POSITIVE_INFINITY,
     isBatch = false,
+    headers?: FetchMessage['held'],
   ): Omit<FetchReplyMessage, 'kind' | 'stream'> {
     this.counters.fetches++;
     const [first] = addresses;
@@ -104,12 +106,15 @@ export class Replica {
     if (standing === 'corrupt' || standing === 'generation') this.store.countRefusal(standing);
     const shown = SHOWN_AS[standing];
     if (shown === undefined) return refusedFetch(standing);
-    const records: (Uint8Array | undefined)[] = [];
+    const records = new Array<Uint8Array | undefined>(addresses.length);
     let bytes = 0;
     try {
-      for (const address of addresses) {
+      for (let at = 0; at < addresses.length; at++) {
+        const address = addresses[at] as Uint8Array;
         const held = this.store.held(address, standing !== 'fallback');
-        records.push(shown.doubt ? recentBytes(held, this.store.doubtedBefore(slotOfAddress(address))) : held);
+        const record = shown.doubt ? recentBytes(held, this.store.doubtedBefore(slotOfAddress(address))) : held;
+        const header = headers?.[at];
+        records[at] = record && header ? unlessHeld(record, header) : record;
         bytes += held?.length ?? 0;
         if (isBatch && bytes > BATCH_REPLY_BYTES_MAX) return refusedFetch(MIXED);
       }
@@ -119,6 +124,15 @@ export class Replica {
     }
     if (standing === 'fallback' && bytes > 0) this.#deps.probe('read-from-hints');
     return { status: 'ok', reason: '', role: shown.role, doubt: shown.doubt, records };
+  }
+
+  /** For the `held` of a pre-read. The request itself reports an unreadable record. */
+  headerToCheck(address: Uint8Array): Uint8Array | undefined {
+    try {
+      return headerToCheck(this.store.read(address));
+    } catch {
+      return undefined;
+    }
   }
 
   #standingOf(address: Uint8Array, ringEpoch: number): Standing {

@@ -11,7 +11,7 @@ import { asBuffer } from '../wire/encoding.ts';
 import type { Hash128 } from '../wire/messages.ts';
 import { murmur3, murmur3Into, hashInput } from '../wire/murmur3.ts';
 import type { PlainRecord } from '../records/plain-record.ts';
-import { decodeTrustedRecord, headerOf, recordHeaderBytes } from '../records/record-codec.ts';
+import { decodeTrustedRecord, recordHeaderBytes, headerLengthIn } from '../records/record-codec.ts';
 
 export { murmur3 } from '../wire/murmur3.ts';
 
@@ -25,7 +25,7 @@ export function hashOfCluster(clusterId: Uint8Array): number {
 
 /** docs/reference/formats.md "Records": record hash. Throws REPLICATION_BAD_RECORD when the header is malformed. */
 export function recordHash(seed: number, address: Uint8Array, recordBytes: Uint8Array): Hash128 {
-  return hashOfHeader(seed, address, recordHeaderBytes(recordBytes));
+  return hashOfHeader(seed, address, recordBytes, recordHeaderBytes(recordBytes).length);
 }
 
 export interface HashedRecord {
@@ -43,7 +43,7 @@ export function hashedRecord(
   recordBytes: Uint8Array,
   record: DottedRecord = decodeTrustedRecord(recordBytes),
 ): HashedRecord {
-  return { hash: hashOfHeader(seed, address, headerOf(record, recordBytes)), record };
+  return { hash: hashOfHeader(seed, address, recordBytes, headerLengthIn(record, recordBytes)), record };
 }
 
 const lanes = new Uint32Array(4);
@@ -60,8 +60,8 @@ export function addPlainHash(
   for (let lane = 0; lane < 4; lane++) sums[lane] = (sums[lane] as number) + Math.imul(sign, lanes[lane] as number);
 }
 
-function hashOfHeader(seed: number, address: Uint8Array, header: Buffer): Hash128 {
-  hashIntoLanes(seed, address, header, header.length);
+function hashOfHeader(seed: number, address: Uint8Array, record: Uint8Array, headerBytes: number): Hash128 {
+  hashIntoLanes(seed, address, record, headerBytes);
   return [lanes[0] as number, lanes[1] as number, lanes[2] as number, lanes[3] as number];
 }
 

@@ -44,9 +44,9 @@ const NOTHING: AbsorbedByActor = new Map();
 
 /** How far the values tell that each actor's additions were superseded. */
 export function absorbedIn(values: readonly DottedValue[]): AbsorbedByActor {
-  const absorbed = new Map<Actor, Absorbed>();
-  for (const value of values) if (value.extensions !== undefined) readInto(absorbed, value.extensions);
-  return absorbed;
+  let absorbed: Map<Actor, Absorbed> | undefined;
+  for (const { extensions } of values) if (extensions !== undefined) readInto((absorbed ??= new Map()), extensions);
+  return absorbed ?? NOTHING;
 }
 
 /** How far a reader of the values has seen each actor's additions: what a write in place of all of them absorbs. */
@@ -110,6 +110,7 @@ function forgetEndedRuns(
 
 /** The requests that the values tell of as superseded. */
 export function absorbedRequests(values: readonly DottedValue[]): AbsorbedRequests {
+  if (values.every(({ extensions }) => extensions === undefined)) return NO_REQUESTS;
   let latest = 0;
   const byActor = new Map<Actor, readonly IdGroup[]>();
   for (const { extensions } of values) {

@@ -11,7 +11,7 @@
  * latest only, because a request that may still be repeated is still in flight.
  */
 import { Buffer } from 'node:buffer';
-import { asBuffer, ByteReader, ByteWriter } from '../wire/encoding.ts';
+import { asBuffer, ByteReader, ByteWriter, arrayFor } from '../wire/encoding.ts';
 import type { RequestId } from '../wire/messages.ts';
 import { murmur3 } from '../wire/murmur3.ts';
 import { readDecimal, writeDecimal } from './decimal.ts';
@@ -81,12 +81,13 @@ export function sumOfDelta(bytes: Uint8Array): bigint {
 }
 
 function readGroups(reader: ByteReader): IdGroup[] {
-  const groups: IdGroup[] = [];
-  for (let left = reader.count(GROUP_BYTES_MIN); left > 0; left--) {
+  const count = reader.count(GROUP_BYTES_MIN);
+  const groups = arrayFor<IdGroup>(count);
+  for (let i = 0; i < count; i++) {
     const amount = readDecimal(reader);
     const ids = reader.sized();
     if (ids.length === 0 || ids.length % ID_BYTES !== 0) reader.fail(`ids of ${ids.length} bytes`);
-    groups.push({ amount, ids });
+    groups[i] = { amount, ids };
   }
   return groups;
 }

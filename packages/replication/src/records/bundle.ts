@@ -7,7 +7,7 @@
  * The record of a key stands before those of its elements: it says which of them are gone. The watched keys of a
  * transaction are not stored. Owners use them to detect a concurrent change.
  */
-import { ByteReader, ByteWriter } from '../wire/encoding.ts';
+import { ByteReader, ByteWriter, arrayFor } from '../wire/encoding.ts';
 import type { ReplicaItem } from '../wire/messages.ts';
 
 /** The format byte of a bundle. A single record begins with a different one. */
@@ -89,10 +89,9 @@ export function decodeBundle(bundle: Uint8Array): {
     reader.uint8() === FORMAT_WITH_RECEIPT
       ? { entry: reader.text(), n: reader.varint(), previous: reader.varint(), reply: reader.sized() }
       : undefined;
-  const items: ReplicaItem[] = [];
-  for (let left = reader.count(ITEM_BYTES_MIN); left > 0; left--) {
-    items.push({ address: reader.sized(), record: reader.sized() });
-  }
+  const count = reader.count(ITEM_BYTES_MIN);
+  const items = arrayFor<ReplicaItem>(count);
+  for (let i = 0; i < count; i++) items[i] = { address: reader.sized(), record: reader.sized() };
   const watched: WatchedState[] = [];
   while (reader.remaining > 0) watched.push({ address: reader.sized(), context: reader.sized() });
   return receipt === undefined ? { items, watched } : { items, watched, receipt };

@@ -218,13 +218,11 @@ export function recordHeaderBytes(bytes: Uint8Array): Buffer {
   return reader.bytes.subarray(0, reader.at);
 }
 
-/**
- * Like `recordHeaderBytes`, for a caller that has decoded the bytes already. `record`: the decoded bytes, unchanged.
- */
-export function headerOf({ values }: DottedRecord, bytes: Uint8Array): Buffer {
+/** The length of `recordHeaderBytes`, for a caller that has decoded the bytes already. */
+export function headerLengthIn({ values }: DottedRecord, bytes: Uint8Array): number {
   let end = bytes.length;
   for (const value of values) end -= bodyLengthOf(value);
-  return asBuffer(bytes).subarray(0, end);
+  return end;
 }
 
 function readPrefix(reader: ByteReader): Omit<DottedRecord, 'values'> {

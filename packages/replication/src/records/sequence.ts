@@ -48,7 +48,9 @@ export function applySequence(
 }
 
 export function encodeResults(results: readonly SequenceResult[]): Buffer {
-  const writer = new ByteWriter(results.length * 8);
+  const writer = new ByteWriter(
+    results.reduce((sum, each) => sum + 8 + (('value' in each && each.value?.length) || 0), 8),
+  );
   writer.varint(results.length);
   for (const result of results) {
     if ('rejected' in result) {

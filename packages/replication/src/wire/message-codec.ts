@@ -3,7 +3,7 @@
  *
  *   hybrid time u64 | fields of the message | extensions: count, count × (tag, length, bytes)
  *
- * A receiver passes over extensions, of which this version has none; what must be understood needs a capability in the handshake. The
+ * A receiver passes over extensions that it does not know; what must be understood needs a capability in the handshake. The
  * decoder takes nothing on trust: every count and length is held against the bytes that are there, every word against its list, and
  * nothing may be left over.
  */
@@ -29,6 +29,7 @@ import {
   time,
   type Variants,
   word,
+  encode,
 } from './fields.ts';
 import type { HybridTime } from '../clocks/hybrid-clock.ts';
 import { sizeHint } from './message-size.ts';
@@ -47,6 +48,7 @@ import type {
   SharedScript,
   SlotsOfRun,
   TraceStep,
+  FetchMessage,
 } from './messages.ts';
 import { operation, outcome } from './operation-codec.ts';
 
@@ -158,7 +160,7 @@ const runs = list(structure<SlotsOfRun>({ from: short, to: short }));
 const scanned = structure<ScannedRecord>({ address: bytes, hash, live: flag, expires: flag, type: byte });
 
 /** In the order of their types: messages are only ever appended. */
-const MESSAGES: Variants<Message, 'kind'> = {
+const MESSAGES: Variants<Exclude<Message, FetchMessage> | Omit<FetchMessage, 'held'>, 'kind'> = {
   forward: {
     stream: number,
     header,
@@ -349,6 +351,9 @@ const CODECS = new Map(
   }),
 );
 const EXTENSION_BYTES_MIN = 2;
+/** The tag of the extension with the `held` of a fetch. */
+const HELD_TAG = 1;
+const held = list(optional(bytes));
 
 /** The type of the frame that carries this message. */
 export function messageType(message: Message): number {
@@ -360,7 +365,12 @@ export function encodeMessage(message: Message, hybridTime: HybridTime): Buffer 
   const writer = new ByteWriter(sizeHint(message));
   writer.uint64(hybridTime);
   (CODECS.get(messageType(message)) as Field<Message>).write(writer, message);
-  writer.varint(0);
+  const headers = message.kind === 'fetch' ? message.held : undefined;
+  writer.varint(headers === undefined ? 0 : 1);
+  if (headers !== undefined) {
+    writer.varint(HELD_TAG);
+    writer.sized(encode(held, headers));
+  }
   return writer.finish();
 }
 
@@ -374,10 +384,10 @@ export function decodeMessage(type: number, payload: Uint8Array): { message: Mes
     throw new ReplicationError('REPLICATION_BAD_MESSAGE', `frame type ${type} is not a message type`);
   const reader = new ByteReader(payload, 'REPLICATION_BAD_MESSAGE');
   const hybridTime = reader.uint64();
-  const message = codec.read(reader);
+  let message = codec.read(reader);
   for (let left = reader.count(EXTENSION_BYTES_MIN); left > 0; left--) {
-    reader.varint();
-    reader.sized();
+    const [tag, extension] = [reader.varint(), new ByteReader(reader.sized(), 'REPLICATION_BAD_MESSAGE')];
+    if (tag === HELD_TAG && message.kind === 'fetch') message = { ...message, held: held.read(extension) };
   }
   reader.end();
   return { message, hybridTime };

@@ -245,6 +245,11 @@ export interface FetchMessage {
   readonly durability?: Durability | undefined;
   /** The addresses belong to several requests, so the receiver may refuse with MIXED. */
   readonly isBatch?: true | undefined;
+  /**
+   * For each address, the header of a large record that the sender holds. A receiver whose record has that header may
+   * answer with an empty one.
+   */
+  readonly held?: readonly (Uint8Array | undefined)[];
 }
 
 /**

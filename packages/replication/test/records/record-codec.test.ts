@@ -10,7 +10,7 @@ import {
   decodeRecordContext,
   decodeTrustedRecord,
   encodeRecord,
-  headerOf,
+  headerLengthIn,
   plainValue,
   recordHeaderBytes,
 } from '../../src/records/record-codec.ts';
@@ -195,8 +195,8 @@ describe('the record codec', () => {
     expect(stripped).toHaveLength(bytes.length - 5);
     expect(recordHeaderBytes(stripped)).toEqual(recordHeaderBytes(bytes));
     expect(recordHeaderBytes(bytes)).toHaveLength(bytes.length - 6);
-    expect(headerOf(decodeRecord(bytes), bytes)).toEqual(recordHeaderBytes(bytes));
-    expect(headerOf(decodeRecord(stripped), stripped)).toEqual(recordHeaderBytes(bytes));
+    expect(headerLengthIn(decodeRecord(bytes), bytes)).toBe(recordHeaderBytes(bytes).length);
+    expect(headerLengthIn(decodeRecord(stripped), stripped)).toBe(recordHeaderBytes(bytes).length);
     expect(recordsEqual(decodeRecord(stripped), stripExpired(example(), 5000))).toBe(true);
   });
 });

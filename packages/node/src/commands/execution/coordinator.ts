@@ -198,9 +198,13 @@ export function lookedAt({ commands }: CommandsOperation, address: Uint8Array): 
     hasWhole ||= isWhole;
     isTaking ||= isWhole && TAKES.every((flag) => spec.keyFlags?.includes(flag) === true);
     for (const key of keysOf(spec, args)) {
-      const ofKey = encodeAddress({ slot, keyspace, generation, key, subkey: NOTHING });
-      records.set(ofKey.toString('latin1'), ofKey);
-      keys.set(ofKey.toString('latin1'), ofKey);
+      const text = key.toString('latin1');
+      let ofKey = keys.get(text);
+      if (ofKey === undefined) {
+        const made = encodeAddress({ slot, keyspace, generation, key, subkey: NOTHING });
+        keys.set(text, (ofKey = made));
+        if (!made.equals(address)) records.set(made.toString('latin1'), made);
+      }
       const type = KEY_TYPES.indexOf(TYPE_OF_GROUP[spec.group] ?? 'string');
       for (const name of spec.elementsOf?.(args) ?? []) {
         const element = elementAddress(ofKey, type, name);
@@ -208,7 +212,6 @@ export function lookedAt({ commands }: CommandsOperation, address: Uint8Array): 
       }
     }
   }
-  records.delete(Buffer.from(address).toString('latin1'));
   // A transaction that reads a whole collection runs only on a node that is not behind on any of its keys (write-runner.ts).
   const collections = hasWhole ? [...keys.values()] : [];
   return { records: [...records.values()], collections, isTaking, hasScripts: commands.some(isShipped) };

@@ -80,7 +80,7 @@ export class OutgoingQueue {
     if (bytes === 0) return undefined;
     const target = Buffer.allocUnsafe(bytes);
     this.#write(target, shorts);
-    this.#picked.length = 0;
+    empty(this.#picked);
     return target;
   }
 
@@ -104,7 +104,7 @@ export class OutgoingQueue {
 
   #trimShort(): void {
     if (this.#shortHead === this.#short.length) {
-      this.#short.length = 0;
+      empty(this.#short);
       this.#shortHead = 0;
     } else if (this.#shortHead > 1024 && this.#shortHead * 2 > this.#short.length) {
       this.#short = this.#short.slice(this.#shortHead);
@@ -156,4 +156,9 @@ export class OutgoingQueue {
     if (entry.partsSent < partCount(payload.length)) this.#long.splice(LONG_OPEN_MAX - 1, 0, entry);
     return writePart(target, at, { type, flags, stream, payload, index });
   }
+}
+
+/** Setting the length to 0 would give up the array's memory, which the next message needs again. */
+function empty(messages: QueuedMessage[]): void {
+  while (messages.length > 0) messages.pop();
 }

@@ -20,6 +20,7 @@ import { NEW_AND_ALONE, type Refusal } from '../../requests/refusals.ts';
 import { Read } from '../../requests/request.ts';
 import { STREAM_READ } from '../../requests/stream-ids.ts';
 import type { Routes } from '../routing/routes.ts';
+import type { PrefetchQueue } from '../prefetch-queue.ts';
 
 /**
  * One in this many batches asks all N replicas, so that read repair happens even with a small R. A KVD.EXPLAIN read never
@@ -34,6 +35,7 @@ export interface ReadRouterDependencies extends RequestEffects {
   readonly placement: Placement;
   readonly status: MemberStatus;
   readonly routes: Routes;
+  readonly prefetches: PrefetchQueue;
   readonly ids: RequestIds;
   readonly spread: KeyspaceSpread;
   readonly across: AcrossDatacenters;
@@ -67,6 +69,7 @@ export class ReadRouter {
         wakeAt: (at) => deps.wakeAt(at),
         finish: (read, outcome) => read.end(outcome),
       },
+      answersAtOnce: () => !deps.prefetches.isNeeded,
       nextStream: () => deps.nextStream(STREAM_READ),
     });
   }

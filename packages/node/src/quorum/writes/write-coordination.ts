@@ -120,6 +120,7 @@ export class WriteCoordination {
         finish: (write, outcome) => this.#written(write, outcome),
       },
       nextStream: () => deps.nextStream(STREAM_WRITE),
+      headerToCheck: (address) => deps.replica.headerToCheck(address),
       reroute: ({ header, consistency }, { slot }) => {
         if (!placement.isOutdated(slot, header.ringEpoch)) return undefined;
         const { holders } = deps.routes.of(slot, consistency.n).writes;

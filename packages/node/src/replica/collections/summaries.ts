@@ -45,6 +45,7 @@ import {
   removedIn,
   shownOf,
 } from './visibility.ts';
+import { transientKey } from '@kvd/replication/internal';
 
 const HASHED = KEY_TYPES.indexOf('hash');
 const LISTED = KEY_TYPES.indexOf('list');
@@ -310,7 +311,8 @@ export class Summaries {
     const known = this.#of(keyAddress);
     const old = before && shownOf(before, known.removed);
     const shown = shownOf(after, known.removed);
-    const [wasLive, isLive] = [old !== undefined, shown !== undefined];
+    const wasLive = old !== undefined;
+    const isLive = shown !== undefined;
     const code = address[keyAddress.length] as number;
     if (known.live === 0) [known.types, known.ofType] = [0, undefined];
     if (isLive) known.types |= 1 << code;
@@ -360,7 +362,7 @@ export class Summaries {
       known.isVolatile = false;
     }
     if (this.#gathered !== undefined) this.#gathered.set(cacheNameOf(keyAddress), { keyAddress, known });
-    else if (known.stored > 0) batch.put(storageKey(keyAddress, FAMILY.parts), encodeSummary(known));
+    else if (known.stored > 0) batch.put(transientKey(keyAddress, FAMILY.parts), encodeSummary(known));
     else batch.delete(storageKey(keyAddress, FAMILY.parts));
   }
 

@@ -10,8 +10,9 @@
  */
 import { Buffer } from 'node:buffer';
 import type { Engine, WriteBatch } from '@kvd/lsm';
-import { databaseOfAddress, generationOfAddress } from '@kvd/replication';
+import { databaseOfAddress } from '@kvd/replication';
 import { generationPrefix, type Generations, PLACE_BYTES } from './known-address.ts';
+import { writeUint64 } from '@kvd/replication/internal';
 
 const ENDS_KEY = Buffer.from([1]);
 const ENDS_BYTES = Buffer.from([0]);
@@ -45,6 +46,7 @@ export interface ExpiryIndexDependencies {
 export class ExpiryIndex {
   readonly #deps: ExpiryIndexDependencies;
   readonly #name: Buffer;
+  readonly #emptyPrefix: Buffer;
   /**
    * For each database, a key below which there is no entry. Processed entries lie below it, deleted but perhaps not
    * compacted yet. Without the floor, every scan would have to skip them again.
@@ -54,6 +56,7 @@ export class ExpiryIndex {
   constructor(dependencies: ExpiryIndexDependencies) {
     this.#deps = dependencies;
     this.#name = Buffer.from(dependencies.name);
+    this.#emptyPrefix = generationPrefix(this.#name, 0, 0);
   }
 
   put(batch: WriteBatch, { address, atMs, endsKey }: DueRecord): void {
@@ -150,15 +153,21 @@ export class ExpiryIndex {
   }
 
   #keyOf(address: Uint8Array, atMs: number): Buffer {
-    const prefix = generationPrefix(this.#name, databaseOfAddress(address), generationOfAddress(address));
-    return Buffer.concat([timeKey(prefix, atMs), address.subarray(0, 2), address.subarray(PLACE_BYTES)]);
+    // The empty prefix has zeros for the database and the generation.
+    const { length } = this.#emptyPrefix;
+    const key = timeKey(this.#emptyPrefix, atMs, address.length - (PLACE_BYTES - 2));
+    for (let at = 2; at < PLACE_BYTES; at++) key[length - PLACE_BYTES + at] = address[at] as number;
+    for (let at = 0, to = length + 8; to < key.length; at = at === 1 ? PLACE_BYTES : at + 1)
+      key[to++] = address[at] as number;
+    return key;
   }
 }
 
-function timeKey(prefix: Buffer, atMs: number): Buffer {
-  const key = Buffer.allocUnsafe(prefix.length + 8);
-  prefix.copy(key);
-  key.writeBigUInt64BE(BigInt(atMs), prefix.length);
+/** The caller fills the `moreBytes` at the end. */
+function timeKey(prefix: Buffer, atMs: number, moreBytes = 0): Buffer {
+  const key = Buffer.allocUnsafe(prefix.length + 8 + moreBytes);
+  key.set(prefix);
+  writeUint64(key, prefix.length, atMs);
   return key;
 }
 

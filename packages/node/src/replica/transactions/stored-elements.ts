@@ -51,19 +51,23 @@ export function* storedByName(collection: ScannedCollection, range: Range): Gene
   const budget = transaction.hasSeveralCommands ? transaction.budget : undefined;
   while (names === undefined ? cursor.next() : seekLast(cursor, gte.subarray(0, typeAt), names)) {
     budget?.work(cursor.valueView.length);
-    const subkey = cursor.key.subarray(typeAt);
-    const name = subkey.subarray(1);
-    const bytes = isPlain ? plainValue(cursor.valueView, 'part') : undefined;
+    const name = cursor.key.subarray(typeAt + 1);
+    const bytes = isPlain ? plainValue(cursor.value, 'part') : undefined;
     const value = bytes
-      ? { bytes: Buffer.from(bytes), deadlines: NO_DEADLINES }
-      : elementValue(withoutFirstRuns(decodeTrustedRecord(cursor.value), reruns, subkey), removed, nowMs);
-    if (value === undefined) {
+      ? undefined
+      : elementValue(
+          withoutFirstRuns(decodeTrustedRecord(cursor.value), reruns, cursor.key.subarray(typeAt)),
+          removed,
+          nowMs,
+        );
+    const shown = bytes ?? value?.bytes;
+    if (shown === undefined) {
       if (++passed % REMOVED_AT_ONCE === 0) shorten(collection, isAtEnd ? reverse : undefined, name);
       continue;
     }
     if (isAtEnd) summaries.endsAt(keyAddress, reverse, name);
     isAtEnd = false;
-    yield { name, value: value.bytes, deadlines: value.deadlines };
+    yield { name, value: shown, deadlines: value?.deadlines ?? NO_DEADLINES };
   }
 }
 

@@ -135,7 +135,8 @@ export class WorkingSet {
 
   /** Addresses of keys of which others were seen to know more than this node: they may have elements that are not held here. */
   behind(): readonly Uint8Array[] {
-    const addresses = [...(this.#seen?.values() ?? [])].map(([first]) => (first as ReplicaItem).address);
+    if (this.#seen === undefined) return [];
+    const addresses = [...this.#seen.values()].map(([first]) => (first as ReplicaItem).address);
     return addresses.filter((address) => {
       const own = isElement(address) ? undefined : this.key(address).own;
       return own?.record?.context !== own?.before?.context;
@@ -199,6 +200,7 @@ export class WorkingSet {
     const before = mine && (this.#present(mine) ?? (summaries.needsKey(address, mine) ? mine : undefined));
     let record = key === undefined ? before : key.withoutLostRuns(address, before);
     for (const item of this.#seen?.get(textOf(address)) ?? []) {
+      if (held?.equals(item.record) && mine === decoded) continue;
       const present = this.#present(decodeRecord(item.record));
       const other = key === undefined ? present : notRemoved(key, address, present);
       if (other !== undefined) record = rules.merge(address, record, other);

@@ -42,6 +42,7 @@ import { Waits } from '../waits.ts';
 import { STILL_REBUILDING } from '../writes/write-failure.ts';
 import { decodeRecordContext } from '../../records/record-codec.ts';
 import type { VersionVector } from '../../clocks/version-vector.ts';
+import { headersOf } from './version-checks.ts';
 
 /** The stream of requests whose replies nobody waits for. */
 export const NO_STREAM = 0;
@@ -68,6 +69,8 @@ export interface ReadBatchesDependencies<Read extends BatchedRead> {
   readonly out: ReadBatchEffects<Read>;
   /** A stream for a read that is split off. */
   readonly nextStream: () => number;
+  /** Whether the local replica answers a sloppy read within the turn. It is then asked before the others. */
+  readonly answersAtOnce?: () => boolean;
 }
 
 export class ReadBatches<Read extends BatchedRead> {
@@ -77,6 +80,7 @@ export class ReadBatches<Read extends BatchedRead> {
   readonly #reach: Reachability;
   readonly #out: ReadBatchEffects<Read>;
   readonly #nextStream: () => number;
+  readonly #answersAtOnce: (() => boolean) | undefined;
   readonly #entries = new EntryTable(() => new ReadEntry<Read>());
   readonly #deadlines: DeadlineQueue;
   readonly #answers: ByteBudget;
@@ -90,6 +94,7 @@ export class ReadBatches<Read extends BatchedRead> {
 
   constructor(dependencies: ReadBatchesDependencies<Read>) {
     this.#nextStream = dependencies.nextStream;
+    this.#answersAtOnce = dependencies.answersAtOnce;
     this.#self = dependencies.self;
     this.#options = resolveCoordinatorOptions(dependencies.options);
     this.#answers = new ByteBudget(this.#options.readBytesMax);
@@ -162,7 +167,8 @@ export class ReadBatches<Read extends BatchedRead> {
     this.#chooseFirst(entry);
     if (entry.tally.verdict() === 'impossible') return this.#fail(entry, 'unreachable', this.#shortage(entry));
     this.#reschedule(entry);
-    this.#ask(entry, now);
+    const isOwnFirst = entry.asked[0]?.node === this.#self && entry.mayCheckVersions;
+    this.#ask(entry, now, isOwnFirst && this.#answersAtOnce?.() ? 1 : Infinity);
   }
 
   receive(from: NodeId, message: FetchReplyMessage | ReplicateReplyMessage, now: Millis): void {
@@ -191,9 +197,14 @@ export class ReadBatches<Read extends BatchedRead> {
     if (!this.#hold(entry, bytes))
       return entry.finished || entry.isSettling ? this.#lose(entry, asked, now) : this.#split(entry);
     asked.state = 'answered';
-    asked.records = message.records.slice();
+    asked.records = message.records.map((record, at) => (record?.length === 0 ? (entry.own[at] ?? record) : record));
     if (message.role === 'fallback') asked.role = 'fallback';
     entry.tally.answer(from, message.role, message.doubt);
+    if (from === this.#self && entry.mayCheckVersions && this.#answersAtOnce !== undefined) {
+      entry.own = message.records;
+      this.#ask(entry, now);
+      if (!this.#entries.holds(entry, message.stream)) return;
+    }
     if (entry.finished) this.#compare(entry);
     else this.#judge(entry, now);
   }
@@ -314,11 +325,11 @@ export class ReadBatches<Read extends BatchedRead> {
     return chosen;
   }
 
-  /** Sends the question to all that were chosen and not asked yet. */
-  #ask(entry: ReadEntry<Read>, now: Millis): void {
+  /** Sends the question to those among the first `most` that were chosen and not asked yet. */
+  #ask(entry: ReadEntry<Read>, now: Millis, most = Infinity): void {
     const { stream, reads } = entry.request;
     let fetch: FetchMessage | undefined;
-    for (let i = 0; i < entry.asked.length && this.#entries.holds(entry, stream); i++) {
+    for (let i = 0; i < Math.min(most, entry.asked.length) && this.#entries.holds(entry, stream); i++) {
       const asked = entry.asked[i] as Asked;
       if (asked.state !== 'chosen') continue;
       asked.state = 'sent';
@@ -330,7 +341,8 @@ export class ReadBatches<Read extends BatchedRead> {
         durability: entry.sloppy ? undefined : entry.request.consistency.durability,
         isBatch: reads.length > 1 ? true : undefined,
       };
-      this.#out.send(asked.node, fetch);
+      const held = headersOf(entry.own);
+      this.#out.send(asked.node, held === undefined ? fetch : { ...fetch, held });
     }
   }
 

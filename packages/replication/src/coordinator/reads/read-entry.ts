@@ -79,6 +79,8 @@ export class ReadEntry<Read extends BatchedRead = BatchedRead> {
   filling: number = 0;
   /** Bytes of the answers that it holds. */
   heldBytes: number = 0;
+  /** The local replica's answer, for version checks. */
+  own: Records = NONE;
   /** The merge of the answers, updated by late ones. Strict reads give it to the owners before they answer. */
   merged: Records = NONE;
   /** A strict read has its answer, and waits until W owners hold it. */
@@ -118,6 +120,7 @@ export class ReadEntry<Read extends BatchedRead = BatchedRead> {
     this.request = NO_REQUEST;
     this.asked = [];
     this.addresses = NONE;
+    this.own = NONE;
     this.merged = NONE;
     this.heldBytes = 0;
   }
@@ -128,6 +131,11 @@ export class ReadEntry<Read extends BatchedRead = BatchedRead> {
 
   get sloppy(): boolean {
     return this.request.consistency.mode === 'sloppy';
+  }
+
+  /** A strict read's own answer waits for the disk, and a trace shows the record of each replica. */
+  get mayCheckVersions(): boolean {
+    return this.sloppy && this.request.header.traceId === 0;
   }
 
   /** All that were asked have answered or never will. */

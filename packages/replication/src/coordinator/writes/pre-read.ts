@@ -58,6 +58,7 @@ export class PreReadEntry<Item extends BatchedOperation> {
   /** Those that have not answered. */
   #suspects: readonly NodeId[];
   #readAgain = 0;
+  #held: FetchMessage['held'];
   readonly #isNeeded: (suspect: NodeId) => boolean;
 
   constructor(
@@ -120,10 +121,13 @@ export class PreReadEntry<Item extends BatchedOperation> {
     return this.#owners.filter((node) => node !== this.#self && reach.reachable(node) && this.tally.expectAgain(node));
   }
 
-  fetchMessage(now: Millis): FetchMessage {
-    const { stream, writes } = this.request;
+  fetchMessage(now: Millis, headerToCheck?: (address: Uint8Array) => Uint8Array | undefined): FetchMessage {
+    const { stream, writes, preRead } = this.request;
     const header = { ...this.request.header, remainingMs: remainingMs(this.deadline, now) };
-    const fetch = { kind: 'fetch', stream, header, addresses: writes.flatMap(addressesOf) } as const;
+    const addresses = writes.flatMap(addressesOf);
+    const hasCopy = preRead?.ownCopy === 'in-sync' && this.#owners.includes(this.#self);
+    const held = (this.#held ??= headerToCheck && hasCopy && header.traceId === 0 ? addresses.map(headerToCheck) : []);
+    const fetch = { kind: 'fetch', stream, header, addresses, ...(held.some(Boolean) && { held }) } as const;
     return writes.length > 1 ? { ...fetch, isBatch: true } : fetch;
   }
 
@@ -134,7 +138,9 @@ export class PreReadEntry<Item extends BatchedOperation> {
   take(from: NodeId, reply: FetchReplyMessage): boolean {
     const { writes } = this.request;
     const asked = writes.reduce((sum, { parts }) => sum + 1 + (parts?.length ?? 0), 0);
-    const isSound = reply.records.every((record) => record === undefined || isSoundRecord(record));
+    // A confirmed record adds nothing to the local copy.
+    const records = reply.records.map((record, at) => (record?.length === 0 && this.#held?.[at] ? undefined : record));
+    const isSound = records.every((record) => record === undefined || isSoundRecord(record));
     if (writes.length > 1 && (reply.reason === MIXED || !isSound)) return false;
     const wasSuspect = this.#dropSuspect(from);
     if (reply.status === 'refused' || reply.records.length !== asked || !isSound) {
@@ -149,7 +155,7 @@ export class PreReadEntry<Item extends BatchedOperation> {
     for (const write of writes) {
       const addresses = addressesOf(write);
       const items = addresses.flatMap((address) => {
-        const record = reply.records[next++];
+        const record = records[next++];
         return record === undefined ? [] : [{ address, record }];
       });
       const [first] = items;

@@ -27,6 +27,8 @@ export interface PreReadsDependencies<Item extends BatchedOperation> {
   readonly out: PreReadEffects<Item>;
   /** A stream for an item that is split off. */
   readonly nextStream: () => number;
+  /** The header of the local record, if replicas with the same one need not send theirs (version-checks.ts). */
+  readonly headerToCheck?: (address: Uint8Array) => Uint8Array | undefined;
   /** Whether a slot of the batch has other owners than when it began. */
   readonly hasMoved: (batch: WriteBatchRequest<Item>) => boolean;
 }
@@ -112,7 +114,7 @@ export class PreReads<Item extends BatchedOperation> {
   }
 
   #ask(entry: PreReadEntry<Item>, sources: readonly NodeId[], now: Millis): void {
-    const fetch = entry.fetchMessage(now);
+    const fetch = entry.fetchMessage(now, this.#deps.headerToCheck);
     for (const source of sources) if (this.#isOpen(entry)) this.#deps.out.send(source, fetch);
   }
 

@@ -33,11 +33,11 @@ import {
   type RequestHeader,
   type WriteOutcome,
 } from '../../wire/messages.ts';
-import { type CoordinatorOptions, resolveCoordinatorOptions } from '../../options.ts';
+import { resolveCoordinatorOptions } from '../../options.ts';
 import { ByteBudget } from '../byte-budget.ts';
 import { newWriteCounters, type WriteCounters } from '../counters.ts';
 import { EntryTable } from '../entry-table.ts';
-import { PreReads } from './pre-reads.ts';
+import { PreReads, type PreReadsDependencies } from './pre-reads.ts';
 import { siblingsLeft } from '../../compat/siblings-left.ts';
 import { Waits } from '../waits.ts';
 import type { BatchedWrite, Holders, WriteBatchRequest } from './write-batch.ts';
@@ -62,13 +62,9 @@ export interface WriteBatchEffects<Write extends BatchedWrite> extends Sender, W
   finish(write: Write, outcome: WriteOutcome): void;
 }
 
-export interface WriteBatchesDependencies<Write extends BatchedWrite> {
-  readonly self: NodeId;
-  readonly options?: CoordinatorOptions | undefined;
-  readonly reach: Reachability;
+export interface WriteBatchesDependencies<Write extends BatchedWrite>
+  extends Omit<PreReadsDependencies<Write>, 'out' | 'hasMoved'> {
   readonly out: WriteBatchEffects<Write>;
-  /** A stream for writes that are split off. */
-  readonly nextStream: () => number;
   /** The write's holders by the current ring; undefined if its slot has the same owners as when the batch began. */
   readonly reroute: (
     batch: WriteBatchRequest<Write>,

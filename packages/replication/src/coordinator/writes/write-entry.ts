@@ -136,7 +136,7 @@ export class WriteEntry<Write extends BatchedWrite = BatchedWrite> {
     const { row, rows } = this.request.holders;
     this.#placeCount = 0;
     for (const owner of row) this.#addPlace(owner);
-    this.rowPlaces = rows?.map((each) => this.#placesOf(each));
+    this.rowPlaces = rows?.map(this.#placesOf, this);
   }
 
   #placesOf(row: readonly NodeId[]): RowPlaces {
