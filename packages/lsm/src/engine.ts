@@ -48,6 +48,8 @@ import type { Snapshot } from './reads/snapshot.ts';
 import type { TreeView } from './reads/tree.ts';
 import { WorkerRunner } from './task-runner/worker-runner.ts';
 import { WriteBatch } from './writes/write-batch.ts';
+import { transientRange } from './encoding/copy-bytes.ts';
+import { TRANSIENT } from './reads/lookup.ts';
 
 export interface ReadOptions {
   /** Read from this state. @default the newest */
@@ -214,15 +216,16 @@ export class Engine implements AsyncDisposable {
   getSync(key: Data, options?: ReadOptions): Buffer | string | undefined {
     const userKey = keyBytesOf(key);
     if (options === undefined) return this.#read(userKey, undefined);
+    if (options === TRANSIENT) return this.#read(userKey, undefined, transientRange);
     checkCallOptions('read', options);
     const value = this.#read(userKey, options?.snapshot);
     return wantsText(options) ? value?.toString() : value;
   }
 
-  #read(userKey: Buffer, snapshot: Snapshot | undefined): Buffer | undefined {
+  #read(userKey: Buffer, snapshot: Snapshot | undefined, copy?: typeof transientRange): Buffer | undefined {
     const { health, reads } = this.#parts;
     health.assertReadable();
-    return reads.get(userKey, sequenceOf(snapshot, this.#parts));
+    return reads.get(userKey, sequenceOf(snapshot, this.#parts), undefined, copy);
   }
 
   /** Whether `key` has a value. Cheaper than `get`: nothing is copied. Rejects as `get`. */

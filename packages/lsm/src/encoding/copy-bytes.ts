@@ -22,3 +22,19 @@ export function copyOf(view: Uint8Array): Buffer {
   copy.set(view);
   return copy;
 }
+
+/** By length. */
+const transient = new Array<Buffer | undefined>(512).fill(undefined);
+
+/** Like `copyRange`. A short copy is in memory that the next call may overwrite. */
+export function transientRange(source: Buffer, from: number, length: number): Buffer {
+  if (length >= transient.length) return copyRange(source, from, length);
+  const copy = (transient[length] ??= Buffer.alloc(length));
+  copyBytes(source, from, copy, 0, length);
+  return copy;
+}
+
+/** The bytes in memory of their own. */
+export function retained(bytes: Buffer): Buffer {
+  return transient[bytes.length] === bytes ? copyOf(bytes) : bytes;
+}

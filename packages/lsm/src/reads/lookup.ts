@@ -4,6 +4,9 @@ import { KIND_DELETE, KIND_MERGE, KIND_PUT } from '../encoding/internal-key.ts';
 
 const NOT_COPIED = Buffer.alloc(0);
 
+/** The options of a `getSync` whose value is valid only until the next such read, unless it is `retained`. */
+export const TRANSIENT = Object.freeze({});
+
 /**
  * The state of one point read while it goes from the memtable down through the tables. Each source calls `add` with the
  * entries of the user key that are visible at `sequence`, newest first, and stops as soon as `add` answers true. A source
@@ -21,6 +24,7 @@ export class Lookup {
   /** Merge operands met above the base value, newest first. */
   operands: Buffer[] | undefined;
   readonly #needsBytes: boolean;
+  #copy = copyRange;
 
   /** Without `needsBytes`, the value and the operands are empty. */
   constructor(userKey: Buffer, sequence: number, filterHash: number, needsBytes = true) {
@@ -30,8 +34,9 @@ export class Lookup {
     this.#needsBytes = needsBytes;
   }
 
-  /** Begins another read. */
-  reset(userKey: Buffer, sequence: number, filterHash: number): this {
+  /** Begins another read, whose value `copy` makes. */
+  reset(userKey: Buffer, sequence: number, filterHash: number, copy: typeof copyRange): this {
+    this.#copy = copy;
     this.userKey = userKey;
     this.sequence = sequence;
     this.filterHash = filterHash;
@@ -44,7 +49,7 @@ export class Lookup {
     if (sequence < this.cover) return true;
     switch (kind) {
       case KIND_PUT:
-        this.value = this.#needsBytes ? copyRange(source, start, length) : NOT_COPIED;
+        this.value = this.#needsBytes ? this.#copy(source, start, length) : NOT_COPIED;
         return true;
       case KIND_DELETE:
         return true;

@@ -25,6 +25,7 @@ import {
   type TableMeta,
   type Version,
 } from '../version/version.ts';
+import { copyRange, retained } from '../encoding/copy-bytes.ts';
 
 /** What the read path needs of an open table. */
 export interface OpenTable {
@@ -57,16 +58,19 @@ export class ReadPath {
   }
 
   /** The value of a key at a sequence, as a copy; `undefined` when absent. Without a view, it reads the present tree. */
-  get(userKey: Buffer, sequence: number, view?: TreeView): Buffer | undefined {
+  get(userKey: Buffer, sequence: number, view?: TreeView, copy = copyRange): Buffer | undefined {
     const hash = filterHash(userKey);
     // The row cache holds only the newest state.
     const rows = view === undefined && sequence === this.#tree.lastSequence ? this.#rows : undefined;
     const cached = rows?.get(hash, userKey);
     if (cached !== undefined) return cached;
-    const lookup = this.#spare?.reset(userKey, sequence, hash) ?? new Lookup(userKey, sequence, hash);
+    const lookup = this.#spare?.reset(userKey, sequence, hash, copy) ?? new Lookup(userKey, sequence, hash);
     this.#spare = undefined;
     const isInMemtable = this.#find(lookup, view);
-    const value = lookup.operands === undefined ? lookup.value : this.resolve(lookup.value, lookup.operands);
+    const value =
+      lookup.operands === undefined
+        ? lookup.value
+        : this.resolve(lookup.value && retained(lookup.value), lookup.operands);
     // A memtable finds a value as quickly as the row cache does.
     if (value !== undefined && !(isInMemtable && lookup.operands === undefined)) rows?.add(hash, userKey, value);
     lookup.value = lookup.operands = undefined;

@@ -20,6 +20,8 @@ import { ENTRY_OVERHEAD_BYTES_MAX } from '../memtable/memtable.ts';
 export const BATCH_BYTES_MAX = 512 * 1024 * 1024;
 
 const INITIAL_BYTES = 256;
+/** An entry's kind and its two lengths. */
+const LENGTHS_BYTES_MAX = 9;
 /** A batch that grew beyond this gives its buffer back at `clear`. */
 const KEPT_BYTES_MAX = 4 * 1024 * 1024;
 const EMPTY = Buffer.alloc(0);
@@ -190,8 +192,9 @@ export class WriteBatch {
   }
 
   #append(kind: number, key: Uint8Array, value: Uint8Array): this {
-    const room = 1 + varintLength(key.length) + key.length + varintLength(value.length) + value.length;
-    this.#reserve(room);
+    // The lengths are needed only near the end of the buffer.
+    if (this.#length + LENGTHS_BYTES_MAX + key.length + value.length > this.#buffer.length)
+      this.#reserve(1 + varintLength(key.length) + key.length + varintLength(value.length) + value.length);
     const buffer = this.#buffer;
     buffer[this.#length] = kind;
     let at = writeVarint(buffer, this.#length + 1, key.length);

@@ -10,7 +10,6 @@ import {
   type HybridTime,
   decodeAddress,
   decodeSeen,
-  encodeAddress,
   type Keyspace,
   type KeyspaceTable,
   type MemberView,
@@ -51,13 +50,13 @@ import { Checkpoints } from '../backup/checkpoints.ts';
 import type { ScanPage, ScanRange } from '../replica/records/record-scan.ts';
 import type { ScanOutcome, ScanRequest } from '../quorum/reads/scan-reader.ts';
 import type { Copies, CopiesRequest, KeysHeld, NodeServices, NodeStats } from './services.ts';
+import { addressOfKey } from '@kvd/replication/internal';
 
 const BECAME_CONSISTENT = {
   status: 'failed',
   reason: 'generation',
   detail: 'the database has become consistent',
 } as const;
-const NO_SUBKEY = Buffer.alloc(0);
 const CONTEXT_KEY_LABEL = Buffer.from('kvd context tokens 1');
 
 export class Entry implements NodeServices {
@@ -421,7 +420,7 @@ export class Entry implements NodeServices {
 
   #addressOf(key: Uint8Array, generation = this.generation()): Buffer {
     const slot = onlySlotOf(this.database, generation) ?? slotOf(key);
-    return encodeAddress({ slot, keyspace: this.database, generation, key, subkey: NO_SUBKEY });
+    return addressOfKey(slot, this.database, generation, key);
   }
 }
 

@@ -12,6 +12,9 @@ const ITEMS_PER_BATCH = 64;
 /** Far below a quarter of a memtable, the size at which a batch gets its own log and table. */
 const BATCH_BYTES = 64 * 1024;
 
+/** What stands for each item of the batch that is being filled. */
+const names = new Int32Array(ITEMS_PER_BATCH);
+
 export interface GroupedMergeDependencies {
   readonly engine: Engine;
   /** A shared batch, used only between two events. */
@@ -62,15 +65,14 @@ export class GroupedMerge {
     // Wait for space: a refused write would be missing here, and the client might be told that it failed, only because
     // this node is behind with its flushes.
     const batch = this.#deps.batch.clear().waitForRoom();
-    const names: number[] = [];
     let refusal = '';
     const end = Math.min(first + ITEMS_PER_BATCH, this.#items.length);
     while (this.#next < end && batch.byteLength < BATCH_BYTES) {
       const item = this.#items[this.#next] as ReplicaItem;
       // A bundle's records all lie in its slot. Two addresses with the same hash only end a batch early.
       const name = this.#hasBundles ? slotOfAddress(item.address) : nameOf(item.address);
-      if (names.includes(name)) break;
-      names.push(name);
+      names[this.#next - first] = name;
+      if (names.indexOf(name) < this.#next - first) break;
       batch.savepoint();
       refusal = this.#put(batch, item);
       if (refusal !== '') break;

@@ -36,6 +36,7 @@ import { GroupedMerge } from './grouped-merge.ts';
 import { addressProblem, isCurrent } from './records/known-address.ts';
 import { KEEP_ALIVE_RECORDS } from './replica-contract.ts';
 import type { RecordStore } from './records/record-store.ts';
+import { retained, TRANSIENT } from '@kvd/lsm/internal';
 
 export class ReplicaMerge {
   readonly #deps: ReplicaDependencies;
@@ -82,6 +83,7 @@ export class ReplicaMerge {
     };
     const overtaken: Uint8Array[] = [];
     this.#mergeAll(message.items, message.durability, put, (refused) => {
+      if (refused.length + overtaken.length === 0) return done('', refused);
       for (const { reason } of refused) this.#store.countRefusal(reason);
       const late = overtaken.map((address) => ({
         item: message.items.findIndex((item) => item.address === address),
@@ -110,13 +112,14 @@ export class ReplicaMerge {
     put: (batch: WriteBatch, item: ReplicaItem) => string,
     done: (refused: readonly RefusedItem[]) => void,
   ): void {
-    const undo = (slot: number): void => {
-      this.#store.undo(slot);
-      this.#store.receipts.clear();
-    };
     const { engine, budget } = this.#deps;
-    new GroupedMerge({ engine, batch: this.#batch, budget, put, undo, durability, done }, items).run();
+    new GroupedMerge({ engine, batch: this.#batch, budget, put, undo: this.#undo, durability, done }, items).run();
   }
+
+  readonly #undo = (slot: number): void => {
+    this.#store.undo(slot);
+    this.#store.receipts.clear();
+  };
 
   /** Keeps a hint for an owner that has not acknowledged. */
   keepHint(target: string, address: Uint8Array, record: Uint8Array, done: (error?: Error) => void): void {
@@ -218,8 +221,9 @@ export class ReplicaMerge {
   /** Puts the merge of what is held and what came into the batch; leaves it empty when nothing changes. */
   #mergeInto(batch: WriteBatch, address: Uint8Array, incoming: Uint8Array): void {
     this.#store.counters.merges++;
-    const held = this.#store.held(address, true);
-    if (this.#supersedes(incoming, held) && this.#replace(batch, address, held)) return;
+    const stored = this.#store.held(address, true, TRANSIENT);
+    if (this.#supersedes(incoming, stored) && this.#replace(batch, address, stored)) return;
+    const held = stored && retained(stored);
     if (held?.equals(incoming)) {
       this.#store.counters.mergesWithoutChange++;
       return;
@@ -279,9 +283,10 @@ export class ReplicaMerge {
     const slot = slotOfAddress(address);
     this.#store.noteOthersAt(slot, dots.isNeighbour(incoming.writer) ? incoming.hybridTime : 0);
     // Only this node's own actors can show that it has lost a write.
-    const isNamed = incoming.names(dots.memberNumber);
-    const theirs = isNamed ? decodeRecordContext(bytes) : VersionVector.EMPTY;
-    if (dots.observe(slot, theirs, isNamed ? held && decodeRecordContext(held) : undefined, batch))
+    if (
+      incoming.names(dots.memberNumber) &&
+      dots.observe(slot, decodeRecordContext(bytes), held && decodeRecordContext(held), batch)
+    )
       probe('tenure-lost');
     if (state === undefined) this.#store.events.onForeign(address);
     else this.#reportForeign(address, state);

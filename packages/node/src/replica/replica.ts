@@ -8,7 +8,7 @@
  */
 import { Buffer } from 'node:buffer';
 import { type Durability, WriteBatch } from '@kvd/lsm';
-import { ColdRead } from '@kvd/lsm/internal';
+import { ColdRead, TRANSIENT } from '@kvd/lsm/internal';
 import {
   type FetchReplyMessage,
   type ScanMessage,
@@ -129,7 +129,7 @@ export class Replica {
   /** For the `held` of a pre-read. The request itself reports an unreadable record. */
   headerToCheck(address: Uint8Array): Uint8Array | undefined {
     try {
-      return headerToCheck(this.store.read(address));
+      return headerToCheck(this.store.read(address, TRANSIENT));
     } catch {
       return undefined;
     }

@@ -4,7 +4,7 @@
  */
 import { Buffer } from 'node:buffer';
 import type { WriteBatch } from '@kvd/lsm';
-import { ColdRead, DiskWait } from '@kvd/lsm/internal';
+import { ColdRead, DiskWait, retained, TRANSIENT } from '@kvd/lsm/internal';
 import {
   type Applied,
   applyOperation,
@@ -164,8 +164,9 @@ export class WriteRunner {
 
   #runOperation(request: Planned, batch: WriteBatch): Ran {
     const isHolder = this.#deps.placement.holds(request.slot);
-    const held = this.#store.held(request.address, isHolder);
-    if (isHolder && this.#mayOverwrite(request, held)) return this.#overwrite(request, held, batch);
+    const stored = this.#store.held(request.address, isHolder, TRANSIENT);
+    if (isHolder && this.#mayOverwrite(request, stored)) return this.#overwrite(request, stored, batch);
+    const held = stored && retained(stored);
     const mine = held === undefined ? undefined : this.#store.decode(request.address, held);
     const found = this.#baseOf(request, mine, batch);
     const base = this.#withoutEmptied(request, found, batch);

@@ -47,8 +47,10 @@ export class OpenBatches<Target, Request extends Read | Routed> {
   }
 
   #find(request: Request, target: Target): Batch<Target, Request> | undefined {
-    for (const batch of this.#open)
+    for (let i = 0; i < this.#open.length; i++) {
+      const batch = this.#open[i] as Batch<Target, Request>;
       if (batch.target === target && mayShareBatch(batch.requests[0] as Request, request)) return batch;
+    }
     return undefined;
   }
 
@@ -69,7 +71,7 @@ function mayShareBatch(a: Read | Routed, b: Read | Routed): boolean {
   );
 }
 
-function areEqual(a: Consistency, b: Consistency): boolean {
+export function areEqual(a: Consistency, b: Consistency): boolean {
   const areCountsEqual = a.n === b.n && a.r === b.r && a.w === b.w && a.pr === b.pr && a.pw === b.pw && a.dw === b.dw;
   const isAlike = a.mode === b.mode && a.durability === b.durability && a.datacenters === b.datacenters;
   return areCountsEqual && isAlike && a.timeoutMs === b.timeoutMs;

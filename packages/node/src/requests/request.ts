@@ -14,7 +14,7 @@ import {
 import type { BatchedRead } from '@kvd/replication/internal';
 import type { Trace } from './request-traces.ts';
 
-const NONE: readonly never[] = Object.freeze([]);
+const NONE: readonly never[] = [];
 const UNSENT: Sending = { since: 0, repeated: false };
 
 export abstract class Request<Outcome extends ReadOutcome | WriteOutcome> {

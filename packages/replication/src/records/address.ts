@@ -9,7 +9,7 @@
  * kept, and no key is a prefix of another.
  */
 import { Buffer } from 'node:buffer';
-import { asBuffer, writeUint32 } from '../wire/encoding.ts';
+import { asBuffer, writeUint32, scratchOf } from '../wire/encoding.ts';
 import { ReplicationError } from '../errors.ts';
 
 /**
@@ -76,6 +76,13 @@ export function encodeAddress(address: RecordAddress): Buffer {
   return target;
 }
 
+/** The address of a key's own record. The numbers must be in range. */
+export function addressOfKey(slot: number, database: number, generation: number, key: Uint8Array): Buffer {
+  const target = Buffer.allocUnsafe(PLACE_BYTES + escapedLength(key));
+  writeEscaped(target, writeUint32(target, writeUint32(target, 0, (slot << 16) | database), generation), key);
+  return target;
+}
+
 /** Key and subkey are views of `bytes` where nothing was escaped. Throws REPLICATION_BAD_ADDRESS. */
 export function decodeAddress(bytes: Uint8Array): RecordAddress {
   const source = asBuffer(bytes);
@@ -137,13 +144,9 @@ export function storageKey(address: Uint8Array, family: Family, suffix?: Uint8Ar
   return target;
 }
 
-/** By length. */
-const transientKeys = new Array<Buffer | undefined>(256).fill(undefined);
-
 /** Like `storageKey`, in memory that the next call may overwrite. For a lookup, or for a batch, which copies it. */
 export function transientKey(address: Uint8Array, family: Family): Buffer {
-  if (address.length >= transientKeys.length) return storageKey(address, family);
-  const target = (transientKeys[address.length] ??= Buffer.alloc(address.length + 1));
+  const target = scratchOf(address.length + 1);
   insertFamily(target, address, family);
   return target;
 }

@@ -7,7 +7,7 @@
  *
  * An instance is a reusable view. Its fields are valid after `read` has returned true, until the next `read`.
  */
-import { crc32 } from '../wire/checksum.ts';
+import { crc32, crc32From } from '../wire/checksum.ts';
 import { ACTOR_BYTES, type Dot, formatDot } from '../clocks/dot.ts';
 import type { HybridTime } from '../clocks/hybrid-clock.ts';
 import { FLAG_HEADER, FLAG_PART, FORMAT, TYPE_WITH_REMOVED } from './record-codec.ts';
@@ -162,7 +162,7 @@ export class PlainRecord {
 
   /** Whether the value matches its checksum. Check this for bytes from another node. */
   isIntact(): boolean {
-    return crc32(this.bytes.subarray(this.headerBytes)) === uint32At(this.bytes, this.#checksumAt);
+    return crc32From(this.bytes, this.headerBytes) === uint32At(this.bytes, this.#checksumAt);
   }
 
   /** Whether both say that the same elements were removed, or neither says so of any. */

@@ -12,10 +12,18 @@ import { ReplicationError, type ReplicationErrorCode } from '../errors.ts';
 const TWO_32 = 0x100000000;
 /** 2^53 - 1 needs ⌈53 / 7⌉ bytes. */
 const VARINT_BYTES_MAX = 8;
+const NO_BYTES = Buffer.alloc(0);
 
 /** The same memory as a Buffer. */
 export function asBuffer(bytes: Uint8Array): Buffer {
   return bytes instanceof Buffer ? bytes : Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength);
+}
+
+const scratches = new Array<Buffer | undefined>(256).fill(undefined);
+
+/** Memory that the next call may overwrite. A new view or buffer costs as much as copying a hundred bytes. */
+export function scratchOf(length: number): Buffer {
+  return length < scratches.length ? (scratches[length] ??= Buffer.alloc(length)) : Buffer.allocUnsafe(length);
 }
 
 /** Bytes that `writeVarint` uses for `value`. */
@@ -131,6 +139,7 @@ export class ByteReader {
 
   /** A view, not a copy. */
   view(length: number): Buffer {
+    if (length === 0) return NO_BYTES;
     const at = this.#take(length);
     return this.bytes.subarray(at, at + length);
   }
@@ -234,8 +243,8 @@ export class ByteWriter {
   }
 
   sized(bytes: Uint8Array): void {
-    this.varint(bytes.length);
-    this.raw(bytes);
+    const at = this.#reserve(varintLength(bytes.length) + bytes.length);
+    this.#bytes.set(bytes, writeVarint(this.#bytes, at, bytes.length));
   }
 
   /** The bytes without their length. */

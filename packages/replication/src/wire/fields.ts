@@ -157,7 +157,7 @@ export function list<T>(field: Field<T>): Field<readonly T[]> {
     bytesMin: 1,
     write(writer, items) {
       writer.varint(items.length);
-      for (const item of items) field.write(writer, item);
+      for (let i = 0; i < items.length; i++) field.write(writer, items[i] as T);
     },
     read(reader) {
       const count = reader.count(field.bytesMin);

@@ -1,14 +1,13 @@
 /** The coordinator's side of a `commands` operation: runs the commands on one transaction, and encodes their replies. */
 import { Buffer } from 'node:buffer';
 import type { CommandsOperation, SequenceResult } from '@kvd/replication';
-import { decodeAddress, elementAddress, encodeAddress, KEY_TYPES, ReplicationError } from '@kvd/replication';
+import { decodeAddress, elementAddress, KEY_TYPES, ReplicationError } from '@kvd/replication';
 import type { RespProtocol, RespValue, Run } from '@kvd/redis';
 import {
   ARGUMENT_OVERHEAD_BYTES,
   bytesIn,
   failure,
   LongRead,
-  NOTHING,
   Refused,
   RespWriter,
   spells,
@@ -34,6 +33,7 @@ import { MESSAGE_BYTES } from '../pubsub/message-lists.ts';
 import { resultOfMessage } from '../pubsub/transaction-messages.ts';
 import { runScript, type Surroundings, WORK_BYTES_PER_STEP } from '../scripts/script-run.ts';
 import { decodeShipped, isShipped } from '../scripts/shipping.ts';
+import { addressOfKey } from '@kvd/replication/internal';
 
 export function commandsAtCoordinator(
   services: () => NodeServices,
@@ -201,7 +201,7 @@ export function lookedAt({ commands }: CommandsOperation, address: Uint8Array): 
       const text = key.toString('latin1');
       let ofKey = keys.get(text);
       if (ofKey === undefined) {
-        const made = encodeAddress({ slot, keyspace, generation, key, subkey: NOTHING });
+        const made = addressOfKey(slot, keyspace, generation, key);
         keys.set(text, (ofKey = made));
         if (!made.equals(address)) records.set(made.toString('latin1'), made);
       }

@@ -137,14 +137,16 @@ class LocalBatch implements RunningBatch {
     if (!traces.isIdle && first !== undefined) traces.merged(this.request.stream, first);
     for (const write of writes) if (write.received.status !== 'answered') messages.ran(write);
     batches.merged(this.request.stream, now);
+    let hasChanges = false;
     for (const { received, slot, address, operation, effect } of writes) {
       undeclared.release(received);
       if (effect.state === undefined) continue;
-      for (const target of this.hintFor) watch.kept(target, now);
+      hasChanges = true;
       if (operation.type === 'merge') continue;
       fence.wrote(self, slot, now);
       if (hasOthers) across.spread(received.remoteStream, address, effect.state, this.absent);
     }
+    if (hasChanges) for (const target of this.hintFor) watch.kept(target, now);
   }
 
   stored(error?: Error): void {

@@ -13,6 +13,7 @@ import {
   type WriteOutcome,
   wallMsOf,
   type ForwardedWrite,
+  type Consistency,
 } from '@kvd/replication';
 import { valueBytesOf, WriteBatches, NOT_RUN } from '@kvd/replication/internal';
 import type { KeyspaceRegistry } from '../../keyspaces/registry.ts';
@@ -40,15 +41,9 @@ import { LocalCommits, type LocalCommitsDependencies } from './local-commits.ts'
 import { SlotLeases, type WaitingWrite } from './slot-leases.ts';
 import { STREAM_WRITE } from '../../requests/stream-ids.ts';
 import { UnreadAnswers } from '../../retries/unread-answers.ts';
-import {
-  isReadOnly,
-  type Origin,
-  type Planned,
-  type PlannedWrite,
-  type Received,
-  type Scope,
-} from '../../requests/stages.ts';
+import { isReadOnly, type Origin, type PlannedWrite, type Received, type Scope } from '../../requests/stages.ts';
 import { afterWait } from '../../retries/request-ids.ts';
+import { areEqual } from '../../requests/open-batches.ts';
 
 /** All nodes have heard within this time that a member has become slow or steady, or has begun or ended a rebuild. */
 const REPORT_MS = 200;
@@ -56,7 +51,13 @@ const REPORT_MS = 200;
 const NONE: readonly never[] = [];
 const ONE_RECORD: Scope = {};
 
+/** Requests of several entry nodes share a batch, and the earliest of their deadlines, if these are this close. */
+const DEADLINES_APART_MS = 20;
+
 interface PlannedBatch {
+  readonly header: RequestHeader;
+  readonly consistency: Consistency;
+  deadline: number;
   readonly replicas: WriteReplicas;
   readonly plan: WritePlan;
   /** Whether coordinated-reads.ts runs the batch. */
@@ -86,6 +87,8 @@ export class WriteCoordination {
   readonly additions = new UnreadAnswers();
   readonly #deps: WriteCoordinationDependencies;
   readonly #commands: CommandPlans;
+  /** The batches of this event. */
+  #planned: PlannedBatch[] = [];
 
   constructor(deps: WriteCoordinationDependencies) {
     this.#deps = deps;
@@ -149,12 +152,14 @@ export class WriteCoordination {
 
   #receive(header: RequestHeader, writes: readonly ForwardedWrite[], origin: Origin): void {
     const { consistency } = origin;
-    const all = writes.map(({ n, address, operation, sending: sent }, item): Received => {
+    const all = new Array<Received>(writes.length);
+    for (let item = 0; item < all.length; item++) {
+      const { n, address, operation, sending: sent } = writes[item] as ForwardedWrite;
       const slot = slotOfAddress(address);
       const sending = operation.type === 'merge' ? undefined : sent;
-      return { origin, item, n, slot, address, operation, consistency, sending, status: 'new', remoteStream: 0 };
-    });
-    for (const request of all) this.additions.begins(request);
+      all[item] = { origin, item, n, slot, address, operation, consistency, sending, status: 'new', remoteStream: 0 };
+      this.additions.begins(all[item] as Received);
+    }
     this.#begin(header, all, this.#deps.now());
   }
 
@@ -163,19 +168,18 @@ export class WriteCoordination {
     const { failed, across, routes } = this.#deps;
     const ofAll = failed() ? ENGINE_FAILED : this.#deps.isOverloaded() ? OVERLOADED : undefined;
     const hasLeases = this.#deps.hasLeases();
-    const planned: PlannedBatch[] = [];
     this.#deps.noticePause(now);
-    for (const request of requests) {
+    for (let i = 0; i < requests.length; i++) {
+      const request = requests[i] as Received;
       const { slot, address, consistency, operation } = request;
       const refusal = ofAll ?? this.#refusalOf(request);
       const replicas = routes.of(slot, consistency.n).writes;
       if (refusal !== undefined) this.#finish(request, refusal);
-      else if (operation.type === 'merge') this.#plan(request, header, replicas, planned);
+      else if (operation.type === 'merge') this.#plan(request, header, replicas, now);
       else if (hasLeases && !this.#admit(request, header, replicas, now)) continue;
       else if (across.crosses('write', consistency, address)) this.#consultDatacenters(request, header, now);
-      else this.#plan(request, header, replicas, planned);
+      else this.#plan(request, header, replicas, now);
     }
-    for (const batch of planned) this.#start(batch, header, now);
   }
 
   /** Returns false if the write waits for the lease of its slot, or is refused. */
@@ -227,10 +231,8 @@ export class WriteCoordination {
   /** For a request that has waited. `seen`: what other data centres hold. */
   #startAlone(request: Received, header: RequestHeader, seen: readonly Uint8Array[], made?: CommandPlan): void {
     const now = this.#deps.now();
-    const planned: PlannedBatch[] = [];
     this.#deps.noticePause(now);
-    this.#plan(request, header, this.#deps.routes.of(request.slot, request.consistency.n).writes, planned, seen, made);
-    for (const batch of planned) this.#start(batch, header, now);
+    this.#plan(request, header, this.#deps.routes.of(request.slot, request.consistency.n).writes, now, seen, made);
   }
 
   /** Adds the request to the batch with its replicas and plan, unless it is refused or has to wait. */
@@ -238,7 +240,7 @@ export class WriteCoordination {
     received: Received,
     header: RequestHeader,
     replicas: WriteReplicas,
-    planned: PlannedBatch[],
+    now: number,
     seen: readonly Uint8Array[] = NONE,
     made?: CommandPlan,
   ): void {
@@ -266,22 +268,34 @@ export class WriteCoordination {
       effect: NOT_RUN,
     };
     const isRead = isReadOnly(operation) && consistency.mode === 'sloppy';
-    for (const batch of planned)
-      if (batch.replicas === replicas && batch.plan === plan && batch.isRead === isRead)
-        return void batch.writes.push(write);
-    planned.push({ replicas, plan, isRead, writes: [write] });
+    const deadline = now + header.remainingMs;
+    for (let i = 0; i < this.#planned.length; i++) {
+      const batch = this.#planned[i] as PlannedBatch;
+      if (batch.replicas !== replicas || batch.plan !== plan || batch.isRead !== isRead) continue;
+      if (batch.header !== header && !mayJoin(batch, header, consistency)) continue;
+      batch.deadline = Math.min(batch.deadline, deadline);
+      return void batch.writes.push(write);
+    }
+    const { epoch } = this.#deps.placement.ring;
+    const routed = header.ringEpoch === epoch ? header : { ...header, ringEpoch: epoch };
+    const batch = { header: routed, consistency, deadline, replicas, plan, isRead, writes: [write] };
+    if (this.#planned.push(batch) === 1) this.#deps.run(this.#startPlanned);
   }
 
-  #start({ replicas, plan, isRead, writes }: PlannedBatch, sent: RequestHeader, now: number): void {
-    const { placement, self, status, traces } = this.#deps;
+  readonly #startPlanned = (): void => {
+    const planned = this.#planned;
+    this.#planned = [];
+    // Each begins at the time from which its header's timeout leads to its deadline.
+    for (const batch of planned) this.#start(batch, batch.deadline - batch.header.remainingMs);
+  };
+
+  #start({ header, consistency, replicas, plan, isRead, writes }: PlannedBatch, now: number): void {
+    const { self, status, traces } = this.#deps;
     const { holders, freshness } = replicas;
-    const { epoch } = placement.ring;
-    const header = sent.ringEpoch === epoch ? sent : { ...sent, ringEpoch: epoch };
     const stream = this.#deps.nextStream(STREAM_WRITE);
     const [first = self] = holders.row;
     if (!isRead && first !== self && status.reachable(first)) this.#deps.bypasses(first, now + header.remainingMs);
     if (!traces.isIdle) traces.coordinates(header, stream, plan === 'write' ? '' : 'asks others first');
-    const { consistency } = (writes[0] as Planned).received;
     const preRead = preReadOf(plan, replicas);
     const batch = { stream, header, consistency, holders, isApart: freshness !== 'current', preRead, writes };
     (isRead ? this.reads : this.batches).start(batch, now);
@@ -348,4 +362,9 @@ function isLocalAnswer({ operation, effect }: PlannedWrite, outcome: WriteOutcom
   return (
     (outcome.status === 'ok' ? effect.state === undefined : outcome.reason === 'rejected') && buildsOnHeld(operation)
   );
+}
+
+function mayJoin(batch: PlannedBatch, { traceId, remainingMs }: RequestHeader, consistency: Consistency): boolean {
+  const isClose = Math.abs(batch.header.remainingMs - remainingMs) <= DEADLINES_APART_MS;
+  return isClose && traceId === 0 && batch.header.traceId === 0 && areEqual(batch.consistency, consistency);
 }

@@ -6,7 +6,7 @@
  * longer hold all that it issued in that tenure.
  */
 import { Buffer } from 'node:buffer';
-import { type Engine, KEY_BYTES_MAX, WriteBatch } from '@kvd/lsm';
+import { type Engine, KEY_BYTES_MAX, WriteBatch, type ReadOptions } from '@kvd/lsm';
 import { ColdRead } from '@kvd/lsm/internal';
 import {
   decodeTrustedRecord,
@@ -105,11 +105,11 @@ export class RecordStore {
   }
 
   /** The record held here as an owner. Throws what the engine throws. */
-  read(address: Uint8Array): Buffer | undefined {
+  read(address: Uint8Array, options?: ReadOptions): Buffer | undefined {
     // No record has so long an address. The engine's error would be taken for corruption.
     if (address.length >= KEY_BYTES_MAX) return undefined;
     try {
-      return this.#deps.engine.getSync(transientKey(address, FAMILY.records));
+      return this.#deps.engine.getSync(transientKey(address, FAMILY.records), options);
     } catch (error) {
       this.#deps.unreadable(error);
       throw error;
@@ -117,9 +117,9 @@ export class RecordStore {
   }
 
   /** What this node has of the record: as a holder of its slot, or in hints. What cannot be read ends the tenure. */
-  held(address: Uint8Array, isHolder: boolean): Buffer | undefined {
+  held(address: Uint8Array, isHolder: boolean, options?: ReadOptions): Buffer | undefined {
     try {
-      return isHolder ? this.read(address) : this.#fromHints(address);
+      return isHolder ? this.read(address, options) : this.#fromHints(address);
     } catch (error) {
       if (!(error instanceof ColdRead)) this.#retire(slotOfAddress(address));
       throw error;

@@ -4,16 +4,9 @@
  * without elements does not exist.
  */
 import type { DottedRecord, KeyType, LiveValue, OperationResult, SeenKey, SingleOperation } from '@kvd/replication';
-import {
-  databaseOfAddress,
-  decodeSeen,
-  encodeAddress,
-  encodeRecord,
-  generationOfAddress,
-  VersionVector,
-} from '@kvd/replication';
+import { databaseOfAddress, decodeSeen, encodeRecord, generationOfAddress, VersionVector } from '@kvd/replication';
 import { slotOf } from '@kvd/ring';
-import { NOTHING, Refused, WRONG_TYPE } from '@kvd/redis';
+import { Refused, WRONG_TYPE } from '@kvd/redis';
 import { onlySlotOf } from '../../keyspaces/database-layout.ts';
 import { hasHeader } from '../collections/visibility.ts';
 import { DELETE_HELD, type TouchedKey } from './touched-record.ts';
@@ -21,6 +14,7 @@ import { StoredCollection } from './collection.ts';
 import { CROSS_SLOT, LARGE, UNSURE_OF_TYPE } from './transaction-limits.ts';
 import { TransactionScope } from './transaction-scope.ts';
 import { isStrict, mayLackElements } from '../../requests/stages.ts';
+import { addressOfKey } from '@kvd/replication/internal';
 
 type CollectionClass<Opened> = new (
   transaction: Transaction,
@@ -127,6 +121,6 @@ export class Transaction extends TransactionScope {
     const { slot, address } = this.request;
     const [keyspace, generation] = [databaseOfAddress(address), generationOfAddress(address)];
     if ((onlySlotOf(keyspace, generation) ?? slotOf(key)) !== slot) throw new Refused(CROSS_SLOT);
-    return this.records.key(encodeAddress({ slot, keyspace, generation, key, subkey: NOTHING }));
+    return this.records.key(addressOfKey(slot, keyspace, generation, key));
   }
 }

@@ -1,7 +1,5 @@
-/** Compares what the replicas have answered to a batch of reads. Equal bytes, the usual case, need no decoding. */
-import type { ConflictRule } from '../../keyspaces/settings.ts';
 import type { NodeId, ReplicaItem } from '../../wire/messages.ts';
-import { equalBytes, mergeAnswers } from './merge-answers.ts';
+import { equalBytes, mergeAnswers, type Answer } from './merge-answers.ts';
 import type { Asked, BatchedRead, ReadEntry, Records } from './read-entry.ts';
 import { holdsState } from './read-repair.ts';
 
@@ -13,35 +11,32 @@ export interface MergedBatch {
 
 /** `self` is the node whose bytes need no second look. */
 export function mergeBatch(reads: readonly BatchedRead[], answers: readonly Asked[], self: NodeId): MergedBatch {
-  const records: (Uint8Array | undefined)[] = [];
+  // Keeping the first answer's own list tells `lackedBy` at once that this node lacks nothing.
+  const first = answers[0]?.records ?? [];
+  let records: (Uint8Array | undefined)[] | undefined;
   const corrupt: Asked[] = [];
   const isVouchedFor = answers.length > 1 || answers[0]?.node === self;
-  const mergeAt = (at: number, rule: ConflictRule): Uint8Array | undefined => {
-    if (rule === 'siblings' && isVouchedFor && areEqualAt(answers, at)) return (answers[0] as Asked).records[at];
-    const each = answers.map((asked) => ({ node: asked.node, role: asked.role, record: asked.records[at], asked }));
-    const { record, damaged } = mergeAnswers(each, self, rule);
-    for (const { asked } of damaged) if (!corrupt.includes(asked)) corrupt.push(asked);
-    return record;
-  };
-  for (const { elements, rule } of reads) {
-    for (let left = elements?.length ?? 0; left >= 0; left--) records.push(mergeAt(records.length, rule));
+  for (let i = 0, at = 0; i < reads.length; i++) {
+    const { elements, rule } = reads[i] as BatchedRead;
+    for (let left = elements?.length ?? 0; left >= 0; left--, at++) {
+      if (rule === 'siblings' && isVouchedFor && areEqualAt(answers, at)) continue;
+      const { record, damaged } = mergeAnswers(answersAt(answers, at), self, rule);
+      for (const { asked } of damaged) if (!corrupt.includes(asked)) corrupt.push(asked);
+      (records ??= first.slice())[at] = record;
+    }
   }
-  // Keeping the first answer's own list tells `lackedBy` at once that this node lacks nothing.
-  const first = answers[0]?.records;
-  return {
-    records: first !== undefined && records.every((record, at) => record === first[at]) ? first : records,
-    corrupt,
-  };
+  // All have said the same.
+  if (records === undefined) for (const asked of answers) asked.records = first;
+  return { records: records ?? first, corrupt };
+}
+
+function answersAt(answers: readonly Asked[], at: number): readonly (Answer & { readonly asked: Asked })[] {
+  return answers.map((asked) => ({ node: asked.node, role: asked.role, record: asked.records[at], asked }));
 }
 
 function areEqualAt(answers: readonly Asked[], at: number): boolean {
   const first = (answers[0] as Asked).records[at];
-  for (let i = 1; i < answers.length; i++) {
-    const { records } = answers[i] as Asked;
-    if (!equalBytes(first, records[at])) return false;
-    // Share the bytes, so that later comparisons are by identity.
-    (records as (Uint8Array | undefined)[])[at] = first;
-  }
+  for (let i = 1; i < answers.length; i++) if (!equalBytes(first, (answers[i] as Asked).records[at])) return false;
   return true;
 }
 

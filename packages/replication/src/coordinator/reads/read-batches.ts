@@ -42,7 +42,7 @@ import { Waits } from '../waits.ts';
 import { STILL_REBUILDING } from '../writes/write-failure.ts';
 import { decodeRecordContext } from '../../records/record-codec.ts';
 import type { VersionVector } from '../../clocks/version-vector.ts';
-import { headersOf } from './version-checks.ts';
+import { headersOf, withConfirmed } from './version-checks.ts';
 
 /** The stream of requests whose replies nobody waits for. */
 export const NO_STREAM = 0;
@@ -197,11 +197,12 @@ export class ReadBatches<Read extends BatchedRead> {
     if (!this.#hold(entry, bytes))
       return entry.finished || entry.isSettling ? this.#lose(entry, asked, now) : this.#split(entry);
     asked.state = 'answered';
-    asked.records = message.records.map((record, at) => (record?.length === 0 ? (entry.own[at] ?? record) : record));
+    asked.records = entry.held === undefined ? message.records : withConfirmed(message.records, entry.own);
     if (message.role === 'fallback') asked.role = 'fallback';
     entry.tally.answer(from, message.role, message.doubt);
     if (from === this.#self && entry.mayCheckVersions && this.#answersAtOnce !== undefined) {
       entry.own = message.records;
+      entry.held = headersOf(message.records);
       this.#ask(entry, now);
       if (!this.#entries.holds(entry, message.stream)) return;
     }
@@ -341,7 +342,7 @@ export class ReadBatches<Read extends BatchedRead> {
         durability: entry.sloppy ? undefined : entry.request.consistency.durability,
         isBatch: reads.length > 1 ? true : undefined,
       };
-      const held = headersOf(entry.own);
+      const { held } = entry;
       this.#out.send(asked.node, held === undefined ? fetch : { ...fetch, held });
     }
   }
@@ -449,8 +450,8 @@ export class ReadBatches<Read extends BatchedRead> {
     this.counters.ok += reads.length;
     if (degraded) this.counters.degradedReads += reads.length;
     this.#unanswered -= reads.length;
-    let at = 0;
-    for (const read of reads) {
+    for (let i = 0, at = 0; i < reads.length; i++) {
+      const read = reads[i] as Read;
       const outcome = { status: 'ok', record: merged[at++], answered, degraded } as const;
       if (read.elements === undefined) this.#out.finish(read, outcome);
       else this.#out.finish(read, { ...outcome, elements: merged.slice(at, (at += read.elements.length)) });
@@ -482,6 +483,7 @@ export class ReadBatches<Read extends BatchedRead> {
 
   #repair(entry: ReadEntry<Read>): void {
     const { stream } = entry;
+    if (entry.asked.every(({ records }) => records === entry.merged)) return;
     for (const asked of entry.answers()) {
       if (!this.#entries.holds(entry, stream)) return;
       const items = asked.role === 'owner' ? lackedBy(asked, entry) : [];

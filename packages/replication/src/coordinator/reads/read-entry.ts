@@ -39,7 +39,7 @@ export interface ReadBatchRequest<Read extends BatchedRead = BatchedRead> {
 
 /** The request of a free entry. The entry must not keep its last request alive. */
 const NO_REQUEST = Object.freeze({ stream: 0, row: [], fallbacks: [] }) as unknown as ReadBatchRequest<never>;
-const NONE: readonly never[] = Object.freeze([]);
+const NONE: readonly never[] = [];
 
 /** One record for each address of a batch; undefined means absent. */
 export type Records = readonly (Uint8Array | undefined)[];
@@ -79,8 +79,9 @@ export class ReadEntry<Read extends BatchedRead = BatchedRead> {
   filling: number = 0;
   /** Bytes of the answers that it holds. */
   heldBytes: number = 0;
-  /** The local replica's answer, for version checks. */
+  /** The local replica's answer, and the headers of its large records (version-checks.ts). */
   own: Records = NONE;
+  held: Records | undefined;
   /** The merge of the answers, updated by late ones. Strict reads give it to the owners before they answer. */
   merged: Records = NONE;
   /** A strict read has its answer, and waits until W owners hold it. */
@@ -121,6 +122,7 @@ export class ReadEntry<Read extends BatchedRead = BatchedRead> {
     this.asked = [];
     this.addresses = NONE;
     this.own = NONE;
+    this.held = undefined;
     this.merged = NONE;
     this.heldBytes = 0;
   }
@@ -213,10 +215,11 @@ export class ReadEntry<Read extends BatchedRead = BatchedRead> {
 }
 
 function addressesOf(reads: readonly BatchedRead[]): readonly Uint8Array[] {
-  const addresses: Uint8Array[] = [];
-  for (const { address, elements } of reads) {
-    addresses.push(address);
-    if (elements !== undefined) for (const element of elements) addresses.push(element);
+  const addresses = new Array<Uint8Array>(reads.length);
+  for (let i = 0, at = 0; i < reads.length; i++) {
+    const { address, elements } = reads[i] as BatchedRead;
+    addresses[at++] = address;
+    if (elements !== undefined) for (const element of elements) addresses[at++] = element;
   }
   return addresses;
 }

@@ -13,8 +13,7 @@ const SAME = new Uint8Array(0);
 
 /** The `held` of a fetch, for the coordinator's own records. */
 export function headersOf(own: Records): Records | undefined {
-  for (const record of own)
-    if (record !== undefined && record.length >= RECORD_BYTES_MIN) return own.map(headerToCheck);
+  for (let at = 0; at < own.length; at++) if ((own[at]?.length ?? 0) >= RECORD_BYTES_MIN) return own.map(headerToCheck);
   return undefined;
 }
 
@@ -36,4 +35,9 @@ export function headerToCheck(bytes: Uint8Array | undefined): Uint8Array | undef
 /** What a replica sends of its record to a coordinator that holds the header. */
 export function unlessHeld(record: Uint8Array, header: Uint8Array): Uint8Array {
   return header.every((byte, at) => byte === record[at]) ? SAME : record;
+}
+
+/** A replica's answer, with the coordinator's own records in place of the confirmed ones. */
+export function withConfirmed(records: Records, own: Records): Records {
+  return records.map((record, at) => (record?.length === 0 ? (own[at] ?? record) : record));
 }

@@ -37,7 +37,7 @@ export interface Place {
  */
 export type WritePhase = 'free' | 'coordinating' | 'merged' | 'syncing';
 
-const NONE: readonly never[] = Object.freeze([]);
+const NONE: readonly never[] = [];
 /** The request of a free entry. The entry must not keep the values of its last request alive. */
 const NO_REQUEST = Object.freeze({ stream: 0 }) as unknown as WriteBatchRequest<never>;
 

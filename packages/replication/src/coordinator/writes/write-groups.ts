@@ -219,7 +219,7 @@ export class WriteGroups {
     const { durability, hintFor, purpose } = lane;
     const { ringEpoch } = (lane.waiting[0] as Waiting).message.header;
     const { writes, answerMs = 0 } = this.#limits;
-    const items: ReplicaItem[] = [];
+    let items: readonly ReplicaItem[] = [];
     const members: Member[] = [];
     let header: RequestHeader | undefined;
     let deadline = 0;
@@ -234,7 +234,7 @@ export class WriteGroups {
       header ??= message.header;
       deadline = Math.max(deadline, until);
       bytes += more;
-      for (const item of message.items) items.push(item);
+      items = items.length === 0 ? message.items : items.concat(message.items);
       members.push({ stream: message.stream, count: message.items.length });
     }
     lane.waiting = lane.waiting.slice(taken);
@@ -285,7 +285,10 @@ function replyFor({ stream, count }: Member, first: number, reply: ReplicateRepl
 
 function bytesOf(items: readonly ReplicaItem[]): number {
   let bytes = 0;
-  for (const { address, record } of items) bytes += address.length + record.length;
+  for (let i = 0; i < items.length; i++) {
+    const { address, record } = items[i] as ReplicaItem;
+    bytes += address.length + record.length;
+  }
   return bytes;
 }
 

@@ -8,7 +8,7 @@ import type { Consistency, Durability, NodeId, ReplicateMessage } from '../../wi
 import type { WriteBatchRequest } from './write-batch.ts';
 import type { Place, WriteEntry } from './write-entry.ts';
 
-const NOBODY: readonly NodeId[] = Object.freeze([]);
+const NOBODY: readonly NodeId[] = [];
 
 /** Chooses who is to hold the write: each owner that is reachable now, or else the next fallback in its place. */
 export function assignRoles(entry: WriteEntry, self: NodeId, reach: Reachability): void {
