@@ -47,6 +47,7 @@ export class Driver {
   #nextBeatMs = 0;
   #ticksPutOff = 0;
   #isFlushAsked = false;
+  #busyMs = -Infinity;
 
   constructor(parts: NodeParts) {
     this.parts = parts;
@@ -153,7 +154,12 @@ export class Driver {
 
   /** The node has announced long work. */
   busy(node: string): void {
+    this.#busyMs = this.now();
     if (!this.#stopped) this.#events.run(() => this.machines.status.slow.busy(node));
+  }
+
+  busyMs(timeoutMs: number): number {
+    return timeoutMs < (this.parts.config.consistency.timeoutMs ?? 0) ? -Infinity : this.#busyMs;
   }
 
   get resumedMs(): number {

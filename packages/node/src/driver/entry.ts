@@ -267,13 +267,13 @@ export class Entry implements NodeServices {
     done: Read['done'],
     options: RequestOptions | undefined,
     includes: Read['includes'],
-    tries = 1,
+    failed?: Read,
   ): void {
     const generation = this.generation();
     if (layoutOf(generation) === 'consistent') return done(BECAME_CONSISTENT);
     const read = new Read(this.#addressOf(key, generation), consistency, done);
-    if (tries === 1) this.hot.note(this.database, read.slot, key);
-    read.tries = tries;
+    if (failed === undefined) this.hot.note(this.database, read.slot, key);
+    else read.follows(failed);
     const { rule, version } = this.keyspaceOf(key);
     read.rule = rule;
     read.keyspaceVersion = version;
@@ -291,10 +291,10 @@ export class Entry implements NodeServices {
       failure,
       (leftMs) => {
         const { key, generation } = decodeAddress(failed.address);
-        const { consistency, done, options, tries } = failed;
+        const { consistency, done, options } = failed;
         // What the connection has seen is gone if the database was emptied since.
         const includes = generation === this.generation() ? failed.includes : undefined;
-        this.#read(key, within(consistency, leftMs), done, options, includes, tries + 1);
+        this.#read(key, within(consistency, leftMs), done, options, includes, failed);
       },
       this.#driver,
     );
@@ -305,14 +305,14 @@ export class Entry implements NodeServices {
     consistency: Consistency,
     done: (outcome: WriteOutcome) => void,
     options?: RequestOptions,
-    tries = 1,
+    failed?: Routed,
   ): void {
     const generation = this.generation();
     if (layoutOf(generation) === 'consistent') return done(BECAME_CONSISTENT);
     const id = this.#driver.machines.ids.reserve(requestsIn(operation));
     const write = new Routed(this.#addressOf(key, generation), consistency, done, operation, id);
-    if (tries === 1) this.hot.note(this.database, write.slot, key);
-    write.tries = tries;
+    if (failed === undefined) this.hot.note(this.database, write.slot, key);
+    else write.follows(failed);
     write.keyspaceVersion = this.keyspaceOf(key).version;
     write.onFailure = this.#retryWrite;
     if (options !== undefined) this.#apply(options, write);
@@ -325,8 +325,8 @@ export class Entry implements NodeServices {
       failed,
       failure,
       (leftMs) => {
-        const { address, operation, consistency, done, options, tries } = failed;
-        this.write(decodeAddress(address).key, operation, within(consistency, leftMs), done, options, tries + 1);
+        const { address, operation, consistency, done, options } = failed;
+        this.write(decodeAddress(address).key, operation, within(consistency, leftMs), done, options, failed);
       },
       this.#driver,
     );

@@ -34,6 +34,8 @@ export abstract class Request<Outcome extends ReadOutcome | WriteOutcome> {
   deadline = 0;
   /** The number of this attempt, from 1. */
   tries = 1;
+  /** That of the first attempt. */
+  timeoutMs: number;
   /** Gets a failure before `done` does. It may make another attempt, and calls `done` otherwise. */
   onFailure: ((request: this, failure: Outcome) => void) | undefined = undefined;
 
@@ -42,7 +44,14 @@ export abstract class Request<Outcome extends ReadOutcome | WriteOutcome> {
     this.slot = slotOfAddress(address);
     this.database = databaseOfAddress(address);
     this.consistency = consistency;
+    this.timeoutMs = consistency.timeoutMs;
     this.done = done;
+  }
+
+  /** Makes this the attempt after that one. */
+  follows({ tries, timeoutMs }: Pick<this, 'tries' | 'timeoutMs'>): void {
+    this.tries = tries + 1;
+    this.timeoutMs = timeoutMs;
   }
 
   /** To be called once. */

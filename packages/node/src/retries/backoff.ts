@@ -1,6 +1,6 @@
 /**
  * Repeats a request that certainly changed nothing, and failed for a reason that passes by itself. All attempts together
- * stay within the request's timeout. After a pause of this node, the timeout begins again.
+ * stay within the request's timeout. After a pause of this node, or another member's long work, the timeout begins again.
  */
 import type { Runtime } from '../runtime/runtime.ts';
 
@@ -14,6 +14,8 @@ const ATTEMPT_MS_MIN = 100;
 export interface Pauses {
   /** When this node last resumed after a pause, monotonic ms. */
   readonly resumedMs: number;
+  /** When another member last announced long work. A client that has chosen a shorter timeout does not wait for it. */
+  busyMs(timeoutMs: number): number;
   /** Whether unreachable owners are expected back at once. */
   readonly isShortageBrief: boolean;
 }
@@ -34,7 +36,7 @@ export function withRetries<Result extends Outcome>(
   done: (outcome: Result) => void,
   pauses: Pauses,
 ): void {
-  const request = { deadline: 0, tries: 0, consistency: { timeoutMs }, done };
+  const request = { deadline: 0, tries: 0, timeoutMs, consistency: { timeoutMs }, done };
   const again = (leftMs: number): void => {
     request.tries++;
     request.deadline = runtime.clock.monotonicMs() + leftMs;
@@ -48,6 +50,8 @@ interface Attempt<Result> {
   readonly deadline: number;
   /** The number of this attempt, from 1. */
   readonly tries: number;
+  /** That of the first attempt. */
+  readonly timeoutMs: number;
   readonly consistency: { readonly timeoutMs: number };
   readonly done: (outcome: Result) => void;
   /** Set if a coordinator runs the request. */
@@ -62,13 +66,12 @@ export function retryOrEnd<Result extends Outcome>(
   again: (leftMs: number) => void,
   pauses: Pauses,
 ): void {
-  const { tries, consistency, done } = attempt;
+  const { tries, timeoutMs, consistency, done } = attempt;
   // The attempt has had no chance, whatever its reason says. Repeated pauses must not keep a request alive for ever.
+  const heldUpMs = Math.max(pauses.resumedMs, outcome.reason === 'unreachable' ? -Infinity : pauses.busyMs(timeoutMs));
   const wasPaused =
-    tries < OUTDATED_TRIES_MAX &&
-    mayBeDueToPause(outcome) &&
-    pauses.resumedMs + consistency.timeoutMs > attempt.deadline;
-  const deadline = wasPaused ? clock.monotonicMs() + consistency.timeoutMs : attempt.deadline;
+    tries < OUTDATED_TRIES_MAX && mayBeDueToPause(outcome) && heldUpMs + consistency.timeoutMs > attempt.deadline;
+  const deadline = wasPaused ? clock.monotonicMs() + timeoutMs : attempt.deadline;
   const isShortage = outcome.status === 'failed' && outcome.reason === 'unreachable';
   if (!wasPaused && !(isShortage ? pauses.isShortageBrief : isTemporary(outcome, attempt))) return done(outcome);
   const delayMs = Math.min(FIRST_DELAY_MS * 2 ** (tries - 1), DELAY_MS_MAX);

@@ -16,7 +16,7 @@ function run(reason: string, { failsMs, timeoutMs }: { failsMs: number; timeoutM
       done(elapsedMs() < failsMs ? { status: 'failed', reason } : { status: 'ok' });
     },
     ({ status }) => Object.assign(result, { status, atMs: elapsedMs() }),
-    { resumedMs: -Infinity, isShortageBrief: false },
+    { resumedMs: -Infinity, busyMs: () => -Infinity, isShortageBrief: false },
   );
   for (let ms = 0; ms < 10_000; ms += 5) time.advance(5);
   return result;
@@ -45,4 +45,22 @@ it('owners that are too busy for a pre-read delay the request', async () => {
   cluster.isLate = () => false;
   cluster.advance(3000);
   expect(outcomes).toMatchObject([{ status: 'ok' }]);
+});
+
+it.each([
+  [undefined, 'ok'],
+  [1000, 'failed'],
+])('a read outlasts the long work of its owners, unless its timeout is short: %s', async (timeoutMs, status) => {
+  const cluster = await DriverCluster.start(3);
+  cluster.agree();
+  cluster.isLate = ({ message }) => message.kind === 'fetch-reply';
+  const outcomes = cluster.node('n1').read('a', timeoutMs && { timeoutMs });
+  for (let seconds = 0; seconds < 7; seconds++) {
+    cluster.advance(500);
+    cluster.node('n1').driver.busy('n2');
+    cluster.advance(500);
+  }
+  cluster.isLate = () => false;
+  cluster.advance(5000);
+  expect(outcomes).toMatchObject([{ status }]);
 });

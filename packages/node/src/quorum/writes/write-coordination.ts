@@ -366,5 +366,11 @@ function isLocalAnswer({ operation, effect }: PlannedWrite, outcome: WriteOutcom
 
 function mayJoin(batch: PlannedBatch, { traceId, remainingMs }: RequestHeader, consistency: Consistency): boolean {
   const isClose = Math.abs(batch.header.remainingMs - remainingMs) <= DEADLINES_APART_MS;
-  return isClose && traceId === 0 && batch.header.traceId === 0 && areEqual(batch.consistency, consistency);
+  return (
+    isClose &&
+    remainingMs > DEADLINES_APART_MS &&
+    traceId === 0 &&
+    batch.header.traceId === 0 &&
+    areEqual(batch.consistency, consistency)
+  );
 }

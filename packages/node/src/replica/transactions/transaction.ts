@@ -56,9 +56,9 @@ export class Transaction extends TransactionScope {
   /** The key's encoded record, for the entry node. A strict request also replicates it, so that later reads see it. */
   exportRecord(key: Uint8Array): Buffer | undefined {
     const touched = this.#touch(key);
-    const { record } = touched.own;
+    const { record, decoded, held } = touched.own;
     touched.mustReplicate = isStrict(this.request) && !hasHeader(record);
-    const bytes = record && encodeRecord(record);
+    const bytes = record && (record === decoded ? held : encodeRecord(record));
     this.budget.borrow(bytes?.length ?? 0);
     return bytes;
   }
