@@ -73,12 +73,13 @@ export async function startNode(
   let isReady = false;
   const garbage = new NodeGarbage(resolved.maxMemoryBytes);
   const turns = new NodeEventLoop((turn) => {
-    garbage.turnEnded(turn.busyMs);
+    garbage.worked(turn.busyMs);
     if (isReady) pauses.turnEnded(turn);
   });
   const runtime = {
     ...real,
     workedMs: () => turns.workedMs,
+    relieveMemory: () => garbage.worked(1),
     idleMs: () => turns.idleMs,
     doing: (what: string) => pauses.doing(what),
     ...(waitsToJoin !== undefined && { waitsToJoin }),

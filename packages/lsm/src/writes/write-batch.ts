@@ -32,6 +32,7 @@ const FIRST_KEY = Buffer.from([0]);
 let internal: {
   add(batch: WriteBatch, key: Uint8Array, addition: Uint8Array): void;
   operandBytes(batch: WriteBatch): number;
+  reserve(batch: WriteBatch, bytes: number): void;
 };
 
 export class WriteBatch {
@@ -54,6 +55,7 @@ export class WriteBatch {
         batch.#operandBytes += operandBytesOf(addition, 0);
       },
       operandBytes: (batch) => batch.#operandBytes,
+      reserve: (batch, bytes) => batch.#reserve(Math.min(bytes, BATCH_BYTES_MAX - batch.#length)),
     };
   }
 
@@ -227,6 +229,11 @@ export class WriteBatch {
 export function addLanes(batch: WriteBatch, key: Uint8Array, addition: Uint8Array): void {
   if (!isAddition(addition, 0, addition.length)) throw new RangeError('an addition must lie within its operand');
   internal.add(batch, key, addition);
+}
+
+/** Makes room for about this many bytes of keys and values, so that the batch is not copied each time it doubles. */
+export function expectBytes(batch: WriteBatch, bytes: number): void {
+  internal.reserve(batch, Math.ceil(1.125 * bytes));
 }
 
 /** The most memtable space that the batch's additions take beyond their encoded size. */

@@ -25,7 +25,7 @@ import {
 } from '../runtime/runtime.ts';
 import type { TurnBudget } from '../runtime/turn-budget.ts';
 import { ConnectionReport, TransportCounters } from './connection-report.ts';
-import { MESSAGE_BYTES_MAX } from './frames/frame.ts';
+import { MESSAGE_BYTES_MAX, CHUNK_BYTES } from './frames/frame.ts';
 import { type AcceptedPeer, Handshake, type Identity, refuse } from './handshake/handshake.ts';
 import { type Hello, NONCE_BYTES, type Refusal } from './handshake/hello.ts';
 import { isAnsweredAtLength } from './deferred-requests.ts';
@@ -101,6 +101,13 @@ const QUEUE_MS = 10_000;
 const UNAUTHENTICATED_MAX = 64;
 /** A turn that has worked this long is announced to the peers, well before they would find this node slow. */
 const BUSY_MS = 8;
+
+interface EncodedMessage {
+  readonly message: Message;
+  readonly codec: MessageCodec;
+  readonly payload: Buffer;
+}
+
 /** Stands for an encoded message of this kind. */
 const CONSISTENT: Message = { kind: 'consistent', stream: 0, payload: new Uint8Array(0) };
 /** Of this many attempts to reach a silent core of this host, one goes by TCP. */
@@ -132,6 +139,8 @@ export class Transport implements ConnectionOwner {
   #localListener: Listener | undefined;
   #heartbeat: TimerHandle | undefined;
   #stopped: (() => void) | undefined;
+  /** The owners that get a large write in this turn share its bytes. */
+  #lastLong: EncodedMessage | undefined;
   #lastStream = 0;
 
   constructor(setup: TransportSetup) {
@@ -250,7 +259,9 @@ export class Transport implements ConnectionOwner {
 
   #put(connection: PeerConnection, message: Message, encoded?: Buffer): boolean {
     const codec = codecOf((connection.peer as AcceptedPeer).version);
-    const payload = encoded ?? codec.encode(message, this.#setup.hybridNow());
+    const last = this.#lastLong?.message === message && this.#lastLong.codec === codec ? this.#lastLong : undefined;
+    const payload = encoded ?? last?.payload ?? codec.encode(message, this.#setup.hybridNow());
+    if (message.kind === 'replicate' && payload.length > CHUNK_BYTES) this.#share({ message, codec, payload });
     const deadline = this.now() + remainingMs(message);
     if (payload.length > MESSAGE_BYTES_MAX || !connection.send(codec.typeOf(message), payload, deadline)) {
       this.counters.droppedOverflow++;
@@ -259,6 +270,11 @@ export class Transport implements ConnectionOwner {
     }
     this.counters.sent++;
     return true;
+  }
+
+  #share(long: EncodedMessage): void {
+    this.#lastLong = long;
+    this.#setup.runtime.timers.defer(() => (this.#lastLong = undefined));
   }
 
   /** Whether requests to the node can be sent now. This node itself is always reachable. */

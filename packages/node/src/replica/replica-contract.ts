@@ -66,5 +66,7 @@ export function reasonOfRefusal(error: Error): FailureReason {
   return code === 'LSM_CLOSED' ? 'stopping' : 'engine';
 }
 
-/** A loop over the records of one request calls `keepAlive` after this many. */
-export const KEEP_ALIVE_RECORDS = 128;
+/** Whether a loop over the records of one request calls `keepAlive` at this one. */
+export function isKeepAliveDue(count: number, record: Uint8Array): boolean {
+  return count % 128 === 0 || record.length >= 64 * 1024;
+}

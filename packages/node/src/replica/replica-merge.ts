@@ -34,9 +34,9 @@ import { hasChanged, isConflict, type Writer, writerOfResumed } from './conflict
 import type { ReplicaDependencies } from './dependencies.ts';
 import { GroupedMerge } from './grouped-merge.ts';
 import { addressProblem, isCurrent } from './records/known-address.ts';
-import { KEEP_ALIVE_RECORDS } from './replica-contract.ts';
+import { isKeepAliveDue } from './replica-contract.ts';
 import type { RecordStore } from './records/record-store.ts';
-import { retained, TRANSIENT } from '@kvd/lsm/internal';
+import { retained, TRANSIENT, expectBytes } from '@kvd/lsm/internal';
 
 export class ReplicaMerge {
   readonly #deps: ReplicaDependencies;
@@ -177,10 +177,11 @@ export class ReplicaMerge {
     if (receipt !== undefined && this.#writer !== undefined)
       this.#writer = writerOfResumed(this.#writer, () => items.map(({ record }) => decodeRecord(record)));
     if (watched.some((key) => this.#hasChanged(key))) this.#isOvertaken = true;
+    expectBytes(batch, bundle.record.length);
     const refusal = this.#deps.keeper.together(batch, () => {
       let count = 0;
       for (const { address, record } of items) {
-        if (++count % KEEP_ALIVE_RECORDS === 0) this.#deps.keepAlive?.();
+        if (isKeepAliveDue(++count, record)) this.#deps.keepAlive?.();
         const isSound = !isBundle(record) && slotOfAddress(address) === slot;
         const problem = isSound ? addressProblem(address, this.#deps.generations) : 'corrupt';
         const refused = problem || this.#putItem(batch, address, record, hintFor, receipt !== undefined);

@@ -4,7 +4,7 @@
  */
 import { Buffer } from 'node:buffer';
 import type { WriteBatch } from '@kvd/lsm';
-import { ColdRead, DiskWait, retained, TRANSIENT } from '@kvd/lsm/internal';
+import { ColdRead, DiskWait, retained, TRANSIENT, expectBytes } from '@kvd/lsm/internal';
 import {
   type Applied,
   applyOperation,
@@ -48,7 +48,7 @@ import { DELETE_HELD } from './transactions/touched-record.ts';
 import type { ReceivedRun } from '../retries/receipts.ts';
 import type { Changed, TransactionDependencies } from './transactions/working-set.ts';
 import { StillCounting, tooManyChanges } from './transactions/transaction-limits.ts';
-import { KEEP_ALIVE_RECORDS, type UnfinishedCommands } from './replica-contract.ts';
+import { type UnfinishedCommands, isKeepAliveDue } from './replica-contract.ts';
 import type { RecordStore } from './records/record-store.ts';
 import { ReplicatedStore } from './store/replicated-store.ts';
 import { type Effect, isStrict, mayLackElements, type Planned, requestIdOf } from '../requests/stages.ts';
@@ -357,12 +357,16 @@ export class WriteRunner {
     const putAll = (): void => {
       let count = 0;
       for (const { address, held, record, known } of items) {
-        if (++count % KEEP_ALIVE_RECORDS === 0) this.#deps.keepAlive?.();
+        if (isKeepAliveDue(++count, record)) this.#deps.keepAlive?.();
         for (const target of hintTargets(request)) this.#store.putHint(batch, target, address, record);
         keeper.put(batch, address, held, record, known);
         if (held !== undefined && record.length < held.length) batch.countAsDeletes();
       }
     };
+    expectBytes(
+      batch,
+      items.reduce((sum, { address, record }) => sum + address.length + record.length, 0),
+    );
     if (items.length > 1) keeper.together(batch, putAll);
     else putAll();
     const [first] = items;

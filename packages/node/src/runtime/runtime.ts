@@ -196,6 +196,8 @@ export interface Runtime {
   readonly sharedSettings?: SharedSettings | undefined;
   /** For how long this turn of the event loop has worked so far, ms. Absent: as if it took no time. */
   readonly workedMs?: () => number;
+  /** Called about every millisecond of a long turn. It may collect garbage. */
+  readonly relieveMemory?: () => void;
   /**
    * The recent share of time in which this process had work but got no CPU: 0 to 1.
    * @deprecated A node does not read it. Time without a CPU counts as load, through `idleMs`.

@@ -6,6 +6,7 @@ import type { StoredElement } from '../transactions/touched-order.ts';
 import { putWith } from './key-writer.ts';
 import { StoredCollection } from '../transactions/collection.ts';
 import type { Transaction } from '../transactions/transaction.ts';
+import { asBuffer } from '@kvd/replication/internal';
 
 /** What each element counts besides its name and value. */
 const ELEMENT_OVERHEAD_BYTES = 32;
@@ -43,7 +44,10 @@ export function contentOf(transaction: Transaction, key: Buffer): Content | unde
   transaction.mayChange(collection.size);
   const elements = Array.from(collection.elements(), (element) => {
     mayCopy(transaction, element.name, element.value);
-    return copyOf(element);
+    // The scans of the other types give values in memory of their own.
+    return type === 'stream'
+      ? copyOf(element)
+      : { name: element.name, value: asBuffer(element.value), deadlineMs: deadlineMsOf(element) };
   });
   return { type, elements };
 }

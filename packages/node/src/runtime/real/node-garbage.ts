@@ -20,7 +20,7 @@ export class NodeGarbage {
   }
 
   /** Does nothing unless Node.js runs with `--expose-gc`. */
-  turnEnded(busyMs: number): void {
+  worked(busyMs: number): void {
     this.#workedMs += busyMs;
     if (this.#workedMs < WORK_MS || globalThis.gc === undefined) return;
     this.#workedMs = 0;
