@@ -198,7 +198,7 @@ export const LIMITS: readonly Limit[] = [
   {
     name: 'bytes of the rules of a user',
     size: () => 16 * KIB,
-    request: (size, key) => [['ACL', 'SETUSER', key, 'reset', ...times(size / 100, (i) => `~${i}`.padEnd(99, 'k'))]],
+    request: (size, key) => [['ACL', 'SETUSER', key, 'reset', ...times(size / 100, (i) => `~${i}`.padEnd(70, 'k'))]],
     error: /^ERR .*rules/,
   },
   {

@@ -48,7 +48,7 @@ function setUser(call: Call): void {
   if (name === '' || name.length > USER_NAME_BYTES_MAX)
     throw new Refused(`ERR kvd: a user name has 1 to ${USER_NAME_BYTES_MAX} bytes`);
   const size = args.reduce((sum, { length }) => sum + length, 0);
-  const tooLong = `ERR kvd: a user has at most ${DEFINITION_BYTES_MAX} bytes of rules; use fewer, wider patterns`;
+  const tooLong = `ERR kvd: a user has at most ${DEFINITION_BYTES_MAX} bytes of rules, and each key pattern counts 30 more; use fewer, wider patterns`;
   if (args.length > RULES_MAX || size > DEFINITION_BYTES_MAX) throw new Refused(tooLong);
   const rules = args.slice(3).map(latin1);
   if (name === DEFAULT_USER) return call.reply(leavesDefaultUnchanged(call, rules) ? OK : failure(DEFAULT_IS_FIXED));
