@@ -7,6 +7,7 @@ export { mayExpire, timeOfWrite } from './records/operation.ts';
 export { asBuffer, ByteReader, ByteWriter, uint32At, writeUint32, writeUint64 } from './wire/encoding.ts';
 export { PlainRecord } from './records/plain-record.ts';
 export { valueBytesOf } from './wire/message-size.ts';
+export { OVERRUN_STEP_MS } from './coordinator/waits.ts';
 export { PreReads } from './coordinator/writes/pre-reads.ts';
 export { ReadBatches } from './coordinator/reads/read-batches.ts';
 export { headerToCheck, unlessHeld } from './coordinator/reads/version-checks.ts';

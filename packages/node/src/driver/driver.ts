@@ -23,6 +23,8 @@ import { EventQueue } from './event-queue.ts';
 import type { NodeParts } from './node-parts.ts';
 import { IN_FLIGHT_MAX, OVERLOADED, NEW_AND_ALONE, NO_CLUSTER, STOPPING, type Refusal } from '../requests/refusals.ts';
 import { StreamIds } from '../requests/stream-ids.ts';
+import { LONG_WORK_MS } from '../peers/peer-health.ts';
+import { TIMEOUT_MS_MAX } from '../settings/config.ts';
 
 /** The most turns of the event loop by which a tick is postponed. */
 const TICKS_PUT_OFF_MAX = 200;
@@ -33,6 +35,8 @@ const PAUSE_MS = 500;
 const BEAT_MS = 250;
 /** After a pause, this node has its connections back within this time. */
 const RECONNECT_MS = 3000;
+/** After long work, a member answers what has waited within this time. */
+const CATCH_UP_MS = 3000;
 
 export class Driver {
   readonly parts: NodeParts;
@@ -47,7 +51,7 @@ export class Driver {
   #nextBeatMs = 0;
   #ticksPutOff = 0;
   #isFlushAsked = false;
-  #busyMs = -Infinity;
+  #ownLongWorkMs = -Infinity;
 
   constructor(parts: NodeParts) {
     this.parts = parts;
@@ -65,6 +69,8 @@ export class Driver {
       send: (to, message) => outbox.send(to, message),
       reply: (to, reply) => outbox.reply(to, reply),
       refusal: () => this.refusal(),
+      mayOverrun: (deadline, timeoutMs, now) =>
+        now < Math.min(deadline + TIMEOUT_MS_MAX, this.busyMs(timeoutMs) + CATCH_UP_MS),
       noticePause: (now) => this.noticePause(now),
     };
     const hooks: DriverHooks = {
@@ -154,12 +160,18 @@ export class Driver {
 
   /** The node has announced long work. */
   busy(node: string): void {
-    this.#busyMs = this.now();
     if (!this.#stopped) this.#events.run(() => this.machines.status.slow.busy(node));
   }
 
   busyMs(timeoutMs: number): number {
-    return timeoutMs < (this.parts.config.consistency.timeoutMs ?? 0) ? -Infinity : this.#busyMs;
+    if (2 * timeoutMs < (this.parts.config.consistency.timeoutMs ?? 0)) return -Infinity;
+    return Math.max(this.#ownLongWorkMs, this.machines.status.slow.longWorkMs(this.now()));
+  }
+
+  /** Call it now and then while one request holds the event loop. */
+  working(): void {
+    this.parts.runtime.relieveMemory?.();
+    if ((this.parts.runtime.workedMs?.() ?? 0) >= LONG_WORK_MS) this.#ownLongWorkMs = this.now();
   }
 
   get resumedMs(): number {

@@ -156,6 +156,7 @@ export class Machines {
     this.groups = new WriteGroups({
       out: direct,
       nextStream: () => nextStream(STREAM_GROUP),
+      mayOverrun: (sinceMs, at) => effects.mayOverrun(sinceMs, Infinity, at),
       told: (from, stream, reply) => {
         if (reply === undefined) this.writes.undelivered(stream, from, now());
         else deliver(from, reply);

@@ -225,7 +225,7 @@ export function buildParts(node: NodeContext, host: Host, engine: Engine, state:
     countNow: (slot) => counting.countNow(slot),
     commands: commandsAtCoordinator(() => host.services(), openReads),
     areRepeatable,
-    keepAlive: () => running.transport?.keepAlive(),
+    keepAlive: () => keepAlive(running),
     stable: () => stable.now,
     settled: () => stable.said,
     probe: (name) => runtime.probe?.(name),
@@ -284,7 +284,7 @@ export function buildParts(node: NodeContext, host: Host, engine: Engine, state:
       invalidations: () => host.services().tracking.invalidations,
       ring: () => placement.ring,
       nowMs: () => clock.wallMs(),
-      keepAlive: () => running.transport?.keepAlive(TICK_MS),
+      keepAlive: () => keepAlive(running, TICK_MS),
       openEngine: (path, options) => openDatabaseEngine(node, path, options),
     },
     keyspaces,
@@ -312,7 +312,7 @@ export function buildParts(node: NodeContext, host: Host, engine: Engine, state:
     replica,
     lookedAt,
     messages: new TransactionMessages(() => host.services()),
-    lua: interpreterFor(config, () => running.transport?.keepAlive()),
+    lua: interpreterFor(config, () => keepAlive(running)),
     store,
     backgroundStore,
     transferMeter: new TransferMeter(runtime.clock),
@@ -423,4 +423,9 @@ export function forgetCopies(running: Running, copies: ReplicaStates): void {
   copies.lost(ALL_SLOTS);
   running.rebuildWatch?.wake();
   running.driver?.rebuild();
+}
+
+function keepAlive({ transport, driver }: NodeContext['running'], intervalMs?: number): void {
+  transport?.keepAlive(intervalMs);
+  driver?.working();
 }

@@ -19,6 +19,8 @@ import type { Runtime } from '../runtime/runtime.ts';
 const SLOW_FACTOR = 4;
 /** A timer that is this late shows that this node has not run. */
 const OWN_PAUSE_MS = 5;
+/** Requests wait for work of this length even beyond their timeout. */
+export const LONG_WORK_MS = 250;
 /** A witness is probed again only after this time. */
 const WITNESS_EVERY_MS = 10;
 /** A slow member must answer all probes in time for this long before it is used again. */
@@ -66,6 +68,7 @@ interface Member {
   /** When a reply last raised `peakMs` by the most. Replies that were under way then belong to the same stall. */
   cappedMs: number;
   isBusy: boolean;
+  busySinceMs: number;
   /** When it was last found slow; undefined while it is healthy. */
   slowAtMs: number | undefined;
 }
@@ -83,6 +86,7 @@ export class PeerHealth {
   readonly #pauses = new PauseDetector(OWN_PAUSE_MS);
   #dueMs = Infinity;
   #nextWitness = 0;
+  #longWorkMs = -Infinity;
 
   constructor(dependencies: PeerHealthDependencies) {
     this.#deps = dependencies;
@@ -96,6 +100,13 @@ export class PeerHealth {
     return this.#members.has(id);
   }
 
+  /** The latest time at which a member had been busy for LONG_WORK_MS. */
+  longWorkMs(now: number): number {
+    for (const { isBusy, busySinceMs } of this.#members.values())
+      if (isBusy && now - busySinceMs >= LONG_WORK_MS) return now;
+    return this.#longWorkMs;
+  }
+
   get isAnyBusy(): boolean {
     for (const { isBusy } of this.#members.values()) if (isBusy) return true;
     return false;
@@ -106,7 +117,7 @@ export class PeerHealth {
     if (this.#members.has(id)) return;
     const member: Member = {
       ...{ id, request: undefined, probe: undefined, probedMs: -Infinity, probeTookMs: 0 },
-      ...{ peakMs: 0, sampledMs: -Infinity, cappedMs: -Infinity, isBusy: false, slowAtMs: undefined },
+      ...{ peakMs: 0, sampledMs: -Infinity, cappedMs: -Infinity, isBusy: false, busySinceMs: 0, slowAtMs: undefined },
     };
     this.#members.set(id, member);
     if (this.#lostWhileSlow.delete(id) || hasRestarted) this.#setSlow(member, this.#deps.clock.monotonicMs());
@@ -152,8 +163,9 @@ export class PeerHealth {
   busy(id: string): void {
     const member = this.#members.get(id);
     if (member === undefined) return;
-    member.isBusy = true;
     const now = this.#now();
+    if (!member.isBusy) member.busySinceMs = now;
+    member.isBusy = true;
     if (member.probe === undefined) this.#probe(member, this.#witnessesFor(member, now), now);
   }
 
@@ -163,6 +175,7 @@ export class PeerHealth {
 
   #endBusy(member: Member): void {
     const now = this.#now();
+    this.#longWorkMs = this.longWorkMs(now);
     member.isBusy = false;
     for (const pending of [member.request, member.probe]) if (pending !== undefined) pending.sentMs = now;
   }

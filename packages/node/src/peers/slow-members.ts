@@ -82,6 +82,10 @@ export class SlowMembers {
     return Object.fromEntries([...this.#sinceMs].map(([member, sinceMs]) => [member, Math.round(now - sinceMs)]));
   }
 
+  longWorkMs(now: number): number {
+    return this.#health.longWorkMs(now);
+  }
+
   get isAnyBusy(): boolean {
     return this.#health.isAnyBusy;
   }

@@ -18,6 +18,8 @@ export interface RequestEffects {
   readonly reply: (to: string, reply: Message & { readonly reason: string }) => void;
   /** Why this node takes no client request now. */
   readonly refusal: () => Refusal | undefined;
+  /** Whether a request goes on waiting for its answers after its deadline, because a member is doing long work. */
+  readonly mayOverrun: (deadline: Millis, timeoutMs: number, now: Millis) => boolean;
   /** Checks whether the process has just been paused. Returns when it last resumed after a pause. */
   readonly noticePause: (now: Millis) => Millis;
 }

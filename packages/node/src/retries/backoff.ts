@@ -1,6 +1,6 @@
 /**
  * Repeats a request that certainly changed nothing, and failed for a reason that passes by itself. All attempts together
- * stay within the request's timeout. After a pause of this node, or another member's long work, the timeout begins again.
+ * stay within the request's timeout. After a pause of this node, or a member's long work, the timeout begins again.
  */
 import type { Runtime } from '../runtime/runtime.ts';
 
@@ -8,13 +8,15 @@ const FIRST_DELAY_MS = 5;
 const DELAY_MS_MAX = 160;
 /** Members that disagree on a ring or a flush update each other within one round trip and one sync. */
 const OUTDATED_TRIES_MAX = 9;
+/** Each of these attempts has waited for the long work of another request. */
+const BUSY_TRIES_MAX = 32;
 /** An attempt with less time would end with an unknown outcome, where the client could get a clear refusal. */
 const ATTEMPT_MS_MIN = 100;
 
 export interface Pauses {
   /** When this node last resumed after a pause, monotonic ms. */
   readonly resumedMs: number;
-  /** When another member last announced long work. A client that has chosen a shorter timeout does not wait for it. */
+  /** When a member last did long work. A request with under half of the default timeout does not wait for it. */
   busyMs(timeoutMs: number): number;
   /** Whether unreachable owners are expected back at once. */
   readonly isShortageBrief: boolean;
@@ -68,9 +70,11 @@ export function retryOrEnd<Result extends Outcome>(
 ): void {
   const { tries, timeoutMs, consistency, done } = attempt;
   // The attempt has had no chance, whatever its reason says. Repeated pauses must not keep a request alive for ever.
-  const heldUpMs = Math.max(pauses.resumedMs, outcome.reason === 'unreachable' ? -Infinity : pauses.busyMs(timeoutMs));
+  const begunMs = attempt.deadline - consistency.timeoutMs;
   const wasPaused =
-    tries < OUTDATED_TRIES_MAX && mayBeDueToPause(outcome) && heldUpMs + consistency.timeoutMs > attempt.deadline;
+    mayBeDueToPause(outcome) &&
+    ((tries < OUTDATED_TRIES_MAX && pauses.resumedMs > begunMs) ||
+      (tries < BUSY_TRIES_MAX && pauses.busyMs(timeoutMs) > begunMs));
   const deadline = wasPaused ? clock.monotonicMs() + timeoutMs : attempt.deadline;
   const isShortage = outcome.status === 'failed' && outcome.reason === 'unreachable';
   if (!wasPaused && !(isShortage ? pauses.isShortageBrief : isTemporary(outcome, attempt))) return done(outcome);

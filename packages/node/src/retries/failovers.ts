@@ -22,6 +22,8 @@ import {
 } from '@kvd/replication';
 import { type Failover, Routed } from '../requests/request.ts';
 import { failed, FORWARD_AGE_MAX_MS, type Refusal } from '../requests/refusals.ts';
+import type { RequestEffects } from '../requests/effects.ts';
+import { OVERRUN_STEP_MS } from '@kvd/replication/internal';
 
 /** A silent coordinator that is not known to be responsive is given up after this share of the request's time. */
 const PATIENCE = 0.25;
@@ -46,6 +48,7 @@ export interface FailoverEffects extends Wakeups {
   finish(write: Routed, outcome: WriteOutcome): void;
   /** The next time of this node's hybrid clock. */
   hybridNow(): HybridTime;
+  readonly mayOverrun: RequestEffects['mayOverrun'];
 }
 
 export class Failovers {
@@ -135,7 +138,9 @@ export class Failovers {
   /** The node that was asked last has not answered in time. */
   silent(failover: Failover, now: number): void {
     const { deadline, open, at, write } = failover;
-    if (now >= deadline)
+    if (now >= deadline && open.length > 0 && this.#out.mayOverrun(deadline, write.consistency.timeoutMs, now))
+      this.#giveUp(failover, now + OVERRUN_STEP_MS);
+    else if (now >= deadline)
       this.#end(failover, `no coordinator answered in ${Math.round(write.consistency.timeoutMs)} ms`);
     else if (open.includes(at) && (changesElements(write.operation) || this.#reach.isResponsive(at)))
       this.#giveUp(failover, deadline);

@@ -48,19 +48,20 @@ it('owners that are too busy for a pre-read delay the request', async () => {
 });
 
 it.each([
-  [undefined, 'ok'],
-  [1000, 'failed'],
-])('a read outlasts the long work of its owners, unless its timeout is short: %s', async (timeoutMs, status) => {
+  ['a read', (node, more) => node.read('a', more), 1, 'failed'],
+  ['a forwarded write', (node, more) => node.write('a', 'v', more), 1, 'indeterminate'],
+  ['a replicated write', (node, more) => node.write('a', 'v', more), 0, 'indeterminate'],
+])('%s outlasts the long work of other members, unless its timeout is short', async (_, send, owner, otherwise) => {
   const cluster = await DriverCluster.start(3);
   cluster.agree();
-  cluster.isLate = ({ message }) => message.kind === 'fetch-reply';
-  const outcomes = cluster.node('n1').read('a', timeoutMs && { timeoutMs });
-  for (let seconds = 0; seconds < 7; seconds++) {
-    cluster.advance(500);
-    cluster.node('n1').driver.busy('n2');
-    cluster.advance(500);
-  }
+  const id = cluster.rowOf('a')[owner];
+  const held = [];
+  cluster.isLate = (sent) => sent.to === id && held.push(sent) > 0;
+  for (const other of cluster.nodes.keys()) if (other !== id) cluster.node(id).driver.busy(other);
+  const outcomes = [{}, { timeoutMs: 1000 }].map((more) => send(cluster.node(id), more));
+  cluster.advance(8000);
   cluster.isLate = () => false;
-  cluster.advance(5000);
-  expect(outcomes).toMatchObject([{ status }]);
+  cluster.wire.push(...held);
+  cluster.advance(1000);
+  expect(outcomes).toMatchObject([[{ status: 'ok' }], [{ status: otherwise }]]);
 });

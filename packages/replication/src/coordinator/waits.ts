@@ -23,3 +23,6 @@ export class Waits {
     return this.#options.preReadTimeoutMs ?? this.#measured.patienceMs ?? DEFAULTS.preReadTimeoutMs;
   }
 }
+
+/** How often a request that has overrun its deadline asks whether it may go on waiting. */
+export const OVERRUN_STEP_MS = 500;

@@ -54,6 +54,7 @@ export class CoordinatedReads {
         },
       },
       nextStream: () => deps.nextStream(STREAM_WRITE),
+      mayOverrun: deps.mayOverrun,
       headerToCheck: (address) => deps.replica.headerToCheck(address),
       hasMoved: ({ header, writes }) => writes.some(({ slot }) => placement.isOutdated(slot, header.ringEpoch)),
     });

@@ -123,6 +123,7 @@ export class WriteCoordination {
         finish: (write, outcome) => this.#written(write, outcome),
       },
       nextStream: () => deps.nextStream(STREAM_WRITE),
+      mayOverrun: deps.mayOverrun,
       headerToCheck: (address) => deps.replica.headerToCheck(address),
       reroute: ({ header, consistency }, { slot }) => {
         if (!placement.isOutdated(slot, header.ringEpoch)) return undefined;

@@ -12,7 +12,7 @@ import {
   restsOnHeld,
   type WriteOutcome,
 } from '@kvd/replication';
-import { valueBytesOf } from '@kvd/replication/internal';
+import { valueBytesOf, OVERRUN_STEP_MS } from '@kvd/replication/internal';
 import type { KeyspaceSpread } from '../../keyspaces/spread.ts';
 import type { Placement } from '../../membership/placement.ts';
 import type { Transport } from '../../peers/transport.ts';
@@ -38,6 +38,7 @@ const RESUME_MS = 50;
 interface SentBatch {
   readonly node: string;
   readonly deadline: number;
+  readonly timeoutMs: number;
   /** By index in the message; undefined once answered. */
   readonly writes: (Routed | undefined)[];
   wakeAt: number;
@@ -81,7 +82,8 @@ export class WriteRouter {
       send: (node, attempt, now) => this.#send(node, [attempt], attempt.deadline, now),
       finish: (write, outcome) => this.#finish(write, outcome),
       hybridNow: () => deps.hybridNow(),
-      wakeAt: (at) => deps.wakeAt(at),
+      wakeAt: deps.wakeAt,
+      mayOverrun: deps.mayOverrun,
     });
   }
 
@@ -153,7 +155,13 @@ export class WriteRouter {
     }
     const patience = failoverDelayOf(deadline - now);
     const stream = deps.nextStream(STREAM_FORWARD);
-    this.#sent.set(stream, { node, deadline, writes: [...writes], wakeAt: now + patience });
+    this.#sent.set(stream, {
+      node,
+      deadline,
+      timeoutMs: consistency.timeoutMs,
+      writes: [...writes],
+      wakeAt: now + patience,
+    });
     this.#deadlines.schedule(now + patience, stream);
     this.#forwarded += writes.length;
     deps.send(node, { kind: 'forward-batch', stream, header, consistency, writes });
@@ -198,8 +206,9 @@ export class WriteRouter {
     this.#deadlines.drain(now, (stream) => {
       const sent = this.#sent.get(stream) as SentBatch;
       // Keep the batch until its deadline, because the silent node may still answer.
-      sent.wakeAt = sent.deadline;
-      if (now < sent.deadline) this.#deadlines.schedule(sent.deadline, stream);
+      const overruns = now >= sent.deadline && this.#deps.mayOverrun(sent.deadline, sent.timeoutMs, now);
+      sent.wakeAt = overruns ? now + OVERRUN_STEP_MS : sent.deadline;
+      if (now < sent.wakeAt) this.#deadlines.schedule(sent.wakeAt, stream);
       else this.#sent.delete(stream);
       for (const failover of this.#handOver(sent)) this.#failovers.silent(failover, now);
     });

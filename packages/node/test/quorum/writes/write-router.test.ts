@@ -73,6 +73,7 @@ class Scene {
       nextStream: () => ++streams,
       refusal: () => undefined,
       noticePause: () => -Infinity,
+      mayOverrun: () => false,
       flushSoon: () => {},
       send: (to, { stream, writes: [{ n, operation, sending }] }) => {
         this.sent.push(to);

@@ -10,7 +10,7 @@ import type { Millis, Reachability, Sender, Wakeups } from '../../effects.ts';
 import type { FailureReason, FetchReplyMessage, NodeId } from '../../wire/messages.ts';
 import type { CoordinatorOptions } from '../../options.ts';
 import { PreReadEntry } from './pre-read.ts';
-import { Waits } from '../waits.ts';
+import { Waits, OVERRUN_STEP_MS } from '../waits.ts';
 import type { BatchedOperation, WriteBatchRequest } from './write-batch.ts';
 import { STILL_REBUILDING } from './write-failure.ts';
 
@@ -29,6 +29,8 @@ export interface PreReadsDependencies<Item extends BatchedOperation> {
   readonly nextStream: () => number;
   /** The header of the local record, if replicas with the same one need not send theirs (version-checks.ts). */
   readonly headerToCheck?: (address: Uint8Array) => Uint8Array | undefined;
+  /** Whether late answers are still waited for, because a member is doing long work. No write may build on them. */
+  readonly mayOverrun?: ((deadline: Millis, timeoutMs: number, now: Millis) => boolean) | undefined;
   /** Whether a slot of the batch has other owners than when it began. */
   readonly hasMoved: (batch: WriteBatchRequest<Item>) => boolean;
 }
@@ -93,6 +95,8 @@ export class PreReads<Item extends BatchedOperation> {
   tick(now: Millis): void {
     this.#deadlines.drain(now, (stream) => {
       const entry = this.#entries.get(stream) as PreReadEntry<Item>;
+      if (entry.tally.verdict() !== 'met' && this.#overruns(entry, now))
+        return this.#deadlines.schedule((entry.wakeAt = now + OVERRUN_STEP_MS), stream);
       entry.wakeAt = Infinity;
       if (now >= entry.deadline) return this.#fail(entry, 'quorum', whyNotRead(entry, now));
       this.#judge(entry, now, entry.endPatience(now));
@@ -102,6 +106,10 @@ export class PreReads<Item extends BatchedOperation> {
 
   stop(): void {
     for (const entry of this.#entries.values()) this.#fail(entry, 'stopping', 'the node is stopping');
+  }
+
+  #overruns({ deadline, request }: PreReadEntry<Item>, now: Millis): boolean {
+    return this.#deps.mayOverrun?.(deadline, request.consistency.timeoutMs, now) === true;
   }
 
   #isOpen(entry: PreReadEntry<Item>): boolean {
@@ -125,7 +133,7 @@ export class PreReads<Item extends BatchedOperation> {
     // Other owners may hold what these have not shown.
     if (this.#deps.hasMoved(request)) return this.#fail(entry, 'outdated', 'the slot has other owners');
     // The answers are too old to build on. Another coordinator would be no quicker, and would conflict with this one.
-    if (now > entry.readBy) return this.#fail(entry, 'busy', whyNotRead(entry, now));
+    if (now > entry.readBy && !this.#overruns(entry, now)) return this.#fail(entry, 'busy', whyNotRead(entry, now));
     const unasked = isComplete ? [] : entry.chooseNewSources(this.#deps.reach);
     if (unasked.length > 0) return this.#ask(entry, unasked, now);
     this.#entries.delete(request.stream);

@@ -102,6 +102,7 @@ export class WriteBatches<Write extends BatchedWrite> {
     );
     this.#preReads = new PreReads<Write>({
       ...dependencies,
+      mayOverrun: undefined,
       hasMoved: (batch) => this.#hasMoved(batch, batch.writes),
       out: {
         send: (to, message) => this.#out.send(to, message),
@@ -190,6 +191,7 @@ export class WriteBatches<Write extends BatchedWrite> {
       return;
     }
     entry.takeRecords();
+    this.#overrun(entry, now);
     if (entry.request.isApart) {
       entry.doubt(now);
       this.#reschedule(entry);
@@ -350,6 +352,7 @@ export class WriteBatches<Write extends BatchedWrite> {
   #onTime(entry: WriteEntry<Write>, now: Millis): void {
     const stream = entry.stream;
     entry.wakeAt = Infinity;
+    if (now >= entry.deadline) this.#overrun(entry, now);
     if (now >= entry.deadline) return this.#expire(entry, now);
     if (entry.phase !== 'syncing' && !entry.finished && now >= entry.fallbackAt) this.#replaceSilent(entry, now);
     else if (!entry.finished && now >= entry.doubtUntil && entry.doubtUntil > 0) {
@@ -357,6 +360,18 @@ export class WriteBatches<Write extends BatchedWrite> {
       this.#judge(entry, stream, now);
     }
     if (this.#entries.holds(entry, stream)) this.#reschedule(entry);
+  }
+
+  /** While a member does long work, the batch gets time for its replicas to answer. It runs no write any later. */
+  #overrun(entry: WriteEntry<Write>, now: Millis): void {
+    const { timeoutMs } = entry.request.consistency;
+    const later = now + timeoutMs / 2;
+    if (
+      later > entry.deadline &&
+      !entry.finished &&
+      this.#deps.mayOverrun?.(entry.startedAt + timeoutMs / 2, timeoutMs, now)
+    )
+      entry.deadline = later;
   }
 
   #expire(entry: WriteEntry<Write>, now: Millis): void {

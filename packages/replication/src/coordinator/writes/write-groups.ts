@@ -27,6 +27,7 @@ import {
   type ReplicateReplyMessage,
   type RequestHeader,
 } from '../../wire/messages.ts';
+import { OVERRUN_STEP_MS } from '../waits.ts';
 
 export interface GroupLimits {
   /** The most messages in flight in one lane. */
@@ -67,6 +68,8 @@ export interface WriteGroupsDependencies {
   readonly nextStream: () => number;
   /** What the node says of one write. `undefined`: it was not sent there. */
   readonly told: (from: NodeId, stream: number, reply: ReplicateReplyMessage | undefined) => void;
+  /** Whether writes that have waited since that time are still sent, and waited for, after their deadline. */
+  readonly mayOverrun?: (sinceMs: Millis, now: Millis) => boolean;
   /** @default for nodes that are near each other */
   readonly limits?: GroupLimits;
 }
@@ -87,7 +90,7 @@ interface Group {
   /** In the order of the message's items. */
   readonly members: readonly Member[];
   readonly sentMs: Millis;
-  readonly deadline: Millis;
+  deadline: Millis;
 }
 
 /** Writes for one node that may share a message. */
@@ -175,8 +178,9 @@ export class WriteGroups {
     for (const receiver of this.#receivers.values()) {
       for (const lane of receiver.lanes) {
         const { groups, waiting } = lane;
-        for (const [stream, { deadline }] of groups) {
-          if (deadline > now) continue;
+        for (const [stream, group] of groups) {
+          group.deadline = this.#extended(group.deadline, group.sentMs, now);
+          if (group.deadline > now) continue;
           groups.delete(stream);
           this.#resize(receiver, 0);
         }
@@ -186,6 +190,10 @@ export class WriteGroups {
       }
       receiver.lanes = receiver.lanes.filter(({ groups, waiting }) => groups.size + waiting.length > 0);
     }
+  }
+
+  #extended(deadline: Millis, sinceMs: Millis, now: Millis): Millis {
+    return deadline <= now && this.#deps.mayOverrun?.(sinceMs, now) ? now + OVERRUN_STEP_MS : deadline;
   }
 
   #receiver(node: NodeId): Receiver {
@@ -225,7 +233,8 @@ export class WriteGroups {
     let deadline = 0;
     let bytes = 0;
     let taken = 0;
-    for (const { message, deadline: until, bytes: more } of lane.waiting) {
+    for (const { message, deadline: own, bytes: more } of lane.waiting) {
+      const until = this.#extended(own, own, now);
       if (message.header.ringEpoch !== ringEpoch) break;
       if (items.length > 0 && (items.length + message.items.length > writes || bytes + more > receiver.bytesMax)) break;
       taken++;
