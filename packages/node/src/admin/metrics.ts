@@ -59,13 +59,11 @@ export class Metrics {
   constructor(sources: () => MetricSources | undefined, turns = new TimeHistogram()) {
     this.#sources = sources;
     this.#turns = turns;
-    // By default prom-client wakes the process every 10 ms to sample its lag. `turns` measures that without a timer.
-    collectDefaultMetrics({ register: this.#process, eventLoopMonitoringPrecision: 2 ** 31 - 1 });
-    for (const sampled of ['min', 'max', 'mean', 'stddev', 'p50', 'p90', 'p99'])
-      this.#process.removeSingleMetric(`nodejs_eventloop_lag_${sampled}_seconds`);
   }
 
   async text(): Promise<string> {
+    // prom-client wakes the process every 10 ms to sample its lag, so it starts only once somebody reads the metrics.
+    if (this.#process.getMetricsAsArray().length === 0) collectDefaultMetrics({ register: this.#process });
     const sources = this.#sources();
     const families = [pauseFamily(this.#turns), ...(sources === undefined ? [] : metricFamilies(sources))];
     return `${await textOf(families)}${await this.#process.metrics()}`;

@@ -21,7 +21,15 @@ import type { PlacementChanged } from '../membership/placement.ts';
 import { isBackgroundWork } from './background-machines.ts';
 import { EventQueue } from './event-queue.ts';
 import type { NodeParts } from './node-parts.ts';
-import { IN_FLIGHT_MAX, OVERLOADED, NEW_AND_ALONE, NO_CLUSTER, STOPPING, type Refusal } from '../requests/refusals.ts';
+import {
+  IN_FLIGHT_MAX,
+  OVERLOADED,
+  NEW_AND_ALONE,
+  NO_CLUSTER,
+  STOPPING,
+  type Refusal,
+  COMPARING,
+} from '../requests/refusals.ts';
 import { StreamIds } from '../requests/stream-ids.ts';
 import { LONG_WORK_MS } from '../peers/peer-health.ts';
 import { TIMEOUT_MS_MAX } from '../settings/config.ts';
@@ -163,8 +171,9 @@ export class Driver {
     if (!this.#stopped) this.#events.run(() => this.machines.status.slow.busy(node));
   }
 
-  busyMs(timeoutMs: number): number {
+  busyMs(timeoutMs: number, failureDetail?: string): number {
     if (2 * timeoutMs < (this.parts.config.consistency.timeoutMs ?? 0)) return -Infinity;
+    if (failureDetail === COMPARING.detail) return this.now();
     return Math.max(this.#ownLongWorkMs, this.machines.status.slow.longWorkMs(this.now()));
   }
 

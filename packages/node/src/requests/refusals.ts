@@ -35,6 +35,11 @@ export const NOT_IN_SYNC = failed(
   'filling',
   'the coordinator is still comparing its copy of the collection with those of other owners, or they do not answer; try again in a few seconds',
 );
+/** The entry node counts this as long work. */
+export const COMPARING = failed(
+  'filling',
+  'the coordinator is still comparing its copy of a large collection with those of other owners; try again in a few seconds',
+);
 export const SCRIPTS_WAITING = failed(
   'outdated',
   'the coordinator is comparing the keys of scripts with other owners, and had no time for this one; try again',

@@ -17,7 +17,7 @@ export interface Pauses {
   /** When this node last resumed after a pause, monotonic ms. */
   readonly resumedMs: number;
   /** When a member last did long work. A request with under half of the default timeout does not wait for it. */
-  busyMs(timeoutMs: number): number;
+  busyMs(timeoutMs: number, failureDetail?: string): number;
   /** Whether unreachable owners are expected back at once. */
   readonly isShortageBrief: boolean;
 }
@@ -25,6 +25,7 @@ export interface Pauses {
 interface Outcome {
   readonly status: string;
   readonly reason?: string;
+  readonly detail?: string;
 }
 
 /**
@@ -74,7 +75,7 @@ export function retryOrEnd<Result extends Outcome>(
   const wasPaused =
     mayBeDueToPause(outcome) &&
     ((tries < OUTDATED_TRIES_MAX && pauses.resumedMs > begunMs) ||
-      (tries < BUSY_TRIES_MAX && pauses.busyMs(timeoutMs) > begunMs));
+      (tries < BUSY_TRIES_MAX && pauses.busyMs(timeoutMs, outcome.detail) > begunMs));
   const deadline = wasPaused ? clock.monotonicMs() + timeoutMs : attempt.deadline;
   const isShortage = outcome.status === 'failed' && outcome.reason === 'unreachable';
   if (!wasPaused && !(isShortage ? pauses.isShortageBrief : isTemporary(outcome, attempt))) return done(outcome);

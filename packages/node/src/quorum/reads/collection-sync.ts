@@ -72,6 +72,8 @@ interface Compared {
 
 /** The comparison takes longer than a request may wait. */
 const NOT_YET: Compared = { nodes: 0, inSync: 0 };
+/** The same, while pages keep arriving. */
+export const ADVANCING: Compared = { ...NOT_YET };
 
 type Done = (compared: Compared) => void;
 
@@ -316,7 +318,8 @@ export class CollectionSync {
       this.#passSilent(job);
       const late = job.waiting.filter(({ untilMs }) => now >= untilMs);
       if (late.length > 0) job.waiting = job.waiting.filter(({ untilMs }) => now < untilMs);
-      for (const { done } of late) done(NOT_YET);
+      for (const { done } of late)
+        done(job.heardMs > Math.max(job.begunMs + SILENT_MS, now - WAIT_MS) ? ADVANCING : NOT_YET);
       if (now < job.heardMs + TIMEOUT_MS) {
         this.#deps.out.wakeAt(job.heardMs + TIMEOUT_MS);
         continue;

@@ -13,10 +13,11 @@ import {
   OTHER_RING,
   type Refusal,
   SCRIPTS_WAITING,
+  COMPARING,
 } from '../../requests/refusals.ts';
 import { isReadOnly, type LookedAt, type Received, type Scope } from '../../requests/stages.ts';
 import { afterWait } from '../../retries/request-ids.ts';
-import type { CollectionSync } from '../reads/collection-sync.ts';
+import { type CollectionSync, ADVANCING } from '../reads/collection-sync.ts';
 import type { SlotComparison } from '../reads/slot-comparison.ts';
 import type { MemberStatus } from '../routing/member-status.ts';
 import { planWrite, type WritePlan, type WriteReplicas } from '../routing/planner.ts';
@@ -126,13 +127,15 @@ export class CommandPlans {
     const mayLack = mode === 'sloppy' && (!isReadOnly(request.operation) || made.plan === 'read-first');
     const [begunMs, { epoch }] = [now(), placement.ring];
     let [open, least, leastInSync] = [stale.length, Infinity, Infinity];
+    let refusal = NOT_IN_SYNC;
     for (const address of stale) {
       collectionSync.ensure(address, { enough: r, withinMs: header.remainingMs }, (compared) => {
+        if (compared === ADVANCING) refusal = COMPARING;
         least = Math.min(least, compared.nodes);
         leastInSync = Math.min(leastInSync, compared.inSync);
         if (--open > 0) return;
         const waitedMs = now() - begunMs;
-        if (least < (mayLack ? 1 : r) || waitedMs > COMPARE_WITHIN_MS) return this.#out.refuse(request, NOT_IN_SYNC);
+        if (least < (mayLack ? 1 : r) || waitedMs > COMPARE_WITHIN_MS) return this.#out.refuse(request, refusal);
         // The comparison was with the earlier owners.
         if (placement.isOutdated(request.slot, epoch)) return this.#out.refuse(request, OTHER_RING);
         // Any N - W + 1 in-sync copies together hold every write that W nodes have acknowledged.

@@ -1,6 +1,10 @@
 import { encodeAddress } from '@kvd/replication';
 import { beforeEach, expect, it } from 'vitest';
-import { CollectionSync, type CollectionSyncDependencies } from '../../../src/quorum/reads/collection-sync.ts';
+import {
+  ADVANCING,
+  CollectionSync,
+  type CollectionSyncDependencies,
+} from '../../../src/quorum/reads/collection-sync.ts';
 
 const ADDRESS = encodeAddress({
   slot: 1,
@@ -268,4 +272,14 @@ it.each([
 it('a request is retried if the coordinator of a missed write has connected, but is not reachable yet', () => {
   const changes = { reachable: (node: string) => node !== 'n3', calledAtMs: () => 0 };
   expect(missWrite('n3', 5000, changes).replies).toEqual([0]);
+});
+
+it.each([true, false])('a request that gives up learns whether pages keep arriving: %s', (arrives) => {
+  const sync = startLarge(8);
+  const results: boolean[] = [];
+  sync.ensure(ADDRESS, { enough: 2, withinMs: 5000 }, (compared) => void results.push(compared === ADVANCING));
+  world.now = 800;
+  if (arrives) sync.receive('n2', { kind: 'exchange-leaves-reply', stream: 1, status: 'ok', differing: [1] });
+  sync.tick((world.now = 1000));
+  expect(results).toEqual([arrives]);
 });
