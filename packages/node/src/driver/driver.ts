@@ -54,6 +54,8 @@ export class Driver {
   readonly #alarm: WakeTimer;
   readonly #events = new EventQueue();
   readonly #pauses = new PauseDetector(PAUSE_MS);
+  /** Only the pauses in which peers heard nothing of this node. It announces its long work. */
+  readonly #silences = new PauseDetector(PAUSE_MS);
   #stopped = false;
   #takesRequests = true;
   #nextBeatMs = 0;
@@ -80,6 +82,7 @@ export class Driver {
       mayOverrun: (deadline, timeoutMs, now) =>
         now < Math.min(deadline + TIMEOUT_MS_MAX, this.busyMs(timeoutMs) + CATCH_UP_MS),
       noticePause: (now) => this.noticePause(now),
+      noticeSilence: (now) => this.#noticeSilence(now),
     };
     const hooks: DriverHooks = {
       transmit: (to, message) => outbox.transmit(to, message),
@@ -178,7 +181,8 @@ export class Driver {
   }
 
   /** Call it now and then while one request holds the event loop. */
-  working(): void {
+  working(isAnnounced: boolean): void {
+    if (isAnnounced) this.#noticeSilence(this.now());
     this.parts.runtime.relieveMemory?.();
     if ((this.parts.runtime.workedMs?.() ?? 0) >= LONG_WORK_MS) this.#ownLongWorkMs = this.now();
   }
@@ -236,6 +240,7 @@ export class Driver {
 
   noticePause(now: number, dueMs: number = this.#alarm.dueMs): number {
     const { machines } = this;
+    this.#noticeSilence(now, dueMs);
     const pauseMs = this.#pauses.check(now, dueMs);
     this.#pauses.running(now);
     if (pauseMs === 0) return this.#pauses.resumedMs;
@@ -245,6 +250,12 @@ export class Driver {
       machines.writes.stoodStill(now);
     });
     return now;
+  }
+
+  #noticeSilence(now: number, dueMs: number = this.#alarm.dueMs): number {
+    this.#silences.check(now, dueMs);
+    this.#silences.running(now);
+    return this.#silences.resumedMs;
   }
 
   /** For the watchdog of the event loop. */

@@ -426,6 +426,6 @@ export function forgetCopies(running: Running, copies: ReplicaStates): void {
 }
 
 function keepAlive({ transport, driver }: NodeContext['running'], intervalMs?: number): void {
-  transport?.keepAlive(intervalMs);
-  driver?.working();
+  const isAnnounced = transport?.keepAlive(intervalMs) === true;
+  driver?.working(isAnnounced);
 }

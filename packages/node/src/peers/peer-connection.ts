@@ -388,11 +388,12 @@ export class PeerConnection implements SocketHandlers, MessageSink {
     this.#pushControl(controlFrame(TYPE_PING, payload));
   }
 
-  /** Announces long work at once, and again after each interval. No message is sent with it. */
-  keepAlive(now: number, intervalMs: number = this.#options.heartbeatMs): void {
-    if (!this.isOpen || this.#blocked || now - this.#keptAliveAt < intervalMs) return;
+  /** Announces long work at once, and again after each interval. No message is sent with it. False if the socket is full. */
+  keepAlive(now: number, intervalMs: number = this.#options.heartbeatMs): boolean {
+    if (!this.isOpen || this.#blocked || now - this.#keptAliveAt < intervalMs) return !this.#blocked;
     this.#keptAliveAt = now;
     this.#blocked = this.#socket?.write(controlFrame(TYPE_PING, BUSY_PING)) === false;
+    return !this.#blocked;
   }
 
   #can(capability: number): boolean {

@@ -321,11 +321,13 @@ export class Transport implements ConnectionOwner {
 
   /**
    * Call it every few milliseconds during work that cannot yield the event loop. Peers then keep their connections, and
-   * wait for this node instead of passing it over.
+   * wait for this node instead of passing it over. Returns whether all of them are being told.
    */
-  keepAlive(intervalMs?: number): void {
-    if ((this.#setup.runtime.workedMs?.() ?? Infinity) < BUSY_MS) return;
-    for (const connection of this.#connections) connection.keepAlive(this.now(), intervalMs);
+  keepAlive(intervalMs?: number): boolean {
+    if ((this.#setup.runtime.workedMs?.() ?? Infinity) < BUSY_MS) return false;
+    let areAllTold = true;
+    for (const connection of this.#connections) if (!connection.keepAlive(this.now(), intervalMs)) areAllTold = false;
+    return areAllTold;
   }
 
   /** Dials again because the node has a new address. */

@@ -23,7 +23,7 @@ import type { ReplicaDependencies } from './dependencies.ts';
 import { type AddressProblem, addressProblem } from './records/known-address.ts';
 import { recentBytes } from './records/old-values.ts';
 import { type ScanRange, scanRecords } from './records/record-scan.ts';
-import { isCorruption, refusedFetch, refusedScan } from './replica-contract.ts';
+import { isCorruption, isKeepAliveDue, refusedFetch, refusedScan } from './replica-contract.ts';
 import { RecordStore } from './records/record-store.ts';
 import { ReplicaMerge } from './replica-merge.ts';
 import { ReplicaReads } from './replica-reads.ts';
@@ -112,6 +112,7 @@ export class Replica {
       for (let at = 0; at < addresses.length; at++) {
         const address = addresses[at] as Uint8Array;
         const held = this.store.held(address, standing !== 'fallback');
+        if (isKeepAliveDue(at + 1, held ?? NOTHING)) this.#deps.keepAlive?.();
         const record = shown.doubt ? recentBytes(held, this.store.doubtedBefore(slotOfAddress(address))) : held;
         const header = headers?.[at];
         records[at] = record && header ? unlessHeld(record, header) : record;
@@ -129,7 +130,9 @@ export class Replica {
   /** For the `held` of a pre-read. The request itself reports an unreadable record. */
   headerToCheck(address: Uint8Array): Uint8Array | undefined {
     try {
-      return headerToCheck(this.store.read(address, TRANSIENT));
+      const record = this.store.read(address, TRANSIENT);
+      if (record !== undefined && isKeepAliveDue(1, record)) this.#deps.keepAlive?.();
+      return headerToCheck(record);
     } catch {
       return undefined;
     }

@@ -22,6 +22,8 @@ export interface RequestEffects {
   readonly mayOverrun: (deadline: Millis, timeoutMs: number, now: Millis) => boolean;
   /** Checks whether the process has just been paused. Returns when it last resumed after a pause. */
   readonly noticePause: (now: Millis) => Millis;
+  /** The same, except that long work is no pause while all peers are told of it. */
+  readonly noticeSilence: (now: Millis) => Millis;
 }
 
 /** What the driver gives to a machine that sends requests to other nodes. */

@@ -88,7 +88,7 @@ export class ForwardedWrites {
    */
   #isAbandoned(staleAt: number): boolean {
     const now = this.#deps.now();
-    return now > staleAt && this.#deps.noticePause(now) > staleAt - FORWARD_AGE_MAX_MS;
+    return now > staleAt && this.#deps.noticeSilence(now) > staleAt - FORWARD_AGE_MAX_MS;
   }
 
   receive(from: string, message: ForwardBatchMessage, now: number, staleAt: number): void {
@@ -112,7 +112,7 @@ export class ForwardedWrites {
       outcomes: [],
       bytes: 0,
       answer: (write, outcome) => this.#coordinated(batch, write, outcome),
-      // A long script looks like a pause. No other node runs it, so it may take all the time of its request.
+      // No other node runs a script, so it may take all the time of its request.
       isAbandoned: (operation) =>
         this.#isAbandoned(staleAt) && !(hasScripts(operation) && deps.now() < now + header.remainingMs),
     };
