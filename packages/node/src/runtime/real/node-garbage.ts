@@ -30,6 +30,8 @@ export class NodeGarbage {
     this.#leastBytes = Math.min(this.#leastBytes, bytes);
     if (residentBytes < CROWDED * this.#budgetBytes || bytes < this.#leastBytes + GROWTH * this.#budgetBytes) return;
     globalThis.gc();
+    // Another thread frees the buffers, which is late on a busy machine. The next collection waits for it.
+    globalThis.gc({ type: 'minor' });
     this.#leastBytes = bytes;
   }
 }
