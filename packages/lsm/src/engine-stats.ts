@@ -13,6 +13,8 @@ export interface EngineStats {
   /** Memory that is set aside for memtables. */
   readonly arenaBytes: number;
   readonly sealedMemtables: number;
+  /** The data in those memtables. */
+  readonly sealedBytes: number;
   readonly levels: readonly { readonly tables: number; readonly sizeBytes: number }[];
   readonly compactionDebtBytes: number;
   /** How long answers to writes are held back now. */
@@ -70,6 +72,7 @@ export function engineStats(parts: EngineParts, openCursors: number): EngineStat
     memtableBytes: tree.active.bytesUsed,
     arenaBytes: tree.arenaBytes,
     sealedMemtables: tree.sealed.length,
+    sealedBytes: tree.sealedBytes,
     levels: version.levels.map((level, number) => ({
       tables: level.length,
       sizeBytes: version.levelSizeBytes(number),

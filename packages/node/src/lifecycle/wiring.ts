@@ -235,6 +235,7 @@ export function buildParts(node: NodeContext, host: Host, engine: Engine, state:
     memory: new CoordinatorMemory({
       account: memory,
       maxValueBytes: config.maxValueBytes,
+      backlogBytes: () => flushingBytes(engine) + (running.transport?.unsentBytes() ?? 0),
       lostOwner: (slot) => placement.near.row(slot).find((id) => running.transport?.reachable(id) === false),
     }),
   });
@@ -428,4 +429,10 @@ export function forgetCopies(running: Running, copies: ReplicaStates): void {
 function keepAlive({ transport, driver }: NodeContext['running'], intervalMs?: number): void {
   const isAnnounced = transport?.keepAlive(intervalMs) === true;
   driver?.working(isAnnounced);
+}
+
+/** Nothing may wait for a flush that cannot finish. */
+function flushingBytes(engine: Engine): number {
+  const { sealedBytes, degraded, space } = engine.stats();
+  return degraded === undefined && !space.isLow ? sealedBytes : 0;
 }

@@ -314,6 +314,13 @@ export class Transport implements ConnectionOwner {
     for (const id of wanted) if (!this.#links.has(id)) this.#link(id);
   }
 
+  /** The size of all unsent messages. */
+  unsentBytes(): number {
+    let bytes = 0;
+    for (const connection of this.#connections) bytes += connection.queuedBytes;
+    return bytes;
+  }
+
   /** Asks all peers for their time now, and not at the next heartbeat. */
   askTime(): void {
     for (const connection of this.#connections) if (connection.isOpen) connection.ping(this.now());

@@ -8,6 +8,8 @@ const COPIES = 4;
 export interface CoordinatorMemoryDependencies {
   readonly account: MemoryAccount;
   readonly maxValueBytes: number;
+  /** What answered writes still hold: memtables that await their flush, and messages to slower owners. */
+  readonly backlogBytes: () => number;
   /** An owner of the slot that cannot be reached, if there is one. */
   readonly lostOwner: (slot: number) => string | undefined;
 }
@@ -27,6 +29,7 @@ export class CoordinatorMemory {
     const lost = sending?.repeated && bytes > cautiousBytes ? lostOwner(slot) : undefined;
     if (lost !== undefined) throw tooLargeAfterDeath(lost, cautiousBytes);
     if (!account.admits('changes', bytes)) throw new MemoryInUse();
+    if (bytes >= account.shareBytes && this.#deps.backlogBytes() >= account.shareBytes) throw new MemoryInUse();
   }
 
   /** Counts a write that has run, with the size of its records and replies, until `release`. */

@@ -346,6 +346,28 @@ describe('a forwarded write', () => {
     expect(cluster.node(to).local.replica.counters.coordinated).toBe(0);
   });
 
+  it.each([
+    { isAnnounced: true, status: 'ok' },
+    { isAnnounced: false, status: 'failed' },
+  ])('that takes three seconds is $status if peers are told: $isAnnounced', async ({ isAnnounced, status }) => {
+    const { cluster, forward, from, to } = await forwarded();
+    const { driver, local } = cluster.node(to);
+    const issue = local.dots.issue.bind(local.dots);
+    driver.tick();
+    local.dots.issue = (...args) => {
+      local.dots.issue = issue;
+      for (let step = 0; step < 30; step++) {
+        cluster.time.standStill(100);
+        driver.working(isAnnounced);
+      }
+      return issue(...args);
+    };
+    cluster.wire = [];
+    cluster.post(from, to, { ...forward, header: { ...forward.header, remainingMs: 10_000 } });
+    cluster.settle();
+    expect(repliesIn(cluster)[0]?.message).toMatchObject({ outcomes: [{ outcome: { status } }] });
+  });
+
   it('is run while the clocks are behind what is stable (for as long, none was)', async () => {
     const { cluster, forward, from, to } = await forwarded();
     const aheadMs = 3_600_000;

@@ -302,6 +302,7 @@ export class LocalNode {
       memory: new CoordinatorMemory({
         account: new MemoryAccount(Infinity, { defer() {} }),
         maxValueBytes,
+        backlogBytes: () => 0,
         lostOwner: () => undefined,
       }),
       areRepeatable: () => false,

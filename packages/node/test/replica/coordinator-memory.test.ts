@@ -1,0 +1,21 @@
+import { expect, it } from 'vitest';
+import { CoordinatorMemory } from '../../src/replica/coordinator-memory.ts';
+import { MemoryInUse } from '../../src/replica/transactions/request-budget.ts';
+import { MemoryAccount } from '../../src/requests/memory-account.ts';
+
+const MIB = 1024 ** 2;
+
+it('only a very large request waits until earlier writes are flushed and sent', () => {
+  let backlogBytes = 20 * MIB;
+  const memory = new CoordinatorMemory({
+    account: new MemoryAccount(64 * MIB, { defer() {} }),
+    maxValueBytes: MIB,
+    backlogBytes: () => backlogBytes,
+    lostOwner: () => undefined,
+  });
+  const taking = (bytes) => () => memory.check({ slot: 0 }, bytes, Infinity);
+  expect(taking(20 * MIB)).toThrow(MemoryInUse);
+  expect(taking(2 * MIB)).not.toThrow();
+  backlogBytes = MIB;
+  expect(taking(20 * MIB)).not.toThrow();
+});
