@@ -218,7 +218,15 @@ export function formatDouble(value: number): string {
 
 /** One reply by itself: for tests, and where there is no server. */
 export function encodeReply(value: RespValue, protocol: RespProtocol): Buffer {
-  const writer = new RespWriter();
-  writer.write(value, protocol);
-  return writer.take();
+  // A call that has thrown may have left bytes.
+  if (SHARED_WRITER.lengthBytes > 0) SHARED_WRITER.take();
+  SHARED_WRITER.write(value, protocol);
+  const taken = SHARED_WRITER.take();
+  if (taken.length > CHUNK_BYTES) return taken;
+  // A small reply that is kept must not keep a whole chunk.
+  const reply = Buffer.from(taken);
+  SHARED_WRITER.release(taken);
+  return reply;
 }
+
+const SHARED_WRITER = new RespWriter();
