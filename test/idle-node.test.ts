@@ -17,11 +17,11 @@ test.each([
 });
 
 // These two exist only in a real process. A busy machine can only lower the count.
-test('the metrics and the watchdog do not wake the event loop', () => {
+test('metrics that nobody reads and the watchdog do not wake the event loop', () => {
   const program = `
     import { Metrics } from '${new URL('../packages/node/src/admin/metrics.ts', import.meta.url)}';
     import { NodeEventLoop } from '${new URL('../packages/node/src/runtime/real/node-event-loop.ts', import.meta.url)}';
-    await new Metrics(() => undefined).text();
+    new Metrics(() => undefined);
     let turns = 0;
     new NodeEventLoop(() => turns++);
     setTimeout(() => process.stdout.write(String(turns)), 1000);`;

@@ -91,7 +91,7 @@ test('released memory is reused, unless something was written after it', () => {
   expect(String(kept)).toBe(':2\r\n');
 });
 
-it('small encoded replies that are kept hold little memory', () => {
+test('small encoded replies that are kept hold little memory', () => {
   const replies = Array.from({ length: 1000 }, (_, i) => encodeReply(i, 2));
   const chunks = [...new Set(replies.map(({ buffer }) => buffer))];
   expect(chunks.reduce((sum, { byteLength }) => sum + byteLength, 0)).toBeLessThan(256 * 1024);
