@@ -140,6 +140,8 @@ export const LIMITS: readonly Limit[] = [
   },
   {
     name: 'MiB of the reply to MGET',
+    // A consistent database has one limit on the replies of any read.
+    only: 'default',
     size: () => 64,
     prepare: (size, key) => times(size, (i) => ['SET', key + i, VALUE]),
     request: (size, key) => [['MGET', ...times(size, (i) => key + i)]],
