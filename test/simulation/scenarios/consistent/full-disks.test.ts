@@ -83,10 +83,10 @@ test.each(['runs', 'cannot be opened'])('a full replica that %s is replaced once
 test('the log for an absent voter leaves space for the data, and its snapshot need not fit beside its old replica', async () => {
   const scenario = await start();
   const [a, , c] = scenario.voters;
-  expect(await push(scenario, 130)).toBe(1300);
+  expect(await push(scenario, 122)).toBe(1220);
   scenario.kill(c);
   for (let round = 0; round < 12; round++) {
-    expect(await push(scenario, 10)).toBe(1400);
+    expect(await push(scenario, 10)).toBe(1320);
     await scenario.command(a, 'LTRIM', 'jobs', '100', '-1');
     await scenario.wait(200);
   }
