@@ -13,7 +13,7 @@ export const SCRIPT_MUTANTS: readonly Mutant[] = [
       },
     ],
     foundBy: ['I40'],
-    seed: 2,
+    seed: 7,
     flags: '--workloads scripts --faults partition --nodes 3 --operations 300'.split(' '),
   },
 ];
