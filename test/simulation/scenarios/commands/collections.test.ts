@@ -192,6 +192,8 @@ describe('a write that two coordinators have run', () => {
     const machines = await begin({ nodes: 3, n: 3, r: 2, w: 2, timeoutMs: 8000 });
     const { row } = JSON.parse(textOf(await scenario.send(machines[0] as Machine, 'KVD.LOCATE', key)));
     const [first, ...others] = (row as string[]).map((id) => machines.find((machine) => machine.id === id) as Machine);
+    // Without the lease of the slot, the first owner would run nothing.
+    await send(first as Machine, 'INCR', `{${key}}lease`);
     for (const other of others) scenario.network.cut((first as Machine).host, other.host);
     for (const words of commands) {
       expect(await send(others[0] as Machine, ...words.replace('KEY', key).split(' '))).toMatch(/^\d+$/);
