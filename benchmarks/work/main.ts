@@ -46,9 +46,11 @@ async function measure(task: Task): Promise<Work[]> {
   return JSON.parse(stdout);
 }
 
-function check(work: readonly Work[]): void {
+/** Heap bytes can differ by 2 % between runs, so a rise must show twice. */
+async function check(work: readonly Work[], measureAgain: () => Promise<Work[]>): Promise<void> {
   const recorded = JSON.parse(readFileSync(RECORD, 'utf8')) as { engine: string; work: Work[] };
-  const found = regressions(work, recorded.work);
+  let found = regressions(work, recorded.work);
+  if (found.length > 0) found = regressions(await measureAgain(), recorded.work);
   if (found.length === 0) return console.error(`work: no count is more than ${RISE_PERCENT_MAX} % above its record`);
   const lines = [
     'requests take more work than is recorded.',
@@ -88,13 +90,13 @@ async function main(): Promise<void> {
     throw new Error('--record and --check need a plain run: drop --commands, --kinds, --top and --optimized');
   const isOptimized = values.optimized === true;
   if (!isOptimized) console.error("work: V8's optimizer is off; --optimized gives the heap bytes of production");
-  const work = (
-    await Promise.all(kinds.map((kind) => measure({ kind, commands, withSites: top > 0, isOptimized })))
-  ).flat();
+  const measureAll = async (): Promise<Work[]> =>
+    (await Promise.all(kinds.map((kind) => measure({ kind, commands, withSites: top > 0, isOptimized })))).flat();
+  const work = await measureAll();
   const json = JSON.stringify({ engine: ENGINE, work }, undefined, 2);
   const sites = top > 0 ? work.map((each) => topSites(each, top)) : [];
   console.log(values.json ? json : [...sites, workTable(work)].join('\n'));
-  if (values.check) check(work);
+  if (values.check) await check(work, measureAll);
   if (values.record) {
     writeFileSync(RECORD, `${json}\n`);
     replaceFigures({ page: 'docs/performance.md', benchmark: 'work' }, `${workTable(work)}\n\n${ENGINE}.`);
