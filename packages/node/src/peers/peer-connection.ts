@@ -36,6 +36,7 @@ import { encodeRefusal, HELLO_BYTES_MAX, type Refusal } from './handshake/hello.
 import { MessageAssembly, type MessageSink } from './frames/message-assembly.ts';
 import type { TransportOptions } from './options.ts';
 import { OutgoingQueue } from './frames/outgoing-queue.ts';
+import type { MessageBytes } from './frames/scattered-bytes.ts';
 
 export type CloseReason =
   | { readonly kind: 'ended' | 'silent' | 'slow-handshake' | 'replaced' | 'stopped' }
@@ -178,7 +179,7 @@ export class PeerConnection implements SocketHandlers, MessageSink {
   }
 
   /** False: not open, or too much waits. */
-  send(type: number, payload: Uint8Array, deadline: number): boolean {
+  send(type: number, payload: MessageBytes, deadline: number): boolean {
     if (this.#state !== 'open') return false;
     const small = this.#isFar && this.#can(CAPABILITY_COMPRESSION) ? compressed(payload) : undefined;
     const isTaken =

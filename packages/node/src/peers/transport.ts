@@ -33,6 +33,7 @@ import { resolveTransportOptions, type TransportOptions } from './options.ts';
 import { type CloseReason, type ConnectionOwner, PeerConnection } from './peer-connection.ts';
 import { LinkPace } from './link-pace.ts';
 import { encodeConsistent, type Payload } from './consistent-message.ts';
+import type { MessageBytes } from './frames/scattered-bytes.ts';
 import { PeerLink } from './peer-link.ts';
 import { PeerSecret } from './handshake/peer-proof.ts';
 import { codecOf, type MessageCodec } from './handshake/protocol-version.ts';
@@ -105,7 +106,7 @@ const BUSY_MS = 8;
 interface EncodedMessage {
   readonly message: Message;
   readonly codec: MessageCodec;
-  readonly payload: Buffer;
+  readonly payload: MessageBytes;
 }
 
 /** Stands for an encoded message of this kind. */
@@ -257,7 +258,7 @@ export class Transport implements ConnectionOwner {
     return this.#put(connection, { ...message, stream });
   }
 
-  #put(connection: PeerConnection, message: Message, encoded?: Buffer): boolean {
+  #put(connection: PeerConnection, message: Message, encoded?: MessageBytes): boolean {
     const codec = codecOf((connection.peer as AcceptedPeer).version);
     const last = this.#lastLong?.message === message && this.#lastLong.codec === codec ? this.#lastLong : undefined;
     const payload = encoded ?? last?.payload ?? codec.encode(message, this.#setup.hybridNow());

@@ -5,6 +5,7 @@
 import { Buffer } from 'node:buffer';
 import { constants, zstdCompressSync, zstdDecompressSync } from 'node:zlib';
 import { NodeError } from '../../errors.ts';
+import type { MessageBytes } from './scattered-bytes.ts';
 
 const LENGTH_BYTES = 4;
 /** Smaller messages gain nothing; larger ones would hold up the event loop. */
@@ -15,8 +16,8 @@ const SAVING_SHIFT = 3;
 const OPTIONS = { params: { [constants.ZSTD_c_compressionLevel]: 1 } };
 
 /** Returns undefined if the payload is better sent uncompressed. */
-export function compressed(payload: Uint8Array): Buffer | undefined {
-  if (payload.length < BYTES_MIN || payload.length > BYTES_MAX) return undefined;
+export function compressed(payload: MessageBytes): Buffer | undefined {
+  if (!(payload instanceof Uint8Array) || payload.length < BYTES_MIN || payload.length > BYTES_MAX) return undefined;
   const frame = zstdCompressSync(payload, OPTIONS);
   if (LENGTH_BYTES + frame.length > payload.length - (payload.length >>> SAVING_SHIFT)) return undefined;
   const bytes = Buffer.allocUnsafe(LENGTH_BYTES + frame.length);

@@ -13,6 +13,7 @@
 import { Buffer } from 'node:buffer';
 import { crc32 } from '@kvd/lsm/internal';
 import { NodeError } from '../../errors.ts';
+import type { MessageBytes } from './scattered-bytes.ts';
 import { writeUint32 } from '@kvd/replication/internal';
 
 /** 'kv'. */
@@ -65,10 +66,11 @@ export function writeWhole(
   at: number,
   type: number,
   stream: number,
-  payload: Uint8Array,
+  payload: MessageBytes,
   flags = 0,
 ): number {
-  target.set(payload, at + FRAME_HEADER_BYTES);
+  if (payload instanceof Uint8Array) target.set(payload, at + FRAME_HEADER_BYTES);
+  else payload.read(target.subarray(at + FRAME_HEADER_BYTES).subarray(0, payload.length));
   return sealFrame(target, at, { type, flags, stream, payloadBytes: payload.length });
 }
 
@@ -86,7 +88,7 @@ export function partBytes(messageBytes: number, index: number): number {
 export function writePart(
   target: Buffer,
   at: number,
-  part: { type: number; flags?: number; stream: number; payload: Uint8Array; index: number },
+  part: { type: number; flags?: number; stream: number; payload: MessageBytes; index: number },
 ): number {
   const { type, flags: ofAll = 0, stream, payload, index } = part;
   const start = index * CHUNK_BYTES;
@@ -94,7 +96,9 @@ export function writePart(
   const body = at + FRAME_HEADER_BYTES;
   writeUint32(target, body, index);
   writeUint32(target, body + 4, payload.length);
-  target.set(payload.subarray(start, start + bytes), body + PART_HEADER_BYTES);
+  const into = target.subarray(body + PART_HEADER_BYTES, body + PART_HEADER_BYTES + bytes);
+  if (payload instanceof Uint8Array) into.set(payload.subarray(start, start + bytes));
+  else payload.read(into);
   const flags = ofAll | (start + bytes < payload.length ? FLAG_PART | FLAG_MORE : FLAG_PART);
   return sealFrame(target, at, { type, flags, stream, payloadBytes: PART_HEADER_BYTES + bytes });
 }

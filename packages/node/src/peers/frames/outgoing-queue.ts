@@ -6,6 +6,7 @@
 import { Buffer } from 'node:buffer';
 import { FRAME_HEADER_BYTES, CHUNK_BYTES, PART_HEADER_BYTES } from './frame.ts';
 import { partBytes, partCount, writePart, writeWhole } from './frame.ts';
+import type { MessageBytes } from './scattered-bytes.ts';
 
 /** Long messages that are under way at a time. */
 const LONG_OPEN_MAX = 4;
@@ -19,7 +20,7 @@ interface QueuedMessage {
   /** The flags of all of its frames. */
   readonly flags: number;
   readonly stream: number;
-  readonly payload: Uint8Array;
+  readonly payload: MessageBytes;
   readonly deadline: number;
   /** Parts sent so far; only long messages have parts. */
   partsSent: number;
@@ -52,7 +53,7 @@ export class OutgoingQueue {
    * bound. So one message of any size may exceed the bound, and short messages cannot keep a long one out. `payload`
    * must not change. `flags` are set on all its frames.
    */
-  push(type: number, payload: Uint8Array, deadline: number, flags = 0): boolean {
+  push(type: number, payload: MessageBytes, deadline: number, flags = 0): boolean {
     if (this.#bytes >= this.#bytesMax) return false;
     this.#bytes += payload.length;
     const entry: QueuedMessage = { type, flags, stream: this.#nextStream(), payload, deadline, partsSent: 0 };
