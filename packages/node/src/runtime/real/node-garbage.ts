@@ -6,14 +6,33 @@ import { getHeapStatistics } from 'node:v8';
 
 /** Reading the process's memory is a system call, so it is done once for this much work. */
 const WORK_MS = 5;
-/** Shares of the budget: from where it collects, and by how much the memory outside the heap must have grown. */
-const [CROWDED, GROWTH] = [0.85, 1 / 16];
+/**
+ * Shares of the budget: from which size of the process it collects, and after how much growth outside the heap. The
+ * allocator keeps the memory that short buffers have once taken, so the cheap collection of young objects begins early.
+ */
+const YOUNG = { from: 0.55, growth: 1 / 48 };
+const ALL = { from: 0.85, growth: 1 / 16 };
+const NEAR_MARGIN = { from: 1.08, growth: 1 / 40 };
+
+/** By how much a size has risen above its least value since `reset`. */
+class Growth {
+  #leastBytes = Infinity;
+
+  to(bytes: number): number {
+    this.#leastBytes = Math.min(this.#leastBytes, bytes);
+    return bytes - this.#leastBytes;
+  }
+
+  reset(): void {
+    this.#leastBytes = Infinity;
+  }
+}
 
 export class NodeGarbage {
   readonly #budgetBytes: number;
+  readonly #youngBuffers = new Growth();
+  readonly #outsideHeap = new Growth();
   #workedMs = 0;
-  /** The least memory outside the heap since the last collection. */
-  #leastBytes = 0;
 
   constructor(budgetBytes: number) {
     this.#budgetBytes = budgetBytes;
@@ -24,14 +43,17 @@ export class NodeGarbage {
     this.#workedMs += busyMs;
     if (this.#workedMs < WORK_MS || globalThis.gc === undefined) return;
     this.#workedMs = 0;
-    const residentBytes = process.memoryUsage.rss();
-    if (residentBytes < CROWDED * this.#budgetBytes && this.#leastBytes === 0) return;
-    const bytes = residentBytes - getHeapStatistics().total_physical_size;
-    this.#leastBytes = Math.min(this.#leastBytes, bytes);
-    if (residentBytes < CROWDED * this.#budgetBytes || bytes < this.#leastBytes + GROWTH * this.#budgetBytes) return;
-    globalThis.gc();
-    // Another thread frees the buffers, which is late on a busy machine. The next collection waits for it.
+    const budget = this.#budgetBytes;
+    const resident = process.memoryUsage.rss();
+    if (resident < YOUNG.from * budget) return;
+    const { external_memory: buffers, total_physical_size: heap } = getHeapStatistics();
+    const { from, growth } = resident < NEAR_MARGIN.from * budget ? ALL : NEAR_MARGIN;
+    if (this.#outsideHeap.to(resident - heap) >= growth * budget && resident >= from * budget) {
+      globalThis.gc();
+      this.#outsideHeap.reset();
+    } else if (this.#youngBuffers.to(buffers) < YOUNG.growth * budget) return;
+    // After a full collection, this one waits for the thread that frees the buffers. It is late on a busy machine.
     globalThis.gc({ type: 'minor' });
-    this.#leastBytes = bytes;
+    this.#youngBuffers.reset();
   }
 }
