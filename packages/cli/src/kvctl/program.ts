@@ -21,7 +21,8 @@ import { runStatus } from './commands/status.ts';
 import { addTop } from './commands/top.ts';
 import { addExport, addImport } from './commands/transfer.ts';
 import { addCompletion } from './completion.ts';
-import { addCommonFlags, type KvctlBuilder, targetOf, withConnection } from './context.ts';
+import { addCommonFlags, describeDatabaseFlag, type KvctlBuilder, targetOf, withConnection } from './context.ts';
+import { namedDatabase } from './target.ts';
 import type { Environment } from './target.ts';
 
 const DESCRIPTION = 'Talks to a kvd cluster through one of its nodes.';
@@ -109,7 +110,12 @@ function addLookingCommands({ add, run, environment }: KvctlBuilder): void {
     '--count <number>',
     'keys and slots that are shown (default: 10)',
   );
-  hot.action(() => run(hot, (context, flags) => runHot(context, targetOf(flags, environment), flags)));
+  describeDatabaseFlag(hot, 'show only the keys of this database (KVCTL_DATABASE, or the URL; default: all databases)');
+  hot.action(() =>
+    run(hot, (context, flags) =>
+      runHot(context, targetOf(flags, environment), flags, namedDatabase(flags, environment)),
+    ),
+  );
 
   const explain = add('explain <command> [key] [args...]', 'run a command and show its trace', [
     'kvctl explain GET greeting',

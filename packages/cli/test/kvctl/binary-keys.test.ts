@@ -21,6 +21,10 @@ it('kvctl hot --json keeps the bytes of keys that are not UTF-8', async () => {
   expect(keys.map(({ keyBase64 }) => keyBase64).sort()).toEqual(KEYS.map((key) => key.toString('base64')).sort());
 });
 
+it('kvctl hot leaves out the keys of other databases if one is named', async () => {
+  expect(await output('hot', '-n', '2')).toEqual(['no keys were requested']);
+});
+
 it.each(['hot', 'scan'])('kvctl %s escapes bytes that are not UTF-8', async (command) => {
   const names = (await output(command)).flatMap((line) => /^id:\S+/.exec(line) ?? []);
   expect(names.sort()).toEqual(['id:\\x80', 'id:\\xff']);

@@ -22,14 +22,21 @@ interface ReportedHot {
   readonly slots: Hot['slots'];
 }
 
-export async function runHot(context: CommandContext, target: ConnectionTarget, flags: Flags): Promise<number> {
+/** `only`: the database whose keys are shown. */
+export async function runHot(
+  context: CommandContext,
+  target: ConnectionTarget,
+  flags: Flags,
+  only?: number,
+): Promise<number> {
   const count = numberFlag(flags, 'count', 10, ASKED);
   const members = await context.connection.kvd.members();
   const answers = await Promise.all(
     members.filter(({ reachable }) => reachable).map(({ host, port }) => ask({ ...target, host, port })),
   );
   const found = answers.filter((answer) => answer !== undefined);
-  const { keys, slots } = totalHot(found);
+  const { keys: all, slots } = totalHot(found);
+  const keys = all.filter(({ database }) => database === (only ?? database));
   const rate = (perSecond: number): string => perSecond.toFixed(perSecond < 10 ? 1 : 0);
   const keyTable = formatTable([
     ['KEY', 'DATABASE', 'REQUESTS/S'],
