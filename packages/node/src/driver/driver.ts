@@ -177,7 +177,11 @@ export class Driver {
   busyMs(timeoutMs: number, failureDetail?: string): number {
     if (2 * timeoutMs < (this.parts.config.consistency.timeoutMs ?? 0)) return -Infinity;
     if (failureDetail === COMPARING.detail) return this.now();
-    return Math.max(this.#ownLongWorkMs, this.machines.status.slow.longWorkMs(this.now()));
+    const { slow } = this.machines.status;
+    // Among connected members, pauses and changes of coordinator come from load.
+    const areAllUp = this.parts.placement.near.members.every(({ id }) => this.parts.transport.reachable(id));
+    const loadMs = areAllUp ? Math.max(slow.changedMs, this.#pauses.resumedMs) : -Infinity;
+    return Math.max(this.#ownLongWorkMs, slow.longWorkMs(this.now()), loadMs);
   }
 
   /** Call it now and then while one request holds the event loop. */
@@ -214,7 +218,7 @@ export class Driver {
       this.#doing('membership');
       machines.membership.tick(now);
       machines.watch.hints.tick(now);
-      if (now >= this.#nextBeatMs) this.#alarm.at((this.#nextBeatMs = now + BEAT_MS));
+      if (now >= this.#nextBeatMs) this.#beat(now);
       machines.tickInBackground(now);
       machines.settle(now);
       this.#doing('requests that are due');
@@ -236,6 +240,12 @@ export class Driver {
       this.#events.run(() => machines.router.tick(now));
     });
     this.#doing('');
+  }
+
+  #beat(now: number): void {
+    this.#alarm.at((this.#nextBeatMs = now + BEAT_MS));
+    // A flush that holds writes up is long work too.
+    if (this.machines.inFlight > 0 && this.parts.engine.stats().waitingWrites > 0) this.#ownLongWorkMs = now;
   }
 
   noticePause(now: number, dueMs: number = this.#alarm.dueMs): number {

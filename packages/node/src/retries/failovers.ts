@@ -138,10 +138,8 @@ export class Failovers {
   /** The node that was asked last has not answered in time. */
   silent(failover: Failover, now: number): void {
     const { deadline, open, at, write } = failover;
-    if (now >= deadline && open.length > 0 && this.#out.mayOverrun(deadline, write.consistency.timeoutMs, now))
-      this.#giveUp(failover, now + OVERRUN_STEP_MS);
-    else if (now >= deadline)
-      this.#end(failover, `no coordinator answered in ${Math.round(write.consistency.timeoutMs)} ms`);
+    if (now >= deadline)
+      this.#timeOut(failover, now, `no coordinator answered in ${Math.round(write.consistency.timeoutMs)} ms`);
     else if (open.includes(at) && (changesElements(write.operation) || this.#reach.isResponsive(at)))
       this.#giveUp(failover, deadline);
     else this.#reroute(failover, now);
@@ -225,12 +223,12 @@ export class Failovers {
     if (failover.open.length === 0) this.#end(failover, 'the connection to the coordinator was lost');
     else if (failover.giveUpAt < failover.deadline && failover.answer !== undefined)
       this.#giveUp(failover, failover.deadline);
-    else if (now >= failover.deadline) this.#end(failover, 'no coordinator answered in time');
+    else if (now >= failover.deadline) this.#timeOut(failover, now, 'no coordinator answered in time');
   }
 
   #next(failover: Failover, now: number, detail = 'none was asked'): void {
     const { write, deadline } = failover;
-    if (now >= deadline) return this.#end(failover, detail);
+    if (now >= deadline) return this.#timeOut(failover, now, detail);
     const node = write.candidates.find((id) => !failover.tried.includes(id) && this.#reach.reachable(id));
     if (node === undefined) {
       this.#noneLeft(failover, now, detail);
@@ -255,9 +253,17 @@ export class Failovers {
     attempt.ringEpoch = write.ringEpoch;
     attempt.traceId = write.traceId;
     attempt.deadline = deadline;
+    attempt.timeoutMs = write.timeoutMs;
     attempt.sending = { since: failover.since, repeated: mayHaveBegun || failover.lateCount > LATE_MAX };
     attempt.failover = failover;
     this.#out.send(node, attempt, now);
+  }
+
+  /** Ends the write, unless a node still has it and the cluster is only busy. */
+  #timeOut(failover: Failover, now: number, detail: string): void {
+    if (failover.open.length > 0 && this.#out.mayOverrun(failover.deadline, failover.write.timeoutMs, now))
+      this.#giveUp(failover, now + OVERRUN_STEP_MS);
+    else this.#end(failover, detail);
   }
 
   #giveUp(failover: Failover, at: number): void {

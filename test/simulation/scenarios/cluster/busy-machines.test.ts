@@ -97,3 +97,86 @@ it.each(RUNS)('writes of new keys get no error (seed %i, %i nodes)', async (seed
   expect(errorsOf(results)).toEqual([]);
   for (const name of ['INCR', 'RPUSH']) expectExactCounts(results, name);
 });
+
+it.each([
+  [12_000, /^$/],
+  [200_000, /UNCERTAIN/],
+])('writes wait for flushes that take %i ms, but not without end', async (delayMs, error) => {
+  const engine = { memtableSizeBytes: 32 * 1024, sealedMemtablesMax: 2 };
+  scenario = new Scenario(1, {
+    nodes: 3,
+    n: 3,
+    r: 2,
+    w: 2,
+    mode: 'sloppy',
+    datacenters: undefined,
+    timeoutMs: 5000,
+    engine,
+  });
+  await scenario.boot();
+  await scenario.wait(5000);
+  const { machines } = scenario.cluster;
+  for (const { runtime } of machines) runtime.jobFaults.delayMs = delayMs;
+  const { process, node } = machines[0];
+  const socket = new ClientSocket({ process, services: node.services, clients: new ClientRegistry() });
+  const startMs = scenario.nowMs;
+  for (let i = 0; i < 100 && scenario.nowMs < startMs + 5000; i++) {
+    socket.send(['SET', `u${i}`, 'v'.repeat(4000)]);
+    await scenario.until(() => socket.received.length > i);
+  }
+  expect(
+    socket.received
+      .filter((reply) => !isOk(reply))
+      .map(textOf)
+      .join(),
+  ).toMatch(error);
+  expect(scenario.nowMs - startMs).toBeGreaterThan(10_000);
+  expect(scenario.nowMs - startMs).toBeLessThan(40_000);
+});
+
+it.each([1, 9])('writes of a hot key get no error while all nodes stall in turn (seed %i)', async (seed) => {
+  scenario = new Scenario(seed, {
+    nodes: 3,
+    n: 3,
+    r: 2,
+    w: 2,
+    mode: 'sloppy',
+    datacenters: undefined,
+    timeoutMs: 5000,
+  });
+  await scenario.boot();
+  await scenario.wait(1000);
+  const { machines } = scenario.cluster;
+  const random = new SeedRandom(seed).stream('stalls');
+  const untilMs = scenario.nowMs + 30_000;
+  const stall = (machine) => {
+    const turn = machines.indexOf(machine) + Math.floor(scenario.nowMs / (1000 * (1 + (seed % 5))));
+    const durationMs = Math.min(1500, random.exponential([400, 150, 60][turn % 3]));
+    pause(machine, durationMs);
+    if (scenario.nowMs < untilMs) scenario.later(durationMs + 1 + random.exponential(60), () => stall(machine));
+  };
+  const results = [];
+  let working = 0;
+  for (const machine of machines) {
+    const { process, node } = machine;
+    process.costMs = [0.3, 0.6, 1][seed % 3];
+    for (const words of [
+      ['INCR', 'o{hot}hits'],
+      ['LPUSH', 'u{hot}events', 'e'],
+      ['HINCRBY', 'u{hot}totals', 'hits', '1'],
+    ].flatMap((each) => [each, each, each])) {
+      const socket = new ClientSocket({ process, services: node.services, clients: new ClientRegistry() });
+      socket.onValue = (reply) => {
+        results.push({ words, reply });
+        if (scenario.nowMs < untilMs) scenario.later(random.exponential(40), () => socket.send(words));
+        else working--;
+      };
+      working++;
+      socket.send(words);
+    }
+    stall(machine);
+  }
+  await scenario.until(() => working === 0);
+  expect(errorsOf(results)).toEqual([]);
+  for (const name of ['INCR', 'LPUSH', 'HINCRBY']) expectExactCounts(results, name);
+});

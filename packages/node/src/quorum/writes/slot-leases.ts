@@ -46,7 +46,8 @@ export interface WaitingWrite {
   readonly sinceMs: Millis;
 }
 
-export interface SlotLeasesDependencies extends Pick<RequestEffects, 'send' | 'wakeAt' | 'flushSoon' | 'nextStream'> {
+export interface SlotLeasesDependencies
+  extends Pick<RequestEffects, 'send' | 'wakeAt' | 'flushSoon' | 'nextStream' | 'mayOverrun'> {
   readonly self: string;
   readonly fence: Pick<Fence, 'wasTakenOver'>;
   readonly reachable: (node: string) => boolean;
@@ -112,7 +113,7 @@ export class SlotLeases {
   admits(write: Received, header: RequestHeader, owners: readonly string[], now: Millis): boolean {
     const { slot } = write;
     const isFree = now < (this.#heldUntilMs[slot] as number) || !this.#needsLease(write, slot, owners, now);
-    if (!isFree && timeToWait(write, header) > 0) return false;
+    if (!isFree && this.#timeToWait(write, header, now) > 0) return false;
     this.#admit(write, slot);
     return true;
   }
@@ -121,7 +122,7 @@ export class SlotLeases {
   wait(write: Received, header: RequestHeader, owners: readonly string[], now: Millis): void {
     const waiting = { write, header, sinceMs: now };
     this.#enqueue(write.slot, owners, waiting);
-    this.#wakeAt(endOfWait(waiting));
+    this.#wakeAt(this.#endOfWait(waiting, now));
   }
 
   /** Whether the other owners could fence the write. They cannot after a pre-read (fence.ts). */
@@ -193,8 +194,8 @@ export class SlotLeases {
       nextMs = Math.min(nextMs, sentMs + LEASE_MS);
       for (const [slot, all] of slots) {
         const left: WaitingWrite[] = [];
-        for (const waiting of all) (now >= endOfWait(waiting) ? overdue : left).push(waiting);
-        for (const waiting of left) nextMs = Math.min(nextMs, endOfWait(waiting));
+        for (const waiting of all) (now >= this.#endOfWait(waiting, now) ? overdue : left).push(waiting);
+        for (const waiting of left) nextMs = Math.min(nextMs, this.#endOfWait(waiting, now));
         slots.set(slot, left);
       }
     }
@@ -219,6 +220,16 @@ export class SlotLeases {
     if (restsOnHeld(operation) && 2 * consistency.w > owners.length) return true;
     for (const untilMs of this.#rivalUntilMs.values()) if (now < (untilMs[slot] as number)) return true;
     return false;
+  }
+
+  /** For how long the write can wait before it must go on without a lease. In a busy cluster its timeout starts again. */
+  #timeToWait({ consistency: { timeoutMs } }: Received, { remainingMs }: RequestHeader, now: Millis): Millis {
+    const leftMs = remainingMs - timeoutMs * LAST_SHARE;
+    return leftMs < WAIT_MS && this.#deps.mayOverrun(now, timeoutMs, now) ? WAIT_MS : leftMs;
+  }
+
+  #endOfWait({ write, header, sinceMs }: WaitingWrite, now: Millis): Millis {
+    return sinceMs + Math.min(WAIT_MS, this.#timeToWait(write, header, now));
   }
 
   #admit(write: Received, slot: number): void {
@@ -343,13 +354,4 @@ function newClaim(owners: readonly string[]): Claim {
     answers: 0,
     rivals: new Map(),
   };
-}
-
-/** For how long the write can wait before it must go on without a lease. */
-function timeToWait({ consistency }: Received, { remainingMs }: RequestHeader): Millis {
-  return remainingMs - consistency.timeoutMs * LAST_SHARE;
-}
-
-function endOfWait({ write, header, sinceMs }: WaitingWrite): Millis {
-  return sinceMs + Math.min(WAIT_MS, timeToWait(write, header));
 }

@@ -158,7 +158,7 @@ export class WriteRouter {
     this.#sent.set(stream, {
       node,
       deadline,
-      timeoutMs: consistency.timeoutMs,
+      timeoutMs: first.timeoutMs,
       writes: [...writes],
       wakeAt: now + patience,
     });
