@@ -49,7 +49,7 @@ import {
 import { FirstStarts, refuseTwin } from './lifecycle/first-start.ts';
 import { DISK_RETRY_MS, isDiskFull, openDirectory, shareFiles } from './lifecycle/open-directory.ts';
 import { awaitCallers, hearOthers, learnRing } from './lifecycle/startup-waits.ts';
-import { buildParts, forgetCopies, type Host } from './lifecycle/wiring.ts';
+import { keepAlive, buildParts, forgetCopies, type Host } from './lifecycle/wiring.ts';
 
 const CLOCK_POLL_MS = 10;
 const ADVERTISED =
@@ -107,7 +107,7 @@ export class KvdNode {
       throw new NodeError('NODE_BAD_CONFIG', 'a certificate is given, but the runtime has no TLS; use startNode');
     }
     this.#runtime = runtime;
-    this.#budget = new TurnBudget(runtime);
+    this.#budget = new TurnBudget(runtime, () => keepAlive(this.#context.running));
     this.#access = new Access(this.config, runtime);
     this.#applicants = new Applicants(runtime.clock);
     this.#context = {

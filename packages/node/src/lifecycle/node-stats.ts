@@ -35,7 +35,7 @@ export function nodeStats(driver: Driver, running: Running, startedMs: number): 
       ...prefixed('keyspaces', machines.keyspaces.counters),
       ...prefixed('swept', { ...parts.sweeper.counters, databasesPending: parts.sweeper.pending }),
       ...prefixed('expiry', parts.expiry.counters),
-      expiry_keys: parts.expiry.counters.keys + machines.messaging.events.expiredKeys,
+      expiry_keys: parts.keeper.expiredKeys + parts.rules.expiredOnArrival + machines.messaging.events.expiredKeys,
       ...prefixed('ring', machines.changes.counters),
       ...prefixed('left', parts.formerSlots.counters),
       ...prefixed('handoff', machines.handoff.counters),

@@ -139,7 +139,7 @@ export function buildParts(node: NodeContext, host: Host, engine: Engine, state:
       placement.isFirst(slot) && placement.ring.datacenters.size <= 1 && placement.near.run(slot).move === undefined,
   };
   const summaries = new Summaries({ engine, expiry: index, gone, emptied, cluster });
-  const keeper = new RecordKeeper({ ...known, sums, expiry: index, over, summaries, seed });
+  const keeper = new RecordKeeper({ ...known, sums, expiry: index, over, summaries, seed, clock });
   // Use the ring's value, not this node's configuration: all owners must compute the same sums.
   const group = ring.replicas;
   const { timers } = runtime;
@@ -225,7 +225,6 @@ export function buildParts(node: NodeContext, host: Host, engine: Engine, state:
     countNow: (slot) => counting.countNow(slot),
     commands: commandsAtCoordinator(() => host.services(), openReads),
     areRepeatable,
-    keepAlive: () => keepAlive(running),
     stable: () => stable.now,
     settled: () => stable.said,
     probe: (name) => runtime.probe?.(name),
@@ -313,7 +312,7 @@ export function buildParts(node: NodeContext, host: Host, engine: Engine, state:
     replica,
     lookedAt,
     messages: new TransactionMessages(() => host.services()),
-    lua: interpreterFor(config, () => keepAlive(running)),
+    lua: interpreterFor(config, budget.keepAlive),
     store,
     backgroundStore,
     transferMeter: new TransferMeter(runtime.clock),
@@ -426,7 +425,7 @@ export function forgetCopies(running: Running, copies: ReplicaStates): void {
   running.driver?.rebuild();
 }
 
-function keepAlive({ transport, driver }: NodeContext['running'], intervalMs?: number): void {
+export function keepAlive({ transport, driver }: NodeContext['running'], intervalMs?: number): void {
   const isAnnounced = transport?.keepAlive(intervalMs) === true;
   driver?.working(isAnnounced);
 }

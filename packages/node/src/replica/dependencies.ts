@@ -34,8 +34,6 @@ export interface ReplicaDependencies extends ReplicaParts {
   /** No member's stable time is later than this. */
   readonly settled: () => HybridTime;
   readonly probe: (name: string) => void;
-  /** Called now and then while one request blocks the event loop. */
-  readonly keepAlive?: () => void;
   /** Bytes that a value may grow to. */
   readonly maxValueBytes: number;
   /** Records that one request may write. */

@@ -181,7 +181,7 @@ export class ReplicaMerge {
     const refusal = this.#deps.keeper.together(batch, () => {
       let count = 0;
       for (const { address, record } of items) {
-        if (isKeepAliveDue(++count, record)) this.#deps.keepAlive?.();
+        if (isKeepAliveDue(++count, record)) this.#deps.budget.keepAlive();
         const isSound = !isBundle(record) && slotOfAddress(address) === slot;
         const problem = isSound ? addressProblem(address, this.#deps.generations) : 'corrupt';
         const refused = problem || this.#putItem(batch, address, record, hintFor, receipt !== undefined);

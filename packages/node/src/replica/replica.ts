@@ -112,7 +112,7 @@ export class Replica {
       for (let at = 0; at < addresses.length; at++) {
         const address = addresses[at] as Uint8Array;
         const held = this.store.held(address, standing !== 'fallback');
-        if (isKeepAliveDue(at + 1, held ?? NOTHING)) this.#deps.keepAlive?.();
+        if (isKeepAliveDue(at + 1, held ?? NOTHING)) this.#deps.budget.keepAlive();
         const record = shown.doubt ? recentBytes(held, this.store.doubtedBefore(slotOfAddress(address))) : held;
         const header = headers?.[at];
         records[at] = record && header ? unlessHeld(record, header) : record;
@@ -131,7 +131,7 @@ export class Replica {
   headerToCheck(address: Uint8Array): Uint8Array | undefined {
     try {
       const record = this.store.read(address, TRANSIENT);
-      if (record !== undefined && isKeepAliveDue(1, record)) this.#deps.keepAlive?.();
+      if (record !== undefined && isKeepAliveDue(1, record)) this.#deps.budget.keepAlive();
       return headerToCheck(record);
     } catch {
       return undefined;

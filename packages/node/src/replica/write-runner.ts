@@ -253,7 +253,8 @@ export class WriteRunner {
     const isUncounted = this.#deps.isUncounted(slot);
     const memoryBytes = Math.max(changesMax * MEMORY_BYTES_PER_CHANGE, VALUES_IN_MEMORY * valueBytesMax);
     const workBytes = isJoined ? PIPELINED_WORK_BYTES_MAX : WORK_BYTES_MAX;
-    const { keepAlive, memory, writtenBytesMax: writtenBytes } = this.#deps;
+    const { keepAlive } = this.#deps.budget;
+    const { memory, writtenBytesMax: writtenBytes } = this.#deps;
     const onLarge = (bytes: number): void => memory.check(received, bytes, memoryBytes);
     const limits =
       operation.type === 'commands' ? { memoryBytes, workBytes, writtenBytes, keepAlive, onLarge } : UNLIMITED;
@@ -357,7 +358,7 @@ export class WriteRunner {
     const putAll = (): void => {
       let count = 0;
       for (const { address, held, record, known } of items) {
-        if (isKeepAliveDue(++count, record)) this.#deps.keepAlive?.();
+        if (isKeepAliveDue(++count, record)) this.#deps.budget.keepAlive();
         for (const target of hintTargets(request)) this.#store.putHint(batch, target, address, record);
         keeper.put(batch, address, held, record, known);
         if (held !== undefined && record.length < held.length) batch.countAsDeletes();

@@ -11,11 +11,14 @@ import type { Runtime } from './runtime.ts';
 export const WORK_MS = 2;
 
 export class TurnBudget {
+  /** Work that cannot yield calls this every millisecond or so. Peers then wait for this node. */
+  readonly keepAlive: () => void;
   readonly #runtime: Pick<Runtime, 'timers' | 'workedMs'>;
   #waiting: (() => void)[] = [];
   #isAwaited = false;
 
-  constructor(runtime: Pick<Runtime, 'timers' | 'workedMs'>) {
+  constructor(runtime: Pick<Runtime, 'timers' | 'workedMs'>, keepAlive = (): void => {}) {
+    this.keepAlive = keepAlive;
     this.#runtime = runtime;
   }
 

@@ -237,7 +237,15 @@ export class LocalNode {
       emptied: new ExpiryIndex({ ...known, name: 'emptied/' }),
       cluster: { stableMs: () => 0, isOnlyFirst: () => true },
     });
-    const keeper = new RecordKeeper({ ...known, sums, expiry: index, over, summaries: this.summaries, seed: SEED });
+    const keeper = new RecordKeeper({
+      ...known,
+      sums,
+      expiry: index,
+      over,
+      summaries: this.summaries,
+      seed: SEED,
+      clock,
+    });
     Object.assign(this, { sums, index, keeper });
     const timers = {
       set: this.time.set.bind(this.time),

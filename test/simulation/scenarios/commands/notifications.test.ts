@@ -91,6 +91,22 @@ describe.each([
     await scenario.eventually(() => counted() > 0);
     await scenario.wait(3000);
     expect(counted()).toBe(6);
+    // These are overwritten before their removal.
+    for (let i = 0; i < 10; i++) {
+      await say(machines[0], 'SET ua 1 PX 60');
+      await scenario.wait(100);
+    }
+    await scenario.wait(3000);
+    expect(counted()).toBe(36);
+    // This one has expired when it reaches a replica.
+    const { primary, row } = database === 0 ? JSON.parse(await say(machines[0], 'KVD.LOCATE ua')) : {};
+    const late = machines.find(({ id }) => id !== primary && row?.includes(id));
+    scenario.isolate(late ?? scenario.voters[1]);
+    await say(machines.find(({ id }) => id === primary) ?? scenario.voters[0], 'SET ua 1 PX 100');
+    await scenario.wait(700);
+    scenario.network.mendAll();
+    await scenario.wait(5000);
+    expect(counted()).toBe(39);
   });
 
   test('no expiry is lost or repeated when another node stops', async () => {

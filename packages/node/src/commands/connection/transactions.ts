@@ -1,6 +1,16 @@
 /** MULTI EXEC DISCARD WATCH UNWATCH: commands on keys of one slot, run at its coordinator as one, and written as one. */
 import { decodeRecord, encodeAddress, shownUntilMs, VersionVector } from '@kvd/replication';
-import { failure, isArray, NO_ARRAY, notAvailable, NOTHING, OK, ONE_KEY, type RespValue } from '@kvd/redis';
+import {
+  type Command,
+  failure,
+  isArray,
+  NO_ARRAY,
+  notAvailable,
+  NOTHING,
+  OK,
+  ONE_KEY,
+  type RespValue,
+} from '@kvd/redis';
 import type { Result } from '../../consistent/protocol.ts';
 import { isLeftToEntry } from '../compat/old-coordinators.ts';
 import { encoded, runAtLeader, toLeader } from '../consistent/requests.ts';
@@ -123,17 +133,17 @@ function queuedOf(args: readonly Buffer[], spec = resolve(args).spec as CommandS
 /** A command of a long transaction. Its arguments stay encoded, and are decoded for each use. */
 class PackedCommand implements Queued {
   readonly spec: CommandSpec;
-  readonly #commands: QueuedCommands['commands'];
+  readonly #commandAt: (index: number) => Command;
   readonly #index: number;
 
-  constructor(commands: QueuedCommands['commands'], index: number) {
-    this.#commands = commands;
+  constructor(commandAt: (index: number) => Command, index: number) {
+    this.#commandAt = commandAt;
     this.#index = index;
     this.spec = resolve(this.args).spec as CommandSpec;
   }
 
   get args(): readonly Buffer[] {
-    return this.#commands.at(this.#index) as readonly Buffer[];
+    return this.#commandAt(this.#index);
   }
 
   get keys(): readonly Buffer[] {
@@ -142,12 +152,21 @@ class PackedCommand implements Queued {
 }
 
 /** The spec for an EXEC of these commands. Its keys are their keys and the watched keys. */
-export function execSpec(transaction: QueuedCommands, watched: readonly WatchedKey[]): CommandSpec {
+export function execSpec(
+  transaction: QueuedCommands,
+  watched: readonly WatchedKey[],
+  keepAlive: () => void,
+): CommandSpec {
   const { commands, isBroken, overrides } = transaction;
+  // The passes over a very long transaction take seconds.
+  const commandAt = (index: number): Command => {
+    if (index % 256 === 0) keepAlive();
+    return commands.at(index) as Command;
+  };
   const queued: readonly Queued[] =
     commands.packedBytes === 0
       ? Array.from(commands, (args) => queuedOf(args))
-      : Array.from({ length: commands.length }, (_, i) => new PackedCommand(commands, i));
+      : Array.from({ length: commands.length }, (_, i) => new PackedCommand(commandAt, i));
   const keys = watched.slice(0, ORDERED_KEYS_MAX + 1).map(({ key }) => key);
   for (const each of queued) for (const key of keys.length > ORDERED_KEYS_MAX ? [] : each.keys) keys.push(key);
   const isLong = keys.length > ORDERED_KEYS_MAX;

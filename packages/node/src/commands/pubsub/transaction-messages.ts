@@ -125,8 +125,10 @@ export class TransactionMessages implements WriteMessages {
     const { entry, incarnation, n } = requestIdOf(write);
     const services = this.#services();
     const sentTo = new Set<string>();
-    for (const [i, command] of messages.entries())
+    for (const [i, command] of messages.entries()) {
+      if (i % 64 === 63) services.budget.keepAlive();
       publish(services, command, { sentTo, id: `${entry} ${incarnation} ${n} ${i}` });
+    }
     services.subscriptions.whenDelivered(sentTo, done);
   }
 }

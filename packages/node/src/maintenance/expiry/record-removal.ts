@@ -9,7 +9,6 @@ import {
   FAMILY,
   hashedRecord,
   isElement,
-  isLive,
   prefixEnd,
   slotOfAddress,
   storageKey,
@@ -23,8 +22,6 @@ import type { RecordKeeper } from '../../replica/records/record-keeper.ts';
 import { NO_SHARE, shareOf, shareOfOver } from '../../replica/records/record-share.ts';
 
 export class RecordRemoval {
-  /** Keys whose last value `expire` has found expired. */
-  expiredKeys = 0;
   readonly #keeper: RecordKeeper;
   /**
    * By key: how far its elements have been swept, and for which removal. `isAgain`: the sweep began for another removal.
@@ -57,7 +54,6 @@ export class RecordRemoval {
     const isOver = left.dueMs !== undefined && left.dueMs <= nowMs;
     if (!isElement(address)) this.#keeper.stores.summaries.keyChanged(batch, address, old.record, record);
     this.#keeper.move(batch, address, shareOf(old), isOver ? shareOfOver(old) : left);
-    if (!isElement(address) && !isLive(record, nowMs)) this.expiredKeys++;
     if (record === old.record) return 0;
     const state = encodeRecord(record);
     batch.put(key, state);

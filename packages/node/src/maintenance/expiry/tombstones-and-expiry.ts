@@ -90,7 +90,7 @@ export class Expiry {
    * Counts the keys that expired, the records processed, those of them that were dropped entirely, the bytes freed, the
    * compactions run to reclaim space, and the failed steps.
    */
-  readonly counters = { keys: 0, records: 0, forgotten: 0, bytes: 0, compactions: 0, errors: 0 };
+  readonly counters = { records: 0, forgotten: 0, bytes: 0, compactions: 0, errors: 0 };
   readonly removal: RecordRemoval;
   readonly #deps: ExpiryDependencies;
   readonly #next: BackgroundJob;
@@ -248,7 +248,6 @@ export class Expiry {
       if (bytes > BYTES_PER_STEP || this.#elementsLeft <= 0) break;
     }
     this.counters.bytes += bytes;
-    this.counters.keys = this.removal.expiredKeys;
     return done;
   }
 

@@ -55,6 +55,7 @@ export interface RecordKeeperDependencies extends DatabaseEngine {
   readonly sums: SlotSums;
   readonly summaries: Summaries;
   readonly seed: number;
+  readonly clock: { wallMs(): number };
   readonly expiry: ExpiryIndex;
   /** The index of records that have nothing left to read or to expire. */
   readonly over: ExpiryIndex;
@@ -77,6 +78,8 @@ export class RecordKeeper {
   readonly recounted = new Map<number, Buffer>();
   /** By how much deletes and smaller values have reduced the data since the start. Tables keep it until a compaction. */
   freedBytes = 0;
+  /** The expired keys that were removed or overwritten since the start. */
+  expiredKeys = 0;
   readonly #change = newSums();
   readonly #old = new PlainRecord();
   readonly #new = new PlainRecord();
@@ -307,7 +310,12 @@ export class RecordKeeper {
     const ofElement = isElement(address);
     const isAwaited = this.#awaitsRecount(address);
     if (ofElement && !isAwaited) summaries.elementChanged(batch, address, before, after);
-    if (before?.expiring && before.record !== undefined) this.onReplaceExpiring(address, before.record);
+    if (before?.expiring && before.record !== undefined) {
+      this.onReplaceExpiring(address, before.record);
+      const untilMs = shownUntilMs(before.record);
+      const isKept = after.keys > 0 && after.record !== undefined && shownUntilMs(after.record) === untilMs;
+      if (!ofElement && !isKept && untilMs <= this.stores.clock.wallMs()) this.expiredKeys++;
+    }
     const change = this.#change;
     for (let lane = 0; lane < 4; lane++) change[lane] = (after.hash[lane] as number) - (before?.hash[lane] ?? 0);
     change[KEYS_LANE] = ofElement ? 0 : after.keys - (before?.keys ?? 0);

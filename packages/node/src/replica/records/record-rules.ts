@@ -8,6 +8,8 @@
 import {
   type DottedRecord,
   encodeRecord,
+  isElement,
+  isLive,
   latestTimeOf,
   mergeRecords,
   type HybridTime,
@@ -24,6 +26,8 @@ import type { KeyspaceRegistry } from '../../keyspaces/registry.ts';
 export class RecordRules {
   /** `discarded`: values that a later concurrent one has made this node drop. */
   readonly counters = { discarded: 0 };
+  /** Keys that expired on their way to this replica. */
+  expiredOnArrival = 0;
   readonly #rules: KeyspaceRegistry;
 
   constructor(rules: KeyspaceRegistry) {
@@ -50,7 +54,10 @@ export class RecordRules {
     // result.
     const joined = mine === undefined ? theirs : mergeRecords(theirs, mine);
     // What was stripped here must not come back with each copy that another replica has not stripped yet.
-    const merged = stripExpired(this.reduce(address, joined), nowMs);
+    const reduced = this.reduce(address, joined);
+    const merged = stripExpired(reduced, nowMs);
+    const endsKey = merged !== reduced && !isElement(address) && isLive(reduced) && !isLive(merged);
+    if (endsKey && !mine?.context.includes(theirs.context)) this.expiredOnArrival++;
     return merged === theirs ? bytes : encodeRecord(merged);
   }
 
