@@ -261,6 +261,8 @@ export const LIMITS: readonly Limit[] = [
     name: 'MiB that a script writes',
     size: (memoryBytes, kind) =>
       (kind === 'consistent' ? transactionBytes(memoryBytes) : writtenBytes(memoryBytes)) / MIB,
+    // Values that it replaced would count towards its memory.
+    prepare: (size, key) => times(size + 1, (i) => ['DEL', key + i]),
     request: (size, key) => loop(size, key, "redis.call('set', KEYS[1] .. i, v)"),
     error: /^ERR kvd: a command or transaction can (use|write) at most \d+ MB/,
   },

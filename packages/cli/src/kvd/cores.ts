@@ -6,7 +6,6 @@
  *     accepts clients   └► core 2: a.2, data DIR/core-2
  */
 import { join } from 'node:path';
-import { heapFlags } from '@kvd/node/memory-shares';
 import { formatAddress } from '../address.ts';
 import { CliError } from '../errors.ts';
 import { EXIT_CODES } from '../exit-codes.ts';
@@ -188,44 +187,39 @@ export async function startCores(
     const supervisor = new Supervisor(options, {
       spawn: (id, events) => {
         const flags = cores.find((core) => core.id === id)?.flags ?? [];
-        const core = spawnNode(
-          flags,
-          heapFlags(settings['max-memory-bytes'], process.versions.v8),
-          secretVariables(settings),
-          {
-            ...events,
-            ready: (line) => {
-              running.set(id, core);
-              // One of this node's processes holds the lock on the data now.
-              writePidFile(data);
-              core.tell({ kvd: 'settings', settings: changed });
-              clients.add(id, core.give);
-              events.ready(line);
-            },
-            clientLeft: () => clients.left(id),
-            // Before a core is ready, it only tests whether it could listen.
-            takesClients: () => {
-              if (running.get(id) === core) clients.add(id, core.give);
-            },
-            notTaken: (socket) => {
-              clients.remove(id);
-              clients.deal(socket);
-            },
-            // Connections use the same channel as these messages, so later clients arrive after the settings.
-            settingsChanged: (settings) => {
-              changed = { ...changed, ...settings };
-              for (const [other, process] of running) if (other !== id) process.tell({ kvd: 'settings', settings });
-              core.tell({ kvd: 'settings-told' });
-            },
-            exited: (death) => {
-              clients.remove(id);
-              running.delete(id);
-              // The core was killed before it finished its work.
-              if (isStopping && death.exitCode !== EXIT_CODES.ok) exitCode ||= EXIT_CODES.failed;
-              events.exited(death);
-            },
+        const core = spawnNode(flags, settings['max-memory-bytes'], secretVariables(settings), {
+          ...events,
+          ready: (line) => {
+            running.set(id, core);
+            // One of this node's processes holds the lock on the data now.
+            writePidFile(data);
+            core.tell({ kvd: 'settings', settings: changed });
+            clients.add(id, core.give);
+            events.ready(line);
           },
-        );
+          clientLeft: () => clients.left(id),
+          // Before a core is ready, it only tests whether it could listen.
+          takesClients: () => {
+            if (running.get(id) === core) clients.add(id, core.give);
+          },
+          notTaken: (socket) => {
+            clients.remove(id);
+            clients.deal(socket);
+          },
+          // Connections use the same channel as these messages, so later clients arrive after the settings.
+          settingsChanged: (settings) => {
+            changed = { ...changed, ...settings };
+            for (const [other, process] of running) if (other !== id) process.tell({ kvd: 'settings', settings });
+            core.tell({ kvd: 'settings-told' });
+          },
+          exited: (death) => {
+            clients.remove(id);
+            running.delete(id);
+            // The core was killed before it finished its work.
+            if (isStopping && death.exitCode !== EXIT_CODES.ok) exitCode ||= EXIT_CODES.failed;
+            events.exited(death);
+          },
+        });
         return core;
       },
       after: startTimer,

@@ -1,7 +1,6 @@
 /** `kvd dev`: a cluster of real processes on this machine, in the foreground. */
 import { accessSync, constants, existsSync } from 'node:fs';
 import { delimiter, join } from 'node:path';
-import { heapFlags } from '@kvd/node/memory-shares';
 import { parseDuration } from '../duration.ts';
 import { tlsOfNode } from '../kvctl/tls-files.ts';
 import { CliError } from '../errors.ts';
@@ -86,7 +85,7 @@ function supervise(
       spawn: (id, events) =>
         spawnNode(
           nodes.find((node) => node.id === id)?.flags ?? [],
-          heapFlags(settings['max-memory-bytes'], process.versions.v8),
+          settings['max-memory-bytes'],
           secretVariables(settings),
           events,
         ),

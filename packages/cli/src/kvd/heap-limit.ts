@@ -9,7 +9,11 @@ import { heapFlags } from '@kvd/node/memory-shares';
  * each thread its own arena. Values of a few megabytes would then cost several times their size permanently. The thread
  * pool has room for 16 disk reads beside the syncs. Variables that the user has set take precedence.
  */
-export const PROCESS_VARIABLES = { MALLOC_MMAP_THRESHOLD_: '327680', MALLOC_ARENA_MAX: '2', UV_THREADPOOL_SIZE: '20' };
+export function processVariables(maxMemoryBytes: number): Readonly<Record<string, string>> {
+  // A small budget cannot spare what the frames and log entries of large requests would leave behind.
+  const threshold = maxMemoryBytes < 512 * 1024 * 1024 ? '90112' : '327680';
+  return { MALLOC_MMAP_THRESHOLD_: threshold, MALLOC_ARENA_MAX: '2', UV_THREADPOOL_SIZE: '20' };
+}
 
 /**
  * Does not return if the process is executed again; it then also gets `variables`. A heap size that the user has given
@@ -23,7 +27,7 @@ export function beginWithHeapFlags(maxMemoryBytes: number, variables: Readonly<R
     return;
   const flags = [...heapFlags(maxMemoryBytes, process.versions.v8), ...process.execArgv];
   process.execve?.(process.execPath, [process.execPath, ...flags, ...process.argv.slice(1)], {
-    ...PROCESS_VARIABLES,
+    ...processVariables(maxMemoryBytes),
     ...process.env,
     ...variables,
   });

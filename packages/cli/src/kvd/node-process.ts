@@ -4,7 +4,8 @@ import { extname } from 'node:path';
 import type { Socket } from 'node:net';
 import { createInterface } from 'node:readline';
 import { fileURLToPath } from 'node:url';
-import { PROCESS_VARIABLES } from './heap-limit.ts';
+import { heapFlags } from '@kvd/node/memory-shares';
+import { processVariables } from './heap-limit.ts';
 import type { CoreMessage, NodeMessage } from './start.ts';
 import type { NodeProcess, NodeProcessEvents } from './supervisor.ts';
 
@@ -38,17 +39,24 @@ export interface CoreProcess {
  */
 export function spawnNode(
   flags: readonly string[],
-  nodeFlags: readonly string[],
+  maxMemoryBytes: number,
   variables: Readonly<Record<string, string>>,
   events: CoreEvents,
 ): NodeProcess & CoreProcess {
   const child = spawn(
     process.execPath,
-    [...nodeFlags, ...process.execArgv, program, 'start', '--supervised', ...flags],
+    [
+      ...heapFlags(maxMemoryBytes, process.versions.v8),
+      ...process.execArgv,
+      program,
+      'start',
+      '--supervised',
+      ...flags,
+    ],
     {
       stdio: ['ignore', 'pipe', 'pipe', 'ipc'],
       detached: true,
-      env: { ...PROCESS_VARIABLES, ...withoutSettings(process.env), ...variables },
+      env: { ...processVariables(maxMemoryBytes), ...withoutSettings(process.env), ...variables },
     },
   );
   /**

@@ -1,7 +1,6 @@
 /** Where the nodes that `kvd autoscale` wants come from: processes on this machine, or whatever a command does. */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { existsSync, readdirSync } from 'node:fs';
-import { heapFlags } from '@kvd/node/memory-shares';
 import { parseDuration } from '../duration.ts';
 import { CliError } from '../errors.ts';
 import { type PlannedNode, planNode, portUses } from '../kvd/dev-plan.ts';
@@ -56,8 +55,7 @@ export class LocalNodes implements Provisioner {
     const supervisor = new Supervisor(
       { ids: [id], first: id, restartDelayMs, stopTimeoutMs: STOP_TIMEOUT_MS },
       {
-        spawn: (_, events) =>
-          spawnNode(flags, heapFlags(memoryBytes, process.versions.v8), secretVariables(this.#settings), events),
+        spawn: (_, events) => spawnNode(flags, memoryBytes, secretVariables(this.#settings), events),
         after: startTimer,
         report: this.#report,
         allReady: () => {},

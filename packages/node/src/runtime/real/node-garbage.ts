@@ -23,8 +23,8 @@ class Growth {
     return bytes - this.#leastBytes;
   }
 
-  reset(): void {
-    this.#leastBytes = Infinity;
+  reset(bytes: number): void {
+    this.#leastBytes = bytes;
   }
 }
 
@@ -48,12 +48,13 @@ export class NodeGarbage {
     if (resident < YOUNG.from * budget) return;
     const { external_memory: buffers, total_physical_size: heap } = getHeapStatistics();
     const { from, growth } = resident < NEAR_MARGIN.from * budget ? ALL : NEAR_MARGIN;
-    if (this.#outsideHeap.to(resident - heap) >= growth * budget && resident >= from * budget) {
-      globalThis.gc();
-      this.#outsideHeap.reset();
-    } else if (this.#youngBuffers.to(buffers) < YOUNG.growth * budget) return;
+    const isFull = this.#outsideHeap.to(resident - heap) >= growth * budget && resident >= from * budget;
+    if (isFull) globalThis.gc();
+    else if (this.#youngBuffers.to(buffers) < YOUNG.growth * budget) return;
     // After a full collection, this one waits for the thread that frees the buffers. It is late on a busy machine.
     globalThis.gc({ type: 'minor' });
-    this.#youngBuffers.reset();
+    const left = getHeapStatistics();
+    this.#youngBuffers.reset(left.external_memory);
+    if (isFull) this.#outsideHeap.reset(process.memoryUsage.rss() - left.total_physical_size);
   }
 }
