@@ -33,6 +33,7 @@ export const SEAMS: readonly string[] = [
   'packages/redis/src/lua/system.ts',
   'packages/node/src/runtime/node-mac.ts',
   'packages/node/src/runtime/real/node-network.ts',
+  'packages/node/src/runtime/real/node-socket.ts',
   'packages/node/src/runtime/real/node-random.ts',
   'packages/node/src/runtime/real/node-timers.ts',
   'packages/node/src/runtime/real/node-event-loop.ts',

@@ -81,7 +81,7 @@ export async function startNode(
     workedMs: () => turns.workedMs,
     relieveMemory: () => garbage.worked(1),
     idleMs: () => turns.idleMs,
-    doing: (what: string) => pauses.doing(what),
+    doing: pauses.doing.bind(pauses),
     ...(waitsToJoin !== undefined && { waitsToJoin }),
   };
   if (resolved.unsafeNoAuth) warnOfUnsafe(resolved, runtime.log);

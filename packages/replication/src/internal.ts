@@ -4,7 +4,7 @@ export { addPlainHash } from './anti-entropy/record-hash.ts';
 export { formatDecimal, parseDecimal } from './crdt/decimal.ts';
 export { addressOfKey, transientKey } from './records/address.ts';
 export { mayExpire, timeOfWrite } from './records/operation.ts';
-export { asBuffer, ByteReader, ByteWriter, uint32At, writeUint32, writeUint64 } from './wire/encoding.ts';
+export { asBuffer, ByteReader, ByteWriter, uint32At, viewOf, writeUint32, writeUint64 } from './wire/encoding.ts';
 export { PlainRecord } from './records/plain-record.ts';
 export { valueBytesOf } from './wire/message-size.ts';
 export { OVERRUN_STEP_MS } from './coordinator/waits.ts';

@@ -121,7 +121,7 @@ export class CommandScheduler implements CommandOwner {
     if (this.session.isClientGone) return command.reply(errors.readFailed(errors.CLIENT_GONE));
     if (this.mode !== 'serving') return command.reply(errors.STOPPING);
     const { doing } = this.#context.services.runtime;
-    doing?.(command.resolved.name);
+    doing?.(command.resolved.name, this.#context.isPumping ? this.nowMs : undefined);
     runPipeline(command);
     // A pump ends the last of its commands itself, which saves a reading of the clock for each.
     if (!this.#context.isPumping) doing?.('');

@@ -47,10 +47,10 @@ export class ConnectionInput {
     return this.#decoder.commandBytes;
   }
 
-  add(chunk: Buffer, mayKeep: boolean): void {
+  add(chunk: Buffer): void {
     this.#stalledSinceMs = undefined;
     this.hasMore = true;
-    if (this.flow === 'reading' && this.#aheadBytes === 0) return this.#decoder.push(chunk, mayKeep);
+    if (this.flow === 'reading' && this.#aheadBytes === 0) return this.#decoder.push(chunk);
     this.#ahead.push(Buffer.from(chunk));
     this.#aheadBytes += chunk.length;
   }
@@ -62,7 +62,7 @@ export class ConnectionInput {
     while (args === undefined && this.#ahead.length > 0) {
       const chunk = this.#ahead.shift() as Buffer;
       this.#aheadBytes -= chunk.length;
-      this.#decoder.push(chunk, true);
+      this.#decoder.push(chunk);
       args = this.#decoder.next();
     }
     this.hasMore = this.#aheadBytes > 0 || this.#decoder.isWithinCommand;

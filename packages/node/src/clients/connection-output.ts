@@ -87,7 +87,9 @@ export class ConnectionOutput {
    */
   send(lastPiece: Uint8Array, answeredBytes = 0): boolean {
     this.#answeredBytes -= answeredBytes;
-    this.add(lastPiece);
+    const isAlone = this.#unsent.length === 0 && lastPiece.length > 0 && lastPiece.length <= WRITE_BYTES;
+    if (!isAlone) this.add(lastPiece);
+    else if (!this.#socket.write(lastPiece)) this.#blockedBytes = this.#socket.bufferedBytes;
     this.#writeOn();
     return this.#unsent.length === 0 && this.#socket.bufferedBytes === 0;
   }

@@ -83,18 +83,18 @@ export class Connection {
     session.push = (value) => this.#push(value);
     session.mayWait = () => !this.input.hasEnded && !session.closing && this.scheduler.block();
     socket.handle({
-      data: (chunk, mayKeep) => this.#received(chunk, mayKeep),
+      data: (chunk) => this.#received(chunk),
       drained: () => this.#drained(),
       ended: () => this.#ended(),
       closed: () => this.#closed(),
     });
   }
 
-  #received(chunk: Buffer, mayKeep = false): void {
+  #received(chunk: Buffer): void {
     const nowMs = (this.#receivedMs = this.services.runtime.clock.monotonicMs());
     this.session.clients.bytesReceived += chunk.length;
     if (this.session.closing) return;
-    this.input.add(chunk, mayKeep);
+    this.input.add(chunk);
     this.#pump(nowMs);
     if (!this.input.isOverLimit || this.session.closing || this.#phase === 'closed') return;
     this.#endWith(TOO_MANY_REQUESTS);

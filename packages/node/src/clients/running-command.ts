@@ -2,8 +2,8 @@
 import { slotOf } from '@kvd/ring';
 import type { Command, LongReply, RespProtocol, RespValue } from '@kvd/redis';
 import { ORDERED_KEYS_MAX } from '../settings/client-limits.ts';
-import { commonSlot } from '../keyspaces/database-layout.ts';
-import { type CommandSpec, isReadOnly, keysOf, takesKeys } from '../commands/command-spec.ts';
+import { commonSlot, slotIn } from '../keyspaces/database-layout.ts';
+import { type CommandSpec, isReadOnly, keysOf, onlyKeyOf, takesKeys } from '../commands/command-spec.ts';
 import { commandChain, type Resolved } from '../commands/command-table.ts';
 import { isScript } from '../commands/scripts/shipping.ts';
 import type { NodeServices } from '../driver/services.ts';
@@ -41,8 +41,7 @@ export class RunningCommand implements PipelinedCall, QueuedCommand<RunningComma
   kind: 'read' | 'write' | 'other' = 'other';
   /** What it waits for: nothing, the earlier commands on its slots, all earlier ones, or also for another client. */
   order: 'none' | 'slot' | 'barrier' | 'blocking' = 'none';
-  /** Empty if the command has no keys, or too many to list. */
-  keys: readonly Buffer[] = NO_KEYS;
+  #keys: readonly Buffer[] | undefined = NO_KEYS;
   slot: number | undefined = undefined;
   entry: QueueEntry<RunningCommand> | undefined = undefined;
   waitsFor = 0;
@@ -90,6 +89,11 @@ export class RunningCommand implements PipelinedCall, QueuedCommand<RunningComma
     return this.kind === 'write' || (this.kind === 'other' && this.resolved.spec?.flags.includes('write') === true);
   }
 
+  /** Empty if the command has no keys, or too many to list. */
+  get keys(): readonly Buffer[] {
+    return (this.#keys ??= keysOf(this.resolved.spec as CommandSpec, this.args));
+  }
+
   get isTimed(): boolean {
     return this.kind !== 'other' && this.order !== 'blocking';
   }
@@ -110,8 +114,9 @@ export class RunningCommand implements PipelinedCall, QueuedCommand<RunningComma
   #classify(spec: CommandSpec): void {
     // A command may have 100,000 keys: do not even list them.
     const isLong = this.args.length - 1 > ORDERED_KEYS_MAX * (spec.keyStep ?? 1);
-    const keys = (this.keys = isLong ? NO_KEYS : keysOf(spec, this.args));
-    const hasKeys = isLong ? takesKeys(spec) : keys.length > 0;
+    const onlyKey = isLong ? undefined : onlyKeyOf(spec, this.args);
+    if (!isLong) this.#keys = undefined;
+    const hasKeys = isLong ? takesKeys(spec) : onlyKey !== undefined || this.keys.length > 0;
     if (hasKeys) this.kind = isReadOnly(spec) ? 'read' : 'write';
     // KVD.WITH is ordered like the command that it runs. A script that declares no keys may use any.
     const inner = spec.behind && commandChain(this.args).at(-1);
@@ -122,10 +127,10 @@ export class RunningCommand implements PipelinedCall, QueuedCommand<RunningComma
     this.order = mayBlock?.(args) ? 'blocking' : isBarrier ? 'barrier' : hasKeys ? 'slot' : 'none';
     this.isRepeatable = this.kind === 'read' && this.order !== 'blocking';
     if (this.order !== 'slot') return;
-    this.slot = commonSlot(this.services, keys);
+    this.slot = onlyKey === undefined ? commonSlot(this.services, this.keys) : slotIn(this.services, onlyKey);
     const queue = this.session.isOrdered ? ONLY_QUEUE : this.slot;
     if (queue !== undefined) this.#addEntry(queue);
-    else for (const slot of [...new Set(keys.map((key) => slotOf(key)))].reverse()) this.#addEntry(slot);
+    else for (const slot of [...new Set(this.keys.map((key) => slotOf(key)))].reverse()) this.#addEntry(slot);
   }
 
   #addEntry(queue: number): void {
@@ -138,7 +143,7 @@ const SECRET_COMMANDS = new Set(['auth', 'hello', 'config|set', 'acl|setuser', '
 /** Records the statistics of an answered command: its duration, whether it failed, and the slow log. */
 export function measure(entry: RunningCommand, nowMs: number): void {
   const { session, services } = entry;
-  const elapsedMs = Math.max(0, nowMs - entry.startedMs);
+  const elapsedMs = nowMs > entry.startedMs ? nowMs - entry.startedMs : 0;
   const { times, slowLog, commandStats, admission } = session.clients;
   admission.answered(entry, elapsedMs);
   const { name } = entry.resolved;

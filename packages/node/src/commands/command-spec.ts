@@ -127,6 +127,14 @@ export function keysOf(spec: CommandSpec, args: readonly Buffer[]): readonly Buf
   return keys;
 }
 
+/** Undefined unless all commands of the spec have exactly one key. */
+export function onlyKeyOf(
+  { findKeys, firstKey = 0, lastKey }: CommandSpec,
+  args: readonly Buffer[],
+): Buffer | undefined {
+  return findKeys === undefined && firstKey > 0 && firstKey === lastKey ? args[firstKey] : undefined;
+}
+
 /** Commands of this spec may have keys. */
 export function takesKeys({ findKeys, firstKey = 0 }: CommandSpec): boolean {
   return findKeys !== undefined || firstKey !== 0;

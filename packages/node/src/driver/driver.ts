@@ -129,12 +129,13 @@ export class Driver {
   /** A message from another node, sent at that hybrid time. */
   receive(from: string, received: Message, sentAt: number): void {
     if (this.#stopped) return;
-    this.#doing(received.kind);
+    const now = this.now();
+    this.parts.runtime.doing?.(received.kind, now);
     this.machines.local.additions.heard(from);
     const handle = (): void => this.#inbox.receive(from, received, sentAt);
     if (isBackgroundWork(received)) this.#inBackground(handle);
     else {
-      if ('header' in received) this.parts.background.noteRequest(this.now());
+      if ('header' in received) this.parts.background.noteRequest(now);
       this.#events.run(handle);
     }
     this.#doing('');
@@ -313,19 +314,22 @@ export class Driver {
   flushSoon(): void {
     if (this.#isFlushAsked) return;
     this.#isFlushAsked = true;
-    this.parts.runtime.timers.defer(() => {
-      this.endTurn();
-      if (!this.#stopped) this.parts.transport.flush();
-    });
+    this.parts.runtime.timers.defer(this.#flush);
   }
+
+  readonly #flush = (): void => {
+    this.endTurn();
+    if (!this.#stopped) this.parts.transport.flush();
+  };
 
   /** Starts the batches of this turn, and hands their messages to the transport, which is about to write. */
   endTurn(): void {
     const { machines } = this;
     if (!this.#isFlushAsked || this.#stopped) return;
     this.#isFlushAsked = false;
-    this.#doing('requests');
-    if (this.machines.inFlight > 0) this.parts.background.noteRequest(this.now());
+    const begunMs = this.now();
+    this.parts.runtime.doing?.('requests', begunMs);
+    if (this.machines.inFlight > 0) this.parts.background.noteRequest(begunMs);
     this.#events.run(() => {
       machines.router.flush();
       machines.forwarded.start();

@@ -40,8 +40,9 @@ const COUNTS = ['n', 'r', 'w', 'pr', 'pw', 'dw'] as const;
  */
 export function fitted(consistency: Consistency, owners: number): Consistency {
   if (consistency.n <= owners) return consistency;
-  const fit = COUNTS.map((name) => [name, Math.min(consistency[name], owners)]);
-  return { ...consistency, ...(Object.fromEntries(fit) as Pick<Consistency, (typeof COUNTS)[number]>) };
+  const fit = { ...consistency };
+  for (const name of COUNTS) fit[name] = Math.min(fit[name], owners);
+  return fit;
 }
 
 /** `inherited` with the overrides applied; or, if the result is invalid, an error text for the client. */

@@ -163,8 +163,9 @@ export class Broker {
 
   flush(): void {
     const { now, nextStream, send } = this.#deps;
-    for (const [node, outbox] of this.#outboxes) {
-      if (!outbox.hasMessage) continue;
+    for (const node of this.#outboxes.keys()) {
+      const outbox = this.#outboxes.get(node);
+      if (!outbox?.hasMessage) continue;
       outbox.sentAtMs = now();
       outbox.lostAtMs = now() + (send(node, outbox.take(nextStream())) ? LOST_AFTER_MS : RESEND_MS);
       this.#wakeAt(outbox.lostAtMs);

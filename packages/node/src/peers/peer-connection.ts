@@ -122,7 +122,7 @@ export class PeerConnection implements SocketHandlers, MessageSink {
   #since: number;
   /** The time since anything arrived, counted in this node's heartbeats. */
   #unheardMs = 0;
-  /** When the last whole frame arrived, and the number of frames at that time. */
+  /** When the last whole frame arrived, to within a heartbeat, and the number of frames at that time. */
   #framedAt: number;
   #frames = 0;
   #pingedAt = 0;
@@ -223,6 +223,8 @@ export class PeerConnection implements SocketHandlers, MessageSink {
       // Count this node's heartbeats, not time: after the process has stalled, timers run before the received data is
       // read.
       this.#unheardMs = this.isBehind ? 0 : this.#unheardMs + heartbeatMs;
+      if (this.#decoder.frames !== this.#frames)
+        [this.#frames, this.#framedAt] = [this.#decoder.frames, now - heartbeatMs];
       if (this.#unheardMs > SILENCE_MS || now - this.#framedAt > FRAME_MS) this.close({ kind: 'silent' });
       else this.ping(now);
     } else if (now - this.#since > HANDSHAKE_MS) {
@@ -274,9 +276,6 @@ export class PeerConnection implements SocketHandlers, MessageSink {
       if (!(error instanceof NodeError && error.code === 'NODE_BAD_FRAME')) throw error;
       this.close({ kind: 'bad-frame', error });
     }
-    if (this.#decoder.frames === this.#frames) return;
-    this.#frames = this.#decoder.frames;
-    this.#framedAt = this.#owner.now();
   }
 
   drained(): void {

@@ -51,7 +51,7 @@ export interface TransportSetup {
   readonly cluster: { readonly id: Uint8Array; readonly generation: number };
   readonly runtime: Pick<
     Runtime,
-    'clock' | 'timers' | 'random' | 'secrets' | 'mac' | 'network' | 'log' | 'probe' | 'workedMs'
+    'clock' | 'timers' | 'random' | 'secrets' | 'mac' | 'network' | 'log' | 'probe' | 'workedMs' | 'relieveMemory'
   >;
   /** Time that one turn of the event loop may take. */
   readonly budget: TurnBudget;
@@ -131,7 +131,7 @@ export class Transport implements ConnectionOwner {
   readonly #connections = new Set<PeerConnection>();
   /** Accepted connections that have not identified themselves yet. */
   readonly #unauthenticated = new Set<PeerConnection>();
-  #dirty: PeerConnection[] = [];
+  readonly #dirty: PeerConnection[] = [];
   readonly #pace: LinkPace;
   /** Connections that wait to write to another data centre, in the order of their turns. */
   readonly #toCross = new Set<PeerConnection>();
@@ -270,6 +270,7 @@ export class Transport implements ConnectionOwner {
       return false;
     }
     this.counters.sent++;
+    if (payload.length > CHUNK_BYTES / 4) this.#setup.runtime.relieveMemory?.();
     return true;
   }
 
@@ -409,6 +410,7 @@ export class Transport implements ConnectionOwner {
   message(connection: PeerConnection, type: number, payload: Buffer): void {
     const peer = connection.peer as AcceptedPeer;
     const decoded = this.#decode(connection, type, payload);
+    if (payload.length > CHUNK_BYTES / 4) this.#setup.runtime.relieveMemory?.();
     if (!decoded || this.#stopped) return;
     const { message, hybridTime } = decoded;
     if (message.kind !== 'consistent' && isReply(message) !== (connection.dialled !== undefined)) {
@@ -449,7 +451,7 @@ export class Transport implements ConnectionOwner {
 
   /** Answers held requests as the queue gets room. Answers made earlier would be dropped. */
   flushed(connection: PeerConnection): void {
-    if (this.#nextTurn.has(connection)) return;
+    if (connection.deferred.isEmpty || this.#nextTurn.has(connection)) return;
     while (!this.#stopped && connection.isOpen && connection.queuedBytes < this.#options.holdBytes) {
       const question = connection.deferred.take(this.now());
       if (question === undefined) return;
@@ -520,18 +522,20 @@ export class Transport implements ConnectionOwner {
 
   waiting(connection: PeerConnection): void {
     if (this.#dirty.includes(connection)) return;
-    this.#dirty.push(connection);
-    if (this.#dirty.length > 1) return;
-    this.#setup.runtime.timers.defer(() => {
-      this.#setup.onTurnEnd?.();
-      this.flush();
-    });
+    if (this.#dirty.push(connection) === 1) this.#setup.runtime.timers.defer(this.#endTurn);
   }
+
+  readonly #endTurn = (): void => {
+    this.#setup.onTurnEnd?.();
+    this.flush();
+  };
 
   /** Writes what waits, without waiting for the end of the turn. */
   flush(): void {
-    const dirty = this.#dirty;
-    this.#dirty = [];
+    if (this.#dirty.length === 0) return;
+    const dirty = this.#dirty.slice();
+    // Unlike a new array, this one has room already.
+    while (this.#dirty.length > 0) this.#dirty.pop();
     for (const connection of dirty) connection.flush();
   }
 

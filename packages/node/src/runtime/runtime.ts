@@ -59,8 +59,8 @@ export interface Address {
 export interface SocketHandlers {
   /** Only for a dialled socket: the other end has answered. The socket may be written to before that. */
   connected?(): void;
-  /** Bytes in order. Unless `mayKeep`, `chunk` is valid only during the call: its memory may be reused. */
-  data(chunk: Buffer, mayKeep?: boolean): void;
+  /** Bytes in order. `chunk` is valid only during the call: its memory may be reused. */
+  data(chunk: Buffer): void;
   /** After a `write` that answered false: the buffered bytes have gone to the system. */
   drained?(): void;
   /**
@@ -207,9 +207,9 @@ export interface Runtime {
   readonly idleMs?: () => number;
   /**
    * Says what begins now (a command, a message, a job), or '' that it has ended: so a pause of the event loop can be explained
-   * (stats/pause-watch.ts). Absent where a process is shared by many nodes.
+   * (stats/pause-watch.ts). Absent where a process is shared by many nodes. `nowMs` saves a reading of the clock.
    */
-  readonly doing?: (what: string) => void;
+  readonly doing?: (what: string, nowMs?: number) => void;
   /** Marks that an interesting place was reached; the simulator counts them. */
   probe?(name: string): void;
   /** The members know that this node wants to join, and it waits until it is taken in. */

@@ -83,7 +83,7 @@ export class HotKeys {
   #findRarest(): void {
     this.#least = Number.POSITIVE_INFINITY;
     for (const count of this.#keys.values()) this.#least = Math.min(this.#least, count);
-    for (const [name, count] of this.#keys) if (count === this.#least) this.#rarest.push(name);
+    for (const name of this.#keys.keys()) if (this.#keys.get(name) === this.#least) this.#rarest.push(name);
   }
 
   #fade(): void {

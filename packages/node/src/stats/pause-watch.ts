@@ -43,9 +43,9 @@ export class PauseWatch {
   }
 
   /** What begins now; '' when what ran has ended. */
-  doing(what: string): void {
+  doing(what: string, knownMs?: number): void {
     if (what === this.#what) return void (what !== '' && this.#add(what, 0));
-    const nowMs = this.#clock.monotonicMs();
+    const nowMs = (this.#what === '' ? knownMs : undefined) ?? this.#clock.monotonicMs();
     if (this.#what !== '') this.#add(this.#what, nowMs - this.#sinceMs);
     this.#what = what;
     this.#sinceMs = nowMs;

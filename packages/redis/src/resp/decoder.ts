@@ -17,6 +17,7 @@ import { NOTHING } from './value.ts';
 
 const STAR = 0x2a;
 const DOLLAR = 0x24;
+const ZERO = 0x30;
 const CR = 0x0d;
 const LF = 0x0a;
 /** Most lines are short and declare a length. They are searched byte by byte, to avoid allocating a view. */
@@ -25,6 +26,14 @@ const SHORT_LINE_BYTES = 16;
 const ARGUMENTS_EXPECTED_MAX = 64;
 /** First byte of a TLS handshake. */
 const TLS_HANDSHAKE = 0x16;
+
+const SLAB_BYTES = 8192;
+const NAME_BYTES_MAX = 16;
+
+/** The short chunks of all decoders lie in it, which saves a Buffer for each. */
+let slab: { readonly bytes: Buffer; used: number } = { bytes: NOTHING, used: 0 };
+/** The latest names of commands, by a hash. */
+const names = new Array<Buffer>(1024).fill(NOTHING);
 
 export type Command = readonly Buffer[];
 
@@ -36,6 +45,8 @@ export class RespDecoder {
   #held: Buffer = NOTHING;
   #start = 0;
   #end = 0;
+  /** Where this decoder's part of `#held` ends. */
+  #capacity = 0;
   /** No line end stands before this place: a line that arrives byte by byte is not searched again and again. */
   #searched = 0;
   /** The arguments of the command that is being read; undefined between commands. */
@@ -62,12 +73,10 @@ export class RespDecoder {
     return this.#argumentBytes + (this.#bulkLength < 0 ? this.#end - this.#start : 0);
   }
 
-  /** Arguments live as long as their command, so the chunk is copied unless the decoder `mayKeep` it. */
-  push(chunk: Buffer, mayKeep = false): void {
+  /** Arguments live as long as their command, so the chunk is copied. */
+  push(chunk: Buffer): void {
     if (this.#failed !== undefined) return;
-    const left = this.#end - this.#start;
-    if (left === 0 && mayKeep) return this.#hold(chunk);
-    if (this.#held.length - this.#end < chunk.length) this.#move(left, chunk.length);
+    if (this.#capacity - this.#end < chunk.length) this.#move(this.#end - this.#start, chunk.length);
     this.#held.set(chunk, this.#end);
     this.#end += chunk.length;
   }
@@ -83,26 +92,29 @@ export class RespDecoder {
       if (this.#start === this.#end) return undefined;
       command = this.#arguments === undefined ? this.#begin() : this.#continue(this.#arguments);
       // Between two requests a connection holds no memory.
-      if (this.#start === this.#end) this.#hold(NOTHING);
+      if (this.#start === this.#end) this.#drop();
     } while (command?.length === 0);
     return command;
   }
 
-  #hold(bytes: Buffer): void {
-    this.#held = bytes;
-    this.#start = this.#searched = 0;
-    this.#end = bytes.length;
+  #drop(): void {
+    this.#held = NOTHING;
+    this.#start = this.#searched = this.#end = this.#capacity = 0;
   }
 
   /** Replaces the memory: what has been handed out stays where it is. Doubling keeps the copying linear. */
   #move(left: number, more: number): void {
-    const size = left === 0 ? more : Math.max(left + more, 2 * left);
-    const held = Buffer.allocUnsafe(size);
-    if (left > 0) this.#held.copy(held, 0, this.#start, this.#end);
-    this.#searched -= this.#start;
+    const size = Math.max(left + more, 2 * left);
+    const isShort = size <= SLAB_BYTES / 4;
+    if (isShort && slab.used + size > slab.bytes.length) slab = { bytes: Buffer.allocUnsafeSlow(SLAB_BYTES), used: 0 };
+    const held = isShort ? slab.bytes : Buffer.allocUnsafe(size);
+    const start = isShort ? (slab.used += size) - size : 0;
+    if (left > 0) this.#held.copy(held, start, this.#start, this.#end);
+    this.#searched += start - this.#start;
     this.#held = held;
-    this.#start = 0;
-    this.#end = left;
+    this.#start = start;
+    this.#end = start + left;
+    this.#capacity = start + size;
   }
 
   /** An empty command stands for "nothing to do here, go on". */
@@ -127,7 +139,8 @@ export class RespDecoder {
       if (this.#bulkLength < 0 && !this.#readBulkHeader()) return undefined;
       const after = this.#start + this.#bulkLength;
       if (this.#end < after + 2) return undefined;
-      args[this.#argumentCount - this.#argumentsLeft] = this.#held.subarray(this.#start, after);
+      const index = this.#argumentCount - this.#argumentsLeft;
+      args[index] = index === 0 ? sharedName(this.#held, this.#start, after) : this.#held.subarray(this.#start, after);
       // Like Redis, do not check the two bytes after a bulk string.
       this.#start = after + 2;
       this.#bulkLength = -1;
@@ -153,9 +166,17 @@ export class RespDecoder {
 
   /** Reads a line of a type byte and a number; NaN when it is no number, `undefined` when the line is not complete. */
   #length(tooLong: string, type?: number): number | undefined {
+    const held = this.#held;
+    const first = held[this.#start] as number;
+    // Most counts and lengths have one digit, and need no search.
+    const digit =
+      this.#end >= this.#start + 4 && held[this.#start + 2] === CR ? (held[this.#start + 1] as number) - ZERO : -1;
+    if (digit >= 0 && digit <= 9 && first === (type ?? first)) {
+      this.#start += 4;
+      return digit;
+    }
     const lineEnd = this.#find(CR, tooLong);
     if (lineEnd === -1) return undefined;
-    const first = this.#held[this.#start] as number;
     if (type !== undefined && first !== type) {
       this.#fail(`expected '${String.fromCharCode(type)}', got '${printable(first)}'`);
     }
@@ -192,12 +213,23 @@ export class RespDecoder {
 
   #fail(what: string): never {
     this.#failed = new FormatError('NODE_BAD_RESP', `Protocol error: ${what}`);
-    this.#hold(NOTHING);
+    this.#drop();
     this.#argumentBytes = 0;
     this.#bulkLength = -1;
     this.#arguments = undefined;
     throw this.#failed;
   }
+}
+
+/** Clients use few names, so commands share their Buffers. */
+function sharedName(bytes: Buffer, start: number, end: number): Buffer {
+  if (end - start > NAME_BYTES_MAX) return bytes.subarray(start, end);
+  let hash = 0;
+  for (let at = start; at < end; at++) hash = (hash * 37 + (bytes[at] as number)) % names.length;
+  const known = names[hash] as Buffer;
+  let isKnown = known.length === end - start;
+  for (let at = start; isKnown && at < end; at++) isKnown = known[at - start] === bytes[at];
+  return isKnown ? known : (names[hash] = Buffer.alloc(end - start, bytes.subarray(start, end)));
 }
 
 function printable(byte: number): string {

@@ -17,6 +17,9 @@ export class RespWriter {
   #chunk: Buffer = NOTHING;
   #start = 0;
   #end = 0;
+  /** It begins at `#start`, and serves again for a reply of the same length. */
+  #released: Buffer | undefined;
+  #releasedChunk: Buffer = NOTHING;
 
   /** Bytes written and not yet taken. */
   get lengthBytes(): number {
@@ -25,7 +28,9 @@ export class RespWriter {
 
   /** What was written since the last time. It stays unchanged until `release`. */
   take(): Buffer {
-    const taken = this.#chunk.subarray(this.#start, this.#end);
+    const isAsBefore = this.#released?.length === this.#end - this.#start && this.#releasedChunk === this.#chunk;
+    const taken = isAsBefore ? (this.#released as Buffer) : this.#chunk.subarray(this.#start, this.#end);
+    this.#released = undefined;
     this.#start = this.#end;
     // One long reply must not keep its memory once it has been sent.
     if (this.#chunk.length > CHUNK_BYTES) {
@@ -37,8 +42,10 @@ export class RespWriter {
 
   /** Reuses the memory of the last `take`, which nobody holds any more. That saves allocations and cache misses. */
   release(taken: Buffer): void {
-    if (taken.byteOffset + taken.length === this.#end && taken.buffer === this.#chunk.buffer)
-      this.#start = this.#end = taken.byteOffset;
+    if (taken.byteOffset + taken.length !== this.#end || taken.buffer !== this.#chunk.buffer) return;
+    this.#start = this.#end = taken.byteOffset;
+    this.#released = taken;
+    this.#releasedChunk = this.#chunk;
   }
 
   /** Writes only the header. The caller sends the bytes and then calls `endBulk`, so a large value is not copied. */

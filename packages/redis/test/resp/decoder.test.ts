@@ -196,14 +196,19 @@ describe('forms of requests', () => {
   });
 });
 
-test('a chunk that may be kept is neither copied nor written to', () => {
-  const text = '*1\r\n$4\r\nPING\r\n*1\r\n$4\r\nQU';
-  const memory = Buffer.alloc(64, `${text}....`);
-  const decoder = new RespDecoder();
-  decoder.push(memory.subarray(0, text.length), true);
-  expect(decoder.next()?.[0]?.buffer).toBe(memory.buffer);
-  expect(decoder.next()).toBeUndefined();
-  decoder.push(Buffer.from('IT\r\n'), true);
-  expect(decoder.next()?.map(String)).toEqual(['QUIT']);
-  expect(memory).toEqual(Buffer.alloc(64, `${text}....`));
+test('decoders that share memory and names keep their commands apart', () => {
+  const decoders = [new RespDecoder(), new RespDecoder()];
+  const sent = Array.from({ length: 3000 }, (_, i) => [`N${i}`, `${i}`.repeat(i % 9)]);
+  const received = [];
+  for (let i = 0; i < sent.length; i += 2) {
+    const texts = [sent[i], sent[i + 1]].map(
+      (words) => `*2\r\n${words.map((word) => `$${word.length}\r\n${word}\r\n`).join('')}`,
+    );
+    for (const part of [[0, i % 17], [i % 17]])
+      for (const [j, decoder] of decoders.entries()) {
+        decoder.push(Buffer.from(texts[j].slice(...part)));
+        received.push(decoder.next());
+      }
+  }
+  expect(received.filter(Boolean).map((command) => command.map(String))).toEqual(sent);
 });

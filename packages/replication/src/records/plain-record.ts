@@ -102,7 +102,8 @@ export class PlainRecord {
    */
   overwritten(dot: Dot, hybridTime: HybridTime, value: Uint8Array): Buffer {
     const { bytes, actors } = this;
-    let [index, order] = [0, -1];
+    let index = 0;
+    let order = -1;
     while (index < actors && (order = this.#compareTo(index, dot.actor)) < 0) index++;
     if (order === 0 && dot.counter <= (this.#counters[index] as number))
       throw new ReplicationError('REPLICATION_DOT_REUSED', `dot ${formatDot(dot)} stands for two writes`);

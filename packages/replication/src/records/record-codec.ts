@@ -15,6 +15,7 @@ import { ACTOR_BYTES, type Dot } from '../clocks/dot.ts';
 import {
   arrayFor,
   asBuffer,
+  viewOf,
   ByteReader,
   varintLength,
   writeUint64,
@@ -148,8 +149,7 @@ export function decodeTrustedRecord(bytes: Uint8Array): DottedRecord {
  * of the value's bytes, or undefined if the record must be decoded. The bytes must be trusted, as in
  * `decodeTrustedRecord`.
  */
-export function plainValue(record: Uint8Array, kind: 'string' | 'part'): Buffer | undefined {
-  const bytes = asBuffer(record);
+export function plainValue(bytes: Uint8Array, kind: 'string' | 'part'): Buffer | undefined {
   const actorCount = bytes[PREFIX_BYTES] as number;
   // A count of 128 or more takes two bytes.
   if (bytes[0] !== FORMAT || bytes[1] !== RECORD_TYPE_STRING || actorCount >= 0x80) return undefined;
@@ -163,10 +163,10 @@ export function plainValue(record: Uint8Array, kind: 'string' | 'part'): Buffer 
   if (bytes[at] !== 1) return undefined;
   at = behindVarint(bytes, behindVarint(bytes, at + 1));
   if (bytes[at] !== (kind === 'part' ? FLAG_PART : 0)) return undefined;
-  return bytes.subarray(behindVarint(bytes, at + 1 + TIME_BYTES + CHECKSUM_BYTES));
+  return viewOf(bytes, Math.min(bytes.length, behindVarint(bytes, at + 1 + TIME_BYTES + CHECKSUM_BYTES)), bytes.length);
 }
 
-function behindVarint(bytes: Buffer, at: number): number {
+function behindVarint(bytes: Uint8Array, at: number): number {
   while ((bytes[at] as number) >= 0x80) at++;
   return at + 1;
 }

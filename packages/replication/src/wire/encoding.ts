@@ -19,6 +19,13 @@ export function asBuffer(bytes: Uint8Array): Buffer {
   return bytes instanceof Buffer ? bytes : Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength);
 }
 
+const View = Reflect.get(Buffer, Symbol.species) as new (memory: ArrayBufferLike, at: number, length: number) => Buffer;
+
+/** `subarray` without the conversion of its bounds, which takes a third of its time. They must be within the bytes. */
+export function viewOf(bytes: Uint8Array, start: number, end: number): Buffer {
+  return new View(bytes.buffer, bytes.byteOffset + start, end - start);
+}
+
 const scratches = new Array<Buffer | undefined>(256).fill(undefined);
 
 /** Memory that the next call may overwrite. A new view or buffer costs as much as copying a hundred bytes. */
@@ -141,7 +148,7 @@ export class ByteReader {
   view(length: number): Buffer {
     if (length === 0) return NO_BYTES;
     const at = this.#take(length);
-    return this.bytes.subarray(at, at + length);
+    return viewOf(this.bytes, at, at + length);
   }
 
   /** A length and as many bytes, as a view. */
@@ -277,6 +284,6 @@ export class ByteWriter {
   }
 
   finish(): Buffer {
-    return this.#bytes.subarray(0, this.#at);
+    return viewOf(this.#bytes, 0, this.#at);
   }
 }

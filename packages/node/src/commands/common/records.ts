@@ -120,21 +120,18 @@ export function operate(
   );
 }
 
-/** Like `Settled`. It also gets the call, so that one function can serve all commands of a kind. */
-export type OnRecord = (record: Uint8Array | undefined, failed: RespValue | undefined, call: Call) => void;
-
 /** Reads the key's encoded record. Behind KVD.LOCAL it is the one that this node holds. */
-export function readBytes(call: Call, consistency: Consistency, key: Buffer, settled: OnRecord): void {
+export function readBytes(call: Call, consistency: Consistency, key: Buffer, settled: Settled<Uint8Array>): void {
   const problem = keyProblem(key);
-  if (problem !== undefined) return settled(undefined, problem, call);
+  if (problem !== undefined) return settled(undefined, problem);
   if (call.local) {
     const held = call.services.readLocal(key);
-    return settled(held ?? undefined, held === null ? NOT_HERE_YET : undefined, call);
+    return settled(held ?? undefined, held === null ? NOT_HERE_YET : undefined);
   }
   sendRead(call, key, consistency, (outcome) => {
-    if (outcome.status !== 'ok') return settled(undefined, readFailed(outcome), call);
+    if (outcome.status !== 'ok') return settled(undefined, readFailed(outcome));
     noteIfWatched(call, key, outcome.record);
-    settled(outcome.record, undefined, call);
+    settled(outcome.record);
   });
 }
 

@@ -13,7 +13,6 @@ import {
   consistencyOf,
   keyProblem,
   noteIfWatched,
-  type OnRecord,
   readBytes,
   sendRead,
   spansDatacenters,
@@ -30,13 +29,17 @@ const EXISTS = Buffer.from('EXISTS');
 
 /** Completes the spec of a read of one key. */
 export function atEntry(spec: CommandSpec, read: Read): CommandSpec {
-  const onRecord: OnRecord = (record, failed, call) =>
-    failed === undefined ? replyFromRecords(call, read, [call.args[1] as Buffer], [record]) : call.reply(failed);
+  // A bound function takes less than half the memory of a closure.
+  function answer(this: Call, outcome: ReadOutcome): void {
+    if (outcome.status !== 'ok') return this.reply(readFailed(outcome));
+    noteIfWatched(this, this.args[1] as Buffer, outcome.record);
+    replyFromView(this, read, new RecordView(this, outcome.record));
+  }
   const handler = (call: Call): void => {
     const key = call.args[1] as Buffer;
     const consistency = consistencyOf(call, key);
-    if ('refusal' in consistency) call.reply(consistency.refusal);
-    else readBytes(call, consistency, key, onRecord);
+    if (call.local || 'refusal' in consistency || keyProblem(key) !== undefined) readAtEntry(call, read, [key]);
+    else sendRead(call, key, consistency, answer.bind(call));
   };
   return { ...spec, local: true, handler };
 }
@@ -44,14 +47,15 @@ export function atEntry(spec: CommandSpec, read: Read): CommandSpec {
 /** `keys` must share a slot and a keyspace. */
 export function readAtEntry(call: Call, read: Read, keys: readonly Buffer[]): void {
   readRecords(call, keys, (records, failed) =>
-    records === undefined ? call.reply(failed as RespValue) : replyFromRecords(call, read, keys, records),
+    records === undefined
+      ? call.reply(failed as RespValue)
+      : replyFromView(call, read, new RecordView(call, records, keys), keys),
   );
 }
 
-function replyFromRecords(call: Call, read: Read, keys: readonly Buffer[], records: EncodedRecords): void {
-  const view = new RecordView(call, keys, records);
+function replyFromView(call: Call, read: Read, view: RecordView, keys?: readonly Buffer[]): void {
   const reply = replyFrom(view, read, call.args);
-  if (view.isUnsure && !call.local) confirmCollections(call, read, keys, reply);
+  if (view.isUnsure && !call.local) confirmCollections(call, read, keys ?? call.args.slice(1, 2), reply);
   else call.reply(reply);
 }
 
@@ -98,7 +102,7 @@ function confirmCollections(call: Call, read: Read, keys: readonly Buffer[], rep
     const { value: count } = numberAt(bytesOfReply(answer));
     // Of the reads of several keys, only EXISTS and TOUCH look at collections.
     if (keys.length > 1) call.reply(count);
-    else call.reply(count > 0 ? reply : replyFrom(new RecordView(call, keys, []), read, call.args));
+    else call.reply(count > 0 ? reply : replyFrom(new RecordView(call, undefined), read, call.args));
   });
 }
 

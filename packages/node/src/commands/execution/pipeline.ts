@@ -198,7 +198,7 @@ function sendReads(group: Group): void {
   const first = group[0] as PipelinedCall;
   const keys = group.map((call) => call.keys[0] as Buffer);
   const settled: Settled<EncodedRecords> = (records, failed) => {
-    const view = new RecordView(first, keys, records ?? []);
+    const view = new RecordView(first, records, keys);
     const replies = group.map((call) => failed ?? replyFrom(view, specOf(call).read as Read, call.args));
     if (view.isUnsure && first.grouping === 'slot') return sendTransaction(group);
     if (view.isUnsure) return regroup(group, 'none');

@@ -20,12 +20,12 @@ export class RecordView implements KeyReader {
   /** True once a collection was taken to exist. Its header may outlive its last element, and only an owner can tell. */
   isUnsure = false;
   readonly #call: Call;
-  readonly #keys: readonly Buffer[];
-  readonly #records: EncodedRecords;
+  readonly #keys: readonly Buffer[] | undefined;
+  readonly #records: EncodedRecords | EncodedRecords[number];
   #nowMs: number | undefined;
 
-  /** `keys` are the very buffers that the commands will ask for. */
-  constructor(call: Call, keys: readonly Buffer[], records: EncodedRecords) {
+  /** It has one record, or one for each of `keys`. These are the very buffers that the commands will ask for. */
+  constructor(call: Call, records: EncodedRecords | EncodedRecords[number], keys?: readonly Buffer[]) {
     this.#call = call;
     this.#keys = keys;
     this.#records = records;
@@ -68,7 +68,7 @@ export class RecordView implements KeyReader {
   }
 
   #bytesOf(key: Buffer): Uint8Array | undefined {
-    return this.#records[this.#keys.indexOf(key)];
+    return this.#records instanceof Uint8Array ? this.#records : this.#records?.[this.#keys?.indexOf(key) ?? 0];
   }
 }
 

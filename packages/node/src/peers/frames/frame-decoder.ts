@@ -14,7 +14,7 @@ import {
   FRAME_MAGIC,
   FRAME_PAYLOAD_BYTES_MAX,
 } from './frame.ts';
-import { uint32At } from '@kvd/replication/internal';
+import { uint32At, viewOf } from '@kvd/replication/internal';
 
 export interface FrameSink {
   /** `payload` is a view that is valid only during the call. */
@@ -113,7 +113,7 @@ export class FrameDecoder {
     if (found !== expected) badFrame(`has checksum ${found.toString(16)}, its header says ${expected.toString(16)}`);
     this.frames++;
     const stream = uint32At(bytes, at + FRAME.stream);
-    const payload = bytes.subarray(at + FRAME_HEADER_BYTES, end);
+    const payload = viewOf(bytes, at + FRAME_HEADER_BYTES, end);
     this.#sink.frame(bytes[at + FRAME.type] as number, bytes[at + FRAME.flags] as number, stream, payload);
   }
 }

@@ -14,7 +14,7 @@ import { Buffer } from 'node:buffer';
 import { crc32 } from '@kvd/lsm/internal';
 import { NodeError } from '../../errors.ts';
 import type { MessageBytes } from './scattered-bytes.ts';
-import { writeUint32 } from '@kvd/replication/internal';
+import { viewOf, writeUint32 } from '@kvd/replication/internal';
 
 /** 'kv'. */
 export const FRAME_MAGIC = 0x6b76;
@@ -123,7 +123,7 @@ function sealFrame(
  * on zlib is at least as fast as JavaScript, so there is no JavaScript version.
  */
 export function checksum(bytes: Buffer, start: number, end: number): number {
-  return crc32(bytes.subarray(start, end));
+  return crc32(viewOf(bytes, start, end));
 }
 
 export function badFrame(what: string): never {

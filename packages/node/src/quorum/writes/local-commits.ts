@@ -47,16 +47,15 @@ export class LocalCommits {
 
   readonly #run = (): void => {
     const ready = this.#ready;
-    const commits: { readonly durability: Durability; writes: readonly RunningWrite[] }[] = [];
     this.#ready = [];
+    const commits: Partial<Record<Durability, readonly RunningWrite[]>> = {};
     for (const batch of ready) {
       const writes = batch.begin();
       const durability = localDurability(batch.request.consistency);
-      const commit = commits.find((each) => each.durability === durability);
-      if (commit !== undefined) commit.writes = commit.writes.concat(writes);
-      else if (writes.length > 0) commits.push({ durability, writes });
+      if (writes.length > 0) commits[durability] = commits[durability]?.concat(writes) ?? writes;
     }
-    for (const { writes, durability } of commits) this.#context.replica.writes.coordinate(writes, durability);
+    for (const durability of Object.keys(commits) as Durability[])
+      this.#context.replica.writes.coordinate(commits[durability] ?? [], durability);
   };
 }
 
@@ -86,7 +85,9 @@ class LocalBatch implements RunningBatch {
   begin(): readonly RunningWrite[] {
     const { batches, traces, status, self, refusalOf } = this.#context;
     const { stream } = this.request;
-    for (const write of batches.awaitingReplica(stream) ?? []) {
+    const planned = batches.awaitingReplica(stream) ?? [];
+    for (let i = 0; i < planned.length; i++) {
+      const write = planned[i] as PlannedWrite;
       const refusal = refusalOf(write.received);
       if (refusal !== undefined) batches.refused(stream, write, refusal.reason, refusal.detail);
     }

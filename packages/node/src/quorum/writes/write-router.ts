@@ -8,6 +8,7 @@
 import {
   DeadlineQueue,
   type ForwardBatchReplyMessage,
+  type ForwardedOutcome,
   type HybridTime,
   restsOnHeld,
   type WriteOutcome,
@@ -170,7 +171,8 @@ export class WriteRouter {
   receive(from: string, { stream, outcomes, isLast }: ForwardBatchReplyMessage): void {
     const sent = this.#sent.get(stream);
     if (sent?.node !== from) return;
-    for (const { item, outcome } of outcomes) {
+    for (let i = 0; i < outcomes.length; i++) {
+      const { item, outcome } = outcomes[i] as ForwardedOutcome;
       const write = sent.writes[item];
       if (write === undefined) continue;
       sent.writes[item] = undefined;

@@ -40,8 +40,9 @@ export interface Generations {
 export type AddressProblem = '' | 'corrupt' | 'generation';
 
 export function addressProblem(address: Uint8Array, generations: Generations): AddressProblem {
-  if (!isAddress(address)) return 'corrupt';
-  return isCurrent(address, generations) ? '' : 'generation';
+  const database = databaseOfAddress(address);
+  if (database >= DATABASES || !isRecordAddress(address)) return 'corrupt';
+  return generationOfAddress(address) === generations.generationOf(database) ? '' : 'generation';
 }
 
 /** Whether this is a valid record address in an existing database, in any generation. */

@@ -21,6 +21,7 @@ const CPU_STEP_MS = 10;
  */
 export class NodeEventLoop {
   readonly #ended: (turn: TurnOfLoop) => void;
+  readonly #onTurn = (): void => this.#turn();
   #immediate = this.#next();
   #beganMs = performance.now();
   #idleMs = performance.nodeTiming.idleTime;
@@ -48,7 +49,7 @@ export class NodeEventLoop {
   }
 
   #next(): NodeJS.Immediate {
-    return setImmediate(() => this.#turn()).unref();
+    return setImmediate(this.#onTurn).unref();
   }
 
   #turn(): void {

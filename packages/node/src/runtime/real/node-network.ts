@@ -6,8 +6,8 @@
 import { Buffer } from 'node:buffer';
 import net from 'node:net';
 import { Duplex } from 'node:stream';
-import tls from 'node:tls';
 import { addressText } from '../address.ts';
+import { type Arrivals, NodeSocket, withReader } from './node-socket.ts';
 import type { NodeTls } from './node-tls.ts';
 import {
   type Address,
@@ -26,15 +26,6 @@ const KEEP_ALIVE_MS = 30_000;
 const BACKLOG = 511;
 
 const TCP = { allowHalfOpen: true, noDelay: true, keepAlive: true, keepAliveInitialDelay: KEEP_ALIVE_MS } as const;
-/** As much as libuv reads at once. */
-const READ_BYTES = 64 * 1024;
-
-const NO_HANDLERS: SocketHandlers = { data() {}, closed() {} };
-
-/** Counts what the loop has read, so that we can tell when no more input waits. */
-export interface Arrivals {
-  count: number;
-}
 
 /** Connections that another process of this host has accepted, at a port that several share. */
 export interface HandedConnections {
@@ -52,8 +43,6 @@ export class NodeNetwork implements Network {
   readonly local: Sockets<string> | undefined;
   readonly #handed: HandedConnections | undefined;
   readonly #tls: NodeTls | undefined;
-  /** All dialled sockets read into it: a chunk is valid only during its call. */
-  readonly #readBuffer = Buffer.allocUnsafeSlow(READ_BYTES);
 
   constructor(handed?: HandedConnections, security?: NodeTls) {
     this.#handed = handed;
@@ -64,7 +53,10 @@ export class NodeNetwork implements Network {
       listen: (name, accept, done) =>
         listen(
           { path: `\0${name}` },
-          (socket) => accept(new NodeSocket(socket, this.arrivals, { remoteAddress: LOCAL_ADDRESS })),
+          (socket) =>
+            accept(
+              new NodeSocket((onread) => withReader(socket, onread), this.arrivals, { remoteAddress: LOCAL_ADDRESS }),
+            ),
           done,
         ),
       connect: (name, handlers) => this.#connect({ path: `\0${name}`, allowHalfOpen: true }, LOCAL_ADDRESS, handlers),
@@ -73,9 +65,9 @@ export class NodeNetwork implements Network {
 
   listen(address: Address, accept: (socket: Socket) => void, done: (error?: Error, listener?: Listener) => void): void {
     const admit = (socket: net.Socket, number?: number): void => {
-      const admitted = (open: net.Socket): void => accept(new NodeSocket(open, this.arrivals, { number }));
-      if (this.#tls === undefined) admitted(socket);
-      else this.#tls.admit(socket, address, admitted);
+      if (this.#tls === undefined)
+        accept(new NodeSocket((onread) => withReader(socket, onread), this.arrivals, { number }));
+      else this.#tls.admit(socket, address, (open) => accept(new NodeSocket(() => open, this.arrivals, { number })));
     };
     const handed = this.#handed;
     if (handed?.port === address.port) {
@@ -105,19 +97,13 @@ export class NodeNetwork implements Network {
     const socket = this.#tls?.dial(address, TCP);
     if (socket === undefined) return this.#connect({ host, port, ...TCP }, remoteAddress, handlers);
     socket.setNoDelay(true).setKeepAlive(true, KEEP_ALIVE_MS);
-    const connection = new NodeSocket(socket, this.arrivals, { remoteAddress });
+    const connection = new NodeSocket(() => socket, this.arrivals, { remoteAddress });
     connection.handle(handlers);
     return connection;
   }
 
-  /** `onread` passes by Node's stream and its new buffer for each read. Accepted sockets have no such option. */
   #connect(where: net.NetConnectOpts, remoteAddress: string, handlers: SocketHandlers): Socket {
-    const buffer = this.#readBuffer;
-    const callback = (bytes: number): boolean => {
-      connection.received(buffer.subarray(0, bytes), false);
-      return true;
-    };
-    const connection = new NodeSocket(net.connect({ ...where, onread: { buffer, callback } }), this.arrivals, {
+    const connection = new NodeSocket((onread) => net.connect({ ...where, onread }), this.arrivals, {
       remoteAddress,
     });
     connection.handle(handlers);
@@ -144,7 +130,7 @@ export function connectInProcess(
   };
   const client: Duplex = endTo(() => server);
   const server: Duplex = endTo(() => client);
-  accept(new NodeSocket(server, { count: 0 }, from));
+  accept(new NodeSocket(() => server, { count: 0 }, from));
   return client;
 }
 
@@ -168,79 +154,4 @@ function listen(
     };
     done(undefined, { port: address !== null && typeof address === 'object' ? address.port : 0, close });
   });
-}
-
-class NodeSocket implements Socket {
-  readonly remoteAddress: string;
-  readonly number: number | undefined;
-  readonly #socket: Duplex;
-  readonly #arrivals: Arrivals;
-  #handlers: SocketHandlers = NO_HANDLERS;
-  #error: Error | undefined;
-
-  constructor(
-    socket: Duplex & Partial<Pick<net.Socket, 'remoteAddress' | 'remotePort'>>,
-    arrivals: Arrivals,
-    { remoteAddress, number }: Partial<Pick<Socket, 'remoteAddress' | 'number'>>,
-  ) {
-    this.number = number;
-    this.#socket = socket;
-    this.#arrivals = arrivals;
-    this.remoteAddress = remoteAddress ?? addressText(socket.remoteAddress ?? '?', socket.remotePort ?? '?');
-    socket.on(socket instanceof tls.TLSSocket ? 'secureConnect' : 'connect', () => this.#handlers.connected?.());
-    socket.on('drain', () => this.#handlers.drained?.());
-    socket.on('end', () => (this.#handlers.ended === undefined ? socket.end() : this.#handlers.ended()));
-    socket.on('error', (error) => {
-      this.#error = error;
-    });
-    socket.once('close', () => this.#closed());
-  }
-
-  get bufferedBytes(): number {
-    return this.#socket.writableLength;
-  }
-
-  handle(handlers: SocketHandlers): void {
-    const first = this.#handlers === NO_HANDLERS;
-    this.#handlers = handlers;
-    // Listening to 'data' starts the flow, so it is done when somebody takes the bytes.
-    if (!first) return;
-    this.#socket.on('data', (chunk: Buffer) => {
-      // Unless the next read has been asked for, the stream schedules a tick after each chunk to do that.
-      this.#socket.read(0);
-      this.received(chunk, true);
-    });
-  }
-
-  received(chunk: Buffer, mayKeep: boolean): void {
-    this.#arrivals.count++;
-    this.#handlers.data(chunk, mayKeep);
-  }
-
-  write(bytes: Uint8Array): boolean {
-    if (this.#socket.destroyed || this.#socket.writableEnded) return true;
-    return this.#socket.write(bytes);
-  }
-
-  pause(): void {
-    this.#socket.pause();
-  }
-
-  resume(): void {
-    this.#socket.resume();
-  }
-
-  end(): void {
-    this.#socket.end();
-  }
-
-  destroy(): void {
-    this.#socket.destroy();
-  }
-
-  #closed(): void {
-    const handlers = this.#handlers;
-    this.#handlers = NO_HANDLERS;
-    handlers.closed(this.#error);
-  }
 }

@@ -8,7 +8,7 @@
  */
 import { performance } from 'node:perf_hooks';
 import type { Clock, TimerHandle, Timers } from '../runtime.ts';
-import type { Arrivals } from './node-network.ts';
+import type { Arrivals } from './node-socket.ts';
 
 /** Node fires longer timers after 1 ms. */
 const DELAY_MS_MAX = 0x7fffffff;

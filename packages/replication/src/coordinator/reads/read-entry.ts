@@ -150,7 +150,7 @@ export class ReadEntry<Read extends BatchedRead = BatchedRead> {
   }
 
   answers(): readonly Asked[] {
-    return this.asked.filter(({ state }) => state === 'answered' || state === 'given');
+    return this.asked.every(hasAnswered) ? this.asked.slice() : this.asked.filter(hasAnswered);
   }
 
   /** The nodes that hold the record or may still store it. */
@@ -212,6 +212,10 @@ export class ReadEntry<Read extends BatchedRead = BatchedRead> {
     this.asked.push({ node, role, state: 'chosen', records: NONE });
     return true;
   }
+}
+
+function hasAnswered({ state }: Asked): boolean {
+  return state === 'answered' || state === 'given';
 }
 
 function addressesOf(reads: readonly BatchedRead[]): readonly Uint8Array[] {

@@ -97,13 +97,14 @@ interface Group {
 interface Lane extends Pick<ReplicateMessage, 'purpose' | 'hintFor' | 'durability'> {
   /** The most messages in flight. */
   readonly groupsMax: number;
-  waiting: Waiting[];
+  readonly waiting: Waiting[];
   /** The groups in flight, by stream. */
   readonly groups: Map<number, Group>;
 }
 
 /** What is sent to one node. */
 interface Receiver {
+  readonly node: NodeId;
   lanes: Lane[];
   waitingBytes: number;
   /** The approximate size limit of the next message, in bytes. */
@@ -143,10 +144,10 @@ export class WriteGroups {
 
   /** Sends the waiting writes, up to the limit of messages in flight. */
   flush(now: Millis): void {
-    for (const [node, receiver] of this.#receivers) {
+    for (const receiver of this.#receivers.values()) {
       for (const lane of receiver.lanes) {
         while (lane.waiting.length > 0 && lane.groups.size < lane.groupsMax) {
-          this.#sendNext(node, receiver, lane, now);
+          this.#sendNext(receiver, lane, now);
         }
         if (lane.waiting.length > 0) this.#alarm.set(firstDeadline(lane));
       }
@@ -199,7 +200,7 @@ export class WriteGroups {
   #receiver(node: NodeId): Receiver {
     let receiver = this.#receivers.get(node);
     if (receiver === undefined) {
-      receiver = { lanes: [], waitingBytes: 0, bytesMax: this.#limits.bytes };
+      receiver = { node, lanes: [], waitingBytes: 0, bytesMax: this.#limits.bytes };
       this.#receivers.set(node, receiver);
     }
     return receiver;
@@ -223,7 +224,8 @@ export class WriteGroups {
    * Sends the first waiting writes that were routed by the same ring. Skips expired ones: their coordinator handles
    * them.
    */
-  #sendNext(node: NodeId, receiver: Receiver, lane: Lane, now: Millis): void {
+  #sendNext(receiver: Receiver, lane: Lane, now: Millis): void {
+    const { node } = receiver;
     const { durability, hintFor, purpose } = lane;
     const { ringEpoch } = (lane.waiting[0] as Waiting).message.header;
     const { writes, answerMs = 0 } = this.#limits;
@@ -246,7 +248,8 @@ export class WriteGroups {
       items = items.length === 0 ? message.items : items.concat(message.items);
       members.push({ stream: message.stream, count: message.items.length });
     }
-    lane.waiting = lane.waiting.slice(taken);
+    // The array keeps its memory for the next writes.
+    for (lane.waiting.copyWithin(0, taken); taken > 0; taken--) lane.waiting.pop();
     if (header === undefined) return;
     if (answerMs > 0) {
       const [oldest] = lane.groups.values();
