@@ -33,8 +33,8 @@ export interface LongReadOptions<Item> {
    * without a result.
    */
   readonly items: () => Iterable<Item | undefined>;
-  /** The reply values for one item: two for maps and pairs. */
-  readonly reply: (item: Item) => readonly RespValue[];
+  /** The reply values for one item: two for maps and pairs. By default the item is the value. */
+  readonly reply?: (item: Item) => readonly RespValue[];
   /** The number of items, if it is known for certain. */
   readonly count?: number | undefined;
 }
@@ -84,7 +84,7 @@ export class LongRead<Item = Element> {
       const { done, value } = this.#items.next();
       if (done) return this.#end(protocol);
       if (value === undefined) continue;
-      const values = reply(value);
+      const values = reply?.(value) ?? [value as RespValue];
       if (shape === 'pairs' && protocol === 3) this.#writer.beginArray(values.length);
       for (const each of values) this.#writer.write(each, protocol);
       this.#encoded++;
@@ -153,11 +153,11 @@ export function inSlices<Item>(collection: Collection, options: LongReadOptions<
   const few = limits.isLoneRead && !isLong ? allIfSmall(items()) : undefined;
   if (limits.isLoneRead && few === undefined) return new LongRead(options);
   const all = few ?? limits.gather(present(items()));
-  if (shape === 'map' || shape === 'pairs') {
+  if (reply !== undefined && (shape === 'map' || shape === 'pairs')) {
     const pairs = all.map(reply) as (readonly [RespValue, RespValue])[];
     return shape === 'map' ? mapOf(pairs) : { kind: 'pairs', pairs };
   }
-  const values = all.map((item) => reply(item)[0] as RespValue);
+  const values = reply === undefined ? (all as RespValue[]) : all.map((item) => reply(item)[0] as RespValue);
   if (shape === 'one') return values[0] as RespValue;
   return shape === 'set' ? setOf(values) : values;
 }
@@ -176,7 +176,7 @@ export function inTurns(
   function* items(): Generator<RespValue | undefined> {
     yield yield* work;
   }
-  return new LongRead({ shape: 'one', count: 1, items, reply: (value) => [value] });
+  return new LongRead({ shape: 'one', count: 1, items });
 }
 
 /** All items, unless together they are more than a few pieces. */

@@ -183,7 +183,7 @@ export type Side = 'left' | 'right';
 export interface List extends Collection {
   push(side: Side, values: readonly Buffer[]): void;
   pop(side: Side, count: number): readonly Buffer[];
-  slice(first: number, count: number): Iterable<Pick<Element, 'value'>>;
+  values(first: number, count: number): Iterable<Uint8Array>;
   /** All elements. They count as visited. */
   all(reverse: boolean): Iterable<Pick<Element, 'value'>>;
   /** Returns false if there is no element with this rank. */

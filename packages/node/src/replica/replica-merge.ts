@@ -10,7 +10,6 @@ import {
   decodeRecord,
   decodeRecordBeside,
   decodeRecordContext,
-  decodeTrustedRecord,
   type DottedRecord,
   encodeRecord,
   isBundle,
@@ -279,7 +278,7 @@ export class ReplicaMerge {
     const { dots, keeper, probe } = this.#deps;
     const incoming = this.#incoming;
     const { bytes } = incoming;
-    const state = isElement(address) ? decodeTrustedRecord(bytes) : undefined;
+    const state = isElement(address) ? incoming.decoded() : undefined;
     if (state !== undefined && this.#store.notRemoved(address, state) !== state) return false;
     const slot = slotOfAddress(address);
     this.#store.noteOthersAt(slot, dots.isNeighbour(incoming.writer) ? incoming.hybridTime : 0);
@@ -290,7 +289,7 @@ export class ReplicaMerge {
     )
       probe('tenure-lost');
     if (state === undefined) this.#store.events.onForeign(address);
-    else this.#reportForeign(address, state);
+    else if (this.#writer === undefined) this.#reportForeign(address, state);
     keeper.putPlain(batch, address, held && this.#held, incoming, state && { before: undefined, state });
     if (held !== undefined && bytes.length < held.length) batch.countAsDeletes();
     return true;

@@ -127,7 +127,7 @@ function elementsOf(store: Store, key: Buffer, type: 'set' | 'zset' | 'list'): r
   if (type === 'zset')
     return store.gather(store.collection(key, type).byScore()).map(({ member }) => Buffer.from(member));
   if (type === 'set') return store.gather(store.collection(key, type).members()).map(({ name }) => Buffer.from(name));
-  return store.gather(store.collection(key, type).slice(0, Infinity)).map(({ value }) => Buffer.from(value));
+  return store.gather(store.collection(key, type).values(0, Infinity)).map((value) => Buffer.from(value));
 }
 
 function order(store: Store, elements: readonly Buffer[], wanted: SortWanted): readonly Buffer[] {

@@ -46,8 +46,8 @@ const lrange: Run = (store, args) => {
   const list = listAt(store, args[1]);
   const { first, count } = ranksIn(list, from, to);
   const known = list.certainSize === undefined ? undefined : count;
-  const items = () => list.slice(first, count);
-  return inSlices(list, { shape: 'array', reply: ({ value }) => [value], items, count: known });
+  const items = () => list.values(first, count);
+  return inSlices(list, { shape: 'array', items, count: known });
 };
 
 /** Undefined if the index is out of range. */
@@ -59,8 +59,8 @@ function rankAt(list: List, index: number): number | undefined {
 const lindex: Run = (store, args) => {
   const list = listAt(store, args[1]);
   const rank = list.size === 0 ? undefined : rankAt(list, integerOf(args[2]));
-  const [element] = rank === undefined ? [] : list.slice(rank, 1);
-  return element?.value ?? null;
+  const [value] = rank === undefined ? [] : list.values(rank, 1);
+  return value ?? null;
 };
 
 const lset: Run = (store, args) => {

@@ -253,7 +253,7 @@ export class VersionVector {
       const gaps = this.#gapNumbers(i);
       if (gaps.length > 0) at = writeVarint(target, at, GAPS_FOLLOW);
       at = writeVarint(target, at, this.counterAt(i));
-      for (const number of gaps) at = writeVarint(target, at, number);
+      if (gaps.length > 0) for (const number of gaps) at = writeVarint(target, at, number);
     }
     return at;
   }
@@ -288,9 +288,15 @@ let lastActor = '\0'.repeat(ACTOR_BYTES) as Actor;
  * mostly name one actor, and share its string.
  */
 function readActor(reader: ByteReader): Actor {
-  if (reader.skips(lastActor)) return lastActor;
-  for (let i = 0; i < ACTOR_BYTES; i++) actorCodes[i] = reader.uint8();
-  return (lastActor = String.fromCharCode.apply(undefined, actorCodes) as Actor);
+  if (reader.remaining < ACTOR_BYTES) reader.fail(`${ACTOR_BYTES} bytes expected, end`);
+  return actorIn(reader.bytes, (reader.at += ACTOR_BYTES) - ACTOR_BYTES);
+}
+
+export function actorIn(bytes: Uint8Array, at: number): Actor {
+  let isLast = true;
+  for (let i = 0; i < ACTOR_BYTES; i++)
+    if ((actorCodes[i] = bytes[at + i] as number) !== lastActor.charCodeAt(i)) isLast = false;
+  return isLast ? lastActor : (lastActor = String.fromCharCode.apply(undefined, actorCodes) as Actor);
 }
 
 function rangeText(first: number, last: number): string {

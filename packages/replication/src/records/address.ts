@@ -9,7 +9,7 @@
  * kept, and no key is a prefix of another.
  */
 import { Buffer } from 'node:buffer';
-import { asBuffer, writeUint32, scratchOf } from '../wire/encoding.ts';
+import { asBuffer, viewOf, writeUint32, scratchOf } from '../wire/encoding.ts';
 import { ReplicationError } from '../errors.ts';
 
 /**
@@ -107,7 +107,7 @@ export function isElement(address: Uint8Array): boolean {
 export function keyAddressOf(address: Uint8Array): Buffer {
   const source = asBuffer(address);
   const end = endOfEscaped(source, PLACE_BYTES);
-  return end === source.length ? source : source.subarray(0, end);
+  return end === source.length ? source : viewOf(source, 0, end);
 }
 
 /** `type`: as in KEY_TYPES. */

@@ -6,6 +6,7 @@ export const FOREVER_MS = Number.MAX_SAFE_INTEGER;
 
 /** The deadline that counts, or undefined when the value never expires. */
 export function deadlineMsOf(value: { readonly deadlines: readonly Deadline[] }): number | undefined {
+  if (value.deadlines.length === 0) return undefined;
   let latest: number | undefined;
   for (const { atMs } of value.deadlines) if (latest === undefined || atMs > latest) latest = atMs;
   return latest === FOREVER_MS ? undefined : latest;

@@ -10,9 +10,17 @@
 import { crc32, crc32From } from '../wire/checksum.ts';
 import { ACTOR_BYTES, type Dot, formatDot } from '../clocks/dot.ts';
 import type { HybridTime } from '../clocks/hybrid-clock.ts';
-import { FLAG_HEADER, FLAG_PART, FORMAT, TYPE_WITH_REMOVED } from './record-codec.ts';
-import { RECORD_TYPE_STRING } from './record-types.ts';
-import { uint32At, varintLength, writeUint32, writeUint64, writeVarint } from '../wire/encoding.ts';
+import { actorIn, VersionVector } from '../clocks/version-vector.ts';
+import {
+  decodeTrustedRecord,
+  FLAG_HEADER,
+  FLAG_PART,
+  FORMAT,
+  NO_DEADLINES,
+  TYPE_WITH_REMOVED,
+} from './record-codec.ts';
+import { type DottedRecord, type DottedValue, RECORD_TYPE_STRING } from './record-types.ts';
+import { uint32At, varintLength, viewOf, writeUint32, writeUint64, writeVarint } from '../wire/encoding.ts';
 import { ReplicationError } from '../errors.ts';
 import { Buffer } from 'node:buffer';
 
@@ -125,6 +133,26 @@ export class PlainRecord {
     at = writeUint32(target, writeUint64(target, at, hybridTime), crc32(value));
     target.set(value, writeVarint(target, at, value.length));
     return target;
+  }
+
+  /** What `decodeTrustedRecord` returns, without reading the bytes again. */
+  decoded(): DottedRecord {
+    const { bytes, hybridTime, headerBytes } = this;
+    if (this.actors > 1 || this.isHeader || this.#dotCounter !== this.#counters[0]) return decodeTrustedRecord(bytes);
+    const dot = { actor: actorIn(bytes, ENTRIES_AT), counter: this.#dotCounter };
+    const value: DottedValue = {
+      dot,
+      hybridTime,
+      tombstone: false,
+      delta: false,
+      collection: bytes[this.#checksumAt - 9] === FLAG_PART ? 'part' : undefined,
+      checksum: uint32At(bytes, this.#checksumAt),
+      lengthBytes: bytes.length - headerBytes,
+      deadlines: NO_DEADLINES,
+      extensions: undefined,
+      bytes: viewOf(bytes, headerBytes, bytes.length),
+    };
+    return { type: RECORD_TYPE_STRING, context: VersionVector.EMPTY.with(dot), values: [value] };
   }
 
   /** A copy of the encoded context. */

@@ -49,7 +49,7 @@ const TIME_BYTES = 8;
 const CHECKSUM_BYTES = 4;
 /** Index, delta, time. */
 const DEADLINE_BYTES_MIN = 3;
-const NO_DEADLINES: readonly Deadline[] = [];
+export const NO_DEADLINES: readonly Deadline[] = [];
 
 /** The record's one encoding. */
 export function encodeRecord(record: DottedRecord): Buffer {

@@ -6,7 +6,7 @@
  *
  * A reader trusts nothing: every length is checked against the bytes that are there before it is used.
  */
-import { Buffer } from 'node:buffer';
+import { Buffer, isUtf8 } from 'node:buffer';
 import { ReplicationError, type ReplicationErrorCode } from '../errors.ts';
 
 const TWO_32 = 0x100000000;
@@ -173,9 +173,7 @@ export class ByteReader {
     const length = this.varint();
     if (length === 0) return '';
     const bytes = this.view(length);
-    const text = bytes.toString('utf8');
-    if (!Buffer.from(text, 'utf8').equals(bytes)) this.fail('text is not UTF-8');
-    return text;
+    return isUtf8(bytes) ? bytes.toString() : this.fail('text is not UTF-8');
   }
 
   end(): void {

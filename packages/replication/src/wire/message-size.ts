@@ -55,7 +55,8 @@ export function valueBytesOf(operation: WriteOperation): number {
   if (operation.type === 'merge') return operation.record.length;
   if (operation.type !== 'commands') return 'value' in operation ? operation.value.length : 0;
   let bytes = 0;
-  for (const words of operation.commands) for (const word of words) bytes += word.length + 2;
+  for (const words of operation.commands)
+    for (let i = 0; i < words.length; i++) bytes += (words[i] as Uint8Array).length + 2;
   for (const { address } of operation.watched) bytes += address.length + ITEM_BYTES;
   return bytes;
 }

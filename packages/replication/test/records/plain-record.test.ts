@@ -91,6 +91,7 @@ test('of changed, truncated and extended bytes, it accepts exactly the plain rec
         const trusted = decoded(decodeTrustedRecord, bytes);
         const isAccepted = view.read(bytes);
         expect(isAccepted).toBe(trusted !== undefined && isPlain(trusted));
+        if (isAccepted) expect([view.decoded(), encodeRecord(view.decoded())]).toStrictEqual([trusted, bytes]);
         if (isAccepted) expect(view.isIntact()).toBe(decoded(decodeRecord, bytes) !== undefined);
       },
     ),

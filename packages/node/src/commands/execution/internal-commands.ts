@@ -75,9 +75,11 @@ const SPECS: readonly CommandSpec[] = [
   internal(REPLY_ERROR, (_, args) => failure(String(args[1])), { arity: 2, firstKey: 0 }),
 ];
 
+const SPECS_BY_LENGTH = Map.groupBy(SPECS, ({ name }) => name.length);
+
 export function internalSpec(args: readonly Buffer[]): CommandSpec | undefined {
-  for (const spec of SPECS) if (spells(args[0] as Buffer, spec.name)) return spec;
-  return undefined;
+  const name = args[0] as Buffer;
+  return SPECS_BY_LENGTH.get(name.length)?.find((spec) => spells(name, spec.name));
 }
 
 /** The records in a reply of READ_RECORDS. */

@@ -1,5 +1,6 @@
 /** A list is one tree whose elements have ranks and no names. */
 import { type List, NOTHING, type RdbElement, type Side } from '@kvd/redis';
+import { viewOf } from '@kvd/replication/internal';
 import { binaryOf, bufferOf } from '../pages/binary.ts';
 import { PagedCollection } from './collection.ts';
 
@@ -10,22 +11,21 @@ export class PagedList extends PagedCollection implements List {
 
   pop(side: Side, count: number): readonly Buffer[] {
     const first = side === 'left' ? 0 : Math.max(0, this.size - count);
-    const taken = this.limits.gather(this.slice(first, count, side === 'right'));
+    const taken = this.limits.gather(this.values(first, count, side === 'right'));
     this.elements.removeAt(first, taken.length);
-    return taken.map(({ value }) => value);
+    return taken;
   }
 
   /** The values of a leaf are converted together, which costs far less than one by one. */
-  *slice(first: number, count: number, reverse = false): Generator<{ readonly value: Buffer }> {
+  *values(first: number, count: number, reverse = false): Generator<Buffer> {
     for (const { values } of this.elements.runs(first, count, reverse)) {
       const bytes = bufferOf(values.join(''));
-      for (let i = 0, at = 0; i < values.length; i++)
-        yield { value: bytes.subarray(at, (at += (values[i] as string).length)) };
+      for (let i = 0, at = 0; i < values.length; i++) yield viewOf(bytes, at, (at += (values[i] as string).length));
     }
   }
 
-  all(reverse: boolean): Iterable<{ readonly value: Buffer }> {
-    return this.slice(0, this.size, reverse);
+  *all(reverse: boolean): Iterable<{ readonly value: Buffer }> {
+    for (const value of this.values(0, this.size, reverse)) yield { value };
   }
 
   set(rank: number, value: Buffer): boolean {

@@ -45,7 +45,7 @@ import {
   removedIn,
   shownOf,
 } from './visibility.ts';
-import { transientKey } from '@kvd/replication/internal';
+import { transientKey, viewOf } from '@kvd/replication/internal';
 
 const HASHED = KEY_TYPES.indexOf('hash');
 const LISTED = KEY_TYPES.indexOf('list');
@@ -328,9 +328,10 @@ export class Summaries {
     const { expired, removed } = known;
     if (wasLive && expired?.includes(address, held, removed)) expired.count--;
     if (isLive && expired?.includes(address, after.record, removed)) expired.count++;
-    const name = address.subarray(keyAddress.length + 1);
+    const name = viewOf(address, keyAddress.length + 1, address.length);
     if (isLive !== wasLive) this.orders.changed(keyAddress, code, name, isLive ? 1 : -1);
-    if (code === LISTED) this.searches.changed(keyAddress, address.subarray(keyAddress.length), shown, known.reruns);
+    if (code === LISTED)
+      this.searches.changed(keyAddress, viewOf(address, keyAddress.length, address.length), shown, known.reruns);
     if (code === LISTED) moveEnds(known, name, isLive);
     if (code === STREAM) {
       if (name[0] === STREAM_ENTRY && known.entries !== undefined) known.entries += Number(isLive) - Number(wasLive);

@@ -13,7 +13,6 @@ import { Buffer } from 'node:buffer';
 import type { WriteBatch } from '@kvd/lsm';
 import {
   databaseOfAddress,
-  decodeTrustedRecord,
   type DottedRecord,
   FAMILY,
   FOREVER_MS,
@@ -146,8 +145,8 @@ export class RecordKeeper {
     const ofElement = isElement(address);
     // A header that replaces a header changes nothing in the collection's summary, unless it removes more.
     if (ofElement || (present.isHeader ? !old?.isHeader || !present.removesLike(old) : old?.isHeader)) {
-      const before = old && (known.before ?? decodeTrustedRecord(old.bytes));
-      const after = known.state ?? decodeTrustedRecord(present.bytes);
+      const before = old && (known.before ?? old.decoded());
+      const after = known.state ?? present.decoded();
       if (ofElement)
         summaries.elementChanged(batch, address, before && { record: before, keys: 1 }, { record: after, keys: 1 });
       else summaries.keyChanged(batch, address, before, after);

@@ -197,6 +197,7 @@ export class RecordStore {
     if (!isElement(address)) return record;
     const keyAddress = keyAddressOf(address);
     const { removed, reruns } = this.#deps.summaries.of(keyAddress);
+    if (removed.isEmpty && reruns.size === 0) return record;
     const own = withoutFirstRuns(record, reruns, address.subarray(keyAddress.length));
     return own && withoutRemoved(own, removed);
   }

@@ -320,10 +320,20 @@ export class StoredCollection implements Collection {
     return this.#slice('scores', rank, count) as Iterable<ScoredMember>;
   }
 
-  #slice(kind: OrderKind, rank: number, count: number): Iterable<Sorted> {
+  /** Like `slice`, without the names. */
+  *values(rank: number, count: number): Iterable<Uint8Array> {
+    for (const element of this.#slice('names', rank, count, false)) yield (element as StoredElement).value;
+  }
+
+  #slice(kind: OrderKind, rank: number, count: number, needsNames = true): Generator<Sorted> {
     const { from, pass = rank } = (rank < PASSED_MAX ? undefined : this.#order(kind)?.find(rank)) ?? {};
     this.transaction.passes(Math.min(pass, this.size));
-    return sliceOf(this.#scan(kind, { from }), pass, count);
+    const isUntouched = !this.#isAbsent && this.key.elements.size === 0;
+    return sliceOf(
+      isUntouched && !needsNames ? storedByName(this, { from }, false) : this.#scan(kind, { from }),
+      pass,
+      count,
+    );
   }
 
   /** How many elements stand before the name, or before the place of a member by score. */

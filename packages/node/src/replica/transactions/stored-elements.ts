@@ -24,7 +24,12 @@ import { LARGE, StillCounting } from './transaction-limits.ts';
 const REMOVED_AT_ONCE = 512;
 const NO_DEADLINES: LiveValue['deadlines'] = [];
 
-export function* storedByName(collection: ScannedCollection, range: Range): Generator<StoredElement> {
+/** Without `needsNames`, the names may be empty. */
+export function* storedByName(
+  collection: ScannedCollection,
+  range: Range,
+  needsNames = true,
+): Generator<StoredElement> {
   const { from, until, reverse = false } = range;
   const { transaction, keyAddress, code } = collection;
   const { engine, summaries, nowMs, isUncounted } = transaction;
@@ -51,8 +56,8 @@ export function* storedByName(collection: ScannedCollection, range: Range): Gene
   const budget = transaction.hasSeveralCommands ? transaction.budget : undefined;
   while (names === undefined ? cursor.next() : seekLast(cursor, gte.subarray(0, typeAt), names)) {
     budget?.work(cursor.valueView.length);
-    const name = cursor.key.subarray(typeAt + 1);
     const bytes = isPlain ? plainValue(cursor.value, 'part') : undefined;
+    const name = needsNames || isAtEnd || bytes === undefined ? cursor.key.subarray(typeAt + 1) : NOTHING;
     const value = bytes
       ? undefined
       : elementValue(
