@@ -79,7 +79,7 @@ export async function startNode(
   const runtime = {
     ...real,
     workedMs: () => turns.workedMs,
-    relieveMemory: () => garbage.worked(1),
+    relieveMemory: () => garbage.relieve(),
     idleMs: () => turns.idleMs,
     doing: pauses.doing.bind(pauses),
     ...(waitsToJoin !== undefined && { waitsToJoin }),

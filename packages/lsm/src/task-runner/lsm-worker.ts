@@ -38,19 +38,22 @@ port.on('message', ({ id, job }: WorkerRequest) => {
 async function reply(id: number, job: Job): Promise<void> {
   port?.postMessage(await answer(id, job));
   cancelled.delete(id);
-  if (globalThis.gc !== undefined) void setImmediate().then(collectIfGrown);
+  void setImmediate().then(collectIfGrown);
 }
 
 /**
  * The arena of a large batch is freed only once this thread has collected its handle, and V8 does not count shared
- * memory when it schedules that. It needs `--expose-gc`.
+ * memory when it schedules that. Nor does it count the blocks that snappy returns. It needs `--expose-gc`.
  */
 function collectIfGrown(): void {
+  if (globalThis.gc === undefined) return;
   const residentBytes = process.memoryUsage.rss();
   leastResidentBytes = Math.min(leastResidentBytes, residentBytes);
   if (residentBytes < leastResidentBytes + GROWTH_BYTES) return;
-  globalThis.gc?.();
-  leastResidentBytes = residentBytes;
+  globalThis.gc();
+  // This one waits until the buffers are freed.
+  globalThis.gc({ type: 'minor' });
+  leastResidentBytes = process.memoryUsage.rss();
 }
 
 async function answer(id: number, job: Job): Promise<WorkerReply> {
@@ -70,6 +73,7 @@ async function inTurns(id: number, work: Generator<number, JobResult>): Promise<
     // Thrown inside the job, so that it closes and removes its files.
     const { done, value } = cancelled.has(id) ? work.throw(closed()) : work.next();
     if (done === true) return value;
+    collectIfGrown();
     await setImmediate();
   }
 }

@@ -242,6 +242,7 @@ export class Member {
       raft.synced(now);
     }
     log.apply(this.#applyIndex, this.#applied);
+    if (log.isTorn) this.#context.keepAlive();
     if (this.#leader === undefined && log.appliedIndex >= this.#readyIndex) this.#lead();
     this.#leader?.release({ commitIndex: raft.commitIndex, readId: this.#confirmedReadId });
     this.steering?.announceIfDue();

@@ -14,7 +14,7 @@ import { DISK_FULL, type Execution, type GroupContext, randomId } from '../conte
 import { splitAddress } from '../pages/addresses.ts';
 import { binaryOf } from '../pages/binary.ts';
 import { RecordCache } from '../pages/record-cache.ts';
-import { bytesOfCommands, type Result, type Transaction } from '../protocol.ts';
+import { bytesOfAll, bytesOfCommands, type Result, type Transaction } from '../protocol.ts';
 import { KEYS_AT_ONCE, removeSomeExpired, StillExpiring, sweep } from '../store/expiry.ts';
 import { PagedStore } from '../store/paged-store.ts';
 import type { TransactionOptions } from '../store/scope.ts';
@@ -135,7 +135,7 @@ export class Executor {
         first: replies.at(0) as Buffer,
         diskWait: diskWait as DiskWait,
       });
-    if (execution.messages !== undefined) addMessages(task, execution.messages);
+    if (execution.messages !== undefined) addMessages(task, execution.messages, this.#context.keepAlive);
     return { status: 'ok', replies };
   }
 
@@ -256,9 +256,11 @@ export class Executor {
   }
 }
 
-function addMessages(task: Task, messages: List<Command>): void {
+function addMessages(task: Task, messages: List<Command>, keepAlive: () => void): void {
   const all = task.messages instanceof PackedList ? task.messages : new PackedList(COMMAND);
-  for (const message of messages) all.push(message);
+  for (const message of messages) {
+    if (all.push(message)) keepAlive();
+    task.messageBytes += bytesOfAll(message, 8);
+  }
   [task.messages, task.hasEffects] = [all, true];
-  task.messageBytes += bytesOfCommands(messages);
 }

@@ -2,6 +2,7 @@
  * Collects garbage when dead buffers push the process towards its memory budget. V8 schedules its collections by the
  * heap, and a few large requests leave hundreds of megabytes of buffers behind while the heap hardly grows.
  */
+import { performance } from 'node:perf_hooks';
 import { getHeapStatistics } from 'node:v8';
 
 /** Reading the process's memory is a system call, so it is done once for this much work. */
@@ -33,9 +34,17 @@ export class NodeGarbage {
   readonly #youngBuffers = new Growth();
   readonly #outsideHeap = new Growth();
   #workedMs = 0;
+  #relievedMs = 0;
 
   constructor(budgetBytes: number) {
     this.#budgetBytes = budgetBytes;
+  }
+
+  /** Call it within a turn that allocates much. */
+  relieve(): void {
+    const nowMs = performance.now();
+    this.worked(nowMs - this.#relievedMs);
+    this.#relievedMs = nowMs;
   }
 
   /** Does nothing unless Node.js runs with `--expose-gc`. */

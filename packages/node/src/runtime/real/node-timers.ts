@@ -14,6 +14,8 @@ import type { Arrivals } from './node-socket.ts';
 const DELAY_MS_MAX = 0x7fffffff;
 /** A timer is late after this delay. It is more than a busy loop causes, and less than any timeout for another node. */
 const LATE_MS = 25;
+/** Node's timers can fire this much too early, and an alarm then has to wake the process again. */
+const EARLY_MS = 1;
 /** A round reads 2 MB from a connection, so a few rounds empty its kernel buffer. */
 const ROUNDS_MAX = 5;
 
@@ -33,7 +35,7 @@ export class NodeTimers implements Timers {
   }
 
   set(delayMs: number, callback: () => void): TimerHandle {
-    const delay = Math.min(Math.max(Math.ceil(delayMs), 0), DELAY_MS_MAX);
+    const delay = Math.min(Math.max(Math.ceil(delayMs) + (delayMs > LATE_MS ? EARLY_MS : 0), 0), DELAY_MS_MAX);
     const lateMs = performance.now() + delay + LATE_MS;
     const waiting: Waiting = { timeout: undefined, callback };
     waiting.timeout = setTimeout(() => {
