@@ -218,37 +218,25 @@ export class Machines {
     const { status, routes, fence, ids, traces, across, changes, collectionSync, watch, keyspaces: spread } = this;
     const { messages, failed, lookedAt, hybridNow, stable, clusterState, forced } = parts;
     this.prefetches = new PrefetchQueue(parts.engine, runtime.timers, effects);
-    const stage = { ...effects, self, config, runtime, placement, status, prefetches: this.prefetches };
+    const ofNode = { self, config, runtime, budget, clock, placement, keyspaces, replica };
+    const ofMachines = { status, routes, fence, prefetches: this.prefetches, ids, traces, spread, across };
+    const stage = { ...effects, ...ofNode, ...ofMachines };
     const isOverloaded = (): boolean => this.inFlight > IN_FLIGHT_MAX;
     this.local = new WriteCoordination({
-      ...{
-        ...stage,
-        replica,
-        clock,
-        keyspaces,
-        messages,
-        failed,
-        lookedAt,
-        routes,
-        fence,
-        traces,
-        across,
-        collectionSync,
-        watch,
-      },
+      ...{ ...stage, messages, failed, lookedAt, collectionSync, watch },
       slotComparison: this.slotComparison,
       bypasses: machines.bypasses,
       isOverloaded,
       hasLeases: () => parts.versions.lowest >= LEASE_VERSION,
     });
-    this.router = new WriteRouter({ ...stage, transport, routes, ids, spread, hybridNow }, this.local);
-    this.readRouter = new ReadRouter({ ...stage, routes, ids, spread, across });
+    this.router = new WriteRouter({ ...stage, transport, hybridNow }, this.local);
+    this.readRouter = new ReadRouter(stage);
     this.writes = this.local.batches;
     this.reads = this.readRouter.batches;
     this.preReads = this.local.reads.preReads;
-    this.forwarded = new ForwardedWrites({ ...stage, clock, stable, traces, spread, changes }, this.local);
-    this.replicaRequests = new ReplicaRequests({ ...stage, engine: parts.engine, budget, replica, fence }, watch);
-    this.gateway = new DatacenterGateway({ ...stage, budget, keyspaces, ids }, this.router, this.readRouter);
+    this.forwarded = new ForwardedWrites({ ...stage, stable, changes }, this.local);
+    this.replicaRequests = new ReplicaRequests({ ...stage, engine: parts.engine }, watch);
+    this.gateway = new DatacenterGateway(stage, this.router, this.readRouter);
     this.ringAdmin = new RingAdmin({ ...stage, clusterState, forced, changes }, this.membership);
     this.messaging = nodeMessaging(parts, effects, {
       reaches: (id) => id === parts.self || this.reachable(id),

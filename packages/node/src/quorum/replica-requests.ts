@@ -15,27 +15,13 @@ import {
   SLOT_MAX,
 } from '@kvd/replication';
 import { FENCED, isStoredDespite } from '@kvd/replication/internal';
-import type { Placement } from '../membership/placement.ts';
 import { refusedFetch, refusedScan } from '../replica/replica-contract.ts';
-import type { Replica } from '../replica/replica.ts';
 import { StillCounting } from '../replica/transactions/transaction-limits.ts';
-import type { TurnBudget } from '../runtime/turn-budget.ts';
-import type { RequestEffects } from '../requests/effects.ts';
-import type { PrefetchQueue } from './prefetch-queue.ts';
-import type { NodeConfig } from '../settings/config.ts';
-import type { Fence } from './routing/fence.ts';
-import type { MemberStatus } from './routing/member-status.ts';
 import type { PeerWatch } from './routing/peer-watch.ts';
+import type { StageDependencies } from './stage.ts';
 
-export interface ReplicaRequestsDependencies extends RequestEffects {
-  readonly config: Required<NodeConfig>;
-  readonly placement: Placement;
+export interface ReplicaRequestsDependencies extends StageDependencies {
   readonly engine: Engine;
-  readonly replica: Replica;
-  readonly budget: TurnBudget;
-  readonly status: MemberStatus;
-  readonly fence: Fence;
-  readonly prefetches: PrefetchQueue;
 }
 
 export class ReplicaRequests {

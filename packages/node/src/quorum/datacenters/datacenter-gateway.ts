@@ -10,32 +10,19 @@ import {
   type WriteOutcome,
 } from '@kvd/replication';
 import { inheritedBy } from '../../keyspaces/consistency.ts';
-import type { KeyspaceRegistry } from '../../keyspaces/registry.ts';
-import type { Placement } from '../../membership/placement.ts';
 import { isAddress, isCurrent } from '../../replica/records/known-address.ts';
-import type { RequestEffects } from '../../requests/effects.ts';
-import type { RequestIds } from '../../retries/request-ids.ts';
-import type { TurnBudget } from '../../runtime/turn-budget.ts';
-import type { NodeConfig } from '../../settings/config.ts';
 import type { ReadRouter } from '../reads/read-router.ts';
 import { NOT_UNDERSTOOD, OTHER_GENERATION } from '../../requests/refusals.ts';
 import { Read, Routed } from '../../requests/request.ts';
 import type { WriteRouter } from '../writes/write-router.ts';
-
-export interface DatacenterGatewayDependencies extends RequestEffects {
-  readonly config: Required<NodeConfig>;
-  readonly placement: Placement;
-  readonly budget: TurnBudget;
-  readonly keyspaces: KeyspaceRegistry;
-  readonly ids: RequestIds;
-}
+import type { StageDependencies } from '../stage.ts';
 
 export class DatacenterGateway {
-  readonly #deps: DatacenterGatewayDependencies;
+  readonly #deps: StageDependencies;
   readonly #writes: WriteRouter;
   readonly #reads: ReadRouter;
 
-  constructor(deps: DatacenterGatewayDependencies, writes: WriteRouter, reads: ReadRouter) {
+  constructor(deps: StageDependencies, writes: WriteRouter, reads: ReadRouter) {
     this.#deps = deps;
     this.#writes = writes;
     this.#reads = reads;

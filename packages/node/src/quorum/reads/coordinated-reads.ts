@@ -8,33 +8,23 @@
  */
 import type { WriteOutcome } from '@kvd/replication';
 import { type PreRead, PreReads, type WriteBatchRequest } from '@kvd/replication/internal';
-import type { Placement } from '../../membership/placement.ts';
-import type { Replica } from '../../replica/replica.ts';
-import type { RequestEffects } from '../../requests/effects.ts';
 import { PASSED_OVER } from '../../requests/refusals.ts';
 import type { Planned } from '../../requests/stages.ts';
 import { STREAM_WRITE } from '../../requests/stream-ids.ts';
-import type { MemberStatus } from '../routing/member-status.ts';
+import type { StageDependencies } from '../stage.ts';
 
 const CONFIRMATION: PreRead = { isRequired: false, ownCopy: 'in-sync', suspects: undefined };
 
-export interface CoordinatedReadsDependencies extends RequestEffects {
-  readonly self: string;
-  readonly placement: Placement;
-  readonly replica: Replica;
-  readonly status: MemberStatus;
-}
-
 export class CoordinatedReads {
   readonly preReads: PreReads<Planned>;
-  readonly #deps: CoordinatedReadsDependencies;
+  readonly #deps: StageDependencies;
   readonly #finish: (read: Planned, outcome: WriteOutcome) => void;
   /** The outcomes that wait for another owner's answer. */
   readonly #unconfirmed = new WeakMap<Planned, WriteOutcome>();
   /** The writes of this event that need one, by their batch. */
   readonly #toConfirm = new Map<WriteBatchRequest<Planned>, Planned[]>();
 
-  constructor(deps: CoordinatedReadsDependencies, finish: (read: Planned, outcome: WriteOutcome) => void) {
+  constructor(deps: StageDependencies, finish: (read: Planned, outcome: WriteOutcome) => void) {
     this.#deps = deps;
     this.#finish = finish;
     const { self, placement } = deps;

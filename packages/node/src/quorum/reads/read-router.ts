@@ -5,22 +5,13 @@
 import type { Consistency } from '@kvd/replication';
 import { ReadBatches } from '@kvd/replication/internal';
 import { fitted } from '../../keyspaces/consistency.ts';
-import type { KeyspaceSpread } from '../../keyspaces/spread.ts';
-import type { Placement } from '../../membership/placement.ts';
-import type { RequestEffects } from '../../requests/effects.ts';
-import type { RequestIds } from '../../retries/request-ids.ts';
-import type { Runtime } from '../../runtime/runtime.ts';
-import type { NodeConfig } from '../../settings/config.ts';
 import { memoryShares } from '../../settings/memory-shares.ts';
 import { type Batch, BATCH_BYTES_MAX, OpenBatches } from '../../requests/open-batches.ts';
-import type { AcrossDatacenters } from '../datacenters/across-datacenters.ts';
-import type { MemberStatus } from '../routing/member-status.ts';
 import type { ReadReplicas } from '../routing/planner.ts';
 import { NEW_AND_ALONE, type Refusal } from '../../requests/refusals.ts';
 import { Read } from '../../requests/request.ts';
 import { STREAM_READ } from '../../requests/stream-ids.ts';
-import type { Routes } from '../routing/routes.ts';
-import type { PrefetchQueue } from '../prefetch-queue.ts';
+import type { StageDependencies } from '../stage.ts';
 
 /**
  * One in this many batches asks all N replicas, so that read repair happens even with a small R. A KVD.EXPLAIN read never
@@ -28,25 +19,12 @@ import type { PrefetchQueue } from '../prefetch-queue.ts';
  */
 const REPAIR_ONE_IN = 16;
 
-export interface ReadRouterDependencies extends RequestEffects {
-  readonly self: string;
-  readonly config: Required<NodeConfig>;
-  readonly runtime: Runtime;
-  readonly placement: Placement;
-  readonly status: MemberStatus;
-  readonly routes: Routes;
-  readonly prefetches: PrefetchQueue;
-  readonly ids: RequestIds;
-  readonly spread: KeyspaceSpread;
-  readonly across: AcrossDatacenters;
-}
-
 export class ReadRouter {
   readonly batches: ReadBatches<Read>;
-  readonly #deps: ReadRouterDependencies;
+  readonly #deps: StageDependencies;
   readonly #open: OpenBatches<ReadReplicas, Read>;
 
-  constructor(deps: ReadRouterDependencies) {
+  constructor(deps: StageDependencies) {
     this.#deps = deps;
     this.#open = new OpenBatches(deps, (batch) => this.#start(batch));
     const { self, config, status } = deps;

@@ -4,8 +4,6 @@
  */
 import { type CommandsOperation, isElement, type RequestHeader } from '@kvd/replication';
 import { fitted } from '../../keyspaces/consistency.ts';
-import type { Placement } from '../../membership/placement.ts';
-import type { RequestEffects } from '../../requests/effects.ts';
 import {
   DISK_FULL,
   NO_OWNER,
@@ -19,10 +17,9 @@ import { isReadOnly, type LookedAt, type Received, type Scope } from '../../requ
 import { afterWait } from '../../retries/request-ids.ts';
 import { type CollectionSync, ADVANCING } from '../reads/collection-sync.ts';
 import type { SlotComparison } from '../reads/slot-comparison.ts';
-import type { MemberStatus } from '../routing/member-status.ts';
 import { planWrite, type WritePlan, type WriteReplicas } from '../routing/planner.ts';
-import type { Routes } from '../routing/routes.ts';
 import { UndeclaredKeys } from './undeclared-keys.ts';
+import type { StageDependencies } from '../stage.ts';
 
 /**
  * How long a write waits for its collection to be brought up to date; a later write will find it so. No write may wait
@@ -37,11 +34,7 @@ export interface CommandPlan extends Scope {
 /** The usual plan: the local copy is current. */
 const ON_OWN_COPY: CommandPlan = { plan: 'write' };
 
-export interface CommandPlansDependencies extends RequestEffects {
-  readonly self: string;
-  readonly placement: Placement;
-  readonly status: MemberStatus;
-  readonly routes: Routes;
+export interface CommandPlansDependencies extends StageDependencies {
   readonly lookedAt: (operation: CommandsOperation, address: Uint8Array) => LookedAt;
   readonly collectionSync: CollectionSync;
   readonly slotComparison: SlotComparison;

@@ -11,21 +11,18 @@ import {
   type WriteOutcome,
   type ForwardedWrite,
 } from '@kvd/replication';
-import type { KeyspaceSpread } from '../../keyspaces/spread.ts';
 import type { StableTime } from '../../maintenance/expiry/stable-time.ts';
 import type { RingChanges } from '../../membership/consensus/ring-changes.ts';
-import type { Placement } from '../../membership/placement.ts';
-import { type AgreedClock, CLOCKS_APART_MS } from '../../peers/agreed-clock.ts';
+import { CLOCKS_APART_MS } from '../../peers/agreed-clock.ts';
 import { isAddress } from '../../replica/records/known-address.ts';
-import type { RequestEffects } from '../../requests/effects.ts';
 import { hasScripts } from '../../requests/internal-operations.ts';
-import type { Runtime } from '../../runtime/runtime.ts';
 import type { WriteCoordination } from './write-coordination.ts';
 import { BATCH_REQUESTS_MAX } from '../../requests/open-batches.ts';
 import { NOT_UNDERSTOOD, STOPPING, FORWARD_AGE_MAX_MS, refusalOfAll } from '../../requests/refusals.ts';
 import { RecentRequests, afterWait } from '../../retries/request-ids.ts';
-import { type RequestTraces, Trace } from '../../requests/request-traces.ts';
+import { Trace } from '../../requests/request-traces.ts';
 import type { Origin, Received } from '../../requests/stages.ts';
+import type { StageDependencies } from '../stage.ts';
 
 /** A reply leaves at once when its values are this large. */
 const REPLY_BYTES_MAX = 128 * 1024;
@@ -41,13 +38,8 @@ interface ReceivedBatch extends Origin {
   bytes: number;
 }
 
-export interface ForwardedWritesDependencies extends RequestEffects {
-  readonly runtime: Runtime;
-  readonly placement: Placement;
-  readonly clock: AgreedClock;
+export interface ForwardedWritesDependencies extends StageDependencies {
   readonly stable: StableTime;
-  readonly traces: RequestTraces;
-  readonly spread: KeyspaceSpread;
   readonly changes: RingChanges;
 }
 

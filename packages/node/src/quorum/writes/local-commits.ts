@@ -6,21 +6,15 @@
 import { type Durability, type FailureReason, hintTargetOf } from '@kvd/replication';
 import { localDurability, type WriteBatches, type WriteBatchRequest } from '@kvd/replication/internal';
 import type { Refusal } from '../../requests/refusals.ts';
-import type { RequestTraces } from '../../requests/request-traces.ts';
 import type { PlannedWrite, Received, RunningBatch, RunningWrite, WriteMessages } from '../../requests/stages.ts';
 import { STREAM_WRITE } from '../../requests/stream-ids.ts';
 import type { UnreadAnswers } from '../../retries/unread-answers.ts';
-import type { AcrossDatacenters } from '../datacenters/across-datacenters.ts';
-import type { CoordinatedReadsDependencies } from '../reads/coordinated-reads.ts';
-import type { Fence } from '../routing/fence.ts';
 import type { PeerWatch } from '../routing/peer-watch.ts';
 import type { UndeclaredKeys } from './undeclared-keys.ts';
+import type { StageDependencies } from '../stage.ts';
 
-export interface LocalCommitsDependencies extends CoordinatedReadsDependencies {
+export interface LocalCommitsDependencies extends StageDependencies {
   readonly messages: WriteMessages;
-  readonly fence: Fence;
-  readonly traces: RequestTraces;
-  readonly across: AcrossDatacenters;
   readonly watch: PeerWatch;
 }
 

@@ -16,11 +16,7 @@ import {
   type Consistency,
 } from '@kvd/replication';
 import { valueBytesOf, WriteBatches, NOT_RUN } from '@kvd/replication/internal';
-import type { KeyspaceRegistry } from '../../keyspaces/registry.ts';
-import type { AgreedClock } from '../../peers/agreed-clock.ts';
 import { collectionReads } from '../further-reads.ts';
-import type { PrefetchQueue } from '../prefetch-queue.ts';
-import type { NodeConfig } from '../../settings/config.ts';
 import { memoryShares } from '../../settings/memory-shares.ts';
 import { isCurrent } from '../../replica/records/known-address.ts';
 import { CoordinatedReads } from '../reads/coordinated-reads.ts';
@@ -66,10 +62,6 @@ interface PlannedBatch {
 }
 
 export interface WriteCoordinationDependencies extends CommandPlansDependencies, LocalCommitsDependencies {
-  readonly config: Required<NodeConfig>;
-  readonly clock: AgreedClock;
-  readonly keyspaces: KeyspaceRegistry;
-  readonly prefetches: PrefetchQueue;
   readonly failed: () => boolean;
   /** Called when this node coordinates in place of a reachable first owner, until that time. */
   readonly bypasses: (firstOwner: string, untilMs: number) => void;

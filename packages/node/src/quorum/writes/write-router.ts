@@ -14,21 +14,15 @@ import {
   type WriteOutcome,
 } from '@kvd/replication';
 import { valueBytesOf, OVERRUN_STEP_MS } from '@kvd/replication/internal';
-import type { KeyspaceSpread } from '../../keyspaces/spread.ts';
-import type { Placement } from '../../membership/placement.ts';
 import type { Transport } from '../../peers/transport.ts';
-import type { RequestEffects } from '../../requests/effects.ts';
 import { Failovers, failoverDelayOf } from '../../retries/failovers.ts';
-import type { RequestIds } from '../../retries/request-ids.ts';
-import type { Runtime } from '../../runtime/runtime.ts';
-import type { MemberStatus } from '../routing/member-status.ts';
-import type { Routes } from '../routing/routes.ts';
 import type { WriteCoordination } from './write-coordination.ts';
 import { type Batch, OpenBatches } from '../../requests/open-batches.ts';
 import { failed, UNSURE_AND_ALONE, STOPPING, type Refusal } from '../../requests/refusals.ts';
 import type { Failover, Routed } from '../../requests/request.ts';
 import { STREAM_FORWARD } from '../../requests/stream-ids.ts';
 import type { Origin } from '../../requests/stages.ts';
+import type { StageDependencies } from '../stage.ts';
 
 /** Nodes that can reach each other reconnect within this time. */
 const RECONNECT_MS = 400;
@@ -45,15 +39,8 @@ interface SentBatch {
   wakeAt: number;
 }
 
-export interface WriteRouterDependencies extends RequestEffects {
-  readonly self: string;
-  readonly runtime: Runtime;
-  readonly placement: Placement;
+export interface WriteRouterDependencies extends StageDependencies {
   readonly transport: Transport;
-  readonly status: MemberStatus;
-  readonly routes: Routes;
-  readonly ids: RequestIds;
-  readonly spread: KeyspaceSpread;
   /** Takes `count` consecutive times, and returns the first. */
   readonly hybridNow: (count?: number) => HybridTime;
 }
