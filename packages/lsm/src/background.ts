@@ -8,7 +8,7 @@
 import { DoubtedTables } from './checks/doubted-tables.ts';
 import { rangesOf } from './checks/table-damage.ts';
 import { runChecked } from './compaction/checked-run.ts';
-import { expectedOf, type JobCheck } from './compaction/job-check.ts';
+import { type ExpectedCounts, expectedOf } from './compaction/job-check.ts';
 import type { JobResult, WritingJob } from './compaction/job.ts';
 import { JobMaker } from './compaction/job-maker.ts';
 import { type ManualTask, ManualWork } from './compaction/manual-work.ts';
@@ -82,8 +82,6 @@ export interface BackgroundDependencies {
   readonly onDegraded: (error: LsmError) => void;
 }
 
-type Expected = Pick<JobCheck, 'entriesExpected' | 'rangeDeletesExpected'>;
-
 /** At most one job of each kind runs at a time. Anything that changes existing tables counts as compaction. */
 type Work = 'flush' | 'compact';
 
@@ -94,17 +92,6 @@ class Failures {
   retry: TimerHandle | undefined;
 }
 
-interface BackgroundCounters {
-  flushes: number;
-  compactions: number;
-  moves: number;
-  excisedTables: number;
-  failures: number;
-  bytesRead: number;
-  bytesWritten: number;
-  lastThreadId: number;
-}
-
 export class Background {
   readonly #dependencies: BackgroundDependencies;
   readonly #running = new Set<Work>();
@@ -113,7 +100,7 @@ export class Background {
   readonly #manual = new ManualWork();
   readonly #quarantine = new Quarantine();
   readonly #doubted: DoubtedTables;
-  readonly #counters: BackgroundCounters = {
+  readonly counters = {
     flushes: 0,
     compactions: 0,
     moves: 0,
@@ -148,10 +135,6 @@ export class Background {
     rewrites.onAdded(() => this.#pokeLater());
     const newFileNumber = () => tree.versions.newFileNumber();
     this.#maker = new JobMaker({ directory, options, random, space, newFileNumber });
-  }
-
-  get counters(): Readonly<BackgroundCounters> {
-    return this.#counters;
   }
 
   /** LSM_COMPACTION while background jobs keep failing, LSM_NO_SPACE where it is for want of room. */
@@ -378,7 +361,7 @@ export class Background {
         logs: logs.liveLogs(tree.logNumberAfterOldest),
       };
       this.#install('flush', edit, () => {
-        this.#counters.flushes++;
+        this.counters.flushes++;
         tree.dropOldest();
         this.#emit({ type: 'flush', tables: tables.length, bytesWritten: sizeOf(tables) });
         logs.removeBelow(tree.sealed.at(-1)?.logNumber ?? tree.activeLogNumber);
@@ -408,7 +391,7 @@ export class Background {
       expected,
       (tables) =>
         this.#install('compact', compactionEdit(plan, tables), () => {
-          this.#counters.compactions++;
+          this.counters.compactions++;
           this.#emit(compactionEvent(plan, tables));
           done();
         }),
@@ -440,7 +423,7 @@ export class Background {
 
   #move(plan: CompactionPlan, done: () => void = () => {}): void {
     this.#install('compact', compactionEdit(plan, plan.upper), () => {
-      this.#counters.moves++;
+      this.counters.moves++;
       this.#emit({ type: 'move', level: plan.level, outputLevel: plan.outputLevel });
       done();
     });
@@ -449,14 +432,14 @@ export class Background {
   /** Removes tables of which no reader can see anything. */
   #excise(tables: readonly TablePlace[]): void {
     this.#install('compact', { removed: tables }, () => {
-      this.#counters.excisedTables += tables.length;
+      this.counters.excisedTables += tables.length;
       this.#emit({ type: 'excision', tables: tables.length });
     });
   }
 
   #run(
     job: WritingJob,
-    expected: Expected,
+    expected: ExpectedCounts,
     install: (tables: TableMeta[], result: JobResult) => void,
     after: () => void = () => {},
   ): void {
@@ -477,9 +460,9 @@ export class Background {
   }
 
   #count(result: JobResult): void {
-    this.#counters.bytesRead += result.bytesRead;
-    this.#counters.bytesWritten += result.bytesWritten;
-    this.#counters.lastThreadId = result.threadId;
+    this.counters.bytesRead += result.bytesRead;
+    this.counters.bytesWritten += result.bytesWritten;
+    this.counters.lastThreadId = result.threadId;
   }
 
   /** `failed` is called if the edit could not be made and nothing else is wrong. Only an ingestion can end that way. */
@@ -516,7 +499,7 @@ export class Background {
     }
     this.#running.delete(job.type);
     if (this.#stopped) return this.#answerWaiting();
-    this.#counters.failures++;
+    this.counters.failures++;
     this.#emit({ type: 'error', error: problem instanceof Error ? problem : new Error(String(problem)) });
     if (this.quarantine(problem)) {
       // The damaged table is left out from now on, so there is nothing to wait for.

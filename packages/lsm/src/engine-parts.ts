@@ -51,34 +51,16 @@ export interface EngineDependencies {
   readonly memoryLimitBytes?: number | undefined;
 }
 
-export interface EngineParts {
-  readonly directory: string;
-  readonly dependencies: EngineDependencies;
-  readonly options: ResolvedOptions;
-  readonly lock: DirectoryLock;
-  readonly health: Health;
-  readonly remover: FileRemover;
-  readonly versions: VersionSet;
-  readonly tables: TableCache;
-  readonly blocks: BlockCache;
-  readonly counters: ReadCounters;
-  readonly latency: ReadLatency;
-  readonly prefetcher: Prefetcher;
-  readonly loader: PageLoader;
+export interface EngineParts extends Locked, Kept, Writers {
   readonly tree: Tree;
-  readonly logs: Logs;
-  readonly stall: WriteStall;
-  readonly snapshots: SnapshotList;
   readonly writes: WritePath;
   readonly patientWrites: PatientWrites;
   readonly reads: ReadPath;
   readonly background: Background;
   readonly recovery: RecoveryReport;
   readonly rows: RowCache | undefined;
-  readonly events: EventHub;
   readonly leaks: LeakWatch;
   readonly space: SpaceWatch;
-  readonly rewrites: Rewrites;
   /** Set while the disk has no room for writes. It resumes writing when there is room. */
   readonly resumption?: Resumption<EngineParts> | undefined;
 }
@@ -184,18 +166,22 @@ interface Locked {
   readonly features: number;
 }
 
-interface Base extends Locked {
+/** The parts that stay when the directory is opened again after a full disk. */
+interface Kept {
   readonly blocks: BlockCache;
   readonly tables: TableCache;
   readonly counters: ReadCounters;
   readonly latency: ReadLatency;
   readonly prefetcher: Prefetcher;
   readonly loader: PageLoader;
-  readonly open: OpenTableOf;
   readonly rewrites: Rewrites;
   readonly health: Health;
   readonly events: EventHub;
   readonly snapshots: SnapshotList;
+}
+
+interface Base extends Locked, Kept {
+  readonly open: OpenTableOf;
   /** Raised by a try that found no room: a file number is not used again. */
   fileNumberMin: number;
   /** The names that existed before an unfinished attempt. Set until the files of that attempt are removed. */

@@ -158,9 +158,9 @@ export const ENGINE_MUTANTS: readonly EngineMutant[] = [
     edits: [
       {
         file: `${SRC}/background.ts`,
-        find: "      this.#install('flush', edit, () => {\n        this.#counters.flushes++;\n",
+        find: "      this.#install('flush', edit, () => {\n        this.counters.flushes++;\n",
         replace:
-          "      tree.dropOldest();\n      this.#install('flush', edit, () => {\n        this.#counters.flushes++;\n",
+          "      tree.dropOldest();\n      this.#install('flush', edit, () => {\n        this.counters.flushes++;\n",
       },
       {
         file: `${SRC}/background.ts`,

@@ -54,13 +54,8 @@ export interface VerifyProblem {
   readonly error: LsmError;
 }
 
-export type VerifiedParts = Pick<
-  EngineParts,
-  'dependencies' | 'directory' | 'options' | 'health' | 'versions' | 'tree' | 'logs' | 'background' | 'rewrites'
->;
-
 /** A damaged table is quarantined: nothing is compacted that would read it. */
-export async function verifyAll(parts: () => VerifiedParts, options: VerifyOptions): Promise<VerifyReport> {
+export async function verifyAll(parts: () => EngineParts, options: VerifyOptions): Promise<VerifyReport> {
   const { bytesPerSecond = 0 } = options;
   if (!(bytesPerSecond >= 0)) throw new RangeError(`bytesPerSecond must be a number from 0, found ${bytesPerSecond}`);
   return new Verification(parts, options).run();
@@ -68,7 +63,7 @@ export async function verifyAll(parts: () => VerifiedParts, options: VerifyOptio
 
 class Verification {
   /** The engine's current parts. They are replaced when a full disk has room again. */
-  readonly #partsNow: () => VerifiedParts;
+  readonly #partsNow: () => EngineParts;
   readonly #tables: readonly TableMeta[];
   readonly #options: VerifyOptions;
   readonly #problems: VerifyProblem[] = [];
@@ -83,7 +78,7 @@ class Verification {
   /** The rate limit counts these bytes. Well compressed data is more work than its size in the file suggests. */
   #bytesWorked = 0;
 
-  constructor(partsNow: () => VerifiedParts, options: VerifyOptions) {
+  constructor(partsNow: () => EngineParts, options: VerifyOptions) {
     this.#partsNow = partsNow;
     this.#tables = this.#parts.versions.current.tables();
     this.#options = options;
@@ -92,7 +87,7 @@ class Verification {
     this.#startMs = this.#parts.dependencies.timers.monotonicMs();
   }
 
-  get #parts(): VerifiedParts {
+  get #parts(): EngineParts {
     return this.#partsNow();
   }
 

@@ -22,11 +22,10 @@ export interface JobCheck {
   readonly rangeDeletesExpected: number | undefined;
 }
 
+export type ExpectedCounts = Pick<JobCheck, 'entriesExpected' | 'rangeDeletesExpected'>;
+
 /** What must come out of the flush of a memtable. */
-export function expectedOf(memtable: Memtable): {
-  readonly entriesExpected: number;
-  readonly rangeDeletesExpected: number;
-} {
+export function expectedOf(memtable: Memtable): ExpectedCounts {
   return { entriesExpected: memtable.entries, rangeDeletesExpected: memtable.rangeDeletes.length };
 }
 

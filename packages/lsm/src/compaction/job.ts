@@ -107,10 +107,11 @@ export interface TableOutput {
   /** Range deletes not included. */
   readonly entries: number;
   readonly deletes: number;
+  /** Each sequence of each fragment counts. */
   readonly rangeDeletes: number;
   /** Entries behind a put or delete of the same key: only snapshots see them. Only the picker uses the count. */
   readonly superseded?: number;
-  /** Keys and values before compression. */
+  /** The bytes of user keys and values, range deletes included, before compression. */
   readonly dataBytes: number;
   /** Internal keys. */
   readonly smallest: Uint8Array;

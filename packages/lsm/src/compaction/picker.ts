@@ -14,11 +14,7 @@ import { LEVELS, type TableMeta, type Version } from '../version/version.ts';
 import { spanOf } from './key-span.ts';
 import { type Descent, Quarantine } from './quarantine.ts';
 
-export interface CompactionPlan {
-  readonly level: number;
-  readonly outputLevel: number;
-  /** Tables of `level`, in the order of the version. */
-  readonly upper: readonly TableMeta[];
+export interface CompactionPlan extends Descent {
   /** Tables of `outputLevel`, none of them damaged. */
   readonly lower: readonly TableMeta[];
   /** Runs, the newest first; the tables of a run are sorted and do not overlap. */

@@ -22,7 +22,7 @@ import { isSpanWithin, type KeySpan, spanOf, spansOverlap } from './key-span.ts'
 
 export interface Descent {
   readonly level: number;
-  /** Tables of `level`. */
+  /** Tables of `level`, in the order of the version. */
   readonly upper: readonly TableMeta[];
   readonly outputLevel: number;
 }

@@ -4,7 +4,7 @@
  * not see what is newer.
  */
 import { compareRanges } from '../encoding/key-order.ts';
-import { append, compareUserKeys, type Fragment, stripeOf } from './fragment.ts';
+import { append, compareUserKeys, type Fragment, type RangeDelete, stripeOf } from './fragment.ts';
 import { KeyDigits } from './key-digits.ts';
 
 /** What is known around a key: all keys from `from` up to `to` are alike. `undefined` is no bound. */
@@ -148,10 +148,7 @@ export class FragmentList {
   }
 }
 
-interface NewRange {
-  readonly start: Buffer;
-  readonly end: Buffer;
-  readonly sequence: number;
+interface NewRange extends RangeDelete {
   readonly readers: readonly number[];
 }
 

@@ -4,7 +4,7 @@
  */
 import { Buffer } from 'node:buffer';
 import { crc32 } from '../encoding/checksum.ts';
-import type { TableSalt } from '../compaction/job.ts';
+import type { TableOutput, TableSalt } from '../compaction/job.ts';
 import { BlockCompressor, CODEC_NONE, compress, type Compressed } from '../encoding/compression.ts';
 import { copyBytes } from '../encoding/copy-bytes.ts';
 import { LsmError } from '../errors.ts';
@@ -44,23 +44,10 @@ export interface TableWriterOptions {
 }
 
 /** What the MANIFEST keeps of a table. */
-export interface TableSummary {
-  readonly sizeBytes: number;
-  /** Range deletes not included. */
-  readonly entries: number;
-  /** Entries of kind delete. */
-  readonly deletes: number;
-  /** Number of range deletes: each sequence of each fragment counts. */
-  readonly rangeDeletes: number;
-  /** The bytes of user keys and values, range deletes included, before compression. */
-  readonly dataBytes: number;
+export interface TableSummary extends Omit<TableOutput, 'fileNumber' | 'salt' | 'superseded'> {
   /** Internal keys. */
   readonly smallest: Buffer;
   readonly largest: Buffer;
-  readonly smallestSequence: number;
-  readonly largestSequence: number;
-  /** CRC-32 of the whole file. */
-  readonly checksum: number;
 }
 
 /** A value as large as this many blocks gets a block of its own. */

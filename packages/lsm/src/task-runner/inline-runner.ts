@@ -7,7 +7,7 @@ import type { Job, JobResult } from '../compaction/job.ts';
 import { LsmError } from '../errors.ts';
 import type { FileSystem } from '../file-system/file-system.ts';
 import type { Timers } from '../runtime/timers.ts';
-import type { TaskRunner } from './task-runner.ts';
+import type { JobDone, TaskRunner } from './task-runner.ts';
 
 export interface InlineRunnerDependencies {
   readonly fileSystem: FileSystem;
@@ -15,8 +15,6 @@ export interface InlineRunnerDependencies {
   /** Yields to the event loop after a job has run this long. If absent, a job runs to its end. */
   readonly slices?: { readonly ms: number; readonly nowMs: () => number };
 }
-
-type JobDone = (error: Error | undefined, result: JobResult | undefined) => void;
 
 export class InlineRunner implements TaskRunner {
   readonly #dependencies: InlineRunnerDependencies;

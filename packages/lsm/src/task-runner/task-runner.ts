@@ -1,8 +1,10 @@
 import type { Job, JobResult } from '../compaction/job.ts';
 
+export type JobDone = (error: Error | undefined, result: JobResult | undefined) => void;
+
 /** Runs background jobs away from the main thread (worker-runner.ts) or on it (inline-runner.ts, for tests and simulation). */
 export interface TaskRunner {
-  run(job: Job, done: (error: Error | undefined, result: JobResult | undefined) => void): void;
+  run(job: Job, done: JobDone): void;
   /**
    * Gives up what runs now: its jobs fail with `cause`, later ones run anew. A runner that cannot hang unless its caller
    * does has none.

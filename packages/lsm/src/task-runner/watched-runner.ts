@@ -8,12 +8,10 @@
  * The time is counted in ticks, of which a process that was stopped for an hour loses one: only a job that does nothing
  * while its process runs is one that hangs. With a runner of several engines it includes waiting for the others' jobs.
  */
-import { isUrgent, type Job, type JobResult } from '../compaction/job.ts';
+import { isUrgent, type Job } from '../compaction/job.ts';
 import { LsmError } from '../errors.ts';
 import type { TimerHandle, Timers } from '../runtime/timers.ts';
-import type { TaskRunner } from './task-runner.ts';
-
-type JobDone = (error: Error | undefined, result: JobResult | undefined) => void;
+import type { JobDone, TaskRunner } from './task-runner.ts';
 
 /** What any job may take, in ms, and what it must do in a second beyond that: far below the slowest disk. */
 const BASE_MS = 60_000;

@@ -9,17 +9,15 @@
 import { existsSync } from 'node:fs';
 import { pathToFileURL } from 'node:url';
 import { type ResourceLimits, Worker } from 'node:worker_threads';
-import { isUrgent, type Job, type JobResult } from '../compaction/job.ts';
+import { isUrgent, type Job } from '../compaction/job.ts';
 import { LsmError } from '../errors.ts';
 import { messageOf } from '../file-system/file-error.ts';
 import { NodeFileSystem } from '../file-system/node-file-system.ts';
 import { nodeTimers } from '../runtime/node-timers.ts';
 import { suspendHeapFlags } from '../runtime/node-heap-flags.ts';
 import { InlineRunner } from './inline-runner.ts';
-import type { TaskRunner } from './task-runner.ts';
+import type { JobDone, TaskRunner } from './task-runner.ts';
 import { errorFromData, type WorkerReply, type WorkerRequest } from './worker-messages.ts';
-
-type JobDone = (error: Error | undefined, result: JobResult | undefined) => void;
 
 /** A bundle in CommonJS has no `import.meta`. */
 const HERE = import.meta.url ?? pathToFileURL(__filename).href;

@@ -53,22 +53,7 @@ interface PreparedLog {
 }
 
 /** What the engine needs of its logs. */
-export type Logs = Pick<
-  LogQueue,
-  | 'append'
-  | 'wait'
-  | 'rotate'
-  | 'prepare'
-  | 'create'
-  | 'preparedNumber'
-  | 'finish'
-  | 'liveLogs'
-  | 'removeBelow'
-  | 'abandon'
-  | 'close'
-  | 'currentNumber'
-  | 'statistics'
->;
+export type Logs = Omit<LogQueue, 'carry'>;
 
 export class LogQueue {
   readonly #dependencies: LogQueueDependencies;

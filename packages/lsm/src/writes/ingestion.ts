@@ -20,25 +20,8 @@ import { INGESTED_SEQUENCE } from '../sstable/table-builder.ts';
 import type { VersionEdit } from '../version/version-edit.ts';
 import { LEVELS, type TableMeta, type Version } from '../version/version.ts';
 
-export type IngestionParts = Pick<
-  EngineParts,
-  | 'dependencies'
-  | 'directory'
-  | 'tree'
-  | 'reads'
-  | 'versions'
-  | 'health'
-  | 'logs'
-  | 'writes'
-  | 'patientWrites'
-  | 'background'
-  | 'remover'
-  | 'rows'
-  | 'events'
->;
-
 /** Throws LSM_OPTIONS for tables that are not to be ingested, LSM_CORRUPTION, LSM_IO; nothing has happened then. */
-export async function ingestTables(parts: IngestionParts, paths: readonly string[]): Promise<void> {
+export async function ingestTables(parts: EngineParts, paths: readonly string[]): Promise<void> {
   if (!Array.isArray(paths) || paths.some((path) => typeof path !== 'string' || path === ''))
     throw new TypeError('paths must be a list of non-empty strings');
   if (paths.length === 0) return;
@@ -67,7 +50,7 @@ interface Candidate extends TableMeta {
   readonly path: string;
 }
 
-async function inspect(parts: IngestionParts, path: string): Promise<Candidate> {
+async function inspect(parts: EngineParts, path: string): Promise<Candidate> {
   const { versions } = parts;
   const { fileSystem } = parts.dependencies;
   const { footer, sizeBytes } = footerOf(fileSystem, path);
@@ -109,12 +92,12 @@ function checkDisjoint(tables: readonly Candidate[]): void {
   }
 }
 
-function link({ dependencies, directory }: IngestionParts, table: Candidate): number {
+function link({ dependencies, directory }: EngineParts, table: Candidate): number {
   dependencies.fileSystem.link(table.path, `${directory}/${tableFileName(table.number)}`);
   return table.number;
 }
 
-async function withoutWrites(parts: IngestionParts, work: () => Promise<void>): Promise<void> {
+async function withoutWrites(parts: EngineParts, work: () => Promise<void>): Promise<void> {
   const { writes, patientWrites, background, health } = parts;
   await background.pauseCompactions();
   writes.freeze();
@@ -128,7 +111,7 @@ async function withoutWrites(parts: IngestionParts, work: () => Promise<void>): 
   }
 }
 
-async function install(parts: IngestionParts, tables: readonly Candidate[]): Promise<void> {
+async function install(parts: EngineParts, tables: readonly Candidate[]): Promise<void> {
   const { tree, logs, writes, background, rows, reads, events } = parts;
   if (tables.some((table) => isInMemory(parts, table))) {
     const problem = writes.seal();
@@ -161,7 +144,7 @@ function withSequence({ path: _, ...table }: Candidate, sequence: number): Table
 }
 
 /** True when a memtable holds anything within the table's range. */
-function isInMemory({ tree }: IngestionParts, table: TableMeta): boolean {
+function isInMemory({ tree }: EngineParts, table: TableMeta): boolean {
   const [first, last] = [userKeyOf(table.smallest), userKeyOf(table.largest)];
   return [tree.active, ...tree.sealed.map(({ memtable }) => memtable)].some((memtable) => {
     if (memtable.rangeDeletes.some(({ start, end }) => start.compare(last) <= 0 && end.compare(first) > 0)) return true;

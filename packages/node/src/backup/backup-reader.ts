@@ -24,6 +24,7 @@ import {
   winner,
   withoutFirstRuns,
 } from '@kvd/replication';
+import type { RdbElement } from '@kvd/redis';
 import { elementsOfStored } from '../replica/store/streams/conversion.ts';
 import { rulesOf, type User } from '../commands/access/user.ts';
 import { addressIn, type DatabaseLayout, layoutOf } from '../keyspaces/database-layout.ts';
@@ -46,12 +47,7 @@ const ENGINE_OPTIONS = {
 const KEPT = { elements: 1000, bytes: 2 ** 20 } as const;
 const NOTHING = Buffer.alloc(0);
 
-export interface StoredElement {
-  readonly name: Buffer;
-  readonly value: Buffer;
-  readonly score?: number;
-  readonly expiresAtMs?: number;
-}
+export interface StoredElement extends RdbElement {}
 
 export interface StoredKey {
   readonly database: number;

@@ -26,6 +26,7 @@ export interface Messaging {
   readonly subscriptions: Subscriptions;
   readonly events: KeyspaceEvents;
   readonly tracking: TrackingTable;
+  /** The clients of this node that are blocked. */
   readonly waitingClients: WaitingClients;
 }
 

@@ -27,15 +27,10 @@ import type { TableChange } from '../keyspaces/registry.ts';
 import type { ConsistencyOverrides } from '../keyspaces/consistency.ts';
 import type { FlushOutcome } from '../keyspaces/flush.ts';
 import type { KeyspaceSpread, SpreadDone } from '../keyspaces/spread.ts';
-import type { KeyspaceEvents } from '../messaging/keyspace-events.ts';
-import type { TrackingTable } from '../messaging/tracking/tracking-table.ts';
-import type { Subscriptions } from '../messaging/subscriptions.ts';
-import type { WaitingClients } from '../messaging/waiting-clients.ts';
 import type { MemberVersions } from '../peers/member-versions.ts';
 import type { DenialLog } from '../stats/denial-log.ts';
 import type { HotKeys } from '../stats/hot-keys.ts';
 import type { RemoteDatacenter } from '../quorum/datacenters/across-datacenters.ts';
-import type { MemberReports } from '../messaging/member-reports.ts';
 import type { Trace } from '../requests/request-traces.ts';
 import type { Applicants } from '../membership/applicants.ts';
 import type { RebuildProgress } from '../membership/replica-states.ts';
@@ -48,6 +43,7 @@ import type { TransferThrottle } from '@kvd/replication/internal';
 import type { Checkpoints } from '../backup/checkpoints.ts';
 import type { ScanPage, ScanRange } from '../replica/records/record-scan.ts';
 import type { ScanOutcome, ScanRequest } from '../quorum/reads/scan-reader.ts';
+import type { Messaging } from './node-messaging.ts';
 
 export interface NodeStats {
   readonly uptimeMs: number;
@@ -102,7 +98,7 @@ export interface KeysHeld {
   readonly progress: number;
 }
 
-export interface NodeServices {
+export interface NodeServices extends Omit<Messaging, 'broker'> {
   readonly config: Required<NodeConfig>;
   readonly runtime: Runtime;
   /** Time that one turn of the event loop may take, for work that must be cut into slices. */
@@ -113,12 +109,6 @@ export interface NodeServices {
   /** What the clients of this node ask for most. */
   readonly hot: HotKeys;
   readonly denials: DenialLog;
-  readonly reports: MemberReports;
-  readonly subscriptions: Subscriptions;
-  readonly events: KeyspaceEvents;
-  readonly tracking: TrackingTable;
-  /** The clients of this node that are blocked. */
-  readonly waitingClients: WaitingClients;
   /** The checkpoints that backups are reading. */
   readonly checkpoints: Checkpoints;
   readonly throttle: TransferThrottle;

@@ -21,7 +21,7 @@ export function nameBound(argument: Buffer): Bound {
   return argument;
 }
 
-interface NameRange {
+export interface NameRange {
   readonly min: Buffer;
   readonly max: Buffer;
   readonly reverse: boolean;

@@ -9,7 +9,7 @@ import type { DataCommand, Lookup, Run, Steps } from '../command.ts';
 import { randomElements } from '../collections/random-members.ts';
 import { countOf, integerOf, optionName } from '../arguments/arguments.ts';
 import { scanElements } from '../collections/element-scan.ts';
-import { byName, nameBound, OPEN } from './name-ranges.ts';
+import { byName, nameBound, type NameRange, OPEN } from './name-ranges.ts';
 import { compareEdges, double, membersAndScores, readScore, sortedSetAt, storeMembers } from './scores.ts';
 import { SORTED_SET_ALGEBRA_COMMANDS } from './sorted-set-algebra.ts';
 import { collectionSpecs } from '../collections/collection-specs.ts';
@@ -125,11 +125,8 @@ function byScore(min: Buffer, max: Buffer): Range<ScoreEdge> {
 /** The most members that are skipped one by one. */
 const PASSED_MAX = 1024;
 
-interface RangeWanted {
+interface RangeWanted extends NameRange {
   readonly by: 'rank' | 'score' | 'name';
-  readonly min: Buffer;
-  readonly max: Buffer;
-  readonly reverse: boolean;
   readonly withScores?: boolean;
   readonly limit?: { readonly offset: number; readonly count: number } | undefined;
 }

@@ -4,22 +4,13 @@
  */
 import { Buffer } from 'node:buffer';
 import { ReplicationError } from '../errors.ts';
-import type { HybridTime } from '../clocks/hybrid-clock.ts';
-import type { NodeId } from '../wire/messages.ts';
+import type { NamedLine } from './named-lines.ts';
 
 /** Names that can be in use or deleted. A merge may exceed it, because dropping a deletion could bring a user back. */
 export const USER_NAMES_MAX = 4096;
 export const USER_DEFINITIONS_BYTES_MAX = 512 * 1024;
 
-export interface UserEntry {
-  readonly name: string;
-  /** One more than that of the line which the change was made over. */
-  readonly version: number;
-  readonly hybridTime: HybridTime;
-  readonly actor: NodeId;
-  /** '' if the user was deleted; the line stays, so that the deletion reaches everybody. */
-  readonly definition: string;
-}
+export interface UserEntry extends NamedLine {}
 
 export type Users = ReadonlyMap<string, UserEntry>;
 

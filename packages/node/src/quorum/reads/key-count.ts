@@ -8,14 +8,13 @@
 import { Buffer } from 'node:buffer';
 import { type FailureReason, isOutdated, type Millis, type ScanReplyMessage, type SlotsOfRun } from '@kvd/replication';
 import { type MachineDependencies, slowLast } from '../../requests/effects.ts';
+import type { Refusal } from '../../requests/refusals.ts';
 
 /** If an owner is silent for this long, the next one is asked. */
 const TIMEOUT_MS = 500;
 const NOTHING = Buffer.alloc(0);
 
-export type KeyCountOutcome =
-  | { readonly status: 'ok'; readonly keys: number }
-  | { readonly status: 'failed'; readonly reason: FailureReason; readonly detail: string };
+export type KeyCountOutcome = { readonly status: 'ok'; readonly keys: number } | Refusal;
 
 export interface KeyCountRequest {
   readonly database: number;

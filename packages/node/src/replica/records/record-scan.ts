@@ -19,6 +19,7 @@ import {
   prefixEnd,
   RECORD_TYPE_STRING,
   recordHash,
+  type ScanMessage,
   type ScannedRecord,
   slotOfAddress,
   slotPrefix,
@@ -29,16 +30,7 @@ import {
 import type { TurnBudget } from '../../runtime/turn-budget.ts';
 import { PLACE_BYTES } from './known-address.ts';
 
-export interface ScanRange {
-  readonly database: number;
-  /** The database's current generation. */
-  readonly generation: number;
-  readonly fromSlot: number;
-  readonly toSlot: number;
-  /** Exclusive; empty: from the first of the range. */
-  readonly after: Uint8Array;
-  readonly limit: number;
-}
+export type ScanRange = Pick<ScanMessage, 'database' | 'generation' | 'fromSlot' | 'toSlot' | 'after' | 'limit'>;
 
 export interface ScanPage {
   readonly records: readonly ScannedRecord[];

@@ -6,7 +6,6 @@
  * change of an element, so that a delete that has not seen the change does not remove the key.
  */
 import { Buffer } from 'node:buffer';
-import type { Engine } from '@kvd/lsm';
 import type { DiskWait } from '@kvd/lsm/internal';
 import {
   applyOperation,
@@ -53,11 +52,7 @@ import type { BudgetLimits, RequestBudget } from './request-budget.ts';
 import type { Touched } from './touched-order.ts';
 import { subkeyOf, TouchedKey } from './touched-record.ts';
 import { fitsEngine } from '../records/known-address.ts';
-import type { Placement } from '../../membership/placement.ts';
-import type { AgreedClock } from '../../peers/agreed-clock.ts';
-import type { Summaries } from '../collections/summaries.ts';
-import type { RecordRules } from '../records/record-rules.ts';
-import type { RecordStore } from '../records/record-store.ts';
+import type { RecordStore, RecordStoreDependencies } from '../records/record-store.ts';
 import { changedSince, NAME_TOO_LONG, tooManyChanges } from './transaction-limits.ts';
 import { type Planned, requestIdOf } from '../../requests/stages.ts';
 
@@ -71,14 +66,10 @@ const TOUCHED_BYTES = 1280;
 /** Changing a record again adds nothing to the write, but takes as long as copying this many bytes. */
 const REWRITE_WORK_BYTES = 8192;
 
-export interface TransactionDependencies {
-  readonly engine: Engine;
+export interface TransactionDependencies
+  extends Pick<RecordStoreDependencies, 'engine' | 'summaries' | 'rules' | 'clock' | 'placement'> {
   /** The same for each run of the request. */
   readonly diskWait: DiskWait;
-  readonly summaries: Summaries;
-  readonly rules: RecordRules;
-  readonly clock: AgreedClock;
-  readonly placement: Placement;
   readonly own: Pick<RecordStore, 'held' | 'decode'>;
   /** The slot's next dot. */
   readonly stamp: (after: HybridTime) => Stamp;
