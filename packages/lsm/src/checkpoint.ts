@@ -6,7 +6,7 @@
 import { LsmError } from './errors.ts';
 import { logFileName, manifestFileName, tableFileName } from './file-system/file-names.ts';
 import type { FileSystem } from './file-system/file-system.ts';
-import { typed } from './file-system/io-error.ts';
+import { typed, withFile } from './file-system/io-error.ts';
 import { prepareCurrent, switchCurrent } from './version/current-file.ts';
 import { type EngineState, snapshotEdit } from './version/engine-state.ts';
 import { ManifestWriter } from './version/manifest.ts';
@@ -63,29 +63,23 @@ function writeState({ fileSystem, state, lastSequence }: CheckpointSource, targe
   const logNumber = state.nextFileNumber;
   const durableLength = writeCleanLog(fileSystem, `${target}/${logFileName(logNumber)}`, logNumber, lastSequence);
   const number = logNumber + 1;
-  const file = fileSystem.open(`${target}/${manifestFileName(number)}`, 'create');
-  try {
+  withFile(fileSystem.open(`${target}/${manifestFileName(number)}`, 'create'), (file) => {
     const logs = [{ number: logNumber, durableLength }];
     const edit = snapshotEdit({ ...state, nextFileNumber: number + 1, lastSequence, logs });
     const manifest = new ManifestWriter(file, number, state.features);
     manifest.appendNow(edit);
-  } finally {
-    file.close();
-  }
+  });
   prepareCurrent(fileSystem, target, number);
   switchCurrent(fileSystem, target);
 }
 
 function writeCleanLog(fileSystem: FileSystem, path: string, logNumber: number, lastSequence: number): number {
-  const file = fileSystem.open(path, 'create');
-  try {
+  return withFile(fileSystem.open(path, 'create'), (file) => {
     const header = { logNumber, previousLogNumber: 0, previousFinalLength: 0, previousDurableLength: 0 };
     const log = new LogWriter(file, header, new GroupBuffer(256));
     log.appendMark(RECORD_CLEAN_SHUTDOWN, lastSequence + 1);
     log.writeGroup();
     file.syncNow();
     return log.written;
-  } finally {
-    file.close();
-  }
+  });
 }

@@ -18,7 +18,7 @@ import { CURRENT_FILE, tableFileName } from './file-system/file-names.ts';
 import { FileRemover } from './file-system/file-remover.ts';
 import type { DirectoryLock, FileSystem } from './file-system/file-system.ts';
 import { Health } from './health.ts';
-import { directoryKind } from './checks/inspection.ts';
+import { directoryKind, UNWRITABLE } from './checks/inspection.ts';
 import { isNoSpace, isPassing } from './file-system/io-error.ts';
 import { openTableShares } from './file-system/open-files.ts';
 import type { ResolvedOptions } from './options.ts';
@@ -83,8 +83,6 @@ export async function openParts(
   }
 }
 
-/** A directory that cannot be written cannot be locked. */
-const UNWRITABLE = new Set(['EACCES', 'EPERM', 'EROFS']);
 const NO_LOCK: DirectoryLock = { check: () => {}, release: () => Promise.resolve() };
 
 async function takeLock(
@@ -98,7 +96,7 @@ async function takeLock(
     return await fileSystem.lock(directory, token);
   } catch (cause) {
     const { code } = cause as { code?: string };
-    if (isReadOnly && code !== undefined && UNWRITABLE.has(code)) return NO_LOCK;
+    if (isReadOnly && code !== undefined && UNWRITABLE.includes(code)) return NO_LOCK;
     if (code !== 'EBUSY') throw asLsmError(cause, directory);
     throw new LsmError('LSM_LOCKED', `${directory} is open elsewhere: ${(cause as Error).message}`, {
       cause,

@@ -9,3 +9,4 @@ export { TableImage, TableImageBuilder } from './transfer/table-image.ts';
 export { crc32 } from './encoding/checksum.ts';
 export { retained } from './encoding/copy-bytes.ts';
 export { TRANSIENT } from './reads/lookup.ts';
+export { withFile } from './file-system/io-error.ts';

@@ -7,6 +7,7 @@ import { Buffer } from 'node:buffer';
 import { LsmError } from '../errors.ts';
 import {
   CURRENT_FILE,
+  fileNumbers,
   logFileName,
   manifestFileName,
   parseFileName,
@@ -14,12 +15,12 @@ import {
   TRASH_DIRECTORY,
 } from '../file-system/file-names.ts';
 import { errorCode } from '../file-system/file-error.ts';
-import type { FileSystem } from '../file-system/file-system.ts';
+import type { File, FileSystem } from '../file-system/file-system.ts';
 import { NodeFileSystem } from '../file-system/node-file-system.ts';
-import { typed } from '../file-system/io-error.ts';
+import { typed, withFile } from '../file-system/io-error.ts';
 import { NodeRandom } from '../runtime/node-random.ts';
 import type { Random } from '../runtime/timers.ts';
-import { decodeCurrent } from '../version/current-file.ts';
+import { currentBytes, decodeCurrent } from '../version/current-file.ts';
 import { type EngineState, stateOf } from '../version/engine-state.ts';
 import { readManifest } from '../version/manifest.ts';
 import { PROPERTY_DELETES, PROPERTY_RANGE_DELETES } from '../sstable/properties.ts';
@@ -89,7 +90,7 @@ export async function inspect(path: string, dependencies: Partial<InspectionDepe
 }
 
 /** A directory that cannot be written cannot be locked, and needs no lock to be read. */
-const UNWRITABLE: readonly string[] = ['EACCES', 'EPERM', 'EROFS'];
+export const UNWRITABLE: readonly string[] = ['EACCES', 'EPERM', 'EROFS'];
 
 /**
  * Runs `body`, which only reads, while no engine can have the directory. Rejects with LSM_LOCKED, LSM_IO, and what `body`
@@ -126,7 +127,7 @@ export interface RecordedState {
 
 /** What CURRENT and the MANIFEST say. Throws LSM_CORRUPTION (kind `manifest` or `missing`), LSM_INCOMPATIBLE_FORMAT. */
 export function recordedState(path: string, fileSystem: FileSystem): RecordedState {
-  const current = readSmall(fileSystem, path, CURRENT_FILE);
+  const current = readFileOf(fileSystem, path, CURRENT_FILE, currentBytes);
   const manifestNumber = decodeCurrent(current, CURRENT_FILE);
   const name = manifestFileName(manifestNumber);
   return readFileOf(fileSystem, path, name, (file) => {
@@ -142,7 +143,7 @@ function inspectLocked(path: string, fileSystem: FileSystem): Inspection {
   const tables = state.version.levels.flatMap((level, number) => level.map((table) => describeTable(number, table)));
   const names = fileSystem.readdir(path);
   const oldest = state.logs[0]?.number ?? Number.POSITIVE_INFINITY;
-  const numbers = new Set([...state.logs.map(({ number }) => number), ...logsFrom(names, oldest)]);
+  const numbers = new Set([...state.logs.map(({ number }) => number), ...fileNumbers(names, 'log', oldest)]);
   const logs = [...numbers].sort((a, b) => a - b).map((number) => describeLog(fileSystem, path, number));
   const needed = new Set([
     CURRENT_FILE,
@@ -160,13 +161,6 @@ function inspectLocked(path: string, fileSystem: FileSystem): Inspection {
     logs,
     otherFiles: names.filter((name) => !needed.has(name)),
   };
-}
-
-function logsFrom(names: readonly string[], oldest: number): number[] {
-  return names.flatMap((name) => {
-    const parsed = parseFileName(name);
-    return parsed.type === 'log' && parsed.number >= oldest ? [parsed.number] : [];
-  });
 }
 
 function describeTable(level: number, table: TableMeta): InspectedTable {
@@ -188,30 +182,13 @@ function describeLog(fileSystem: FileSystem, path: string, number: number): Insp
   });
 }
 
-function readSmall(fileSystem: FileSystem, path: string, name: string): Buffer {
-  return readFileOf(fileSystem, path, name, (file) => {
-    const bytes = Buffer.alloc(Math.min(file.size(), 256));
-    file.read(bytes, 0);
-    return bytes;
-  });
-}
-
-function readFileOf<T>(
-  fileSystem: FileSystem,
-  path: string,
-  name: string,
-  read: (file: ReturnType<FileSystem['open']>) => T,
-): T {
-  let file: ReturnType<FileSystem['open']>;
+function readFileOf<T>(fileSystem: FileSystem, path: string, name: string, read: (file: File) => T): T {
+  let file: File;
   try {
     file = fileSystem.open(`${path}/${name}`, 'read');
   } catch (cause) {
     if (errorCode(cause) !== 'ENOENT') throw typed(cause, 'open', `${path}/${name}`);
     throw new LsmError('LSM_CORRUPTION', `${name} is missing`, { cause, file: name, kind: 'missing' });
   }
-  try {
-    return read(file);
-  } finally {
-    file.close();
-  }
+  return withFile(file, read);
 }

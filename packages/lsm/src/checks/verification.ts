@@ -6,14 +6,13 @@
  * Tables are read by jobs of the task runner, away from whoever waits for an answer. Only one that is not as it should be is gone through here:
  * which keys cannot be read of it must be known.
  */
-import { Buffer } from 'node:buffer';
 import type { EngineParts } from '../engine-parts.ts';
 import type { CheckJob, TableOutput } from '../compaction/job.ts';
 import { LsmError } from '../errors.ts';
 import { CURRENT_FILE, logFileName, manifestFileName, tableFileName } from '../file-system/file-names.ts';
-import { typed } from '../file-system/io-error.ts';
+import { typed, withFile } from '../file-system/io-error.ts';
 import { checksumInSlices, inTurns } from '../sstable/table-check.ts';
-import { decodeCurrent } from '../version/current-file.ts';
+import { currentBytes, decodeCurrent } from '../version/current-file.ts';
 import { readManifest } from '../version/manifest.ts';
 import type { LogState } from '../version/version-edit.ts';
 import type { TableMeta } from '../version/version.ts';
@@ -133,20 +132,10 @@ class Verification {
     const number = versions.manifestNumber;
     const name = manifestFileName(number);
     try {
-      const current = dependencies.fileSystem.open(`${directory}/${CURRENT_FILE}`, 'read');
-      try {
-        const bytes = Buffer.alloc(Math.min(256, current.size()));
-        current.read(bytes, 0);
-        if (decodeCurrent(bytes, CURRENT_FILE) !== number) throw damaged(CURRENT_FILE, `does not name ${name}`);
-      } finally {
-        current.close();
-      }
-      const manifest = dependencies.fileSystem.open(`${directory}/${name}`, 'read');
-      try {
-        readManifest(manifest, name, number);
-      } finally {
-        manifest.close();
-      }
+      const open = (file: string) => dependencies.fileSystem.open(`${directory}/${file}`, 'read');
+      const current = decodeCurrent(withFile(open(CURRENT_FILE), currentBytes), CURRENT_FILE);
+      if (current !== number) throw damaged(CURRENT_FILE, `does not name ${name}`);
+      withFile(open(name), (file) => readManifest(file, name, number));
     } catch (error) {
       this.#found(name, typed(error, 'read', name));
     }

@@ -59,3 +59,9 @@ function numbered(type: 'table' | 'log' | 'manifest' | 'marker', digits: string,
 function pad(number: number): string {
   return String(number).padStart(6, '0');
 }
+
+/** The numbers of the logs or tables among the names, ascending from `least`. */
+export function fileNumbers(names: readonly string[], type: 'log' | 'table', least = 0): number[] {
+  const numbers = names.map(parseFileName).flatMap((file) => (file.type === type ? [file.number] : []));
+  return numbers.filter((number) => number >= least).sort((a, b) => a - b);
+}

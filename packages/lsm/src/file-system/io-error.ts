@@ -71,3 +71,12 @@ export function openToRead(fileSystem: FileSystem, path: string, file: string): 
     throw new LsmError('LSM_IO', `${file} cannot be opened`, { cause, file });
   }
 }
+
+/** Closes the file after `use`, which must be synchronous, also if it throws. */
+export function withFile<Result>(file: File, use: (file: File) => Result): Result {
+  try {
+    return use(file);
+  } finally {
+    file.close();
+  }
+}

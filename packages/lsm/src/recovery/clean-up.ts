@@ -7,6 +7,7 @@ import { CURRENT_FILE, manifestFileName, parseFileName, TRASH_DIRECTORY } from '
 import type { FileRemover } from '../file-system/file-remover.ts';
 import type { FileSystem } from '../file-system/file-system.ts';
 import { decodeCurrent } from '../version/current-file.ts';
+import { withFile } from '../file-system/io-error.ts';
 
 export interface LiveFiles {
   readonly tables: ReadonlySet<number>;
@@ -50,13 +51,10 @@ export function takeBack(
 function isManifestAmong(names: ReadonlySet<string>, fileSystem: FileSystem, directory: string): boolean {
   const path = `${directory}/${CURRENT_FILE}`;
   if (fileSystem.size(path) === undefined) return true;
-  const file = fileSystem.open(path, 'read');
-  try {
+  return withFile(fileSystem.open(path, 'read'), (file) => {
     const bytes = Buffer.alloc(Math.min(256, file.size()));
     return names.has(manifestFileName(decodeCurrent(bytes.subarray(0, file.read(bytes, 0)), CURRENT_FILE)));
-  } finally {
-    file.close();
-  }
+  });
 }
 
 function isSuperfluous(file: ReturnType<typeof parseFileName>, live: LiveFiles): boolean {

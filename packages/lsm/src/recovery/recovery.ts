@@ -11,7 +11,7 @@ import { Buffer } from 'node:buffer';
 import { LsmError } from '../errors.ts';
 import { CURRENT_FILE, manifestFileName, parseFileName, tableFileName } from '../file-system/file-names.ts';
 import type { FileSystem } from '../file-system/file-system.ts';
-import { openToRead } from '../file-system/io-error.ts';
+import { openToRead, withFile } from '../file-system/io-error.ts';
 import type { ArenaPool } from '../memtable/arena-pool.ts';
 import type { Memtable } from '../memtable/memtable.ts';
 import { nextTurn } from '../promises.ts';
@@ -117,16 +117,13 @@ function readState({ fileSystem, directory, options }: RecoveryDependencies, nam
   const number = readCurrent(fileSystem, directory);
   const name = manifestFileName(number);
   if (!names.includes(name)) throw missing(name);
-  const file = openToRead(fileSystem, `${directory}/${name}`, name);
-  try {
+  return withFile(openToRead(fileSystem, `${directory}/${name}`, name), (file) => {
     const { edits, features, bytesTruncated } = readManifest(file, name, number);
     const state = stateOf(edits, features);
     assertHasIngestions(state, name, names);
     const mergeOperatorName = agreeOnMergeOperator(state.mergeOperatorName, options.mergeOperatorName);
     return { state: { ...state, mergeOperatorName }, isNew: false, manifestNumber: number, bytesTruncated };
-  } finally {
-    file.close();
-  }
+  });
 }
 
 /** Logs and tables are made only once CURRENT is durable: without it they mean that it was lost. */
@@ -140,14 +137,11 @@ function assertNeverUsed(names: readonly string[]): void {
 }
 
 function readCurrent(fileSystem: FileSystem, directory: string): number {
-  const file = openToRead(fileSystem, `${directory}/${CURRENT_FILE}`, CURRENT_FILE);
-  try {
+  return withFile(openToRead(fileSystem, `${directory}/${CURRENT_FILE}`, CURRENT_FILE), (file) => {
     const bytes = Buffer.alloc(Math.min(file.size(), 256));
     if (file.read(bytes, 0) === bytes.length) return decodeCurrent(bytes, CURRENT_FILE);
     throw new LsmError('LSM_IO', `${CURRENT_FILE} cannot be read to its end`, { file: CURRENT_FILE });
-  } finally {
-    file.close();
-  }
+  });
 }
 
 async function checkTables(dependencies: RecoveryDependencies, tables: readonly TableMeta[]): Promise<void> {

@@ -3,15 +3,16 @@ import { Buffer } from 'node:buffer';
 import { LsmError } from '../errors.ts';
 import {
   CURRENT_FILE,
+  fileNumbers,
   logFileName,
   manifestFileName,
   parseFileName,
   tableFileName,
 } from '../file-system/file-names.ts';
-import type { FileSystem } from '../file-system/file-system.ts';
+import type { File, FileSystem } from '../file-system/file-system.ts';
 import { userKeyOf } from '../encoding/internal-key.ts';
 import { errorCode } from '../file-system/file-error.ts';
-import { isLostForGood, typed } from '../file-system/io-error.ts';
+import { isLostForGood, typed, withFile } from '../file-system/io-error.ts';
 import type { InternalIterator } from '../iterator/iterator.ts';
 import { GlobalSequenceIterator } from '../iterator/global-sequence-iterator.ts';
 import { ArenaPool } from '../memtable/arena-pool.ts';
@@ -20,7 +21,7 @@ import { type RangeDelete, rangeDeletesOf } from '../range-delete/fragment.ts';
 import { createReadCounters } from '../sstable/read-counters.ts';
 import { footerOf } from '../sstable/table-check.ts';
 import { TableReader } from '../sstable/table-reader.ts';
-import { decodeCurrent } from '../version/current-file.ts';
+import { currentBytes, decodeCurrent } from '../version/current-file.ts';
 import { assertHasIngestions, type EngineState, stateOf } from '../version/engine-state.ts';
 import { readManifest } from '../version/manifest.ts';
 import type { TableMeta } from '../version/version.ts';
@@ -70,24 +71,18 @@ export class SalvageSource {
   }
 
   #readState(names: readonly string[]): EngineState | undefined {
-    const name = this.#guarded(CURRENT_FILE, () => {
-      const bytes = this.#readFile(CURRENT_FILE);
-      return manifestFileName(decodeCurrent(bytes.subarray(0, 256), CURRENT_FILE));
-    });
+    const name = this.#readFile(CURRENT_FILE, (file) =>
+      manifestFileName(decodeCurrent(currentBytes(file), CURRENT_FILE)),
+    );
     if (name === undefined) return undefined;
-    return this.#guarded(name, () => {
-      const file = this.#fileSystem.open(`${this.#directory}/${name}`, 'read');
-      try {
-        const number = Number(name.slice('MANIFEST-'.length));
-        const { edits, features } = readManifest(file, name, number);
-        const state = stateOf(edits, features);
-        if (state.logs.length === 0) assertNoLogWritten(this.#fileSystem, this.#directory, names);
-        assertNotOutdated(state, name, names);
-        assertHasIngestions(state, name, names);
-        return state;
-      } finally {
-        file.close();
-      }
+    return this.#readFile(name, (file) => {
+      const number = Number(name.slice('MANIFEST-'.length));
+      const { edits, features } = readManifest(file, name, number);
+      const state = stateOf(edits, features);
+      if (state.logs.length === 0) assertNoLogWritten(this.#fileSystem, this.#directory, names);
+      assertNotOutdated(state, name, names);
+      assertHasIngestions(state, name, names);
+      return state;
     });
   }
 
@@ -95,7 +90,7 @@ export class SalvageSource {
     const oldest = this.state?.logs[0]?.number ?? (this.state === undefined ? 0 : Number.POSITIVE_INFINITY);
     const listed = this.state?.logs.map(({ number }) => number) ?? [];
     // A log that is listed but missing is opened too, so that the failure is recorded as a loss.
-    const numbers = new Set([...listed, ...numbersOf(names, 'log').filter((number) => number >= oldest)]);
+    const numbers = new Set([...listed, ...fileNumbers(names, 'log', oldest)]);
     return [...numbers].sort((a, b) => b - a);
   }
 
@@ -106,19 +101,13 @@ export class SalvageSource {
 
   #tables(names: readonly string[]): { readonly number: number; readonly meta: TableMeta | undefined }[] {
     if (this.state !== undefined) return this.state.version.tables().map((meta) => ({ number: meta.number, meta }));
-    return numbersOf(names, 'table').map((number) => ({ number, meta: undefined }));
+    const newestFirst = fileNumbers(names, 'table').reverse();
+    return newestFirst.map((number) => ({ number, meta: undefined }));
   }
 
   #openLog(number: number, durableLength: number): void {
     const name = logFileName(number);
-    const memtable = this.#guarded(name, () => {
-      const file = this.#fileSystem.open(`${this.#directory}/${name}`, 'read');
-      try {
-        return this.#replay(name, readLog(file, name, number), durableLength);
-      } finally {
-        file.close();
-      }
-    });
+    const memtable = this.#readFile(name, (file) => this.#replay(name, readLog(file, name, number), durableLength));
     if (memtable === undefined) return;
     this.iterators.push(memtable.iterator());
     this.rangeDeletes.push(...memtable.rangeDeletes);
@@ -166,15 +155,8 @@ export class SalvageSource {
     return TableReader.openSync({ fileSystem, path, sizeBytes, salt: footer.salt, counters: createReadCounters() });
   }
 
-  #readFile(name: string): Buffer {
-    const file = this.#fileSystem.open(`${this.#directory}/${name}`, 'read');
-    try {
-      const bytes = Buffer.alloc(file.size());
-      file.read(bytes, 0);
-      return bytes;
-    } finally {
-      file.close();
-    }
+  #readFile<T>(name: string, read: (file: File) => T): T | undefined {
+    return this.#guarded(name, () => withFile(this.#fileSystem.open(`${this.#directory}/${name}`, 'read'), read));
   }
 
   /** What is damaged or missing is a loss. What cannot be read for another reason, such as too many open files, may be sound: the error is thrown. */
@@ -200,19 +182,10 @@ export class SalvageSource {
  */
 function assertNotOutdated(state: EngineState, manifest: string, names: readonly string[]): void {
   const listed = new Set([...state.logs, ...state.version.tables()].map(({ number }) => number));
-  const tables = numbersOf(names, 'table');
-  const present = new Set([...tables, ...numbersOf(names, 'log')]);
-  const unlisted = tables.find((number) => !listed.has(number)) ?? 0;
+  const tables = fileNumbers(names, 'table');
+  const present = new Set([...tables, ...fileNumbers(names, 'log')]);
+  const unlisted = tables.findLast((number) => !listed.has(number)) ?? 0;
   if (![...listed].some((number) => number < unlisted && !present.has(number))) return;
   const message = `${manifest} has lost its end: it lists missing files, but not the newer ${tableFileName(unlisted)}`;
   throw new LsmError('LSM_CORRUPTION', message, { file: manifest, kind: 'manifest' });
-}
-
-/** Descending: the newest first. */
-function numbersOf(names: readonly string[], type: 'log' | 'table'): number[] {
-  const numbers = names.flatMap((name) => {
-    const parsed = parseFileName(name);
-    return parsed.type === type ? [parsed.number] : [];
-  });
-  return numbers.sort((a, b) => b - a);
 }

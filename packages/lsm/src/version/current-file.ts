@@ -8,7 +8,8 @@ import { Buffer } from 'node:buffer';
 import { crc32 } from '../encoding/checksum.ts';
 import { LsmError } from '../errors.ts';
 import { CURRENT_FILE, CURRENT_TEMPORARY_FILE, manifestFileName, parseFileName } from '../file-system/file-names.ts';
-import type { FileSystem } from '../file-system/file-system.ts';
+import type { File, FileSystem } from '../file-system/file-system.ts';
+import { withFile } from '../file-system/io-error.ts';
 
 export function encodeCurrent(manifestNumber: number): Buffer {
   const name = manifestFileName(manifestNumber);
@@ -27,17 +28,21 @@ export function prepareCurrent(fileSystem: FileSystem, directory: string, manife
   fileSystem.syncDirectory(directory);
   const temporary = `${directory}/${CURRENT_TEMPORARY_FILE}`;
   if (fileSystem.size(temporary) !== undefined) fileSystem.unlink(temporary);
-  const file = fileSystem.open(temporary, 'create');
-  try {
+  withFile(fileSystem.open(temporary, 'create'), (file) => {
     file.write(encodeCurrent(manifestNumber), 0);
     file.syncNow();
-  } finally {
-    file.close();
-  }
+  });
 }
 
 /** Throws what the file system throws: nobody knows then which MANIFEST is in force. */
 export function switchCurrent(fileSystem: FileSystem, directory: string): void {
   fileSystem.rename(`${directory}/${CURRENT_TEMPORARY_FILE}`, `${directory}/${CURRENT_FILE}`);
   fileSystem.syncDirectory(directory);
+}
+
+/** The content of CURRENT, or the first bytes of a file that is too long to be one. */
+export function currentBytes(file: File): Buffer {
+  const bytes = Buffer.alloc(Math.min(file.size(), 256));
+  file.read(bytes, 0);
+  return bytes;
 }

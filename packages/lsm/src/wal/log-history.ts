@@ -7,9 +7,9 @@
  * that knows of a sync of its own log: no log is synced before those before it.
  */
 import { LsmError } from '../errors.ts';
-import { logFileName, parseFileName } from '../file-system/file-names.ts';
+import { fileNumbers, logFileName, parseFileName } from '../file-system/file-names.ts';
 import type { FileSystem } from '../file-system/file-system.ts';
-import { openToRead } from '../file-system/io-error.ts';
+import { openToRead, withFile } from '../file-system/io-error.ts';
 import type { LogState } from '../version/version-edit.ts';
 import { checkDurablePart, type LogContents, readLog } from './log-reader.ts';
 
@@ -30,11 +30,7 @@ export function readLogs(
   listed: readonly LogState[],
 ): LogHistory {
   const oldest = listed[0]?.number ?? Number.POSITIVE_INFINITY;
-  const numbers = names.flatMap((name) => {
-    const parsed = parseFileName(name);
-    return parsed.type === 'log' && parsed.number >= oldest ? [parsed.number] : [];
-  });
-  numbers.sort((a, b) => a - b);
+  const numbers = fileNumbers(names, 'log', oldest);
   for (const { number } of listed) if (!numbers.includes(number)) throw missingLog(number);
   const logs = numbers.map((number) => readOne(fileSystem, directory, number));
   return judge(
@@ -68,12 +64,7 @@ export function assertNoLogWritten(fileSystem: FileSystem, directory: string, na
 
 function readOne(fileSystem: FileSystem, directory: string, number: number): LogContents {
   const name = logFileName(number);
-  const file = openToRead(fileSystem, `${directory}/${name}`, name);
-  try {
-    return readLog(file, name, number);
-  } finally {
-    file.close();
-  }
+  return withFile(openToRead(fileSystem, `${directory}/${name}`, name), (file) => readLog(file, name, number));
 }
 
 function judge(logs: readonly LogContents[], listed: readonly LogState[]): LogHistory {

@@ -1,6 +1,7 @@
 /** Small operations on a file system. They throw its errors. */
 import { Buffer } from 'node:buffer';
 import type { FileSystem } from '@kvd/lsm';
+import { withFile } from '@kvd/lsm/internal';
 
 /** Replaces the file atomically and durably. */
 export function replaceFile(
@@ -10,13 +11,10 @@ export function replaceFile(
 ): void {
   const temporary = `${directory}/${name}.tmp`;
   if (fileSystem.size(temporary) !== undefined) fileSystem.unlink(temporary);
-  const file = fileSystem.open(temporary, 'create');
-  try {
+  withFile(fileSystem.open(temporary, 'create'), (file) => {
     file.write(Buffer.from(text), 0);
     file.syncNow();
-  } finally {
-    file.close();
-  }
+  });
   fileSystem.rename(temporary, `${directory}/${name}`);
   fileSystem.syncDirectory(directory);
 }

@@ -7,6 +7,7 @@
  */
 import { Buffer } from 'node:buffer';
 import type { FileSystem } from '@kvd/lsm';
+import { withFile } from '@kvd/lsm/internal';
 import { NodeError } from '../../errors.ts';
 import { replaceFile } from '../../runtime/files.ts';
 
@@ -45,13 +46,10 @@ export function parseFormat(text: string, directory: string): number {
 /** Returns undefined if there is no FORMAT file. Writes nothing and takes no lock. Throws as `parseFormat` does. */
 export function checkFormat({ fileSystem, path }: DataDirectory): number | undefined {
   if (fileSystem.size(`${path}/${FORMAT_FILE}`) === undefined) return undefined;
-  const file = fileSystem.open(`${path}/${FORMAT_FILE}`, 'read');
-  try {
+  return withFile(fileSystem.open(`${path}/${FORMAT_FILE}`, 'read'), (file) => {
     const bytes = Buffer.alloc(READ_BYTES_MAX);
     return parseFormat(bytes.toString('latin1', 0, file.read(bytes, 0)), path);
-  } finally {
-    file.close();
-  }
+  });
 }
 
 /** Replaces the FORMAT file atomically, unless it is current. The caller must hold the engine's lock. */
