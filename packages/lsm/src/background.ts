@@ -21,7 +21,7 @@ import { rangeDeletesOfTable } from './compaction/table-facts.ts';
 import { type TableWork, WorkPicker } from './compaction/work-picker.ts';
 import type { EngineLog } from './engine-log.ts';
 import type { EngineEvent, EventHub } from './event-hub.ts';
-import { LsmError } from './errors.ts';
+import { engineClosed, LsmError } from './errors.ts';
 import { messageOf } from './file-system/file-error.ts';
 import { tableFileName } from './file-system/file-names.ts';
 import type { FileRemover } from './file-system/file-remover.ts';
@@ -149,7 +149,7 @@ export class Background {
   /** Does work that somebody asked for, after the flushes that are due. */
   ask(task: ManualTask): void {
     if (this.#stopped) {
-      task.done(closed());
+      task.done(engineClosed());
       return;
     }
     this.#manual.add(task);
@@ -288,13 +288,13 @@ export class Background {
 
   #answerWaiting(): void {
     const error = this.#dependencies.health.failure ?? this.#degraded;
-    if (this.#isIdle && (error !== undefined || this.#stopped)) this.#manual.failAll(error ?? closed());
+    if (this.#isIdle && (error !== undefined || this.#stopped)) this.#manual.failAll(error ?? engineClosed());
     const waiting = this.#waiting;
     this.#waiting = [];
     for (const waiter of waiting) {
       if (waiter.isMet()) waiter.done();
       else if (error !== undefined && this.#isIdle) waiter.done(error);
-      else if (this.#stopped && this.#isIdle) waiter.done(closed());
+      else if (this.#stopped && this.#isIdle) waiter.done(engineClosed());
       else this.#waiting.push(waiter);
     }
   }
@@ -572,8 +572,4 @@ export class Background {
     // Deferred: a listener may write, and must not do so inside the write that caused the stall.
     if (before > 0 !== delayMs > 0) this.#dependencies.timers.defer(() => this.#emit({ type: 'stall', delayMs }));
   }
-}
-
-function closed(): LsmError {
-  return new LsmError('LSM_CLOSED', 'the engine is closed');
 }

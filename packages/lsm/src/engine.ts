@@ -23,7 +23,7 @@ import { featuresOf } from './version/features.ts';
 import type { Version } from './version/version.ts';
 import { engineStats, type EngineStats } from './engine-stats.ts';
 import { isBytes } from './encoding/encoding.ts';
-import { LsmError } from './errors.ts';
+import { engineClosed, LsmError } from './errors.ts';
 import type { Done } from './file-system/file-system.ts';
 import { lastingPath, NodeFileSystem } from './file-system/node-file-system.ts';
 import { withAsyncCalls } from './compat/older-file-system.ts';
@@ -537,7 +537,7 @@ export class Engine implements AsyncDisposable {
     const { health, resumption } = this.#parts;
     const hadFailed = health.failure !== undefined;
     const wasFull = health.status === 'full';
-    this.#parts.patientWrites.refuse(new LsmError('LSM_CLOSED', 'the engine is closed'));
+    this.#parts.patientWrites.refuse(engineClosed());
     health.close();
     this.#parts.prefetcher.finishAll();
     if (resumption !== undefined) await resumption.stop();

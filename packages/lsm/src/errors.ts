@@ -36,3 +36,11 @@ export class LsmError extends Error {
     this.kind = details.kind;
   }
 }
+
+export function engineClosed(): LsmError {
+  return new LsmError('LSM_CLOSED', 'the engine is closed');
+}
+
+export function corruptFile(file: string, kind: string, what: string): LsmError {
+  return new LsmError('LSM_CORRUPTION', `${file} ${what}`, { file, kind });
+}

@@ -8,3 +8,4 @@ export type { DatabaseStatus } from './consistent/group/status.ts';
 export type { TransferProgress } from './maintenance/bootstrap/transfer-meter.ts';
 export type { ConsoleHandler, ConsoleRequest } from './admin/admin-server.ts';
 export type { HttpAnswer } from './runtime/real/node-http.ts';
+export { prefixEnd } from '@kvd/replication';

@@ -21,3 +21,7 @@ export class ReplicationError extends Error {
     this.code = code;
   }
 }
+
+export function overLimit(what: string): ReplicationError {
+  return new ReplicationError('REPLICATION_KEYSPACE_LIMIT', what);
+}

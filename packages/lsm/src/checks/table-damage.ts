@@ -4,7 +4,7 @@
  */
 import type { Loss as LossOfJob, LostRange } from '../compaction/job.ts';
 import { userKeyOf } from '../encoding/internal-key.ts';
-import { LsmError } from '../errors.ts';
+import { corruptFile, LsmError } from '../errors.ts';
 import { tableFileName } from '../file-system/file-names.ts';
 import type { FileSystem } from '../file-system/file-system.ts';
 import type { Health } from '../health.ts';
@@ -29,8 +29,7 @@ export function* lossesInSlices(table: TableMeta, file: CheckedTable): Generator
   try {
     const { properties } = yield* entriesInSlices(file);
     if (properties.entries === table.entries) return [];
-    const message = `${file.path} has ${properties.entries} entries, the MANIFEST says ${table.entries}`;
-    found = new LsmError('LSM_CORRUPTION', message, { file: file.path, kind: 'entries' });
+    found = corruptFile(file.path, 'entries', `has ${properties.entries} entries, the MANIFEST says ${table.entries}`);
   } catch (error) {
     if (!(error instanceof LsmError)) throw error;
     found = error;

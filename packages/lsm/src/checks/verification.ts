@@ -8,7 +8,7 @@
  */
 import type { EngineParts } from '../engine-parts.ts';
 import type { CheckJob, TableOutput } from '../compaction/job.ts';
-import { LsmError } from '../errors.ts';
+import { corruptFile, LsmError } from '../errors.ts';
 import { CURRENT_FILE, logFileName, manifestFileName, tableFileName } from '../file-system/file-names.ts';
 import { typed, withFile } from '../file-system/io-error.ts';
 import { checksumInSlices, inTurns } from '../sstable/table-check.ts';
@@ -134,7 +134,7 @@ class Verification {
     try {
       const open = (file: string) => dependencies.fileSystem.open(`${directory}/${file}`, 'read');
       const current = decodeCurrent(withFile(open(CURRENT_FILE), currentBytes), CURRENT_FILE);
-      if (current !== number) throw damaged(CURRENT_FILE, `does not name ${name}`);
+      if (current !== number) throw corruptFile(CURRENT_FILE, 'checksum', `does not name ${name}`);
       withFile(open(name), (file) => readManifest(file, name, number));
     } catch (error) {
       this.#found(name, typed(error, 'read', name));
@@ -220,7 +220,7 @@ class Verification {
   /** All entries can be read, so nothing is lost. A new table replaces this one. */
   #spoilt(file: string, checksum: number, table: TableMeta): void {
     const what = `has checksum ${checksum}, the MANIFEST says ${table.checksum}; all entries can be read`;
-    this.#problems.push({ file, error: damaged(file, what) });
+    this.#problems.push({ file, error: corruptFile(file, 'checksum', what) });
     this.#parts.rewrites.add(table.number);
   }
 
@@ -238,8 +238,4 @@ class Verification {
       bytesTotal: this.#bytesTotal,
     });
   }
-}
-
-function damaged(file: string, what: string): LsmError {
-  return new LsmError('LSM_CORRUPTION', `${file} ${what}`, { file, kind: 'checksum' });
 }

@@ -100,3 +100,14 @@ export function isBytes(value: unknown): value is Uint8Array {
     (ArrayBuffer.isView(value) && Reflect.get(value, Symbol.toStringTag) === 'Uint8Array')
   );
 }
+
+export function sized(bytes: Buffer): Buffer {
+  return Buffer.concat([varints(bytes.length), bytes]);
+}
+
+export function varints(...values: number[]): Buffer {
+  const bytes = Buffer.alloc(values.reduce((sum, value) => sum + varintLength(value), 0));
+  let at = 0;
+  for (const value of values) at = writeVarint(bytes, at, value);
+  return bytes;
+}

@@ -60,14 +60,14 @@ export class MergingIterator implements InternalIterator {
   }
 
   next(): void {
-    if (this.#direction !== FORWARD) this.#turnForward();
+    if (this.#direction !== FORWARD) this.#turn(FORWARD);
     const top = this.#heap[0] as Source;
     top.iterator.next();
     this.#settle(top);
   }
 
   prev(): void {
-    if (this.#direction !== BACKWARD) this.#turnBackward();
+    if (this.#direction !== BACKWARD) this.#turn(BACKWARD);
     const top = this.#heap[0] as Source;
     top.iterator.prev();
     this.#settle(top);
@@ -108,28 +108,23 @@ export class MergingIterator implements InternalIterator {
     return (this.#heap[0] as Source).iterator.value();
   }
 
-  /** Places every other source at its first entry behind the current one. */
-  #turnForward(): void {
+  /** Places every other source at its nearest entry beyond the current one, in that direction. */
+  #turn(direction: 1 | -1): void {
     const current = this.#heap[0] as Source;
     const key = Buffer.from(current.key);
     this.#heap.length = 0;
-    for (const source of this.#sources) if (source !== current) this.#placeBehind(source, key, current.age);
-    this.#rebuild(FORWARD);
+    for (const source of this.#sources) {
+      if (source === current) continue;
+      if (direction === FORWARD) this.#placeBehind(source, key, current.age);
+      else this.#placeBefore(source, key, current.age);
+    }
+    this.#rebuild(direction);
   }
 
   #placeBehind({ iterator, age }: Source, key: Buffer, currentAge: number): void {
     iterator.seek(key);
     // An equal key of a newer source comes before the current entry, of an older one behind it.
     if (age < currentAge && iterator.valid() && compareKeys(iterator.key(), key) === 0) iterator.next();
-  }
-
-  /** Places every other source at its last entry before the current one. */
-  #turnBackward(): void {
-    const current = this.#heap[0] as Source;
-    const key = Buffer.from(current.key);
-    this.#heap.length = 0;
-    for (const source of this.#sources) if (source !== current) this.#placeBefore(source, key, current.age);
-    this.#rebuild(BACKWARD);
   }
 
   #placeBefore({ iterator, age }: Source, key: Buffer, currentAge: number): void {

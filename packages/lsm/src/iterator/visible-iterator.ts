@@ -140,11 +140,8 @@ export class VisibleIterator {
   }
 
   #startBackward(from: Buffer | undefined, included: boolean): Found {
-    if (from === undefined) {
-      this.#source.seekToLast();
-      return this.#backward();
-    }
-    this.#seekBefore(edgeOf(from, included));
+    if (from === undefined) this.#source.seekToLast();
+    else this.#seekBefore(edgeOf(from, included));
     return this.#backward();
   }
 
@@ -255,13 +252,11 @@ export class VisibleIterator {
   /** The source stands at the newest visible entry of a key, which a range delete hides. */
   #skipHiddenForward(): void {
     this.#hiddenKeys++;
-    if (this.#hiddenKeys <= HIDDEN_KEYS_MAX) {
-      this.#skipKey();
-      return;
+    if (this.#hiddenKeys > HIDDEN_KEYS_MAX) {
+      this.#hiddenKeys = 0;
+      const { to, age } = this.#covers as SpanCover;
+      this.#source.skipOlder(age, makeInternalKey(to as Buffer, SEQUENCE_MAX, KIND_SEEK));
     }
-    this.#hiddenKeys = 0;
-    const { to, age } = this.#covers as SpanCover;
-    this.#source.skipOlder(age, makeInternalKey(to as Buffer, SEQUENCE_MAX, KIND_SEEK));
     this.#skipKey();
   }
 
@@ -407,8 +402,10 @@ class BoundCheck {
     // With two bounds on one side, the narrower one counts.
     this.lowIncluded = bounds.gt === undefined || (bounds.gte !== undefined && compare(bounds.gte, bounds.gt) > 0);
     this.highIncluded = bounds.lt === undefined || (bounds.lte !== undefined && compare(bounds.lte, bounds.lt) < 0);
-    this.low = boundOf(this.lowIncluded ? bounds.gte : bounds.gt);
-    this.high = boundOf(this.highIncluded ? bounds.lte : bounds.lt);
+    const low = this.lowIncluded ? bounds.gte : bounds.gt;
+    const high = this.highIncluded ? bounds.lte : bounds.lt;
+    this.low = low && copyOf(low);
+    this.high = high && copyOf(high);
   }
 
   /** `length` bytes of `userKey` count. */
@@ -427,8 +424,4 @@ class BoundCheck {
 
 function compare(a: Uint8Array, b: Uint8Array): number {
   return Buffer.compare(a, b);
-}
-
-function boundOf(bytes: Uint8Array | undefined): Buffer | undefined {
-  return bytes === undefined ? undefined : copyOf(bytes);
 }

@@ -8,7 +8,7 @@
  * bytes that a read returns may be in the page cache alone (the re-persist rule of docs/reference/formats.md).
  */
 import { Buffer } from 'node:buffer';
-import { LsmError } from '../errors.ts';
+import { corruptFile, LsmError } from '../errors.ts';
 import { CURRENT_FILE, manifestFileName, parseFileName, tableFileName } from '../file-system/file-names.ts';
 import type { FileSystem } from '../file-system/file-system.ts';
 import { openToRead, withFile } from '../file-system/io-error.ts';
@@ -116,7 +116,7 @@ function readState({ fileSystem, directory, options }: RecoveryDependencies, nam
   }
   const number = readCurrent(fileSystem, directory);
   const name = manifestFileName(number);
-  if (!names.includes(name)) throw missing(name);
+  if (!names.includes(name)) throw corruptFile(name, 'missing', 'is missing');
   return withFile(openToRead(fileSystem, `${directory}/${name}`, name), (file) => {
     const { edits, features, bytesTruncated } = readManifest(file, name, number);
     const state = stateOf(edits, features);
@@ -130,10 +130,7 @@ function readState({ fileSystem, directory, options }: RecoveryDependencies, nam
 function assertNeverUsed(names: readonly string[]): void {
   const data = names.find((name) => ['log', 'table'].includes(parseFileName(name).type));
   if (data === undefined) return;
-  throw new LsmError('LSM_CORRUPTION', `CURRENT is missing, but there is ${data}`, {
-    file: CURRENT_FILE,
-    kind: 'manifest',
-  });
+  throw corruptFile(CURRENT_FILE, 'manifest', `is missing, but there is ${data}`);
 }
 
 function readCurrent(fileSystem: FileSystem, directory: string): number {
@@ -160,15 +157,9 @@ async function checkTables(dependencies: RecoveryDependencies, tables: readonly 
 function checkSize({ fileSystem, directory }: RecoveryDependencies, table: TableMeta): void {
   const file = tableFileName(table.number);
   const size = fileSystem.size(`${directory}/${file}`);
-  if (size === undefined) throw missing(file);
-  if (size !== table.sizeBytes) {
-    const message = `${file} has ${size} bytes, the MANIFEST says ${table.sizeBytes}`;
-    throw new LsmError('LSM_CORRUPTION', message, { file, kind: 'missing' });
-  }
-}
-
-function missing(file: string): LsmError {
-  return new LsmError('LSM_CORRUPTION', `${file} is missing`, { file, kind: 'missing' });
+  if (size === undefined) throw corruptFile(file, 'missing', 'is missing');
+  if (size !== table.sizeBytes)
+    throw corruptFile(file, 'missing', `has ${size} bytes, the MANIFEST says ${table.sizeBytes}`);
 }
 
 /** Largest number of any file that the engine made, orphans included. */

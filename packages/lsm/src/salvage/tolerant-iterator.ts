@@ -20,7 +20,21 @@ export interface Loss {
   readonly upTo: Buffer | undefined;
 }
 
-export class TolerantIterator implements InternalIterator {
+abstract class ForwardIterator {
+  seekToLast(): void {
+    throw new RangeError('a salvage iterator can only move forward');
+  }
+
+  seek(): void {
+    throw new RangeError('a salvage iterator can only move forward');
+  }
+
+  prev(): void {
+    throw new RangeError('a salvage iterator can only move forward');
+  }
+}
+
+export class TolerantIterator extends ForwardIterator implements InternalIterator {
   readonly #reader: TableReader;
   readonly #file: string;
   readonly #onLoss: (loss: Loss) => void;
@@ -31,6 +45,7 @@ export class TolerantIterator implements InternalIterator {
   #lost: LsmError | undefined;
 
   constructor(reader: TableReader, file: string, onLoss: (loss: Loss) => void) {
+    super();
     this.#reader = reader;
     this.#file = file;
     this.#onLoss = onLoss;
@@ -62,18 +77,6 @@ export class TolerantIterator implements InternalIterator {
     return this.#entries.value();
   }
 
-  seekToLast(): void {
-    throw new RangeError('a salvage iterator can only move forward');
-  }
-
-  seek(): void {
-    throw new RangeError('a salvage iterator can only move forward');
-  }
-
-  prev(): void {
-    throw new RangeError('a salvage iterator can only move forward');
-  }
-
   #nextBlock(): void {
     if (this.#try(() => this.#index.next())) this.#enterBlock();
     else this.#tell(undefined);
@@ -81,12 +84,7 @@ export class TolerantIterator implements InternalIterator {
 
   /** The block that the index stands at, or the first one behind it that can be read. */
   #enterBlock(): void {
-    for (;;) {
-      if (!this.#index.valid) {
-        this.#entries.reset(undefined);
-        this.#tell(undefined);
-        return;
-      }
+    while (this.#index.valid) {
       const isRead = this.#try(() => {
         this.#entries.reset(this.#reader.block(this.#index, false));
         this.#entries.seekToFirst();
@@ -96,11 +94,10 @@ export class TolerantIterator implements InternalIterator {
         return;
       }
       this.#entries.reset(undefined);
-      if (!this.#try(() => this.#index.next())) {
-        this.#tell(undefined);
-        return;
-      }
+      if (!this.#try(() => this.#index.next())) break;
     }
+    this.#entries.reset(undefined);
+    this.#tell(undefined);
   }
 
   #try(step: () => void): boolean {
@@ -123,10 +120,11 @@ export class TolerantIterator implements InternalIterator {
 }
 
 /** One walk over entries of which some are there twice: a table and the log that it was made of, say. */
-export class DistinctIterator implements InternalIterator {
+export class DistinctIterator extends ForwardIterator implements InternalIterator {
   readonly #source: InternalIterator;
 
   constructor(source: InternalIterator) {
+    super();
     this.#source = source;
   }
 
@@ -156,16 +154,4 @@ export class DistinctIterator implements InternalIterator {
   skipOlder(): void {}
 
   skipOlderBackward(): void {}
-
-  seekToLast(): void {
-    throw new RangeError('a salvage iterator can only move forward');
-  }
-
-  seek(): void {
-    throw new RangeError('a salvage iterator can only move forward');
-  }
-
-  prev(): void {
-    throw new RangeError('a salvage iterator can only move forward');
-  }
 }

@@ -5,7 +5,7 @@
  *   count varint | (name length varint | name | value length varint | value)*
  */
 import { Buffer } from 'node:buffer';
-import { readUInt64LE, readVarint, varintLength, writeUInt64LE, writeVarint } from '../encoding/encoding.ts';
+import { readUInt64LE, readVarint, sized, varints, writeUInt64LE } from '../encoding/encoding.ts';
 import { LsmError } from '../errors.ts';
 
 export type PropertyBag = ReadonlyMap<string, Buffer>;
@@ -36,11 +36,7 @@ export const PROPERTY_LARGEST = 'kvd.largest';
 export function encodeProperties(bag: PropertyBag): Buffer {
   const sorted = [...bag].map(([name, value]) => ({ name: Buffer.from(name), value }));
   sorted.sort((a, b) => a.name.compare(b.name));
-  const size = sorted.reduce((sum, { name, value }) => sum + sizedLength(name) + sizedLength(value), 0);
-  const bytes = Buffer.alloc(varintLength(sorted.length) + size);
-  let at = writeVarint(bytes, 0, sorted.length);
-  for (const { name, value } of sorted) at = writeSized(bytes, writeSized(bytes, at, name), value);
-  return bytes;
+  return Buffer.concat([varints(sorted.length), ...sorted.flatMap(({ name, value }) => [sized(name), sized(value)])]);
 }
 
 /** Throws LSM_CORRUPTION. */
@@ -73,16 +69,6 @@ export function bytesProperty(bag: PropertyBag, name: string): Buffer {
   const value = bag.get(name);
   if (value === undefined) throw damaged(`${name} is missing`);
   return value;
-}
-
-function sizedLength(bytes: Buffer): number {
-  return varintLength(bytes.length) + bytes.length;
-}
-
-function writeSized(target: Buffer, at: number, bytes: Buffer): number {
-  const start = writeVarint(target, at, bytes.length);
-  target.set(bytes, start);
-  return start + bytes.length;
 }
 
 function readSized(bytes: Buffer, cursor: { at: number }): Buffer {

@@ -4,7 +4,7 @@
  */
 import { Buffer } from 'node:buffer';
 import { crc32 } from '../encoding/checksum.ts';
-import { LsmError } from '../errors.ts';
+import { corruptFile, LsmError } from '../errors.ts';
 import type { File, FileSystem } from '../file-system/file-system.ts';
 import { compareKeys } from '../encoding/key-order.ts';
 import { typed } from '../file-system/io-error.ts';
@@ -51,14 +51,14 @@ export function* entriesInSlices(table: CheckedTable): Generator<number, TableRe
     for (iterator.seekToFirst(); iterator.valid(); iterator.next()) {
       const key = iterator.key();
       if (before !== undefined && compareKeys(before, key) >= 0)
-        throw damaged(table.path, 'order', 'has entries out of order');
+        throw corruptFile(table.path, 'order', 'has entries out of order');
       before = Buffer.from(key);
       iterator.value();
       entries++;
       if (entries % ENTRIES_PER_SLICE === 0) yield 0;
     }
     const expected = reader.properties.entries;
-    if (entries !== expected) throw damaged(table.path, 'entries', `has ${entries} entries, not ${expected}`);
+    if (entries !== expected) throw corruptFile(table.path, 'entries', `has ${entries} entries, not ${expected}`);
     return reader;
   } finally {
     reader.close();
@@ -89,7 +89,7 @@ export function footerOf(fileSystem: FileSystem, path: string): { footer: Footer
   const file = guarded(path, () => fileSystem.open(path, 'read'));
   try {
     const sizeBytes = guarded(path, () => file.size());
-    if (sizeBytes < FOOTER_BYTES) throw damaged(path, 'size', `has ${sizeBytes} bytes`);
+    if (sizeBytes < FOOTER_BYTES) throw corruptFile(path, 'size', `has ${sizeBytes} bytes`);
     const bytes = Buffer.alloc(FOOTER_BYTES);
     readWhole(file, bytes, { path, at: sizeBytes - FOOTER_BYTES, sizeBytes });
     return { footer: decodeFooter(bytes, path), sizeBytes };
@@ -103,7 +103,7 @@ function readWhole(file: File, target: Buffer, place: { path: string; at: number
   const { path, at, sizeBytes } = place;
   const count = guarded(path, () => file.read(target, at));
   if (count === target.length) return;
-  if (guarded(path, () => file.size()) < sizeBytes) throw damaged(path, 'size', `ends before ${sizeBytes}`);
+  if (guarded(path, () => file.size()) < sizeBytes) throw corruptFile(path, 'size', `ends before ${sizeBytes}`);
   const message = `read ${count} of ${target.length} bytes of ${path} at ${at}`;
   throw new LsmError('LSM_IO', message, { file: path, offset: at, kind: 'short-read' });
 }
@@ -123,8 +123,4 @@ function guarded<T>(path: string, call: () => T): T {
   } catch (error) {
     throw typed(error, 'read', path);
   }
-}
-
-function damaged(file: string, kind: string, what: string): LsmError {
-  return new LsmError('LSM_CORRUPTION', `${file} ${what}`, { file, kind });
 }

@@ -3,7 +3,7 @@ import { parentPort, threadId } from 'node:worker_threads';
 import { setImmediate } from 'node:timers/promises';
 import { jobInSlices } from '../compaction/compactor.ts';
 import { isUrgent, type Job, type JobResult } from '../compaction/job.ts';
-import { LsmError } from '../errors.ts';
+import { engineClosed } from '../errors.ts';
 import { loadExtensions } from '../extensions.ts';
 import { NodeFileSystem } from '../file-system/node-file-system.ts';
 import { workInBackground } from '../runtime/node-thread-priority.ts';
@@ -71,13 +71,9 @@ async function answer(id: number, job: Job): Promise<WorkerReply> {
 async function inTurns(id: number, work: Generator<number, JobResult>): Promise<JobResult> {
   for (;;) {
     // Thrown inside the job, so that it closes and removes its files.
-    const { done, value } = cancelled.has(id) ? work.throw(closed()) : work.next();
+    const { done, value } = cancelled.has(id) ? work.throw(engineClosed()) : work.next();
     if (done === true) return value;
     collectIfGrown();
     await setImmediate();
   }
-}
-
-function closed(): LsmError {
-  return new LsmError('LSM_CLOSED', 'the engine is closed');
 }

@@ -10,7 +10,6 @@
  */
 import { Buffer } from 'node:buffer';
 import { levelTargetBytes } from '../compaction/picker.ts';
-import { factsOf } from '../compaction/table-facts.ts';
 import type { TableWork } from '../compaction/work-picker.ts';
 import { userKeyOf } from '../encoding/internal-key.ts';
 import { type Engine, partsOf } from '../engine.ts';
@@ -18,12 +17,11 @@ import type { EngineParts } from '../engine-parts.ts';
 import { markerFileName, tableFileName } from '../file-system/file-names.ts';
 import { typed } from '../file-system/io-error.ts';
 import { called, nextTurn } from '../promises.ts';
-import { numberProperty, PROPERTY_KEY_BYTES, PROPERTY_VALUE_BYTES } from '../sstable/properties.ts';
-import { INGESTED_SEQUENCE } from '../sstable/table-builder.ts';
 import { LEVELS, type TableMeta, type Version } from '../version/version.ts';
 import type { KeyRange } from '../reads/key-range.ts';
 import { type Mask, masksIn } from './masks.ts';
 import type { TableImage } from './table-image.ts';
+import { ingestedMeta } from '../writes/ingestion.ts';
 
 const WRITE_BYTES_PER_TURN = 512 * 1024;
 /** The caller handles all masks in one turn. */
@@ -61,7 +59,9 @@ export async function ingestBehind(engine: Engine, ingestion: Ingestion): Promis
   const { versions, health, directory } = parts;
   const refusal = health.refusal ?? parts.space.refusal({ byteLength: ingestion.image.file.length });
   if (refusal !== undefined) throw refusal;
-  const table = metaOf(ingestion.image, versions.newFileNumber());
+  const { file, salt, checksum, properties } = ingestion.image;
+  const stored = { number: versions.newFileNumber(), sizeBytes: file.length, salt, checksum };
+  const table = ingestedMeta(stored, { ...properties, deletes: 0 });
   if (levelFor(parts, versions.current, table, ingestion) === undefined) return false;
   let marker: number | undefined;
   try {
@@ -75,17 +75,6 @@ export async function ingestBehind(engine: Engine, ingestion: Ingestion): Promis
     // After a failure or a close, the next open decides by the MANIFEST.
     if (marker === undefined && health.refusal === undefined) parts.remover.remove(tableFileName(table.number));
   }
-}
-
-function metaOf({ file, salt, checksum, properties }: TableImage, number: number): TableMeta {
-  const { bag, entries, smallest, largest } = properties;
-  const dataBytes = numberProperty(bag, PROPERTY_KEY_BYTES) + numberProperty(bag, PROPERTY_VALUE_BYTES);
-  return {
-    ...{ number, salt, checksum, entries, sizeBytes: file.length },
-    ...{ smallest: Buffer.from(smallest), largest: Buffer.from(largest) },
-    ...{ smallestSequence: INGESTED_SEQUENCE, largestSequence: INGESTED_SEQUENCE, globalSequence: 0 },
-    properties: factsOf({ deletes: 0, rangeDeletes: 0, dataBytes }),
-  };
 }
 
 /** The first level below all overlapping tables that the table does not bring near a compaction. */

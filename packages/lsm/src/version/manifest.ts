@@ -55,9 +55,8 @@ export interface EditPlace {
 export class ManifestWriter {
   readonly number: number;
   readonly #file: File;
-  #length = 0;
-  #edits = 0;
-  #previousCrc = 0;
+  /** Where the next edit goes. */
+  #place: EditPlace;
 
   /** `file` must be new and empty. */
   constructor(file: File, number: number, features: number) {
@@ -65,34 +64,30 @@ export class ManifestWriter {
     file.write(header, 0);
     this.number = number;
     this.#file = file;
-    this.#length = header.length;
-    this.#previousCrc = header.readUInt32LE(32);
+    this.#place = { offset: header.length, editNumber: 0, previousCrc: header.readUInt32LE(32) };
   }
 
   get sizeBytes(): number {
-    return this.#length;
+    return this.#place.offset;
   }
 
   /** Appends and syncs. After an error the file must not be used again. */
   append(edit: VersionEdit, done: Done): void {
-    const place = { offset: this.#length, editNumber: this.#edits, previousCrc: this.#previousCrc };
-    const record = encodeEditRecord(place, edit);
+    const record = encodeEditRecord(this.#place, edit);
     try {
-      this.#file.write(record, this.#length);
+      this.#file.write(record, this.#place.offset);
     } catch (error) {
       done(error as Error);
       return;
     }
-    this.#length += record.length;
-    this.#edits++;
-    this.#previousCrc = record.readUInt32LE(0);
+    const { offset, editNumber } = this.#place;
+    this.#place = { offset: offset + record.length, editNumber: editNumber + 1, previousCrc: record.readUInt32LE(0) };
     this.#file.sync(done);
   }
 
   /** Like `append`, but blocking. For a MANIFEST that is written once. */
   appendNow(edit: VersionEdit): void {
-    const place = { offset: this.#length, editNumber: this.#edits, previousCrc: this.#previousCrc };
-    this.#file.write(encodeEditRecord(place, edit), this.#length);
+    this.#file.write(encodeEditRecord(this.#place, edit), this.#place.offset);
     this.#file.syncNow();
   }
 

@@ -7,7 +7,7 @@
  * A reader refuses a tag below 64 that it does not know, and skips one from 64 on.
  */
 import { Buffer } from 'node:buffer';
-import { readUInt64LE, readVarint, varintLength, writeUInt64LE, writeVarint } from '../encoding/encoding.ts';
+import { readUInt64LE, readVarint, sized, varints, writeUInt64LE } from '../encoding/encoding.ts';
 import { LsmError } from '../errors.ts';
 import { LEVELS, type TableChange, type TableMeta } from './version.ts';
 
@@ -183,17 +183,6 @@ function take(bytes: Buffer, cursor: { at: number }, length: number): Buffer {
 
 function field(parts: Buffer[], tag: number, bytes: Buffer): void {
   parts.push(varints(tag, bytes.length), bytes);
-}
-
-function sized(bytes: Buffer): Buffer {
-  return Buffer.concat([varints(bytes.length), bytes]);
-}
-
-function varints(...values: number[]): Buffer {
-  const bytes = Buffer.alloc(values.reduce((sum, value) => sum + varintLength(value), 0));
-  let at = 0;
-  for (const value of values) at = writeVarint(bytes, at, value);
-  return bytes;
 }
 
 function damaged(what: string): LsmError {

@@ -6,7 +6,7 @@
  * Witnesses for log n: its own records (log-reader.ts), the MANIFEST, the header of n + 1, and any record of a later log
  * that knows of a sync of its own log: no log is synced before those before it.
  */
-import { LsmError } from '../errors.ts';
+import { corruptFile, LsmError } from '../errors.ts';
 import { fileNumbers, logFileName, parseFileName } from '../file-system/file-names.ts';
 import type { FileSystem } from '../file-system/file-system.ts';
 import { openToRead, withFile } from '../file-system/io-error.ts';
@@ -115,12 +115,8 @@ function listedLength(log: LogContents, listed: readonly LogState[]): number {
 }
 
 function missingLog(number: number): LsmError {
-  const file = logFileName(number);
-  return new LsmError(
-    'LSM_CORRUPTION',
-    `${file} is missing, or the MANIFEST has lost its end; salvage recovers the rest`,
-    { file, kind: 'missing' },
-  );
+  const what = 'is missing, or the MANIFEST has lost its end; salvage recovers the rest';
+  return corruptFile(logFileName(number), 'missing', what);
 }
 
 function sum(logs: readonly LogContents[], of: (log: LogContents) => number): number {

@@ -19,6 +19,7 @@ import { checksumInSlices, entriesInSlices, footerOf, inTurns } from '../sstable
 import { INGESTED_SEQUENCE } from '../sstable/table-builder.ts';
 import type { VersionEdit } from '../version/version-edit.ts';
 import { LEVELS, type TableMeta, type Version } from '../version/version.ts';
+import type { TableProperties } from '../sstable/table-reader.ts';
 
 /** Throws LSM_OPTIONS for tables that are not to be ingested, LSM_CORRUPTION, LSM_IO; nothing has happened then. */
 export async function ingestTables(parts: EngineParts, paths: readonly string[]): Promise<void> {
@@ -62,26 +63,22 @@ async function inspect(parts: EngineParts, path: string): Promise<Candidate> {
   };
   const checksum = await inTurns(checksumInSlices(file), pause);
   const { properties } = await inTurns(entriesInSlices(file), pause);
-  const { bag } = properties;
   const isPlain =
     properties.largestSequence === INGESTED_SEQUENCE && properties.merges === 0 && !footer.hasRangeDeletes;
   if (!isPlain || properties.entries === 0)
     throw new LsmError('LSM_OPTIONS', `${path} was not made to be ingested`, { file: path });
+  const stored = { number: versions.newFileNumber(), sizeBytes, salt: footer.salt, checksum };
+  return { path, ...ingestedMeta(stored, properties) };
+}
+
+export function ingestedMeta(
+  stored: Pick<TableMeta, 'number' | 'sizeBytes' | 'salt' | 'checksum'>,
+  { bag, entries, deletes, smallest, largest }: TableProperties,
+): TableMeta {
   const dataBytes = numberProperty(bag, PROPERTY_KEY_BYTES) + numberProperty(bag, PROPERTY_VALUE_BYTES);
-  return {
-    path,
-    number: versions.newFileNumber(),
-    sizeBytes,
-    salt: footer.salt,
-    smallest: Buffer.from(properties.smallest),
-    largest: Buffer.from(properties.largest),
-    smallestSequence: 0,
-    largestSequence: 0,
-    globalSequence: 0,
-    entries: properties.entries,
-    checksum,
-    properties: factsOf({ deletes: properties.deletes, rangeDeletes: 0, dataBytes }),
-  };
+  const bounds = { smallest: Buffer.from(smallest), largest: Buffer.from(largest) };
+  const sequences = { smallestSequence: INGESTED_SEQUENCE, largestSequence: INGESTED_SEQUENCE, globalSequence: 0 };
+  return { ...stored, ...bounds, ...sequences, entries, properties: factsOf({ deletes, rangeDeletes: 0, dataBytes }) };
 }
 
 function checkDisjoint(tables: readonly Candidate[]): void {

@@ -73,26 +73,8 @@ export class WritePath {
    * this many memtables more than `sealedMemtablesMax` may wait for their flush before it is refused.
    */
   commit(batch: WriteBatch, durability: Durability, done: Done, overdraft = 0): void {
-    const refusal = this.#dependencies.health.refusal;
-    if (refusal !== undefined) {
-      done(refusal);
-      return;
-    }
-    if (batch.count === 0) {
-      this.#dependencies.logs.wait(durability, done);
-      return;
-    }
-    if (this.#frozen) {
-      done(new LsmError('LSM_BUSY', 'tables are being ingested; try again later'));
-      return;
-    }
-    const noRoom = this.#dependencies.space?.refusal(batch);
-    if (noRoom !== undefined) {
-      done(noRoom);
-      return;
-    }
-    const bytes = batch.byteLength + batch.count * ENTRY_OVERHEAD_BYTES_MAX;
-    const problem = this.#apply(batch, bytes, batch.isEssential ? Number.POSITIVE_INFINITY : overdraft);
+    const { refusal } = this.#dependencies.health;
+    const problem = refusal ?? (batch.count === 0 ? undefined : this.#apply(batch, overdraft));
     if (problem !== undefined) done(problem);
     else this.#dependencies.logs.wait(durability, done);
   }
@@ -112,9 +94,13 @@ export class WritePath {
     return this.#rotate(0);
   }
 
-  #apply(batch: WriteBatch, bytes: number, overdraft: number): LsmError | undefined {
+  #apply(batch: WriteBatch, overdraft: number): LsmError | undefined {
+    if (this.#frozen) return new LsmError('LSM_BUSY', 'tables are being ingested; try again later');
+    const noRoom = this.#dependencies.space?.refusal(batch);
+    if (noRoom !== undefined) return noRoom;
+    const bytes = batch.byteLength + batch.count * ENTRY_OVERHEAD_BYTES_MAX;
     const isLarge = bytes > this.#largeBytes;
-    const refusal = this.#makeRoom(bytes + operandBytesMax(batch), isLarge, overdraft);
+    const refusal = this.#makeRoom(bytes + operandBytesMax(batch), isLarge, batch.isEssential ? Infinity : overdraft);
     if (refusal !== undefined) return refusal;
     const { tree, logs } = this.#dependencies;
     const first = tree.lastSequence + 1;

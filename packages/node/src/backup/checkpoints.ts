@@ -12,6 +12,7 @@ import type { FileTransfer, PieceSource } from '../peers/file-transfer.ts';
 import { sha256 } from '../runtime/node-mac.ts';
 import type { Runtime } from '../runtime/runtime.ts';
 import { FileChunks, type StoredFile } from './file-chunks.ts';
+import { readableNames } from '../runtime/files.ts';
 
 /** For each engine. A backup holds up to two at a time. */
 const CHECKPOINTS_MAX = 4;
@@ -61,7 +62,7 @@ export class Checkpoints {
     this.#log = runtime.log;
     this.#directory = `${dataDirectory}/checkpoints`;
     this.#cleaned = Promise.all(
-      this.#namesIn(this.#directory).map((name) => this.#empty(`${this.#directory}/${name}`)),
+      readableNames(this.#fileSystem, this.#directory).map((name) => this.#empty(`${this.#directory}/${name}`)),
     );
   }
 
@@ -144,20 +145,11 @@ export class Checkpoints {
   }
 
   async #empty(path: string): Promise<void> {
-    for (const name of this.#namesIn(path)) {
+    for (const name of readableNames(this.#fileSystem, path)) {
       const error = await new Promise<Error | undefined>((resolve) =>
         this.#fileSystem.unlinkAsync(`${path}/${name}`, resolve),
       );
       if (error !== undefined) this.#log('warn', 'checkpoint-not-removed', { path, error: error.message });
-    }
-  }
-
-  #namesIn(path: string): readonly string[] {
-    try {
-      return this.#fileSystem.readdir(path);
-    } catch {
-      // There has been no backup yet.
-      return [];
     }
   }
 }

@@ -38,6 +38,7 @@ import { openNodeEngine } from '../replica/directory/node-engine.ts';
 import { MERGE_OPERATOR } from '../replica/records/slot-sums.ts';
 import type { Random } from '../runtime/runtime.ts';
 import { PLACE_BYTES } from '../replica/records/known-address.ts';
+import { readableNames } from '../runtime/files.ts';
 
 const PREFIX = 'engine.refused-';
 const UNFINISHED = '.unfinished';
@@ -49,17 +50,9 @@ const KEPT = ['identity', 'ring', 'boot', 'keyspaces', 'lease', 'member/'].map((
 
 /** The name of a directory that was moved aside, or was to be, and is not taken over yet. */
 export function unfinishedRefusal({ fileSystem, path }: DataDirectory): string | undefined {
-  const mark = namesIn(fileSystem, path).find((name) => name.startsWith(PREFIX) && name.endsWith(UNFINISHED));
+  // The engine reports a directory that is missing or unreadable.
+  const mark = readableNames(fileSystem, path).find((name) => name.startsWith(PREFIX) && name.endsWith(UNFINISHED));
   return mark?.slice(0, -UNFINISHED.length);
-}
-
-/** Returns nothing if the directory is missing or unreadable: the engine reports those errors. */
-function namesIn(fileSystem: FileSystem, directory: string): readonly string[] {
-  try {
-    return fileSystem.readdir(directory);
-  } catch {
-    return [];
-  }
 }
 
 /** From now on every start begins with `takeOver`. Answers the name that the directory will have. */

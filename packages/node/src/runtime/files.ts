@@ -28,3 +28,12 @@ export function namesIn(fileSystem: FileSystem, directory: string): readonly str
     throw error;
   }
 }
+
+/** None if the directory cannot be listed, for whatever reason. */
+export function readableNames(fileSystem: FileSystem, directory: string): readonly string[] {
+  try {
+    return fileSystem.readdir(directory);
+  } catch {
+    return [];
+  }
+}

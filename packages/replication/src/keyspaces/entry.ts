@@ -3,9 +3,9 @@
  * greater in `compareEntries` counts; the order is total, so that all members choose alike.
  */
 import { Buffer } from 'node:buffer';
-import { asBuffer, ByteWriter } from '../wire/encoding.ts';
+import { asBuffer } from '../wire/encoding.ts';
 import type { HybridTime } from '../clocks/hybrid-clock.ts';
-import { bytes, type Field, nodeId, number, optional, structure, time } from '../wire/fields.ts';
+import { bytes, encode, type Field, nodeId, number, optional, structure, time } from '../wire/fields.ts';
 import type { NodeId } from '../wire/messages.ts';
 import { type KeyspaceSettings, settingsField } from './settings.ts';
 
@@ -23,8 +23,6 @@ export interface KeyspaceEntry {
   /** `undefined`: it was unset; the line stays, so that the change reaches everybody. */
   readonly settings: KeyspaceSettings | undefined;
 }
-
-const ENTRY_BYTES = 64;
 
 const prefix: Field<Uint8Array> = {
   ...bytes,
@@ -48,15 +46,9 @@ export function compareEntries(left: KeyspaceEntry, right: KeyspaceEntry): numbe
   if (left.version !== right.version) return left.version - right.version;
   if (left.hybridTime !== right.hybridTime) return left.hybridTime - right.hybridTime;
   if (left.actor !== right.actor) return left.actor < right.actor ? -1 : 1;
-  return entryBytes(left).compare(entryBytes(right));
+  return encode(entryField, left).compare(encode(entryField, right));
 }
 
 export function comparePrefixes(left: KeyspaceEntry, right: KeyspaceEntry): number {
   return asBuffer(left.prefix).compare(right.prefix);
-}
-
-function entryBytes(entry: KeyspaceEntry): Buffer {
-  const writer = new ByteWriter(ENTRY_BYTES);
-  entryField.write(writer, entry);
-  return writer.finish();
 }

@@ -1,6 +1,6 @@
 /** The function libraries in the keyspace table: one line for each name. docs/reference/formats.md "Keyspace table". */
 import { Buffer } from 'node:buffer';
-import { ReplicationError } from '../errors.ts';
+import { overLimit } from '../errors.ts';
 import { bytes, type Field, list, nodeId, number, structure, text, time } from '../wire/fields.ts';
 import type { NamedLine } from './named-lines.ts';
 
@@ -28,16 +28,12 @@ export function withLibraries(before: Libraries, lines: readonly Omit<LibraryEnt
   const made = new Map(before);
   for (const line of lines) made.set(line.name, { ...line, version: (before.get(line.name)?.version ?? 0) + 1 });
   if (made.size > Math.max(LIBRARY_NAMES_MAX, before.size))
-    throw limit(`there are ${LIBRARY_NAMES_MAX} library names, deleted ones included; use one of them again`);
+    throw overLimit(`there are ${LIBRARY_NAMES_MAX} library names, deleted ones included; use one of them again`);
   if (sizeOf(made) > Math.max(LIBRARIES_BYTES_MAX, sizeOf(before)))
-    throw limit(`all function libraries together would have more than ${LIBRARIES_BYTES_MAX} bytes; delete some`);
+    throw overLimit(`all function libraries together would have more than ${LIBRARIES_BYTES_MAX} bytes; delete some`);
   return made;
 }
 
 function sizeOf(libraries: Libraries): number {
   return [...libraries.values()].reduce((sum, line) => sum + line.code.length + line.definition.length, 0);
-}
-
-function limit(what: string): ReplicationError {
-  return new ReplicationError('REPLICATION_KEYSPACE_LIMIT', what);
 }

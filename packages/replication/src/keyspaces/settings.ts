@@ -7,8 +7,8 @@
  * change on its way through an older node, or the members would never agree.
  */
 import { Buffer } from 'node:buffer';
-import { ByteReader, ByteWriter } from '../wire/encoding.ts';
-import { bytes, type Field, list, number, structure, text } from '../wire/fields.ts';
+import { ByteReader } from '../wire/encoding.ts';
+import { bytes, encode, type Field, list, number, structure, text, word } from '../wire/fields.ts';
 import type { Consistency } from '../wire/messages.ts';
 
 /** What becomes of concurrent values: all are kept, or only the one with the latest hybrid time (conflict-rule.ts). */
@@ -31,17 +31,14 @@ export interface KeyspaceSettings extends Partial<Consistency> {
 
 /** On disk and on the wire: the choices' order, and the tags. */
 export const CONFLICT_RULES: readonly ConflictRule[] = ['siblings', 'lww'];
-const MODES = ['sloppy', 'strict'] as const;
-const DURABILITIES = ['memory', 'os', 'sync', 'interval'] as const;
-const SCOPES = ['local', 'each', 'all'] as const;
 const NUMBER_TAGS = ['n', 'r', 'w', 'pr', 'pw', 'dw', 'timeoutMs'] as const;
-const MODE_TAG = 8;
-const DURABILITY_TAG = 9;
-const RULE_TAG = 10;
-const DATACENTERS_TAG = 11;
+const CHOICES: readonly { tag: number; name: keyof KeyspaceSettings; words: readonly string[] }[] = [
+  { tag: 8, name: 'mode', words: ['sloppy', 'strict'] },
+  { tag: 9, name: 'durability', words: ['memory', 'os', 'sync', 'interval'] },
+  { tag: 10, name: 'rule', words: CONFLICT_RULES },
+  { tag: 11, name: 'datacenters', words: ['local', 'each', 'all'] },
+];
 const COPIES_TAG = 12;
-
-const PROPERTY_BYTES = 8;
 
 type Writable = { -readonly [Name in keyof KeyspaceSettings]: KeyspaceSettings[Name] };
 
@@ -70,32 +67,19 @@ function propertiesOf(settings: KeyspaceSettings): readonly CarriedProperty[] {
   const all: CarriedProperty[] = [...(settings.carried ?? [])];
   NUMBER_TAGS.forEach((name, index) => {
     const value = settings[name];
-    if (value !== undefined) all.push({ tag: index + 1, value: varintBytes(value) });
+    if (value !== undefined) all.push({ tag: index + 1, value: encode(number, value) });
   });
-  choice(all, MODE_TAG, MODES, settings.mode);
-  choice(all, DURABILITY_TAG, DURABILITIES, settings.durability);
-  choice(all, RULE_TAG, CONFLICT_RULES, settings.rule);
-  choice(all, DATACENTERS_TAG, SCOPES, settings.datacenters);
+  for (const { tag, name, words } of CHOICES)
+    if (settings[name] !== undefined) all.push({ tag, value: encode(word(words), String(settings[name])) });
   if (settings.copiesIn !== undefined) all.push({ tag: COPIES_TAG, value: bytesOfCopies(settings.copiesIn) });
   return all.sort((a, b) => a.tag - b.tag);
 }
 
-function choice(into: CarriedProperty[], tag: number, words: readonly string[], word: string | undefined): void {
-  if (word === undefined) return;
-  const index = words.indexOf(word);
-  if (index < 0) throw new TypeError(`'${word}' is none of ${words.join(', ')}`);
-  into.push({ tag, value: Buffer.of(index) });
-}
-
 /** Encodes the copies in the order of the data centre names. */
 function bytesOfCopies(copiesIn: Readonly<Record<string, number>>): Buffer {
-  const writer = new ByteWriter(PROPERTY_BYTES);
   const entries = Object.entries(copiesIn).sort(([a], [b]) => (a < b ? -1 : 1));
-  copies.write(
-    writer,
-    entries.map(([datacenter, n]) => ({ datacenter, n })),
-  );
-  return writer.finish();
+  const sorted = entries.map(([datacenter, n]) => ({ datacenter, n }));
+  return encode(copies, sorted);
 }
 
 /** Undefined: it is not what `bytesOfCopies` makes. */
@@ -107,12 +91,6 @@ function copiesOf(value: Buffer): Readonly<Record<string, number>> | undefined {
   } catch {
     return undefined;
   }
-}
-
-function varintBytes(value: number): Buffer {
-  const writer = new ByteWriter(PROPERTY_BYTES);
-  writer.varint(value);
-  return writer.finish();
 }
 
 /** Puts the property into the settings; false when this version cannot. */
@@ -129,25 +107,20 @@ function understood(settings: Writable, tag: number, value: Buffer): boolean {
     if (copiesIn !== undefined) settings.copiesIn = copiesIn;
     return copiesIn !== undefined;
   }
-  const index = value.length === 1 ? (value[0] as number) : -1;
-  const mode = tag === MODE_TAG ? MODES[index] : undefined;
-  const durability = tag === DURABILITY_TAG ? DURABILITIES[index] : undefined;
-  const rule = tag === RULE_TAG ? CONFLICT_RULES[index] : undefined;
-  const datacenters = tag === DATACENTERS_TAG ? SCOPES[index] : undefined;
-  if (mode !== undefined) settings.mode = mode;
-  if (durability !== undefined) settings.durability = durability;
-  if (rule !== undefined) settings.rule = rule;
-  if (datacenters !== undefined) settings.datacenters = datacenters;
-  return (mode ?? durability ?? rule ?? datacenters) !== undefined;
+  const choice = CHOICES.find((each) => each.tag === tag);
+  const chosen = value.length === 1 ? choice?.words[value[0] as number] : undefined;
+  if (choice === undefined || chosen === undefined) return false;
+  Object.assign(settings, { [choice.name]: chosen });
+  return true;
 }
 
 /** The one canonical varint that fills the bytes. */
 function numberOf(value: Buffer): number | undefined {
-  let number = 0;
+  let sum = 0;
   let scale = 1;
   for (const byte of value) {
-    number += (byte & 0x7f) * scale;
+    sum += (byte & 0x7f) * scale;
     scale *= 0x80;
   }
-  return Number.isSafeInteger(number) && varintBytes(number).equals(value) ? number : undefined;
+  return Number.isSafeInteger(sum) && encode(number, sum).equals(value) ? sum : undefined;
 }

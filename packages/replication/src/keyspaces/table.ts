@@ -18,7 +18,7 @@
  */
 import { Buffer } from 'node:buffer';
 import { asBuffer, ByteReader, ByteWriter } from '../wire/encoding.ts';
-import { ReplicationError } from '../errors.ts';
+import { overLimit } from '../errors.ts';
 import { byte, list, number, structure } from '../wire/fields.ts';
 import type { NodeId } from '../wire/messages.ts';
 import type { HybridTime } from '../clocks/hybrid-clock.ts';
@@ -257,7 +257,7 @@ export class KeyspaceTable {
 
   // `private` and not `#`: TypeScript 7.0.2 names a class by a variable in private methods, and sets it too late for EMPTY.
   private withLine(line: Omit<KeyspaceEntry, 'version'>): KeyspaceTable {
-    if (line.prefix.length > PREFIX_BYTES_MAX) throw limit(`a prefix has at most ${PREFIX_BYTES_MAX} bytes`);
+    if (line.prefix.length > PREFIX_BYTES_MAX) throw overLimit(`a prefix has at most ${PREFIX_BYTES_MAX} bytes`);
     const before = this.#lineOf(line.prefix);
     const entry = { ...line, version: (before?.version ?? 0) + 1 };
     const others = this.entries.filter((each) => each !== before);
@@ -269,15 +269,13 @@ export class KeyspaceTable {
 
 function refuseTooMany(table: KeyspaceTable): void {
   if (table.entries.length > KEYSPACE_ENTRIES_MAX) {
-    throw limit(`there are ${KEYSPACE_ENTRIES_MAX} prefixes, those that were unset included; set one of them again`);
+    throw overLimit(
+      `there are ${KEYSPACE_ENTRIES_MAX} prefixes, those that were unset included; set one of them again`,
+    );
   }
   if (table.encode().length > KEYSPACE_TABLE_BYTES_MAX) {
-    throw limit(`the keyspace settings would exceed ${KEYSPACE_TABLE_BYTES_MAX} bytes; use shorter prefixes`);
+    throw overLimit(`the keyspace settings would exceed ${KEYSPACE_TABLE_BYTES_MAX} bytes; use shorter prefixes`);
   }
-}
-
-function limit(what: string): ReplicationError {
-  return new ReplicationError('REPLICATION_KEYSPACE_LIMIT', what);
 }
 
 function nameOf({ prefix }: KeyspaceEntry): string {

@@ -3,7 +3,7 @@
  * the node's business. docs/reference/formats.md "Keyspace table".
  */
 import { Buffer } from 'node:buffer';
-import { ReplicationError } from '../errors.ts';
+import { overLimit } from '../errors.ts';
 import type { NamedLine } from './named-lines.ts';
 
 /** Names that can be in use or deleted. A merge may exceed it, because dropping a deletion could bring a user back. */
@@ -19,15 +19,13 @@ export function withUser(users: Users, line: Omit<UserEntry, 'version'>): Users 
   const before = users.get(line.name);
   const made = new Map(users).set(line.name, { ...line, version: (before?.version ?? 0) + 1 });
   if (before === undefined && made.size > USER_NAMES_MAX) {
-    throw limit(`there are ${USER_NAMES_MAX} user names, deleted ones included; use one of them again`);
+    throw overLimit(`there are ${USER_NAMES_MAX} user names, deleted ones included; use one of them again`);
   }
   const bytes = [...made.values()].reduce((sum, { definition }) => sum + Buffer.byteLength(definition), 0);
   if (bytes > USER_DEFINITIONS_BYTES_MAX && line.definition.length > (before?.definition.length ?? 0)) {
-    throw limit(`all users together would have more than ${USER_DEFINITIONS_BYTES_MAX} bytes of rules; delete some`);
+    throw overLimit(
+      `all users together would have more than ${USER_DEFINITIONS_BYTES_MAX} bytes of rules; delete some`,
+    );
   }
   return made;
-}
-
-function limit(what: string): ReplicationError {
-  return new ReplicationError('REPLICATION_KEYSPACE_LIMIT', what);
 }

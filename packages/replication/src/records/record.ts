@@ -24,7 +24,7 @@ import { startOfDelta } from '../crdt/delta.ts';
 import { counterValue, isCounter, withoutRepeats } from '../crdt/counter.ts';
 import { deadlineMsOf, FOREVER_MS, isDue, isShown } from './deadline.ts';
 import { compareDots, type Dot, formatDot } from '../clocks/dot.ts';
-import { asBuffer } from '../wire/encoding.ts';
+import { equalBytes } from '../wire/encoding.ts';
 import { ReplicationError } from '../errors.ts';
 import { type HybridTime, hybridTimeOf } from '../clocks/hybrid-clock.ts';
 import { type Rerun, rerunsToReport, withoutFirstHeaders } from '../retries/duplicate-runs.ts';
@@ -372,13 +372,8 @@ function assertSameWrite(left: DottedValue, right: DottedValue): void {
     left.tombstone === right.tombstone &&
     left.delta === right.delta &&
     left.collection === right.collection &&
-    sameBytes(left.extensions, right.extensions);
+    equalBytes(left.extensions, right.extensions);
   if (!same) throw dotReused(left.dot, `checksums ${left.checksum} and ${right.checksum}`);
-}
-
-function sameBytes(left: Uint8Array | undefined, right: Uint8Array | undefined): boolean {
-  if (left === undefined || right === undefined) return left === right;
-  return asBuffer(left).equals(right);
 }
 
 function dotReused(dot: Dot, what: string): ReplicationError {
@@ -567,8 +562,8 @@ function valuesEqual(left: DottedValue, right: DottedValue): boolean {
     left.tombstone === right.tombstone &&
     left.delta === right.delta &&
     left.collection === right.collection &&
-    sameBytes(left.bytes, right.bytes) &&
-    sameBytes(left.extensions, right.extensions) &&
+    equalBytes(left.bytes, right.bytes) &&
+    equalBytes(left.extensions, right.extensions) &&
     sameDeadlines(left.deadlines, right.deadlines)
   );
 }

@@ -285,3 +285,9 @@ export class ByteWriter {
     return viewOf(this.#bytes, 0, this.#at);
   }
 }
+
+export function equalBytes(a: Uint8Array | undefined, b: Uint8Array | undefined): boolean {
+  if (a === b) return true;
+  if (a === undefined || b === undefined || a.length !== b.length) return false;
+  return Buffer.compare(a, b) === 0;
+}

@@ -1,6 +1,7 @@
 /** `kvd db dump DIR`: the entries in key order, as they come, however many they are. */
 import { Buffer } from 'node:buffer';
 import { type DescribedEntry, describeEntry, type DescribedValue } from '@kvd/node/engine';
+import { prefixEnd } from '@kvd/node/internal';
 import { CliError } from '../../errors.ts';
 import { EXIT_CODES } from '../../exit-codes.ts';
 import { jsonBytes, jsonBytesAs } from '../../output.ts';
@@ -27,7 +28,7 @@ export async function runDump(context: DatabaseContext): Promise<number> {
   };
   await withDatabase(findDatabase(directory), { extensions, options: { readOnly: true } }, async (engine) => {
     const { prefix, limit, keysOnly, decode } = options;
-    const end = endOf(prefix);
+    const end = prefixEnd(prefix);
     const range = { ...(prefix.length > 0 && { gte: prefix }), ...(end !== undefined && { lt: end }) };
     const lineOf = lineMaker(options, context.json);
     const entries = engine.iterate({ ...range, limit, values: decode || !keysOnly });
@@ -110,16 +111,4 @@ function limitOf(typed: unknown): number {
   const limit = /^\d+$/.test(String(typed)) ? Number(typed) : Number.NaN;
   if (Number.isSafeInteger(limit) && limit >= 1) return limit;
   throw new CliError('CLI_BAD_USAGE', `--limit is '${String(typed)}': it must be a whole number of at least 1`);
-}
-
-/** The first key behind all that begin with the prefix; undefined when there can be none. */
-function endOf(prefix: Buffer): Buffer | undefined {
-  const end = Buffer.from(prefix);
-  for (let at = end.length - 1; at >= 0; at--) {
-    const byte = end[at] as number;
-    if (byte === 0xff) continue;
-    end[at] = byte + 1;
-    return end.subarray(0, at + 1);
-  }
-  return undefined;
 }

@@ -9,6 +9,7 @@ import { currentPermissions } from '../access/permissions.ts';
 import type { Call, CommandSpec } from '../command-spec.ts';
 import { FEATURES, requireFeature } from '../compat/features.ts';
 import { family } from '../spec-builders.ts';
+import { bufferOf } from '../../consistent/pages/binary.ts';
 
 /** Each changed key is compared with each prefix. */
 const PREFIXES_MAX = 1024;
@@ -97,10 +98,10 @@ function clientOf({ session, services }: Call): TrackingClient {
   return {
     id: session.id,
     keysMax: () => session.clients.settings.trackedKeysMax,
-    invalidate: (keys) => sendInvalidation(session, keys?.map(bytesOf) ?? null),
+    invalidate: (keys) => sendInvalidation(session, keys?.map(bufferOf) ?? null),
     mayRead: ({ database, key }) =>
       session.user === undefined ||
-      currentPermissions(services.keyspaces(), session.user)?.mayRead(database, bytesOf(key)) === true,
+      currentPermissions(services.keyspaces(), session.user)?.mayRead(database, bufferOf(key)) === true,
   };
 }
 
@@ -139,11 +140,7 @@ function trackingInfo({ session: { tracker }, reply }: Call): void {
     noLoop && 'noloop',
     tracker?.isRedirectBroken && 'broken_redirect',
   ].filter((flag) => typeof flag === 'string');
-  reply(fieldMap({ flags: setOf(flags), redirect, prefixes: prefixes.map(bytesOf) }));
-}
-
-function bytesOf(text: string): Buffer {
-  return Buffer.from(text, 'latin1');
+  reply(fieldMap({ flags: setOf(flags), redirect, prefixes: prefixes.map(bufferOf) }));
 }
 
 const command = family({ group: 'connection', flags: ['noscript', 'loading', 'stale'] });

@@ -42,11 +42,7 @@ export class ReadRouter {
         },
       },
       options: { readBytesMax: memoryShares(config.maxMemoryBytes).readBytes },
-      out: {
-        send: (to, message) => deps.send(to, message),
-        wakeAt: (at) => deps.wakeAt(at),
-        finish: (read, outcome) => read.end(outcome),
-      },
+      out: { send: deps.send, wakeAt: deps.wakeAt, finish: (read, outcome) => read.end(outcome) },
       answersAtOnce: () => !deps.prefetches.isNeeded,
       nextStream: () => deps.nextStream(STREAM_READ),
     });

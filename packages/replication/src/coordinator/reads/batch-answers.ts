@@ -1,7 +1,8 @@
 import type { NodeId, ReplicaItem } from '../../wire/messages.ts';
-import { equalBytes, mergeAnswers, type Answer } from './merge-answers.ts';
+import { type Answer, mergeAnswers } from './merge-answers.ts';
 import type { Asked, BatchedRead, ReadEntry, Records } from './read-entry.ts';
 import { holdsState } from './read-repair.ts';
+import { equalBytes } from '../../wire/encoding.ts';
 
 export interface MergedBatch {
   readonly records: Records;

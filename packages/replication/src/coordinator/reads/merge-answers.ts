@@ -5,13 +5,13 @@
  * alone vouches for some bytes, they are decoded before they count; the coordinator's own copy is vouched for by its
  * engine's checksums. Corrupt bytes are reported, never merged.
  */
-import { Buffer } from 'node:buffer';
 import type { ReplicaRole } from '../../quorum.ts';
 import type { DottedRecord } from '../../records/record-types.ts';
 import type { NodeId } from '../../wire/messages.ts';
 import { mergeByRule, reduceRecord } from '../../keyspaces/conflict-rule.ts';
 import type { ConflictRule } from '../../keyspaces/settings.ts';
 import { decodeRecord, encodeRecord } from '../../records/record-codec.ts';
+import { equalBytes } from '../../wire/encoding.ts';
 
 export interface MergedAnswers<A extends Answer> {
   /** Undefined if all undamaged answers say "absent". */
@@ -59,12 +59,6 @@ export function isSoundRecord(bytes: Uint8Array): boolean {
   } catch {
     return false;
   }
-}
-
-export function equalBytes(a: Uint8Array | undefined, b: Uint8Array | undefined): boolean {
-  if (a === b) return true;
-  if (a === undefined || b === undefined || a.length !== b.length) return false;
-  return Buffer.compare(a, b) === 0;
 }
 
 export interface Answer {

@@ -9,7 +9,8 @@
  * repaired either: its state is unknown.
  */
 import { recordHeaderBytes } from '../../records/record-codec.ts';
-import { type Answer, equalBytes } from './merge-answers.ts';
+import type { Answer } from './merge-answers.ts';
+import { equalBytes } from '../../wire/encoding.ts';
 
 /** The answers of owners that lack something of `merged`. */
 export function staleOwners<A extends Answer>(answers: readonly A[], merged: Uint8Array | undefined): readonly A[] {

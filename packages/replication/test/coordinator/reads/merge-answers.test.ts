@@ -1,6 +1,7 @@
 import { describe, expect, test } from 'vitest';
-import { type Answer, equalBytes, isSoundRecord, mergeAnswers } from '../../../src/coordinator/reads/merge-answers.ts';
+import { type Answer, isSoundRecord, mergeAnswers } from '../../../src/coordinator/reads/merge-answers.ts';
 import { BOTH, DAMAGED, NEW, OLD, SIBLING } from '../records.ts';
+import { equalBytes } from '../../../src/wire/encoding.ts';
 
 function answers(...records: (Uint8Array | undefined)[]): readonly Answer[] {
   return records.map((record, i) => ({ node: 'ABCDE'.charAt(i), role: 'owner' as const, record }));
