@@ -98,7 +98,7 @@ export class Background {
   readonly #maker: JobMaker;
   readonly #picker: WorkPicker;
   readonly #manual = new ManualWork();
-  readonly #quarantine = new Quarantine();
+  readonly damaged = new Quarantine();
   readonly #doubted: DoubtedTables;
   readonly counters = {
     flushes: 0,
@@ -124,12 +124,12 @@ export class Background {
     this.#dependencies = dependencies;
     const { directory, options, random, tree, snapshots, open, rewrites, space } = dependencies;
     this.#picker = new WorkPicker({
-      ...{ snapshots, options, open, rewrites, quarantine: this.#quarantine },
+      ...{ snapshots, options, open, rewrites, quarantine: this.damaged },
       bytesMax: () => this.compactionBytesMax(),
       freeBytes: () => space.freeBytes,
       isLow: () => space.isLow,
     });
-    this.#quarantine.recall(tree.versions.current);
+    this.damaged.recall(tree.versions.current);
     const found = (error: LsmError) => void this.quarantine(error);
     this.#doubted = new DoubtedTables({ ...dependencies, versions: tree.versions, found });
     rewrites.onAdded(() => this.#pokeLater());
@@ -140,10 +140,6 @@ export class Background {
   /** LSM_COMPACTION while background jobs keep failing, LSM_NO_SPACE where it is for want of room. */
   get degraded(): LsmError | undefined {
     return this.#degraded;
-  }
-
-  get damaged(): Quarantine {
-    return this.#quarantine;
   }
 
   /** Does work that somebody asked for, after the flushes that are due. */
@@ -199,7 +195,7 @@ export class Background {
    */
   quarantine(error: unknown): boolean {
     this.#doubted.add(error);
-    if (!this.#quarantine.add(error)) return false;
+    if (!this.damaged.add(error)) return false;
     this.#pokeLater();
     const { events, log, directory } = this.#dependencies;
     events.emit({ type: 'corruption', error: error as LsmError });
@@ -209,7 +205,7 @@ export class Background {
 
   /** The whole table could be read, so compactions may use it again, whatever was wrong before. */
   foundWhole(tableNumber: number): void {
-    if (this.#quarantine.lift(tableNumber)) this.#pokeLater();
+    if (this.damaged.lift(tableNumber)) this.#pokeLater();
   }
 
   /** A read found new work. The job starts later, not inside the read's call. */
@@ -450,19 +446,15 @@ export class Background {
         this.#giveUp(job, problem);
         return;
       }
-      this.#count(checked.result);
+      this.counters.bytesRead += checked.result.bytesRead;
+      this.counters.bytesWritten += checked.result.bytesWritten;
+      this.counters.lastThreadId = checked.result.threadId;
       install(checked.tables, checked.result);
     });
   }
 
   #emit(event: EngineEvent): void {
     this.#dependencies.events.emit(event);
-  }
-
-  #count(result: JobResult): void {
-    this.counters.bytesRead += result.bytesRead;
-    this.counters.bytesWritten += result.bytesWritten;
-    this.counters.lastThreadId = result.threadId;
   }
 
   /** `failed` is called if the edit could not be made and nothing else is wrong. Only an ingestion can end that way. */
@@ -475,7 +467,7 @@ export class Background {
         else failed(error);
       } else {
         this.#succeeded(work);
-        this.#quarantine.keepOnly(this.#dependencies.tree.versions.current);
+        this.damaged.keepOnly(this.#dependencies.tree.versions.current);
         installed();
       }
       this.poke();
@@ -551,7 +543,7 @@ export class Background {
 
   /** Tables of one ingestion do not overlap, and stand beside each other: they count as one. */
   get #level0Tables(): number {
-    const tables = this.#quarantine.pressing(this.#dependencies.tree.versions.current, 0);
+    const tables = this.damaged.pressing(this.#dependencies.tree.versions.current, 0);
     return tables.filter(
       ({ globalSequence }, i) => globalSequence === 0 || globalSequence !== tables[i - 1]?.globalSequence,
     ).length;
@@ -563,7 +555,7 @@ export class Background {
     const pressure = {
       level0Tables: this.#level0Tables,
       sealedMemtables: tree.sealed.length,
-      debtBytes: compactionDebtBytes(version, options, this.#quarantine),
+      debtBytes: compactionDebtBytes(version, options, this.damaged),
     };
     const before = stall.delayMs;
     // A nearly full disk takes only deletes, and the compactions need those to get ahead.

@@ -28,12 +28,10 @@ export { FENCED, isStoredDespite, MIXED } from './wire/messages.ts';
 export type { DataLoser, RaftEffects, SnapshotRequest } from './raft/context.ts';
 export * as fields from './wire/fields.ts';
 export * as raftFields from './raft/fields.ts';
-export type { RaftRefusal } from './raft/leader.ts';
 export { type MemberId, memberId, type Membership, type MembershipChange, nodeOf } from './raft/membership.ts';
 export type { RaftMessage } from './raft/messages.ts';
 export type { RaftOptions } from './raft/options.ts';
-export { Raft, type RaftDependencies } from './raft/raft.ts';
-export type { MemberProgress } from './raft/replicator.ts';
+export { Raft } from './raft/raft.ts';
 export {
   EMPTY_BASE,
   entryBytes,

@@ -3,7 +3,7 @@ import type { Memtable } from '../memtable/memtable.ts';
 import { codecOfLevel, type ResolvedOptions } from '../options.ts';
 import type { Random } from '../runtime/timers.ts';
 import { indexBlockBytesOf } from '../sstable/format.ts';
-import type { CompactJob, FlushJob, TableInput, TableSalt } from './job.ts';
+import type { CompactJob, FlushJob, TableInput } from './job.ts';
 import type { TableMeta } from '../version/version.ts';
 import type { SpaceWatch } from '../writes/space-watch.ts';
 import type { CompactionPlan } from './picker.ts';
@@ -96,12 +96,8 @@ export class JobMaker {
       mergeOperatorName: mergeOperatorName === '' ? undefined : mergeOperatorName,
       outputs: Array.from({ length: outputs }, () => ({
         fileNumber: this.#dependencies.newFileNumber(),
-        salt: this.#salt(),
+        salt: [this.#dependencies.random.uint32(), this.#dependencies.random.uint32()] as const,
       })),
     };
-  }
-
-  #salt(): TableSalt {
-    return [this.#dependencies.random.uint32(), this.#dependencies.random.uint32()];
   }
 }

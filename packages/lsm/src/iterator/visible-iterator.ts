@@ -398,12 +398,12 @@ class BoundCheck {
   readonly lowIncluded: boolean;
   readonly highIncluded: boolean;
 
-  constructor(bounds: Bounds) {
+  constructor({ gt, gte, lt, lte }: Bounds) {
     // With two bounds on one side, the narrower one counts.
-    this.lowIncluded = bounds.gt === undefined || (bounds.gte !== undefined && compare(bounds.gte, bounds.gt) > 0);
-    this.highIncluded = bounds.lt === undefined || (bounds.lte !== undefined && compare(bounds.lte, bounds.lt) < 0);
-    const low = this.lowIncluded ? bounds.gte : bounds.gt;
-    const high = this.highIncluded ? bounds.lte : bounds.lt;
+    this.lowIncluded = gt === undefined || (gte !== undefined && Buffer.compare(gte, gt) > 0);
+    this.highIncluded = lt === undefined || (lte !== undefined && Buffer.compare(lte, lt) < 0);
+    const low = this.lowIncluded ? gte : gt;
+    const high = this.highIncluded ? lte : lt;
     this.low = low && copyOf(low);
     this.high = high && copyOf(high);
   }
@@ -420,8 +420,4 @@ class BoundCheck {
     const order = compareRanges(userKey, 0, length, this.high, 0, this.high.length);
     return order > 0 || (order === 0 && !this.highIncluded);
   }
-}
-
-function compare(a: Uint8Array, b: Uint8Array): number {
-  return Buffer.compare(a, b);
 }

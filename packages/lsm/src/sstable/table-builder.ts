@@ -109,7 +109,7 @@ export class TableBuilder {
     try {
       return work();
     } catch (error) {
-      throw error instanceof LsmError ? error : typed(error, action, this.path);
+      throw typed(error, action, this.path);
     }
   }
 }

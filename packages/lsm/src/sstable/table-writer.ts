@@ -129,7 +129,7 @@ export class TableWriter {
     const filterBlock = this.#filter.finish();
     const filter = filterBlock === undefined ? NO_BLOCK : this.#output.writeBlock(filterBlock);
     const hasRangeDeletes = this.#fragments.length > 0;
-    const rangeDeletes = hasRangeDeletes ? this.#writeRangeDeletes() : undefined;
+    const rangeDeletes = hasRangeDeletes ? this.#writeCompressed(encodeRangeDeletes(this.#fragments)) : undefined;
     const bag = properties.encodeProperties(this.#properties(bounds, rangeDeletes));
     const propertiesHandle = this.#output.writeBlock(bag);
     const { index, indexLevels } = ends === undefined ? NO_INDEX : this.#writeIndex();
@@ -137,7 +137,19 @@ export class TableWriter {
     const footer = { salt, index, filter, properties: propertiesHandle, indexLevels, hasRangeDeletes };
     this.#output.append(encodeFooter(footer));
     this.#output.sync();
-    return this.#summary(bounds);
+    const { entries, deletes, keyBytes, valueBytes } = this.#totals;
+    return {
+      sizeBytes: this.#output.position,
+      entries,
+      deletes,
+      rangeDeletes: countSequences(this.#fragments),
+      dataBytes: keyBytes + valueBytes + this.#rangeDeleteBytes,
+      smallest: bounds.smallest,
+      largest: bounds.largest,
+      smallestSequence: this.#smallestSequence,
+      largestSequence: this.#largestSequence,
+      checksum: this.#output.checksum,
+    };
   }
 
   /** First and last key of the entries. */
@@ -146,10 +158,6 @@ export class TableWriter {
     const largest = Buffer.from(this.#lastKey());
     this.#index.add(largest, this.#unindexed as BlockHandle);
     return { smallest: this.#smallest, largest };
-  }
-
-  #writeRangeDeletes(): BlockHandle {
-    return this.#writeCompressed(encodeRangeDeletes(this.#fragments));
   }
 
   #writeCompressed(bytes: Buffer): BlockHandle {
@@ -219,22 +227,6 @@ export class TableWriter {
     return bag
       .set(properties.PROPERTY_RANGE_DELETES, number(countSequences(this.#fragments)))
       .set(properties.PROPERTY_RANGE_DELETE_BLOCK, encodeHandle(rangeDeletes));
-  }
-
-  #summary({ smallest, largest }: KeyBounds): TableSummary {
-    const { entries, deletes, keyBytes, valueBytes } = this.#totals;
-    return {
-      sizeBytes: this.#output.position,
-      entries,
-      deletes,
-      rangeDeletes: countSequences(this.#fragments),
-      dataBytes: keyBytes + valueBytes + this.#rangeDeleteBytes,
-      smallest,
-      largest,
-      smallestSequence: this.#smallestSequence,
-      largestSequence: this.#largestSequence,
-      checksum: this.#output.checksum,
-    };
   }
 }
 

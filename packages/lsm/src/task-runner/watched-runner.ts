@@ -10,8 +10,10 @@
  */
 import { isUrgent, type Job } from '../compaction/job.ts';
 import { LsmError } from '../errors.ts';
-import type { TimerHandle, Timers } from '../runtime/timers.ts';
+import type { Timers } from '../runtime/timers.ts';
 import type { JobDone, TaskRunner } from './task-runner.ts';
+
+type WatchTimers = Pick<Timers, 'setTimer' | 'clearTimer' | 'defer'>;
 
 /** What any job may take, in ms, and what it must do in a second beyond that: far below the slowest disk. */
 const BASE_MS = 60_000;
@@ -30,12 +32,12 @@ const USUAL: Patience = { factor: 1, timeMs: 0 };
 
 export class WatchedRunner implements TaskRunner {
   readonly #tasks: TaskRunner;
-  readonly #timers: Pick<Timers, 'setTimer' | 'clearTimer' | 'defer'>;
+  readonly #timers: WatchTimers;
   readonly #patience = new Map<string, Patience>();
   /** What the jobs that are done one after another may take together. */
   #queuedMs = 0;
 
-  constructor(tasks: TaskRunner, timers: Pick<Timers, 'setTimer' | 'clearTimer' | 'defer'>) {
+  constructor(tasks: TaskRunner, timers: WatchTimers) {
     this.#tasks = tasks;
     this.#timers = timers;
   }
@@ -55,7 +57,7 @@ export class WatchedRunner implements TaskRunner {
     const timeMs = isUrgent(job) ? ownMs : this.#queuedMs + ownMs;
     this.#queuedMs += queuedMs;
     let isAnswered = false;
-    const watch = new Watch(this.#timers, timeMs / TICKS, () => {
+    const endWatch = startWatch(this.#timers, timeMs / TICKS, () => {
       if (isAnswered) return;
       isAnswered = true;
       this.#queuedMs -= queuedMs;
@@ -71,7 +73,7 @@ export class WatchedRunner implements TaskRunner {
       if (isAnswered) return;
       isAnswered = true;
       this.#queuedMs -= queuedMs;
-      watch.end();
+      endWatch();
       // A job that is smaller than the failed one says nothing about how long that one takes.
       if (result !== undefined && firstMs >= patience.timeMs) this.#patience.delete(kind);
       done(error, result);
@@ -113,30 +115,14 @@ export function inputBytes(job: Job): number {
   }
 }
 
-/** Calls `onEnd` after the given number of ticks, unless it is ended before. */
-class Watch {
-  readonly #timers: Pick<Timers, 'setTimer' | 'clearTimer' | 'defer'>;
-  readonly #tickMs: number;
-  readonly #onEnd: () => void;
-  #ticks = 0;
-  #handle: TimerHandle;
-
-  constructor(timers: Pick<Timers, 'setTimer' | 'clearTimer' | 'defer'>, tickMs: number, onEnd: () => void) {
-    this.#timers = timers;
-    this.#tickMs = tickMs;
-    this.#onEnd = onEnd;
-    this.#handle = this.#tick();
-  }
-
-  end(): void {
-    this.#timers.clearTimer(this.#handle);
-  }
-
-  #tick(): TimerHandle {
-    return this.#timers.setTimer(this.#tickMs, () => {
-      if (++this.#ticks < TICKS) this.#handle = this.#tick();
-      // The answer may have arrived while the process was paused. Let it be handled first.
-      else this.#timers.defer(this.#onEnd);
-    });
-  }
+/** Calls `onEnd` after the given number of ticks, unless the returned function is called before. */
+function startWatch(timers: WatchTimers, tickMs: number, onEnd: () => void): () => void {
+  let ticks = 0;
+  const tick = (): void => {
+    if (++ticks < TICKS) handle = timers.setTimer(tickMs, tick);
+    // The answer may have arrived while the process was paused. Let it be handled first.
+    else timers.defer(onEnd);
+  };
+  let handle = timers.setTimer(tickMs, tick);
+  return () => timers.clearTimer(handle);
 }

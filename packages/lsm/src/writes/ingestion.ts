@@ -34,7 +34,10 @@ export async function ingestTables(parts: EngineParts, paths: readonly string[])
   checkDisjoint(tables);
   const linked: number[] = [];
   try {
-    for (const table of tables) linked.push(link(parts, table));
+    for (const table of tables) {
+      parts.dependencies.fileSystem.link(table.path, `${parts.directory}/${tableFileName(table.number)}`);
+      linked.push(table.number);
+    }
     parts.dependencies.fileSystem.syncDirectory(parts.directory);
     await withoutWrites(parts, () => install(parts, tables));
   } catch (error) {
@@ -87,11 +90,6 @@ function checkDisjoint(tables: readonly Candidate[]): void {
     if (next === undefined || userKeyOf(table.largest).compare(userKeyOf(next.smallest)) < 0) continue;
     throw new LsmError('LSM_OPTIONS', `${table.path} and ${next.path} overlap`, { file: next.path });
   }
-}
-
-function link({ dependencies, directory }: EngineParts, table: Candidate): number {
-  dependencies.fileSystem.link(table.path, `${directory}/${tableFileName(table.number)}`);
-  return table.number;
 }
 
 async function withoutWrites(parts: EngineParts, work: () => Promise<void>): Promise<void> {

@@ -166,7 +166,7 @@ export class Machines {
       ...shared,
       ring: () => placement.ring,
       out: direct,
-      keepHint: (datacenter, address, record) => this.watch.keepHint(hintTargetOf(datacenter), address, record),
+      keepHint: (datacenter, address, record) => this.watch.hints.keep(hintTargetOf(datacenter), address, record),
       copiesOf: (datacenter, address) => this.gateway.copiesOf(datacenter, address),
       mergeHere: (address, record, done) => this.gateway.merge({ address, record }, 'strict', done),
     });

@@ -16,7 +16,7 @@ import type {
 } from '../wire/messages.ts';
 import type { AntiEntropyContext } from './context.ts';
 import { type RebuildPage, readRebuildPage } from './rebuild.ts';
-import { compareAddresses, compareKeys, isOfSlot, type KeyComparison, NO_BYTES } from './keys.ts';
+import { compareKeys, isOfSlot, type KeyComparison, NO_BYTES } from './keys.ts';
 import { compareLeaves, LEFT_SLOTS, type SharedSlots, type SlotRun } from './leaves.ts';
 import { SLOTS_PER_MESSAGE_MAX } from './options.ts';
 import { compareSums, SPAN_SLOTS } from './spans.ts';
@@ -152,8 +152,8 @@ function hasSlot(runs: Iterable<SlotRun>, slot: number): boolean {
 function isWellFormed({ slot, after, until, keys }: ExchangeKeysMessage): boolean {
   let before = after;
   for (const { address } of keys) {
-    if (!isOfSlot(address, slot) || compareAddresses(address, before) <= 0) return false;
+    if (!isOfSlot(address, slot) || Buffer.compare(address, before) <= 0) return false;
     before = address;
   }
-  return until.length === 0 || compareAddresses(before, until) <= 0;
+  return until.length === 0 || Buffer.compare(before, until) <= 0;
 }

@@ -26,7 +26,6 @@ import {
   newCounters,
   type RoundEnd,
 } from './context.ts';
-import type { SharedSlots } from './leaves.ts';
 import { resolveAntiEntropyOptions } from './options.ts';
 import { RangeAnswers } from './range-answers.ts';
 import { newRebuildState } from './rebuild.ts';
@@ -161,7 +160,7 @@ export class AntiEntropy {
     for (const [peer, at] of this.#due) {
       if (at > now || this.#mustWait(peer)) continue;
       this.#due.delete(peer);
-      const shared = this.#sharedWith(peer);
+      const shared = [...this.#context.deps.peers()].filter((each) => each.peer === peer);
       if (peer === deps.self || shared.length === 0 || !deps.reach.reachable(peer)) continue;
       counters.rounds++;
       const failed = counters.slotsFailed;
@@ -175,10 +174,6 @@ export class AntiEntropy {
       this.#rounds.set(peer, round);
       round.tick();
     }
-  }
-
-  #sharedWith(peer: NodeId): readonly SharedSlots[] {
-    return [...this.#context.deps.peers()].filter((shared) => shared.peer === peer);
   }
 
   #ended(end: RoundEnd): void {

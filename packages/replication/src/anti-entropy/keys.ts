@@ -25,11 +25,6 @@ export interface KeyLimits {
   readonly bytes: number;
 }
 
-/** Order of addresses: bytewise. */
-export function compareAddresses(a: Uint8Array, b: Uint8Array): number {
-  return Buffer.compare(a, b);
-}
-
 export function isOfSlot(address: Uint8Array, slot: number): boolean {
   return address.length >= 2 && slotOfAddress(address) === slot;
 }
@@ -89,9 +84,9 @@ function walk(
   for (let i = 0, j = 0; ; ) {
     const their = theirs[i];
     const my = mine[j];
-    const order = their === undefined ? 1 : my === undefined ? -1 : compareAddresses(their.address, my.address);
+    const order = their === undefined ? 1 : my === undefined ? -1 : Buffer.compare(their.address, my.address);
     const address = order <= 0 ? their?.address : my?.address;
-    if (address === undefined || (last !== undefined && compareAddresses(address, last) > 0)) return last;
+    if (address === undefined || (last !== undefined && Buffer.compare(address, last) > 0)) return last;
     const same = order === 0 && their !== undefined && my !== undefined && hashesEqual(their.hash, my.hash);
     if (!same && !answer.add(address, { wanted: order <= 0, held: order >= 0 })) return covered;
     covered = address;

@@ -15,7 +15,7 @@
 import { Buffer } from 'node:buffer';
 import type { ExchangeRangesMessage, Hash128 } from '../wire/messages.ts';
 import type { ReplicaStore, SlotSpan } from '../replica-store.ts';
-import { compareAddresses, isOfSlot, listSpan } from './keys.ts';
+import { isOfSlot, listSpan } from './keys.ts';
 import { addHashes, hashesEqual, ZERO_HASH } from './record-hash.ts';
 
 /** The most ranges in one question, and the factor between two levels of the tree. */
@@ -63,7 +63,7 @@ export function* splitSpan(store: ReplicaStore, span: SlotSpan, limits: Limits):
 }
 
 export function reachesEnd(range: SlotSpan, span: SlotSpan): boolean {
-  return compareAddresses(range.until, span.until) === 0;
+  return Buffer.compare(range.until, span.until) === 0;
 }
 
 /** The whole span, or its start if it has more records than the limit. */
@@ -118,7 +118,7 @@ export function unpackRanges(message: ExchangeRangesMessage): readonly AskedRang
     const isValid =
       until.length === 0
         ? index === message.ranges.length - 1
-        : isOfSlot(until, slot) && compareAddresses(after, until) < 0;
+        : isOfSlot(until, slot) && Buffer.compare(after, until) < 0;
     if (!isValid) return undefined;
     ranges.push({ slot, after, until, sum });
     after = until;

@@ -17,7 +17,7 @@ import type {
 import type { ReplicaStore, SlotSpan } from '../replica-store.ts';
 import { TransferThrottle } from '../transfer-throttle.ts';
 import type { AntiEntropyContext, AntiEntropyDependencies, RebuildState, RoundEnd } from './context.ts';
-import { compareAddresses, isOfSlot, NO_BYTES } from './keys.ts';
+import { isOfSlot, NO_BYTES } from './keys.ts';
 import type { Lane, LaneReply } from './slot-exchange.ts';
 
 /** Slots that one question names. */
@@ -210,7 +210,7 @@ export class SlotRebuild implements Lane {
     const next = asked[slotsDone];
     if (covered.length > 0) {
       if (next === undefined || !isOfSlot(covered, next)) return undefined;
-      if (slotsDone === 0 && compareAddresses(covered, this.#after) <= 0) return undefined;
+      if (slotsDone === 0 && Buffer.compare(covered, this.#after) <= 0) return undefined;
     } else if (slotsDone === 0) return undefined;
     const slots = new Set(asked);
     if (!items.every(({ address }) => address.length >= 2 && slots.has(slotOfAddress(address)))) return undefined;

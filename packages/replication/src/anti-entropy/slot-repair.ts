@@ -4,7 +4,7 @@
  */
 import type { ExchangeKeysReplyMessage, ReplicaItem } from '../wire/messages.ts';
 import type { ReplicaStore } from '../replica-store.ts';
-import { compareAddresses, isOfSlot, type KeyPage, NO_BYTES } from './keys.ts';
+import { isOfSlot, type KeyPage, NO_BYTES } from './keys.ts';
 
 export class SlotRepair {
   readonly slot: number;
@@ -78,15 +78,15 @@ export class SlotRepair {
   }
 
   #within(address: Uint8Array, end: Uint8Array): boolean {
-    return compareAddresses(address, this.#after) > 0 && (end.length === 0 || compareAddresses(address, end) <= 0);
+    return Buffer.compare(address, this.#after) > 0 && (end.length === 0 || Buffer.compare(address, end) <= 0);
   }
 
   /** Both lists ascend, so one look forward suffices. */
   #cameFromPeer(address: Uint8Array, record: Uint8Array): boolean {
     const { items } = this.#reply;
     for (let item = items[this.#itemIndex]; item !== undefined; item = items[++this.#itemIndex]) {
-      const order = compareAddresses(item.address, address);
-      if (order >= 0) return order === 0 && compareAddresses(item.record, record) === 0;
+      const order = Buffer.compare(item.address, address);
+      if (order >= 0) return order === 0 && Buffer.compare(item.record, record) === 0;
     }
     return false;
   }

@@ -57,12 +57,6 @@ export class DatacenterTally {
   }
 
   #copiesOf(names: readonly string[], isCounted: (datacenter: string) => boolean): number {
-    return sumOf(names.map((name) => (isCounted(name) ? (this.#copies.get(name) ?? 0) : 0)));
+    return names.filter(isCounted).reduce((sum, name) => sum + (this.#copies.get(name) ?? 0), 0);
   }
-}
-
-function sumOf(numbers: Iterable<number>): number {
-  let sum = 0;
-  for (const each of numbers) sum += each;
-  return sum;
 }

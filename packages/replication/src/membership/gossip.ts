@@ -202,9 +202,7 @@ export class Membership {
   }
 
   #named(wanted: (member: MemberView) => boolean): readonly NodeId[] {
-    const names: NodeId[] = [];
-    for (const member of this.#table.values()) if (wanted(member)) names.push(member.id);
-    return names;
+    return [...this.#table.values()].filter((member) => wanted(member)).map(({ id }) => id);
   }
 
   #pick(names: readonly NodeId[], into: Set<NodeId>): void {

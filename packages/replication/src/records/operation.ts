@@ -115,7 +115,7 @@ function runOne(base: DottedRecord | undefined, operation: SingleOperation, cont
     case 'expire':
       return expire(base, operation, context);
     case 'append':
-      return replace(base, (before) => joined(before, operation.value), context);
+      return replace(base, (before) => Buffer.concat([before, operation.value]), context);
     case 'set-range':
       return setRange(base, operation, context);
     case 'add':
@@ -285,10 +285,6 @@ function replace(
   if (value.length > context.valueBytesMax) return TOO_LONG;
   const record = write(base, 'held', value, before && deadlineMsOf(before), context);
   return { record, result: { applied: true, value: textBytes(value.length) } };
-}
-
-function joined(before: Uint8Array, more: Uint8Array): Uint8Array {
-  return Buffer.concat([before, more]);
 }
 
 /** With an empty value nothing is written, even if the offset lies behind the end of what is there. */

@@ -43,10 +43,6 @@ export class PeerWatch {
     this.hints = new HintKeeper({ replica, budget, wakeAt, now, kept });
   }
 
-  keepHint(target: string, address: Uint8Array, record: Uint8Array): void {
-    this.hints.keep(target, address, record);
-  }
-
   connected(node: string, now: number): void {
     const { membership, handoff, antiEntropy } = this.#deps;
     this.#deps.currentSlots.linked(node, 'to');

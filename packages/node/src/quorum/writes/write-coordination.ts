@@ -110,7 +110,7 @@ export class WriteCoordination {
         coordinate: (batch, absentOwners, deadline) => commits.add(batch, absentOwners, deadline),
         keepHint: (target, address, record) => {
           if (!traces.isIdle) traces.hint(target, address);
-          deps.watch.keepHint(target, address, record);
+          deps.watch.hints.keep(target, address, record);
         },
         finish: (write, outcome) => this.#written(write, outcome),
       },

@@ -14,6 +14,7 @@ import {
   wallMsOf,
 } from '@kvd/replication';
 import { PLACE_BYTES } from '../records/known-address.ts';
+import { recordOfHint } from '../hint-store.ts';
 
 export interface DescribedValue {
   /** `member:tenure@counter`. */
@@ -46,9 +47,6 @@ export interface DescribedEntry {
   readonly values: readonly DescribedValue[] | undefined;
 }
 
-/** The id before a hint's record. */
-const HINT_ID_BYTES = 8;
-
 /**
  * Returns undefined if the key is not a node's key. Throws REPLICATION_BAD_RECORD or REPLICATION_BAD_ADDRESS for a
  * corrupt entry.
@@ -80,7 +78,7 @@ function describeRecord(family: 'records' | 'incoming', key: Buffer, value: Buff
 
 function describeHint(key: Buffer, value: Buffer): DescribedEntry {
   const { address, target } = parseHintKey(key);
-  const record = value.subarray(HINT_ID_BYTES);
+  const record = recordOfHint(value);
   return { family: 'hints', ...placed(address), target, values: record.length === 0 ? undefined : valuesOf(record) };
 }
 

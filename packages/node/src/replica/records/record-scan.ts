@@ -117,8 +117,8 @@ function scanSlots(
       cursor.seek(prefixEnd(storageKey(keyAddressOf(address), FAMILY.records)) as Buffer);
       continue;
     }
-    if (range.after.length > 0 && isAtOrBefore(key, range.after)) continue;
-    if (records.length === limit || page.bytes > PAGE_BYTES_MAX) return lastOf(records);
+    if (range.after.length > 0 && Buffer.compare(addressOfStorageKey(key, FAMILY.records), range.after) <= 0) continue;
+    if (records.length === limit || page.bytes > PAGE_BYTES_MAX) return records.at(-1)?.address ?? NOTHING;
     const value = cursor.valueView;
     const record = scanned(seed, address, value, nowMs);
     const isGone = record.type !== RECORD_TYPE_STRING && isEmptied?.(address, record.type) === true;
@@ -149,10 +149,6 @@ function firstKey(range: ScanRange): Buffer {
   return Buffer.compare(key, start) < 0 ? start : key;
 }
 
-function isAtOrBefore(key: Buffer, after: Uint8Array): boolean {
-  return Buffer.compare(addressOfStorageKey(key, FAMILY.records), after) <= 0;
-}
-
 /** Whether the key is a record of the slot, in the requested database and generation. */
 function isWithin(key: Buffer, start: Buffer): boolean {
   return key.length > start.length && key.compare(start, 0, start.length, 0, start.length) === 0;
@@ -161,8 +157,4 @@ function isWithin(key: Buffer, start: Buffer): boolean {
 /** The key prefix of the slot's records in the requested database and generation. */
 function recordsOf(slot: number, { database, generation }: ScanRange): Buffer {
   return familyPrefix({ slot, keyspace: database, generation }, FAMILY.records);
-}
-
-function lastOf(records: readonly ScannedRecord[]): Uint8Array {
-  return records.at(-1)?.address ?? NOTHING;
 }
