@@ -27,11 +27,8 @@ export interface RangeCompactionOptions {
 }
 
 export class RangeCompaction {
+  readonly #context: RangeCompactionOptions;
   readonly #limits: KeyLimits;
-  readonly #options: PickerOptions;
-  readonly #rewritesAll: boolean;
-  readonly #quarantine: Quarantine;
-  readonly #bytesMax: () => number;
   /** The tables of level 0 that the caller has asked for. Later ones may stay. */
   readonly #asked: ReadonlySet<number>;
   #deepest: number;
@@ -41,17 +38,10 @@ export class RangeCompaction {
   /** Undefined if the step that was picked last only prepares the next one. */
   #plan: CompactionPlan | undefined;
 
-  constructor(
-    version: Version,
-    limits: KeyLimits,
-    { options, rewritesAll, quarantine, bytesMax }: RangeCompactionOptions,
-  ) {
-    this.#bytesMax = bytesMax;
+  constructor(version: Version, limits: KeyLimits, context: RangeCompactionOptions) {
+    this.#context = context;
     this.#asked = new Set(version.level(0).map(({ number }) => number));
-    this.#quarantine = quarantine;
     this.#limits = limits;
-    this.#options = options;
-    this.#rewritesAll = rewritesAll;
     this.#deepest = deepestLevel(version, limits);
   }
 
@@ -61,7 +51,7 @@ export class RangeCompaction {
     for (; this.#level <= this.#deepest; this.#level++, this.#doneUpTo = undefined) {
       const plan = this.#level === 0 ? this.#level0(version) : this.#nextTable(version);
       if (plan === undefined) continue;
-      const step = fitted(version, plan, this.#options, this.#quarantine, this.#bytesMax());
+      const step = fitted(version, plan, this.#context.options, this.#context.quarantine, this.#context.bytesMax());
       this.#plan = step === plan ? plan : undefined;
       if (step !== plan) this.#deepest = Math.max(this.#deepest, step.outputLevel);
       return step;
@@ -78,21 +68,21 @@ export class RangeCompaction {
   }
 
   #level0(version: Version): CompactionPlan | undefined {
-    const movable = this.#quarantine.movable(version, 0);
+    const movable = this.#context.quarantine.movable(version, 0);
     const within = movable.filter((table) => isWithin(table, this.#limits));
     if (!within.some(({ number }) => this.#asked.has(number))) return undefined;
     const upper = withOverlapping(within, movable);
-    return planOf(version, { level: 0, upper, outputLevel: 1 }, this.#options, this.#quarantine);
+    return planOf(version, { level: 0, upper, outputLevel: 1 }, this.#context.options, this.#context.quarantine);
   }
 
   #nextTable(version: Version): CompactionPlan | undefined {
     const level = this.#level;
-    for (const table of this.#quarantine.movable(version, level)) {
+    for (const table of this.#context.quarantine.movable(version, level)) {
       if (this.#doneUpTo !== undefined && userKeyOf(table.largest).compare(this.#doneUpTo) <= 0) continue;
       if (!isWithin(table, this.#limits)) continue;
       const isLast = isBottommost(version, level, userKeyOf(table.smallest), userKeyOf(table.largest));
       if (!isLast) return this.#planOf(version, table, level + 1);
-      if (!this.#rewritesAll && garbageOf(table) === 0 && !hasRangeDeletes(table)) continue;
+      if (!this.#context.rewritesAll && garbageOf(table) === 0 && !hasRangeDeletes(table)) continue;
       return this.#planOf(version, table, level);
     }
     return undefined;
@@ -100,7 +90,7 @@ export class RangeCompaction {
 
   #planOf(version: Version, table: TableMeta, outputLevel: number): CompactionPlan {
     const descent = { level: this.#level, upper: [table], outputLevel };
-    return planOf(version, descent, this.#options, this.#quarantine);
+    return planOf(version, descent, this.#context.options, this.#context.quarantine);
   }
 }
 

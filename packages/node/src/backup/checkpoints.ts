@@ -43,23 +43,17 @@ export interface CheckpointsDependencies {
 }
 
 export class Checkpoints {
-  readonly #engine: Engine;
+  readonly #deps: CheckpointsDependencies;
   readonly #fileSystem: FileSystem;
-  readonly #fileTransfer: FileTransfer;
-  readonly #timers: Runtime['timers'];
-  readonly #log: Runtime['log'];
   readonly #directory: string;
   readonly #held = new Map<number, Held>();
   /** The SHA-256 of tables, by name. While an engine is open, a name never stands for other bytes. */
   readonly #sums = new WeakMap<Engine, Map<string, string>>();
   readonly #cleaned: Promise<unknown>;
 
-  constructor({ engine, fileTransfer, runtime }: CheckpointsDependencies, dataDirectory: string) {
-    this.#engine = engine;
-    this.#fileSystem = runtime.fileSystem;
-    this.#fileTransfer = fileTransfer;
-    this.#timers = runtime.timers;
-    this.#log = runtime.log;
+  constructor(dependencies: CheckpointsDependencies, dataDirectory: string) {
+    this.#deps = dependencies;
+    this.#fileSystem = dependencies.runtime.fileSystem;
     this.#directory = `${dataDirectory}/checkpoints`;
     this.#cleaned = Promise.all(
       readableNames(this.#fileSystem, this.#directory).map((name) => this.#empty(`${this.#directory}/${name}`)),
@@ -68,15 +62,15 @@ export class Checkpoints {
 
   /** When this node last took part in a complete backup; 0 if it never has. */
   get lastBackupMs(): number {
-    return Number(this.#engine.getSync(LAST_BACKUP)?.toString() ?? 0);
+    return Number(this.#deps.engine.getSync(LAST_BACKUP)?.toString() ?? 0);
   }
 
   recordBackup(nowMs: number): Promise<void> {
-    return this.#engine.write(new WriteBatch().useReserve().put(LAST_BACKUP, `${nowMs}`));
+    return this.#deps.engine.write(new WriteBatch().useReserve().put(LAST_BACKUP, `${nowMs}`));
   }
 
   /** The checkpoint holds all that the engine held at the call. Rejects with Refused, or as the engine does. */
-  async begin(owner: object, engine: Engine = this.#engine): Promise<Checkpoint> {
+  async begin(owner: object, engine: Engine = this.#deps.engine): Promise<Checkpoint> {
     if ([...this.#held.values()].filter((held) => held.engine === engine).length >= CHECKPOINTS_MAX)
       throw new Refused('ERR kvd: other backups of this node are running; wait until they end');
     let number = 0;
@@ -96,8 +90,8 @@ export class Checkpoints {
   /** One chunk from the offset on. Only the owner can read, and only files that `begin` has listed. */
   async read(owner: object, file: FileOfCheckpoint, offset: number): Promise<Buffer> {
     const bytes = await this.#transfer(new FileChunks(this.#stored(owner, file), offset, (chunk) => chunk));
-    const waitMs = this.#fileTransfer.delayAfter(bytes.length);
-    if (waitMs > 0) await new Promise<void>((resolve) => this.#timers.set(waitMs, resolve));
+    const waitMs = this.#deps.fileTransfer.delayAfter(bytes.length);
+    if (waitMs > 0) await new Promise<void>((resolve) => this.#deps.runtime.timers.set(waitMs, resolve));
     return bytes;
   }
 
@@ -127,7 +121,7 @@ export class Checkpoints {
   }
 
   #transfer<Piece>(source: PieceSource<Piece>): Promise<Piece> {
-    return new Promise((resolve, reject) => this.#fileTransfer.read(source, resolve, reject));
+    return new Promise((resolve, reject) => this.#deps.fileTransfer.read(source, resolve, reject));
   }
 
   #stored(owner: object, file: FileOfCheckpoint): StoredFile {
@@ -149,7 +143,7 @@ export class Checkpoints {
       const error = await new Promise<Error | undefined>((resolve) =>
         this.#fileSystem.unlinkAsync(`${path}/${name}`, resolve),
       );
-      if (error !== undefined) this.#log('warn', 'checkpoint-not-removed', { path, error: error.message });
+      if (error !== undefined) this.#deps.runtime.log('warn', 'checkpoint-not-removed', { path, error: error.message });
     }
   }
 }

@@ -10,7 +10,7 @@
  * A hint of an older generation of its database is ignored, and is deleted when that generation is swept.
  */
 import { Buffer } from 'node:buffer';
-import { type Cursor, type Engine, WriteBatch } from '@kvd/lsm';
+import { type Cursor, WriteBatch } from '@kvd/lsm';
 import {
   databaseOfAddress,
   FAMILY,
@@ -69,14 +69,12 @@ export interface HintStoreDependencies extends DatabaseEngine {
 
 export class HintStore {
   readonly #deps: HintStoreDependencies;
-  readonly #engine: Engine;
   /** Slots with hints, by target. `undefined`: not searched. */
   readonly #slots = new Map<string, Map<number, Search | undefined>>();
   #nextId: number;
 
   constructor(dependencies: HintStoreDependencies) {
     this.#deps = dependencies;
-    this.#engine = dependencies.engine;
     this.#nextId = dependencies.firstId;
   }
 
@@ -150,7 +148,7 @@ export class HintStore {
 
   /** The state kept for that target, `undefined` if none or by reference. */
   record(address: Uint8Array, target: string): Buffer | undefined {
-    const value = this.#engine.getSync(hintKey(address, target));
+    const value = this.#deps.engine.getSync(hintKey(address, target));
     return value === undefined || value.length === ID_BYTES
       ? undefined
       : this.#recent(idOf(value), recordOfHint(value));
@@ -203,7 +201,7 @@ export class HintStore {
       if (this.#slots.get(target)?.get(slot)?.found.size !== 0) continue;
       this.#forget(target, slot, idle);
     }
-    if (idle.count > 0) this.#engine.commit(idle, 'os', () => {});
+    if (idle.count > 0) this.#deps.engine.commit(idle, 'os', () => {});
     return { hints: taken, complete: left > 0 };
   }
 
@@ -212,7 +210,7 @@ export class HintStore {
     const slots = new Set<number>();
     for (const hint of hints) {
       const at = hintKey(hint.address, hint.target);
-      const value = this.#engine.getSync(at);
+      const value = this.#deps.engine.getSync(at);
       if (value === undefined || idOf(value) !== hint.id) continue;
       batch.delete(at);
       slots.add(slotOfAddress(hint.address));
@@ -233,7 +231,7 @@ export class HintStore {
     for (const [name, id] of found) {
       if (aside?.has(id)) continue;
       const key = Buffer.from(name, 'latin1');
-      const value = isCurrent(key, generations) ? this.#engine.getSync(key) : undefined;
+      const value = isCurrent(key, generations) ? this.#deps.engine.getSync(key) : undefined;
       if (value === undefined) found.delete(name);
       else if (!each(hintOf(key, value))) return 0;
     }
@@ -242,7 +240,7 @@ export class HintStore {
       const end = prefixEnd(prefix) as Buffer;
       if (Buffer.compare(search.upTo, end) >= 0) continue;
       const from = Buffer.compare(search.upTo, prefix) > 0 ? search.upTo : prefix;
-      using cursor = this.#engine.cursor({ gt: from, lt: end });
+      using cursor = this.#deps.engine.cursor({ gt: from, lt: end });
       while (cursor.next()) {
         const { key } = cursor;
         search.upTo = key;
@@ -259,7 +257,7 @@ export class HintStore {
   }
 
   #scan(prefix: Buffer, each: (key: Buffer, value: Buffer) => void): void {
-    using cursor = this.#engine.cursor({ gte: prefix, lt: prefixEnd(prefix) });
+    using cursor = this.#deps.engine.cursor({ gte: prefix, lt: prefixEnd(prefix) });
     while (cursor.next()) each(cursor.key, cursor.value);
   }
 

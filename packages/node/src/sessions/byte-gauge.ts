@@ -12,19 +12,17 @@ export interface ByteGaugeLimits {
 
 export class ByteGauge {
   bytes = 0;
-  readonly #pauseBytes: number;
-  readonly #bytesMax: number;
+  readonly #limits: ByteGaugeLimits;
   /** Connections with bytes that count. */
   #holders = 0;
 
-  constructor({ pauseBytes, bytesMax }: ByteGaugeLimits) {
-    this.#pauseBytes = pauseBytes;
-    this.#bytesMax = bytesMax;
+  constructor(limits: ByteGaugeLimits) {
+    this.#limits = limits;
   }
 
   /** No room is left. */
   get isFull(): boolean {
-    return this.bytes > this.#bytesMax;
+    return this.bytes > this.#limits.bytesMax;
   }
 
   /** Replaces the number of bytes counted for a connection. */
@@ -37,6 +35,6 @@ export class ByteGauge {
 
   /** True if the total is more than `spareBytes` too high and a connection with `bytes` holds at least the mean share. */
   isTooLarge(bytes: number, spareBytes = 0): boolean {
-    return this.bytes > this.#pauseBytes + spareBytes && bytes * this.#holders >= this.bytes;
+    return this.bytes > this.#limits.pauseBytes + spareBytes && bytes * this.#holders >= this.bytes;
   }
 }

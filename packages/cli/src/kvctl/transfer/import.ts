@@ -60,21 +60,17 @@ interface ImportDependencies {
 }
 
 class Import {
+  readonly #deps: ImportDependencies;
   readonly #options: ImportOptions;
-  readonly #client: ClusterClient;
   readonly #layouts: Layouts;
   readonly #libraries: LibraryImport;
-  readonly #job: Job;
-  readonly #terminal: Terminal;
   readonly #warnings = new Set<string>();
 
-  constructor(options: ImportOptions, { client, job, terminal }: ImportDependencies) {
+  constructor(options: ImportOptions, dependencies: ImportDependencies) {
+    this.#deps = dependencies;
     this.#options = options;
-    this.#client = client;
-    this.#layouts = new Layouts(client, options.layout);
-    this.#libraries = new LibraryImport(client, options);
-    this.#job = job;
-    this.#terminal = terminal;
+    this.#layouts = new Layouts(dependencies.client, options.layout);
+    this.#libraries = new LibraryImport(dependencies.client, options);
   }
 
   async run(source: Source): Promise<ImportReport> {
@@ -107,7 +103,7 @@ class Import {
       );
     }
     for (const node of source.servers.primaries) await source.offsetOf(node);
-    const keyCount = await this.#client.keyCount(ALL_DATABASES);
+    const keyCount = await this.#deps.client.keyCount(ALL_DATABASES);
     if (keyCount > 0) {
       const reason = `--follow deletes keys that the source lacks, so it needs an empty cluster, and this one has ${keyCount} keys`;
       throw new CliError('CLI_NOT_AVAILABLE', `${reason}; FLUSHALL empties it`);
@@ -115,9 +111,9 @@ class Import {
   }
 
   async #survey(source: Source): Promise<Survey> {
-    this.#job.begin(source.keyCount, 'keys checked');
-    const survey = await surveyOf(source, () => this.#job.advance(1));
-    this.#job.hideProgress();
+    this.#deps.job.begin(source.keyCount, 'keys checked');
+    const survey = await surveyOf(source, () => this.#deps.job.advance(1));
+    this.#deps.job.hideProgress();
     const databases = survey.keys === 0 ? [0] : survey.databases;
     await this.#layouts.check(databases);
     for (const advice of source.isCluster ? [] : await this.#layouts.advice(databases)) this.#warn(advice);
@@ -155,7 +151,7 @@ class Import {
   }
 
   async #follow(source: RedisSource): Promise<ImportReport> {
-    const follower = new Follower(source, { client: this.#client, layouts: this.#layouts }, this.#job.signal);
+    const follower = new Follower(source, { client: this.#deps.client, layouts: this.#layouts }, this.#deps.job.signal);
     try {
       this.#tell({ phase: 'snapshot' }, "waiting for the source's snapshot");
       const snapshot = await follower.start();
@@ -189,37 +185,37 @@ class Import {
 
   #copyAll(follower: Follower, source: Source): Promise<LoadReport> {
     this.#warn("the source's snapshot has an encoding that kvd does not know, so each key is read from the server");
-    this.#job.begin(source.keyCount, 'keys imported');
-    return follower.copyAll((count) => this.#job.advance(count)).finally(() => this.#job.hideProgress());
+    this.#deps.job.begin(source.keyCount, 'keys imported');
+    return follower.copyAll((count) => this.#deps.job.advance(count)).finally(() => this.#deps.job.hideProgress());
   }
 
   #verify(source: Source, only?: readonly KeyName[]): Promise<Verification> {
     if (this.#options.mode === 'follow' && only === undefined)
       this.#tell({ phase: 'comparing' }, 'comparing both sides');
-    this.#job.begin(only?.length ?? source.keyCount, 'keys compared');
-    return verify(source, this.#client, (count) => this.#job.advance(count), only);
+    this.#deps.job.begin(only?.length ?? source.keyCount, 'keys compared');
+    return verify(source, this.#deps.client, (count) => this.#deps.job.advance(count), only);
   }
 
   async #load(
     source: Source,
     { only, check }: { only?: readonly KeyName[]; check?: () => void } = {},
   ): Promise<LoadReport> {
-    const loader = new Loader(this.#client, this.#options);
-    this.#job.begin(only?.length ?? source.keyCount, 'keys imported');
+    const loader = new Loader(this.#deps.client, this.#options);
+    this.#deps.job.begin(only?.length ?? source.keyCount, 'keys imported');
     await source.forEach(async (found) => {
       check?.();
       await this.#layouts.apply(found.database);
       if ('reason' in found) loader.fail(found);
       else await loader.write(found);
-      this.#job.advance(1);
+      this.#deps.job.advance(1);
     }, only);
-    this.#job.hideProgress();
+    this.#deps.job.hideProgress();
     return loader.finish();
   }
 
   async #followUntilInterrupted(follower: Follower, source: RedisSource): Promise<void> {
     let isInterrupted = false;
-    this.#job.onNextInterrupt(() => {
+    this.#deps.job.onNextInterrupt(() => {
       isInterrupted = true;
       this.#tell({ phase: 'draining' }, 'applying the last writes; another Ctrl-C gives up');
     }, 'kvd may lack the last writes');
@@ -250,11 +246,11 @@ class Import {
   }
 
   async #isHealthy(): Promise<boolean> {
-    return (await this.#client.unreachableMembers()).length === 0;
+    return (await this.#deps.client.unreachableMembers()).length === 0;
   }
 
   #waitsForPrimary(): void {
-    this.#job.signal.throwIfAborted();
+    this.#deps.job.signal.throwIfAborted();
     this.#warn('the source is a replica, so the import waits until it hears from its primary');
   }
 
@@ -262,12 +258,12 @@ class Import {
   #warn(warning: string): void {
     if (this.#warnings.has(warning)) return;
     this.#warnings.add(warning);
-    this.#job.hideProgress();
+    this.#deps.job.hideProgress();
     this.#tell({ warning }, printable(`warning: ${warning}`));
   }
 
   #tell(event: object, line: string): void {
-    this.#terminal.err(this.#options.json ? JSON.stringify(event) : line);
+    this.#deps.terminal.err(this.#options.json ? JSON.stringify(event) : line);
   }
 }
 

@@ -2,7 +2,7 @@
  * Long replies that are partly sent and wait for their client to ask for the next piece. If the client's node died, no
  * request comes; the read is then abandoned and releases its data.
  */
-import type { Clock, TimerHandle, Timers } from '../../runtime/runtime.ts';
+import type { Runtime, TimerHandle } from '../../runtime/runtime.ts';
 import type { UnfinishedCommands } from '../replica-contract.ts';
 
 /** Longer than any client that is still reading needs for one piece. */
@@ -15,27 +15,25 @@ export interface OpenRead extends UnfinishedCommands {
 }
 
 export class OpenReads<Read extends Pick<OpenRead, 'close'> = OpenRead> {
-  readonly #timers: Timers;
-  readonly #clock: Clock;
+  readonly #runtime: Pick<Runtime, 'timers' | 'clock'>;
   /** The oldest first. */
   readonly #reads = new Map<string, { readonly read: Read; readonly atMs: number }>();
   #last: number;
   #look: TimerHandle | undefined;
 
   /** The names are the numbers after `lastName`. */
-  constructor({ timers, clock }: { readonly timers: Timers; readonly clock: Clock }, lastName = 0) {
+  constructor(runtime: Pick<Runtime, 'timers' | 'clock'>, lastName = 0) {
+    this.#runtime = runtime;
     this.#last = lastName;
-    this.#timers = timers;
-    this.#clock = clock;
   }
 
   /** Stores the read and returns its name for `take`. Abandons the oldest read if there are too many. */
   put(read: Read): string {
     const name = String(++this.#last);
-    this.#reads.set(name, { read, atMs: this.#clock.monotonicMs() });
+    this.#reads.set(name, { read, atMs: this.#runtime.clock.monotonicMs() });
     const [oldest] = this.#reads.keys();
     if (this.#reads.size > READS_MAX) this.take(oldest as string)?.close();
-    this.#look ??= this.#timers.set(FORGOTTEN_MS, () => this.#giveUp());
+    this.#look ??= this.#runtime.timers.set(FORGOTTEN_MS, () => this.#giveUp());
     return name;
   }
 
@@ -51,13 +49,13 @@ export class OpenReads<Read extends Pick<OpenRead, 'close'> = OpenRead> {
   }
 
   #giveUp(): void {
-    const lastMs = this.#clock.monotonicMs() - FORGOTTEN_MS;
+    const lastMs = this.#runtime.clock.monotonicMs() - FORGOTTEN_MS;
     for (const [name, { atMs }] of this.#reads) if (atMs <= lastMs) this.take(name)?.close();
-    this.#look = this.#reads.size === 0 ? undefined : this.#timers.set(FORGOTTEN_MS, () => this.#giveUp());
+    this.#look = this.#reads.size === 0 ? undefined : this.#runtime.timers.set(FORGOTTEN_MS, () => this.#giveUp());
   }
 
   stop(): void {
-    if (this.#look !== undefined) this.#timers.clear(this.#look);
+    if (this.#look !== undefined) this.#runtime.timers.clear(this.#look);
     for (const { read } of this.#reads.values()) read.close();
     this.#reads.clear();
   }

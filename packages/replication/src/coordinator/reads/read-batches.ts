@@ -75,12 +75,9 @@ export interface ReadBatchesDependencies<Read extends BatchedRead> {
 
 export class ReadBatches<Read extends BatchedRead> {
   readonly counters: ReadCounters = newReadCounters();
-  readonly #self: NodeId;
+  readonly #deps: ReadBatchesDependencies<Read>;
   readonly #options: Required<CoordinatorOptions>;
-  readonly #reach: Reachability;
   readonly #out: ReadBatchEffects<Read>;
-  readonly #nextStream: () => number;
-  readonly #answersAtOnce: (() => boolean) | undefined;
   readonly #entries = new EntryTable(() => new ReadEntry<Read>());
   readonly #deadlines: DeadlineQueue;
   readonly #answers: ByteBudget;
@@ -93,12 +90,9 @@ export class ReadBatches<Read extends BatchedRead> {
   #stopped = false;
 
   constructor(dependencies: ReadBatchesDependencies<Read>) {
-    this.#nextStream = dependencies.nextStream;
-    this.#answersAtOnce = dependencies.answersAtOnce;
-    this.#self = dependencies.self;
+    this.#deps = dependencies;
     this.#options = resolveCoordinatorOptions(dependencies.options);
     this.#answers = new ByteBudget(this.#options.readBytesMax);
-    this.#reach = dependencies.reach;
     this.#waits = new Waits(dependencies.options, dependencies.reach);
     this.#out = dependencies.out;
     this.#deadlines = new DeadlineQueue(this.#out, (stream, at) => this.#entries.get(stream)?.wakeAt === at);
@@ -167,8 +161,8 @@ export class ReadBatches<Read extends BatchedRead> {
     this.#chooseFirst(entry);
     if (entry.tally.verdict() === 'impossible') return this.#fail(entry, 'unreachable', this.#shortage(entry));
     this.#reschedule(entry);
-    const isOwnFirst = entry.asked[0]?.node === this.#self && entry.mayCheckVersions;
-    this.#ask(entry, now, isOwnFirst && this.#answersAtOnce?.() ? 1 : Infinity);
+    const isOwnFirst = entry.asked[0]?.node === this.#deps.self && entry.mayCheckVersions;
+    this.#ask(entry, now, isOwnFirst && this.#deps.answersAtOnce?.() ? 1 : Infinity);
   }
 
   receive(from: NodeId, message: FetchReplyMessage | ReplicateReplyMessage, now: Millis): void {
@@ -200,7 +194,7 @@ export class ReadBatches<Read extends BatchedRead> {
     asked.records = entry.held === undefined ? message.records : withConfirmed(message.records, entry.own);
     if (message.role === 'fallback') asked.role = 'fallback';
     entry.tally.answer(from, message.role, message.doubt);
-    if (from === this.#self && entry.mayCheckVersions && this.#answersAtOnce !== undefined) {
+    if (from === this.#deps.self && entry.mayCheckVersions && this.#deps.answersAtOnce !== undefined) {
       entry.own = message.records;
       entry.held = headersOf(message.records);
       this.#ask(entry, now);
@@ -212,7 +206,7 @@ export class ReadBatches<Read extends BatchedRead> {
 
   /** The connection to the node is lost, so the node will not answer. */
   unreachable(node: NodeId, now: Millis): void {
-    if (node === this.#self) return;
+    if (node === this.#deps.self) return;
     for (const [, entry] of this.#entries) {
       const asked = entry.find(node);
       if (asked !== undefined) this.#lose(entry, asked, now);
@@ -253,7 +247,7 @@ export class ReadBatches<Read extends BatchedRead> {
     this.#release(entry, request.stream);
     if (request.reads.length === 1) return void this.#waiting.push({ request, deadline });
     for (const read of request.reads)
-      this.#waiting.push({ request: { ...request, stream: this.#nextStream(), reads: [read] }, deadline });
+      this.#waiting.push({ request: { ...request, stream: this.#deps.nextStream(), reads: [read] }, deadline });
   }
 
   // Time.
@@ -290,7 +284,7 @@ export class ReadBatches<Read extends BatchedRead> {
 
   #hedge(entry: ReadEntry<Read>, now: Millis): void {
     entry.hedgeAt = now + this.#waits.hedgeMs;
-    if (!entry.chooseOwner(this.#self, this.#reach)) return;
+    if (!entry.chooseOwner(this.#deps.self, this.#deps.reach)) return;
     this.counters.hedges++;
     this.#ask(entry, now);
   }
@@ -309,19 +303,19 @@ export class ReadBatches<Read extends BatchedRead> {
     const { row, consistency, repair } = entry.request;
     const all = repair || consistency.r >= row.length;
     const wanted = all ? row.length : Math.max(consistency.r, consistency.pr);
-    for (let i = 0; i < wanted && entry.chooseOwner(this.#self, this.#reach); i++);
+    for (let i = 0; i < wanted && entry.chooseOwner(this.#deps.self, this.#deps.reach); i++);
     this.#topUp(entry);
   }
 
   /** Chooses more nodes until the quorum is within reach again, or nobody is left. */
   #topUp(entry: ReadEntry<Read>): void {
     while (entry.tally.verdict() === 'impossible') {
-      if (!entry.chooseOwner(this.#self, this.#reach) && !this.#chooseFallback(entry)) return;
+      if (!entry.chooseOwner(this.#deps.self, this.#deps.reach) && !this.#chooseFallback(entry)) return;
     }
   }
 
   #chooseFallback(entry: ReadEntry<Read>): boolean {
-    const chosen = entry.chooseFallback(this.#self, this.#reach);
+    const chosen = entry.chooseFallback(this.#deps.self, this.#deps.reach);
     if (chosen) this.counters.standIns++;
     return chosen;
   }
@@ -376,7 +370,7 @@ export class ReadBatches<Read extends BatchedRead> {
 
   /** The answer lacks what the reader has seen. Asks all other owners, or the fallbacks if there are none. */
   #widen(entry: ReadEntry<Read>, now: Millis): void {
-    while (entry.chooseOwner(this.#self, this.#reach));
+    while (entry.chooseOwner(this.#deps.self, this.#deps.reach));
     if (entry.tally.open === 0) while (this.#chooseFallback(entry));
     if (entry.tally.open === 0) return this.#failShort(entry);
     this.counters.widened++;
@@ -412,7 +406,7 @@ export class ReadBatches<Read extends BatchedRead> {
     if (rows.length === 0) return this.#answer(entry);
     for (const row of rows) {
       while (isShort(row, entry.able())) {
-        if (entry.chooseOwnerOf(row, this.#self, this.#reach)) continue;
+        if (entry.chooseOwnerOf(row, this.#deps.self, this.#deps.reach)) continue;
         const detail = `only ${countIn(row, holders)} of W=${w} owners hold what was read, and the others cannot be reached`;
         return this.#fail(entry, 'unreachable', detail);
       }
@@ -461,7 +455,7 @@ export class ReadBatches<Read extends BatchedRead> {
   }
 
   #merge(entry: ReadEntry<Read>): void {
-    const { records, corrupt } = mergeBatch(entry.request.reads, entry.answers(), this.#self);
+    const { records, corrupt } = mergeBatch(entry.request.reads, entry.answers(), this.#deps.self);
     entry.merged = records;
     for (const asked of corrupt) {
       this.counters.corruptAnswers++;

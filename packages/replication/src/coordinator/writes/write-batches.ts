@@ -20,7 +20,7 @@
  * places checks that the entry still serves the same stream.
  */
 import { DeadlineQueue } from '../../deadline-queue.ts';
-import type { Millis, Reachability, Sender, Wakeups } from '../../effects.ts';
+import type { Millis, Sender, Wakeups } from '../../effects.ts';
 import {
   type FailureReason,
   FENCED,
@@ -75,8 +75,6 @@ export interface WriteBatchesDependencies<Write extends BatchedWrite>
 export class WriteBatches<Write extends BatchedWrite> {
   readonly counters: WriteCounters = newWriteCounters();
   readonly #deps: WriteBatchesDependencies<Write>;
-  readonly #self: NodeId;
-  readonly #reach: Reachability;
   readonly #out: WriteBatchEffects<Write>;
   readonly #entries: EntryTable<WriteEntry<Write>>;
   readonly #deadlines: DeadlineQueue;
@@ -89,12 +87,10 @@ export class WriteBatches<Write extends BatchedWrite> {
 
   constructor(dependencies: WriteBatchesDependencies<Write>) {
     this.#deps = dependencies;
-    this.#self = dependencies.self;
     const options = resolveCoordinatorOptions(dependencies.options);
     const awaiting = new ByteBudget(options.awaitingBytesMax);
     const waits = new Waits(dependencies.options, dependencies.reach);
     this.#entries = new EntryTable(() => new WriteEntry<Write>(awaiting, waits));
-    this.#reach = dependencies.reach;
     this.#out = dependencies.out;
     this.#deadlines = new DeadlineQueue(
       this.#out,
@@ -145,8 +141,12 @@ export class WriteBatches<Write extends BatchedWrite> {
     if (this.#stopped) return this.#fail(entry, 'stopping', 'the node is stopping');
     if (entry.deadline <= now)
       return this.#fail(entry, 'quorum', 'no time left when the write reached its coordinator');
-    if (!entry.sloppy && entry.placeOfOwner(this.#self) === undefined) {
-      return this.#fail(entry, 'refused', `${this.#self} is not an owner; strict writes are coordinated by owners`);
+    if (!entry.sloppy && entry.placeOfOwner(this.#deps.self) === undefined) {
+      return this.#fail(
+        entry,
+        'refused',
+        `${this.#deps.self} is not an owner; strict writes are coordinated by owners`,
+      );
     }
     if (!this.#plan(entry)) return;
     if (request.preRead === undefined) return this.#coordinate(entry);
@@ -199,7 +199,7 @@ export class WriteBatches<Write extends BatchedWrite> {
     const request = entry.writes.length === 1 ? this.#rerouted(entry) : undefined;
     if (request !== undefined) entry.reroute(request);
     if (entry.expired) return this.#abandon(entry);
-    assignRoles(entry, this.#self, this.#reach);
+    assignRoles(entry, this.#deps.self, this.#deps.reach);
     this.#replicate(entry, now);
   }
 
@@ -214,8 +214,8 @@ export class WriteBatches<Write extends BatchedWrite> {
     if (entry?.phase === 'syncing') return this.#answerUnchanged(entry, error);
     if (entry?.phase !== 'merged' || entry.selfState !== 'sent') return;
     if (error === undefined) {
-      entry.setSelf(this.#self, 'stored');
-      entry.tally.acknowledge(this.#self);
+      entry.setSelf(this.#deps.self, 'stored');
+      entry.tally.acknowledge(this.#deps.self);
     } else {
       this.#loseSelf(entry, error, now);
     }
@@ -225,7 +225,7 @@ export class WriteBatches<Write extends BatchedWrite> {
   receive(from: NodeId, message: ReplicateReplyMessage | FetchReplyMessage, now: Millis): void {
     if (message.kind === 'fetch-reply') return this.#preReads.receive(from, message, now);
     const entry = this.#entries.get(message.stream);
-    if (entry?.phase === 'merged' && from !== this.#self) this.#replicated(entry, from, message, now);
+    if (entry?.phase === 'merged' && from !== this.#deps.self) this.#replicated(entry, from, message, now);
   }
 
   /** This node was paused, and others may have taken over. Puts its merged, unanswered writes in doubt (`doubt`). */
@@ -247,7 +247,7 @@ export class WriteBatches<Write extends BatchedWrite> {
 
   /** The connection to the node is lost. It may never have received what it has not acknowledged. */
   unreachable(node: NodeId, now: Millis): void {
-    if (node === this.#self) return;
+    if (node === this.#deps.self) return;
     this.#preReads.unreachable(node, now);
     for (const [stream] of this.#entries) this.undelivered(stream, node, now);
   }
@@ -335,7 +335,7 @@ export class WriteBatches<Write extends BatchedWrite> {
   /** Sends a write again to the owners that have not acknowledged it. */
   #resend(entry: WriteEntry<Write>, request: WriteBatchRequest<Write>, now: Millis): void {
     if (request !== entry.request) this.counters.rerouted++;
-    reassignRoles(entry, request, this.#self, this.#reach);
+    reassignRoles(entry, request, this.#deps.self, this.#deps.reach);
     this.#replicate(entry, now);
   }
 
@@ -385,7 +385,7 @@ export class WriteBatches<Write extends BatchedWrite> {
 
   /** Assigns roles; ends the request if those who can be reached cannot make the quorum. True if it goes on. */
   #plan(entry: WriteEntry<Write>): boolean {
-    assignRoles(entry, this.#self, this.#reach);
+    assignRoles(entry, this.#deps.self, this.#deps.reach);
     if (entry.tally.verdict() !== 'impossible') return true;
     this.#fail(entry, 'unreachable', whyNotTried(entry));
     return false;
@@ -393,9 +393,9 @@ export class WriteBatches<Write extends BatchedWrite> {
 
   #coordinate(entry: WriteEntry<Write>): void {
     entry.phase = 'coordinating';
-    entry.setSelf(this.#self, 'sent');
+    entry.setSelf(this.#deps.self, 'sent');
     this.#reschedule(entry);
-    const hintFor = hintsOfTheBatch(entry, this.#self);
+    const hintFor = hintsOfTheBatch(entry, this.#deps.self);
     this.counters.hintsKept += hintFor.length * entry.writes.length;
     this.#out.coordinate(entry.request, hintFor, entry.deadline);
   }
@@ -465,10 +465,10 @@ export class WriteBatches<Write extends BatchedWrite> {
 
   /** The local engine failed: its copy counts for nothing. A fallback may still make up for it. */
   #loseSelf(entry: WriteEntry<Write>, error: Error, now: Millis): void {
-    entry.setSelf(this.#self, 'lost');
+    entry.setSelf(this.#deps.self, 'lost');
     entry.engineError = error.message;
-    entry.tally.lose(this.#self);
-    const place = entry.placeOf(this.#self);
+    entry.tally.lose(this.#deps.self);
+    const place = entry.placeOf(this.#deps.self);
     if (place !== undefined) this.#cover(entry, place, now);
   }
 
@@ -478,7 +478,7 @@ export class WriteBatches<Write extends BatchedWrite> {
    */
   #cover(entry: WriteEntry<Write>, place: Place, now: Millis): void {
     if (place.ownerState === 'stored' || isOnItsWay(place.fallbackState) || place.fallbackState === 'stored') return;
-    const fallback = entry.finished ? undefined : takeFallback(entry, place, this.#self, this.#reach);
+    const fallback = entry.finished ? undefined : takeFallback(entry, place, this.#deps.self, this.#deps.reach);
     if (fallback !== undefined) {
       place.fallback = fallback;
       this.#sendToFallback(entry, place, now);
@@ -486,7 +486,7 @@ export class WriteBatches<Write extends BatchedWrite> {
   }
 
   #hint(entry: WriteEntry<Write>, place: Place): void {
-    if (place.hinted || place.owner === this.#self) return;
+    if (place.hinted || place.owner === this.#deps.self) return;
     place.hinted = true;
     this.counters.hintsKept += entry.items.length;
     const { owner } = place;
@@ -515,7 +515,7 @@ export class WriteBatches<Write extends BatchedWrite> {
     if (verdict === 'met') this.#succeed(entry, now);
     else if (verdict === 'impossible') this.#giveUp(entry, now);
     if (!this.#entries.holds(entry, stream) || !entry.finished) return;
-    if (entry.isSettled(this.#self)) this.#entries.release(entry, stream);
+    if (entry.isSettled(this.#deps.self)) this.#entries.release(entry, stream);
     else if (!entry.mayAwaitOwners()) this.#abandon(entry);
   }
 
@@ -523,7 +523,7 @@ export class WriteBatches<Write extends BatchedWrite> {
   #succeed(entry: WriteEntry<Write>, now: Millis): void {
     const { acknowledged, hinted } = entry.tally;
     const { isUnchecked, isAwaited, startedAt, overtaken } = entry;
-    const isInDoubt = now < entry.doubtUntil && entry.awaitsHealthyOwner(this.#reach);
+    const isInDoubt = now < entry.doubtUntil && entry.awaitsHealthyOwner(this.#deps.reach);
     let writes = entry.takeUnanswered();
     if (isAwaited && (isInDoubt || isUnchecked)) {
       const mustWait = (write: Write): boolean =>
