@@ -1,7 +1,8 @@
 /** Pages of key names and of values. The first page has the cursor '0', and the last one has no `next`. */
 import { textOf } from '../kvctl/replies.ts';
-import { preview, shown } from '../byte-text.ts';
+import { bytesOf, preview, PREVIEW_BYTES, shown } from '../byte-text.ts';
 import type { Call } from './call.ts';
+import { replyText } from '../kvctl/commands/explain.ts';
 
 const PAGE_ROWS = 50;
 const PAGE_BYTES = 16 * 1024;
@@ -122,4 +123,24 @@ async function streamPage({ connection, input }: Call, key: Buffer): Promise<Pag
 
 function pairs(flat: readonly Buffer[]): readonly string[][] {
   return flat.flatMap((_, i) => (i % 2 === 0 ? [flat.slice(i, i + 2).map(preview)] : []));
+}
+
+/** Runs one command on a key behind KVD.EXPLAIN. */
+export async function trace({ connection, input }: Call) {
+  const args = [...input.text('args', '').matchAll(/"([^"]*)"(?!\S)|\S+/g)].map(([word, quoted]) =>
+    bytesOf(quoted ?? word),
+  );
+  const key = input.bytes('key');
+  const explanation = await connection.kvd.explain(input.text('command').trim(), key, ...args);
+  // The client decodes each request's key as UTF-8.
+  const requests = explanation.requests.map((request) => {
+    const bytes = [key, ...args].find((each) => String(each) === request.key);
+    return bytes === undefined ? request : { ...request, key: shown(bytes) };
+  });
+  const reply = replyText(explanation.reply, preview);
+  return {
+    ...explanation,
+    requests,
+    reply: reply.length > PREVIEW_BYTES ? `${reply.slice(0, PREVIEW_BYTES)}…` : reply,
+  };
 }

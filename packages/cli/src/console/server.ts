@@ -13,9 +13,8 @@ import type { Call } from './call.ts';
 import { databases, liveCluster, rings } from './cluster.ts';
 import { checkSource, needsTls, SECURITY_HEADERS } from './guards.ts';
 import { HttpError, Input } from './input.ts';
-import { search, value } from './keys.ts';
+import { search, trace, value } from './keys.ts';
 import { Logins } from './logins.ts';
-import { trace } from './trace.ts';
 import { replicas, resolve, siblings } from './versions.ts';
 
 const API_PATH = '/console/api/';

@@ -5,25 +5,22 @@ import { packageVersion } from '../version.ts';
 import { addBackup, addRestore } from './commands/backup.ts';
 import { addBench } from './commands/bench.ts';
 import { addCluster } from './commands/cluster.ts';
-import { runDel } from './commands/del.ts';
+import { runDel, runPut, valueToPut } from './commands/put.ts';
 import { runExplain } from './commands/explain.ts';
 import { runGet } from './commands/get.ts';
 import { runHints } from './commands/hints.ts';
 import { runHot } from './commands/hot.ts';
 import { addDatabase } from './commands/database.ts';
 import { addKeyspace } from './commands/keyspace.ts';
-import { runLocate } from './commands/locate.ts';
+import { runLocate, runRing } from './commands/ring.ts';
 import { runMembers } from './commands/members.ts';
-import { runPut, valueToPut } from './commands/put.ts';
-import { runRing } from './commands/ring.ts';
 import { addScan } from './commands/scan.ts';
 import { runStatus } from './commands/status.ts';
 import { addTop } from './commands/top.ts';
 import { addExport, addImport } from './commands/transfer.ts';
 import { addCompletion } from './completion.ts';
 import { addCommonFlags, describeDatabaseFlag, type KvctlBuilder, targetOf, withConnection } from './context.ts';
-import { namedDatabase } from './target.ts';
-import type { Environment } from './target.ts';
+import { type Environment, namedDatabase } from './target.ts';
 
 const DESCRIPTION = 'Talks to a kvd cluster through one of its nodes.';
 const EXIT_HELP = `

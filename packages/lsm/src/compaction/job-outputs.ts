@@ -10,8 +10,8 @@ import type { File, FileSystem } from '../file-system/file-system.ts';
 import { ioError } from '../file-system/io-error.ts';
 import { compareUserKeys, type Fragment } from '../range-delete/fragment.ts';
 import { TableWriter } from '../sstable/table-writer.ts';
-import type { WritingJob, TableOutput } from './job.ts';
-import { TableEnds } from './table-ends.ts';
+import type { OutputOptions, TableOutput, WritingJob } from './job.ts';
+import { compareRanges } from '../encoding/key-order.ts';
 
 type Pace = (bytes: number, bytesPerSecond: number) => void;
 /** Bytes between two checks of the rate. */
@@ -219,5 +219,38 @@ function quietly(action: () => void): void {
     action();
   } catch {
     // Left behind on purpose: the engine's next open moves files that no version names to the trash.
+  }
+}
+
+const NEARLY_FULL = 3 / 4;
+
+/**
+ * Decides where the tables of a compaction end. With `tablePrefixBytes`, a table that is nearly full ends with its
+ * prefix. So does the table with the rest of a prefix that has been split.
+ */
+class TableEnds {
+  readonly #sizeBytes: number;
+  readonly #prefixBytes: number;
+  #prefix: Buffer = Buffer.alloc(0);
+  #isPrefixSplit = false;
+
+  constructor({ tableSizeBytes, tablePrefixBytes = 0 }: OutputOptions) {
+    this.#sizeBytes = tableSizeBytes;
+    this.#prefixBytes = tablePrefixBytes;
+  }
+
+  /** Call it for each user key in order, with the size of the table so far. */
+  endsBefore(userKey: Buffer, sizeBytes: number): boolean {
+    const isFull = sizeBytes >= this.#sizeBytes;
+    if (this.#prefixBytes === 0) return isFull;
+    const length = Math.min(this.#prefixBytes, userKey.length);
+    if (compareRanges(userKey, 0, length, this.#prefix, 0, this.#prefix.length) === 0) {
+      this.#isPrefixSplit ||= isFull;
+      return isFull;
+    }
+    const ends = sizeBytes > (this.#isPrefixSplit ? 0 : this.#sizeBytes * NEARLY_FULL);
+    this.#prefix = Buffer.from(userKey.subarray(0, length));
+    this.#isPrefixSplit = false;
+    return ends;
   }
 }

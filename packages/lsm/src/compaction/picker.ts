@@ -11,8 +11,10 @@ import type { ResolvedOptions } from '../options.ts';
 import type { KeyBounds } from '../sstable/range-delete-block.ts';
 import type { EngineState } from '../version/engine-state.ts';
 import { LEVELS, type TableMeta, type Version } from '../version/version.ts';
-import { spanOf } from './key-span.ts';
+import { isSpanWithin, spanOf } from './key-span.ts';
 import { type Descent, Quarantine } from './quarantine.ts';
+import type { EngineEvent } from '../event-hub.ts';
+import type { VersionEdit } from '../version/version-edit.ts';
 
 export interface CompactionPlan extends Descent {
   /** Tables of `outputLevel`, none of them damaged. */
@@ -290,4 +292,36 @@ export function rangeOf(tables: readonly TableMeta[]): KeyBounds {
 
 export function sizeOf(tables: readonly TableMeta[]): number {
   return tables.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0);
+}
+
+/** Outputs go to the output level, but for those within the keys of a damaged table. */
+export function compactionEdit(plan: CompactionPlan, tables: readonly TableMeta[]): VersionEdit {
+  const last = plan.upper.at(-1) as TableMeta;
+  const blocked = plan.blockers.map(spanOf);
+  const levelOf = (table: TableMeta) => {
+    if (blocked.length === 0) return plan.outputLevel;
+    const span = spanOf(table);
+    return blocked.some((outer) => isSpanWithin(span, outer)) ? plan.level : plan.outputLevel;
+  };
+  return {
+    added: tables.map((table) => ({ level: levelOf(table), table })),
+    removed: [
+      ...plan.upper.map(({ number }) => ({ level: plan.level, number })),
+      ...plan.lower.map(({ number }) => ({ level: plan.outputLevel, number })),
+    ],
+    pointers: plan.level === 0 || plan.outputLevel === plan.level ? [] : [{ level: plan.level, key: last.largest }],
+  };
+}
+
+export function compactionEvent(plan: CompactionPlan, tables: readonly TableMeta[]): EngineEvent {
+  const inputs = plan.runs.flat();
+  return {
+    type: 'compaction',
+    level: plan.level,
+    outputLevel: plan.outputLevel,
+    tablesIn: inputs.length,
+    tablesOut: tables.length,
+    bytesRead: sizeOf(inputs),
+    bytesWritten: sizeOf(tables),
+  };
 }

@@ -13,6 +13,7 @@ import type { LostRange } from './job.ts';
 import { type CompactionPlan, pickFitting, type PickerOptions } from './picker.ts';
 import type { Quarantine } from './quarantine.ts';
 import type { Rewrites } from './rewrites.ts';
+import type { LsmError } from '../errors.ts';
 
 /** Calls back once it has recorded the ranges. After an error, the damaged table stays. */
 export type OnLost = (ranges: readonly LostRange[], done: Done) => void;
@@ -93,5 +94,37 @@ export class WorkPicker {
     } catch {
       return undefined;
     }
+  }
+}
+
+export interface ManualTask {
+  /** The next step, the same until it is installed; `undefined` when all is done. */
+  pick(version: Version): TableWork | undefined;
+  readonly done: Done;
+}
+
+/** Work on tables that somebody asked for and waits for: done in order of arrival, between flushes. */
+export class ManualWork {
+  #tasks: ManualTask[] = [];
+
+  add(task: ManualTask): void {
+    this.#tasks.push(task);
+  }
+
+  /** The next step of the first task that has one; those that have none are done. */
+  pick(version: Version): TableWork | undefined {
+    for (let task = this.#tasks[0]; task !== undefined; task = this.#tasks[0]) {
+      const work = task.pick(version);
+      if (work !== undefined) return work;
+      this.#tasks.shift();
+      task.done();
+    }
+    return undefined;
+  }
+
+  failAll(error: LsmError): void {
+    const tasks = this.#tasks;
+    this.#tasks = [];
+    for (const { done } of tasks) done(error);
   }
 }

@@ -7,14 +7,15 @@ import {
   type Message,
   type ReplicateReplyMessage,
 } from '@kvd/replication';
+import { Buffer } from 'node:buffer';
 import { isReply } from '../peers/transport.ts';
 import { spanReads } from '../quorum/further-reads.ts';
 import type { RequestEffects } from '../requests/effects.ts';
-import { refusalOfAll, STALE } from '../requests/refusals.ts';
+import { failed, refusalOfAll, STALE } from '../requests/refusals.ts';
 import { STREAM_BACKGROUND, STREAM_GROUP, STREAM_READ, STREAM_WRITE, streamKind } from '../requests/stream-ids.ts';
 import type { Machines } from './machines.ts';
 import type { NodeParts } from './node-parts.ts';
-import { refusalOfOutdated, withoutOutdatedData } from './outdated-peers.ts';
+import { refusedFetch, refusedScan } from '../replica/replica-contract.ts';
 
 /** The most requests that wait for this node to learn their sender's ring. Beyond that, the oldest are dropped. */
 const AHEAD_MAX = 16_384;
@@ -196,5 +197,44 @@ export class Inbox {
     if (!isOutdated) return;
     this.#effects.stopRequests();
     this.#parts.onOutdated(message.stable);
+  }
+}
+
+const NOTHING = Buffer.alloc(0);
+
+/**
+ * What this node makes of messages from a peer that runs on an outdated directory and has not noticed yet. Its records
+ * may have been deleted since, so nothing that it sends is stored or shown to a client (decision 0037).
+ * The refusal of a request that carries records; undefined for any other message.
+ */
+function refusalOfOutdated(request: Message): Message | undefined {
+  const { stream } = request;
+  if (request.kind === 'replicate') {
+    const refused = request.items.map((_, item) => ({ item, reason: 'failed' }));
+    return { kind: 'replicate-reply', stream, status: 'refused', reason: 'failed', refused };
+  }
+  if (request.kind !== 'forward-batch' || request.writes.every(({ operation }) => operation.type !== 'merge'))
+    return undefined;
+  return refusalOfAll(request, failed('refused', 'the data directory is an old copy'));
+}
+
+/** Turns a reply about the peer's records into a refusal. Returns any other message unchanged. */
+function withoutOutdatedData(reply: Message): Message {
+  switch (reply.kind) {
+    case 'fetch-reply':
+      return { ...reply, ...refusedFetch('filling') };
+    case 'scan-reply':
+      return { ...reply, ...refusedScan('') };
+    case 'consult-reply':
+      return { ...reply, status: 'refused', reason: 'filling', record: undefined };
+    case 'exchange-leaves-reply':
+    case 'exchange-ranges-reply':
+      return { ...reply, status: 'refused', differing: [] };
+    case 'exchange-keys-reply':
+      return { ...reply, status: 'refused', wanted: [], items: [], covered: NOTHING };
+    case 'exchange-table-reply':
+      return { ...reply, page: undefined };
+    default:
+      return reply;
   }
 }

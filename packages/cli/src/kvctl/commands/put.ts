@@ -4,6 +4,7 @@ import { EXIT_CODES } from '../../exit-codes.ts';
 import type { Terminal } from '../../terminal.ts';
 import { type CommandContext, durationFlag, print } from '../context.ts';
 import { textOf } from '../replies.ts';
+import { notFound } from './get.ts';
 
 interface KeyValue {
   readonly key: string;
@@ -41,5 +42,18 @@ export async function runPut(command: CommandContext, { key, value }: KeyValue, 
   const lifetime = expiry === undefined ? {} : { px: expiry };
   const context = await connection.kvd.put(key, value, { ...seen, ...lifetime });
   print(command, { key, result: 'OK', context }, ['OK', `context  ${context}`]);
+  return EXIT_CODES.ok;
+}
+
+/** `kvctl del KEY`: DEL; with `--context` it is KVD.DEL, which deletes what the token's reader has seen. */
+export async function runDel(command: CommandContext, key: string, flags: Flags): Promise<number> {
+  const { connection } = command;
+  if (flags['context'] !== undefined) {
+    const context = await connection.kvd.del(key, { context: String(flags['context']) });
+    print(command, { key, result: 'OK', context }, ['OK', `context  ${context}`]);
+    return EXIT_CODES.ok;
+  }
+  if ((await connection.command('DEL', key)) === 0) return notFound(command, key);
+  print(command, { key, found: true }, ['deleted']);
   return EXIT_CODES.ok;
 }

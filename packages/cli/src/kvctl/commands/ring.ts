@@ -1,9 +1,9 @@
-/** `kvctl ring`: how the slots are shared out. */
+/** `kvctl ring` and `kvctl locate`: how the slots are shared out, and where a key is. */
 import { EXIT_CODES } from '../../exit-codes.ts';
 import { formatTable } from '../../output.ts';
 import type { Connection } from '../connection.ts';
 import { type CommandContext, print } from '../context.ts';
-import { parseShards, type SlotRun } from '../replies.ts';
+import { parseJson, parseLocation, parseShards, type SlotRun } from '../replies.ts';
 
 export const SLOTS = 16_384;
 const BAR_WIDTH = 30;
@@ -67,4 +67,21 @@ export function percentOfSlots(slots: number): string {
 
 function runTable(runs: readonly SlotRun[]): readonly string[] {
   return formatTable([['SLOTS', 'OWNERS'], ...runs.map(({ from, to, row }) => [`${from}-${to}`, row.join(', ')])]);
+}
+
+/** `kvctl locate KEY`. */
+export async function runLocate(context: CommandContext, key: string): Promise<number> {
+  const answer = parseJson(await context.connection.command('KVD.LOCATE', key));
+  const { slot, primary, row, fallbacks, zones, datacenters } = parseLocation(answer);
+  const withZones = (ids: readonly string[]) =>
+    ids.map((id) => (zones.has(id) ? `${id} (${zones.get(id)})` : id)).join(', ');
+  const lines = formatTable([
+    ['slot', String(slot)],
+    ['primary', primary],
+    ...(datacenters.size === 0 ? [['owners', withZones(row)] as const] : []),
+    ...[...datacenters].map(([name, ids]) => [`owners in ${name}`, withZones(ids)] as const),
+    ['fallbacks', fallbacks.length === 0 ? 'none' : withZones(fallbacks)],
+  ]);
+  print(context, answer, lines);
+  return EXIT_CODES.ok;
 }

@@ -4,7 +4,7 @@ import { CliError } from '../../errors.ts';
 import { printable } from '../../output.ts';
 import type { Terminal } from '../../terminal.ts';
 import type { ConnectionTarget } from '../connection.ts';
-import { ALL_DATABASES, ClusterClient } from './cluster-client.ts';
+import { ALL_DATABASES, ClusterClient, DATABASES } from './cluster-client.ts';
 import { cutOver } from './follow/cut-over.ts';
 import { Follower } from './follow/follower.ts';
 import { type ImportReport, printReport } from './import-report.ts';
@@ -17,7 +17,6 @@ import { RdbSource } from './rdb-files.ts';
 import { RedisSource } from './redis-source.ts';
 import { brokenLinkOf, expectHeartbeat, writeMarkOf } from './source-watch.ts';
 import type { Source } from './source.ts';
-import { type Survey, surveyOf } from './survey.ts';
 import { type Verification, verify } from './verify.ts';
 
 export interface ImportOptions extends LoaderOptions {
@@ -269,4 +268,35 @@ class Import {
 
 function extrasOf({ extras }: Pick<Source, 'extras'>): string[] {
   return extras.map((extra) => `kvd cannot store ${extra}`);
+}
+
+/** What an import finds out about its source before it writes anything. */
+export interface Survey {
+  readonly keys: number;
+  /** Those that have keys, and that kvd has too. Ascending. */
+  readonly databases: readonly number[];
+  /** The keys that kvd cannot store, one line for each reason. */
+  readonly obstacles: readonly string[];
+}
+
+const KEY_SHOWN_BYTES = 60;
+
+async function surveyOf(source: Source, onKey: () => void): Promise<Survey> {
+  const databases = new Set<number>();
+  const unfit = new Map<string, { count: number; readonly example: string }>();
+  let keys = 0;
+  await source.survey(({ database, key, foreign }) => {
+    keys++;
+    onKey();
+    if (database < DATABASES) databases.add(database);
+    const what = database < DATABASES ? foreign : `a database above ${DATABASES - 1}`;
+    if (what === undefined) return;
+    const found = unfit.get(what) ?? { count: 0, example: shown(key.subarray(0, KEY_SHOWN_BYTES)) };
+    found.count++;
+    unfit.set(what, found);
+  });
+  const obstacles = Array.from(unfit, ([what, { count, example }]) => {
+    return `kvd cannot store ${what}: ${count === 1 ? 'the key' : `${count} keys, such as`} "${example}"`;
+  });
+  return { keys, databases: [...databases].sort((a, b) => a - b), obstacles };
 }

@@ -2,7 +2,8 @@
 import { Buffer, isUtf8 } from 'node:buffer';
 import { preferenceList } from '@kvd/ring';
 import { failure, notAvailable, optionName, type RespValue, simple, unlessRefused, wrongArity } from '@kvd/redis';
-import { slotIn } from '../../keyspaces/database-layout.ts';
+import { DATABASES } from '@kvd/replication';
+import { addressIn, slotIn } from '../../keyspaces/database-layout.ts';
 import { readHealth, type ReportedHealth } from '../../maintenance/bootstrap/rebuild-progress.ts';
 import type { NodeServices } from '../../driver/services.ts';
 import type { ClientRegistry } from '../../sessions/client-registry.ts';
@@ -15,7 +16,12 @@ import { family, helpEntry } from '../spec-builders.ts';
 import { keysHere, KVD_VERSION } from '../server/info.ts';
 import { TIME_BOUNDS_SECONDS } from '../../stats/histograms.ts';
 import { isReachable } from './cluster-view.ts';
-import { loadingKeys } from './loading-keys.ts';
+import { LOADING_PREFIX } from '../../keyspaces/loading-markers.ts';
+import type { ScannedKey } from '../../quorum/reads/scan-reader.ts';
+import { bulkStrings } from '../common/encoded-replies.ts';
+import { askLeader } from '../consistent/requests.ts';
+import { type KeyPage, walkPages } from '../keys/all-keys.ts';
+import { consistentStatus } from './database.ts';
 
 /** Keys and slots that KVD.HOT tells of, unless it is asked for another number. */
 const HOT_COUNT = 10;
@@ -199,3 +205,35 @@ export const KVD_COMMANDS: readonly CommandSpec[] = [
   report('kvd.stats', -1, stats),
   report('kvd.help', 1, (call) => call.reply(lines())),
 ];
+
+const PREFIX = Buffer.from(LOADING_PREFIX);
+const PAGE_KEYS = 64;
+const MARKERS_MAX = 1000;
+
+/** KVD.STATS LOADING: the markers of incomplete keys in the whole cluster. They show neither a key's name nor its value. */
+function loadingKeys(call: Call): void {
+  const found: { readonly database: number; readonly marker: string }[] = [];
+  const isMarker = ({ key }: ScannedKey): boolean => PREFIX.equals(key.subarray(0, PREFIX.length));
+  const from = (database: number): void => {
+    if (database === DATABASES || found.length >= MARKERS_MAX) return call.reply(JSON.stringify(found));
+    const services = call.services.inDatabase(database);
+    const status = consistentStatus(services);
+    // kvctl reports a database without a leader as a problem of its own.
+    if (status?.problem) return from(database + 1);
+    if (status !== undefined) {
+      return askLeader(derivedCall(call, { services }), ['SCAN', '0', 'MATCH', `${LOADING_PREFIX}*`], (page) => {
+        for (const key of bulkStrings(page).slice(1, MARKERS_MAX)) found.push({ database, marker: String(key) });
+        from(database + 1);
+      });
+    }
+    const place = { slot: slotIn(services, PREFIX), after: addressIn(services, PREFIX) };
+    const more = ({ keys, visited }: KeyPage): boolean => {
+      for (const { key } of keys.filter(isMarker)) found.push({ database, marker: String(key) });
+      return visited.every(isMarker) && found.length < MARKERS_MAX;
+    };
+    walkPages(derivedCall(call, { services }), { place, toSlot: place.slot, limit: PAGE_KEYS }, more, () =>
+      from(database + 1),
+    );
+  };
+  from(0);
+}
