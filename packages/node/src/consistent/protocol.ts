@@ -1,6 +1,5 @@
 /** The messages of a consistent database, and their bytes: docs/reference/protocol.md "Consistent databases". */
-import type { LogPosition, MemberId, RaftMessage } from '@kvd/replication/internal';
-import { fields, raftFields } from '@kvd/replication/internal';
+import { fields, type LogPosition, type MemberId, raftFields, type RaftMessage } from '@kvd/replication/internal';
 import { ARGUMENT_OVERHEAD_BYTES, type Command, type RespProtocol } from '@kvd/redis';
 import { BUFFER, COMMAND, type List, PackedList } from '../requests/packed-list.ts';
 

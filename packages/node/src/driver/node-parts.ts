@@ -1,7 +1,6 @@
 /** The parts of a running node that the driver joins. */
 import type { CommandsOperation, HybridTime, ReplicaStore } from '@kvd/replication';
-import type { TransferThrottle } from '@kvd/replication/internal';
-import type { TableTransfer } from '@kvd/replication/internal';
+import type { TableTransfer, TransferThrottle } from '@kvd/replication/internal';
 import type { Interpreter } from '@kvd/redis';
 import type { ConsistentDatabases } from '../consistent/databases.ts';
 import type { BackgroundScheduler } from '../maintenance/scheduler.ts';

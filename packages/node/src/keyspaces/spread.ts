@@ -7,15 +7,15 @@
  * Invariants: a member is counted for a change only when it says that the change is durable there; each change is answered
  * once: when all members that can be reached hold it, or when its time is over. What is lost on the way gossip finds again.
  */
-import { KeyspaceTable } from '@kvd/replication';
-import type {
-  GossipMessage,
-  GossipReplyMessage,
-  KeyspacesMessage,
-  KeyspacesReplyMessage,
-  Millis,
-  Sender,
-  Wakeups,
+import {
+  type GossipMessage,
+  type GossipReplyMessage,
+  type KeyspacesMessage,
+  type KeyspacesReplyMessage,
+  KeyspaceTable,
+  type Millis,
+  type Sender,
+  type Wakeups,
 } from '@kvd/replication';
 import type { KeyspaceRegistry, TableChange } from './registry.ts';
 

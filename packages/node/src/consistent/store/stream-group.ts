@@ -7,28 +7,26 @@
  *   PENDING     group | 0 | ID              consumer, delivered at, deliveries
  *               group | 1 | consumer | ID   nothing: the index by consumer
  */
-import type {
-  ConsumerTimes,
-  Entry,
-  Group,
-  IdRange,
-  Pending,
-  PendingSummary,
-  Range,
-  StreamEntries,
-  StreamId,
-} from '@kvd/redis';
 import {
   ALL_IDS,
   bytesOfId,
+  type ConsumerTimes,
+  type Entry,
   extentOf,
+  type Group,
   ID_BYTES,
   ID_MAX,
   idAt,
+  type IdRange,
   NEVER_ACTIVE,
   pack,
+  type Pending,
+  type PendingSummary,
   positionAfter,
+  type Range,
   sliceOf,
+  type StreamEntries,
+  type StreamId,
   Unpacker,
 } from '@kvd/redis';
 import { afterPrefix, type Binary, binaryOf, bufferOf } from '../pages/binary.ts';

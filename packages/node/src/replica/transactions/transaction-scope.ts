@@ -1,8 +1,7 @@
 /** What the collections of one transaction share: its records, its limits, its time and its random numbers. */
 import { Buffer } from 'node:buffer';
 import { bytesIn, type Limits, TooMuch } from '@kvd/redis';
-import type { KeyType, WatchedState } from '@kvd/replication';
-import { databaseOfAddress, VersionVector } from '@kvd/replication';
+import { databaseOfAddress, type KeyType, VersionVector, type WatchedState } from '@kvd/replication';
 import type { Engine } from '@kvd/lsm';
 import type { DiskWait } from '@kvd/lsm/internal';
 import type { Summaries } from '../collections/summaries.ts';
