@@ -558,7 +558,7 @@ export class Background {
     };
     const before = stall.delayMs;
     // A nearly full disk takes only deletes, and the compactions need those to get ahead.
-    stall.setDelay(this.#stopped || space.isLow ? 0 : writeDelayMs(options, pressure));
+    stall.delayMs = this.#stopped || space.isLow ? 0 : writeDelayMs(options, pressure);
     const { delayMs } = stall;
     // Deferred: a listener may write, and must not do so inside the write that caused the stall.
     if (before > 0 !== delayMs > 0) this.#dependencies.timers.defer(() => this.#emit({ type: 'stall', delayMs }));

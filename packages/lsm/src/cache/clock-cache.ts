@@ -24,8 +24,9 @@ export class ClockCache<Node extends CacheNode> {
   readonly #countMax: number;
   readonly #onEvict: (node: Node) => void;
   readonly #head = new CacheNode(0);
-  #weight = 0;
-  #count = 0;
+  /** Sum of the weights of all nodes. */
+  weight = 0;
+  count = 0;
 
   /** `onEvict` gets every node that is evicted, but not those that `remove` takes. */
   constructor(capacity: number, onEvict: (node: Node) => void, countMax: number = Number.POSITIVE_INFINITY) {
@@ -34,32 +35,23 @@ export class ClockCache<Node extends CacheNode> {
     this.#onEvict = onEvict;
   }
 
-  /** Sum of the weights of all nodes. */
-  get weight(): number {
-    return this.#weight;
-  }
-
-  get count(): number {
-    return this.#count;
-  }
-
   /** Whether a node of this weight can be added without evicting another. */
   fits(weight: number): boolean {
-    return this.#weight + weight <= this.capacity && this.#count < this.#countMax;
+    return this.weight + weight <= this.capacity && this.count < this.#countMax;
   }
 
   /** Adds a node that is not in the cache, and evicts others to make space. It is added even if it is too heavy. */
   add(node: Node): void {
-    while (this.#count > 0 && !this.fits(node.weight)) this.#evict();
+    while (this.count > 0 && !this.fits(node.weight)) this.#evict();
     this.#link(node);
-    this.#weight += node.weight;
-    this.#count++;
+    this.weight += node.weight;
+    this.count++;
   }
 
   remove(node: Node): void {
     unlink(node);
-    this.#weight -= node.weight;
-    this.#count--;
+    this.weight -= node.weight;
+    this.count--;
   }
 
   #evict(): void {

@@ -12,17 +12,13 @@ export class FileRemover {
   /** Files that wait to be removed; the first is being removed now. */
   readonly #names: string[] = [];
   #waiting: Done[] = [];
-  #failures = 0;
+  /** Files that could not be removed since open. */
+  failures = 0;
 
   constructor(fileSystem: FileSystem, directory: string, log: EngineLog | undefined) {
     this.#fileSystem = fileSystem;
     this.#directory = directory;
     this.#log = log;
-  }
-
-  /** Files that could not be removed since open. */
-  get failures(): number {
-    return this.#failures;
   }
 
   /** A missing file is fine. `close` is called first, to let go of the file. */
@@ -75,7 +71,7 @@ export class FileRemover {
 
   #failed(name: string, error: unknown): void {
     if ((error as { code?: string }).code === 'ENOENT') return;
-    this.#failures++;
+    this.failures++;
     this.#log?.(`${name} could not be removed: ${(error as Error).message}`, 'warning', error);
   }
 }

@@ -8,16 +8,12 @@ export class ArenaPool {
   readonly arenaBytes: number;
   readonly #keepMax: number;
   readonly #free: SharedArrayBuffer[] = [];
-  #bytes = 0;
+  /** The bytes of all arenas, including those that wait for reuse. */
+  bytes = 0;
 
   constructor(arenaBytes: number, keepMax: number) {
     this.arenaBytes = arenaBytes;
     this.#keepMax = keepMax;
-  }
-
-  /** The bytes of all arenas, including those that wait for reuse. */
-  get bytes(): number {
-    return this.#bytes;
   }
 
   /** An empty arena of the pool's size, or larger if that is not enough. */
@@ -31,11 +27,11 @@ export class ArenaPool {
   /** The caller must know that nobody reads the arena any more, a worker included. */
   give(arena: SharedArrayBuffer): void {
     if (arena.byteLength === this.arenaBytes && this.#free.length < this.#keepMax) this.#free.push(arena);
-    else this.#bytes -= arena.byteLength;
+    else this.bytes -= arena.byteLength;
   }
 
   #make(bytes: number): SharedArrayBuffer {
-    this.#bytes += bytes;
+    this.bytes += bytes;
     return new SharedArrayBuffer(bytes);
   }
 }

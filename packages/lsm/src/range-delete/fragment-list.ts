@@ -25,7 +25,8 @@ const SPLICE_MAX = 1000;
 
 export class FragmentList {
   #fragments: Fragment[];
-  #bytes = 0;
+  /** Memory in use, roughly, without the bytes of the keys. */
+  bytes = 0;
   /** Digits of the fragments' end keys. */
   #digits: KeyDigits | undefined;
   /** Digits of the fragments' start keys. Made on first use, if the digits of the end keys exist. */
@@ -34,16 +35,11 @@ export class FragmentList {
 
   constructor(fragments: readonly Fragment[] = []) {
     this.#fragments = fragments.slice();
-    for (const fragment of fragments) this.#bytes += weightOf(fragment);
+    for (const fragment of fragments) this.bytes += weightOf(fragment);
   }
 
   get fragments(): readonly Fragment[] {
     return this.#fragments;
-  }
-
-  /** Memory in use, roughly, without the bytes of the keys. */
-  get bytes(): number {
-    return this.#bytes;
   }
 
   /** Sequence of the newest range delete up to `sequence` that covers the key, 0 when there is none. */
@@ -124,8 +120,8 @@ export class FragmentList {
   }
 
   #replace(from: number, to: number, parts: Fragment[]): void {
-    for (let at = from; at < to; at++) this.#bytes -= weightOf(this.#fragments[at] as Fragment);
-    for (const part of parts) this.#bytes += weightOf(part);
+    for (let at = from; at < to; at++) this.bytes -= weightOf(this.#fragments[at] as Fragment);
+    for (const part of parts) this.bytes += weightOf(part);
     if (parts.length <= SPLICE_MAX) this.#fragments.splice(from, to - from, ...parts);
     else this.#fragments = [...this.#fragments.slice(0, from), ...parts, ...this.#fragments.slice(to)];
   }

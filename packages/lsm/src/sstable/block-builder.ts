@@ -19,17 +19,13 @@ export class BlockBuilder {
   #bytes = Buffer.allocUnsafeSlow(8192);
   #length = 0;
   #restarts: number[] = [];
-  #entries = 0;
+  entries = 0;
   #entriesSinceRestart = 0;
   #lastUserKey = Buffer.allocUnsafeSlow(256);
   #lastLength = 0;
 
   constructor(restartInterval: number) {
     this.#restartInterval = restartInterval;
-  }
-
-  get entries(): number {
-    return this.#entries;
   }
 
   /** Bytes that `finish` would give. */
@@ -50,7 +46,7 @@ export class BlockBuilder {
     at += key.length - shared;
     bytes.set(value, at);
     this.#length = at + value.length;
-    this.#entries++;
+    this.entries++;
     this.#keepKey(key, shared, userLength);
   }
 
@@ -66,14 +62,14 @@ export class BlockBuilder {
   reset(): void {
     this.#length = 0;
     this.#restarts = [];
-    this.#entries = 0;
+    this.entries = 0;
     this.#entriesSinceRestart = 0;
     this.#lastLength = 0;
   }
 
   /** The number of bytes to share with the key before; opens a new restart point when one is due. */
   #startEntry(key: Buffer, userLength: number): number {
-    if (this.#entries > 0 && this.#entriesSinceRestart < this.#restartInterval) {
+    if (this.entries > 0 && this.#entriesSinceRestart < this.#restartInterval) {
       this.#entriesSinceRestart++;
       return this.#sharedLength(key, userLength);
     }

@@ -237,7 +237,8 @@ class Output {
   readonly #buffer = Buffer.allocUnsafeSlow(WRITE_BUFFER_BYTES);
   #buffered = 0;
   #written = 0;
-  #checksum = 0;
+  /** CRC-32 of everything that `sync` has written. */
+  checksum = 0;
 
   constructor(file: File, options: TableWriterOptions) {
     this.#file = file;
@@ -246,11 +247,6 @@ class Output {
 
   get position(): number {
     return this.#written + this.#buffered;
-  }
-
-  /** CRC-32 of everything that `sync` has written. */
-  get checksum(): number {
-    return this.#checksum;
   }
 
   writeBlock(bytes: Buffer, compressed?: Compressed): BlockHandle {
@@ -291,7 +287,7 @@ class Output {
 
   #write(bytes: Buffer): void {
     this.#file.write(bytes, this.#written);
-    this.#checksum = crc32(bytes, this.#checksum);
+    this.checksum = crc32(bytes, this.checksum);
     this.#written += bytes.length;
   }
 }

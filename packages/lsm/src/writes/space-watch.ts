@@ -56,13 +56,15 @@ export interface SpaceWatchDependencies {
 
 export class SpaceWatch {
   readonly #dependencies: SpaceWatchDependencies;
-  #freeBytes = Number.POSITIVE_INFINITY;
-  #reserveBytes = 0;
+  /** As of the last look; infinite where the file system does not tell. */
+  freeBytes = Number.POSITIVE_INFINITY;
+  reserveBytes = 0;
   /** Written since the last look, and how much may be until the next. */
   #takenBytes = 0;
   #bytesToLook = 0;
   #lookedAtMs = 0;
-  #isLow = false;
+  /** True while less than the reserve is free. */
+  isLow = false;
   /** When a flush was last asked for. */
   #tightMs = Number.NEGATIVE_INFINITY;
   #flushBytes = 0;
@@ -74,28 +76,14 @@ export class SpaceWatch {
     this.look();
   }
 
-  /** True while less than the reserve is free. */
-  get isLow(): boolean {
-    return this.#isLow;
-  }
-
-  /** As of the last look; infinite where the file system does not tell. */
-  get freeBytes(): number {
-    return this.#freeBytes;
-  }
-
-  get reserveBytes(): number {
-    return this.#reserveBytes;
-  }
-
   /** What a compaction must leave free. */
   get keptFromCompactionsBytes(): number {
-    return Math.floor((2 * this.#reserveBytes) / KEPT_SHARE);
+    return Math.floor((2 * this.reserveBytes) / KEPT_SHARE);
   }
 
   /** What a flush must leave free. */
   get keptFromFlushesBytes(): number {
-    return Math.floor(this.#reserveBytes / KEPT_FROM_FLUSHES_SHARE);
+    return Math.floor(this.reserveBytes / KEPT_FROM_FLUSHES_SHARE);
   }
 
   /** Makes puts wait until there is room for a flush of this many bytes. 0: no flush waits for room. */
@@ -115,7 +103,7 @@ export class SpaceWatch {
   roomForCompactionBytes(): number {
     const freeBytes = this.#space()?.freeBytes ?? Number.POSITIVE_INFINITY;
     const keptBytes = this.keptFromCompactionsBytes;
-    return Math.max((freeBytes - this.#reserveBytes) / 2, Math.min(keptBytes, freeBytes - keptBytes));
+    return Math.max((freeBytes - this.reserveBytes) / 2, Math.min(keptBytes, freeBytes - keptBytes));
   }
 
   /** False when the MANIFEST might meet the end of the disk: the engine would take no more writes. */
@@ -142,15 +130,15 @@ export class SpaceWatch {
   }: Partial<WriteBatch> & { readonly byteLength: number }): LsmError | undefined {
     this.#takenBytes += bytes;
     if (this.#takenBytes > this.#bytesToLook || this.#isStale()) this.look();
-    const free = this.#freeBytes - bytes;
-    const isRoom = !this.#isLow && free >= this.#reserveBytes;
-    if (isRoom && free >= this.#reserveBytes + this.#dependencies.sealedBytes()) return undefined;
-    const freeForFlush = isOnlyDeletes ? free - this.#reserveBytes / KEPT_SHARE : -1;
+    const free = this.freeBytes - bytes;
+    const isRoom = !this.isLow && free >= this.reserveBytes;
+    if (isRoom && free >= this.reserveBytes + this.#dependencies.sealedBytes()) return undefined;
+    const freeForFlush = isOnlyDeletes ? free - this.reserveBytes / KEPT_SHARE : -1;
     if (freeForFlush >= 0 && freeForFlush >= this.#dependencies.unflushedBytes()) return undefined;
     if (isEssential && free >= LAST_BYTES) return undefined;
     if (isRoom || freeForFlush >= 0)
       return new LsmError('LSM_BUSY', 'a flush needs the remaining disk space; try again later');
-    const what = `${this.#freeBytes} bytes are free, ${this.#reserveBytes} are kept for compactions and deletes`;
+    const what = `${this.freeBytes} bytes are free, ${this.reserveBytes} are kept for compactions and deletes`;
     return new LsmError('LSM_NO_SPACE', `the disk is nearly full: ${what}; nothing was written`);
   }
 
@@ -162,18 +150,18 @@ export class SpaceWatch {
       this.#bytesToLook = Number.POSITIVE_INFINITY;
       return;
     }
-    this.#freeBytes = space.freeBytes;
-    this.#reserveBytes = Math.min(this.#reserve(), Math.floor(space.totalBytes / DISK_SHARE));
-    const spare = Math.max(0, space.freeBytes - this.#reserveBytes);
-    this.#bytesToLook = Math.min(LOOK_BYTES_MAX, spare / 2, this.#reserveBytes / KEPT_SHARE / 2);
+    this.freeBytes = space.freeBytes;
+    this.reserveBytes = Math.min(this.#reserve(), Math.floor(space.totalBytes / DISK_SHARE));
+    const spare = Math.max(0, space.freeBytes - this.reserveBytes);
+    this.#bytesToLook = Math.min(LOOK_BYTES_MAX, spare / 2, this.reserveBytes / KEPT_SHARE / 2);
     const neededBytes = this.#flushBytes === 0 ? 0 : this.#flushBytes + this.keptFromFlushesBytes;
-    const limit = Math.max(this.#reserveBytes, neededBytes);
+    const limit = Math.max(this.reserveBytes, neededBytes);
     // Without the margin, the state would flip with every few writes near the limit.
-    this.#setLow(space.freeBytes < (this.#isLow ? limit * ROOM_AGAIN : limit));
+    this.#setLow(space.freeBytes < (this.isLow ? limit * ROOM_AGAIN : limit));
     // Deletes give their room back only once they are in a table; each table of them takes some, too.
-    const isDue = !this.#isLow || this.#lookedAtMs - this.#tightMs >= LOOK_MS;
+    const isDue = !this.isLow || this.#lookedAtMs - this.#tightMs >= LOOK_MS;
     // Within the margin there is spare room, but only a flush can end the shortage.
-    if (!isDue || (this.#isLow ? 0 : spare) >= this.#dependencies.unflushedBytes()) return;
+    if (!isDue || (this.isLow ? 0 : spare) >= this.#dependencies.unflushedBytes()) return;
     this.#tightMs = this.#lookedAtMs;
     this.#dependencies.onTight();
   }
@@ -197,9 +185,9 @@ export class SpaceWatch {
 
   #setLow(isLow: boolean): void {
     if (isLow) this.#lookLater();
-    if (isLow === this.#isLow) return;
-    this.#isLow = isLow;
-    const freeBytes = this.#freeBytes;
+    if (isLow === this.isLow) return;
+    this.isLow = isLow;
+    const freeBytes = this.freeBytes;
     // Deferred: a write may have caused this check, and a listener must not write before that write is made.
     this.#dependencies.timers.defer(() => this.#tell(isLow, freeBytes));
   }

@@ -55,34 +55,22 @@ const DELAY_MS_MIN = 0.5;
 export class WriteStall {
   readonly #timers: Timers;
   readonly #held = new Map<TimerHandle, readonly Done[]>();
-  #delayMs = 0;
-  #delayedAnswers = 0;
+  delayMs = 0;
+  /** Answers that were held back since open. */
+  delayedAnswers = 0;
 
   constructor(timers: Timers) {
     this.#timers = timers;
   }
 
-  get delayMs(): number {
-    return this.#delayMs;
-  }
-
-  /** Answers that were held back since open. */
-  get delayedAnswers(): number {
-    return this.#delayedAnswers;
-  }
-
-  setDelay(delayMs: number): void {
-    this.#delayMs = delayMs;
-  }
-
   /** Answers successful writers, now or after the delay. */
   answer(waiting: readonly Done[]): void {
-    if (this.#delayMs < DELAY_MS_MIN) {
+    if (this.delayMs < DELAY_MS_MIN) {
       for (const done of waiting) done();
       return;
     }
-    this.#delayedAnswers += waiting.length;
-    const handle = this.#timers.setTimer(this.#delayMs, () => {
+    this.delayedAnswers += waiting.length;
+    const handle = this.#timers.setTimer(this.delayMs, () => {
       this.#held.delete(handle);
       for (const done of waiting) done();
     });
@@ -91,7 +79,7 @@ export class WriteStall {
 
   /** Answers all that are held back. */
   release(): void {
-    this.#delayMs = 0;
+    this.delayMs = 0;
     for (const [handle, waiting] of this.#held) {
       this.#timers.clearTimer(handle);
       for (const done of waiting) done();

@@ -337,7 +337,7 @@ describe('the write delay', () => {
 
   it('holds back answers, not writes, and ends at once when the engine closes', () => {
     const { timers, stall, write, answers } = newQueue();
-    stall.setDelay(10);
+    stall.delayMs = 10;
     write('a', 'os');
     timers.drain();
     expect(answers).toEqual([]);

@@ -128,8 +128,13 @@ export class PeerConnection implements SocketHandlers, MessageSink {
   #pingedAt = 0;
   /** When long work was last announced; -Infinity once the event loop has turned since. */
   #keptAliveAt = -Infinity;
-  #openedAt: number | undefined;
-  #roundTripMs: number | undefined;
+  /** When it was opened, monotonic ms; `undefined` if it never was. */
+  openedAt: number | undefined;
+  /**
+   * The shortest time from ping to pong, once measured. The minimum shows the network's delay without that of a busy
+   * node.
+   */
+  roundTripMs: number | undefined;
 
   constructor(setup: ConnectionSetup) {
     this.dialled = setup.dialled;
@@ -159,19 +164,6 @@ export class PeerConnection implements SocketHandlers, MessageSink {
   /** Set from `opened` on. */
   get peer(): AcceptedPeer | undefined {
     return this.#peer;
-  }
-
-  /** When it was opened, monotonic ms; `undefined` if it never was. */
-  get openedAt(): number | undefined {
-    return this.#openedAt;
-  }
-
-  /**
-   * The shortest time from ping to pong, once measured. The minimum shows the network's delay without that of a busy
-   * node.
-   */
-  get roundTripMs(): number | undefined {
-    return this.#roundTripMs;
   }
 
   get queuedBytes(): number {
@@ -354,7 +346,7 @@ export class PeerConnection implements SocketHandlers, MessageSink {
   #open(peer: AcceptedPeer): void {
     this.#peer = peer;
     this.#become('open');
-    this.#openedAt = this.#since;
+    this.openedAt = this.#since;
     this.#decoder.payloadBytesMax = FRAME_PAYLOAD_BYTES_MAX;
     this.#decoder.takesCompressed = this.#can(CAPABILITY_COMPRESSION);
     this.#isFar = this.#owner.isFar(peer.id);
@@ -423,7 +415,7 @@ export class PeerConnection implements SocketHandlers, MessageSink {
     const bytes = this.#reportsTime ? TIMED_PONG_BYTES : PING_BYTES;
     if (payload.length !== bytes || payload.readDoubleBE(0) !== this.#pingedAt) return;
     const elapsed = this.#owner.now() - this.#pingedAt;
-    this.#roundTripMs = Math.min(elapsed, this.#roundTripMs ?? elapsed);
+    this.roundTripMs = Math.min(elapsed, this.roundTripMs ?? elapsed);
     if (!this.#reportsTime) return;
     const reading = { wallMs: payload.readDoubleBE(PING_BYTES), agreedMs: payload.readDoubleBE(PING_BYTES + 8) };
     this.#owner.timeReported(this, reading, elapsed);

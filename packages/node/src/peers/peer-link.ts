@@ -24,7 +24,8 @@ export class PeerLink {
   readonly #dependencies: PeerLinkDependencies;
   readonly #nextDial: NextStep;
   #connection: PeerConnection | undefined;
-  #attempts = 0;
+  /** The number of attempts that have ended since the last good connection. */
+  attempts = 0;
 
   constructor(id: string, dependencies: PeerLinkDependencies) {
     this.id = id;
@@ -37,14 +38,9 @@ export class PeerLink {
     return this.#connection?.isOpen ? this.#connection : undefined;
   }
 
-  /** The number of attempts that have ended since the last good connection. */
-  get attempts(): number {
-    return this.#attempts;
-  }
-
   /** An attempt has ended without a connection, or one was lost: the peer may not be there at all. */
   get hasFailed(): boolean {
-    return this.#attempts > 0;
+    return this.attempts > 0;
   }
 
   /** Dials, unless it does or has done so already. A wait is cut short: the peer has given a sign of life. */
@@ -58,7 +54,7 @@ export class PeerLink {
   redial(): void {
     if (this.open !== undefined) return;
     this.#connection?.close({ kind: 'replaced' });
-    this.#attempts = 0;
+    this.attempts = 0;
     this.dial();
   }
 
@@ -67,7 +63,7 @@ export class PeerLink {
     if (this.#connection !== connection) return;
     this.#connection = undefined;
     // A peer that accepts and breaks at once is not called in a tight loop.
-    if (livedMs >= RECONNECT_MAX_MS) this.#attempts = 0;
+    if (livedMs >= RECONNECT_MAX_MS) this.attempts = 0;
     if (!this.#nextDial.isStopped) this.#dialLater();
   }
 
@@ -78,7 +74,7 @@ export class PeerLink {
   }
 
   #dialLater(): void {
-    const waitMs = Math.min(RECONNECT_MAX_MS, RECONNECT_MIN_MS * 2 ** Math.min(this.#attempts++, 16));
+    const waitMs = Math.min(RECONNECT_MAX_MS, RECONNECT_MIN_MS * 2 ** Math.min(this.attempts++, 16));
     const spread = 0.5 + this.#dependencies.random.uint32() / 0x200000000;
     this.#nextDial.after(waitMs * spread);
   }

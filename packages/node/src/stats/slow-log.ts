@@ -39,7 +39,8 @@ export class SlowLog {
   #commands: SlowCommand[] = [];
   #events: LatencyEvent[] = [];
   #nextId = 0;
-  #worstMs = 0;
+  /** The longest since the events were last cleared, milliseconds. */
+  worstMs = 0;
   #second = { untilMs: 0, commands: 0, slowestMs: 0 };
 
   constructor(settings: LiveSettings) {
@@ -88,18 +89,13 @@ export class SlowLog {
     return this.#events;
   }
 
-  /** The longest since the events were last cleared, milliseconds. */
-  get worstMs(): number {
-    return this.#worstMs;
-  }
-
   clearEvents(): void {
     this.#events = [];
-    this.#worstMs = 0;
+    this.worstMs = 0;
   }
 
   #event(event: LatencyEvent): void {
-    this.#worstMs = Math.max(this.#worstMs, event.tookMs);
+    this.worstMs = Math.max(this.worstMs, event.tookMs);
     const last = this.#events.at(-1);
     if (last?.atS === event.atS) {
       if (event.tookMs > last.tookMs) this.#events[this.#events.length - 1] = event;

@@ -35,17 +35,13 @@ export class OutgoingQueue {
   /** Entries of `#short` before this one are gone. */
   #shortHead = 0;
   readonly #long: QueuedMessage[] = [];
-  #bytes = 0;
+  /** Payload bytes that wait. */
+  bytes = 0;
   #lastStream = 0;
   readonly #picked: QueuedMessage[] = [];
 
   constructor(options: { readonly bytesMax: number }) {
     this.#bytesMax = options.bytesMax;
-  }
-
-  /** Payload bytes that wait. */
-  get bytes(): number {
-    return this.#bytes;
   }
 
   /**
@@ -54,8 +50,8 @@ export class OutgoingQueue {
    * must not change. `flags` are set on all its frames.
    */
   push(type: number, payload: MessageBytes, deadline: number, flags = 0): boolean {
-    if (this.#bytes >= this.#bytesMax) return false;
-    this.#bytes += payload.length;
+    if (this.bytes >= this.#bytesMax) return false;
+    this.bytes += payload.length;
     const entry: QueuedMessage = { type, flags, stream: this.#nextStream(), payload, deadline, partsSent: 0 };
     if (payload.length > CHUNK_BYTES) this.#long.push(entry);
     else this.#short.push(entry);
@@ -94,7 +90,7 @@ export class OutgoingQueue {
     let bytes = 0;
     while (this.#shortHead < this.#short.length && bytes < room) {
       const entry = this.#short[this.#shortHead++] as QueuedMessage;
-      this.#bytes -= entry.payload.length;
+      this.bytes -= entry.payload.length;
       if (this.#late(entry, now)) continue;
       this.#picked.push(entry);
       bytes += FRAME_HEADER_BYTES + entry.payload.length;
@@ -120,7 +116,7 @@ export class OutgoingQueue {
     while (at < this.#long.length && at < LONG_OPEN_MAX && bytes < room) {
       const entry = this.#long[at] as QueuedMessage;
       if (entry.partsSent === 0 && this.#late(entry, now)) {
-        this.#bytes -= entry.payload.length;
+        this.bytes -= entry.payload.length;
         this.#long.splice(at, 1);
         continue;
       }
@@ -151,7 +147,7 @@ export class OutgoingQueue {
   #writeNextPart(target: Buffer, at: number, entry: QueuedMessage): number {
     const { type, flags, stream, payload, partsSent: index } = entry;
     entry.partsSent++;
-    this.#bytes -= partBytes(payload.length, index);
+    this.bytes -= partBytes(payload.length, index);
     this.#long.splice(this.#long.indexOf(entry), 1);
     // Move it behind the other long messages in progress: there may not have been room for a part of each.
     if (entry.partsSent < partCount(payload.length)) this.#long.splice(LONG_OPEN_MAX - 1, 0, entry);

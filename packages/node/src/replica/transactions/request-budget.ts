@@ -63,7 +63,7 @@ export function tooManyBytes(writtenBytes: number): TooMuch {
 
 export class RequestBudget {
   #limits: BudgetLimits;
-  #keptBytes = 0;
+  keptBytes = 0;
   #writtenBytes = 0;
   #commandBytes = 0;
   #workBytes = 0;
@@ -74,13 +74,9 @@ export class RequestBudget {
     this.#limits = limits;
   }
 
-  get keptBytes(): number {
-    return this.#keptBytes;
-  }
-
   /** Counts memory that is needed until the request ends; a negative number gives some back. */
   keep(bytes: number): void {
-    this.#keptBytes += bytes;
+    this.keptBytes += bytes;
     this.#count(0);
     this.#checkMemory();
   }
@@ -128,7 +124,7 @@ export class RequestBudget {
 
   #checkMemory(): void {
     const { memoryBytes, onLarge } = this.#limits;
-    const bytes = this.#keptBytes + this.#commandBytes;
+    const bytes = this.keptBytes + this.#commandBytes;
     if (bytes <= memoryBytes) return bytes > SMALL_REQUEST_BYTES ? onLarge?.(bytes) : undefined;
     const most = `${Math.floor(memoryBytes / MEBIBYTE)} MB`;
     throw new TooMuch(

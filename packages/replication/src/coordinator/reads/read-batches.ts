@@ -86,7 +86,8 @@ export class ReadBatches<Read extends BatchedRead> {
   #waiting: WaitingBatch<Read>[] = [];
   /** When a read was last answered while others waited. */
   #progressAt: Millis = -Infinity;
-  #unanswered = 0;
+  /** Reads that have no answer yet. */
+  unanswered = 0;
   #stopped = false;
 
   constructor(dependencies: ReadBatchesDependencies<Read>) {
@@ -103,11 +104,6 @@ export class ReadBatches<Read extends BatchedRead> {
     return this.#entries.size;
   }
 
-  /** Reads that have no answer yet. */
-  get unanswered(): number {
-    return this.#unanswered;
-  }
-
   /** Bytes of records that answers to reads in flight hold. */
   get heldBytes(): number {
     return this.#answers.held;
@@ -115,7 +111,7 @@ export class ReadBatches<Read extends BatchedRead> {
 
   /** Begins a batch, or has it wait for space. Throws RangeError for a stream in use: a mistake of the driver, not of a client. */
   start(request: ReadBatchRequest<Read>, now: Millis): void {
-    this.#unanswered += request.reads.length;
+    this.unanswered += request.reads.length;
     if (!this.#isCrowded() && this.#waiting.length === 0) return this.#begin(request, now);
     const deadline = now + Math.min(request.header.remainingMs, request.consistency.timeoutMs);
     this.#waiting.push({ request, deadline });
@@ -443,7 +439,7 @@ export class ReadBatches<Read extends BatchedRead> {
     entry.finished = true;
     this.counters.ok += reads.length;
     if (degraded) this.counters.degradedReads += reads.length;
-    this.#unanswered -= reads.length;
+    this.unanswered -= reads.length;
     for (let i = 0, at = 0; i < reads.length; i++) {
       const read = reads[i] as Read;
       const outcome = { status: 'ok', record: merged[at++], answered, degraded } as const;
@@ -506,7 +502,7 @@ export class ReadBatches<Read extends BatchedRead> {
   }
 
   #tell({ reads }: ReadBatchRequest<Read>, failure: ReadOutcome): void {
-    this.#unanswered -= reads.length;
+    this.unanswered -= reads.length;
     for (const read of reads) this.#out.finish(read, failure);
   }
 

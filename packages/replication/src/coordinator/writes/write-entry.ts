@@ -74,7 +74,7 @@ export class WriteEntry<Write extends BatchedWrite = BatchedWrite> {
   /** Places of each row, while the slot moves. */
   rowPlaces: readonly RowPlaces[] | undefined;
   readonly #places: Place[] = [];
-  #placeCount = 0;
+  placeCount = 0;
   readonly #waits: Waits;
   /** The budget shared by all writes that are answered and still await owners. */
   readonly #awaiting: ByteBudget;
@@ -109,7 +109,7 @@ export class WriteEntry<Write extends BatchedWrite = BatchedWrite> {
     this.selfState = parent.selfState;
     this.engineError = parent.engineError;
     this.doubtUntil = parent.doubtUntil;
-    for (let i = 0; i < this.#placeCount; i++) Object.assign(this.place(i), parent.place(i));
+    for (let i = 0; i < this.placeCount; i++) Object.assign(this.place(i), parent.place(i));
     parent.remove(writes);
   }
 
@@ -134,7 +134,7 @@ export class WriteEntry<Write extends BatchedWrite = BatchedWrite> {
 
   #setPlaces(): void {
     const { row, rows } = this.request.holders;
-    this.#placeCount = 0;
+    this.placeCount = 0;
     for (const owner of row) this.#addPlace(owner);
     this.rowPlaces = rows?.map(this.#placesOf, this);
   }
@@ -182,18 +182,18 @@ export class WriteEntry<Write extends BatchedWrite = BatchedWrite> {
   get isUnchecked(): boolean {
     const { hinted, acknowledged } = this.tally;
     const { n, w } = this.request.consistency;
-    return hinted > 0 && 2 * w > n && 2 * (acknowledged - hinted) <= this.#placeCount;
+    return hinted > 0 && 2 * w > n && 2 * (acknowledged - hinted) <= this.placeCount;
   }
 
   /** Whether an owner has been sent the write and has not replied yet. */
   get isAwaited(): boolean {
-    for (let i = 0; i < this.#placeCount; i++) if (this.place(i).ownerState === 'sent') return true;
+    for (let i = 0; i < this.placeCount; i++) if (this.place(i).ownerState === 'sent') return true;
     return false;
   }
 
   /** The same for an owner that is not slow. */
   awaitsHealthyOwner(reach: Reachability): boolean {
-    for (let i = 0; i < this.#placeCount; i++) {
+    for (let i = 0; i < this.placeCount; i++) {
       const { owner, ownerState } = this.place(i);
       if (ownerState === 'sent' && reach.isSlow?.(owner) !== true) return true;
     }
@@ -203,13 +203,9 @@ export class WriteEntry<Write extends BatchedWrite = BatchedWrite> {
   /** Nodes that have said that they hold the write as owners. */
   storedAtOwners(): NodeId[] {
     const stored: NodeId[] = [];
-    for (let i = 0; i < this.#placeCount; i++)
+    for (let i = 0; i < this.placeCount; i++)
       if (this.place(i).ownerState === 'stored') stored.push(this.place(i).owner);
     return stored;
-  }
-
-  get placeCount(): number {
-    return this.#placeCount;
   }
 
   place(index: number): Place {
@@ -217,12 +213,12 @@ export class WriteEntry<Write extends BatchedWrite = BatchedWrite> {
   }
 
   placeOfOwner(node: NodeId): Place | undefined {
-    for (let i = 0; i < this.#placeCount; i++) if (this.place(i).owner === node) return this.place(i);
+    for (let i = 0; i < this.placeCount; i++) if (this.place(i).owner === node) return this.place(i);
     return undefined;
   }
 
   placeOfFallback(node: NodeId): Place | undefined {
-    for (let i = 0; i < this.#placeCount; i++) if (this.place(i).fallback === node) return this.place(i);
+    for (let i = 0; i < this.placeCount; i++) if (this.place(i).fallback === node) return this.place(i);
     return undefined;
   }
 
@@ -280,7 +276,7 @@ export class WriteEntry<Write extends BatchedWrite = BatchedWrite> {
    */
   isSettled(self: NodeId): boolean {
     if (this.selfState === 'sent') return false;
-    for (let i = 0; i < this.#placeCount; i++) {
+    for (let i = 0; i < this.placeCount; i++) {
       const place = this.place(i);
       if (place.owner !== self && !isSettled(place)) return false;
     }
@@ -306,8 +302,8 @@ export class WriteEntry<Write extends BatchedWrite = BatchedWrite> {
 
   #addPlace(owner: NodeId): void {
     if (this.placeOfOwner(owner) !== undefined) return;
-    if (this.#placeCount === this.#places.length) this.#places.push(emptyPlace(this.#placeCount));
-    const place = this.place(this.#placeCount++);
+    if (this.placeCount === this.#places.length) this.#places.push(emptyPlace(this.placeCount));
+    const place = this.place(this.placeCount++);
     place.owner = owner;
     place.ownerState = 'none';
     place.fallback = undefined;
