@@ -313,7 +313,7 @@ export const MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: 'packages/node/src/replica/records/known-address.ts',
-        find: "  return isCurrent(address, generations) ? '' : 'generation';\n",
+        find: "  return generationOfAddress(address) === generations.generationOf(database) ? '' : 'generation';\n",
         replace: "  return '';\n",
       },
     ],
