@@ -3,7 +3,7 @@
  * logs that it lists. For tools. The directory is locked meanwhile, so what is told is one state; one that cannot be written
  * needs no lock.
  */
-import { Buffer } from 'node:buffer';
+import type { Buffer } from 'node:buffer';
 import { LsmError } from '../errors.ts';
 import {
   CURRENT_FILE,

@@ -1,5 +1,5 @@
 /** What a damaged directory still says: which tables and logs there are, and what can be read of them. */
-import { Buffer } from 'node:buffer';
+import type { Buffer } from 'node:buffer';
 import { LsmError } from '../errors.ts';
 import {
   CURRENT_FILE,

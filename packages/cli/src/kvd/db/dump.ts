@@ -1,5 +1,5 @@
 /** `kvd db dump DIR`: the entries in key order, as they come, however many they are. */
-import { Buffer } from 'node:buffer';
+import type { Buffer } from 'node:buffer';
 import { type DescribedEntry, describeEntry, type DescribedValue } from '@kvd/node/engine';
 import { prefixEnd } from '@kvd/node/internal';
 import { CliError } from '../../errors.ts';

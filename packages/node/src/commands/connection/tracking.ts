@@ -1,5 +1,5 @@
 /** The subcommands of CLIENT for client-side caching (messaging/tracking/). */
-import { Buffer } from 'node:buffer';
+import type { Buffer } from 'node:buffer';
 import { fieldMap, integerOf, nameOf, OK, Refused, type RespValue, setOf, SYNTAX } from '@kvd/redis';
 import { textOf } from '../../messaging/broker.ts';
 import { Tracker, type TrackingClient, type TrackingOptions } from '../../messaging/tracking/tracker.ts';
