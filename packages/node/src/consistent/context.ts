@@ -56,7 +56,7 @@ export interface NodeFacilities {
   readonly commands: LeaderCommands;
   readonly fileTransfer: FileTransfer;
   readonly memory: MemoryAccount;
-  /** Whether all members know the request `offer`. */
+  /** Whether all members know the request `offer`, and receipts in pieces. */
   readonly takesOffers: () => boolean;
   readonly events: () => KeyspaceEvents;
   readonly invalidations: () => Invalidations;

@@ -85,6 +85,28 @@ describe('a large transaction', () => {
     expect(await scenario.command(a, 'DBSIZE')).toBe(13);
   });
 
+  test('has its long replies stored in pieces, from which the next leader answers', async () => {
+    const scenario = await DatabaseScenario.start();
+    const [a, b] = scenario.voters;
+    const pieces = () => {
+      using cursor = memberOf(b).log.engine.cursor({ gte: Buffer.from('q'), lt: Buffer.from('r') });
+      const sizes = [];
+      while (cursor.next()) sizes.push(cursor.value.length);
+      return sizes;
+    };
+    scenario.drops = ({ from, type }) => from === a && type === 'answers';
+    const script = `return { string.rep('abc', 1200000), redis.call('incr', 'runs') }`;
+    const reply = begin(scenario, b, ['EVAL', script, '0']);
+    await scenario.eventually(() => pieces().length === 4);
+    expect(Math.max(...pieces())).toBe(MEBIBYTE);
+    scenario.kill(a);
+    const [text, runs] = await scenario.finish(reply);
+    expect([String(text) === 'abc'.repeat(1_200_000), runs]).toEqual([true, 1]);
+    await scenario.wait(2000);
+    expect(await scenario.command(b, 'INCR', 'runs')).toBe(2);
+    await scenario.eventually(() => pieces().length === 0);
+  });
+
   test('is not cut in two by a change of the members', async () => {
     const scenario = await DatabaseScenario.start();
     const [a, b, c] = scenario.voters;

@@ -414,7 +414,8 @@ export class Leader {
     const batch = this.#open;
     if (cache.openBytes > 0 || batch.tasks.some(({ hasEffects }) => hasEffects)) {
       const stamp = fields.encode(STAMP, { nowMs, epoch: this.#consensus.epoch });
-      const effects = cache.seal([[STAMP_ADDRESS, stamp], ...this.#sessions.changesFor(batch.tasks)]);
+      const receipts = this.#sessions.changesFor(batch.tasks, this.#context.takesOffers());
+      const effects = cache.seal([[STAMP_ADDRESS, stamp], ...receipts]);
       batch.index = Infinity;
       this.#proposal = { batch, parts: (effects as Iterable<EffectsPart>)[Symbol.iterator]() };
       this.#proposePart();

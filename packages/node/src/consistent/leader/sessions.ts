@@ -5,25 +5,14 @@
  */
 import type { Engine } from '@kvd/lsm';
 import type { Command } from '@kvd/redis';
-import { fields } from '@kvd/replication/internal';
 import type { Holding } from '../../requests/memory-account.ts';
-import { COMMAND, type List, PackedList } from '../../requests/packed-list.ts';
+import type { List } from '../../requests/packed-list.ts';
 import { TICK_MS } from '../context.ts';
-import { afterPrefix, type Binary, binaryOf, binaryOfNumber, bufferOf, numberAt } from '../pages/binary.ts';
+import type { Binary } from '../pages/binary.ts';
 import type { RawChange } from '../pages/effects.ts';
-import { type Answer, type OpenRequests, type Request, RESULT, type Result, type WaitRequest } from '../protocol.ts';
+import type { Answer, OpenRequests, Request, Result, WaitRequest } from '../protocol.ts';
+import { Receipts } from './receipts.ts';
 
-const { list, nodeId, number, structure } = fields;
-
-/** On disk. Each record holds the receipts of one batch. */
-const PREFIX = 'r';
-const RECEIPTS = list(
-  structure({
-    node: nodeId,
-    session: number,
-    tasks: list(structure({ id: number, results: list(RESULT), messages: PackedList.field(COMMAND) })),
-  }),
-);
 const ABSENT_MS = 2000;
 /** Far longer than a message is under way, or than a new member is unknown to this node. */
 const OBSOLETE_MS = 3_600_000;
@@ -51,7 +40,7 @@ export class Task {
   forwarded: Holding | undefined = undefined;
   memory: Holding | undefined = undefined;
   hasEffects = false;
-  record: { readonly address: Binary; tasks: number } | undefined = undefined;
+  record: { readonly addresses: readonly Binary[]; tasks: number } | undefined = undefined;
 
   constructor(session: Session, id: number, kind: Request['kind']) {
     this.session = session;
@@ -93,17 +82,16 @@ export class Session {
 export class Sessions {
   readonly byId = new Map<number, Session>();
   readonly #onClosed: (task: Task) => void;
-  #lastRecord = 0;
-  #obsolete: RawChange[] = [];
+  readonly #receipts = new Receipts();
+  #obsolete: Binary[] = [];
 
   /** Loads the receipts. Throws what the engine does. */
   constructor(engine: Engine, onClosed: (task: Task) => void) {
     this.#onClosed = onClosed;
-    using cursor = engine.cursor({ gte: bufferOf(PREFIX), lt: bufferOf(afterPrefix(PREFIX)) });
-    while (cursor.next()) {
-      const record = { address: binaryOf(cursor.key), tasks: 0 };
-      this.#lastRecord = numberAt(record.address, PREFIX.length);
-      for (const stored of fields.decode(RECEIPTS, cursor.value)) {
+    for (const [addresses, receipts] of this.#receipts.load(engine)) {
+      const record = { addresses, tasks: 0 };
+      if (receipts.length === 0) this.#obsolete.push(...addresses);
+      for (const stored of receipts) {
         const session = this.of(stored.node, stored.session);
         record.tasks += stored.tasks.length;
         for (const receipt of stored.tasks) {
@@ -159,20 +147,21 @@ export class Sessions {
     task.state = 'closed';
     task.results = NONE;
     task.session.tasks.delete(task.id);
-    if (task.record !== undefined && --task.record.tasks === 0) this.#obsolete.push([task.record.address, undefined]);
+    if (task.record !== undefined && --task.record.tasks === 0) this.#obsolete.push(...task.record.addresses);
   }
 
   /** The changes that store the receipts of a batch, and remove acknowledged ones. */
-  changesFor(batch: readonly Task[]): readonly RawChange[] {
-    const changes = this.#obsolete;
+  changesFor(batch: readonly Task[], mayCut: boolean): readonly RawChange[] {
+    const changes = this.#obsolete.map((address): RawChange => [address, undefined]);
     this.#obsolete = [];
     const kept = batch.filter(({ hasEffects, state }) => hasEffects && state !== 'closed');
     if (kept.length === 0) return changes;
-    const record = { address: PREFIX + binaryOfNumber(++this.#lastRecord), tasks: kept.length };
-    for (const task of kept) task.record = record;
     const bySession = Map.groupBy(kept, ({ session }) => session);
     const stored = Array.from(bySession, ([{ node, id }, tasks]) => ({ node, session: id, tasks }));
     const sizeHint = kept.reduce((sum, { outputBytes }) => sum + 32 + outputBytes, 0);
-    return [...changes, [record.address, fields.encode(RECEIPTS, stored, sizeHint)]];
+    const added = this.#receipts.changesFor(stored, sizeHint, mayCut);
+    const record = { addresses: added.map(([address]) => address), tasks: kept.length };
+    for (const task of kept) task.record = record;
+    return changes.concat(added);
   }
 }
