@@ -1,4 +1,5 @@
 /** Operations and their outcomes in bytes. docs/reference/protocol.md "Messages", "Operations". Variants and words are only ever appended. */
+import { commandList } from './command-list.ts';
 import {
   byte,
   bytes,
@@ -119,7 +120,7 @@ export const operation: Field<WriteOperation> = variants<WriteOperation, 'type'>
   },
   merge: { record: bytes },
   commands: {
-    commands: list(list(bytes)),
+    commands: commandList,
     protocol: byte,
     isReadOnly: flag,
     watched: list(structure({ address: bytes, context: optional(bytes) })),

@@ -1,5 +1,6 @@
 /** MULTI EXEC DISCARD WATCH UNWATCH: commands on keys of one slot, run at its coordinator as one, and written as one. */
 import { decodeRecord, encodeAddress, shownUntilMs, VersionVector } from '@kvd/replication';
+import { compactCommands } from '@kvd/replication/internal';
 import {
   type Command,
   failure,
@@ -223,13 +224,19 @@ function exec(call: Call, queued: readonly Queued[], asked: readonly WatchedKey[
   });
   const isRead = there.every(({ spec }) => isReadOnly(spec));
   const sent = isRead || publishesHere ? there : withMessages(call, queued, there);
-  const commands = sent.map(({ args }) => args);
-  runThere(call, { commands, keys, isReadOnly: isRead, watched: seen }, (replies) => {
+  const commands = compactCommands(commandsOf(sent));
+  // One key stands for all, which would fill the heap while the request waits.
+  const key = keys.find(keyProblem) ?? (keys[0] as Buffer);
+  runThere(call, { commands, keys: [key], isReadOnly: isRead, watched: seen }, (replies) => {
     if (replies === undefined) return call.reply(CHANGED);
     const answered = sent.map((each, i) => [each, replies[i] as RespValue] as const);
     const done = answered.filter(([{ spec }, reply]) => !isLeftToEntry(spec, reply));
     callHere(call, queued, new Map(done));
   });
+}
+
+function* commandsOf(queued: readonly Queued[]): Generator<Command, void> {
+  for (const { args } of queued) yield args;
 }
 
 /** Runs `early` here, and then the rest. If that fails as a whole, each of its commands gets the error. */
@@ -255,10 +262,8 @@ function execAtLeader(
   const there = queued.filter(({ spec }) => spec.consistentHandler !== undefined);
   if (there.length + watched.length === 0) return callHere(call, queued, new Map());
   const sent = publishesHere ? there : withMessages(call, queued, there);
-  const commands = new PackedList(COMMAND);
-  for (const { args } of sent) commands.push(args);
   runAtLeader({
-    commands,
+    commands: new PackedList(COMMAND, commandsOf(sent)),
     watched: watched.map(({ key, version = '' }) => ({ key, version })),
     isReadOnly: sent.every(({ spec }) => isReadOnly(spec)),
     call,

@@ -6,7 +6,7 @@
 import { Buffer } from 'node:buffer';
 import type { CommandsOperation, Consistency, SeenKey, SequenceResult, WriteOutcome } from '@kvd/replication';
 import { sequenceResults, VersionVector } from '@kvd/replication';
-import { valueBytesOf } from '@kvd/replication/internal';
+import { compactCommands, valueBytesOf } from '@kvd/replication/internal';
 import { bytesIn, failure, type Read, type RespProtocol, type RespValue, spells, valueTooLarge } from '@kvd/redis';
 import { commonSlot } from '../../keyspaces/database-layout.ts';
 import { hasScripts, PIPELINED } from '../../requests/internal-operations.ts';
@@ -146,10 +146,10 @@ function sendScripts(call: Call, request: CommandsThere, done: OnReplies): void 
   ship(call, request, (shipped) => {
     const recover = (failure: WriteFailure): boolean => {
       if (!isRejected(failure) || failure.detail !== BODY_NEEDED) return request.recover?.(failure) === true;
-      send(call, { ...request, commands: [...shipped(true)] }, done);
+      send(call, { ...request, commands: compactCommands(shipped(true)) }, done);
       return true;
     };
-    send(call, { ...request, commands: [...shipped(false)], recover }, done);
+    send(call, { ...request, commands: compactCommands(shipped(false)), recover }, done);
   });
 }
 
