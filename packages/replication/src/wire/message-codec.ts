@@ -33,22 +33,23 @@ import {
 } from './fields.ts';
 import type { HybridTime } from '../clocks/hybrid-clock.ts';
 import { sizeHint } from './message-size.ts';
-import type {
-  Consistency,
-  ForwardedOutcome,
-  ForwardedWrite,
-  MemberDigest,
-  Message,
-  Notice,
-  RefusedItem,
-  ReplicaItem,
-  RequestHeader,
-  ScannedRecord,
-  Sending,
-  SharedScript,
-  SlotsOfRun,
-  TraceStep,
-  FetchMessage,
+import {
+  type Consistency,
+  type FetchMessage,
+  type ForwardedOutcome,
+  type ForwardedWrite,
+  type MemberDigest,
+  type Message,
+  type Notice,
+  type RefusedItem,
+  type ReplicaItem,
+  type RequestHeader,
+  type ScannedRecord,
+  type Sending,
+  type SharedScript,
+  type SlotsOfRun,
+  TRACE_WORDS,
+  type TraceStep,
 } from './messages.ts';
 import { operation, outcome } from './operation-codec.ts';
 
@@ -134,20 +135,7 @@ const gossip = {
 
 const step = structure<TraceStep>({
   atUs: number,
-  word: word([
-    'forwarded',
-    'coordinates',
-    'asked',
-    'answered',
-    'merged',
-    'sent',
-    'stored',
-    'refused',
-    'lost',
-    'hint',
-    'repaired',
-    'ended',
-  ]),
+  word: word(TRACE_WORDS),
   node: nodeId,
   role: word(['none', 'owner', 'fallback']),
   context: optional(bytes),
@@ -155,6 +143,8 @@ const step = structure<TraceStep>({
   note: text,
 });
 
+/** The first fields of every request of an exchange. */
+const exchange = { stream: number, ringEpoch: number, group: number };
 const runs = list(structure<SlotsOfRun>({ from: short, to: short }));
 
 const scanned = structure<ScannedRecord>({ address: bytes, hash, live: flag, expires: flag, type: byte });
@@ -202,9 +192,7 @@ const MESSAGES: Variants<Exclude<Message, FetchMessage> | Omit<FetchMessage, 'he
   gossip,
   'gossip-reply': gossip,
   'exchange-leaves': {
-    stream: number,
-    ringEpoch: number,
-    group: number,
+    ...exchange,
     fromSlot: short,
     toSlot: short,
     width: short,
@@ -212,9 +200,7 @@ const MESSAGES: Variants<Exclude<Message, FetchMessage> | Omit<FetchMessage, 'he
   },
   'exchange-leaves-reply': { stream: number, status, differing: list(short) },
   'exchange-keys': {
-    stream: number,
-    ringEpoch: number,
-    group: number,
+    ...exchange,
     slot: short,
     after: bytes,
     until: bytes,
@@ -274,9 +260,7 @@ const MESSAGES: Variants<Exclude<Message, FetchMessage> | Omit<FetchMessage, 'he
   'consult-reply': { stream: number, status, reason: text, record: optional(bytes) },
   force: { stream: number, generation: number, ring: bytes },
   'exchange-ranges': {
-    stream: number,
-    ringEpoch: number,
-    group: number,
+    ...exchange,
     slot: short,
     after: bytes,
     recordsMax: number,
@@ -307,14 +291,7 @@ const MESSAGES: Variants<Exclude<Message, FetchMessage> | Omit<FetchMessage, 'he
   health: { stream: number, slow: list(nodeId) },
   'health-reply': { stream: number },
   consistent: { stream: number, payload: bytes },
-  'exchange-table': {
-    stream: number,
-    ringEpoch: number,
-    group: number,
-    slots: list(short),
-    after: bytes,
-    bytesMax: number,
-  },
+  'exchange-table': { ...exchange, slots: list(short), after: bytes, bytesMax: number },
   'exchange-table-reply': {
     stream: number,
     page: optional(

@@ -11,6 +11,12 @@ import type { OperationResult, WriteOperation } from '../records/operation-types
 /** A node's name, unique in the cluster: 1-32 characters of [A-Za-z0-9._-]. */
 export type NodeId = string;
 
+/** The fields that every message has. */
+interface BaseMessage<Kind extends string> {
+  readonly kind: Kind;
+  readonly stream: number;
+}
+
 /** Identity of one client request: entry node, its incarnation, and a number it gives once per incarnation. */
 export interface RequestId {
   readonly entry: NodeId;
@@ -131,9 +137,7 @@ export interface ForwardedWrite {
 }
 
 /** Writes that the receiver is asked to coordinate. */
-export interface ForwardBatchMessage {
-  readonly kind: 'forward-batch';
-  readonly stream: number;
+export interface ForwardBatchMessage extends BaseMessage<'forward-batch'> {
   readonly header: RequestHeader;
   readonly consistency: Consistency;
   readonly writes: readonly ForwardedWrite[];
@@ -146,9 +150,7 @@ export interface ForwardedOutcome {
 }
 
 /** The outcomes that are known so far. A slow write does not hold up the others, so a batch may get several replies. */
-export interface ForwardBatchReplyMessage {
-  readonly kind: 'forward-batch-reply';
-  readonly stream: number;
+export interface ForwardBatchReplyMessage extends BaseMessage<'forward-batch-reply'> {
   readonly outcomes: readonly ForwardedOutcome[];
   readonly isLast: boolean;
   /** What the coordinator did, if the request's header named a trace. */
@@ -156,20 +158,13 @@ export interface ForwardBatchReplyMessage {
 }
 
 /** @deprecated Nodes send `forward-batch`. */
-export interface ForwardMessage {
-  readonly kind: 'forward';
-  readonly stream: number;
+export interface ForwardMessage extends BaseMessage<'forward'>, Omit<ForwardedWrite, 'n'> {
   readonly header: RequestHeader;
   readonly consistency: Consistency;
-  readonly address: Uint8Array;
-  readonly operation: WriteOperation;
-  readonly sending: Sending;
 }
 
 /** @deprecated Nodes send `forward-batch-reply`. */
-export interface ForwardReplyMessage {
-  readonly kind: 'forward-reply';
-  readonly stream: number;
+export interface ForwardReplyMessage extends BaseMessage<'forward-reply'> {
   readonly outcome: WriteOutcome;
   /** What the coordinator did, when the request's header named a trace. */
   readonly trace?: readonly TraceStep[];
@@ -180,19 +175,23 @@ export interface ForwardReplyMessage {
  * either; `lost`: the connection went; `merged`: the coordinator's own replica has the operation; `hint`: one is kept for the
  * node; `repaired`: an owner that was behind is sent what is newer; `ended`: with the outcome in the note.
  */
-export type TraceWord =
-  | 'forwarded'
-  | 'coordinates'
-  | 'asked'
-  | 'answered'
-  | 'merged'
-  | 'sent'
-  | 'stored'
-  | 'refused'
-  | 'lost'
-  | 'hint'
-  | 'repaired'
-  | 'ended';
+export type TraceWord = (typeof TRACE_WORDS)[number];
+
+/** The position of a word is its number on the wire. */
+export const TRACE_WORDS = [
+  'forwarded',
+  'coordinates',
+  'asked',
+  'answered',
+  'merged',
+  'sent',
+  'stored',
+  'refused',
+  'lost',
+  'hint',
+  'repaired',
+  'ended',
+] as const;
 
 /** One step of a traced request, as one node saw it. */
 export interface TraceStep {
@@ -211,9 +210,7 @@ export interface TraceStep {
   readonly note: string;
 }
 
-export interface ReplicateMessage {
-  readonly kind: 'replicate';
-  readonly stream: number;
+export interface ReplicateMessage extends BaseMessage<'replicate'> {
   readonly header: RequestHeader;
   readonly purpose: ReplicatePurpose;
   /** Set when the receiver is a fallback: keep the items as hints for this owner. */
@@ -223,9 +220,7 @@ export interface ReplicateMessage {
   readonly items: readonly ReplicaItem[];
 }
 
-export interface ReplicateReplyMessage {
-  readonly kind: 'replicate-reply';
-  readonly stream: number;
+export interface ReplicateReplyMessage extends BaseMessage<'replicate-reply'> {
   readonly status: 'stored' | 'refused';
   /**
    * '' when all is stored; else why one was not: 'not-owner' | 'failed' | 'expired' | 'phase' | 'overload' | 'corrupt' |
@@ -236,9 +231,7 @@ export interface ReplicateReplyMessage {
   readonly refused: readonly RefusedItem[];
 }
 
-export interface FetchMessage {
-  readonly kind: 'fetch';
-  readonly stream: number;
+export interface FetchMessage extends BaseMessage<'fetch'> {
   readonly header: RequestHeader;
   readonly addresses: readonly Uint8Array[];
   /** Answer once what is shown is held to this degree; absent: at once. */
@@ -258,9 +251,7 @@ export interface FetchMessage {
  */
 export const MIXED = 'mixed';
 
-export interface FetchReplyMessage {
-  readonly kind: 'fetch-reply';
-  readonly stream: number;
+export interface FetchReplyMessage extends BaseMessage<'fetch-reply'> {
   readonly status: 'ok' | 'refused';
   readonly reason: string;
   /** `fallback`: not in the row; answered from hints. */
@@ -291,9 +282,7 @@ export interface MemberDigest {
   readonly health: string;
 }
 
-export interface GossipMessage {
-  readonly kind: 'gossip';
-  readonly stream: number;
+export interface GossipMessage extends BaseMessage<'gossip'> {
   readonly members: readonly MemberDigest[];
   /** The nodes for which the sender keeps hints. */
   readonly keeping: readonly NodeId[];
@@ -312,16 +301,12 @@ export interface GossipMessage {
 export type GossipReplyMessage = Omit<GossipMessage, 'kind'> & { readonly kind: 'gossip-reply' };
 
 /** All that the sender knows of keyspaces: to be taken in, and answered once it is durable. */
-export interface KeyspacesMessage {
-  readonly kind: 'keyspaces';
-  readonly stream: number;
+export interface KeyspacesMessage extends BaseMessage<'keyspaces'> {
   /** Encoded; see keyspaces/table.ts. */
   readonly table: Uint8Array;
 }
 
-export interface KeyspacesReplyMessage {
-  readonly kind: 'keyspaces-reply';
-  readonly stream: number;
+export interface KeyspacesReplyMessage extends BaseMessage<'keyspaces-reply'> {
   /** `stored`: all that the table said is durable at the node that answers. */
   readonly status: 'stored' | 'refused';
   /** The table of the answering node, if it knows more. */
@@ -337,9 +322,7 @@ export interface SharedScript {
 }
 
 /** Gives, offers and asks for scripts. Only for peers with the capability for scripts. Digests are SHA-1 in hex. */
-export interface ScriptsMessage {
-  readonly kind: 'scripts';
-  readonly stream: number;
+export interface ScriptsMessage extends BaseMessage<'scripts'> {
   /** The scripts that were stored until this time are to be forgotten. */
   readonly flushedAt: HybridTime;
   readonly scripts: readonly SharedScript[];
@@ -347,9 +330,7 @@ export interface ScriptsMessage {
   readonly wanted: readonly string[];
 }
 
-export interface ScriptsReplyMessage {
-  readonly kind: 'scripts-reply';
-  readonly stream: number;
+export interface ScriptsReplyMessage extends BaseMessage<'scripts-reply'> {
   readonly flushedAt: HybridTime;
   /** Those of the wanted scripts that the sender has. */
   readonly scripts: readonly SharedScript[];
@@ -362,9 +343,7 @@ export type Hash128 = readonly [number, number, number, number];
  * Sums of record hashes, of a slot each or of the shared slots of a span each (anti-entropy/spans.ts). All of [fromSlot, toSlot]
  * that are absent here are zero.
  */
-export interface ExchangeLeavesMessage {
-  readonly kind: 'exchange-leaves';
-  readonly stream: number;
+export interface ExchangeLeavesMessage extends BaseMessage<'exchange-leaves'> {
   readonly ringEpoch: number;
   /** The N of the replica group. */
   readonly group: number;
@@ -375,9 +354,7 @@ export interface ExchangeLeavesMessage {
   readonly leaves: readonly { readonly slot: number; readonly leaf: Hash128 }[];
 }
 
-export interface ExchangeLeavesReplyMessage {
-  readonly kind: 'exchange-leaves-reply';
-  readonly stream: number;
+export interface ExchangeLeavesReplyMessage extends BaseMessage<'exchange-leaves-reply'> {
   readonly status: 'ok' | 'refused';
   /** The parts of the asked range that both nodes own and whose leaves differ, by first slot, ascending. */
   readonly differing: readonly number[];
@@ -387,9 +364,7 @@ export interface ExchangeLeavesReplyMessage {
  * What the sender holds in one slot, from `after` (exclusive, empty = start) to `until` (inclusive, empty = end of slot), by
  * address.
  */
-export interface ExchangeKeysMessage {
-  readonly kind: 'exchange-keys';
-  readonly stream: number;
+export interface ExchangeKeysMessage extends BaseMessage<'exchange-keys'> {
   readonly ringEpoch: number;
   readonly group: number;
   readonly slot: number;
@@ -402,9 +377,7 @@ export interface ExchangeKeysMessage {
   readonly slots?: readonly number[];
 }
 
-export interface ExchangeKeysReplyMessage {
-  readonly kind: 'exchange-keys-reply';
-  readonly stream: number;
+export interface ExchangeKeysReplyMessage extends BaseMessage<'exchange-keys-reply'> {
   readonly status: 'ok' | 'refused';
   /** Addresses whose records the answering node lacks or holds differently: send them. */
   readonly wanted: readonly Uint8Array[];
@@ -417,9 +390,7 @@ export interface ExchangeKeysReplyMessage {
 }
 
 /** Asks for the next page of whole slots as a table, from protocol 5 on. See anti-entropy/rebuild.ts. */
-export interface ExchangeTableMessage {
-  readonly kind: 'exchange-table';
-  readonly stream: number;
+export interface ExchangeTableMessage extends BaseMessage<'exchange-table'> {
   readonly ringEpoch: number;
   readonly group: number;
   /** Ascending. The page begins in the first one, after the address `after`. */
@@ -438,17 +409,13 @@ export interface TablePage extends Required<Pick<ExchangeKeysReplyMessage, 'item
   readonly derived: Uint8Array;
 }
 
-export interface ExchangeTableReplyMessage {
-  readonly kind: 'exchange-table-reply';
-  readonly stream: number;
+export interface ExchangeTableReplyMessage extends BaseMessage<'exchange-table-reply'> {
   /** Undefined: refused. */
   readonly page: TablePage | undefined;
 }
 
 /** Sums of the record hashes in consecutive ranges of one large slot. See anti-entropy/ranges.ts. */
-export interface ExchangeRangesMessage {
-  readonly kind: 'exchange-ranges';
-  readonly stream: number;
+export interface ExchangeRangesMessage extends BaseMessage<'exchange-ranges'> {
   readonly ringEpoch: number;
   readonly group: number;
   readonly slot: number;
@@ -463,26 +430,20 @@ export interface ExchangeRangesMessage {
   readonly ranges: readonly { readonly shared: number; readonly rest: Uint8Array; readonly sum: Hash128 }[];
 }
 
-export interface ExchangeRangesReplyMessage {
-  readonly kind: 'exchange-ranges-reply';
-  readonly stream: number;
+export interface ExchangeRangesReplyMessage extends BaseMessage<'exchange-ranges-reply'> {
   readonly status: 'ok' | 'refused';
   /** The indexes of the ranges that differ, ascending. */
   readonly differing: readonly number[];
 }
 
 /** Asks another data centre what it holds of a record. */
-export interface ConsultMessage {
-  readonly kind: 'consult';
-  readonly stream: number;
+export interface ConsultMessage extends BaseMessage<'consult'> {
   readonly header: RequestHeader;
   readonly address: Uint8Array;
   readonly mode: Consistency['mode'];
 }
 
-export interface ConsultReplyMessage {
-  readonly kind: 'consult-reply';
-  readonly stream: number;
+export interface ConsultReplyMessage extends BaseMessage<'consult-reply'> {
   readonly status: 'ok' | 'refused';
   readonly reason: string;
   /** The merge of what more than half of the owners there hold; undefined: absent. */
@@ -490,9 +451,7 @@ export interface ConsultReplyMessage {
 }
 
 /** Asks an owner for a page of what it holds in a range of slots: SCAN, KEYS, DBSIZE. */
-export interface ScanMessage {
-  readonly kind: 'scan';
-  readonly stream: number;
+export interface ScanMessage extends BaseMessage<'scan'> {
   readonly header: RequestHeader;
   readonly fromSlot: number;
   readonly toSlot: number;
@@ -525,9 +484,7 @@ export interface ScannedRecord {
   readonly type: number;
 }
 
-export interface ScanReplyMessage {
-  readonly kind: 'scan-reply';
-  readonly stream: number;
+export interface ScanReplyMessage extends BaseMessage<'scan-reply'> {
   readonly status: 'ok' | 'refused';
   /** '', or why it was refused, as far as it matters: 'generation', 'epoch' or 'corrupt'. */
   readonly reason: string;
@@ -548,9 +505,7 @@ export interface Notice {
 }
 
 /** Changes of the sender's interests, and notices for the receiver. None of it is stored. */
-export interface NotifyMessage {
-  readonly kind: 'notify';
-  readonly stream: number;
+export interface NotifyMessage extends BaseMessage<'notify'> {
   /** The receiver first forgets all earlier interests of the sender. */
   readonly isFirst: boolean;
   /** A value of 0 withdraws the interest. */
@@ -558,44 +513,30 @@ export interface NotifyMessage {
   readonly notices: readonly Notice[];
 }
 
-export interface NotifyReplyMessage {
-  readonly kind: 'notify-reply';
-  readonly stream: number;
-}
+export interface NotifyReplyMessage extends BaseMessage<'notify-reply'> {}
 
 /** A probe, and a report of the members that the sender finds slow. It is answered once the receiver's log is synced. */
-export interface HealthMessage {
-  readonly kind: 'health';
-  readonly stream: number;
+export interface HealthMessage extends BaseMessage<'health'> {
   /** It also names the receiver if any other node finds the receiver slow. */
   readonly slow: readonly NodeId[];
 }
 
 /** A message of a consistent database, which @kvd/node encodes. It gets no reply. */
-export interface ConsistentMessage {
-  readonly kind: 'consistent';
-  readonly stream: number;
+export interface ConsistentMessage extends BaseMessage<'consistent'> {
   readonly payload: Uint8Array;
 }
 
-export interface HealthReplyMessage {
-  readonly kind: 'health-reply';
-  readonly stream: number;
-}
+export interface HealthReplyMessage extends BaseMessage<'health-reply'> {}
 
 /** Claims the right to coordinate the writes of these slots. */
-export interface LeaseMessage {
-  readonly kind: 'lease';
-  readonly stream: number;
+export interface LeaseMessage extends BaseMessage<'lease'> {
   /** A Lamport time. Of two open claims, the earlier one goes first. */
   readonly time: number;
   readonly slots: readonly number[];
 }
 
 /** The sender has stopped coordinating the slots, and the receiver has stored its writes. */
-export interface LeaseReplyMessage {
-  readonly kind: 'lease-reply';
-  readonly stream: number;
+export interface LeaseReplyMessage extends BaseMessage<'lease-reply'> {
   /** Other nodes that have lately claimed some of the slots. */
   readonly rivals: readonly { readonly node: NodeId; readonly slots: readonly number[] }[];
   /** The slots in which a node other than the primary has written lately. */
@@ -603,9 +544,7 @@ export interface LeaseReplyMessage {
 }
 
 /** Tells which ring the sender uses, and asks how far the receiver is. */
-export interface RingMessage {
-  readonly kind: 'ring';
-  readonly stream: number;
+export interface RingMessage extends BaseMessage<'ring'> {
   readonly epoch: number;
   /** An encoded ring. The receiver adopts it, unless it has a later one, and then answers. */
   readonly ring: Uint8Array | undefined;
@@ -620,18 +559,14 @@ export interface RingMessage {
  * The receiver is to go on with these members alone, as a new generation of the cluster. Not answered: the sender does so itself a moment later, and
  * those of a generation find each other.
  */
-export interface ForceMessage {
-  readonly kind: 'force';
-  readonly stream: number;
+export interface ForceMessage extends BaseMessage<'force'> {
   readonly generation: number;
   /** The encoded ring. */
   readonly ring: Uint8Array;
 }
 
 /** How far a node is with its current ring. */
-export interface RingReplyMessage {
-  readonly kind: 'ring-reply';
-  readonly stream: number;
+export interface RingReplyMessage extends BaseMessage<'ring-reply'> {
   readonly epoch: number;
   /** The node's encoded ring, if it is later than the asker's. */
   readonly ring: Uint8Array | undefined;
@@ -661,9 +596,7 @@ export interface AcceptedValue {
 }
 
 /** Asks for a vote on the next ring. See consensus/ring-decision.ts. */
-export interface RingVoteMessage {
-  readonly kind: 'ring-vote';
-  readonly stream: number;
+export interface RingVoteMessage extends BaseMessage<'ring-vote'> {
   /** The epoch of the ring that is to be decided. */
   readonly epoch: number;
   readonly ballot: Ballot;
@@ -671,9 +604,7 @@ export interface RingVoteMessage {
   readonly value: Uint8Array | undefined;
 }
 
-export interface RingVoteReplyMessage {
-  readonly kind: 'ring-vote-reply';
-  readonly stream: number;
+export interface RingVoteReplyMessage extends BaseMessage<'ring-vote-reply'> {
   /** `granted`: the promise, or the acceptance, is durable. `forgotten`: the node has lost its votes, and votes on this ring no more. */
   readonly status: 'granted' | 'refused' | 'forgotten';
   /** The epoch of the answering node's ring. */
