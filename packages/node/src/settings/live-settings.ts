@@ -1,25 +1,18 @@
 /** Settings that CONFIG SET changes while the node runs; they hold until it ends, and for this node alone. */
-export interface LiveSettings {
-  /** KEYS refuses when there are more keys than this. */
-  keysMax: number;
-  /** Commands that take longer, in microseconds, are noted in the slow log; 0: all; -1: none. */
-  slowLogSlowerThanUs: number;
-  slowLogLengthMax: number;
-  /** Commands that take longer, in milliseconds, are latency events; 0: none. */
-  latencyThresholdMs: number;
-  /** A client that is idle for longer is disconnected; 0: none is. */
-  idleSeconds: number;
-  /** The most keys that are tracked for client-side caching; 0: only memory limits them. */
-  trackedKeysMax: number;
-}
+export type LiveSettings = ReturnType<typeof liveSettings>;
 
-export function liveSettings(): LiveSettings {
+export function liveSettings() {
   return {
+    /** KEYS refuses when there are more keys than this. */
     keysMax: 100_000,
+    /** Commands that take longer, in microseconds, are noted in the slow log; 0: all; -1: none. */
     slowLogSlowerThanUs: 10_000,
     slowLogLengthMax: 128,
+    /** Commands that take longer, in milliseconds, are latency events; 0: none. */
     latencyThresholdMs: 0,
+    /** A client that is idle for longer is disconnected; 0: none is. */
     idleSeconds: 0,
+    /** The most keys that are tracked for client-side caching; 0: only memory limits them. */
     trackedKeysMax: 1_000_000,
   };
 }

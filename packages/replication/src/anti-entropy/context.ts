@@ -105,26 +105,30 @@ export interface Agreement {
 /** How a round ended. */
 export type RoundEnd = 'complete' | 'refused' | 'timeout' | 'unreachable' | 'epoch' | 'protocol';
 
-export interface AntiEntropyCounters {
-  /** Rounds begun here, and how they ended. */
-  rounds: number;
-  readonly ends: Record<RoundEnd, number>;
-  /** Leaves (not zero) sent to be compared. */
-  leavesSent: number;
-  slotsDiffering: number;
-  /** Differing slots in which no key turned out to differ: a write was in flight, or a leaf is wrong. */
-  slotsPhantom: number;
-  /** Slots given up in a round after an error or a refusal. */
-  slotsFailed: number;
-  keysListed: number;
-  recordsSent: number;
-  recordsReceived: number;
-  /** Reads and merges that the local store failed. */
-  storeErrors: number;
-  /** On the answering side: messages answered, messages refused, records handed out. */
-  answered: number;
-  refused: number;
-  recordsAnswered: number;
+export interface AntiEntropyCounters extends ReturnType<typeof newCounters> {}
+
+export function newCounters() {
+  return {
+    /** Rounds begun here, and how they ended. */
+    rounds: 0,
+    ends: { complete: 0, refused: 0, timeout: 0, unreachable: 0, epoch: 0, protocol: 0 },
+    /** Leaves (not zero) sent to be compared. */
+    leavesSent: 0,
+    slotsDiffering: 0,
+    /** Differing slots in which no key turned out to differ: a write was in flight, or a leaf is wrong. */
+    slotsPhantom: 0,
+    /** Slots given up in a round after an error or a refusal. */
+    slotsFailed: 0,
+    keysListed: 0,
+    recordsSent: 0,
+    recordsReceived: 0,
+    /** Reads and merges that the local store failed. */
+    storeErrors: 0,
+    /** On the answering side: messages answered, messages refused, records handed out. */
+    answered: 0,
+    refused: 0,
+    recordsAnswered: 0,
+  };
 }
 
 /** What the fetches of all rounds share. */
@@ -144,22 +148,4 @@ export interface AntiEntropyContext {
   readonly rebuild: RebuildState;
   /** The latest time passed in. Callbacks of the store use it. */
   now: Millis;
-}
-
-export function newCounters(): AntiEntropyCounters {
-  return {
-    rounds: 0,
-    ends: { complete: 0, refused: 0, timeout: 0, unreachable: 0, epoch: 0, protocol: 0 },
-    leavesSent: 0,
-    slotsDiffering: 0,
-    slotsPhantom: 0,
-    slotsFailed: 0,
-    keysListed: 0,
-    recordsSent: 0,
-    recordsReceived: 0,
-    storeErrors: 0,
-    answered: 0,
-    refused: 0,
-    recordsAnswered: 0,
-  };
 }

@@ -11,31 +11,38 @@
 import { listHints } from '../compat/hint-arrays.ts';
 import { datacenterOf } from '../datacenters/remote-writes.ts';
 import type { Millis } from '../effects.ts';
-import type { NodeId, ReplicaItem } from '../wire/messages.ts';
+import type { NodeId } from '../wire/messages.ts';
 import { below, type Random } from '../random.ts';
 import type { Hint, HintListing, ReplicaStore } from '../replica-store.ts';
 import type { HandoffOptions } from './options.ts';
 
-export interface Delivery {
+export class Delivery {
   readonly target: NodeId;
-  reachable: boolean;
-  phase: 'idle' | 'sent' | 'removing';
+  reachable = false;
+  phase: 'idle' | 'sent' | 'removing' = 'idle';
   /** When to try next, while idle; Infinity: nothing is known to be left. */
-  dueMs: Millis;
+  dueMs: Millis = Infinity;
   /** Until when the acknowledgement may come, while sent. */
-  deadlineMs: Millis;
+  deadlineMs: Millis = Infinity;
   /** The stream of the message in flight. 0: none. */
-  stream: number;
-  batch: readonly Hint[];
+  stream = 0;
+  batch: readonly Hint[] = [];
   /** The limits of one message. */
   readonly limits: BatchLimits;
   /** The target is in another data centre. */
   readonly isFar: boolean;
   /** The most hints in the next batch. */
   count: number;
-  failures: number;
+  failures = 0;
   /** Hints that were refused when sent alone: hint id → when it may be tried again. */
-  readonly aside: Map<number, Millis>;
+  readonly aside = new Map<number, Millis>();
+
+  constructor(target: NodeId, { batchCount, batchBytes }: Required<HandoffOptions>) {
+    this.target = target;
+    this.isFar = datacenterOf(target) !== undefined;
+    this.limits = this.isFar ? FAR : { count: batchCount, bytes: batchBytes };
+    this.count = this.limits.count;
+  }
 }
 
 export interface BatchLimits {
@@ -46,25 +53,6 @@ export interface BatchLimits {
 
 /** Acknowledgements from another data centre are slow, so messages are larger: about 6 MB/s at an 80 ms round trip. */
 const FAR: BatchLimits = { count: 512, bytes: 512 * 1024 };
-
-export function newDelivery(target: NodeId, { batchCount, batchBytes }: Required<HandoffOptions>): Delivery {
-  const isFar = datacenterOf(target) !== undefined;
-  const limits = isFar ? FAR : { count: batchCount, bytes: batchBytes };
-  return {
-    target,
-    isFar,
-    limits,
-    reachable: false,
-    phase: 'idle',
-    dueMs: Infinity,
-    deadlineMs: Infinity,
-    stream: 0,
-    batch: [],
-    count: limits.count,
-    failures: 0,
-    aside: new Map(),
-  };
-}
 
 /** The next hints to deliver, without those set aside. Throws what the store throws. */
 export function nextBatch(delivery: Delivery, store: ReplicaStore, now: Millis): HintListing {
@@ -80,10 +68,6 @@ export function nextBatch(delivery: Delivery, store: ReplicaStore, now: Millis):
     batch.push(hint);
   }
   return { hints: batch, complete };
-}
-
-export function itemsOf(batch: readonly Hint[]): readonly ReplicaItem[] {
-  return batch.map(({ address, record }) => ({ address, record }));
 }
 
 /** The wait after `failures` in a row. It doubles up to a limit, and half of it is random to spread senders out. */

@@ -14,7 +14,7 @@ import type { Millis } from '../effects.ts';
 import type { NodeId, ReplicateReplyMessage } from '../wire/messages.ts';
 import { below } from '../random.ts';
 import type { Hint } from '../replica-store.ts';
-import { backoffMs, type Delivery, itemsOf, newDelivery, nextBatch } from './hint.ts';
+import { backoffMs, Delivery, nextBatch } from './hint.ts';
 import { type HandoffOptions, resolveHandoffOptions } from './options.ts';
 
 export interface HandoffDependencies extends RecordSenderDependencies {
@@ -142,7 +142,7 @@ export class HintedHandoff {
   #delivery(target: NodeId): Delivery {
     let delivery = this.#deliveries.get(target);
     if (delivery === undefined) {
-      delivery = newDelivery(target, this.#options);
+      delivery = new Delivery(target, this.#options);
       this.#deliveries.set(target, delivery);
     }
     return delivery;
@@ -191,7 +191,7 @@ export class HintedHandoff {
       purpose: 'handoff',
       hintFor: undefined,
       durability: 'sync',
-      items: itemsOf(batch),
+      items: batch.map(({ address, record }) => ({ address, record })),
     });
   }
 
