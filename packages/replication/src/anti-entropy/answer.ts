@@ -66,9 +66,7 @@ export function answerTable(context: AntiEntropyContext, from: NodeId, message: 
     if (page !== undefined) counters.recordsAnswered += page.records + page.items.length;
     deps.out.send(from, { kind: 'exchange-table-reply', stream: message.stream, page });
   };
-  const shared = sharedWith(context, from, message);
-  const isShared = shared !== undefined && message.slots.every((slot) => hasSlot(shared.runs, slot));
-  if (isShared && deps.tables !== undefined) deps.tables.read(message, reply);
+  if (sharesAll(context, from, message, message.slots) && deps.tables !== undefined) deps.tables.read(message, reply);
   else reply();
 }
 
@@ -78,11 +76,8 @@ function rebuildFor(
   from: NodeId,
   message: ExchangeKeysMessage,
 ): (KeyComparison & RebuildPage) | undefined {
-  const shared = sharedWith(context, from, message);
   const slots = [message.slot, ...(message.slots ?? [])];
-  if (shared === undefined || message.keys.length > 0 || !slots.every((slot) => hasSlot(shared.runs, slot))) {
-    return undefined;
-  }
+  if (!sharesAll(context, from, message, slots) || message.keys.length > 0) return undefined;
   const page = readRebuildPage(message, context.deps.store, context.options.messageBytes);
   if (page !== undefined) return { wanted: [], ...page };
   context.counters.storeErrors++;
@@ -111,18 +106,19 @@ function compareFor(
 export function mayCompare(
   context: AntiEntropyContext,
   from: NodeId,
-  asked: { readonly ringEpoch: number; readonly group: number; readonly slot: number },
+  asked: Asked & { readonly slot: number },
 ): boolean {
-  const shared = sharedWith(context, from, asked);
-  if (shared === undefined || !hasSlot(shared.runs, asked.slot)) return false;
-  return context.deps.filling?.isFetched(from, asked.slot) !== true;
+  return sharesAll(context, from, asked, [asked.slot]) && context.deps.filling?.isFetched(from, asked.slot) !== true;
 }
 
-function sharedWith(
-  { deps }: AntiEntropyContext,
-  from: NodeId,
-  asked: { readonly ringEpoch: number; readonly group: number },
-): SharedSlots | undefined {
+type Asked = Pick<ExchangeKeysMessage, 'ringEpoch' | 'group'>;
+
+function sharesAll(context: AntiEntropyContext, from: NodeId, asked: Asked, slots: readonly number[]): boolean {
+  const shared = sharedWith(context, from, asked);
+  return shared !== undefined && slots.every((slot) => hasSlot(shared.runs, slot));
+}
+
+function sharedWith({ deps }: AntiEntropyContext, from: NodeId, asked: Asked): SharedSlots | undefined {
   if (asked.ringEpoch !== deps.ringEpoch()) return undefined;
   if (asked.group === LEFT_SLOTS) return deps.ownSlots && { peer: from, group: LEFT_SLOTS, runs: deps.ownSlots() };
   for (const shared of deps.peers()) if (shared.peer === from && shared.group === asked.group) return shared;

@@ -7,7 +7,7 @@
  */
 import type { ExchangeLeavesMessage, Hash128, NodeId } from '../wire/messages.ts';
 import type { ReplicaStore } from '../replica-store.ts';
-import { hashesEqual } from './record-hash.ts';
+import { hashesEqual, ZERO_HASH } from './record-hash.ts';
 
 /** First and last slot of a run, both inclusive. */
 export type SlotRun = readonly [from: number, to: number];
@@ -78,7 +78,14 @@ export function readChunk(
   for (const [from, to] of shared.runs) {
     const start = Math.max(from, firstSlot);
     let slot = start;
-    for (; slot <= to && !isFull(slot); slot++, slots++) readLeaf(store, slot, shared.group, leaves, unreadable);
+    for (; slot <= to && !isFull(slot); slot++, slots++) {
+      try {
+        const leaf = store.leaf(slot, shared.group);
+        if (!isZero(leaf)) leaves.push({ slot, leaf });
+      } catch {
+        unreadable.add(slot);
+      }
+    }
     if (slot > start) runs.push([start, slot - 1]);
     if (slot <= to) break;
   }
@@ -86,21 +93,6 @@ export function readChunk(
   const last = runs.at(-1);
   if (first === undefined || last === undefined) return undefined;
   return { group: shared.group, fromSlot: first[0], toSlot: last[1], runs, leaves, unreadable };
-}
-
-function readLeaf(
-  store: ReplicaStore,
-  slot: number,
-  group: number,
-  leaves: NamedLeaf[],
-  unreadable: Set<number>,
-): void {
-  try {
-    const leaf = store.leaf(slot, group);
-    if (!isZero(leaf)) leaves.push({ slot, leaf });
-  } catch {
-    unreadable.add(slot);
-  }
 }
 
 export interface LeafComparison {
@@ -124,7 +116,7 @@ export function compareLeaves(
     for (let slot = Math.max(from, message.fromSlot); slot <= Math.min(to, message.toSlot); slot++) {
       compared++;
       try {
-        if (sameLeaf(store.leaf(slot, shared.group), theirs.get(slot))) continue;
+        if (hashesEqual(store.leaf(slot, shared.group), theirs.get(slot) ?? ZERO_HASH)) continue;
       } catch {
         errors++;
       }
@@ -132,10 +124,6 @@ export function compareLeaves(
     }
   }
   return { differing, compared, errors };
-}
-
-function sameLeaf(mine: Hash128, theirs: Hash128 | undefined): boolean {
-  return theirs === undefined ? isZero(mine) : hashesEqual(mine, theirs);
 }
 
 /** The runs without the slots of `holes` (ascending). */

@@ -125,18 +125,8 @@ export class Round {
     const { deps, counters } = this.#context;
     const sums = readSums(shared, deps.store);
     this.#sums = sums;
-    this.#askedMs = this.#context.now;
     counters.storeErrors += sums.unreadable.size;
-    deps.out.send(this.peer, {
-      kind: 'exchange-leaves',
-      stream: this.#wait('sums'),
-      ringEpoch: this.#epoch,
-      group: shared.group,
-      fromSlot: 0,
-      toSlot: SLOT_MAX,
-      width: SPAN_SLOTS,
-      leaves: sums.sums,
-    });
+    this.#ask('sums', { group: shared.group, fromSlot: 0, toSlot: SLOT_MAX, leaves: sums.sums });
   }
 
   #sumsAnswered({ status, differing }: ExchangeLeavesReplyMessage): void {
@@ -193,22 +183,9 @@ export class Round {
       return this.#confirm(this.#chunk.group);
     if (chunk === undefined) return this.#askSums();
     this.#chunk = chunk;
-    this.#askedMs = this.#context.now;
     this.#context.counters.leavesSent += chunk.leaves.length;
     this.#context.counters.storeErrors += chunk.unreadable.size;
-    const { group, fromSlot, toSlot, leaves } = chunk;
-    const stream = this.#wait('leaves');
-    const ringEpoch = this.#epoch;
-    this.#context.deps.out.send(this.peer, {
-      kind: 'exchange-leaves',
-      stream,
-      ringEpoch,
-      group,
-      fromSlot,
-      toSlot,
-      width: 1,
-      leaves,
-    });
+    this.#ask('leaves', chunk);
   }
 
   #nextChunk(): LeafChunk | undefined {
@@ -339,13 +316,15 @@ export class Round {
     this.#context.alarm.set(this.#atMs);
   }
 
-  #wait(phase: 'sums' | 'leaves'): number {
+  #ask(phase: 'sums' | 'leaves', { group, fromSlot, toSlot, leaves }: Omit<LeafChunk, 'runs' | 'unreadable'>): void {
     const { deps, options, alarm, now } = this.#context;
     this.#phase = phase;
     this.#stream = deps.nextStream();
     this.#atMs = now + options.replyTimeoutMs;
     alarm.set(this.#atMs);
-    return this.#stream;
+    this.#askedMs = now;
+    const question = { group, fromSlot, toSlot, width: phase === 'sums' ? SPAN_SLOTS : 1, leaves };
+    deps.out.send(this.peer, { kind: 'exchange-leaves', stream: this.#stream, ringEpoch: this.#epoch, ...question });
   }
 
   #end(end: RoundEnd): void {

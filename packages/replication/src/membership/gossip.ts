@@ -172,16 +172,10 @@ export class Membership {
     const round = ++this.counters.rounds;
     const targets = new Set<NodeId>();
     // Doubtful members are asked in addition. Otherwise live members would hear less of each other when one dies.
-    this.#pick(
-      this.#named((member) => member.state === 'alive'),
-      targets,
-    );
+    this.#pick(this.#inState('alive'), targets);
     if (round % this.#options.seedEveryRounds === 0) this.#pick(this.#seeds, targets);
     if (targets.size === 0 || round % this.#options.silentEveryRounds === 0) {
-      this.#pick(
-        this.#named((member) => member.state === 'suspect' || member.state === 'dead'),
-        targets,
-      );
+      this.#pick(this.#inState('suspect', 'dead'), targets);
     }
     for (const target of this.#deps.curious?.() ?? []) targets.add(target);
     for (const target of targets) this.#greet(target);
@@ -201,8 +195,8 @@ export class Membership {
     return { members, keeping, keyspaces: keyspaces?.() ?? '', ...(stability?.() ?? UNTOLD) };
   }
 
-  #named(wanted: (member: MemberView) => boolean): readonly NodeId[] {
-    return [...this.#table.values()].filter((member) => wanted(member)).map(({ id }) => id);
+  #inState(...states: readonly MemberView['state'][]): readonly NodeId[] {
+    return [...this.#table.values()].filter(({ state }) => states.includes(state)).map(({ id }) => id);
   }
 
   #pick(names: readonly NodeId[], into: Set<NodeId>): void {

@@ -106,9 +106,7 @@ export function suspectedToo(member: MemberView, witness: NodeId, evidence: Evid
 /** The least names of both, sorted: cutting keeps the union associative. */
 function uniteNames(a: readonly NodeId[], b: readonly NodeId[], about: NodeId, evidence: Evidence): readonly NodeId[] {
   if (a.length === 0 && b.length === 0) return a;
-  const names = new Set<NodeId>();
-  for (const name of a) if (name !== about && evidence.known(name)) names.add(name);
-  for (const name of b) if (name !== about && evidence.known(name)) names.add(name);
+  const names = new Set([...a, ...b].filter((name) => name !== about && evidence.known(name)));
   return [...names].sort().slice(0, evidence.suspectedByMax);
 }
 
