@@ -9,7 +9,7 @@
  * after its value was deleted, the record has an entry under `over/`: the record itself can be dropped.
  */
 import { Buffer } from 'node:buffer';
-import type { Engine, WriteBatch } from '@kvd/lsm';
+import type { Cursor, Engine, RangeOptions, WriteBatch } from '@kvd/lsm';
 import { databaseOfAddress } from '@kvd/replication';
 import { generationPrefix, type Generations, PLACE_BYTES } from './known-address.ts';
 import { writeUint64 } from '@kvd/replication/internal';
@@ -77,18 +77,14 @@ export class ExpiryIndex {
 
   /** What is due in the database at that time, the oldest first. */
   due(database: number, nowMs: number, limit: number): DueRecord[] {
-    const found: DueRecord[] = [];
     const prefix = generationPrefix(this.#name, database, this.#deps.generations.generationOf(database));
     const end = timeKey(prefix, nowMs + 1);
     const floor = this.#floors.get(database) ?? prefix;
     // This node's time has gone back since the floor was set.
-    if (Buffer.compare(floor, end) >= 0) return found;
-    using cursor = this.#deps.engine.cursor({ gte: floor, lt: end });
-    while (found.length < limit && cursor.next()) {
-      if (found.length === 0) this.#floors.set(database, Buffer.from(cursor.key));
-      found.push(entryOf(cursor.key, cursor.value, prefix.length));
-    }
-    if (found.length === 0) this.#floors.set(database, end);
+    if (Buffer.compare(floor, end) >= 0) return [];
+    const found = this.#scan({ gte: floor, lt: end }, limit);
+    const [first] = found;
+    this.#floors.set(database, first === undefined ? end : this.#keyOf(first.address, first.atMs));
     return found;
   }
 
@@ -98,48 +94,43 @@ export class ExpiryIndex {
     { from, untilMs }: { readonly from: DueRecord | number; readonly untilMs: number },
     limit: number,
   ): DueRecord[] {
-    const found: DueRecord[] = [];
     const prefix = generationPrefix(this.#name, database, this.#deps.generations.generationOf(database));
     const start = typeof from === 'number' ? timeKey(prefix, from) : this.#keyOf(from.address, from.atMs);
     // The entry may be of an earlier generation.
     const gt = Buffer.compare(start, prefix) < 0 ? prefix : start;
-    using cursor = this.#deps.engine.cursor({ gt, lt: timeKey(prefix, untilMs + 1) });
-    while (found.length < limit && cursor.next()) found.push(entryOf(cursor.key, cursor.value, prefix.length));
-    return found;
+    return this.#scan({ gt, lt: timeKey(prefix, untilMs + 1) }, limit);
   }
 
   /** The entries after the position that are due at that time, the oldest first. */
   after(database: number, position: IndexPosition, nowMs: number, limit: number): DueRecord[] {
+    return this.#scan(this.#rangeAfter(database, position, nowMs), limit);
+  }
+
+  #scan(range: RangeOptions, limit: number): DueRecord[] {
     const found: DueRecord[] = [];
-    const { prefix, ...range } = this.#rangeAfter(database, position, nowMs);
     using cursor = this.#deps.engine.cursor(range);
-    while (found.length < limit && cursor.next()) found.push(entryOf(cursor.key, cursor.value, prefix.length));
+    while (found.length < limit && cursor.next()) found.push(entryOf(cursor, this.#emptyPrefix.length));
     return found;
   }
 
   /** Like `after`, for a key and its elements. It skips most other entries, but yields up to two for each millisecond. */
   *near(keyAddress: Uint8Array, position: IndexPosition, nowMs: number): Generator<DueRecord> {
-    const { prefix, ...range } = this.#rangeAfter(databaseOfAddress(keyAddress), position, nowMs);
-    using cursor = this.#deps.engine.cursor(range);
+    using cursor = this.#deps.engine.cursor(this.#rangeAfter(databaseOfAddress(keyAddress), position, nowMs));
     while (cursor.next()) {
-      const entry = entryOf(cursor.key, cursor.value, prefix.length);
+      const entry = entryOf(cursor, this.#emptyPrefix.length);
       yield entry;
       const order = Buffer.compare(entry.address.subarray(0, keyAddress.length), keyAddress);
       if (order !== 0) cursor.seek(this.#keyOf(keyAddress, order < 0 ? entry.atMs : entry.atMs + 1));
     }
   }
 
-  #rangeAfter(
-    database: number,
-    { atMs, address }: IndexPosition,
-    nowMs: number,
-  ): { prefix: Buffer; gte: Buffer; lt: Buffer } {
+  #rangeAfter(database: number, { atMs, address }: IndexPosition, nowMs: number): RangeOptions {
     const prefix = generationPrefix(this.#name, database, this.#deps.generations.generationOf(database));
     const next =
       address === undefined ? timeKey(prefix, atMs + 1) : Buffer.concat([this.#keyOf(address, atMs), Buffer.of(0)]);
     const floor = this.#floors.get(database) ?? prefix;
     const [gte, end] = [next.compare(floor) < 0 ? floor : next, timeKey(prefix, nowMs + 1)];
-    return { prefix, gte, lt: end.compare(gte) < 0 ? gte : end };
+    return { gte, lt: end.compare(gte) < 0 ? gte : end };
   }
 
   /** Called when the database has a new generation, whose entries have another prefix. */
@@ -171,7 +162,7 @@ function timeKey(prefix: Buffer, atMs: number, moreBytes = 0): Buffer {
   return key;
 }
 
-function entryOf(key: Buffer, value: Buffer, prefixLength: number): DueRecord {
+function entryOf({ key, value }: Cursor, prefixLength: number): DueRecord {
   const slotAt = prefixLength + 8;
   const address = Buffer.concat([
     key.subarray(slotAt, slotAt + 2),
