@@ -3,6 +3,7 @@ import { Buffer } from 'node:buffer';
 import { type Consistency, DATABASES, KeyspaceTable, leafBytes, type MemberAddress, murmur3 } from '@kvd/replication';
 import { parseInitialMembers, Ring } from '@kvd/ring';
 import { nextGeneration } from '../keyspaces/database-layout.ts';
+import { placeOf } from '../membership/applicants.ts';
 import { advertisedAddress, databasesOf, type NodeConfig, replicasOf } from '../settings/config.ts';
 import { NodeError } from '../errors.ts';
 import type { FirstStart, Outgrown, StartOfNode } from '../replica/directory/local-state.ts';
@@ -126,16 +127,12 @@ export class FirstStarts {
     place: MemberAddress = this.#config,
     ask = waitToJoin,
   ): Promise<FirstStart> {
-    const { id, weight, datacenter, zone, requirepass, advertise } = this.#config;
+    const { id, weight, requirepass, advertise } = this.#config;
     const { host, port, peerPort } = advertise === '' ? place : advertisedAddress(this.#config);
     await this.#node.runtime.tls?.verify?.(() => host);
     const directory = newDirectoryNumber(this.#node.runtime.random);
     const { clusterId, generation, ring, keyspaces } = await ask({
-      applicant: {
-        ...{ id, host, port, peerPort, weight, directory },
-        ...(datacenter === '' ? {} : { datacenter }),
-        ...(zone === '' ? {} : { zone }),
-      },
+      applicant: { id, host, port, peerPort, weight, directory, ...placeOf(this.#config) },
       hasMoved: advertise !== '',
       at,
       password: requirepass,

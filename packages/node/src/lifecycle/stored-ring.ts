@@ -5,6 +5,7 @@
  * elsewhere, or that was told of other members, would be alive and serve nothing, or be half of a second cluster.
  */
 import type { Member, Ring } from '@kvd/ring';
+import { placeOf } from '../membership/applicants.ts';
 import { addressText, isLoopback } from '../runtime/address.ts';
 import { NodeError } from '../errors.ts';
 import type { MemberRefusal } from '../peers/handshake/membership-check.ts';
@@ -24,8 +25,7 @@ export function refuseOtherPlaceThanGiven(ring: Ring, given: GivenPlace): void {
   if (member === undefined || difference === undefined) return;
   const { inRing, now, isAddress } = difference;
   const what = `--initial-members says that '${given.id}' has ${inRing}, and ${now} was given`;
-  const { datacenter, zone } = given;
-  const named = { ...member, ...(datacenter !== '' && { datacenter }), ...(zone !== '' && { zone }) };
+  const named = { ...member, ...placeOf(given) };
   const domain = inRing === NO_ZONE ? 'zone' : 'data centre';
   // Every node computes the first ring from the list, so none can know a zone that only another was given.
   const advice =

@@ -53,8 +53,15 @@ export function parseApplication(text: string): Application | undefined {
   const isName = (name: unknown, isRight: (text: string) => boolean): name is string | undefined =>
     name === undefined || (typeof name === 'string' && isRight(name));
   if (!isName(datacenter, isDatacenterName) || !isName(zone, isZoneName)) return undefined;
-  const place = { ...(datacenter === undefined ? {} : { datacenter }), ...(zone === undefined ? {} : { zone }) };
-  return { applicant: { id, host, port, peerPort, weight, directory, ...place }, hasMoved, isMember };
+  const applicant = { id, host, port, peerPort, weight, directory, ...placeOf({ datacenter, zone }) };
+  return { applicant, hasMoved, isMember };
+}
+
+type Place = Pick<Member, 'datacenter' | 'zone'>;
+
+/** Leaves out the names that are absent or empty. */
+export function placeOf({ datacenter, zone }: Record<keyof Place, string | undefined>): Place {
+  return { ...(datacenter && { datacenter }), ...(zone && { zone }) };
 }
 
 export class Applicants {

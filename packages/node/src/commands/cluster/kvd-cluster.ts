@@ -29,7 +29,7 @@ import {
   unstage,
 } from '@kvd/ring';
 import { failure, isFailure } from '@kvd/redis';
-import { type Applicant, parseApplication } from '../../membership/applicants.ts';
+import { type Applicant, parseApplication, placeOf } from '../../membership/applicants.ts';
 import type { NodeServices } from '../../driver/services.ts';
 import { JOIN_VERSIONS, speakerOf, versionMismatch } from '../../peers/handshake/protocol-version.ts';
 import { currentLimit, lastingLimit, setLastingLimit } from '../../keyspaces/transfer-limit.ts';
@@ -205,12 +205,7 @@ function replace(call: Call): void {
         `'${id}' is in ${newcomer.datacenter}, and '${old}' in ${datacenter ?? 'none'}: use join and leave instead`,
       );
     const zone = newcomer.zone ?? before.zone;
-    const next = {
-      ...numbered(newcomer, members, ring),
-      weight,
-      ...(datacenter === undefined ? {} : { datacenter }),
-      ...(zone === undefined ? {} : { zone }),
-    };
+    const next = { ...numbered(newcomer, members, ring), weight, ...placeOf({ datacenter, zone }) };
     return [...members.filter((member) => member.id !== old && member.id !== id), next];
   });
 }
