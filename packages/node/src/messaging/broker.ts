@@ -34,7 +34,7 @@ export type Interested = ReadonlyMap<string, number>;
 
 export interface TopicHandler {
   /** Gets a notice. Its bytes may be kept. */
-  received(topic: string, args: readonly Uint8Array[]): void;
+  received?(topic: string, args: readonly Uint8Array[]): void;
   /** A node, perhaps this one, has announced a value. With 0 it is no longer interested. */
   announced?(topic: string, node: string, value: number): void;
   /** Notices may have been lost. */
@@ -245,7 +245,7 @@ export class Broker {
   }
 
   #deliver(topic: string, args: readonly Uint8Array[]): void {
-    this.#handlers.get(topic.charAt(0))?.received(topic, args);
+    this.#handlers.get(topic.charAt(0))?.received?.(topic, args);
   }
 
   #of(node: string): Map<string, number> {

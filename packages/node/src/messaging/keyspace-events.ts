@@ -36,7 +36,7 @@ export class KeyspaceEvents {
     this.#broker = broker;
     this.#subscriptions = subscriptions;
     this.#use(readEventFlags(configured) ?? '');
-    broker.handle(SETTING, { received: () => {}, announced: (topic, _, setAt) => this.#adopt(topic.slice(1), setAt) });
+    broker.handle(SETTING, { announced: (topic, _, setAt) => this.#adopt(topic.slice(1), setAt) });
     broker.handle(EXPIRED, { received: (topic) => void (this.expiredKeys += Number(topic.slice(1))) });
   }
 

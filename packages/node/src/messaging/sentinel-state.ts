@@ -28,7 +28,6 @@ export class SentinelState {
     this.#broker = broker;
     this.events = new Subscriptions(brokerWithoutPeers(broker.self, timers));
     broker.handle(PORT, {
-      received: () => {},
       announced: (_, member, value) => {
         if (value !== 0) this.#lastPorts.set(member, value);
       },

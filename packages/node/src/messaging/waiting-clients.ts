@@ -81,7 +81,6 @@ export class WaitingClients {
       interrupted: () => this.wakeAll(),
     });
     broker.handle(QUEUE, {
-      received: () => {},
       announced: (topic) => {
         const queue = this.#byTopic.get(topic);
         if (queue !== undefined && this.#behind.has(queue)) this.#wakeSoon([queue]);

@@ -12,7 +12,7 @@ const DIRECT_PORT = 'd';
 
 /** Call it before the transport starts: the broker drops announcements of a kind that has no handler. 0: no port. */
 export function announcePort(broker: Broker, port: number): void {
-  broker.handle(DIRECT_PORT, { received: () => {} });
+  broker.handle(DIRECT_PORT, {});
   if (port !== 0) broker.announce(DIRECT_PORT, port);
 }
 
