@@ -90,12 +90,13 @@ function pauseFamily(turns: TimeHistogram): MetricFamily {
 export function metricFamilies(sources: MetricSources): readonly MetricFamily[] {
   const { stats, clients, peers, clockAheadMs, tls, memoryMaxBytes = 0, keys, lastBackupMs } = sources;
   const node = stats();
-  const hints = Object.entries({ ...Object.fromEntries(peers().map(({ id }) => [id, 0])), ...node.hintsPending });
+  const zeros = Object.fromEntries(peers().map(({ id }) => [id, 0]));
+  const hints = Object.entries({ ...zeros, ...node.hintsPending });
   const reached = peers().map(({ id, reachable }) => [id, Number(reachable)] as const);
-  const slow = Object.entries({
-    ...Object.fromEntries(peers().map(({ id }) => [id, 0])),
-    ...Object.fromEntries(Object.keys(node.slowMembers ?? {}).map((id) => [id, 1])),
-  });
+  const slowMembers = node.slowMembers ?? {};
+  const slow = Object.keys({ ...zeros, ...slowMembers }).map(
+    (id) => [id, Number(Object.hasOwn(slowMembers, id))] as const,
+  );
   return [
     gauge('kvd_up', 'Whether the engine takes writes.', takesWrites(node.health) ? 1 : 0),
     family('kvd_build_info', 'gauge', 'Always 1. The label has the release.', labelled('version', [[KVD_VERSION, 1]])),
@@ -135,16 +136,10 @@ function databaseFamilies(databases: readonly DatabaseStatus[]): readonly Metric
     ]),
     each('term', 'The Raft term. It rises with each election.', ({ term }) => [{ labels: {}, value: term }]),
     each('leader', '1 for the replica that leads.', ({ replicas, leader }) =>
-      labelled(
-        'replica',
-        replicas.map(({ node }) => [node, Number(node === leader)]),
-      ),
+      replicas.map(({ node }) => ({ labels: { replica: node }, value: Number(node === leader) })),
     ),
     each('lag_entries', 'Committed log entries that the replica lacks.', ({ replicas }) =>
-      labelled(
-        'replica',
-        replicas.flatMap(({ node, lag }) => (lag === null ? [] : [[node, lag] as const])),
-      ),
+      replicas.flatMap(({ node, lag }) => (lag === null ? [] : { labels: { replica: node }, value: lag })),
     ),
   ];
 }

@@ -24,16 +24,11 @@ export class FileChunks<Piece> implements PieceSource<Piece> {
   }
 
   whenLoaded(done: () => void): void {
-    this.#read().then(
-      (chunk) => {
-        this.#loaded = chunk;
-        done();
-      },
-      (error: Error) => {
-        this.#loaded = error;
-        done();
-      },
-    );
+    const settle = (loaded: Buffer | Error): void => {
+      this.#loaded = loaded;
+      done();
+    };
+    this.#read().then(settle, settle);
   }
 
   step(): Piece | undefined {

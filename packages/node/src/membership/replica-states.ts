@@ -17,6 +17,7 @@
  */
 import { Buffer } from 'node:buffer';
 import { type Engine, WriteBatch } from '@kvd/lsm';
+import { sliceOf } from '@kvd/redis';
 import { FAMILY, type Filling, localKey } from '@kvd/replication';
 import { type Ring, SLOT_COUNT } from '@kvd/ring';
 import { RemoteReplicas, type RemoteReplicasDependencies } from './remote-replicas.ts';
@@ -224,12 +225,7 @@ export class ReplicaStates implements Filling {
 
   /** Up to `count` slots whose local data can be dropped. */
   toDrop(count: number): readonly number[] {
-    const slots: number[] = [];
-    for (const slot of this.#handedOver.keys()) {
-      if (slots.length === count) break;
-      slots.push(slot);
-    }
-    return slots;
+    return [...sliceOf(this.#handedOver.keys(), 0, count)];
   }
 
   /** Called when the link to the owner is lost: it may come back with another disk. */

@@ -4,6 +4,7 @@ import {
   failure,
   noElements,
   NOTHING,
+  ONE_KEY,
   readRestoreOptions,
   type RespValue,
   restore,
@@ -49,15 +50,7 @@ const copyTo: Run = (store, args) => {
 };
 
 const SPECS: readonly CommandSpec[] = [
-  {
-    name: String(COPY_TO),
-    arity: -5,
-    flags: ['write', 'denyoom'],
-    group: 'generic',
-    firstKey: 1,
-    lastKey: 1,
-    run: copyTo,
-  },
+  { ...ONE_KEY, name: String(COPY_TO), arity: -5, flags: ['write', 'denyoom'], group: 'generic', run: copyTo },
   internal(LAST_IDS, (store, [, ...keys]) =>
     keys.map((key) => textOfId(store.collection(key, 'stream').totals.lastId)),
   ),

@@ -8,7 +8,7 @@ import { LIBRARIES_BYTES_MAX } from '@kvd/replication/internal';
 import type { TableChange } from '../../keyspaces/registry.ts';
 import type { Call, CommandSpec } from '../command-spec.ts';
 import { changeAtMajority } from '../common/majority-change.ts';
-import { replyOfError } from '../common/reply-errors.ts';
+import { replyFrom, replyOfError } from '../common/reply-errors.ts';
 import { FEATURES, requireFeature } from '../compat/features.ts';
 import { container, family } from '../spec-builders.ts';
 import { type Catalog, catalogOf, checkedLibrary, currentCatalog, type Library, lineOf } from './libraries.ts';
@@ -117,15 +117,8 @@ function change(call: Call, make: TableChange, result: RespValue): void {
   changeAtMajority(call, { subject: 'functions', make, onStored, succeeded: () => result });
 }
 
-function replyFromCatalog({ services, reply }: Call, read: (catalog: Catalog) => RespValue): void {
-  const result = (): RespValue => {
-    try {
-      return read(currentCatalog(services));
-    } catch (error) {
-      return replyOfError(error);
-    }
-  };
-  services.keyspaceSync.catchUp(() => reply(result()));
+function replyFromCatalog({ services, args, reply }: Call, read: (catalog: Catalog) => RespValue): void {
+  services.keyspaceSync.catchUp(() => reply(replyFrom(services, () => read(currentCatalog(services)), args)));
 }
 
 function list(call: Call): void {

@@ -37,7 +37,7 @@ export async function adoptLeaves(keeper: RecordKeeper, group: number): Promise<
   await engine.write(batch, { durability: 'os' });
 }
 
-function nextSlotInUse(engine: Engine, slot: number): number {
+export function nextSlotInUse(engine: Engine, slot: number): number {
   if (slot > SLOT_MAX) return slot;
   using cursor = engine.cursor({ gte: slotPrefix(slot), lt: slotPrefix(LOCAL_SLOT) });
   return cursor.next() ? slotOfAddress(cursor.key) : SLOT_MAX + 1;

@@ -16,7 +16,7 @@ import { type LostRange, WriteBatch } from '@kvd/lsm';
 import { FAMILY, SLOT_MAX, type SlotsOfRun } from '@kvd/replication';
 import type { ReplicaParts } from '../../replica/dependencies.ts';
 import { ALL_SLOTS, type Recount } from './recount.ts';
-import type { Runtime, TimerHandle } from '../../runtime/runtime.ts';
+import type { Runtime } from '../../runtime/runtime.ts';
 import { corruptHealth, MENDED } from '../bootstrap/rebuild-progress.ts';
 import { NextStep } from '../../runtime/next-step.ts';
 import { PLACE_BYTES } from '../../replica/records/known-address.ts';
@@ -64,7 +64,7 @@ export class CorruptionRepair {
   readonly #nextDirectoryCheck: NextStep;
   readonly #nextRepair: NextStep;
   /** Health reports MENDED until this timer fires. */
-  #repairedNotice: TimerHandle | undefined;
+  readonly #repairedNotice: NextStep;
 
   constructor(dependencies: CorruptionRepairDependencies) {
     const { timers } = dependencies.runtime;
@@ -72,6 +72,7 @@ export class CorruptionRepair {
     this.#nextScrub = new NextStep(timers, () => this.#scrub());
     this.#nextDirectoryCheck = new NextStep(timers, () => this.#lookAtDirectory());
     this.#nextRepair = new NextStep(timers, () => void this.#repair());
+    this.#repairedNotice = new NextStep(timers, dependencies.changed);
   }
 
   /** Takes up what was found before the last stop, and begins to look for more. */
@@ -97,7 +98,7 @@ export class CorruptionRepair {
 
   stop(): void {
     for (const step of [this.#nextScrub, this.#nextDirectoryCheck, this.#nextRepair]) step.stop();
-    if (this.#repairedNotice !== undefined) this.#deps.runtime.timers.clear(this.#repairedNotice);
+    this.#repairedNotice.cancel();
   }
 
   /** Places in the data that could not be read, since the start, and those of them that the other nodes have rebuilt. */
@@ -113,7 +114,7 @@ export class CorruptionRepair {
   /** `undefined` if this node has no permanently corrupt data, and has not repaired any recently. */
   health(): string | undefined {
     if (this.#lost.length > 0) return corruptHealth(this.#lost.map(slotsOf));
-    return this.#repairedNotice === undefined ? undefined : MENDED;
+    return this.#repairedNotice.isDue ? MENDED : undefined;
   }
 
   /** Where data were corrupt that the other nodes have not rebuilt yet. */
@@ -217,12 +218,8 @@ export class CorruptionRepair {
   }
 
   #reportRepaired(): void {
-    const { timers } = this.#deps.runtime;
-    if (this.#repairedNotice !== undefined) timers.clear(this.#repairedNotice);
-    this.#repairedNotice = timers.set(MENDED_MS, () => {
-      this.#repairedNotice = undefined;
-      this.#deps.changed();
-    });
+    this.#repairedNotice.cancel();
+    this.#repairedNotice.after(MENDED_MS);
   }
 
   #scrub(): void {

@@ -12,10 +12,10 @@
  *   node-local area   `recount` → one bit for each slot that is yet to be counted anew; absent: none is
  */
 import { Buffer } from 'node:buffer';
-import { type Cursor, type Engine, WriteBatch } from '@kvd/lsm';
+import { type Cursor, WriteBatch } from '@kvd/lsm';
 import { FAMILY, LOCAL_SLOT, localKey, SLOT_MAX, slotPrefix } from '@kvd/replication';
 import { clearSlot, recountSlot } from '../../replica/records/slot-recount.ts';
-import { adoptLeaves, countRecords } from '../compat/format-1-counts.ts';
+import { adoptLeaves, countRecords, nextSlotInUse } from '../compat/format-1-counts.ts';
 import { BackgroundJob, type JobDependencies } from '../scheduler.ts';
 
 const COUNTED = localKey(FAMILY.nodeState, Buffer.from('counted'));
@@ -55,7 +55,7 @@ export class Recount {
     const { engine, sums, keeper, timers, group } = this.#deps;
     let counted = engine.getSync(COUNTED);
     if (counted === undefined) {
-      counted = hasData(engine) ? NOTHING_YET : ALL;
+      counted = nextSlotInUse(engine, 0) <= SLOT_MAX ? NOTHING_YET : ALL;
       await adoptLeaves(keeper, group);
       engine.commit(new WriteBatch().put(COUNTED, counted).useReserve(), 'os', () => {});
     }
@@ -216,11 +216,6 @@ export class Recount {
 /** For a directory with records but no counts: makes the next start recount all slots. */
 export function countAnew(batch: WriteBatch): WriteBatch {
   return batch.put(COUNTED, ALL).put(RECOUNT, Buffer.alloc((SLOT_MAX + 1) / 8, 0xff));
-}
-
-function hasData(engine: Engine): boolean {
-  using cursor = engine.cursor({ lt: slotPrefix(LOCAL_SLOT) });
-  return firstSlotInUse(cursor, 0) <= SLOT_MAX;
 }
 
 /** The first slot with data at or after `slot`. */

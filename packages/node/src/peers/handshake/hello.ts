@@ -156,9 +156,7 @@ function readBlock(bytes: Buffer, at: number): number {
 
 export function encodeRefusal(refusal: Refusal): Buffer {
   const reason = Buffer.from(refusal.reason, 'utf8').subarray(0, REASON_BYTES_MAX);
-  const bytes = Buffer.allocUnsafe(1 + reason.length);
-  bytes[0] = refusal.code;
-  bytes.set(reason, 1);
+  const bytes = Buffer.concat([Buffer.of(refusal.code), reason]);
   if (refusal.evidence === undefined) return bytes;
   const { generation, proof } = refusal.evidence;
   return Buffer.concat([bytes, Buffer.of(0), encodeGeneration(generation), proof]);

@@ -6,7 +6,6 @@ import {
   decodeAddress,
   decodeRecord,
   FAMILY,
-  type Family,
   formatDot,
   LOCAL_SLOT,
   NO_KEYSPACE,
@@ -55,7 +54,9 @@ export function describeEntry(key: Buffer, value: Buffer): DescribedEntry | unde
   if (key.length <= PLACE_BYTES) return undefined;
   const number = key[PLACE_BYTES] as number;
   const family = (Object.keys(FAMILY) as (keyof typeof FAMILY)[]).find((name) => FAMILY[name] === number);
-  if (family === 'records' || family === 'incoming') return describeRecord(family, key, value);
+  if (family === 'records' || family === 'incoming') {
+    return { family, ...placed(addressOfStorageKey(key, FAMILY[family])), target: undefined, values: valuesOf(value) };
+  }
   if (family === 'hints') return describeHint(key, value);
   const [slot, database, generation] = [key.readUInt16BE(0), key.readUInt16BE(2), key.readUInt32BE(4)];
   const isOfDatabase = slot !== LOCAL_SLOT && database !== NO_KEYSPACE;
@@ -69,11 +70,6 @@ export function describeEntry(key: Buffer, value: Buffer): DescribedEntry | unde
     target: undefined,
     values: undefined,
   };
-}
-
-function describeRecord(family: 'records' | 'incoming', key: Buffer, value: Buffer): DescribedEntry {
-  const address = addressOfStorageKey(key, FAMILY[family] as Family);
-  return { family, ...placed(address), target: undefined, values: valuesOf(value) };
 }
 
 function describeHint(key: Buffer, value: Buffer): DescribedEntry {
