@@ -41,6 +41,19 @@ function milliseconds(least: number, most: number, description: string) {
   return wholeNumber(least, most, 'ms', description, 'milliseconds');
 }
 
+function port(least: 0 | 1, description: string) {
+  return wholeNumber(least, 65_535, 'port', description);
+}
+
+function identifier(lengthMax: number, placeholder: string, description: string) {
+  const pattern = new RegExp(`^[A-Za-z0-9._-]{1,${lengthMax}}$`);
+  return text(pattern, `1 to ${lengthMax} characters of A-Z a-z 0-9 . _ -`, placeholder, description);
+}
+
+function databases(description: string) {
+  return list(/^(\d|1[0-5])([,-](\d|1[0-5]))*$/, 'numbers from 0 to 15, as in 1,2 or 1-15', 'numbers', description);
+}
+
 function duration(description: string) {
   const schema = z.string().refine((value) => parseDuration(value) !== undefined);
   return described(schema, { description, placeholder: 'duration', form: 'text', allowed: DURATION_FORM });
@@ -139,16 +152,10 @@ const sharedSettings = {
     'flags',
     'keyspace notifications to publish, as in Redis',
   ).optional(),
-  'consistent-databases': list(
-    /^(\d|1[0-5])([,-](\d|1[0-5]))*$/,
-    'numbers from 0 to 15, as in 1,2 or 1-15',
-    'numbers',
+  'consistent-databases': databases(
     'in a new cluster: databases that are strictly serializable, for queues and locks',
   ).optional(),
-  'single-slot-databases': list(
-    /^(\d|1[0-5])([,-](\d|1[0-5]))*$/,
-    'numbers from 0 to 15, as in 1,2 or 1-15',
-    'numbers',
+  'single-slot-databases': databases(
     'in a new cluster: databases that keep all their keys in one slot, so that any keys work together',
   ).optional(),
   'max-value-bytes': size(1, 64 * MEBIBYTE, 'largest value that a client may write').default(8 * MEBIBYTE),
@@ -174,24 +181,14 @@ const join = text(
   'host:port',
   'any member of a running cluster that this node is to join, in place of --initial-members',
 );
-const datacenter = text(
-  /^[A-Za-z0-9._-]{1,31}$/,
-  '1 to 31 characters of A-Z a-z 0-9 . _ -',
-  'name',
-  'data centre that this node is in; it must match --initial-members',
-);
+const datacenter = identifier(31, 'name', 'data centre that this node is in; it must match --initial-members');
 const replicas = list(
   /^(?:\d{1,2}|[A-Za-z0-9._-]{1,31}=\d{1,2}(?:,[A-Za-z0-9._-]{1,31}=\d{1,2})*)$/,
   '1 to 16, or datacenter=number,… as in eu=3,us=2',
   'count',
   'replicas of each key in a new cluster; the same on all its nodes',
 );
-const zone = text(
-  /^[A-Za-z0-9._-]{1,63}$/,
-  '1 to 63 characters of A-Z a-z 0-9 . _ -',
-  'zone',
-  'zone that this node is in; it must match --initial-members',
-);
+const zone = identifier(63, 'zone', 'zone that this node is in; it must match --initial-members');
 
 const cores = wholeNumber(
   1,
@@ -199,32 +196,23 @@ const cores = wholeNumber(
   'count',
   'how many processes the node has, each with its own core, memory and share of the data',
 );
-const directPort = wholeNumber(
+const directPort = port(
   1,
-  65_535,
-  'port',
   'with --cores: first of consecutive ports, one for each process, through which cluster clients reach it directly (default: none)',
 );
 const weight = wholeNumber(1, 1000, 'number', 'with --join: its share of the keys, relative to a node of weight 1');
 
 /** `kvd start`: one node. */
 export const nodeSettings = z.strictObject({
-  id: text(/^[A-Za-z0-9._-]{1,32}$/, '1 to 32 characters of A-Z a-z 0-9 . _ -', 'id', 'name of this node'),
+  id: identifier(32, 'id', 'name of this node'),
   host: host.default('127.0.0.1'),
-  port: wholeNumber(1, 65_535, 'port', 'port for Redis clients').default(7379),
-  'peer-port': wholeNumber(1, 65_535, 'port', 'port for the other nodes (default: port + 10000)').optional(),
-  'admin-port': wholeNumber(
+  port: port(1, 'port for Redis clients').default(7379),
+  'peer-port': port(1, 'port for the other nodes (default: port + 10000)').optional(),
+  'admin-port': port(
     0,
-    65_535,
-    'port',
     'port of the console, metrics and health; 0: none (default: port + 20000, if that is a port)',
   ).optional(),
-  'sentinel-port': wholeNumber(
-    0,
-    65_535,
-    'port',
-    'port on which the node behaves as a Redis Sentinel (default: none)',
-  ).optional(),
+  'sentinel-port': port(0, 'port on which the node behaves as a Redis Sentinel (default: none)').optional(),
   data: path('directory', "directory of this node's data, created if missing"),
   'initial-members': list(
     /^[^=\s]+=\S+$/,
@@ -285,10 +273,8 @@ export const devSettings = z.strictObject({
   'direct-port': directPort.optional(),
   host: host.default('127.0.0.1'),
   port: basePort.default(7379),
-  'sentinel-port': wholeNumber(
+  'sentinel-port': port(
     0,
-    65_535,
-    'port',
     'Sentinel port of node 1, which the others follow; 0: none (default: port + 19000, if those ports are free)',
   ).optional(),
   data: parent.default('./data'),
@@ -325,12 +311,7 @@ export const autoscaleSettings = z.strictObject({
     'command',
     'command that adds or removes a node, instead of local processes; it gets KVD_ACTION, KVD_NODE and KVD_JOIN',
   ).optional(),
-  name: text(
-    /^[A-Za-z0-9._-]{1,24}$/,
-    '1 to 24 characters of A-Z a-z 0-9 . _ -',
-    'name',
-    'nodes are called name-1, name-2, …; only these leave',
-  ).default('auto'),
+  name: identifier(24, 'name', 'nodes are called name-1, name-2, …; only these leave').default('auto'),
   host: host.default('127.0.0.1'),
   port: basePort.default(7479),
   data: parent.default('./data'),
