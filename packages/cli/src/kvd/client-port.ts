@@ -5,9 +5,10 @@
  *
  * The direct ports of the cores are accepted here too, so that client ids are unique within the node.
  */
+import { once } from 'node:events';
 import { createServer, type Server, type Socket } from 'node:net';
-import { formatAddress } from '../address.ts';
 import { CliError } from '../errors.ts';
+import { cannotListen } from './ports.ts';
 
 const WAITING_MAX = 1000;
 
@@ -49,18 +50,14 @@ export class ClientPort {
     }
   }
 
-  #listen(place: Place, accept: (socket: Socket) => void): Promise<void> {
+  async #listen(place: Place, accept: (socket: Socket) => void): Promise<void> {
     // This process reads nothing from the connection; its core handles any error.
     const server = createServer({ pauseOnConnect: true }, (socket) => accept(socket.on('error', () => {})));
-    return new Promise((resolve, reject) => {
-      server.once('error', (error: NodeJS.ErrnoException) => reject(listenError(error, place)));
-      server.listen({ host: place.host, port: place.port }, () => {
-        // An error of accept concerns that connection only.
-        server.removeAllListeners('error').on('error', () => {});
-        this.#servers.push(server);
-        resolve();
-      });
-    });
+    server.listen({ host: place.host, port: place.port });
+    await once(server, 'listening').catch((error) => Promise.reject(listenError(error, place)));
+    // An error of accept concerns that connection only.
+    server.on('error', () => {});
+    this.#servers.push(server);
   }
 
   /**
@@ -116,8 +113,5 @@ function listenError({ code, message }: NodeJS.ErrnoException, { host, port, fla
       'CLI_PORT_IN_USE',
       `port ${port} on ${host} is taken by another process; choose another with ${flag}`,
     );
-  return new CliError(
-    'CLI_BAD_CONFIG',
-    `cannot listen on ${formatAddress(host, port)}: ${message}; --host and ${flag} choose another`,
-  );
+  return cannotListen({ host, port }, message, flag);
 }

@@ -9,7 +9,7 @@ import { join } from 'node:path';
 import { formatAddress } from '../address.ts';
 import { CliError } from '../errors.ts';
 import { EXIT_CODES } from '../exit-codes.ts';
-import { plainFlags, secretVariables } from '../secrets.ts';
+import { plainFlags } from '../secrets.ts';
 import type { NodeSettings } from '../settings.ts';
 import type { Terminal } from '../terminal.ts';
 import { ClientPort } from './client-port.ts';
@@ -187,7 +187,7 @@ export async function startCores(
     const supervisor = new Supervisor(options, {
       spawn: (id, events) => {
         const flags = cores.find((core) => core.id === id)?.flags ?? [];
-        const core = spawnNode(flags, settings['max-memory-bytes'], secretVariables(settings), {
+        const core = spawnNode(flags, settings, {
           ...events,
           ready: (line) => {
             running.set(id, core);

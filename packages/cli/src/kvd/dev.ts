@@ -5,7 +5,6 @@ import { parseDuration } from '../duration.ts';
 import { tlsOfNode } from '../kvctl/tls-files.ts';
 import { CliError } from '../errors.ts';
 import { EXIT_CODES } from '../exit-codes.ts';
-import { secretVariables } from '../secrets.ts';
 import type { DevSettings } from '../settings.ts';
 import type { Terminal } from '../terminal.ts';
 import { coreNames } from './cores.ts';
@@ -82,13 +81,7 @@ function supervise(
     const options = { ids, first: firstOf(nodes), restartDelayMs, stopTimeoutMs: STOP_TIMEOUT_MS };
     const report = (line: string): void => terminal.out(line);
     const supervisor = new Supervisor(options, {
-      spawn: (id, events) =>
-        spawnNode(
-          nodes.find((node) => node.id === id)?.flags ?? [],
-          settings['max-memory-bytes'],
-          secretVariables(settings),
-          events,
-        ),
+      spawn: (id, events) => spawnNode(nodes.find((node) => node.id === id)?.flags ?? [], settings, events),
       after: startTimer,
       report,
       allReady: () => {

@@ -5,6 +5,8 @@ import type { Socket } from 'node:net';
 import { createInterface } from 'node:readline';
 import { fileURLToPath } from 'node:url';
 import { heapFlags } from '@kvd/node/memory-shares';
+import { secretVariables } from '../secrets.ts';
+import type { SettingsOf, SettingsSchema } from '../settings.ts';
 import { processVariables } from './heap-limit.ts';
 import type { CoreMessage, NodeMessage } from './start.ts';
 import type { NodeProcess, NodeProcessEvents } from './supervisor.ts';
@@ -39,10 +41,10 @@ export interface CoreProcess {
  */
 export function spawnNode(
   flags: readonly string[],
-  maxMemoryBytes: number,
-  variables: Readonly<Record<string, string>>,
+  settings: SettingsOf<SettingsSchema>,
   events: CoreEvents,
 ): NodeProcess & CoreProcess {
+  const maxMemoryBytes = settings['max-memory-bytes'];
   const child = spawn(
     process.execPath,
     [
@@ -56,7 +58,7 @@ export function spawnNode(
     {
       stdio: ['ignore', 'pipe', 'pipe', 'ipc'],
       detached: true,
-      env: { ...processVariables(maxMemoryBytes), ...withoutSettings(process.env), ...variables },
+      env: { ...processVariables(maxMemoryBytes), ...withoutSettings(process.env), ...secretVariables(settings) },
     },
   );
   /**

@@ -44,7 +44,7 @@ export async function requireFreePorts(uses: readonly PortUse[], exampleFlag: st
   for (const use of uses) {
     const error = await tryPort(use.host, use.port);
     if (error === 'EADDRINUSE') taken.push(use);
-    else if (error !== undefined) throw unusable(use.host, use.port, error);
+    else if (error !== undefined) throw cannotListen(use, error, '--port');
   }
   const [first, ...others] = taken;
   if (first === undefined) return;
@@ -54,9 +54,9 @@ export async function requireFreePorts(uses: readonly PortUse[], exampleFlag: st
   throw new CliError('CLI_PORT_IN_USE', `${subject}; ${remedy}`);
 }
 
-function unusable(host: string, port: number, error: string): CliError {
+export function cannotListen({ host, port }: Pick<PortUse, 'host' | 'port'>, error: string, flag: string): CliError {
   return new CliError(
     'CLI_BAD_CONFIG',
-    `cannot listen on ${formatAddress(host, port)}: ${error}; --host and --port choose another`,
+    `cannot listen on ${formatAddress(host, port)}: ${error}; --host and ${flag} choose another`,
   );
 }

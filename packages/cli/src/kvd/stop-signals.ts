@@ -38,9 +38,7 @@ export class StopWishes {
 
   /** The supervisor is gone. This is a normal stop request and never means "now". */
   supervisorGone(): void {
-    if (this.#firstMs !== undefined) return;
-    this.#firstMs = this.#monotonicMs();
-    this.#listener.stop('the supervisor is gone');
+    if (this.#firstMs === undefined) this.signal('the supervisor is gone');
   }
 }
 

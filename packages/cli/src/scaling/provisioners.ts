@@ -8,7 +8,6 @@ import { putAside } from '../kvd/growth.ts';
 import { spawnNode } from '../kvd/node-process.ts';
 import { requireFreePorts } from '../kvd/ports.ts';
 import { startTimer, Supervisor } from '../kvd/supervisor.ts';
-import { secretVariables } from '../secrets.ts';
 import type { AutoscaleSettings } from '../settings.ts';
 
 export interface Provisioner {
@@ -49,13 +48,12 @@ export class LocalNodes implements Provisioner {
   }
 
   #start(node: PlannedNode): void {
-    const { 'restart-delay': delay, 'max-memory-bytes': memoryBytes } = this.#settings;
     const { id, data, flags } = node;
-    const restartDelayMs = parseDuration(delay) ?? 0;
+    const restartDelayMs = parseDuration(this.#settings['restart-delay']) ?? 0;
     const supervisor = new Supervisor(
       { ids: [id], first: id, restartDelayMs, stopTimeoutMs: STOP_TIMEOUT_MS },
       {
-        spawn: (_, events) => spawnNode(flags, memoryBytes, secretVariables(this.#settings), events),
+        spawn: (_, events) => spawnNode(flags, this.#settings, events),
         after: startTimer,
         report: this.#report,
         allReady: () => {},

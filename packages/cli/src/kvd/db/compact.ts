@@ -47,8 +47,6 @@ async function compactWatched(engine: Engine, bytesTotal: number, isWatched: boo
 
 function sizesOf(engine: Engine): Sizes {
   const { levels } = engine.stats();
-  return levels.reduce(
-    (sum, level) => ({ tables: sum.tables + level.tables, sizeBytes: sum.sizeBytes + level.sizeBytes }),
-    { tables: 0, sizeBytes: 0 },
-  );
+  const sum = (name: keyof Sizes): number => levels.reduce((total, level) => total + level[name], 0);
+  return { tables: sum('tables'), sizeBytes: sum('sizeBytes') };
 }

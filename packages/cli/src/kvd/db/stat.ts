@@ -15,21 +15,14 @@ export async function runStat({ directory, print, flags }: DatabaseContext): Pro
   return 0;
 }
 
-interface LevelSummary {
-  readonly level: number;
-  readonly tables: number;
-  readonly sizeBytes: number;
-  readonly entries: number;
-  readonly deletes: number;
-  readonly rangeDeletes: number;
-}
+type Summed = 'sizeBytes' | 'entries' | 'deletes' | 'rangeDeletes';
+type LevelSummary = Readonly<Record<'level' | 'tables' | Summed, number>>;
 
 function levelsOf({ tables }: Inspection): readonly LevelSummary[] {
   const levels = [...new Set(tables.map(({ level }) => level))].sort((a, b) => a - b);
   return levels.map((level) => {
     const own = tables.filter((table) => table.level === level);
-    const sum = (name: 'sizeBytes' | 'entries' | 'deletes' | 'rangeDeletes') =>
-      own.reduce((total, table) => total + table[name], 0);
+    const sum = (name: Summed) => own.reduce((total, table) => total + table[name], 0);
     return {
       ...{ level, tables: own.length, sizeBytes: sum('sizeBytes'), entries: sum('entries') },
       ...{ deletes: sum('deletes'), rangeDeletes: sum('rangeDeletes') },
