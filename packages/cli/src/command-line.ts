@@ -43,6 +43,10 @@ export function withChoices<Target extends Option | Argument>(target: Target, ch
 /** Values of flags by camelCase name. */
 export type Flags = Readonly<Record<string, unknown>>;
 
+export function flagKey(name: string): string {
+  return name.replace(/-(.)/g, (_, letter: string) => letter.toUpperCase());
+}
+
 /** The flags that were typed, by camelCase name; defaults are left out. */
 export function typedFlags(command: Command): Flags {
   const entries = Object.entries(command.optsWithGlobals());

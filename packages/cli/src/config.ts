@@ -4,7 +4,7 @@
  * silently fall back to a default.
  */
 import { withoutCredentials } from './address.ts';
-import type { Flags } from './command-line.ts';
+import { flagKey, type Flags } from './command-line.ts';
 import { CliError } from './errors.ts';
 import { normalizeValue } from './setting-values.ts';
 import {
@@ -47,10 +47,6 @@ export const CONFIG_VARIABLE = 'KVD_CONFIG';
 
 export function environmentName(name: string): string {
   return `KVD_${name.toUpperCase().replaceAll('-', '_')}`;
-}
-
-export function flagKey(name: string): string {
-  return name.replace(/-(.)/g, (_, letter: string) => letter.toUpperCase());
 }
 
 /** All settings of the schema, filled in and checked. Throws CliError CLI_BAD_CONFIG. */

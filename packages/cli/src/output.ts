@@ -1,5 +1,5 @@
 /** Printers: tables for people, JSON for programs. Pure; a Terminal shows what they make. */
-import { Buffer } from 'node:buffer';
+import { type Buffer, isUtf8 } from 'node:buffer';
 
 /** Columns padded to their widest cell. Control characters are shown, not sent. */
 export function formatTable(rows: readonly (readonly string[])[]): readonly string[] {
@@ -13,10 +13,15 @@ export function formatTable(rows: readonly (readonly string[])[]): readonly stri
   );
 }
 
+/** Like `formatTable`, but shows an absent cell as `-`, and leaves out a column whose cells are all absent. */
+export function formatSparseTable(heading: readonly string[], rows: (string | undefined)[][]): readonly string[] {
+  const isUsed = (_: unknown, column: number): boolean => rows.some((row) => row[column] !== undefined);
+  return formatTable([heading, ...rows].map((row) => row.map((cell) => cell ?? '-').filter(isUsed)));
+}
+
 /** Bytes as text when they are valid UTF-8, else as base64: JSON has no bytes, and a value must survive the round trip. */
 export function jsonBytes(bytes: Buffer): { readonly value: string } | { readonly valueBase64: string } {
-  const text = bytes.toString('utf8');
-  return Buffer.from(text, 'utf8').equals(bytes) ? { value: text } : { valueBase64: bytes.toString('base64') };
+  return isUtf8(bytes) ? { value: bytes.toString('utf8') } : { valueBase64: bytes.toString('base64') };
 }
 
 /** Like `jsonBytes`, under another name: `{ key }` or `{ keyBase64 }`. */

@@ -39,19 +39,16 @@ export async function search({ connection, input }: Call) {
   let cursor = input.text('cursor', '0');
   let count = PAGE_ROWS;
   do {
-    const [next, found] = (await connection.command(
-      'SCAN',
-      cursor,
-      'MATCH',
-      input.bytes('pattern'),
-      'COUNT',
-      `${count}`,
-    )) as Headed;
+    const [next, found] = await scan(connection, ['SCAN', cursor, 'MATCH', input.bytes('pattern')], count);
     for (const key of found) keys.add(shown(key));
     cursor = String(next);
     count = Math.min(2 * count, SCAN_COUNT_MAX);
   } while (cursor !== '0' && keys.size < PAGE_ROWS && performance.now() < endMs);
   return { keys: [...keys].sort(), next: cursor === '0' ? undefined : cursor };
+}
+
+async function scan(connection: Call['connection'], args: (string | Buffer)[], count: number): Promise<Headed> {
+  return (await connection.command(...args, 'COUNT', `${count}`)) as Headed;
 }
 
 export async function value(call: Call) {
@@ -92,13 +89,7 @@ async function sortedSetPage(call: Call, key: Buffer, size: number): Promise<Pag
 }
 
 async function scanPage({ connection, input }: Call, key: Buffer, command: 'HSCAN' | 'SSCAN'): Promise<Page> {
-  const [cursor, found] = (await connection.command(
-    command,
-    key,
-    input.text('cursor', '0'),
-    'COUNT',
-    `${PAGE_ROWS}`,
-  )) as Headed;
+  const [cursor, found] = await scan(connection, [command, key, input.text('cursor', '0')], PAGE_ROWS);
   return {
     rows: command === 'HSCAN' ? pairs(found) : found.map((member) => [preview(member)]),
     next: `${cursor}` === '0' ? undefined : `${cursor}`,

@@ -1,8 +1,7 @@
 /** What `kvctl status` and `kvctl cluster` say about consistent databases. */
 import type { DatabaseStatus } from '@kvd/node/internal';
-import { CliError } from '../errors.ts';
 import { formatTable } from '../output.ts';
-import type { StatsByMember } from './member-stats.ts';
+import { answered, type StatsByMember } from './member-stats.ts';
 import type { Problem } from './problems.ts';
 
 /** A voter that lacks more log entries than this would delay commits for seconds. */
@@ -27,22 +26,21 @@ export function databaseProblems(databases: readonly DatabaseStatus[], stats: St
     const advice = 'a running member catches up by itself; do not stop another voter meanwhile';
     return [{ problem: `consistent database ${database} is not in sync on ${unready.join(', ')}`, advice }];
   });
-  const ofReplicas = [...stats].flatMap(([id, own]) =>
-    (own instanceof CliError ? [] : (own.consistent ?? []))
-      .filter(({ replica }) => replica !== null && replica !== 'ok')
-      .map(({ database, replica }) => ({
-        problem: `the replica of consistent database ${database} on ${id} reports: ${replica}`,
-        advice: 'check the disk and the log of that member; a corrupted replica is refilled from the leader',
-      })),
+  const replicas = [...stats.keys()].flatMap(
+    (id) => answered(stats, id)?.consistent?.map((each) => ({ ...each, id })) ?? [],
   );
-  const setAside = [...stats].flatMap(([id, own]) =>
-    (own instanceof CliError ? [] : (own.consistent ?? [])).flatMap(({ database, setAside = [] }) =>
-      setAside.map((path) => ({
-        problem: `consistent database ${database} has lost acknowledged writes; ${id} has set its replica with them aside in ${path}`,
-        advice:
-          'check the disks of the other voters and raise fencing tokens; take what you need from that folder, then move or delete it',
-      })),
-    ),
+  const ofReplicas = replicas
+    .filter(({ replica }) => replica !== null && replica !== 'ok')
+    .map(({ id, database, replica }) => ({
+      problem: `the replica of consistent database ${database} on ${id} reports: ${replica}`,
+      advice: 'check the disk and the log of that member; a corrupted replica is refilled from the leader',
+    }));
+  const setAside = replicas.flatMap(({ id, database, setAside = [] }) =>
+    setAside.map((path) => ({
+      problem: `consistent database ${database} has lost acknowledged writes; ${id} has set its replica with them aside in ${path}`,
+      advice:
+        'check the disks of the other voters and raise fencing tokens; take what you need from that folder, then move or delete it',
+    })),
   );
   return [...ofGroups, ...ofReplicas, ...setAside];
 }

@@ -1,7 +1,8 @@
 /** What every command of kvctl has in common: the node to talk to, and how to print. */
-import { type Command, type Flags, typedFlags } from '../command-line.ts';
+import { type Command, flagKey, type Flags, typedFlags } from '../command-line.ts';
 import { DURATION_FORM, parseDuration } from '../duration.ts';
 import { CliError } from '../errors.ts';
+import { EXIT_CODES } from '../exit-codes.ts';
 import { parseSize, SIZE_FORM } from '../size.ts';
 import type { Terminal } from '../terminal.ts';
 import { type Connection, type ConnectionTarget, connect } from './connection.ts';
@@ -14,7 +15,12 @@ export interface Output {
 
 export interface CommandContext extends Output {
   readonly connection: Connection;
+  /** How `connection` was opened, for further connections. */
+  readonly target: ConnectionTarget;
 }
+
+/** Resolves to the exit code. A command that fails only by throwing needs none. */
+type CommandBody = (context: CommandContext, flags: Flags) => Promise<number> | Promise<void>;
 
 /** Flags that may stand before or behind the command's name. */
 export function addCommonFlags(command: Command): Command {
@@ -45,13 +51,15 @@ export function describeDatabaseFlag(command: Command, description: string): voi
 export async function withConnection(
   command: Command,
   { terminal, environment }: { readonly terminal: Terminal; readonly environment: Environment },
-  run: (context: CommandContext, flags: Flags) => Promise<number>,
+  run: CommandBody,
 ): Promise<void> {
   const flags = typedFlags(command);
   // `cluster` needs longer: the node waits for silent members before it refuses a change.
   const patience = command.name() === 'cluster' ? '15s' : '5s';
-  using connection = await connect(targetOf(flags, environment, patience));
-  terminal.exitCode = await run({ connection, json: flags['json'] === true, terminal }, flags);
+  const target = targetOf(flags, environment, patience);
+  using connection = await connect(target);
+  const context = { connection, target, json: flags['json'] === true, terminal };
+  terminal.exitCode = (await run(context, flags)) ?? EXIT_CODES.ok;
 }
 
 export function targetOf(flags: Flags, environment: Environment, timeout = '5s'): ConnectionTarget {
@@ -71,8 +79,7 @@ export function durationFlag(flags: Flags, name: string, fallback: string, mostM
 
 /** A whole number within bounds; a size may have a unit. Throws CliError CLI_BAD_CONFIG. */
 export function numberFlag(flags: Flags, name: string, fallback: number, most: number): number {
-  const camelCase = name.replace(/-(.)/g, (_, letter: string) => letter.toUpperCase());
-  const text = String(flags[camelCase] ?? fallback);
+  const text = String(flags[flagKey(name)] ?? fallback);
   const isSize = name.endsWith('-bytes');
   const number = isSize || /^\d+$/.test(text) ? (parseSize(text) ?? 0) : 0;
   const allowed = `a whole number from 1 to ${most}${isSize ? `, or ${SIZE_FORM}` : ''}`;
@@ -93,5 +100,5 @@ export interface KvctlBuilder {
   /** A command with the common flags; examples are shown below its help. */
   add(usage: string, summary: string, examples: readonly string[]): Command;
   /** Connects, and runs the body with the flags that were typed. */
-  run(command: Command, body: (context: CommandContext, flags: Flags) => Promise<number>): Promise<void>;
+  run(command: Command, body: CommandBody): Promise<void>;
 }

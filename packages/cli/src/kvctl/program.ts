@@ -19,7 +19,7 @@ import { runStatus } from './commands/status.ts';
 import { addTop } from './commands/top.ts';
 import { addExport, addImport } from './commands/transfer.ts';
 import { addCompletion } from './completion.ts';
-import { addCommonFlags, describeDatabaseFlag, type KvctlBuilder, targetOf, withConnection } from './context.ts';
+import { addCommonFlags, describeDatabaseFlag, type KvctlBuilder, withConnection } from './context.ts';
 import { type Environment, namedDatabase } from './target.ts';
 
 const DESCRIPTION = 'Talks to a kvd cluster through one of its nodes.';
@@ -108,11 +108,7 @@ function addLookingCommands({ add, run, environment }: KvctlBuilder): void {
     'keys and slots that are shown (default: 10)',
   );
   describeDatabaseFlag(hot, 'show only the keys of this database (KVCTL_DATABASE, or the URL; default: all databases)');
-  hot.action(() =>
-    run(hot, (context, flags) =>
-      runHot(context, targetOf(flags, environment), flags, namedDatabase(flags, environment)),
-    ),
-  );
+  hot.action(() => run(hot, (context, flags) => runHot(context, flags, namedDatabase(flags, environment))));
 
   const explain = add('explain <command> [key] [args...]', 'run a command and show its trace', [
     'kvctl explain GET greeting',
@@ -125,13 +121,13 @@ function addLookingCommands({ add, run, environment }: KvctlBuilder): void {
   );
 }
 
-function addClusterCommands({ add, run, environment }: KvctlBuilder): void {
+function addClusterCommands({ add, run }: KvctlBuilder): void {
   const status = add('status', 'show the health of the cluster, its problems and how to fix them', [
     'kvctl status',
     'kvctl status --json',
     'kvctl status > /dev/null || echo "not well"',
   ]);
-  status.action(() => run(status, (context, flags) => runStatus(context, targetOf(flags, environment))));
+  status.action(() => run(status, runStatus));
   const members = add('members', 'list the members as this node sees them', ['kvctl members', 'kvctl members --json']);
   members.action(() => run(members, runMembers));
   const ring = add('ring', "show each member's share of the slots", ['kvctl ring', 'kvctl ring --runs']).option(

@@ -2,23 +2,17 @@
 import { EXIT_CODES } from '../../exit-codes.ts';
 import { formatTable, printable } from '../../output.ts';
 import { formatSize } from '../../size.ts';
-import type { ConnectionTarget } from '../connection.ts';
 import { type CommandContext, type Output, print } from '../context.ts';
 import { collectBackup } from './collect.ts';
 import { type BackupStore, bytesOf, filesOf, holdsAll, type Manifest } from './store.ts';
 import { checkpointProblems, fileProblems } from './verification.ts';
 import { Steps } from './work.ts';
 
-export async function take(
-  context: CommandContext,
-  target: ConnectionTarget,
-  store: BackupStore,
-  allowsIncomplete: boolean,
-): Promise<number> {
+export async function take(context: CommandContext, store: BackupStore, allowsIncomplete: boolean): Promise<number> {
   await using _lock = await store.lock();
   using steps = new Steps(context.terminal);
   const track = (totalBytes: number) => steps.begin(totalBytes, 'MiB copied or checked');
-  const { manifest, copiedBytes } = await collectBackup(context.connection, target, store, { allowsIncomplete, track });
+  const { manifest, copiedBytes } = await collectBackup(context, store, { allowsIncomplete, track });
   steps[Symbol.dispose]();
   const summary = summaryOf(manifest);
   print(context, { ...summary, copiedBytes }, [

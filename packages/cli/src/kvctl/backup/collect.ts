@@ -10,7 +10,8 @@
 import { shown } from '../../byte-text.ts';
 import { formatAddress } from '../../address.ts';
 import { CliError } from '../../errors.ts';
-import type { Connection, ConnectionTarget } from '../connection.ts';
+import type { Connection } from '../connection.ts';
+import type { CommandContext } from '../context.ts';
 import { MemberConnections, membersOf } from '../member-connections.ts';
 import { type MemberStatus, parseJson, textOf } from '../replies.ts';
 import {
@@ -59,8 +60,7 @@ export interface Collected {
 
 /** Throws CliError, or the error of the file system. The caller must hold the store's lock. */
 export async function collectBackup(
-  seed: Connection,
-  target: ConnectionTarget,
+  { connection: seed, target }: CommandContext,
   store: BackupStore,
   options: CollectOptions,
 ): Promise<Collected> {

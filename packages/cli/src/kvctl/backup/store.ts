@@ -7,7 +7,7 @@
  * Invariants: a file gets its name only after its checksum was confirmed and it is on disk. A manifest is written last,
  * so a backup exists whole or not at all. Only the holder of the directory's lock writes or removes anything.
  */
-import { createHash, randomUUID } from 'node:crypto';
+import { createHash, hash as hashOf, randomUUID } from 'node:crypto';
 import { createReadStream, existsSync, readdirSync, readFileSync, rmSync, statSync } from 'node:fs';
 import { open, rename } from 'node:fs/promises';
 import { dirname, join, resolve } from 'node:path';
@@ -226,9 +226,7 @@ export function isValidFile({ name, sha256 }: StoredFile): boolean {
 }
 
 function sumOf(manifest: unknown): string {
-  return createHash('sha256')
-    .update(JSON.stringify(manifest) ?? '')
-    .digest('hex');
+  return hashOf('sha256', JSON.stringify(manifest) ?? '');
 }
 
 function parseManifest(text: string, id: string): Manifest {

@@ -10,7 +10,7 @@ import { namedDatabase } from '../target.ts';
 const ACTIONS = ['list', 'verify', 'prune'];
 const ID = ['--id <backup>', 'which backup, as "kvctl backup list" names it (default: the latest)'] as const;
 
-export function addBackup({ add, run, terminal, environment }: KvctlBuilder): void {
+export function addBackup({ add, run, terminal }: KvctlBuilder): void {
   const backup = add('backup', 'back up the running cluster into a directory; list, verify or prune backups', [
     'kvctl backup /backups/kvd                 # copies only what the directory lacks',
     'kvctl backup list /backups/kvd',
@@ -41,10 +41,7 @@ export function addBackup({ add, run, terminal, environment }: KvctlBuilder): vo
       else if (action === 'verify') terminal.exitCode = await verify(output, store, flags['id'] as string | undefined);
       else if (action === 'prune')
         terminal.exitCode = await prune(output, store, numberFlag(flags, 'keep', 1, 1_000_000));
-      else
-        await run(backup, (context) =>
-          take(context, targetOf(flags, environment), store, flags['allowIncomplete'] === true),
-        );
+      else await run(backup, (context) => take(context, store, flags['allowIncomplete'] === true));
     });
   });
 }

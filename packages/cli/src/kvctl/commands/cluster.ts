@@ -4,7 +4,7 @@ import { formatAddress } from '../../address.ts';
 import { Argument } from '../../command-line.ts';
 import { CliError } from '../../errors.ts';
 import { EXIT_CODES } from '../../exit-codes.ts';
-import { formatTable } from '../../output.ts';
+import { formatSparseTable, formatTable } from '../../output.ts';
 import { suggestOrList } from '../../suggest.ts';
 import type { ConnectionTarget } from '../connection.ts';
 import { forcedVotersLine, plannedVotersLine, type VoterChange } from '../consistent.ts';
@@ -161,33 +161,23 @@ function printState(context: CommandContext, state: ClusterState): number {
 
 export function describe(state: ClusterState): readonly string[] {
   const { members, change, applicants } = state;
-  const hasZones = members.some(({ zone }) => zone !== undefined);
-  const hasDatacenters = members.some(({ datacenter }) => datacenter !== undefined);
   const rows = members.map(({ id, host, port, weight, datacenter, zone, slots, isLost }) => [
     id,
     formatAddress(host, port),
-    ...(hasDatacenters ? [datacenter ?? '-'] : []),
-    ...(hasZones ? [zone ?? '-'] : []),
+    datacenter,
+    zone,
     String(weight),
     `${slots} (${percentOfSlots(slots)})`,
     isLost === true ? 'gone for good' : '',
   ]);
-  const heading = [
-    'MEMBER',
-    'ADDRESS',
-    ...(hasDatacenters ? ['DATA CENTRE'] : []),
-    ...(hasZones ? ['ZONE'] : []),
-    'WEIGHT',
-    'KEEPS SLOTS',
-    '',
-  ];
+  const heading = ['MEMBER', 'ADDRESS', 'DATA CENTRE', 'ZONE', 'WEIGHT', 'KEEPS SLOTS', ''];
   const isStaged = (id: string): boolean => change?.members.some((member) => member.id === id) === true;
   const asking = applicants
     .filter(({ id }) => !isStaged(id))
     .map(({ id, host, port }) => `${id} at ${formatAddress(host, port)} asks to join: kvctl cluster join ${id}`);
   const limit = `transfers are limited to ${state.mibPerSecond} MiB per second and node, until: kvctl cluster throttle 0`;
   const throttle = state.mibPerSecond === undefined ? [] : [limit];
-  return [...formatTable([heading, ...rows]), ...asking, ...throttle, ...describeChange(members, change)];
+  return [...formatSparseTable(heading, rows), ...asking, ...throttle, ...describeChange(members, change)];
 }
 
 function describeChange(members: readonly MemberOfRing[], change: ClusterState['change']): readonly string[] {

@@ -3,7 +3,7 @@ import { Argument, type Flags, Option, typedFlags, withChoices } from '../../com
 import { CliError } from '../../errors.ts';
 import { EXIT_CODES } from '../../exit-codes.ts';
 import { formatTable } from '../../output.ts';
-import { type CommandContext, type KvctlBuilder, print, targetOf } from '../context.ts';
+import { type CommandContext, type KvctlBuilder, print } from '../context.ts';
 import type { Layout } from '../transfer/layouts.ts';
 
 const DATABASES = 16;
@@ -28,7 +28,7 @@ interface Database {
   readonly problem?: string | null;
 }
 
-export function addDatabase({ add, run, environment }: KvctlBuilder): void {
+export function addDatabase({ add, run }: KvctlBuilder): void {
   const command = add('database', 'make a database consistent, for queues and locks; list or copy databases', [
     'kvctl database list',
     'kvctl database set 1 --consistent      # then use redis://host:7379/1',
@@ -58,10 +58,9 @@ export function addDatabase({ add, run, environment }: KvctlBuilder): void {
     const mayBeEmpty = typedFlags(command)['empty'] === true;
     if (mayBeEmpty && action !== 'recover') throw new CliError('CLI_BAD_USAGE', 'only database recover takes --empty');
     const option = mayBeEmpty ? 'EMPTY' : layout;
-    return run(command, async (context, flags) => {
+    return run(command, async (context) => {
       if (action === 'list') return list(context);
-      if (action === 'copy')
-        return (await import('../transfer/copy.ts')).runCopy(context, targetOf(flags, environment), { from, to });
+      if (action === 'copy') return (await import('../transfer/copy.ts')).runCopy(context, { from, to });
       await context.connection.command('KVD.DATABASE', action, String(from), ...(option === undefined ? [] : [option]));
       return describe(context, from);
     });

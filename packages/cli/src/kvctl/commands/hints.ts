@@ -1,4 +1,3 @@
-import { EXIT_CODES } from '../../exit-codes.ts';
 import { formatTable } from '../../output.ts';
 import { type CommandContext, print } from '../context.ts';
 import { hintsOf } from '../replies.ts';
@@ -7,7 +6,7 @@ import { hintsOf } from '../replies.ts';
 const DATACENTER_SIGN = '@';
 
 /** `kvctl hints`: by target, list the hints that this node keeps for absent members. */
-export async function runHints(context: CommandContext): Promise<number> {
+export async function runHints(context: CommandContext): Promise<void> {
   const { connection } = context;
   const hints = hintsOf(await connection.kvd.stats());
   const members = hints.length === 0 ? [] : await connection.kvd.members();
@@ -25,5 +24,4 @@ export async function runHints(context: CommandContext): Promise<number> {
   });
   const table = formatTable([['TARGET', 'SLOTS WITH HINTS', 'MEMBER'], ...rows]);
   print(context, { hintsPending: Object.fromEntries(hints) }, rows.length === 0 ? ['this node keeps no hints'] : table);
-  return EXIT_CODES.ok;
 }

@@ -2,7 +2,6 @@
 import { Buffer } from 'node:buffer';
 import { shown } from '../../byte-text.ts';
 import type { Flags } from '../../command-line.ts';
-import { EXIT_CODES } from '../../exit-codes.ts';
 import { formatTable, jsonBytesAs } from '../../output.ts';
 import { type Connection, connect, type ConnectionTarget, isForbidden } from '../connection.ts';
 import { type CommandContext, numberFlag, print } from '../context.ts';
@@ -23,16 +22,11 @@ interface ReportedHot {
 }
 
 /** `only`: the database whose keys are shown. */
-export async function runHot(
-  context: CommandContext,
-  target: ConnectionTarget,
-  flags: Flags,
-  only?: number,
-): Promise<number> {
+export async function runHot(context: CommandContext, flags: Flags, only?: number): Promise<void> {
   const count = numberFlag(flags, 'count', 10, ASKED);
   const members = await context.connection.kvd.members();
   const answers = await Promise.all(
-    members.filter(({ reachable }) => reachable).map(({ host, port }) => ask({ ...target, host, port })),
+    members.filter(({ reachable }) => reachable).map(({ host, port }) => ask({ ...context.target, host, port })),
   );
   const found = answers.filter((answer) => answer !== undefined);
   const { keys: all, slots } = totalHot(found);
@@ -57,7 +51,6 @@ export async function runHot(
     value,
     keys.length === 0 ? ['no keys were requested', ...note] : [...keyTable, '', ...slotTable, ...note],
   );
-  return EXIT_CODES.ok;
 }
 
 export async function hotOf(connection: Connection): Promise<Hot> {
@@ -71,13 +64,12 @@ export async function hotOf(connection: Connection): Promise<Hot> {
 
 /** The sum over several nodes, the most requested first. */
 export function totalHot(found: readonly Hot[]): Hot {
-  const keys = summed(
-    found.flatMap((hot) =>
-      hot.keys.map((each) => ({ ...each, name: `${each.database} ${each.key.toString('latin1')}` })),
-    ),
-  );
-  const slots = summed(found.flatMap((hot) => hot.slots.map((each) => ({ ...each, name: String(each.slot) }))));
-  return { keys, slots };
+  const keys = found.flatMap((hot) => hot.keys);
+  const slots = found.flatMap((hot) => hot.slots);
+  return {
+    keys: summed(keys, ({ database, key }) => `${database} ${key.toString('latin1')}`),
+    slots: summed(slots, ({ slot }) => slot),
+  };
 }
 
 async function ask(target: ConnectionTarget): Promise<Hot | undefined> {
@@ -90,11 +82,8 @@ async function ask(target: ConnectionTarget): Promise<Hot | undefined> {
   }
 }
 
-function summed<T extends { readonly name: string; readonly perSecond: number }>(all: readonly T[]): Omit<T, 'name'>[] {
-  const sums = new Map<string, T>();
-  for (const each of all) {
-    const known = sums.get(each.name);
-    sums.set(each.name, known === undefined ? each : { ...known, perSecond: known.perSecond + each.perSecond });
-  }
-  return [...sums.values()].sort((a, b) => b.perSecond - a.perSecond).map(({ name: _, ...each }) => each);
+function summed<T extends { readonly perSecond: number }>(all: readonly T[], idOf: (each: T) => unknown): T[] {
+  return [...Map.groupBy(all, idOf).values()]
+    .map((same) => ({ ...(same[0] as T), perSecond: same.reduce((sum, each) => sum + each.perSecond, 0) }))
+    .sort((a, b) => b.perSecond - a.perSecond);
 }

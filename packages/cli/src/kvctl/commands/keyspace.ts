@@ -3,7 +3,6 @@ import type { Keyspace, KeyspaceChange, KeyspaceChanged, KeyspaceTarget } from '
 import { shown } from '../../byte-text.ts';
 import { Argument, type Flags, Option, typedFlags, withChoices } from '../../command-line.ts';
 import { CliError } from '../../errors.ts';
-import { EXIT_CODES } from '../../exit-codes.ts';
 import { formatTable, jsonBytes, printable } from '../../output.ts';
 import { type CommandContext, durationFlag, type KvctlBuilder, numberFlag, print } from '../context.ts';
 
@@ -79,7 +78,7 @@ async function runKeyspace(
   action: Action,
   prefix: string | undefined,
   flags: Flags,
-): Promise<number> {
+): Promise<void> {
   const { connection } = context;
   const target: KeyspaceTarget = prefix === undefined ? 'default' : { prefix };
   switch (action) {
@@ -87,10 +86,8 @@ async function runKeyspace(
       return printAll(context, await connection.kvd.keyspaces());
     case 'show':
       return printOne(context, await connection.kvd.keyspaceOf(prefix as string));
-    case 'set': {
-      const change = changeOf(flags);
-      return printChanged(context, await connection.kvd.setKeyspace(target, change));
-    }
+    case 'set':
+      return printChanged(context, await connection.kvd.setKeyspace(target, changeOf(flags)));
     case 'unset':
       return printChanged(context, await connection.kvd.unsetKeyspace(target));
   }
@@ -129,10 +126,9 @@ function countFlag(flags: Flags, name: string): number {
   return String(flags[name]) === '0' ? 0 : numberFlag(flags, name, 0, COUNT_MAX);
 }
 
-function printAll(context: CommandContext, keyspaces: readonly ShownKeyspace[]): number {
+function printAll(context: CommandContext, keyspaces: readonly ShownKeyspace[]): void {
   const heading = ['PREFIX', 'N/R/W', 'PR/PW/DW', 'MODE', 'DURABILITY', 'TIMEOUT', 'RULE', 'SET'];
   print(context, keyspaces.map(jsonOf), formatTable([heading, ...keyspaces.map(rowOf)]));
-  return EXIT_CODES.ok;
 }
 
 function rowOf(keyspace: ShownKeyspace): readonly string[] {
@@ -149,7 +145,7 @@ function rowOf(keyspace: ShownKeyspace): readonly string[] {
   ];
 }
 
-function printOne(context: CommandContext, keyspace: ShownKeyspace): number {
+function printOne(context: CommandContext, keyspace: ShownKeyspace): void {
   const { n, r, w, pr, pw, dw, mode, durability, timeoutMs, rule, set, version, copies } = keyspace;
   const lines = formatTable([
     ['keyspace', nameOf(keyspace)],
@@ -161,16 +157,14 @@ function printOne(context: CommandContext, keyspace: ShownKeyspace): number {
     ['set', set.length === 0 ? 'nothing' : `${set.join(' ')} (version ${version})`],
   ]);
   print(context, jsonOf(keyspace), lines);
-  return EXIT_CODES.ok;
 }
 
 /** Members that lack the change are not an error: they get it later automatically. */
-function printChanged(context: CommandContext, changed: KeyspaceChanged): number {
+function printChanged(context: CommandContext, changed: KeyspaceChanged): void {
   const { members, holders, missing } = changed;
   const held = `${holders.length} of ${members} members hold it`;
   const later = missing.length === 0 ? '' : `; ${missing.map(printable).join(', ')} will, once in reach`;
   print(context, changed, [held + later]);
-  return EXIT_CODES.ok;
 }
 
 function nameOf({ prefix }: ShownKeyspace): string {

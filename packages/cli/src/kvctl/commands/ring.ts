@@ -1,5 +1,4 @@
 /** `kvctl ring` and `kvctl locate`: how the slots are shared out, and where a key is. */
-import { EXIT_CODES } from '../../exit-codes.ts';
 import { formatTable } from '../../output.ts';
 import type { Connection } from '../connection.ts';
 import { type CommandContext, print } from '../context.ts';
@@ -16,7 +15,7 @@ interface Share {
   readonly kept: number;
 }
 
-export async function runRing(context: CommandContext, showRuns: boolean): Promise<number> {
+export async function runRing(context: CommandContext, showRuns: boolean): Promise<void> {
   const { connection } = context;
   const members = await connection.kvd.members();
   const runs = await slotRunsOf(connection, members);
@@ -27,7 +26,6 @@ export async function runRing(context: CommandContext, showRuns: boolean): Promi
   const lines = [`${SLOTS} slots in ${runs.length} runs, ${shares.length} members`, ...shareTable(shares)];
   if (showRuns) lines.push(...runTable(runs));
   print(context, { slots: SLOTS, members: shares, runs }, lines);
-  return EXIT_CODES.ok;
 }
 
 export async function slotRunsOf(
@@ -70,7 +68,7 @@ function runTable(runs: readonly SlotRun[]): readonly string[] {
 }
 
 /** `kvctl locate KEY`. */
-export async function runLocate(context: CommandContext, key: string): Promise<number> {
+export async function runLocate(context: CommandContext, key: string): Promise<void> {
   const answer = parseJson(await context.connection.command('KVD.LOCATE', key));
   const { slot, primary, row, fallbacks, zones, datacenters } = parseLocation(answer);
   const withZones = (ids: readonly string[]) =>
@@ -83,5 +81,4 @@ export async function runLocate(context: CommandContext, key: string): Promise<n
     ['fallbacks', fallbacks.length === 0 ? 'none' : withZones(fallbacks)],
   ]);
   print(context, answer, lines);
-  return EXIT_CODES.ok;
 }

@@ -1,20 +1,12 @@
 /** `kvctl scan [PATTERN]`: keys of the whole cluster, printed as they come. */
 import { Buffer } from 'node:buffer';
 import { shown } from '../../byte-text.ts';
+import type { Flags } from '../../command-line.ts';
 import { CliError } from '../../errors.ts';
-import { EXIT_CODES } from '../../exit-codes.ts';
 import { jsonBytesAs, printable } from '../../output.ts';
 import type { Reply } from '../connection.ts';
 import { type CommandContext, type KvctlBuilder, numberFlag, print } from '../context.ts';
 import { textOf } from '../replies.ts';
-
-interface ScanOptions {
-  readonly pattern: string | undefined;
-  readonly type: string | undefined;
-  /** Keys that a node looks at for one answer. */
-  readonly count: number;
-  readonly limit: number;
-}
 
 const COUNT_MAX = 10_000;
 
@@ -27,21 +19,15 @@ export function addScan({ add, run }: KvctlBuilder): void {
     .option('--count <number>', 'keys to examine in each request (default: 500)')
     .option('--type <type>', 'only keys of this type, such as string')
     .option('--limit <number>', 'stop after this many keys');
-  scan.action((pattern: string | undefined) =>
-    run(scan, (context, flags) => {
-      const type = flags['type'] === undefined ? undefined : String(flags['type']);
-      const limit = flags['limit'] === undefined ? Infinity : numberFlag(flags, 'limit', 1, Number.MAX_SAFE_INTEGER);
-      return runScan(context, { pattern, type, limit, count: numberFlag(flags, 'count', 500, COUNT_MAX) });
-    }),
-  );
+  scan.action((pattern: string | undefined) => run(scan, (context, flags) => runScan(context, pattern, flags)));
 }
 
 /** A key may come twice when the cluster changes meanwhile; none that is there throughout is left out. */
-async function runScan(context: CommandContext, options: ScanOptions): Promise<number> {
-  const { pattern, type, count, limit } = options;
+async function runScan(context: CommandContext, pattern: string | undefined, flags: Flags): Promise<void> {
+  let left = flags['limit'] === undefined ? Infinity : numberFlag(flags, 'limit', 1, Number.MAX_SAFE_INTEGER);
+  const count = numberFlag(flags, 'count', 500, COUNT_MAX);
   const match = pattern === undefined ? [] : ['MATCH', pattern];
-  const ofType = type === undefined ? [] : ['TYPE', type];
-  let left = limit;
+  const ofType = flags['type'] === undefined ? [] : ['TYPE', String(flags['type'])];
   let cursor = '0';
   do {
     const reply = await context.connection.command('SCAN', cursor, ...match, 'COUNT', String(count), ...ofType);
@@ -50,7 +36,6 @@ async function runScan(context: CommandContext, options: ScanOptions): Promise<n
     left -= page.keys.length;
     cursor = page.cursor;
   } while (cursor !== '0' && left > 0 && context.terminal.isGone !== true);
-  return EXIT_CODES.ok;
 }
 
 function pageOf(reply: Reply): { readonly cursor: string; readonly keys: readonly Buffer[] } {

@@ -1,7 +1,7 @@
 import { EXIT_CODES } from '../../exit-codes.ts';
 import { databaseProblems, databaseTable } from '../consistent.ts';
 import { type CommandContext, print } from '../context.ts';
-import type { Connection, ConnectionTarget } from '../connection.ts';
+import type { Connection } from '../connection.ts';
 import { membersOf } from '../member-connections.ts';
 import {
   answered,
@@ -23,9 +23,9 @@ import { printable } from '../../output.ts';
 type StatsSource = (members: readonly MemberStatus[]) => Promise<StatsByMember>;
 
 /** `kvctl status`: exits with 1 if something is wrong, so that a script need not parse the output. */
-export async function runStatus(context: CommandContext, target: ConnectionTarget): Promise<number> {
+export async function runStatus(context: CommandContext): Promise<number> {
   const { view, found, warnings, notes, consistent, info, state } = await diagnose(context.connection, (members) =>
-    quickStats(target, members),
+    quickStats(context.target, members),
   );
   const { members, cluster } = view;
   const { change } = state;
@@ -48,7 +48,9 @@ export async function runStatus(context: CommandContext, target: ConnectionTarge
 export async function diagnose(connection: Connection, statsOf: StatsSource) {
   const info = parseInfo(textOf(await connection.command('INFO')));
   const cluster = parseInfo(textOf(await connection.command('CLUSTER', 'INFO')));
-  const { members, statsByMember } = await withVersions(await membersOf(connection), statsOf);
+  const listed = await membersOf(connection);
+  const statsByMember = await statsOf(listed);
+  const members = listed.map((member) => withVersion(member, statsByMember));
   const stats = parseJson(await connection.command('KVD.STATS'));
   const state = await clusterStateOf(connection);
   const { change } = state;
@@ -73,16 +75,9 @@ export async function diagnose(connection: Connection, statsOf: StatsSource) {
 }
 
 /** Versions and certificates are not gossiped, so each member is asked. */
-async function withVersions(
-  members: readonly MemberStatus[],
-  statsOf: StatsSource,
-): Promise<{ readonly members: readonly MemberStatus[]; readonly statsByMember: StatsByMember }> {
-  const stats = await statsOf(members);
-  const described = members.map((member) => {
-    const { version, certificateExpiresAtMs, certificates, transfer } = answered(stats, member.id) ?? {};
-    return { ...member, version, certificateExpiresAtMs, certificates, transfer };
-  });
-  return { members: described, statsByMember: stats };
+function withVersion(member: MemberStatus, stats: StatsByMember): MemberStatus {
+  const { version, certificateExpiresAtMs, certificates, transfer } = answered(stats, member.id) ?? {};
+  return { ...member, version, certificateExpiresAtMs, certificates, transfer };
 }
 
 function lines(

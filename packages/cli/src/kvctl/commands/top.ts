@@ -1,11 +1,11 @@
 /** `kvctl top`: what each member is doing, measured between two samples and redrawn in a terminal. */
 import { setTimeout as sleep } from 'node:timers/promises';
+import type { Flags } from '../../command-line.ts';
 import { CliError } from '../../errors.ts';
-import { EXIT_CODES } from '../../exit-codes.ts';
 import { formatTable } from '../../output.ts';
 import { formatSize } from '../../size.ts';
 import { type ConnectionTarget, connect, isForbidden } from '../connection.ts';
-import { type CommandContext, durationFlag, type KvctlBuilder, numberFlag, print, targetOf } from '../context.ts';
+import { type CommandContext, durationFlag, type KvctlBuilder, numberFlag, print } from '../context.ts';
 import { MemberConnections, membersOf } from '../member-connections.ts';
 import { answered, type MemberStats, statsOfAll, type StatsByMember } from '../member-stats.ts';
 import { isLastinglySlow } from '../problems.ts';
@@ -36,7 +36,7 @@ export interface TopRow {
   readonly repairs?: number;
 }
 
-export function addTop({ add, run, environment }: KvctlBuilder): void {
+export function addTop({ add, run }: KvctlBuilder): void {
   const top = add('top', 'show requests, latency, bytes, keys, hints and repair for each node, live', [
     'kvctl top',
     'kvctl top --interval 5s',
@@ -44,23 +44,13 @@ export function addTop({ add, run, environment }: KvctlBuilder): void {
   ])
     .option('--interval <duration>', 'time between two samples (default: 2s)')
     .option('--count <number>', 'stop after this many samples (default: run until Ctrl-C)');
-  top.action(() =>
-    run(top, (context, flags) => {
-      const count = flags['count'] === undefined ? Infinity : numberFlag(flags, 'count', 1, Number.MAX_SAFE_INTEGER);
-      return runTop(context, targetOf(flags, environment), {
-        count,
-        intervalMs: durationFlag(flags, 'interval', '2s'),
-      });
-    }),
-  );
+  top.action(() => run(top, runTop));
 }
 
-async function runTop(
-  context: CommandContext,
-  target: ConnectionTarget,
-  { count, intervalMs }: { readonly count: number; readonly intervalMs: number },
-): Promise<number> {
-  const { terminal } = context;
+async function runTop(context: CommandContext, flags: Flags): Promise<void> {
+  const { terminal, target } = context;
+  const count = flags['count'] === undefined ? Infinity : numberFlag(flags, 'count', 1, Number.MAX_SAFE_INTEGER);
+  const intervalMs = durationFlag(flags, 'interval', '2s');
   const quick = { ...target, timeoutMs: Math.min(target.timeoutMs, MEMBER_TIMEOUT_MS) };
   let before = await sample([quick]);
   for (let shown = 0; shown < count && terminal.isGone !== true; shown++) {
@@ -72,7 +62,6 @@ async function runTop(
     print(context, { time, members: rows }, [heading, ...topTable(rows)]);
     before = now;
   }
-  return EXIT_CODES.ok;
 }
 
 /** Asks the first node that answers for the members, so that the display outlives any one of them. */

@@ -56,11 +56,9 @@ export class Channel {
 
   /** Sends the commands back to back and waits for all replies. Rejects with the first error. */
   async sendAll(commands: readonly Command[]): Promise<unknown[]> {
-    const results = await Promise.allSettled(commands.map((command) => this.send(command)));
-    return results.map((result) => {
-      if (result.status === 'rejected') throw result.reason;
-      return result.value;
-    });
+    const replies = commands.map((command) => this.send(command));
+    await Promise.allSettled(replies);
+    return Promise.all(replies);
   }
 
   /** Runs the commands in MULTI. Rejects with the first error, also with one inside the reply of EXEC. */

@@ -2,7 +2,6 @@
 import { commandsToAdd } from '@kvd/node/internal';
 import { CliError } from '../../errors.ts';
 import { EXIT_CODES } from '../../exit-codes.ts';
-import type { ConnectionTarget } from '../connection.ts';
 import { type CommandContext, print } from '../context.ts';
 import { ClusterClient } from './cluster-client.ts';
 import { readKey, scanCluster } from './cluster-reader.ts';
@@ -12,12 +11,8 @@ import { incompleteKeyLine, isMarker } from './loading-marker.ts';
 
 const KEYS_AT_ONCE = 64;
 
-export async function runCopy(
-  context: CommandContext,
-  target: ConnectionTarget,
-  { from, to }: { readonly from: number; readonly to: number },
-): Promise<number> {
-  const client = await ClusterClient.open(target);
+export async function runCopy(context: CommandContext, { from, to }: Record<'from' | 'to', number>): Promise<number> {
+  const client = await ClusterClient.open(context.target);
   const job = new Job(
     context.terminal,
     `database ${to} has only some of the keys; empty it with FLUSHDB, and copy again`,
