@@ -29,15 +29,16 @@ export class CoordinatorMemory {
     const lost = sending?.repeated && bytes > cautiousBytes ? lostOwner(slot) : undefined;
     if (lost !== undefined) throw tooLargeAfterDeath(lost, cautiousBytes);
     if (!account.admits('changes', bytes)) throw new MemoryInUse();
-    if (bytes >= account.shareBytes && this.#deps.backlogBytes() >= account.shareBytes) throw new MemoryInUse();
+    if (bytes >= account.shareBytes && this.#deps.backlogBytes() >= account.shareBytes / 2) throw new MemoryInUse();
   }
 
-  /** Counts a write that has run, with the size of its records and replies, until `release`. */
-  hold(request: Received, bytes: number): void {
-    if (COPIES * bytes < SMALL_REQUEST_BYTES) return;
+  /** Counts a write that has run, with the size of its records and replies, until `release`. False if it is too small for that. */
+  hold(request: Received, bytes: number): boolean {
+    if (COPIES * bytes < SMALL_REQUEST_BYTES) return false;
     this.release(request);
     this.#held.set(request, COPIES * bytes);
     this.#deps.account.add('changes', COPIES * bytes);
+    return true;
   }
 
   release(request: Received): void {

@@ -148,7 +148,9 @@ export class ReplicaWrites {
       dots.unsaved(slot);
     }
     if ('state' in ran) {
-      this.#deps.memory.hold(received, (ran.state?.length ?? 0) + (ran.result.value?.length ?? 0));
+      const bytes = (ran.state?.length ?? 0) + (ran.result.value?.length ?? 0);
+      // The parts of a large result are garbage now, and its messages are about to copy it.
+      if (this.#deps.memory.hold(received, bytes)) this.#deps.budget.keepAlive();
       write.effect = ran;
       run.uncommitted.push(write);
     } else if ('refused' in ran) this.#refuse(write, ran.refused, ran.detail);
