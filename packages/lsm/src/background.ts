@@ -18,27 +18,25 @@ import { compactionDebtBytes, type CompactionPlan, sizeOf } from './compaction/p
 import { compactionEdit, compactionEvent } from './compaction/picker.ts';
 import type { Rewrites } from './compaction/rewrites.ts';
 import { rangeDeletesOfTable } from './compaction/table-facts.ts';
-import type { EngineLog } from './engine-log.ts';
-import type { EngineEvent, EventHub } from './event-hub.ts';
+import type { EngineEvent } from './event-hub.ts';
 import { engineClosed, LsmError } from './errors.ts';
 import { messageOf } from './file-system/file-error.ts';
 import { tableFileName } from './file-system/file-names.ts';
 import type { FileRemover } from './file-system/file-remover.ts';
-import type { Done, FileSystem } from './file-system/file-system.ts';
+import type { Done } from './file-system/file-system.ts';
 import type { Health } from './health.ts';
 import { isNoSpace } from './file-system/io-error.ts';
-import type { ResolvedOptions } from './options.ts';
 import { called } from './promises.ts';
 import type { OpenTableOf } from './reads/read-path.ts';
 import type { SnapshotList } from './reads/snapshot.ts';
 import type { TaskRunner } from './task-runner/task-runner.ts';
 import { inputBytes } from './task-runner/watched-runner.ts';
-import type { Random, TimerHandle, Timers } from './runtime/timers.ts';
+import type { Random, TimerHandle } from './runtime/timers.ts';
 import type { LoggedMemtable, Tree } from './reads/tree.ts';
 import type { VersionEdit } from './version/version-edit.ts';
 import type { TableMeta, Version } from './version/version.ts';
 import type { Logs } from './wal/log-queue.ts';
-import type { SpaceWatch } from './writes/space-watch.ts';
+import type { SpaceWatch, SpaceWatchDependencies } from './writes/space-watch.ts';
 import { LEVEL0_OVERDRAFT, writeDelayMs, type WriteStall } from './writes/write-stall.ts';
 
 const RETRY_DELAY_MS = 100;
@@ -54,10 +52,8 @@ const GENEROSITY_DOUBLINGS_MAX = 5;
 /** Failures in a row after which the engine is degraded. It keeps trying, and reports the state when asked. */
 const STRIKES = 3;
 
-export interface BackgroundDependencies {
-  readonly fileSystem: FileSystem;
-  readonly directory: string;
-  readonly timers: Timers;
+export interface BackgroundDependencies
+  extends Pick<SpaceWatchDependencies, 'fileSystem' | 'directory' | 'timers' | 'options' | 'events' | 'log'> {
   readonly random: Random;
   readonly tasks: TaskRunner;
   readonly tree: Tree;
@@ -65,7 +61,6 @@ export interface BackgroundDependencies {
   readonly health: Health;
   readonly stall: WriteStall;
   readonly snapshots: SnapshotList;
-  readonly options: ResolvedOptions;
   readonly open: OpenTableOf;
   /** Forget an open table, if there is one: its file goes. */
   readonly evict: (tableNumber: number) => void;
@@ -73,8 +68,6 @@ export interface BackgroundDependencies {
   /** Tables that are to be written anew. */
   readonly rewrites: Rewrites;
   readonly space: SpaceWatch;
-  readonly log: EngineLog | undefined;
-  readonly events: EventHub;
   /** Called when a sealed memtable has been dropped. */
   readonly onRoom: () => void;
   /** Called each time that work has failed again, from the third time in a row on. */

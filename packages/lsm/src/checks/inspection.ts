@@ -32,18 +32,15 @@ export interface InspectionDependencies {
   readonly random: Random;
 }
 
-export interface InspectedTable {
+export interface InspectedTable
+  extends Pick<TableMeta, 'sizeBytes' | 'entries' | 'smallestSequence' | 'largestSequence'> {
   readonly level: number;
   readonly file: string;
-  readonly sizeBytes: number;
-  readonly entries: number;
   readonly deletes: number;
   readonly rangeDeletes: number;
   /** User keys. */
   readonly smallest: Buffer;
   readonly largest: Buffer;
-  readonly smallestSequence: number;
-  readonly largestSequence: number;
 }
 
 export interface InspectedLog {

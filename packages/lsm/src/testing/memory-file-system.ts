@@ -17,7 +17,7 @@ import {
 import { fileError } from '../file-system/file-error.ts';
 import { copyDirectories, crashDirectories, MemoryDirectory, type NameOperation } from './memory-directory.ts';
 import { type Disk, type FileCall, type FileCounters, MemoryFile, type FileOperation } from './memory-file.ts';
-import { MemoryInode } from './memory-inode.ts';
+import { type InodeCrash, MemoryInode } from './memory-inode.ts';
 
 export type { FileCall, FileCounters, FileOperation } from './memory-file.ts';
 
@@ -40,12 +40,7 @@ export interface CrashOptions {
   readonly stale?: (hole: Buffer) => void;
 }
 
-export interface CrashReport {
-  /** Written and not synced when the disk crashed, and how much of it is gone. */
-  readonly unsyncedBytes: number;
-  readonly droppedBytes: number;
-  /** Writes of which a part survived. */
-  readonly tornWrites: number;
+export interface CrashReport extends InodeCrash {
   /** Creates, renames, links and unlinks that did not happen after all. */
   readonly droppedNames: number;
 }

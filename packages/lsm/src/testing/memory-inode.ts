@@ -40,8 +40,10 @@ const NOTHING: readonly Range[] = [];
 type Fate = typeof WHOLE | readonly Range[];
 
 export interface InodeCrash {
+  /** Written and not synced when the disk crashed, and how much of it is gone. */
   readonly unsyncedBytes: number;
   readonly droppedBytes: number;
+  /** Writes of which a part survived. */
   readonly tornWrites: number;
 }
 

@@ -1,38 +1,17 @@
 /** Coordinates client reads one at a time: an adapter over read-batches.ts, in which each read is a batch of one. */
 import type { Millis, Reachability, ReadEffects } from '../effects.ts';
 import type { ConflictRule } from '../keyspaces/settings.ts';
-import type {
-  Consistency,
-  FetchReplyMessage,
-  NodeId,
-  ReadOutcome,
-  ReplicateReplyMessage,
-  RequestHeader,
-} from '../wire/messages.ts';
+import type { FetchReplyMessage, NodeId, ReadOutcome, ReplicateReplyMessage } from '../wire/messages.ts';
 import type { CoordinatorOptions } from '../options.ts';
 import type { VersionVector } from '../clocks/version-vector.ts';
 import type { ReadCounters } from '../coordinator/counters.ts';
 import { ReadBatches } from '../coordinator/reads/read-batches.ts';
-import type { BatchedRead } from '../coordinator/reads/read-entry.ts';
+import type { BatchedRead, ReadBatchRequest } from '../coordinator/reads/read-entry.ts';
 
 export { isBehind, NO_STREAM } from '../coordinator/reads/read-batches.ts';
 
-export interface ReadRequest {
-  /** Not 0, and not in use: the driver must not give one again while replies to its earlier use may still come. */
-  readonly stream: number;
-  readonly header: RequestHeader;
-  readonly consistency: Consistency;
+export interface ReadRequest extends Omit<ReadBatchRequest, 'includes' | 'reads'> {
   readonly address: Uint8Array;
-  /** The owners: the first N of the slot's row. */
-  readonly row: readonly NodeId[];
-  /** For a strict read while the slot moves: the two rows of its writers. W owners in each must hold the answer. */
-  readonly rows?: readonly (readonly NodeId[])[] | undefined;
-  /** The nodes that may answer in place of owners, nearest first. May include this node. Unused in strict mode. */
-  readonly fallbacks: readonly NodeId[];
-  /** This node is in the row: it asks itself first. */
-  readonly isOwner: boolean;
-  /** Ask all owners, to find those that are behind; the caller decides how often. */
-  readonly repair: boolean;
   /**
    * What the answer must include. Replicas are asked until their merged records have seen all of it, or the read fails.
    */

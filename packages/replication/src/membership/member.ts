@@ -18,12 +18,7 @@ export interface MemberView extends MemberDigest {
 }
 
 /** Who a member is and where it listens. */
-export interface MemberAddress {
-  readonly id: NodeId;
-  readonly host: string;
-  readonly port: number;
-  readonly peerPort: number;
-}
+export interface MemberAddress extends Pick<MemberDigest, 'id' | 'host' | 'port' | 'peerPort'> {}
 
 /** What it takes to believe an account. */
 export interface Evidence {

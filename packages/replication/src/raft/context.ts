@@ -6,11 +6,7 @@ import type { MemberId } from './membership.ts';
 import type { MessageBody, RaftMessage } from './messages.ts';
 import type { RaftOptions } from './options.ts';
 
-export interface SnapshotRequest {
-  readonly from: MemberId;
-  readonly to: MemberId;
-  readonly term: number;
-}
+export type SnapshotRequest = Omit<RaftMessage, 'body'>;
 
 /** An effect may read the machine's state. Any other call must wait until the machine has returned. */
 export interface RaftEffects extends Wakeups {

@@ -16,16 +16,12 @@ import { HintKeeper } from '../../maintenance/hints/hint-keeper.ts';
 import type { CurrentSlots } from '../../membership/current-slots.ts';
 import type { ReplicaStates } from '../../membership/replica-states.ts';
 import { isAddress } from '../../replica/records/known-address.ts';
-import type { Replica } from '../../replica/replica.ts';
-import type { RequestEffects } from '../../requests/effects.ts';
-import type { TurnBudget } from '../../runtime/turn-budget.ts';
+import type { StageDependencies } from '../stage.ts';
 
-export interface PeerWatchDependencies extends Pick<RequestEffects, 'wakeAt' | 'now' | 'run'> {
-  readonly self: string;
+export interface PeerWatchDependencies
+  extends Pick<StageDependencies, 'self' | 'replica' | 'budget' | 'wakeAt' | 'now' | 'run'> {
   readonly copies: ReplicaStates;
   readonly currentSlots: CurrentSlots;
-  readonly replica: Replica;
-  readonly budget: TurnBudget;
   readonly membership: Membership;
   readonly handoff: HintedHandoff;
   readonly antiEntropy: AntiEntropy;
