@@ -360,10 +360,7 @@ export class Background {
   }
 
   #compact(plan: CompactionPlan, done: () => void = () => {}): void {
-    const { tree, snapshots } = this.#dependencies;
-    const version = tree.versions.current;
-    // The inputs stay, whatever is installed meanwhile, until the worker has done with them.
-    tree.versions.retain(version);
+    const { snapshots } = this.#dependencies;
     const inputs = plan.runs.flat();
     const expected = {
       entriesExpected: inputs.reduce((sum, table) => sum + table.entries, 0),
@@ -374,16 +371,12 @@ export class Background {
       snapshots.sequences(),
       2 ** Math.min(this.#failures.compact.strikes, GENEROSITY_DOUBLINGS_MAX),
     );
-    this.#run(
-      job,
-      expected,
-      (tables) =>
-        this.#install('compact', compactionEdit(plan, tables), () => {
-          this.counters.compactions++;
-          this.#emit(compactionEvent(plan, tables));
-          done();
-        }),
-      () => tree.versions.release(version),
+    this.#run(job, expected, (tables) =>
+      this.#install('compact', compactionEdit(plan, tables), () => {
+        this.counters.compactions++;
+        this.#emit(compactionEvent(plan, tables));
+        done();
+      }),
     );
   }
 
@@ -391,21 +384,15 @@ export class Background {
    * Rewrites the table in its level. Losses are recorded before the old table goes, so they are not taken for deletes.
    */
   #mend({ level, table, lost }: TableWork & { readonly type: 'mend' }): void {
-    const { tree, snapshots } = this.#dependencies;
-    const version = tree.versions.current;
-    tree.versions.retain(version);
+    const { snapshots } = this.#dependencies;
     const places = { level, outputLevel: level, upper: [table], lower: [], runs: [[table]] };
     const plan = { ...places, bottommost: false, isMove: false, cutKeys: [], blockers: [] };
     const job = this.#maker.compact(plan, snapshots.sequences(), 1, true);
-    this.#run(
-      job,
-      { entriesExpected: undefined, rangeDeletesExpected: undefined },
-      (tables, { losses = [] }) =>
-        lost(rangesOf(losses, table), (error) => {
-          if (error !== undefined && error !== null) return this.#giveUp(job, error);
-          this.#install('compact', compactionEdit(plan, tables), () => this.#emit(compactionEvent(plan, tables)));
-        }),
-      () => tree.versions.release(version),
+    this.#run(job, { entriesExpected: undefined, rangeDeletesExpected: undefined }, (tables, { losses = [] }) =>
+      lost(rangesOf(losses, table), (error) => {
+        if (error !== undefined && error !== null) return this.#giveUp(job, error);
+        this.#install('compact', compactionEdit(plan, tables), () => this.#emit(compactionEvent(plan, tables)));
+      }),
     );
   }
 
@@ -425,15 +412,13 @@ export class Background {
     });
   }
 
-  #run(
-    job: WritingJob,
-    expected: ExpectedCounts,
-    install: (tables: TableMeta[], result: JobResult) => void,
-    after: () => void = () => {},
-  ): void {
-    const { tasks, fileSystem, open, timers } = this.#dependencies;
+  #run(job: WritingJob, expected: ExpectedCounts, install: (tables: TableMeta[], result: JobResult) => void): void {
+    const { tasks, fileSystem, open, timers, tree } = this.#dependencies;
+    // The inputs stay, whatever is installed meanwhile, until the worker has done with them.
+    const version = job.type === 'compact' ? tree.versions.current : undefined;
+    if (version !== undefined) tree.versions.retain(version);
     runChecked(tasks, job, { fileSystem, open, timers, ...expected }, (problem, checked) => {
-      after();
+      if (version !== undefined) tree.versions.release(version);
       if (checked === undefined) {
         this.#giveUp(job, problem);
         return;

@@ -50,23 +50,10 @@ export interface EngineStats {
 }
 
 export function engineStats(parts: EngineParts, openCursors: number): EngineStats {
-  const {
-    health,
-    background,
-    tree,
-    versions,
-    options,
-    stall,
-    logs,
-    remover,
-    counters,
-    blocks,
-    snapshots,
-    patientWrites,
-  } = parts;
+  const { background, tree, versions, options, stall, space } = parts;
   const version = versions.current;
   return {
-    state: health.status,
+    state: parts.health.status,
     degraded: background.degraded?.message,
     lastSequence: tree.lastSequence,
     memtableBytes: tree.active.bytesUsed,
@@ -80,17 +67,17 @@ export function engineStats(parts: EngineParts, openCursors: number): EngineStat
     compactionDebtBytes: compactionDebtBytes(version, options, background.damaged),
     writeDelayMs: stall.delayMs,
     delayedAnswers: stall.delayedAnswers,
-    waitingWrites: patientWrites.waiting,
-    log: logs.statistics,
+    waitingWrites: parts.patientWrites.waiting,
+    log: parts.logs.statistics,
     background: { ...background.counters },
-    reads: { ...counters },
-    blockCacheBytes: blocks.sizeBytes,
-    space: { isLow: parts.space.isLow, freeBytes: parts.space.freeBytes, reserveBytes: parts.space.reserveBytes },
+    reads: { ...parts.counters },
+    blockCacheBytes: parts.blocks.sizeBytes,
+    space: { isLow: space.isLow, freeBytes: space.freeBytes, reserveBytes: space.reserveBytes },
     rowCacheBytes: parts.rows?.sizeBytes ?? 0,
     damagedTables: [...background.damaged.tables.keys()],
     openCursors,
-    openSnapshots: snapshots.size,
+    openSnapshots: parts.snapshots.size,
     versionsHeld: versions.versionsHeld,
-    filesNotRemoved: remover.failures,
+    filesNotRemoved: parts.remover.failures,
   };
 }

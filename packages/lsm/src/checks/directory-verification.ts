@@ -3,7 +3,7 @@
  * every log as an open would judge it, and of each table the checksum of its file and blocks, the order and the number of
  * its entries. It goes on behind what is damaged, so that all of it is told; an open stops at the first.
  */
-import { LsmError } from '../errors.ts';
+import { corruptFile, LsmError } from '../errors.ts';
 import { CURRENT_FILE, tableFileName } from '../file-system/file-names.ts';
 import type { FileSystem } from '../file-system/file-system.ts';
 import { NodeFileSystem } from '../file-system/node-file-system.ts';
@@ -95,7 +95,11 @@ class DirectoryVerification {
     const tell = () => this.#options.onProgress?.({ tables: this.#tables, bytesRead: this.#bytesRead, ...totals });
     try {
       const checksum = await this.#inTurns(checksumInSlices(file), tell);
-      if (checksum !== table.checksum) this.#found(name, wrongChecksum(path, checksum, table.checksum));
+      if (checksum !== table.checksum)
+        this.#found(
+          name,
+          corruptFile(path, 'checksum', `has checksum ${checksum}, the MANIFEST says ${table.checksum}`),
+        );
       // Read the entries in any case: they show where the damage is.
       const losses = await this.#inTurns(lossesInSlices(table, file), tell);
       for (const { error } of losses) this.#found(name, error);
@@ -132,8 +136,3 @@ class DirectoryVerification {
 }
 
 const NO_LOGS = { logs: 0, entriesInLogs: 0, bytesTruncated: 0 };
-
-function wrongChecksum(file: string, found: number, expected: number): LsmError {
-  const message = `${file} has checksum ${found}, the MANIFEST says ${expected}`;
-  return new LsmError('LSM_CORRUPTION', message, { file, kind: 'checksum' });
-}

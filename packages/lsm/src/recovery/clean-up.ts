@@ -58,15 +58,7 @@ function isManifestAmong(names: ReadonlySet<string>, fileSystem: FileSystem, dir
 }
 
 function isSuperfluous(file: ReturnType<typeof parseFileName>, live: LiveFiles): boolean {
-  switch (file.type) {
-    case 'log':
-      return file.number !== live.logNumber;
-    case 'manifest':
-      return file.number !== live.manifestNumber;
-    case 'marker':
-    case 'temporary':
-      return true;
-    default:
-      return false;
-  }
+  if (file.type === 'log') return file.number !== live.logNumber;
+  if (file.type === 'manifest') return file.number !== live.manifestNumber;
+  return file.type === 'marker' || file.type === 'temporary';
 }

@@ -1,6 +1,6 @@
 /** What the MANIFEST keeps, as a value: the sum of its edits. */
 import { strict as assert } from 'node:assert';
-import { LsmError } from '../errors.ts';
+import { corruptFile } from '../errors.ts';
 import { parseFileName } from '../file-system/file-names.ts';
 import type { LogState, VersionEdit } from './version-edit.ts';
 import { LEVELS, type TableMeta, Version } from './version.ts';
@@ -80,7 +80,6 @@ export function assertHasIngestions(state: EngineState, manifest: string, names:
   for (const name of names) {
     const file = parseFileName(name);
     if (file.type !== 'marker' || file.number < state.nextFileNumber) continue;
-    const message = `${manifest} has lost its end: it is older than ${name}`;
-    throw new LsmError('LSM_CORRUPTION', message, { file: manifest, kind: 'manifest' });
+    throw corruptFile(manifest, 'manifest', `has lost its end: it is older than ${name}`);
   }
 }
