@@ -22,11 +22,6 @@ export interface LogDependencies {
   write(line: string): void;
 }
 
-/** The log that the real runtime uses. */
-export function stderrLog(options: LogOptions, wallMs: () => number): Log {
-  return createLog(options, { wallMs, write: (line) => process.stderr.write(line) });
-}
-
 /** Never throws: what cannot be printed is replaced. */
 export function createLog(options: LogOptions, dependencies: LogDependencies): Log {
   const least = RANK[options.level];
@@ -38,10 +33,6 @@ export function createLog(options: LogOptions, dependencies: LogDependencies): L
 
 type Printable = Readonly<Record<string, string | number | boolean | null>>;
 type Writer = (level: LogLevel, event: string, fields: Printable) => void;
-
-function textWriter({ wallMs, write }: LogDependencies): Writer {
-  return (level, event, fields) => write(`${textLine(new Date(wallMs()).toISOString(), level, event, fields)}\n`);
-}
 
 /** Writes synchronously, because the last lines before a process ends matter most. */
 function jsonWriter({ wallMs, write }: LogDependencies): Writer {
@@ -66,12 +57,14 @@ function printable(fields: Readonly<Record<string, unknown>>): Printable {
   return made;
 }
 
-function textLine(time: string, level: LogLevel, event: string, fields: Printable): string {
-  let text = `${time} ${level.toUpperCase().padEnd(5)} ${event}`;
-  for (const [name, value] of Object.entries(fields)) {
-    text += ` ${name}=${typeof value === 'string' ? quoted(value) : value}`;
-  }
-  return text;
+function textWriter({ wallMs, write }: LogDependencies): Writer {
+  return (level, event, fields) => {
+    let text = `${new Date(wallMs()).toISOString()} ${level.toUpperCase().padEnd(5)} ${event}`;
+    for (const [name, value] of Object.entries(fields)) {
+      text += ` ${name}=${typeof value === 'string' ? quoted(value) : value}`;
+    }
+    write(`${text}\n`);
+  };
 }
 
 /** A line is one line: spaces, quotes and control characters of a value go into a JSON string. */

@@ -53,10 +53,7 @@ export class NodeNetwork implements Network {
       listen: (name, accept, done) =>
         listen(
           { path: `\0${name}` },
-          (socket) =>
-            accept(
-              new NodeSocket((onread) => withReader(socket, onread), this.arrivals, { remoteAddress: LOCAL_ADDRESS }),
-            ),
+          (socket) => accept(this.#accepted(socket, { remoteAddress: LOCAL_ADDRESS })),
           done,
         ),
       connect: (name, handlers) => this.#connect({ path: `\0${name}`, allowHalfOpen: true }, LOCAL_ADDRESS, handlers),
@@ -65,8 +62,7 @@ export class NodeNetwork implements Network {
 
   listen(address: Address, accept: (socket: Socket) => void, done: (error?: Error, listener?: Listener) => void): void {
     const admit = (socket: net.Socket, number?: number): void => {
-      if (this.#tls === undefined)
-        accept(new NodeSocket((onread) => withReader(socket, onread), this.arrivals, { number }));
+      if (this.#tls === undefined) accept(this.#accepted(socket, { number }));
       else this.#tls.admit(socket, address, (open) => accept(new NodeSocket(() => open, this.arrivals, { number })));
     };
     const handed = this.#handed;
@@ -97,17 +93,18 @@ export class NodeNetwork implements Network {
     const socket = this.#tls?.dial(address, TCP);
     if (socket === undefined) return this.#connect({ host, port, ...TCP }, remoteAddress, handlers);
     socket.setNoDelay(true).setKeepAlive(true, KEEP_ALIVE_MS);
-    const connection = new NodeSocket(() => socket, this.arrivals, { remoteAddress });
+    return this.#connect(socket, remoteAddress, handlers);
+  }
+
+  #connect(to: net.NetConnectOpts | net.Socket, remoteAddress: string, handlers: SocketHandlers): Socket {
+    const open = (onread: net.OnReadOpts) => (to instanceof net.Socket ? to : net.connect({ ...to, onread }));
+    const connection = new NodeSocket(open, this.arrivals, { remoteAddress });
     connection.handle(handlers);
     return connection;
   }
 
-  #connect(where: net.NetConnectOpts, remoteAddress: string, handlers: SocketHandlers): Socket {
-    const connection = new NodeSocket((onread) => net.connect({ ...where, onread }), this.arrivals, {
-      remoteAddress,
-    });
-    connection.handle(handlers);
-    return connection;
+  #accepted(socket: net.Socket, from: Partial<Pick<Socket, 'remoteAddress' | 'number'>>): Socket {
+    return new NodeSocket((onread) => withReader(socket, onread), this.arrivals, from);
   }
 }
 

@@ -2,7 +2,7 @@
 import { NodeFileSystem, WorkerRunner } from '@kvd/lsm';
 import type { LogLevel, ProcessUsage, Runtime } from '../runtime.ts';
 import { NodeClock, NodeTimers } from './node-timers.ts';
-import { stderrLog } from './node-log.ts';
+import { createLog } from './node-log.ts';
 import { nodeMac } from '../node-mac.ts';
 import { type HandedConnections, NodeNetwork } from './node-network.ts';
 import { NodeTls, type TlsSettings } from './node-tls.ts';
@@ -35,7 +35,8 @@ export interface RealRuntime extends Runtime {
  */
 export function createRealRuntime(options: RealRuntimeOptions): RealRuntime {
   const clock = new NodeClock();
-  const log = stderrLog({ level: options.logLevel, form: options.logForm ?? 'text' }, () => clock.wallMs());
+  const output = { wallMs: () => clock.wallMs(), write: (line: string) => process.stderr.write(line) };
+  const log = createLog({ level: options.logLevel, form: options.logForm ?? 'text' }, output);
   const tls = options.tls && new NodeTls(options.tls, { clock, log });
   const network = new NodeNetwork(options.handed, tls);
   const fileSystem = new NodeFileSystem();
