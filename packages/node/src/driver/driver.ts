@@ -138,15 +138,15 @@ export class Driver {
       if ('header' in received) this.parts.background.noteRequest(now);
       this.#events.run(handle);
     }
-    this.#doing('');
+    this.parts.runtime.doing?.('');
   }
 
   #inBackground(event: (now: number) => void): void {
     this.parts.background.run(() => {
       if (this.#stopped) return;
-      this.#doing('handoff and anti-entropy');
+      this.parts.runtime.doing?.('handoff and anti-entropy');
       this.#events.run(() => event(this.now()));
-      this.#doing('');
+      this.parts.runtime.doing?.('');
     });
   }
 
@@ -216,13 +216,13 @@ export class Driver {
     this.#ticksPutOff = 0;
     this.#events.run(() => {
       const now = this.now();
-      this.#doing('membership');
+      this.parts.runtime.doing?.('membership');
       machines.membership.tick(now);
       machines.watch.hints.tick(now);
       if (now >= this.#nextBeatMs) this.#beat(now);
       machines.tickInBackground(now);
       machines.settle(now);
-      this.#doing('requests that are due');
+      this.parts.runtime.doing?.('requests that are due');
       machines.groups.tick(now);
       machines.across.tick(now);
       machines.writes.tick(now);
@@ -240,7 +240,7 @@ export class Driver {
       // Tick the router after it has received the local coordinator's latest outcomes: they say more than "no answer".
       this.#events.run(() => machines.router.tick(now));
     });
-    this.#doing('');
+    this.parts.runtime.doing?.('');
   }
 
   #beat(now: number): void {
@@ -267,11 +267,6 @@ export class Driver {
     this.#silences.check(now, dueMs);
     this.#silences.running(now);
     return this.#silences.resumedMs;
-  }
-
-  /** For the watchdog of the event loop. */
-  #doing(what: string): void {
-    this.parts.runtime.doing?.(what);
   }
 
   stop(): void {
@@ -345,6 +340,6 @@ export class Driver {
       machines.across.writes.flush(now);
       machines.messaging.broker.flush();
     });
-    this.#doing('');
+    this.parts.runtime.doing?.('');
   }
 }

@@ -7,9 +7,10 @@
 import { Buffer } from 'node:buffer';
 import {
   type Consistency,
-  type HybridTime,
   decodeAddress,
   decodeSeen,
+  generationOfAddress,
+  type HybridTime,
   type Keyspace,
   type KeyspaceTable,
   type MemberView,
@@ -257,16 +258,6 @@ export class Entry implements NodeServices {
     consistency: Consistency,
     done: (outcome: ReadOutcome) => void,
     options?: RequestOptions,
-  ): void {
-    this.#read(key, consistency, done, options, options?.includes);
-  }
-
-  #read(
-    key: Uint8Array,
-    consistency: Consistency,
-    done: Read['done'],
-    options: RequestOptions | undefined,
-    includes: Read['includes'],
     failed?: Read,
   ): void {
     const generation = this.generation();
@@ -277,7 +268,9 @@ export class Entry implements NodeServices {
     const { rule, version } = this.keyspaceOf(key);
     read.rule = rule;
     read.keyspaceVersion = version;
-    read.includes = includes;
+    // What the connection has seen is gone if the database was emptied since the failed attempt.
+    if (failed === undefined) read.includes = options?.includes;
+    else if (generationOfAddress(failed.address) === generation) read.includes = failed.includes;
     read.elements = options?.subkeys && elementsOf(read.address, options.subkeys);
     read.onFailure = this.#retryRead;
     if (options !== undefined) this.#apply(options, read);
@@ -290,11 +283,8 @@ export class Entry implements NodeServices {
       failed,
       failure,
       (leftMs) => {
-        const { key, generation } = decodeAddress(failed.address);
-        const { consistency, done, options } = failed;
-        // What the connection has seen is gone if the database was emptied since.
-        const includes = generation === this.generation() ? failed.includes : undefined;
-        this.#read(key, within(consistency, leftMs), done, options, includes, failed);
+        const { address, consistency, done, options } = failed;
+        this.read(decodeAddress(address).key, within(consistency, leftMs), done, options, failed);
       },
       this.#driver,
     );

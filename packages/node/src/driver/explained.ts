@@ -57,8 +57,8 @@ interface ReplicaPart {
   role: string;
   context: Uint8Array | undefined;
   /** Undefined until the replica reports what it holds. A replica that only stored a write does not report that. */
-  values: number | undefined;
-  us: number | undefined;
+  values: number | null;
+  us: number | null;
   note: string;
 }
 
@@ -86,7 +86,7 @@ export function explained(services: NodeServices, request: ExplainedRequest): Re
     ),
     ['timeout', consistency.timeoutMs],
     ['us', request.tookUs],
-    ...outcomeOf(request),
+    ...Object.entries(outcomeOf(request)),
     ['replicas', replicasOf(steps, owners).map(([node, part]) => replicaReply(node, part))],
     ['steps', steps.map(stepReply)],
     ['dropped-steps', trace.dropped],
@@ -98,31 +98,14 @@ function allSteps({ trace }: ExplainedRequest, self: string): readonly ReportedS
   return [...own, ...trace.relayed.flatMap(({ by, steps }) => steps.map((step) => ({ ...step, by })))];
 }
 
-function outcomeOf({ kind, outcome, consistency }: ExplainedRequest): readonly (readonly [string, RespValue])[] {
+function outcomeOf({ kind, outcome, consistency }: ExplainedRequest): Record<string, RespValue> {
   const need = kind === 'read' ? consistency.r : consistency.w;
-  if (outcome === undefined) return [['outcome', 'none']];
-  if (outcome.status !== 'ok')
-    return [
-      ['outcome', outcome.status],
-      ['need', need],
-      ['why', outcome.detail],
-    ];
-  if ('answered' in outcome) {
-    return [
-      ['outcome', 'ok'],
-      ['need', need],
-      ['met', outcome.answered],
-      ['degraded', outcome.degraded ? 1 : 0],
-    ];
-  }
+  if (outcome === undefined) return { outcome: 'none' };
+  if (outcome.status !== 'ok') return { outcome: outcome.status, need, why: outcome.detail };
+  if ('answered' in outcome) return { outcome: 'ok', need, met: outcome.answered, degraded: outcome.degraded ? 1 : 0 };
   // A collection is read at an owner, which has asked the other owners first.
-  if (kind === 'read') return [['outcome', 'ok']];
-  return [
-    ['outcome', 'ok'],
-    ['need', need],
-    ['met', outcome.acknowledged],
-    ['hinted', outcome.hinted],
-  ];
+  if (kind === 'read') return { outcome: 'ok' };
+  return { outcome: 'ok', need, met: outcome.acknowledged, hinted: outcome.hinted };
 }
 
 function replicasOf(
@@ -143,7 +126,7 @@ function replicasOf(
 }
 
 function newPart(role: string): ReplicaPart {
-  return { state: 'not asked', role, context: undefined, values: undefined, us: undefined, note: '' };
+  return { state: 'not asked', role, context: undefined, values: null, us: null, note: '' };
 }
 
 function noteStep(part: ReplicaPart, step: ReportedStep): void {
@@ -157,28 +140,13 @@ function noteStep(part: ReplicaPart, step: ReportedStep): void {
   part.values = step.siblings;
 }
 
-function replicaReply(node: string, part: ReplicaPart): RespValue {
-  return mapOf([
-    ['node', node],
-    ['role', part.role],
-    ['state', part.state],
-    ['context', contextText(part.context)],
-    ['values', part.values ?? null],
-    ['us', part.us ?? null],
-    ['note', part.note],
-  ]);
+function replicaReply(node: string, { role, state, context, values, us, note }: ReplicaPart): RespValue {
+  return mapOf(Object.entries({ node, role, state, context: contextText(context), values, us, note }));
 }
 
-function stepReply(step: ReportedStep): RespValue {
-  return mapOf([
-    ['us', step.atUs],
-    ['by', step.by],
-    ['step', step.word],
-    ['node', step.node],
-    ['context', contextText(step.context)],
-    ['values', step.siblings],
-    ['note', step.note],
-  ]);
+function stepReply({ atUs, by, word, node, context, siblings, note }: ReportedStep): RespValue {
+  const fields = { us: atUs, by, step: word, node, context: contextText(context), values: siblings, note };
+  return mapOf(Object.entries(fields));
 }
 
 function contextText(context: Uint8Array | undefined): string | null {
