@@ -96,10 +96,8 @@ export class SentinelPort {
     if (this.#timer !== undefined || this.#isStopped) return;
     const services = this.#services;
     const publish = publishTo(this.#state.events);
-    const [masterEvents, sentinelEvents] = [
-      new MasterEvents(services, publish),
-      new SentinelEvents(services, this.#state, publish),
-    ];
+    const masterEvents = new MasterEvents(services, publish);
+    const sentinelEvents = new SentinelEvents(services, this.#state, publish);
     const check = (): void => {
       this.#timer = services.runtime.timers.set(CHECK_MS, check);
       const masters = mastersOf(services);

@@ -24,6 +24,7 @@ import { type Failover, Routed } from '../requests/request.ts';
 import { failed, FORWARD_AGE_MAX_MS, type Refusal } from '../requests/refusals.ts';
 import type { RequestEffects } from '../requests/effects.ts';
 import { OVERRUN_STEP_MS } from '@kvd/replication/internal';
+import { isReadOnly } from '../requests/stages.ts';
 
 /** A silent coordinator that is not known to be responsive is given up after this share of the request's time. */
 const PATIENCE = 0.25;
@@ -112,7 +113,7 @@ export class Failovers {
   answer(failover: Failover, from: string, outcome: WriteOutcome, now: number): void {
     if (!this.#failovers.has(failover.number) || !close(failover, from)) return;
     if (outcome.status === 'failed') this.#failed(failover, from, outcome, now);
-    else if (isRead(failover.write.operation)) this.#finish(failover, outcome);
+    else if (isReadOnly(failover.write.operation)) this.#finish(failover, outcome);
     else {
       if (from !== failover.unwarned) failover.isMarked = true;
       const isRun = outcome.status === 'ok' || outcome.reason !== 'unclear';
@@ -295,7 +296,8 @@ export class Failovers {
    */
   #end(failover: Failover, detail: string): void {
     const { answer, open } = failover;
-    const mayHaveChanged = mayHaveRun(failover) && !isRead(failover.write.operation);
+    // Read-only commands are harmless when they run twice, or late.
+    const mayHaveChanged = mayHaveRun(failover) && !isReadOnly(failover.write.operation);
     if (answer === undefined && !mayHaveChanged) return this.#finish(failover, failed('quorum', detail));
     // The lost node may come back with an addition that no node knows to be a duplicate.
     const mayAddAgain = failover.doubtful && !failover.isMarked && isAddition(failover.write.operation);
@@ -366,11 +368,6 @@ function isBusy(outcome: WriteOutcome | undefined): boolean {
  */
 function changesElements(operation: WriteOperation): boolean {
   return operation.type === 'commands' && !operation.isReadOnly;
-}
-
-/** Read-only commands are harmless when they run twice, or late. */
-function isRead(operation: WriteOperation): boolean {
-  return operation.type === 'commands' && operation.isReadOnly;
 }
 
 /**

@@ -37,7 +37,8 @@ export function sealContext(services: NodeServices, key: Uint8Array, seen: Uint8
 export function openContext(services: NodeServices, key: Uint8Array, token: Buffer): Uint8Array | string {
   const bytes = bytesOf(token);
   if (bytes === undefined || bytes.length < VECTOR_AT + 1 + MAC_BYTES) return DAMAGED;
-  if (bytes[0] !== TOKEN_VERSION) return ofAnotherVersion(bytes[0] as number);
+  if (bytes[0] !== TOKEN_VERSION)
+    return `kvd: the context is invalid, or from another version of kvd (${bytes[0]}); KVD.GET the key again at this node`;
   const body = bytes.subarray(0, bytes.length - MAC_BYTES);
   if (!isSameSecret(macOf(services, body), bytes.subarray(body.length))) return DAMAGED;
   const isOfKey = keyHash(services, key).equals(body.subarray(3, VECTOR_AT));
@@ -49,10 +50,6 @@ export function openContext(services: NodeServices, key: Uint8Array, token: Buff
 const DAMAGED =
   'kvd: the context is invalid, or from another cluster; pass it exactly as KVD.GET, KVD.PUT or KVD.DEL returned it';
 const OF_ANOTHER_KEY = 'kvd: the context belongs to another key; use the one that KVD.GET returns for this key';
-
-function ofAnotherVersion(version: number): string {
-  return `kvd: the context is invalid, or from another version of kvd (${version}); KVD.GET the key again at this node`;
-}
 
 /**
  * Refuses a vector that names a member that was never in the ring: those writes were never made. Members that have left

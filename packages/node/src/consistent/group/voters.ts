@@ -35,16 +35,9 @@ export function usefulChanges({ leader, membership, ring, wanted, reports }: Gro
   const isSurplus = (voter: MemberId): boolean => isComplete && wanted.length > 0 && !isWanted(voter);
   const changes = (type: MembershipChange['type'], members: readonly MemberId[]): MembershipChange[] =>
     members.map((member) => ({ type, member }));
-  return [
-    ...changes(
-      'remove',
-      learners.filter((learner) => isBroken(learner) || !isWanted(learner)),
-    ),
-    ...changes(
-      'remove',
-      voters.filter((voter) => voter !== leader && (isBroken(voter) || isSurplus(voter))),
-    ),
-    ...changes('add-learner', newcomers),
-    ...changes('promote', learners),
+  const leaving = [
+    ...learners.filter((learner) => isBroken(learner) || !isWanted(learner)),
+    ...voters.filter((voter) => voter !== leader && (isBroken(voter) || isSurplus(voter))),
   ];
+  return [...changes('remove', leaving), ...changes('add-learner', newcomers), ...changes('promote', learners)];
 }

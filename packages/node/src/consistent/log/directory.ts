@@ -8,6 +8,7 @@
 import { Buffer } from 'node:buffer';
 import { crc32 } from 'node:zlib';
 import type { FileSystem } from '@kvd/lsm';
+import { withFile } from '@kvd/lsm/internal';
 import { namesIn, replaceFile } from '../../runtime/files.ts';
 
 export type Folder = 'a' | 'b';
@@ -50,12 +51,8 @@ export class DatabaseDirectory {
     const sizeBytes = this.#fileSystem.size(path);
     if (sizeBytes === undefined)
       return this.#filesIn('a').length + this.#filesIn('b').length > 0 ? 'corrupted' : undefined;
-    const [file, bytes] = [this.#fileSystem.open(path, 'read'), Buffer.alloc(sizeBytes)];
-    try {
-      file.read(bytes, 0);
-    } finally {
-      file.close();
-    }
+    const bytes = Buffer.alloc(sizeBytes);
+    withFile(this.#fileSystem.open(path, 'read'), (file) => file.read(bytes, 0));
     for (const line of [bytes.subarray(0, sizeBytes >> 1), bytes.subarray(sizeBytes >> 1)]) {
       const [sum, json] = line.toString().trim().split(' ');
       if (json !== undefined && sum === String(crc32(json))) return JSON.parse(json) as GroupFile;

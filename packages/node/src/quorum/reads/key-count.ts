@@ -6,9 +6,9 @@
  *                          a refusal, a lost connection or silence ─► the next owner, for the runs that it was asked for
  */
 import { Buffer } from 'node:buffer';
-import { type FailureReason, isOutdated, type Millis, type ScanReplyMessage, type SlotsOfRun } from '@kvd/replication';
+import { isOutdated, type Millis, type ScanReplyMessage, type SlotsOfRun } from '@kvd/replication';
 import { type MachineDependencies, slowLast } from '../../requests/effects.ts';
-import type { Refusal } from '../../requests/refusals.ts';
+import { failed, type Refusal } from '../../requests/refusals.ts';
 
 /** If an owner is silent for this long, the next one is asked. */
 const TIMEOUT_MS = 500;
@@ -53,15 +53,7 @@ export class KeyCounter {
 
   start(request: KeyCountRequest, now: Millis, done: (outcome: KeyCountOutcome) => void): void {
     const untilMs = now + request.timeoutMs;
-    const count = {
-      request,
-      untilMs,
-      excluded: new Set<string>(),
-      silent: new Set<string>(),
-      done,
-      keys: 0,
-      waiting: 0,
-    };
+    const count: Count = { request, untilMs, excluded: new Set(), silent: new Set(), done, keys: 0, waiting: 0 };
     this.#ask(count, this.#deps.ring().runs(), now);
   }
 
@@ -70,7 +62,7 @@ export class KeyCounter {
     const question = this.#questions.get(stream);
     if (question?.node !== from) return;
     const { count } = question;
-    if (isOutdated(reason)) return this.#end(count, 'outdated', `${from} knows another ${reason}`);
+    if (isOutdated(reason)) return this.#finish(count, failed('outdated', `${from} knows another ${reason}`));
     if (status !== 'ok' || keys === undefined) return this.#lost(stream, question, now);
     this.#questions.delete(stream);
     count.keys += keys;
@@ -95,12 +87,12 @@ export class KeyCounter {
   }
 
   stop(): void {
-    for (const { count } of this.#questions.values()) this.#end(count, 'stopping', 'the node is stopping');
+    for (const { count } of this.#questions.values()) this.#finish(count, failed('stopping', 'the node is stopping'));
   }
 
   #ask(count: Count, runs: readonly SlotsOfRun[], now: Millis): void {
     if (now >= count.untilMs)
-      return this.#end(count, 'quorum', `no count of all keys in ${count.request.timeoutMs} ms`);
+      return this.#finish(count, failed('quorum', `no count of all keys in ${count.request.timeoutMs} ms`));
     const { ring, reachable, out, nextStream, header } = this.#deps;
     const byNode = new Map<string, SlotsOfRun[]>();
     for (const { from, to } of runs) {
@@ -110,7 +102,7 @@ export class KeyCounter {
       if (node === undefined) {
         const why = 'each is unreachable, being rebuilt, or recounting its keys; try again';
         const detail = `no owner of slots ${from} to ${to} can report its number of keys: ${why}`;
-        return this.#end(count, 'unreachable', detail);
+        return this.#finish(count, failed('unreachable', detail));
       }
       const asked = byNode.get(node);
       if (asked === undefined) byNode.set(node, [{ from, to }]);
@@ -135,10 +127,6 @@ export class KeyCounter {
     count.waiting--;
     among.add(node);
     this.#ask(count, runs, now);
-  }
-
-  #end(count: Count, reason: FailureReason, detail: string): void {
-    this.#finish(count, { status: 'failed', reason, detail });
   }
 
   #finish(count: Count, outcome: KeyCountOutcome): void {

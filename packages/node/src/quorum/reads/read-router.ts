@@ -30,17 +30,7 @@ export class ReadRouter {
     const { self, config, status } = deps;
     this.batches = new ReadBatches<Read>({
       self: self,
-      reach: {
-        reachable: (node) => status.reachable(node),
-        isFilling: (node) => status.isKnownToRebuild(node),
-        isSlow: (node) => status.isSlow(node),
-        get lateMs() {
-          return status.lateMs;
-        },
-        get patienceMs() {
-          return status.patienceMs;
-        },
-      },
+      reach: status,
       options: { readBytesMax: memoryShares(config.maxMemoryBytes).readBytes },
       out: { send: deps.send, wakeAt: deps.wakeAt, finish: (read, outcome) => read.end(outcome) },
       answersAtOnce: () => !deps.prefetches.isNeeded,
