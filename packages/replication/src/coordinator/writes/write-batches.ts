@@ -513,7 +513,8 @@ export class WriteBatches<Write extends BatchedWrite> {
     if (!this.#entries.holds(entry, stream)) return;
     const verdict = entry.finished ? 'pending' : entry.tally.verdict();
     if (verdict === 'met') this.#succeed(entry, now);
-    else if (verdict === 'impossible') this.#giveUp(entry, now);
+    else if (verdict === 'impossible')
+      this.#indeterminate(entry, entry.engineError === undefined ? 'quorum' : 'engine', whyGivenUp(entry, now));
     if (!this.#entries.holds(entry, stream) || !entry.finished) return;
     if (entry.isSettled(this.#deps.self)) this.#entries.release(entry, stream);
     else if (!entry.mayAwaitOwners()) this.#abandon(entry);
@@ -562,10 +563,6 @@ export class WriteBatches<Write extends BatchedWrite> {
   #report(writes: readonly Write[], outcome: Exclude<WriteOutcome, { readonly status: 'ok' }>): void {
     this.counters[outcome.status] += writes.length;
     for (const write of writes) this.#out.finish(write, outcome);
-  }
-
-  #giveUp(entry: WriteEntry<Write>, now: Millis): void {
-    this.#indeterminate(entry, entry.engineError === undefined ? 'quorum' : 'engine', whyGivenUp(entry, now));
   }
 
   #indeterminate(entry: WriteEntry<Write>, reason: FailureReason, detail: string): void {

@@ -202,10 +202,9 @@ export class WriteEntry<Write extends BatchedWrite = BatchedWrite> {
 
   /** Nodes that have said that they hold the write as owners. */
   storedAtOwners(): NodeId[] {
-    const stored: NodeId[] = [];
-    for (let i = 0; i < this.placeCount; i++)
-      if (this.place(i).ownerState === 'stored') stored.push(this.place(i).owner);
-    return stored;
+    return this.#places
+      .slice(0, this.placeCount)
+      .flatMap((place) => (place.ownerState === 'stored' ? place.owner : []));
   }
 
   place(index: number): Place {

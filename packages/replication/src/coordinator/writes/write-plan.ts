@@ -39,7 +39,10 @@ export function reassignRoles(entry: WriteEntry, request: WriteBatchRequest, sel
     const place = entry.place(i);
     if (place.owner === self) place.ownerState = entry.selfState;
     // The copy that the coordinator holds as an owner does not count as a hint for another owner.
-    else if (!isOwner && place.fallback === self) assignPlaceAnew(entry, place, self, reach);
+    else if (!isOwner && place.fallback === self) {
+      place.fallback = undefined;
+      assignPlace(entry, place, self, reach);
+    }
     if (stored.includes(place.owner)) place.ownerState = 'stored';
   }
   if (!isOwner || entry.selfState === 'lost') entry.tally.lose(self);
@@ -107,11 +110,6 @@ function takeFallbackRole(entry: WriteEntry, self: NodeId): Place {
   for (let i = entry.placeCount - 1; i >= 0; i--) if (entry.place(i).ownerState === 'none') chosen = entry.place(i);
   chosen.fallback = self;
   return chosen;
-}
-
-function assignPlaceAnew(entry: WriteEntry, place: Place, self: NodeId, reach: Reachability): void {
-  place.fallback = undefined;
-  assignPlace(entry, place, self, reach);
 }
 
 function assignPlace(entry: WriteEntry, place: Place, self: NodeId, reach: Reachability): void {
