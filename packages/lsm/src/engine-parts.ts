@@ -138,11 +138,9 @@ async function openLocked(locked: Locked): Promise<EngineParts> {
   const openTablesMax = Math.min(options.openTablesMax, openTableShares(fileSystem).cache);
   const tables = new TableCache(cache, openTablesMax, options.openTablesSizeBytes);
   const open: OpenTableOf = (table) => tables.get(table);
-  const [health, events, snapshots] = [
-    new Health(options.readOnly),
-    new EventHub(dependencies.timers),
-    new SnapshotList(),
-  ];
+  const health = new Health(options.readOnly);
+  const events = new EventHub(dependencies.timers);
+  const snapshots = new SnapshotList();
   health.onFailure((error) => events.emit({ type: 'error', error }));
   const prefetcher = new Prefetcher(tables, latency, openTablesMax);
   const kept = { blocks, tables, counters, latency, prefetcher, loader, open, rewrites, health, events, snapshots };
@@ -342,7 +340,7 @@ async function startWriters(
 function assemble(base: Base, writers: Writers, recovered: Recovered): EngineParts {
   const { state, memtables, arenas, carried, report } = recovered;
   const { directory, options, open, tables, rewrites, events, snapshots } = base;
-  const { fileSystem, timers, random, tasks } = base.dependencies;
+  const { fileSystem, timers, random, tasks, log } = base.dependencies;
   const { health, versions, logs } = writers;
   const firstLogNumber = logs.currentNumber;
   if (carried.length > 0) logs.rotate(versions.newFileNumber());
@@ -353,8 +351,7 @@ function assemble(base: Base, writers: Writers, recovered: Recovered): EnginePar
   const reads = new ReadPath(tree, open, options.mergeOperatorName, rows, new SeekBudget(rewrites));
   // What a filter drops reads as deleted from then on.
   if (options.compactionFilterName !== '') events.subscribe(({ type }) => type === 'compaction' && rows?.clear());
-  const leaks = new LeakWatch(base.dependencies.log, options.leakWarningMs);
-  const { log } = base.dependencies;
+  const leaks = new LeakWatch(log, options.leakWarningMs);
   const onRoom = () => patientWrites.resume();
   const space = new SpaceWatch({
     ...{ fileSystem, directory, timers, options, events, log, onRoom },

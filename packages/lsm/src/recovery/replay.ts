@@ -88,7 +88,10 @@ export class Replay {
     for (const log of history.logs) {
       for (const record of log.records) {
         if (!isBatch(record)) continue;
-        if (record.firstSequence <= before) throw outOfOrder(log.file, record.offset);
+        if (record.firstSequence <= before) {
+          const where = { file: log.file, offset: record.offset, kind: 'wal-order' };
+          throw new LsmError('LSM_CORRUPTION', `${log.file}: sequence numbers go back at ${record.offset}`, where);
+        }
         before = record.firstSequence + record.count - 1;
         if (this.carried.length === 0) await this.#makeSpace(memtableBytesMax(record.payload, record.count));
         this.#replay(this.#memtable as Memtable, record);
@@ -158,12 +161,4 @@ export class Replay {
     this.#tables.push(...tables);
     this.arenas.give(memtable.arena);
   }
-}
-
-function outOfOrder(file: string, offset: number): LsmError {
-  return new LsmError('LSM_CORRUPTION', `${file}: sequence numbers go back at ${offset}`, {
-    file,
-    offset,
-    kind: 'wal-order',
-  });
 }

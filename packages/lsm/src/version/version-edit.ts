@@ -41,15 +41,14 @@ export interface VersionEdit {
 
 export function encodeEdit(edit: VersionEdit): Buffer {
   const parts: Buffer[] = [];
-  if (edit.mergeOperatorName !== undefined) field(parts, TAG_MERGE_OPERATOR, Buffer.from(edit.mergeOperatorName));
-  if (edit.nextFileNumber !== undefined) field(parts, TAG_NEXT_FILE_NUMBER, varints(edit.nextFileNumber));
-  if (edit.lastSequence !== undefined) field(parts, TAG_LAST_SEQUENCE, varints(edit.lastSequence));
-  if (edit.logs !== undefined)
-    field(parts, TAG_LOGS, varints(...edit.logs.flatMap((log) => [log.number, log.durableLength])));
-  for (const { level, number } of edit.removed ?? []) field(parts, TAG_TABLE_REMOVED, varints(level, number));
-  for (const { level, table } of edit.added ?? []) field(parts, TAG_TABLE_ADDED, encodeTable(level, table));
-  for (const { level, key } of edit.pointers ?? [])
-    field(parts, TAG_COMPACTION_POINTER, Buffer.concat([varints(level), key]));
+  const field = (tag: number, bytes: Buffer) => parts.push(varints(tag, bytes.length), bytes);
+  if (edit.mergeOperatorName !== undefined) field(TAG_MERGE_OPERATOR, Buffer.from(edit.mergeOperatorName));
+  if (edit.nextFileNumber !== undefined) field(TAG_NEXT_FILE_NUMBER, varints(edit.nextFileNumber));
+  if (edit.lastSequence !== undefined) field(TAG_LAST_SEQUENCE, varints(edit.lastSequence));
+  if (edit.logs !== undefined) field(TAG_LOGS, varints(...edit.logs.flatMap((log) => [log.number, log.durableLength])));
+  for (const { level, number } of edit.removed ?? []) field(TAG_TABLE_REMOVED, varints(level, number));
+  for (const { level, table } of edit.added ?? []) field(TAG_TABLE_ADDED, encodeTable(level, table));
+  for (const { level, key } of edit.pointers ?? []) field(TAG_COMPACTION_POINTER, Buffer.concat([varints(level), key]));
   return Buffer.concat(parts);
 }
 
@@ -76,32 +75,17 @@ type MutableEdit = { -readonly [Name in keyof VersionEdit]: VersionEdit[Name] } 
 
 function decodeField(edit: MutableEdit, tag: number, bytes: Buffer): void {
   const cursor = { at: 0 };
-  switch (tag) {
-    case TAG_MERGE_OPERATOR:
-      edit.mergeOperatorName = bytes.toString();
-      return;
-    case TAG_NEXT_FILE_NUMBER:
-      edit.nextFileNumber = readVarint(bytes, cursor);
-      return;
-    case TAG_LAST_SEQUENCE:
-      edit.lastSequence = readVarint(bytes, cursor);
-      return;
-    case TAG_LOGS:
-      edit.logs = decodeLogs(bytes);
-      return;
-    case TAG_TABLE_ADDED:
-      edit.added.push(decodeTable(bytes));
-      return;
-    case TAG_TABLE_REMOVED:
-      edit.removed.push({ level: readLevel(bytes, cursor), number: readVarint(bytes, cursor) });
-      return;
-    case TAG_COMPACTION_POINTER:
-      edit.pointers.push({ level: readLevel(bytes, cursor), key: Buffer.from(bytes.subarray(cursor.at)) });
-      return;
-    default:
-      if (tag < TAG_SKIPPABLE_FROM)
-        throw new LsmError('LSM_INCOMPATIBLE_FORMAT', `MANIFEST edit has unknown field ${tag}`);
-  }
+  if (tag === TAG_MERGE_OPERATOR) edit.mergeOperatorName = bytes.toString();
+  else if (tag === TAG_NEXT_FILE_NUMBER) edit.nextFileNumber = readVarint(bytes, cursor);
+  else if (tag === TAG_LAST_SEQUENCE) edit.lastSequence = readVarint(bytes, cursor);
+  else if (tag === TAG_LOGS) edit.logs = decodeLogs(bytes);
+  else if (tag === TAG_TABLE_ADDED) edit.added.push(decodeTable(bytes));
+  else if (tag === TAG_TABLE_REMOVED)
+    edit.removed.push({ level: readLevel(bytes, cursor), number: readVarint(bytes, cursor) });
+  else if (tag === TAG_COMPACTION_POINTER)
+    edit.pointers.push({ level: readLevel(bytes, cursor), key: Buffer.from(bytes.subarray(cursor.at)) });
+  else if (tag < TAG_SKIPPABLE_FROM)
+    throw new LsmError('LSM_INCOMPATIBLE_FORMAT', `MANIFEST edit has unknown field ${tag}`);
 }
 
 function decodeLogs(bytes: Buffer): LogState[] {
@@ -179,10 +163,6 @@ function take(bytes: Buffer, cursor: { at: number }, length: number): Buffer {
   const part = Buffer.from(bytes.subarray(cursor.at, end));
   cursor.at = end;
   return part;
-}
-
-function field(parts: Buffer[], tag: number, bytes: Buffer): void {
-  parts.push(varints(tag, bytes.length), bytes);
 }
 
 function damaged(what: string): LsmError {

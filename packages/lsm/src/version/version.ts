@@ -163,20 +163,13 @@ function insert(level: number, tables: TableMeta[], added: readonly TableChange[
       if (order(tables[middle] as TableMeta, table) < 0) low = middle + 1;
       else high = middle;
     }
-    if (level > 0) assertFits(level, table, tables[low - 1], tables[low]);
+    if (level > 0) {
+      assert.ok(compareInternalKeys(table.smallest, table.largest) <= 0, `table ${table.number} ends before it begins`);
+      if (low > 0) assertDisjoint(level, tables[low - 1] as TableMeta, table);
+      if (low < tables.length) assertDisjoint(level, table, tables[low] as TableMeta);
+    }
     tables.splice(low, 0, table);
   }
-}
-
-function assertFits(
-  level: number,
-  table: TableMeta,
-  before: TableMeta | undefined,
-  after: TableMeta | undefined,
-): void {
-  assert.ok(compareInternalKeys(table.smallest, table.largest) <= 0, `table ${table.number} ends before it begins`);
-  if (before !== undefined) assertDisjoint(level, before, table);
-  if (after !== undefined) assertDisjoint(level, table, after);
 }
 
 function assertDisjoint(level: number, table: TableMeta, next: TableMeta): void {
