@@ -205,15 +205,10 @@ export function loseMember(ring: Ring, id: string): Ring {
     });
   }
   const members = withLost(ring, id);
-  const { change, replicas } = ring;
+  const { change } = ring;
   const others = members.filter(({ isLost }) => isLost !== true);
   if (change === undefined && others.length >= ring.row(0).length) {
-    return headFor(
-      ring,
-      { state: 'moving', replicas, before: ring.members, members: others, runs: [] },
-      others,
-      members,
-    );
+    return headFor(ring, wholeChange(ring), others, members);
   }
   const staying = change?.members.filter((each) => each.id !== id) ?? [];
   // A whole data centre is gone: none of its slots can move any more.

@@ -17,7 +17,7 @@ import { SLOT_COUNT } from './slot.ts';
  */
 export function inEach(
   ring: Ring,
-  next: (ring: Ring, datacenter: string) => Ring | undefined,
+  next: (ring: Ring, datacenter: string) => Ring | undefined = () => undefined,
   standings: Standings = ring.standings,
 ): Ring {
   const all = [...ring.datacenters, ...ring.planned];
@@ -73,11 +73,7 @@ export function nextOfDatacenters(ring: Ring, progress: MoveProgress, mayBegin: 
 
 function advance(ring: Ring, name: string): Ring {
   const standing = ring.standings.get(name) as Standing;
-  if (standing === 'left')
-    return withoutDatacenter(
-      inEach(ring, () => undefined),
-      name,
-    );
+  if (standing === 'left') return withoutDatacenter(inEach(ring), name);
   const next = NEXT[standing];
   const standings = new Map(ring.standings);
   if (next === undefined) standings.delete(name);

@@ -413,16 +413,13 @@ function shortestPath(
     for (const step of stepsFrom(giver)) {
       if (cameBy.has(step.taker)) continue;
       cameBy.set(step.taker, step);
-      if (isTaker(step.taker)) return pathTo(step, cameBy);
+      if (!isTaker(step.taker)) continue;
+      const path = [step];
+      for (let last = cameBy.get(step.giver); last !== undefined; last = cameBy.get(last.giver)) path.unshift(last);
+      return path;
     }
   }
   return undefined;
-}
-
-function pathTo(last: Step, cameBy: ReadonlyMap<number, Step | undefined>): Step[] {
-  const path = [last];
-  for (let step = cameBy.get(last.giver); step !== undefined; step = cameBy.get(step.giver)) path.unshift(step);
-  return path;
 }
 
 function lengthOf({ from, to }: PlannedRun): number {
