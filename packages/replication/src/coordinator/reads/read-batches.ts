@@ -203,7 +203,10 @@ export class ReadBatches<Read extends BatchedRead> {
   /** The connection to the node is lost, so the node will not answer. */
   unreachable(node: NodeId, now: Millis): void {
     if (node === this.#deps.self) return;
-    for (const [stream] of this.#entries) this.undelivered(stream, node, now);
+    for (const [, entry] of this.#entries) {
+      const asked = entry.find(node);
+      if (asked !== undefined) this.#lose(entry, asked, now);
+    }
   }
 
   /** The question was dropped on its way out: the node will not answer this one. */
@@ -488,12 +491,7 @@ export class ReadBatches<Read extends BatchedRead> {
     // An owner uses a later ring. The read can be retried with the owners of that ring.
     if (entry.isOutdated) this.#fail(entry, 'outdated', NO_OWNER);
     else if (tally.owners === 0 && request.includes === undefined) this.#fail(entry, 'unreachable', NO_OWNER);
-    else
-      this.#fail(
-        entry,
-        'quorum',
-        `${progress(entry)}, and none of them holds all that this connection has seen of the key`,
-      );
+    else this.#fail(entry, 'quorum', whyBehind(entry));
   }
 
   #fail(entry: ReadEntry<Read>, reason: FailureReason, detail: string): void {
@@ -584,4 +582,8 @@ function isUnknown({ tally, merged }: ReadEntry): boolean {
 export function isBehind(record: Uint8Array | undefined, includes: VersionVector | undefined): boolean {
   if (includes === undefined || includes.isEmpty) return false;
   return record === undefined || !decodeRecordContext(record).includes(includes);
+}
+
+function whyBehind(entry: ReadEntry): string {
+  return `${progress(entry)}, and none of them holds all that this connection has seen of the key`;
 }

@@ -84,8 +84,10 @@ export class PreReadEntry<Item extends BatchedOperation> {
     this.#self = self;
     this.#suspects = suspects?.filter((node) => node !== self) ?? [];
     const maySkip = r + w > n;
-    this.#isNeeded = (suspect) => !(maySkip && reach.isSlow?.(suspect) === true && this.#owners.includes(suspect));
+    const isNeeded = (suspect: NodeId): boolean =>
+      !(maySkip && reach.isSlow?.(suspect) === true && this.#owners.includes(suspect));
     // Assigned directly, the function would be allocated in V8's old heap, and keep the batch alive.
+    this.#isNeeded = isNeeded;
     // While the slot gets more owners than it had, those from before may be fewer than R.
     this.tally.reset({ r: n > this.#owners.length ? Math.min(r, this.#owners.length) : r, pr: 0, mode });
     if (ownCopy === 'rebuilding' || !this.#owners.includes(self)) return;
