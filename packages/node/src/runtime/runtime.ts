@@ -59,8 +59,8 @@ export interface Address {
 export interface SocketHandlers {
   /** Only for a dialled socket: the other end has answered. The socket may be written to before that. */
   connected?(): void;
-  /** Bytes in order. `chunk` is valid only during the call: its memory may be reused. */
-  data(chunk: Buffer): void;
+  /** Bytes in order. Unless `mayKeep`, `chunk` is valid only during the call: its memory may be reused. */
+  data(chunk: Buffer, mayKeep?: boolean): void;
   /** After a `write` that answered false: the buffered bytes have gone to the system. */
   drained?(): void;
   /**

@@ -89,7 +89,7 @@ export class NodeSocket implements Socket {
     this.#stream.on('data', (chunk: Buffer) => {
       this.#hasUnread = this.#stream.readableLength > 0;
       this.#arrivals.count++;
-      this.#handlers.data(chunk);
+      this.#handlers.data(chunk, true);
     });
     this.#isPaused = this.#stream.isPaused();
   }
