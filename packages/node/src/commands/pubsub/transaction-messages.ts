@@ -23,14 +23,17 @@ export function resultOfMessage(command: Command): SequenceResult {
   return { applied: false, value: encodeReply(command, 2) };
 }
 
-export function splitResults(results: readonly SequenceResult[]): {
-  readonly replies: readonly SequenceResult[];
-  readonly messages: readonly Command[];
-} {
+export function splitResults(
+  results: readonly SequenceResult[],
+  keepAlive?: () => void,
+): Required<Pick<Queued, 'replies' | 'messages'>> {
   const end = results.findLastIndex((result) => 'rejected' in result || result.applied) + 1;
   if (end === results.length) return { replies: results, messages: [] };
   const encoded = results.slice(end) as readonly { readonly value: Uint8Array }[];
-  const messages = encoded.map(({ value }) => bulkStrings(bytesOfReply({ kind: 'encoded', bytes: value })));
+  const messages = encoded.map(({ value }, i) => {
+    if (i % 256 === 255) keepAlive?.();
+    return bulkStrings(bytesOfReply({ kind: 'encoded', bytes: value }));
+  });
   return { replies: results.slice(0, end), messages };
 }
 
@@ -62,11 +65,11 @@ export class TransactionMessages implements WriteMessages {
 
   #messagesOf({ operation, address, effect }: RunningWrite): Queued | undefined {
     const { result, keyExisted = false, ranAtMs = 0 } = effect;
-    const { events } = this.#services();
+    const { events, budget } = this.#services();
     if (operation.type === 'commands') {
       const mayPublish =
         (events.isOn && !operation.isReadOnly) || hasScripts(operation) || operation.commands.some(isPublishCommand);
-      return mayPublish && result.value !== undefined ? splitResults(sequenceResults(result)) : undefined;
+      return mayPublish && result.value ? splitResults(sequenceResults(result), budget.keepAlive) : undefined;
     }
     if (!events.isOn || operation.type === 'merge') return undefined;
     const { key, keyspace } = decodeAddress(address);
