@@ -43,7 +43,7 @@ import type { ReplicaDependencies } from './dependencies.ts';
 import { isCurrent } from './records/known-address.ts';
 import { recentBytes } from './records/old-values.ts';
 import type { KnownRecords } from './records/record-keeper.ts';
-import { UNLIMITED, WORK_BYTES_MAX } from './transactions/request-budget.ts';
+import { checkDuration, UNLIMITED, WORK_BYTES_MAX } from './transactions/request-budget.ts';
 import { DELETE_HELD } from './transactions/touched-record.ts';
 import type { ReceivedRun } from '../retries/receipts.ts';
 import type { Changed, TransactionDependencies } from './transactions/working-set.ts';
@@ -253,7 +253,11 @@ export class WriteRunner {
     const isUncounted = this.#deps.isUncounted(slot);
     const memoryBytes = Math.max(changesMax * MEMORY_BYTES_PER_CHANGE, VALUES_IN_MEMORY * valueBytesMax);
     const workBytes = isJoined ? PIPELINED_WORK_BYTES_MAX : WORK_BYTES_MAX;
-    const { keepAlive } = this.#deps.budget;
+    let startedMs: number | undefined;
+    const keepAlive = (): void => {
+      this.#deps.budget.keepAlive();
+      checkDuration(clock.monotonicMs() - (startedMs ??= clock.monotonicMs()));
+    };
     const { memory, writtenBytesMax: writtenBytes } = this.#deps;
     const onLarge = (bytes: number): void => memory.check(received, bytes, memoryBytes);
     const limits =

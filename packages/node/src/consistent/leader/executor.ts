@@ -6,7 +6,7 @@ import { Buffer } from 'node:buffer';
 import type { Engine } from '@kvd/lsm';
 import { ColdRead, type DiskWait } from '@kvd/lsm/internal';
 import { type Command, type RespProtocol, TooMuch } from '@kvd/redis';
-import { MemoryInUse } from '../../replica/transactions/request-budget.ts';
+import { checkDuration, MemoryInUse } from '../../replica/transactions/request-budget.ts';
 import { SMALL_REQUEST_BYTES } from '../../requests/memory-account.ts';
 import { COMMAND, type List, PackedList } from '../../requests/packed-list.ts';
 import { SizedCache } from '../../runtime/sized-cache.ts';
@@ -22,9 +22,6 @@ import { LongReplies } from './long-replies.ts';
 import type { Task } from './sessions.ts';
 import { Waiters } from './waiters.ts';
 
-/** Followers replace a leader that is busy for a minute, and its successor would get the same transaction. */
-const TRANSACTION_MS_MAX = 45_000;
-const TOO_LONG = `ERR kvd: a command or transaction can run for at most ${TRANSACTION_MS_MAX / 1000} s; send it in smaller parts; nothing was done`;
 /** Some tens of seconds. Work that is known in advance is refused before it begins. */
 const WORK_BYTES_MAX = 10 * 1024 ** 3;
 /** A value is in a log entry and in the data, and both pass through the engine's own log. */
@@ -77,7 +74,7 @@ export class Executor {
       onLarge: (bytes) => this.#running && onLarge(this.#running, bytes),
       keepAlive: () => {
         keepAlive();
-        if (runtime.clock.monotonicMs() > this.#startedMs + TRANSACTION_MS_MAX) throw new TooMuch(TOO_LONG);
+        checkDuration(runtime.clock.monotonicMs() - this.#startedMs);
       },
     };
   }

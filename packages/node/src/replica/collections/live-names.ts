@@ -15,12 +15,15 @@ const NAMES_MAX = 16_384;
 /** Records that one turn looks at for names: about a millisecond of work. */
 const LOOKED_AT_ONCE = 1024;
 
+const recordsOf = ({ stored, dropped = 0 }: Summary): number => stored + dropped;
+
 /**
  * Scans the next records for the names of live elements. Returns true if the caller must call again in a later turn, and
  * false if the names are known or are too many to keep.
  */
 export function findNames(engine: Engine, keyAddress: Uint8Array, known: Summary): boolean {
-  const { live, stored, removed, tooManyOf = 0 } = known;
+  const { live, removed, tooManyOf = 0 } = known;
+  const stored = recordsOf(known);
   // Start only below half the limit. Otherwise a few more elements would restart the search.
   const isWorthIt = live !== undefined && live * 2 < Math.min(NAMES_MAX, stored / RECORDS_PER_NAME);
   const isNews = stored > tooManyOf * 2 || stored < tooManyOf / 2;
@@ -59,5 +62,5 @@ export function setName(known: Summary, name: Uint8Array, isThere: boolean): voi
   const isKnown = sorted[at] === text;
   if (isThere && !isKnown) sorted.splice(at, 0, text);
   if (!isThere && isKnown) sorted.splice(at, 1);
-  if (sorted.length > Math.min(NAMES_MAX, known.stored / RECORDS_PER_NAME)) known.names = undefined;
+  if (sorted.length > Math.min(NAMES_MAX, recordsOf(known) / RECORDS_PER_NAME)) known.names = undefined;
 }

@@ -339,6 +339,7 @@ export class Summaries {
       if (mayBeShown(after.record, known.removed) || (held ?? after.record) === undefined) splitGap(known, name);
     }
     known.stored += Number(after.record !== undefined) - Number(held !== undefined);
+    if (held !== undefined && after.record === undefined) known.dropped = (known.dropped ?? 0) + 1;
     for (const value of after.record?.values ?? []) {
       if (!value.tombstone) known.seen = known.seen.with(value.dot);
       if (value.deadlines.length > 0) known.mayExpire = true;

@@ -68,6 +68,8 @@ export interface Summary {
    * counters do not count as live. Not stored.
    */
   tooManyOf?: number;
+  /** Records that were deleted from the engine. A scan passes its tombstones until they are compacted. Not stored. */
+  dropped?: number;
 }
 
 /**

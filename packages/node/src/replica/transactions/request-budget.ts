@@ -53,6 +53,15 @@ export function tooLargeAfterDeath(node: string, bytesMax: number): TooMuch {
   );
 }
 
+/** Followers replace a leader that is busy for a minute, and its successor would get the same transaction. */
+const TRANSACTION_MS_MAX = 45_000;
+const TOO_LONG = `ERR kvd: a command or transaction can run for at most ${TRANSACTION_MS_MAX / 1000} s; send it in smaller parts; nothing was done`;
+
+/** The last resort against work that is not counted, such as passing the engine's tombstones. */
+export function checkDuration(elapsedMs: number): void {
+  if (elapsedMs > TRANSACTION_MS_MAX) throw new TooMuch(TOO_LONG);
+}
+
 export const UNLIMITED: BudgetLimits = { memoryBytes: Infinity, workBytes: Infinity };
 
 export function tooManyBytes(writtenBytes: number): TooMuch {

@@ -22,6 +22,8 @@ import { LARGE, StillCounting } from './transaction-limits.ts';
 
 /** Records of removed elements that a walk passes before it looks for a shorter way. */
 const REMOVED_AT_ONCE = 512;
+/** Lets a transaction pass a few million such records. */
+const REMOVED_WORK_BYTES = 256;
 const NO_DEADLINES: LiveValue['deadlines'] = [];
 
 /** Without `needsNames`, the names may be empty. */
@@ -47,6 +49,7 @@ export function* storedByName(
   const lt = stop === undefined ? prefixEnd(keyOf(NOTHING)) : keyOf(stop);
   const typeAt = keyAddress.length + 1;
   // Where nearly all records are tombstones, the others are sought one by one.
+  if ((known.dropped ?? 0) > LARGE && !isAtEnd) shorten(collection, undefined, NOTHING);
   const isNamed = known.names !== undefined && !isUncounted && removed.includes(known.removed);
   const names = isNamed ? namesWithin(known, gte.subarray(typeAt), lt?.subarray(typeAt)) : undefined;
   if (!reverse) names?.reverse();
@@ -67,6 +70,7 @@ export function* storedByName(
         );
     const shown = bytes ?? value?.bytes;
     if (shown === undefined) {
+      budget?.work(REMOVED_WORK_BYTES);
       if (++passed % REMOVED_AT_ONCE === 0) shorten(collection, isAtEnd ? reverse : undefined, name);
       continue;
     }

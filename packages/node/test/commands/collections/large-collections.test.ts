@@ -8,7 +8,8 @@ import {
   slotOfAddress,
   winner,
 } from '@kvd/replication';
-import { beforeAll, expect, test } from 'vitest';
+import { beforeAll, expect, test, vi } from 'vitest';
+import { MergingIterator } from '../../../../lsm/src/iterator/merging-iterator.ts';
 import { bareServices } from '../../fakes/bare-services.ts';
 import { commandsAtCoordinator } from '../../../src/commands/execution/coordinator.ts';
 import { OpenReads } from '../../../src/replica/transactions/open-reads.ts';
@@ -367,6 +368,30 @@ test('a set of which nearly all was removed is read without passing that again (
     expect(members.filter((word) => /^[a-z]/.test(word))).toEqual([...left].sort());
   });
   expect(looks.reduce((sum, each) => sum + each)).toBeLessThan(50);
+});
+
+test("a set that has replaced a large one is read without passing the engine's tombstones each time", () => {
+  const names = Array.from({ length: 10_000 }, (_, i) => `m${i}`);
+  for (let i = 0; i < names.length; i += 1000) run('SADD', '{l}replaced', ...names.slice(i, i + 1000));
+  run('DEL', '{l}replaced');
+  run('SADD', '{l}replaced', 'm7', 'z');
+  node.expire();
+  const members = () => run('SMEMBERS', '{l}replaced').match(/^[mz]\d*/gm);
+  expect(members()).toEqual(['m7', 'z']);
+  run('SADD', '{l}replaced', 'm9');
+  using steps = vi.spyOn(MergingIterator.prototype, 'next');
+  expect(members()).toEqual(['m7', 'm9', 'z']);
+  expect(steps.mock.calls.length).toBeLessThan(50);
+});
+
+test('a transaction that holds the node for 45 s is refused, and nothing is done', () => {
+  let nowMs = node.clock.monotonicMs();
+  const reads = Array.from({ length: 20 }, () => ['LRANGE', 'l', '0', '999']);
+  const clock = vi.spyOn(node.clock, 'monotonicMs').mockImplementation(() => (nowMs += 1000));
+  const refusal = transact(['SADD', '{l}slow', 'a'], ...reads);
+  clock.mockRestore();
+  expect(refusal.slice(0, 200)).toBe('failed rejected');
+  expect(transact(['SADD', '{l}slow', 'a'], ...reads).slice(0, 4)).toBe(':1\r\n');
 });
 
 test('a hash with many expired counters is read to its end (the search for its names began again and again)', () => {
