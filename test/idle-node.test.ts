@@ -24,7 +24,12 @@ test('metrics that nobody reads and the watchdog do not wake the event loop', ()
     new Metrics(() => undefined);
     let turns = 0;
     new NodeEventLoop(() => turns++);
-    setTimeout(() => process.stdout.write(String(turns)), 1000);`;
+    // V8's own tasks after the start are turns too, so it waits for a quiet second.
+    for (let tries = 0; tries === 0 || (turns >= 20 && tries < 4); tries++) {
+      turns = 0;
+      await new Promise((resolve) => setTimeout(resolve, 1000));
+    }
+    process.stdout.write(String(turns));`;
   const output = execFileSync(process.execPath, ['--conditions=source', '--input-type=module', '-e', program]);
   expect(Number.parseInt(String(output), 10)).toBeLessThan(20);
 });
