@@ -49,7 +49,8 @@ describe('expiry', () => {
     expect(bytesOf(node, 'later')).toBeGreaterThan(VALUE.length);
     expect(bytesOf(node, 'stays')).toBeGreaterThan(VALUE.length);
     expect(node.sums.sum(0, 16383)).toEqual(leaf);
-    expect(node.expiry.counters).toMatchObject({ keys: 100, records: 100, bytes: 100 * VALUE.length, errors: 0 });
+    expect(node.keeper.expiredKeys).toBe(100);
+    expect(node.expiry.counters).toMatchObject({ records: 100, bytes: 100 * VALUE.length, errors: 0 });
   });
 
   it('gives the room back, also when the node stops before it could', async () => {
