@@ -2,6 +2,7 @@
  * Repeats a request that certainly changed nothing, and failed for a reason that passes by itself. All attempts together
  * stay within the request's timeout. After a pause of this node, or a member's long work, the timeout begins again.
  */
+import { PASSED_OVER } from '../requests/refusals.ts';
 import type { Runtime } from '../runtime/runtime.ts';
 
 const FIRST_DELAY_MS = 5;
@@ -87,13 +88,14 @@ export function retryOrEnd<Result extends Outcome>(
 }
 
 /**
- * A replica is being rebuilt or compared, a member has another ring or database generation, or busy owners were too
- * late for a pre-read, which ends long before its request's timeout.
+ * A replica is being rebuilt or compared, a member has another ring, database generation or coordinator, or busy owners
+ * were too late for a pre-read, which ends long before its request's timeout.
  */
-function isTemporary({ status, reason }: Outcome, { tries, operation }: Attempt<never>): boolean {
+function isTemporary({ status, reason, detail }: Outcome, { tries, operation }: Attempt<never>): boolean {
   if (status !== 'failed') return false;
   return (
     reason === 'filling' ||
+    detail === PASSED_OVER.detail ||
     (reason === 'outdated' && tries < OUTDATED_TRIES_MAX) ||
     (reason === 'quorum' && operation !== undefined)
   );

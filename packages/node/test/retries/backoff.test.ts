@@ -1,9 +1,10 @@
 import { expect, it } from 'vitest';
+import { PASSED_OVER } from '../../src/requests/refusals.ts';
 import { withRetries } from '../../src/retries/backoff.ts';
 import { DriverCluster } from '../driver-cluster.ts';
 
 /** The request fails for that reason during the first `failsMs`. */
-function run(reason: string, { failsMs, timeoutMs }: { failsMs: number; timeoutMs: number }) {
+function run(reason: string, { failsMs, timeoutMs }: { failsMs: number; timeoutMs: number }, detail = '') {
   const { time } = new DriverCluster();
   const startMs = time.monotonicMs();
   const elapsedMs = () => time.monotonicMs() - startMs;
@@ -13,7 +14,7 @@ function run(reason: string, { failsMs, timeoutMs }: { failsMs: number; timeoutM
     timeoutMs,
     (leftMs, done) => {
       result.latestDeadlineMs = Math.max(result.latestDeadlineMs, elapsedMs() + leftMs);
-      done(elapsedMs() < failsMs ? { status: 'failed', reason } : { status: 'ok' });
+      done(elapsedMs() < failsMs ? { status: 'failed', reason, detail } : { status: 'ok' });
     },
     ({ status }) => Object.assign(result, { status, atMs: elapsedMs() }),
     { resumedMs: -Infinity, busyMs: () => -Infinity, isShortageBrief: false },
@@ -30,6 +31,10 @@ it.each(['filling', 'outdated'])('a short timeout holds while the failure is %s'
   const { status, atMs } = run(reason, { failsMs: Infinity, timeoutMs: 100 });
   expect(status).toBe('failed');
   expect(atMs).toBeLessThanOrEqual(100);
+});
+
+it('a write waits until its entry node and the owners agree on a coordinator', () => {
+  expect(run('outdated', { failsMs: 2000, timeoutMs: 4000 }, PASSED_OVER.detail).status).toBe('ok');
 });
 
 it('other failures are final', () => {
