@@ -5,23 +5,23 @@
  *   poke ─► pick ─► run in the task runner ─► check ─► MANIFEST ─► install ─► poke
  *                          └── refused or failed: drop the outputs, back off, try again
  */
+import { BlobCollector, type Collection, type Goal } from './blob/collector.ts';
 import { DoubtedTables } from './checks/doubted-tables.ts';
 import { rangesOf } from './checks/table-damage.ts';
 import { runChecked } from './compaction/checked-run.ts';
 import { type ExpectedCounts, expectedOf } from './compaction/job-check.ts';
-import type { JobResult, WritingJob } from './compaction/job.ts';
+import { type Job, type JobResult, outputsOf, type WritingJob } from './compaction/job.ts';
 import { JobMaker } from './compaction/job-maker.ts';
 import { type ManualTask, ManualWork, type TableWork, WorkPicker } from './compaction/work-picker.ts';
 import { Quarantine } from './compaction/quarantine.ts';
 import type { TablePlace } from './compaction/garbage-picker.ts';
-import { compactionDebtBytes, type CompactionPlan, sizeOf } from './compaction/picker.ts';
+import { compactionDebtBytes, type CompactionPlan } from './compaction/picker.ts';
 import { compactionEdit, compactionEvent } from './compaction/picker.ts';
 import type { Rewrites } from './compaction/rewrites.ts';
 import { rangeDeletesOfTable } from './compaction/table-facts.ts';
 import type { EngineEvent } from './event-hub.ts';
 import { engineClosed, LsmError } from './errors.ts';
 import { messageOf } from './file-system/file-error.ts';
-import { tableFileName } from './file-system/file-names.ts';
 import type { FileRemover } from './file-system/file-remover.ts';
 import type { Done } from './file-system/file-system.ts';
 import type { Health } from './health.ts';
@@ -77,6 +77,10 @@ export interface BackgroundDependencies
 /** At most one job of each kind runs at a time. Anything that changes existing tables counts as compaction. */
 type Work = 'flush' | 'compact';
 
+function workOf({ type }: Job): Work {
+  return type === 'flush' ? 'flush' : 'compact';
+}
+
 class Failures {
   /** Failures in a row. */
   strikes = 0;
@@ -88,6 +92,7 @@ export class Background {
   readonly #dependencies: BackgroundDependencies;
   readonly #running = new Set<Work>();
   readonly #maker: JobMaker;
+  readonly #collector: BlobCollector;
   readonly #picker: WorkPicker;
   readonly #manual = new ManualWork();
   readonly damaged = new Quarantine();
@@ -115,18 +120,18 @@ export class Background {
   constructor(dependencies: BackgroundDependencies) {
     this.#dependencies = dependencies;
     const { directory, options, random, tree, snapshots, open, rewrites, space } = dependencies;
+    const newFileNumber = () => tree.versions.newFileNumber();
+    const currentVersion = (): Version => tree.versions.current;
+    this.#maker = new JobMaker({ directory, options, random, space, newFileNumber, currentVersion });
+    this.#collector = new BlobCollector({ maker: this.#maker, quarantine: this.damaged, rewrites, space });
     this.#picker = new WorkPicker({
-      ...{ snapshots, options, open, rewrites, quarantine: this.damaged },
+      ...{ snapshots, options, open, rewrites, space, quarantine: this.damaged, collector: this.#collector },
       bytesMax: () => this.compactionBytesMax(),
-      freeBytes: () => space.freeBytes,
-      isLow: () => space.isLow,
     });
     this.damaged.recall(tree.versions.current);
     const found = (error: LsmError) => void this.quarantine(error);
     this.#doubted = new DoubtedTables({ ...dependencies, versions: tree.versions, found });
     rewrites.onAdded(() => this.#pokeLater());
-    const newFileNumber = () => tree.versions.newFileNumber();
-    this.#maker = new JobMaker({ directory, options, random, space, newFileNumber });
   }
 
   /** LSM_COMPACTION while background jobs keep failing, LSM_NO_SPACE where it is for want of room. */
@@ -142,6 +147,14 @@ export class Background {
     }
     this.#manual.add(task);
     this.poke();
+  }
+
+  /** Collects the garbage of blob files now. */
+  async collect(goal: Goal): Promise<void> {
+    if (this.#dependencies.tree.versions.current.blobs.length === 0) return;
+    let collection: Collection | undefined;
+    const pick: ManualTask['pick'] = (version) => (collection ??= this.#collector.begin(version, goal)).pick(version);
+    await called((done) => this.ask({ pick, done }));
   }
 
   /**
@@ -197,7 +210,9 @@ export class Background {
 
   /** The whole table could be read, so compactions may use it again, whatever was wrong before. */
   foundWhole(tableNumber: number): void {
-    if (this.damaged.lift(tableNumber)) this.#pokeLater();
+    if (!this.damaged.lift(tableNumber)) return;
+    this.#collector.forget();
+    this.#pokeLater();
   }
 
   /** A read found new work. The job starts later, not inside the read's call. */
@@ -305,7 +320,9 @@ export class Background {
     const writes = next.type === 'compact' || next.type === 'mend';
     if (this.#isFlushRetrying && (writes || !this.#dependencies.space.hasRoomForEdit())) return;
     this.#running.add('compact');
+    this.#picker.started(next);
     if (next.type === 'look') this.#lookOn();
+    else if (next.type === 'collect') this.#collect(next);
     else if (next.type === 'excise') this.#excise(next.tables);
     else if (next.type === 'edit') this.#install('compact', next.edit, next.installed);
     else if (next.type === 'mend') this.#mend(next);
@@ -342,16 +359,17 @@ export class Background {
   #flush({ memtable }: LoggedMemtable): void {
     const { tree, logs, snapshots } = this.#dependencies;
     const job = this.#maker.flush(memtable, snapshots.sequences());
-    this.#run(job, expectedOf(memtable), (tables) => {
+    this.#run(job, expectedOf(memtable), (tables, { blobs = [], bytesWritten }) => {
       const edit: VersionEdit = {
         added: tables.map((table) => ({ level: 0, table })),
+        blobsAdded: blobs,
         lastSequence: Math.max(...tables.map((table) => table.largestSequence)),
         logs: logs.liveLogs(tree.logNumberAfterOldest),
       };
       this.#install('flush', edit, () => {
         this.counters.flushes++;
         tree.dropOldest();
-        this.#emit({ type: 'flush', tables: tables.length, bytesWritten: sizeOf(tables) });
+        this.#emit({ type: 'flush', tables: tables.length, bytesWritten });
         logs.removeBelow(tree.sealed.at(-1)?.logNumber ?? tree.activeLogNumber);
         this.#dependencies.space.waitForFlush(0);
         this.#dependencies.onRoom();
@@ -383,17 +401,34 @@ export class Background {
   /**
    * Rewrites the table in its level. Losses are recorded before the old table goes, so they are not taken for deletes.
    */
-  #mend({ level, table, lost }: TableWork & { readonly type: 'mend' }): void {
+  #mend({ level, table, lost, lostValues }: TableWork & { readonly type: 'mend' }): void {
     const { snapshots } = this.#dependencies;
     const places = { level, outputLevel: level, upper: [table], lower: [], runs: [[table]] };
     const plan = { ...places, bottommost: false, isMove: false, cutKeys: [], blockers: [] };
-    const job = this.#maker.compact(plan, snapshots.sequences(), 1, true);
+    const job = { ...this.#maker.compact(plan, snapshots.sequences(), 1, true), lostValues };
     this.#run(job, { entriesExpected: undefined, rangeDeletesExpected: undefined }, (tables, { losses = [] }) =>
       lost(rangesOf(losses, table), (error) => {
         if (error !== undefined && error !== null) return this.#giveUp(job, error);
         this.#install('compact', compactionEdit(plan, tables), () => this.#emit(compactionEvent(plan, tables)));
       }),
     );
+  }
+
+  #collect({ start, finish, installed = () => {} }: TableWork & { readonly type: 'collect' }): void {
+    const job = start();
+    this.#dependencies.tasks.run(job, (error, result) => {
+      if (result === undefined) return this.#giveUp(job, error);
+      let edit: VersionEdit | undefined;
+      try {
+        edit = finish(result);
+      } catch (problem) {
+        return this.#giveUp(job, problem);
+      }
+      this.#count(result);
+      if (edit !== undefined) return this.#install('compact', edit, installed);
+      this.#succeeded('compact');
+      this.#lookOn();
+    });
   }
 
   #move(plan: CompactionPlan, done: () => void = () => {}): void {
@@ -423,11 +458,15 @@ export class Background {
         this.#giveUp(job, problem);
         return;
       }
-      this.counters.bytesRead += checked.result.bytesRead;
-      this.counters.bytesWritten += checked.result.bytesWritten;
-      this.counters.lastThreadId = checked.result.threadId;
+      this.#count(checked.result);
       install(checked.tables, checked.result);
     });
+  }
+
+  #count({ bytesRead, bytesWritten, threadId }: JobResult): void {
+    this.counters.bytesRead += bytesRead;
+    this.counters.bytesWritten += bytesWritten;
+    this.counters.lastThreadId = threadId;
   }
 
   #emit(event: EngineEvent): void {
@@ -462,11 +501,10 @@ export class Background {
     if (this.#failures.flush.strikes < STRIKES) this.#degraded = undefined;
   }
 
-  #giveUp(job: WritingJob, problem: unknown): void {
-    for (const { fileNumber } of job.outputs) {
-      this.#dependencies.remover.remove(tableFileName(fileNumber), () => this.#dependencies.evict(fileNumber));
-    }
-    this.#running.delete(job.type);
+  #giveUp(job: Job, problem: unknown): void {
+    for (const [number, name] of outputsOf(job))
+      this.#dependencies.remover.remove(name, () => this.#dependencies.evict(number));
+    this.#running.delete(workOf(job));
     if (this.#stopped) return this.#answerWaiting();
     this.counters.failures++;
     this.#emit({ type: 'error', error: problem instanceof Error ? problem : new Error(String(problem)) });
@@ -481,9 +519,9 @@ export class Background {
   /**
    * Room may come back at any time, so it is looked for each second. A flush runs only when there is enough; a compaction is tried, with fewer tables.
    */
-  #tryAgain(job: WritingJob, problem: unknown): void {
+  #tryAgain(job: Job, problem: unknown): void {
     const { space, timers } = this.#dependencies;
-    const failures = this.#failures[job.type];
+    const failures = this.#failures[workOf(job)];
     failures.strikes++;
     if (isNoSpace(problem) && job.type === 'compact') this.#isShortOfRoom = true;
     if (failures.strikes >= STRIKES) {
@@ -493,7 +531,7 @@ export class Background {
       if (job.type === 'flush' || !isNoSpace(problem)) this.#dependencies.onDegraded(this.#degraded as LsmError);
     }
     if (!this.#stopped) {
-      this.#forgetRetries(job.type);
+      this.#forgetRetries(workOf(job));
       const isFullFlush = isNoSpace(problem) && job.type === 'flush';
       if (isFullFlush) space.waitForFlush(inputBytes(job));
       const mostMs = isFullFlush ? ROOM_LOOK_MS : RETRY_DELAY_MAX_MS;

@@ -1,15 +1,16 @@
 /**
- * A copy of the data as it is now, in a directory of its own: tables are linked, so it takes no room until they differ,
+ * A copy of the data as it is now, in a directory of its own: files are linked, so it takes no room until they differ,
  * and lies on the same file system. CURRENT comes last: a directory without it is an unfinished checkpoint, which nothing
  * opens.
  */
 import { LsmError } from './errors.ts';
-import { logFileName, manifestFileName, tableFileName } from './file-system/file-names.ts';
+import { logFileName, manifestFileName } from './file-system/file-names.ts';
 import type { FileSystem } from './file-system/file-system.ts';
 import { typed, withFile } from './file-system/io-error.ts';
 import { prepareCurrent, switchCurrent } from './version/current-file.ts';
 import { type EngineState, snapshotEdit } from './version/engine-state.ts';
 import { ManifestWriter } from './version/manifest.ts';
+import { fileNameOf } from './version/version.ts';
 import { RECORD_CLEAN_SHUTDOWN } from './wal/log-format.ts';
 import { GroupBuffer, LogWriter } from './wal/log-writer.ts';
 
@@ -52,9 +53,9 @@ async function removeFiles(fileSystem: FileSystem, directory: string): Promise<v
 }
 
 async function linkTables({ fileSystem, directory, state, turn }: CheckpointSource, target: string): Promise<void> {
-  for (const [i, { number }] of state.version.tables().entries()) {
+  for (const [i, name] of state.version.files().map(fileNameOf).entries()) {
     if (i % TABLES_PER_TURN === TABLES_PER_TURN - 1) await turn();
-    fileSystem.link(`${directory}/${tableFileName(number)}`, `${target}/${tableFileName(number)}`);
+    fileSystem.link(`${directory}/${name}`, `${target}/${name}`);
   }
 }
 

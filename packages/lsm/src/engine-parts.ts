@@ -14,7 +14,7 @@ import { ReadLatency } from './reads/read-latency.ts';
 import { RowCache } from './cache/row-cache.ts';
 import { hasRoomToOpen, SpaceWatch } from './writes/space-watch.ts';
 import { LsmError } from './errors.ts';
-import { CURRENT_FILE, tableFileName } from './file-system/file-names.ts';
+import { CURRENT_FILE } from './file-system/file-names.ts';
 import { FileRemover } from './file-system/file-remover.ts';
 import type { DirectoryLock, FileSystem } from './file-system/file-system.ts';
 import { Health } from './health.ts';
@@ -142,7 +142,7 @@ async function openLocked(locked: Locked): Promise<EngineParts> {
   const events = new EventHub(dependencies.timers);
   const snapshots = new SnapshotList();
   health.onFailure((error) => events.emit({ type: 'error', error }));
-  const prefetcher = new Prefetcher(tables, latency, openTablesMax);
+  const prefetcher = new Prefetcher({ tables, latency, loader }, openTablesMax);
   const kept = { blocks, tables, counters, latency, prefetcher, loader, open, rewrites, health, events, snapshots };
   const base = { ...locked, ...kept, fileNumberMin: 1 };
   try {
@@ -273,7 +273,7 @@ async function build(base: Base, recovered: Recovered): Promise<EngineParts> {
   const { versions, logs, remover } = writers;
   try {
     cleanUp(dependencies.fileSystem, directory, remover, {
-      tables: new Set(versions.current.tables().map(({ number }) => number)),
+      data: new Set(versions.current.files().map(({ number }) => number)),
       logNumber: logs.currentNumber,
       manifestNumber: versions.manifestNumber,
     });
@@ -297,7 +297,7 @@ async function build(base: Base, recovered: Recovered): Promise<EngineParts> {
 function readersOnly({ directory, dependencies, lock, health }: Base, { state, manifestNumber }: Recovered): Writers {
   const { fileSystem, timers, log } = dependencies;
   const remover = new FileRemover(fileSystem, directory, log);
-  const set = { fileSystem, directory, lock, remover, onTableUnused: () => {}, foundManifest: manifestNumber };
+  const set = { fileSystem, directory, lock, remover, onFileUnused: () => {}, foundManifest: manifestNumber };
   return {
     health,
     stall: new WriteStall(timers),
@@ -314,12 +314,12 @@ async function startWriters(
   const { fileSystem, timers } = dependencies;
   const stall = new WriteStall(timers);
   const remover = new FileRemover(fileSystem, directory, dependencies.log);
-  const onTableUnused = (number: number) => {
+  const onFileUnused = (number: number, name: string) => {
     // After close the directory may belong to another opener, who finds the file an orphan.
-    if (health.status !== 'closed') remover.remove(tableFileName(number), () => tables.remove(number));
+    if (health.status !== 'closed') remover.remove(name, () => tables.remove(number));
   };
   const first = { ...state, logs: [], features: state.features | features };
-  const versions = new VersionSet(first, { fileSystem, directory, lock, remover, onTableUnused });
+  const versions = new VersionSet(first, { fileSystem, directory, lock, remover, onFileUnused });
   let logs: LogQueue | undefined;
   try {
     // A log may only exist once CURRENT does: without CURRENT it would mean that CURRENT was lost.
@@ -348,7 +348,7 @@ function assemble(base: Base, writers: Writers, recovered: Recovered): EnginePar
   tree.adopt(memtables, firstLogNumber);
   snapshots.onOldestReleased = () => background.poke();
   const rows = options.rowCacheSizeBytes === 0 ? undefined : new RowCache(options.rowCacheSizeBytes);
-  const reads = new ReadPath(tree, open, options.mergeOperatorName, rows, new SeekBudget(rewrites));
+  const reads = new ReadPath(tree, tables, options.mergeOperatorName, rows, new SeekBudget(rewrites));
   // What a filter drops reads as deleted from then on.
   if (options.compactionFilterName !== '') events.subscribe(({ type }) => type === 'compaction' && rows?.clear());
   const leaks = new LeakWatch(log, options.leakWarningMs);

@@ -1,7 +1,8 @@
 /** Numbers about an engine, for metrics and tests. */
+import { blobBytesOf } from './blob/table-references.ts';
 import type { EngineParts } from './engine-parts.ts';
 import type { EngineStatus } from './health.ts';
-import { compactionDebtBytes } from './compaction/picker.ts';
+import { compactionDebtBytes, sizeOf } from './compaction/picker.ts';
 import type { ReadCounters } from './sstable/read-counters.ts';
 
 export interface EngineStats {
@@ -15,7 +16,10 @@ export interface EngineStats {
   readonly sealedMemtables: number;
   /** The data in those memtables. */
   readonly sealedBytes: number;
+  /** A level's size includes the blob values that its tables refer to. */
   readonly levels: readonly { readonly tables: number; readonly sizeBytes: number }[];
+  /** Blob files. Their garbage is the values that no table refers to. */
+  readonly blobs: { readonly files: number; readonly sizeBytes: number; readonly garbageBytes: number };
   readonly compactionDebtBytes: number;
   /** How long answers to writes are held back now. */
   readonly writeDelayMs: number;
@@ -40,7 +44,7 @@ export interface EngineStats {
   readonly rowCacheBytes: number;
   /** Puts are refused while it is low. Free bytes are as of the last look, infinite where the disk does not tell. */
   readonly space: { readonly isLow: boolean; readonly freeBytes: number; readonly reserveBytes: number };
-  /** Tables that were found damaged since open. */
+  /** The numbers of the tables and blob files that are known to be corrupt. */
   readonly damagedTables: readonly number[];
   readonly openCursors: number;
   readonly openSnapshots: number;
@@ -62,8 +66,13 @@ export function engineStats(parts: EngineParts, openCursors: number): EngineStat
     sealedBytes: tree.sealedBytes,
     levels: version.levels.map((level, number) => ({
       tables: level.length,
-      sizeBytes: version.levelSizeBytes(number),
+      sizeBytes: version.levelSizeBytes(number) + blobBytesOf(level),
     })),
+    blobs: {
+      files: version.blobs.length,
+      sizeBytes: sizeOf(version.blobs),
+      garbageBytes: version.blobSpace.garbageBytes,
+    },
     compactionDebtBytes: compactionDebtBytes(version, options, background.damaged),
     writeDelayMs: stall.delayMs,
     delayedAnswers: stall.delayedAnswers,
@@ -74,7 +83,7 @@ export function engineStats(parts: EngineParts, openCursors: number): EngineStat
     blockCacheBytes: parts.blocks.sizeBytes,
     space: { isLow: space.isLow, freeBytes: space.freeBytes, reserveBytes: space.reserveBytes },
     rowCacheBytes: parts.rows?.sizeBytes ?? 0,
-    damagedTables: [...background.damaged.tables.keys()],
+    damagedTables: [...background.damaged.tables.keys(), ...background.damaged.blobs.keys()],
     openCursors,
     openSnapshots: parts.snapshots.size,
     versionsHeld: versions.versionsHeld,

@@ -13,11 +13,12 @@ import { type EngineDependencies, type EngineParts, openParts } from './engine-p
 import { makeCheckpoint } from './checkpoint.ts';
 import { RangeCompaction } from './compaction/range-compaction.ts';
 import type { LostRange } from './compaction/job.ts';
-import type { OnLost, TableWork } from './compaction/work-picker.ts';
+import type { TableWork } from './compaction/work-picker.ts';
 import type { EventHub } from './event-hub.ts';
 import { loadExtensions } from './extensions.ts';
 import { ingestTables } from './writes/ingestion.ts';
-import { lostRanges } from './checks/table-damage.ts';
+import { lostRanges, mend } from './checks/mending.ts';
+import { GARBAGE_SHARE_MAX } from './blob/collector.ts';
 import { verifyAll, type VerifyOptions, type VerifyReport } from './checks/verification.ts';
 import { featuresOf } from './version/features.ts';
 import type { Version } from './version/version.ts';
@@ -383,6 +384,7 @@ export class Engine implements AsyncDisposable {
    * Compacts all that is in tables within the range, down to the deepest level that holds any of it: deletes and
    * what they hide are gone then, save for snapshots, and the compaction filter has seen it. Flushes first. Two keys are
    * `gte` and `lt`, as in `deleteRange`. Tables are compacted whole, so keys near the range may be rewritten too.
+   * Blob files are rewritten if a fifth of them is garbage or, without a range, if they hold any.
    */
   compactRange(gte: Data | undefined, lt: Data | undefined): Promise<void>;
   compactRange(range?: Pick<RangeOptions, 'gte' | 'gt' | 'lte' | 'lt'>): Promise<void>;
@@ -403,9 +405,11 @@ export class Engine implements AsyncDisposable {
       return plan && { type: 'compact', plan, installed: () => compaction.installed() };
     };
     await called((done) => background.ask({ pick, done }));
+    const isAll = limits.gte === undefined && limits.lt === undefined;
+    await background.collect({ fileShare: isAll ? 0 : GARBAGE_SHARE_MAX, totalShare: 0 });
   }
 
-  /** Bytes that tables use for the keys from `gte` up to `lt`; what is only in memory is not counted. */
+  /** Bytes that files use for the keys from `gte` up to `lt`; what is only in memory is not counted. */
   approximateSize(gte: Data, lt: Data): number {
     const [from, to] = [bytesOf(gte, 'gte'), bytesOf(lt, 'lt')];
     this.#parts.health.assertReadable();
@@ -462,26 +466,15 @@ export class Engine implements AsyncDisposable {
   }
 
   /**
-   * Writes damaged tables anew without what cannot be read of them, for an owner who can get it from elsewhere. `lost` is told which
+   * Writes damaged tables and blob files anew without what cannot be read of them, for an owner who can get it from elsewhere. `lost` is told which
    * user keys that concerns, before the old table goes, and must have noted it when its promise is fulfilled: in these ranges, older values
    * and deleted keys may come back. What it writes to this engine should use the reserve.
    * Rejects with LSM_COMPACTION, LSM_CLOSED; a table whose losses could not be noted stays as it is.
    */
   async mend(lost: (ranges: readonly LostRange[]) => Promise<void>): Promise<void> {
-    const { background, health } = this.#parts;
+    const { health } = this.#parts;
     if (health.refusal !== undefined) throw health.refusal;
-    const onLost: OnLost = (ranges, done) => void lost(ranges).then(() => done(), done);
-    const pick = (version: Version): TableWork | undefined => {
-      // This is also called after each rewritten table, whose lost keys must read the same by every call.
-      this.#parts.rows?.clear();
-      for (const [level, tables] of version.levels.entries()) {
-        // An ingested table gets its sequence from the MANIFEST, and only a walk over an undamaged table applies it.
-        const table = tables.find((each) => background.damaged.has(each) && each.globalSequence === 0);
-        if (table !== undefined) return { type: 'mend', level, table, lost: onLost };
-      }
-      return undefined;
-    };
-    await called((done) => background.ask({ pick, done }));
+    await mend(this.#parts, (ranges, done) => void lost(ranges).then(() => done(), done));
   }
 
   /**
@@ -490,7 +483,7 @@ export class Engine implements AsyncDisposable {
    */
   async lostRanges(): Promise<readonly LostRange[]> {
     this.#parts.health.assertReadable();
-    return lostRanges({ ...this.#parts.dependencies, ...this.#parts }, this.#parts.background.damaged);
+    return lostRanges(this.#parts);
   }
 
   /**

@@ -1,5 +1,10 @@
 /** What other kvd packages need from the engine. Any release may change or remove these exports. */
-export { FEATURE_NODE_FORMAT_3, FEATURE_NODE_FORMAT_4, withFeatures } from './version/features.ts';
+export {
+  FEATURE_NODE_FORMAT_3,
+  FEATURE_NODE_FORMAT_4,
+  FEATURE_NODE_FORMAT_6,
+  withFeatures,
+} from './version/features.ts';
 export { addLanes, expectBytes } from './writes/write-batch.ts';
 export { ingestBehind, tableSizeBytesOf } from './transfer/ingest-behind.ts';
 export { ColdRead, DiskWait } from './reads/disk-wait.ts';

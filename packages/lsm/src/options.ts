@@ -52,12 +52,18 @@ export interface EngineOptions {
    */
   readonly tablePrefixBytes?: number;
   /**
+   * A flush writes values of at least this size to blob files, which compactions do not rewrite. 0 keeps all values in
+   * tables. Smaller: less writing. Costs: a scan takes one read for each such value, and each is compressed alone.
+   * @default 1000
+   */
+  readonly blobValueBytesMin?: number;
+  /**
    * Memory for decompressed blocks. 0 caches none. Larger: fewer reads and decompressions.
    * @default 33554432
    */
   readonly blockCacheSizeBytes?: number;
   /**
-   * Tables kept open. Each costs a file descriptor, its index and its filter. The engine keeps fewer open if
+   * Tables and blob files kept open. Each costs a file descriptor, its index and its filter. The engine keeps fewer open if
    * they would take more than about half of the process's limit of open files.
    * @default 2048
    */
@@ -186,6 +192,7 @@ export const DEFAULTS: ResolvedOptions = Object.freeze({
   blockSizeBytes: 4096,
   tableSizeBytes: 4_194_304,
   tablePrefixBytes: 0,
+  blobValueBytesMin: 1000,
   blockCacheSizeBytes: 33_554_432,
   openTablesMax: 2048,
   openTablesSizeBytes: 67_108_864,
@@ -216,6 +223,7 @@ const RANGES = {
   blockSizeBytes: [64, 0x1000000],
   tableSizeBytes: [1024, 0x40000000],
   tablePrefixBytes: [0, 1024],
+  blobValueBytesMin: [0, 0x40000000],
   blockCacheSizeBytes: [0, 2 ** 40],
   openTablesMax: [1, 1_000_000],
   openTablesSizeBytes: [0, 2 ** 40],

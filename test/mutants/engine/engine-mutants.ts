@@ -309,4 +309,36 @@ export const ENGINE_MUTANTS: readonly EngineMutant[] = [
     campaign: 'metamorphic',
     seeds: { first: 1, count: 10 },
   },
+  {
+    name: 'blob-removed-under-snapshot',
+    bug: 'B22: only the newest entry of a key keeps its blob value alive, so a file goes that a snapshot needs',
+    edits: [
+      {
+        file: `${SRC}/sstable/table-writer.ts`,
+        find: 'else if (kind === KIND_BLOB_REFERENCE) this',
+        replace:
+          'else if (kind === KIND_BLOB_REFERENCE && !this.#lastKey().subarray(0, -8).equals(key.subarray(0, -8))) this',
+      },
+      // The engine's own checks of a job would refuse such a table.
+      {
+        file: `${SRC}/compaction/checked-run.ts`,
+        find: 'if (checked.tables.length === 0)',
+        replace: 'if (checked.tables.length >= 0)',
+      },
+      {
+        file: `${SRC}/compaction/job-check.ts`,
+        find: "job.type === 'flush' && blobBytes !==",
+        replace: "job.type === 'flush' && blobBytes <",
+      },
+    ],
+    campaign: 'metamorphic',
+    seeds: { first: 1, count: 10 },
+  },
+  {
+    name: 'blob-not-synced',
+    bug: 'B23: a table is installed before its blob file is synced',
+    edits: [{ file: `${SRC}/blob/blob-writer.ts`, find: '    this.#use((file) => file.syncNow());\n', replace: '' }],
+    campaign: 'crash',
+    seeds: { first: 1, count: 40 },
+  },
 ];

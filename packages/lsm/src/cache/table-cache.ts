@@ -1,10 +1,14 @@
 /**
- * Open readers by file number, bounded in number and in memory. Every open descriptor of a table belongs to a node of the list, so the
+ * Open tables and blob files by number, bounded in count and in memory. Every open descriptor belongs to a node of the list, so the
  * bound holds for descriptors too: a reader that was driven out while an iterator still walks it opens its file again,
  * and that puts it back into the list.
  */
+import { type BlobMeta, type BlobReference, rangeWith } from '../blob/blob-format.ts';
+import { BlobReader } from '../blob/blob-reader.ts';
+import { LsmError } from '../errors.ts';
+import type { ImmutableFileDependencies } from '../file-system/immutable-file.ts';
 import type { TableSalt } from '../compaction/job.ts';
-import { tableFileName } from '../file-system/file-names.ts';
+import { blobFileName, tableFileName } from '../file-system/file-names.ts';
 import type { FileSystem } from '../file-system/file-system.ts';
 import type { ReadCounters } from '../sstable/read-counters.ts';
 import type { PageLoader } from '../reads/page-loader.ts';
@@ -35,7 +39,7 @@ export interface TableCacheDependencies {
 
 class OpenTable extends CacheNode {
   readonly number: number;
-  reader: TableReader | undefined;
+  reader: TableReader | BlobReader | undefined;
   listed = false;
 
   constructor(number: number) {
@@ -68,7 +72,30 @@ export class TableCache {
   getIfOpen(table: TableIdentity): TableReader | undefined {
     const known = this.#tables.get(table.number);
     if (known !== undefined) known.isUsed = true;
-    return known?.reader;
+    return known?.reader as TableReader | undefined;
+  }
+
+  /** The reader of a blob file, for use before the next call. Throws as `get`. */
+  blobReader(file: BlobMeta): BlobReader {
+    const known = this.#tables.get(file.number);
+    if (known !== undefined) {
+      known.isUsed = true;
+      return known.reader as BlobReader;
+    }
+    const reader = new BlobReader(file, this.#immutableFile(file, blobFileName(file.number)));
+    this.#opened(Object.assign(new OpenTable(file.number), { reader, weight: reader.memoryBytes }));
+    return reader;
+  }
+
+  isOpen(number: number): boolean {
+    return this.#tables.has(number);
+  }
+
+  /** A value from the blob files of a version, in memory of its own. Throws as `get`. */
+  readBlob(files: readonly BlobMeta[], reference: BlobReference): Buffer {
+    const file = rangeWith(files, reference.id);
+    if (file !== undefined) return this.blobReader(file).value(reference);
+    throw new LsmError('LSM_CORRUPTION', `no blob file has value ${reference.id}`, { kind: 'missing' });
   }
 
   /** Waits for the table's metadata off the main thread, with a descriptor outside the bound. Keeping it opens the table. */
@@ -96,10 +123,14 @@ export class TableCache {
     for (const table of [...this.#tables.values()]) this.#drop(table);
   }
 
-  #fileOf({ number, sizeBytes, salt }: TableIdentity): TableFileDependencies {
+  #fileOf(table: TableIdentity): TableFileDependencies {
+    return { ...this.#immutableFile(table, tableFileName(table.number)), salt: table.salt };
+  }
+
+  #immutableFile({ number, sizeBytes }: TableIdentity | BlobMeta, name: string): ImmutableFileDependencies {
     const { fileSystem, directory, counters, latency, loader } = this.#dependencies;
-    const observed = loader && { loader, table: { number, sizeBytes } };
-    return { fileSystem, path: `${directory}/${tableFileName(number)}`, sizeBytes, salt, counters, latency, observed };
+    const observed = loader && { loader, table: { number, sizeBytes, name } };
+    return { fileSystem, path: `${directory}/${name}`, sizeBytes, counters, latency, observed };
   }
 
   #openTable(identity: TableIdentity): TableReader {

@@ -3,6 +3,8 @@
  * every log as an open would judge it, and of each table the checksum of its file and blocks, the order and the number of
  * its entries. It goes on behind what is damaged, so that all of it is told; an open stops at the first.
  */
+import { blobLosses } from '../blob/blob-check.ts';
+import type { BlobMeta } from '../blob/blob-format.ts';
 import { corruptFile, LsmError } from '../errors.ts';
 import { CURRENT_FILE, tableFileName } from '../file-system/file-names.ts';
 import type { FileSystem } from '../file-system/file-system.ts';
@@ -15,7 +17,7 @@ import { checksumInSlices, inTurns } from '../sstable/table-check.ts';
 import type { Timers } from '../runtime/timers.ts';
 import { nextTurn } from '../promises.ts';
 import type { VerifyProblem, VerifyProgress, VerifyReport } from './verification.ts';
-import type { TableMeta } from '../version/version.ts';
+import { fileNameOf, isBlobFile, type TableMeta } from '../version/version.ts';
 import { checkBatch } from '../wal/log-check.ts';
 import { RECORD_BATCH } from '../wal/log-format.ts';
 import { readLogs } from '../wal/log-history.ts';
@@ -24,7 +26,7 @@ import { lossesInSlices } from './table-damage.ts';
 export interface DirectoryVerifyOptions {
   /** Told after each part of each table. */
   readonly onProgress?: (progress: VerifyProgress) => void;
-  /** Names of table files that are known to be good. They are neither read nor counted. */
+  /** Names of tables and blob files that are known to be good. They are neither read nor counted. */
   readonly skip?: ReadonlySet<string>;
 }
 
@@ -68,10 +70,14 @@ class DirectoryVerification {
   async run(): Promise<DirectoryVerifyReport> {
     const recorded = this.#attempt(CURRENT_FILE, () => recordedState(this.#path, this.#fileSystem));
     const logs = recorded === undefined ? NO_LOGS : (this.#attempt('', () => this.#readLogs(recorded)) ?? NO_LOGS);
-    const isWanted = ({ number }: TableMeta): boolean => this.#options.skip?.has(tableFileName(number)) !== true;
-    const tables = recorded?.state.version.tables().filter(isWanted) ?? [];
-    const bytesTotal = tables.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0);
-    for (const table of tables) await this.#checkTable(table, { tablesTotal: tables.length, bytesTotal });
+    const files = recorded?.state.version.files().filter((file) => !this.#options.skip?.has(fileNameOf(file))) ?? [];
+    const totals = {
+      tablesTotal: files.filter((file) => !isBlobFile(file)).length,
+      bytesTotal: files.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0),
+    };
+    const tell = (): void =>
+      this.#options.onProgress?.({ tables: this.#tables, bytesRead: this.#bytesRead, ...totals });
+    for (const file of files) await (isBlobFile(file) ? this.#checkBlobFile(file, tell) : this.#checkTable(file, tell));
     const counts = { tables: this.#tables, entries: this.#entries, bytesRead: this.#bytesRead };
     return { ...counts, ...logs, problems: this.#problems };
   }
@@ -88,11 +94,15 @@ class DirectoryVerification {
     return { logs: history.logs.length, entriesInLogs, bytesTruncated: bytesTruncated + history.bytesTruncated };
   }
 
-  async #checkTable(table: TableMeta, totals: Pick<VerifyProgress, 'tablesTotal' | 'bytesTotal'>): Promise<void> {
+  async #checkBlobFile(file: BlobMeta, tell: () => void): Promise<void> {
+    const [loss] = await this.#inTurns(blobLosses({ fileSystem: this.#fileSystem, directory: this.#path }, file), tell);
+    if (loss !== undefined) this.#found(fileNameOf(file), loss.error);
+  }
+
+  async #checkTable(table: TableMeta, tell: () => void): Promise<void> {
     const name = tableFileName(table.number);
     const path = `${this.#path}/${name}`;
     const file = { fileSystem: this.#fileSystem, path, sizeBytes: table.sizeBytes, salt: table.salt };
-    const tell = () => this.#options.onProgress?.({ tables: this.#tables, bytesRead: this.#bytesRead, ...totals });
     try {
       const checksum = await this.#inTurns(checksumInSlices(file), tell);
       if (checksum !== table.checksum)

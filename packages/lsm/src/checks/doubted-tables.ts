@@ -1,12 +1,12 @@
 /**
- * Tables that the file system has failed to read (LSM_IO). The failure may be temporary: a loose cable, a server that
+ * Files that the file system has failed to read (LSM_IO). The failure may be temporary: a loose cable, a server that
  * restarts. Data that is still unreadable after some seconds counts as lost, and the table is damaged from then on.
  */
 import { LsmError } from '../errors.ts';
-import { numberOfTable } from '../file-system/file-names.ts';
+import { numberOfFile } from '../file-system/file-names.ts';
 import { isLostForGood } from '../file-system/io-error.ts';
 import type { TimerHandle } from '../runtime/timers.ts';
-import { lossesOf, type TableDamageDependencies } from './table-damage.ts';
+import { checkVersion, lossesOf, type TableDamageDependencies } from './table-damage.ts';
 
 const LOOK_AGAIN_MS = 10_000;
 
@@ -28,9 +28,9 @@ export class DoubtedTables {
   /** Takes in the table that the error names, if the file system is why it could not be read. */
   add(error: unknown): void {
     if (this.#isStopped || !(error instanceof LsmError) || error.code !== 'LSM_IO') return;
-    const number = numberOfTable(error.file);
+    const number = numberOfFile('table', error.file) ?? numberOfFile('blob', error.file);
     if (number === undefined || this.#looks.has(number)) return;
-    const look = () => void this.#lookAgain(number).finally(() => this.#looks.delete(number));
+    const look = () => void this.#lookAgain(number, error.file as string).finally(() => this.#looks.delete(number));
     this.#looks.set(number, this.#deps.timers.setTimer(LOOK_AGAIN_MS, look));
   }
 
@@ -39,9 +39,10 @@ export class DoubtedTables {
     for (const look of this.#looks.values()) this.#deps.timers.clearTimer(look);
   }
 
-  async #lookAgain(number: number): Promise<void> {
-    const damaged = await lossesOf(this.#deps, (table) => table.number === number).catch(() => []);
-    for (const { error, file } of damaged.flatMap(({ losses }) => losses)) {
+  async #lookAgain(number: number, file: string): Promise<void> {
+    const meta = this.#deps.versions.current.files().find((each) => each.number === number);
+    if (meta === undefined) return;
+    for (const { error } of await checkVersion(this.#deps, () => lossesOf(this.#deps, meta)).catch(() => [])) {
       if (this.#isStopped || !isLostForGood(error)) continue;
       const message = `after ${LOOK_AGAIN_MS / 1000} seconds still: ${error.message}`;
       const isBroken = error.code === 'LSM_IO';

@@ -24,7 +24,7 @@ import { currentBytes, decodeCurrent } from '../version/current-file.ts';
 import { type EngineState, stateOf } from '../version/engine-state.ts';
 import { readManifest } from '../version/manifest.ts';
 import { PROPERTY_DELETES, PROPERTY_RANGE_DELETES } from '../sstable/properties.ts';
-import type { TableMeta } from '../version/version.ts';
+import { fileNameOf, type TableMeta } from '../version/version.ts';
 import { type LogContents, readLog } from '../wal/log-reader.ts';
 
 export interface InspectionDependencies {
@@ -57,6 +57,9 @@ export interface Inspection {
   readonly mergeOperatorName: string;
   readonly lastSequence: number;
   readonly tables: readonly InspectedTable[];
+  readonly blobs: readonly { readonly file: string; readonly sizeBytes: number; readonly values: number }[];
+  /** The size of the values in blob files that no table refers to. */
+  readonly blobGarbageBytes: number;
   readonly logs: readonly InspectedLog[];
   /** Names in the directory that the state above does not need: left by a crash, or not the engine's at all. */
   readonly otherFiles: readonly string[];
@@ -73,7 +76,8 @@ export function directoryKind(path: string, fileSystem: FileSystem = new NodeFil
     if (errorCode(error) === 'ENOENT') return 'missing';
     throw typed(error, 'list', path);
   }
-  if (names.some((name) => ['current', 'manifest', 'log', 'table'].includes(parseFileName(name).type))) return 'engine';
+  if (names.some((name) => ['current', 'manifest', 'log', 'table', 'blob'].includes(parseFileName(name).type)))
+    return 'engine';
   return names.length === 0 ? 'empty' : 'other';
 }
 
@@ -147,7 +151,7 @@ function inspectLocked(path: string, fileSystem: FileSystem): Inspection {
     file,
     TRASH_DIRECTORY,
     'LOCK',
-    ...tables.map((table) => table.file),
+    ...state.version.files().map(fileNameOf),
     ...logs.map((log) => log.file),
   ]);
   return {
@@ -155,6 +159,12 @@ function inspectLocked(path: string, fileSystem: FileSystem): Inspection {
     mergeOperatorName: state.mergeOperatorName,
     lastSequence: state.lastSequence,
     tables,
+    blobs: state.version.blobs.map((blob) => ({
+      file: fileNameOf(blob),
+      sizeBytes: blob.sizeBytes,
+      values: blob.values,
+    })),
+    blobGarbageBytes: state.version.blobSpace.garbageBytes,
     logs,
     otherFiles: names.filter((name) => !needed.has(name)),
   };

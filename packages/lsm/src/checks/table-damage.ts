@@ -2,6 +2,7 @@
  * Reads all entries of a table and goes on behind what cannot be read, so that every damaged place is told, with the user keys that may
  * have been in it.
  */
+import { type BlobLoss, blobLosses } from '../blob/blob-check.ts';
 import type { Loss as LossOfJob, LostRange } from '../compaction/job.ts';
 import { userKeyOf } from '../encoding/internal-key.ts';
 import { corruptFile, LsmError } from '../errors.ts';
@@ -14,7 +15,9 @@ import { type Loss, TolerantIterator } from '../salvage/tolerant-iterator.ts';
 import { createReadCounters } from '../sstable/read-counters.ts';
 import { type CheckedTable, entriesInSlices, inTurns } from '../sstable/table-check.ts';
 import { TableReader } from '../sstable/table-reader.ts';
-import type { TableMeta } from '../version/version.ts';
+import type { BlobMeta } from '../blob/blob-format.ts';
+import type { Directory } from '../blob/blob-reader.ts';
+import { isBlobFile, type TableMeta, type Version } from '../version/version.ts';
 import type { VersionSet } from '../version/version-set.ts';
 
 /** About a millisecond of work. */
@@ -68,38 +71,34 @@ export interface TableDamageDependencies {
   readonly versions: VersionSet;
 }
 
-/** The unreadable parts of the selected tables in the current version. Other work runs between two slices. */
-export async function lossesOf(
-  { fileSystem, directory, timers, health, versions }: TableDamageDependencies,
-  isAsked: (table: TableMeta) => boolean,
-): Promise<readonly { readonly table: TableMeta; readonly losses: readonly Loss[] }[]> {
+/** Runs a check of the current version, whose files stay meanwhile. Other work runs between two slices. */
+export async function checkVersion<Result>(
+  { timers, health, versions }: TableDamageDependencies,
+  check: (version: Version) => Generator<number, Result>,
+): Promise<Result> {
   const version = versions.current;
   versions.retain(version);
   try {
-    const found: { readonly table: TableMeta; readonly losses: readonly Loss[] }[] = [];
-    for (const table of version.tables().filter(isAsked)) {
-      const { sizeBytes, salt } = table;
-      const path = `${directory}/${tableFileName(table.number)}`;
-      const losses = await inTurns(lossesInSlices(table, { fileSystem, path, sizeBytes, salt }), async () => {
-        await nextTurn(timers);
-        // The files may be another opener's by now.
-        health.assertReadable();
-      });
-      found.push({ table, losses });
-    }
-    return found;
+    return await inTurns(check(version), async () => {
+      await nextTurn(timers);
+      // The files may be another opener's by now.
+      health.assertReadable();
+    });
   } finally {
     versions.release(version);
   }
 }
 
-/** Which user keys cannot be read of the tables that are known to be damaged. */
-export async function lostRanges(
-  dependencies: TableDamageDependencies,
-  known: { has(table: TableMeta): boolean },
-): Promise<readonly LostRange[]> {
-  const damaged = await lossesOf(dependencies, (table) => known.has(table));
-  return damaged.flatMap(({ table, losses }) => rangesOf(losses, table));
+export function fileOf({ fileSystem, directory }: Directory, { number, sizeBytes, salt }: TableMeta): CheckedTable {
+  return { fileSystem, path: `${directory}/${tableFileName(number)}`, sizeBytes, salt };
+}
+
+/** The unreadable parts of a table or a blob file. */
+export function lossesOf(
+  directory: Directory,
+  file: TableMeta | BlobMeta,
+): Generator<number, readonly (Loss | BlobLoss)[]> {
+  return isBlobFile(file) ? blobLosses(directory, file) : lossesInSlices(file, fileOf(directory, file));
 }
 
 /** Each range runs from after the last readable key to the next one. At the ends, the table's bounds limit it. */

@@ -6,8 +6,11 @@
  * Tables are read by jobs of the task runner, away from whoever waits for an answer. Only one that is not as it should be is gone through here:
  * which keys cannot be read of it must be known.
  */
+import { blobLosses } from '../blob/blob-check.ts';
+import type { BlobMeta } from '../blob/blob-format.ts';
 import type { EngineParts } from '../engine-parts.ts';
-import type { CheckJob, TableOutput } from '../compaction/job.ts';
+import type { CheckJob, JobResult } from '../compaction/job.ts';
+import { inputOf } from '../compaction/job-maker.ts';
 import { corruptFile, LsmError } from '../errors.ts';
 import { CURRENT_FILE, logFileName, manifestFileName, tableFileName } from '../file-system/file-names.ts';
 import { typed, withFile } from '../file-system/io-error.ts';
@@ -15,7 +18,7 @@ import { checksumInSlices, inTurns } from '../sstable/table-check.ts';
 import { currentBytes, decodeCurrent } from '../version/current-file.ts';
 import { readManifest } from '../version/manifest.ts';
 import type { LogState } from '../version/version-edit.ts';
-import type { TableMeta } from '../version/version.ts';
+import { fileNameOf, isBlobFile, type TableMeta } from '../version/version.ts';
 import { logInSlices } from '../wal/log-check.ts';
 import { lossesInSlices } from './table-damage.ts';
 
@@ -63,7 +66,7 @@ export async function verifyAll(parts: () => EngineParts, options: VerifyOptions
 class Verification {
   /** The engine's current parts. They are replaced when a full disk has room again. */
   readonly #partsNow: () => EngineParts;
-  readonly #tables: readonly TableMeta[];
+  readonly #files: readonly (TableMeta | BlobMeta)[];
   readonly #options: VerifyOptions;
   readonly #problems: VerifyProblem[] = [];
   readonly #startMs: number;
@@ -79,10 +82,10 @@ class Verification {
 
   constructor(partsNow: () => EngineParts, options: VerifyOptions) {
     this.#partsNow = partsNow;
-    this.#tables = this.#parts.versions.current.tables();
+    this.#files = this.#parts.versions.current.files();
     this.#options = options;
-    this.#tablesTotal = this.#tables.length;
-    this.#bytesTotal = this.#tables.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0);
+    this.#tablesTotal = this.#parts.versions.current.tables().length;
+    this.#bytesTotal = this.#files.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0);
     this.#startMs = this.#parts.dependencies.timers.monotonicMs();
   }
 
@@ -93,11 +96,12 @@ class Verification {
   async run(): Promise<VerifyReport> {
     this.#checkState();
     for (const log of this.#liveLogs()) await this.#checkLog(log);
-    for (const table of this.#tables) {
-      if (await this.#checkIfCurrent(table)) this.#done++;
+    for (const file of this.#files) {
+      const tables = isBlobFile(file) ? 0 : 1;
+      if (await this.#checkIfCurrent(file)) this.#done += tables;
       else {
-        this.#tablesTotal--;
-        this.#bytesTotal -= table.sizeBytes;
+        this.#tablesTotal -= tables;
+        this.#bytesTotal -= file.sizeBytes;
       }
       this.#report();
       await this.#pause();
@@ -145,22 +149,35 @@ class Verification {
    * Keeps the files of the current version only while it reads this table: a slow check would else keep those of all tables that are compacted
    * meanwhile. False: this table has been compacted already.
    */
-  async #checkIfCurrent(table: TableMeta): Promise<boolean> {
+  async #checkIfCurrent(file: TableMeta | BlobMeta): Promise<boolean> {
     const { versions } = this.#parts;
     const { current } = versions;
-    if (!current.levels.some((tables) => tables.some(({ number }) => number === table.number))) return false;
+    if (![...current.levels, current.blobs].some((files) => files.some(({ number }) => number === file.number)))
+      return false;
     versions.retain(current);
     try {
-      await this.#checkTable(table);
+      await (isBlobFile(file) ? this.#checkBlobFile(file) : this.#checkTable(file));
     } finally {
       versions.release(current);
     }
     return true;
   }
 
+  async #checkBlobFile(file: BlobMeta): Promise<void> {
+    const { dependencies, directory } = this.#parts;
+    if ((await this.#audit({ id: file.number, tables: [], blobs: [file] })) === undefined) {
+      const [loss] = await this.#inTurns(blobLosses({ ...dependencies, directory }, file));
+      if (loss !== undefined) return this.#found(`${directory}/${fileNameOf(file)}`, loss.error);
+    } else {
+      this.#bytesRead += file.sizeBytes;
+      this.#bytesWorked += file.sizeBytes;
+    }
+    this.#parts.background.foundWhole(file.number);
+  }
+
   async #checkTable(table: TableMeta): Promise<void> {
     const { dependencies, directory } = this.#parts;
-    const seen = await this.#audit(table);
+    const seen = (await this.#audit({ id: table.number, tables: [inputOf(table)] }))?.tables[0];
     if (seen?.entries === table.entries && seen.checksum === table.checksum) {
       this.#entries += table.entries;
       this.#bytesRead += table.sizeBytes;
@@ -184,12 +201,11 @@ class Verification {
   }
 
   /** Undefined: the job has failed, for whatever reason. */
-  async #audit({ number, sizeBytes, salt, globalSequence }: TableMeta): Promise<TableOutput | undefined> {
+  async #audit(files: Pick<CheckJob, 'id' | 'tables' | 'blobs'>): Promise<JobResult | undefined> {
     const { dependencies, directory, health } = this.#parts;
-    const table = { fileNumber: number, sizeBytes, salt, globalSequence };
-    const job: CheckJob = { type: 'check', id: number, directory, extensionModules: [], tables: [table] };
-    const seen = await new Promise<TableOutput | undefined>((resolve) => {
-      dependencies.tasks.run(job, (_error, result) => resolve(result?.tables[0]));
+    const job: CheckJob = { type: 'check', directory, extensionModules: [], ...files };
+    const seen = await new Promise<JobResult | undefined>((resolve) => {
+      dependencies.tasks.run(job, (_error, result) => resolve(result));
     });
     // The files may be another opener's by now.
     health.assertReadable();

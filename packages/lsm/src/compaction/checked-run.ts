@@ -53,7 +53,15 @@ function audit(
   const claimed = checked.result.tables;
   const tables = claimed.map(({ fileNumber, sizeBytes, salt }) => ({ fileNumber, sizeBytes, salt, globalSequence: 0 }));
   const { type, id, directory } = job;
-  const check: CheckJob = { type: 'check', id, of: type, directory, extensionModules: [], tables };
+  const check: CheckJob = {
+    type: 'check',
+    id,
+    of: type,
+    directory,
+    extensionModules: [],
+    tables,
+    blobs: checked.result.blobs,
+  };
   tasks.run(check, (error, found) => {
     try {
       if (found === undefined) throw refused(error ?? new Error('the task runner gave neither result nor error'));
@@ -73,6 +81,10 @@ function compare(claimed: TableOutput, found: TableOutput | undefined): void {
   for (const name of [...NUMBERS, ...SEQUENCES]) {
     if (claimed[name] === found?.[name]) continue;
     throw refused(`table ${claimed.fileNumber} has ${name} ${found?.[name]}, the job said ${claimed[name]}`);
+  }
+  for (const name of ['recordBytes', 'firstId', 'lastId', 'offset', 'length'] as const) {
+    if (claimed.references?.[name] === found?.references?.[name]) continue;
+    throw refused(`table ${claimed.fileNumber} has other references than the job said`);
   }
   for (const name of ['smallest', 'largest'] as const) {
     if (Buffer.compare(claimed[name], found?.[name] as Uint8Array) === 0) continue;

@@ -7,6 +7,7 @@
  * never taken for the end of the input.
  */
 import { Buffer } from 'node:buffer';
+import { mark, sweep } from '../blob/mark-and-sweep.ts';
 import { copyBytes } from '../encoding/copy-bytes.ts';
 import { LsmError } from '../errors.ts';
 import { messageOf } from '../file-system/file-error.ts';
@@ -28,6 +29,16 @@ import { auditTables } from './table-audit.ts';
 const SLICE_BYTES = 128 * 1024;
 const ENTRY_COST_BYTES = 128;
 
+const NOTHING_DONE = {
+  tables: [],
+  entriesIn: 0,
+  entriesDropped: 0,
+  entriesFolded: 0,
+  rangeDeletesIn: 0,
+  bytesRead: 0,
+  bytesWritten: 0,
+};
+
 export interface JobDependencies {
   readonly fileSystem: FileSystem;
   /** For the result: worker_threads.threadId, 0 on the main thread. */
@@ -38,7 +49,7 @@ export interface JobDependencies {
 
 /**
  * Throws LSM_CORRUPTION when an input is damaged, LSM_IO and LSM_NO_SPACE of the disk, LSM_COMPACTION when the job cannot
- * be done as given, LSM_OPTIONS for an unknown merge operator. On failure its output files are deleted.
+ * be done as given, LSM_OPTIONS for an unknown merge operator. On failure its output tables are deleted.
  */
 export function runJob(job: Job, dependencies: JobDependencies): JobResult {
   return atOnce(jobInSlices(job, dependencies));
@@ -49,7 +60,9 @@ export function runJob(job: Job, dependencies: JobDependencies): JobResult {
  * more.
  */
 export function* jobInSlices(job: Job, { fileSystem, threadId, pace }: JobDependencies): Generator<number, JobResult> {
-  if (job.type === 'check') return yield* auditTables(job, fileSystem, threadId);
+  if (job.type === 'check') return { ...NOTHING_DONE, ...(yield* auditTables(job, fileSystem)), threadId };
+  if (job.type === 'mark') return { ...NOTHING_DONE, ...(yield* mark(job, fileSystem)), threadId };
+  if (job.type === 'sweep') return { ...NOTHING_DONE, ...(yield* sweep(job, fileSystem, pace)), threadId };
   const outputs = new JobOutputs(job, fileSystem, pace);
   const input = openInput(job, fileSystem);
   try {
@@ -57,9 +70,10 @@ export function* jobInSlices(job: Job, { fileSystem, threadId, pace }: JobDepend
     const bytesRead = input.bytesRead();
     checkAccount(job, input, counts, outputs);
     outputs.finish();
-    const bytesWritten = outputs.tables.reduce((sum, table) => sum + table.sizeBytes, 0);
+    const { tables, blobs } = outputs;
+    const bytesWritten = [...tables, ...blobs].reduce((sum, file) => sum + file.sizeBytes, 0);
     const losses = input.losses === undefined ? undefined : { losses: input.losses };
-    return { tables: outputs.tables, ...counts, ...losses, bytesRead, bytesWritten, threadId };
+    return { tables, blobs, ...counts, ...losses, bytesRead, bytesWritten, threadId };
   } catch (error) {
     outputs.abandon();
     throw error instanceof LsmError ? error : unforeseen(job, error);
@@ -77,7 +91,7 @@ type Counts = Pick<JobResult, 'entriesIn' | 'entriesDropped' | 'entriesFolded' |
 
 function* rewrite(
   job: WritingJob,
-  { iterator: input, rangeDeletes }: JobInput,
+  { iterator: input, rangeDeletes, readBlob }: JobInput,
   outputs: JobOutputs,
 ): Generator<number, Counts> {
   const bottommost = job.type === 'compact' && job.bottommost;
@@ -89,6 +103,7 @@ function* rewrite(
     bottommost,
     operator: operatorOf(job),
     filter: filterOf(job),
+    readBlob,
     emit: (key, value) => outputs.add(key, value),
   });
   let entriesIn = 0;

@@ -173,7 +173,7 @@ function isWorthIt({ upper, lower }: CompactionPlan): boolean {
 }
 
 /** A table that overlaps much of the next level is cut, not moved: else its next rewrite would take all of that at once. */
-function withCuts(plan: CompactionPlan): CompactionPlan {
+export function withCuts(plan: CompactionPlan): CompactionPlan {
   return { ...plan, isMove: plan.isMove && plan.cutKeys.length === 0 };
 }
 

@@ -45,6 +45,9 @@ export function* checkJobResult(job: WritingJob, result: JobResult, check: JobCh
     );
   }
   if (job.type === 'flush' && result.tables.length !== 1) refuse(`a flush made ${result.tables.length} tables`);
+  const blobBytes = (result.blobs ?? []).reduce((sum, file) => sum + file.recordBytes, 0);
+  if (job.type === 'flush' && blobBytes !== (result.tables[0]?.references?.recordBytes ?? 0))
+    refuse(`a flush wrote ${blobBytes} bytes of blob values, and its table refers to others`);
   const tables: TableMeta[] = [];
   for (const [index, output] of result.tables.entries()) {
     if (index > 0) yield;

@@ -1,9 +1,11 @@
 /** What a job reads: a sealed memtable, or runs of tables; its entries in order, and its range deletes. */
 import { Buffer } from 'node:buffer';
+import { decodeReference } from '../blob/blob-format.ts';
+import { TableCache } from '../cache/table-cache.ts';
 import { LsmError } from '../errors.ts';
 import { tableFileName } from '../file-system/file-names.ts';
 import type { FileSystem } from '../file-system/file-system.ts';
-import { isLostForGood } from '../file-system/io-error.ts';
+import { isLostForGood, unlessLost } from '../file-system/io-error.ts';
 import { openTableShares } from '../file-system/open-files.ts';
 import type { InternalIterator } from '../iterator/iterator.ts';
 import { MergingIterator } from '../iterator/merging-iterator.ts';
@@ -11,8 +13,11 @@ import { memtableIterator } from '../memtable/memtable-iterator.ts';
 import { type RangeDelete, rangeDeletesOf } from '../range-delete/fragment.ts';
 import { createReadCounters } from '../sstable/read-counters.ts';
 import { TableReader } from '../sstable/table-reader.ts';
-import { TolerantIterator } from '../salvage/tolerant-iterator.ts';
+import { TolerantIterator, WithoutLostValues } from '../salvage/tolerant-iterator.ts';
 import type { CompactJob, FlushJob, Loss, TableInput, WritingJob } from './job.ts';
+
+/** The memory for the indexes of blob files. */
+const BLOB_INDEX_BYTES = 8 * 1024 * 1024;
 
 export interface JobInput {
   readonly iterator: InternalIterator;
@@ -21,6 +26,8 @@ export interface JobInput {
   readonly rangeDeletes: readonly RangeDelete[];
   /** Collects the unreadable parts as they are met. If absent, an unreadable part is an error. */
   readonly losses?: readonly Loss[];
+  /** The value of a reference, or undefined if it is lost. */
+  readonly readBlob?: (reference: Buffer) => Buffer | undefined;
   bytesRead(): number;
   close(): void;
 }
@@ -52,12 +59,14 @@ function openMemtable(job: FlushJob): JobInput {
 function openTables(job: CompactJob, fileSystem: FileSystem): JobInput {
   const counters = createReadCounters();
   const readers: TableReader[] = [];
+  const openMax = openTableShares(fileSystem).compaction;
+  const blobs = new TableCache({ fileSystem, directory: job.directory, counters }, openMax / 2, BLOB_INDEX_BYTES);
   const close = () => {
+    blobs.close();
     for (const reader of readers) reader.close();
   };
   // The indexes of the readers that have a descriptor, oldest first. A closed reader opens its file again to read on.
   const open: number[] = [];
-  const openMax = openTableShares(fileSystem).compaction;
   const opened = (index: number): void => {
     if (open.push(index) > openMax) readers[open.shift() as number]?.close();
   };
@@ -75,6 +84,7 @@ function openTables(job: CompactJob, fileSystem: FileSystem): JobInput {
     iterator: new MergingIterator(readers.map((reader) => reader.iterator({ fillCache: false }))),
     entries: readers.reduce((sum, reader) => sum + reader.properties.entries, 0),
     rangeDeletes: readers.flatMap(({ rangeDeletes }) => rangeDeletesOf(rangeDeletes?.fragments ?? [])),
+    readBlob: (reference) => unlessLost(() => blobs.readBlob(job.blobs ?? [], decodeReference(reference))),
     bytesRead: () => counters.bytesRead,
     close,
   };
@@ -96,7 +106,11 @@ function openDamaged(job: CompactJob, fileSystem: FileSystem): JobInput {
     return { iterator: new MergingIterator([]), rangeDeletes: [], ...rest, close: () => undefined };
   }
   return {
-    iterator: new TolerantIterator(reader, path, ({ after, upTo }) => void losses.push({ after, upTo })),
+    iterator: new WithoutLostValues(
+      new TolerantIterator(reader, path, ({ after, upTo }) => void losses.push({ after, upTo })),
+      job.lostValues ?? [],
+      (key) => void losses.push({ after: key, upTo: key }),
+    ),
     rangeDeletes: rangeDeletesOf(reader.rangeDeletes?.fragments ?? []),
     ...rest,
     close: () => reader.close(),

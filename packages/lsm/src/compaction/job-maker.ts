@@ -1,10 +1,12 @@
 /** Makes background jobs out of sealed memtables and compaction plans: numbers, salts and options in, plain data out. */
+import { type BlobMeta, type IdRange, idsOverlap } from '../blob/blob-format.ts';
+import { blobBytesOf, referencesIn, type ReferringTable } from '../blob/table-references.ts';
 import type { Memtable } from '../memtable/memtable.ts';
 import { codecOfLevel, type ResolvedOptions } from '../options.ts';
 import type { Random } from '../runtime/timers.ts';
 import { indexBlockBytesOf } from '../sstable/format.ts';
-import type { CompactJob, FlushJob, TableInput } from './job.ts';
-import type { TableMeta } from '../version/version.ts';
+import type { CompactJob, FlushJob, MarkJob, Marks, Separation, SweepJob, TableInput } from './job.ts';
+import { LEVELS, type TableMeta, type Version } from '../version/version.ts';
 import type { SpaceWatch } from '../writes/space-watch.ts';
 import type { CompactionPlan } from './picker.ts';
 import { dataBytesOf, rangeDeletesOfTable } from './table-facts.ts';
@@ -16,12 +18,15 @@ export interface JobMakerDependencies {
   /** Absent while the engine is being opened: no log is written then. */
   readonly space?: SpaceWatch;
   readonly newFileNumber: () => number;
+  readonly currentVersion: () => Version;
 }
 
 /** If a table's uncompressed size is unknown, it is assumed to be this many times its file size. */
 const EXPANSION_ASSUMED = 8;
 /** What an entry takes in a block beside key and value, index and filter included, at most. */
 const ENTRY_BYTES = 32;
+/** The size of a full blob file. It must be possible to rewrite one within the reserve of a full disk. */
+const BLOB_FILE = { tables: 8, reserveShare: 1 / 4, bytesMin: 1024, bytesMax: 256 * 1024 * 1024 };
 
 /** The most that the entries of a table can take in new ones: these may be compressed less, or not at all. */
 function uncompressedBytes(table: TableMeta): number {
@@ -29,8 +34,14 @@ function uncompressedBytes(table: TableMeta): number {
   return dataBytes + (table.entries + rangeDeletesOfTable(table)) * ENTRY_BYTES;
 }
 
-function inputOf({ number, sizeBytes, salt, globalSequence }: TableMeta): TableInput {
+export function inputOf({ number, sizeBytes, salt, globalSequence }: TableMeta): TableInput {
   return { fileNumber: number, sizeBytes, salt, globalSequence };
+}
+
+/** The table, if it may refer to any of these ids. */
+export function referringTo(table: TableMeta, ids: readonly IdRange[]): ReferringTable | undefined {
+  const references = referencesIn(table.properties);
+  return references && ids.some((each) => idsOverlap(each, references)) ? { ...inputOf(table), references } : undefined;
 }
 
 export class JobMaker {
@@ -49,6 +60,45 @@ export class JobMaker {
       arena: memtable.arena,
       arenaBytes: memtable.bytesUsed,
       rangeDeletes: memtable.rangeDeletes,
+      separation: this.#separation(memtable),
+    };
+  }
+
+  get blobFileSizeBytes(): number {
+    const { options, space } = this.#dependencies;
+    const { tables, reserveShare, bytesMin, bytesMax } = BLOB_FILE;
+    const withinReserve = (space?.reserveBytes || Infinity) * reserveShare;
+    return Math.max(bytesMin, Math.min(bytesMax, options.tableSizeBytes * tables, withinReserve));
+  }
+
+  #separation({ largestValueBytes, bytesUsed }: Memtable): Separation | undefined {
+    const { options, newFileNumber, currentVersion } = this.#dependencies;
+    const [valueBytesMin, fileSizeBytes] = [options.blobValueBytesMin, this.blobFileSizeBytes];
+    if (valueBytesMin === 0 || largestValueBytes < valueBytesMin) return undefined;
+    const fileNumbers = Array.from({ length: Math.ceil(bytesUsed / fileSizeBytes) }, newFileNumber);
+    // A value is never compressed again, so it gets the codec for old data at once.
+    const codec = codecOfLevel(options.codec, LEVELS - 1);
+    return { valueBytesMin, fileSizeBytes, fileNumbers, codec, firstId: currentVersion().nextBlobId };
+  }
+
+  mark(version: Version, files: readonly BlobMeta[]): MarkJob {
+    const ids = [{ firstId: (files[0] as BlobMeta).firstId, lastId: (files.at(-1) as BlobMeta).lastId }];
+    const tables = version.tables().flatMap((table) => referringTo(table, ids) ?? []);
+    const { directory } = this.#dependencies;
+    return { type: 'mark', id: ++this.#jobs, directory, extensionModules: [], files, tables };
+  }
+
+  sweep(inputs: readonly Marks[]): SweepJob {
+    const { directory, options, space, newFileNumber } = this.#dependencies;
+    return {
+      type: 'sweep',
+      id: ++this.#jobs,
+      directory,
+      extensionModules: [],
+      inputs,
+      fileNumber: newFileNumber(),
+      keptFreeBytes: space?.keptFromFlushesBytes ?? 0,
+      bytesPerSecond: options.compactionBytesPerSecond,
     };
   }
 
@@ -58,6 +108,7 @@ export class JobMaker {
     const bytes = tables.reduce((sum, table) => sum + uncompressedBytes(table), 0);
     const { compactionFilterName, compactionBytesPerSecond, tableSizeBytes, tablePrefixBytes } =
       this.#dependencies.options;
+    const readsValues = compactionFilterName !== '' || this.#dependencies.options.mergeOperatorName !== '';
     const cuts = plan.cutKeys.length;
     // With prefixes, a short table may follow each full one.
     const bySize = Math.ceil(bytes / tableSizeBytes) * (tablePrefixBytes > 0 ? 2 : 1);
@@ -73,6 +124,7 @@ export class JobMaker {
       bytesPerSecond: compactionBytesPerSecond,
       dataBytes: bytes,
       mends,
+      blobs: readsValues && blobBytesOf(tables) > 0 ? this.#dependencies.currentVersion().blobs : [],
     };
   }
 

@@ -3,8 +3,10 @@
  * deleted again when the job fails. Where one is cut, the range delete across the cut is split.
  */
 import { Buffer } from 'node:buffer';
+import type { BlobMeta } from '../blob/blob-format.ts';
+import { ValueSeparator } from '../blob/value-separator.ts';
 import { LsmError } from '../errors.ts';
-import { KIND_DELETE, KIND_PUT, kindAt } from '../encoding/internal-key.ts';
+import { KIND_MERGE, kindAt } from '../encoding/internal-key.ts';
 import { tableFileName } from '../file-system/file-names.ts';
 import type { File, FileSystem } from '../file-system/file-system.ts';
 import { ioError } from '../file-system/io-error.ts';
@@ -12,12 +14,7 @@ import { compareUserKeys, type Fragment } from '../range-delete/fragment.ts';
 import { TableWriter } from '../sstable/table-writer.ts';
 import type { OutputOptions, TableOutput, WritingJob } from './job.ts';
 import { compareRanges } from '../encoding/key-order.ts';
-
-type Pace = (bytes: number, bytesPerSecond: number) => void;
-/** Bytes between two checks of the rate. */
-const PACE_BYTES = 64 * 1024;
-/** Between two checks of the free space, a job writes at most this share of what it must leave free. */
-const LOOK_SHARE = 4;
+import { OutputLimits, type Pace } from './output-limits.ts';
 
 interface OpenOutput {
   readonly number: number;
@@ -38,13 +35,11 @@ export class JobOutputs {
   #nextFragment = 0;
   /** The fragment that has begun. It goes into the current table, or the next one, as far as that table reaches. */
   #last: Fragment | undefined;
-  readonly #pace: Pace | undefined;
-  readonly #bytesPerSecond: number;
+  readonly #limits: OutputLimits;
+  readonly #separator: ValueSeparator | undefined;
   /** The kind of the previous entry, if it has the same key. */
   #lastKind: number | undefined;
   #superseded = 0;
-  #unpacedBytes = 0;
-  #bytesToLook = 0;
   readonly #cutKeys: readonly Buffer[];
   #nextCut = 0;
   /** A flush writes one table. */
@@ -53,13 +48,18 @@ export class JobOutputs {
   #path: string;
 
   constructor(job: WritingJob, fileSystem: FileSystem, pace?: Pace) {
-    this.#bytesPerSecond = job.type === 'compact' ? job.bytesPerSecond : 0;
-    this.#pace = this.#bytesPerSecond > 0 ? pace : undefined;
+    this.#limits = new OutputLimits(job, fileSystem, pace);
+    const separation = job.type === 'flush' ? job.separation : undefined;
+    this.#separator = separation && new ValueSeparator({ fileSystem, directory: job.directory }, separation);
     this.#job = job;
     this.#ends = job.type === 'compact' ? new TableEnds(job.output) : undefined;
     this.#fileSystem = fileSystem;
     this.#path = job.directory;
     this.#cutKeys = job.type === 'compact' ? job.cutKeys.map((key) => Buffer.from(key)) : [];
+  }
+
+  get blobs(): readonly BlobMeta[] {
+    return this.#separator?.writer.files ?? [];
   }
 
   /** Entries of all tables, the unfinished one included. */
@@ -76,35 +76,14 @@ export class JobOutputs {
   /** Throws LSM_COMPACTION when the job has no more file numbers, LSM_IO, LSM_NO_SPACE. */
   add(key: Buffer, value: Buffer): void {
     try {
-      this.#leaveRoom(key.length + value.length);
-      this.#writer().add(key, value);
-      if (this.#lastKind === KIND_PUT || this.#lastKind === KIND_DELETE) this.#superseded++;
+      this.#limits.take(key.length + value.length);
+      if (this.#separator === undefined) this.#writer().add(key, value);
+      else this.#separator.add(this.#writer(), key, value);
+      if (this.#lastKind !== undefined && this.#lastKind !== KIND_MERGE) this.#superseded++;
       this.#lastKind = kindAt(key, key.length);
-      if (this.#pace !== undefined) this.#slowDown(this.#pace, key.length + value.length);
     } catch (error) {
       throw ioError(error, 'write', this.#path);
     }
-  }
-
-  /** The log of the engine goes on meanwhile, and must not meet the end of the disk. Throws LSM_NO_SPACE. */
-  #leaveRoom(bytes: number): void {
-    const { keptFreeBytes, directory } = this.#job;
-    this.#bytesToLook -= bytes;
-    if (keptFreeBytes === 0 || this.#bytesToLook > 0) return;
-    const space = this.#fileSystem.space?.(directory);
-    if (space !== undefined && space.freeBytes < keptFreeBytes + bytes)
-      throw new LsmError(
-        'LSM_NO_SPACE',
-        `the disk is nearly full: ${space.freeBytes} bytes are free, the log needs them`,
-      );
-    this.#bytesToLook = keptFreeBytes / LOOK_SHARE;
-  }
-
-  #slowDown(pace: Pace, bytes: number): void {
-    this.#unpacedBytes += bytes;
-    if (this.#unpacedBytes < PACE_BYTES) return;
-    pace(this.#unpacedBytes, this.#bytesPerSecond);
-    this.#unpacedBytes = 0;
   }
 
   /** To be called before each user key: it starts a new table if this one is large enough. Throws as `add`. */
@@ -116,6 +95,7 @@ export class JobOutputs {
 
   /** Finishes the last table and makes all names durable. */
   finish(): void {
+    this.#separator?.writer.finish();
     this.#advance(undefined);
     this.#finishTable();
     if (this.tables.length === 0) return;
@@ -158,8 +138,9 @@ export class JobOutputs {
     if (goesOn) this.#last = compareUserKeys(last.start, userKey) < 0 ? { ...last, start: Buffer.from(userKey) } : last;
   }
 
-  /** Deletes all that was written. What cannot be deleted is an orphan, which the next open finds. */
+  /** Deletes the tables. What cannot be deleted is an orphan, which the next open finds. */
   abandon(): void {
+    this.#separator?.writer.abandon();
     quietly(() => this.#current?.file.close());
     for (const path of this.#created) quietly(() => this.#fileSystem.unlink(path));
   }

@@ -2,6 +2,10 @@
  * Background work as data: what goes to a worker and what comes back. Everything here survives structured clone.
  * A job reads files that are immutable and writes only files whose numbers it was given.
  */
+import type { BlobMeta, IdRange } from '../blob/blob-format.ts';
+import type { BlobOutputs } from '../blob/blob-writer.ts';
+import type { ReferringTable, TableReferences } from '../blob/table-references.ts';
+import { blobFileName, tableFileName } from '../file-system/file-names.ts';
 import type { CodecName } from '../options.ts';
 import type { RangeDelete } from '../range-delete/fragment.ts';
 
@@ -51,6 +55,15 @@ export interface FlushJob extends JobBase {
   readonly arena: SharedArrayBuffer;
   readonly arenaBytes: number;
   readonly rangeDeletes: readonly RangeDelete[];
+  /** If absent, all values stay in the table. */
+  readonly separation?: Separation | undefined;
+}
+
+/** Which values of a flush go to blob files, and how. */
+export interface Separation extends BlobOutputs {
+  readonly valueBytesMin: number;
+  readonly firstId: number;
+  readonly codec: CodecName;
 }
 
 /** Merges runs of tables into a deeper level. */
@@ -72,6 +85,33 @@ export interface CompactJob extends JobBase {
   readonly dataBytes: number;
   /** The one table is damaged: what cannot be read of it is left out, and told in `losses`. */
   readonly mends: boolean;
+  /** For a job that mends: entries that refer to these values are left out too. Ascending. */
+  readonly lostValues?: readonly IdRange[] | undefined;
+  /** Where a merge operator or a filter finds values. */
+  readonly blobs?: readonly BlobMeta[];
+}
+
+/** Finds the values of the blob files that the tables refer to; writes nothing. */
+export interface MarkJob extends Pick<JobBase, 'id' | 'directory' | 'extensionModules'> {
+  readonly type: 'mark';
+  /** Ascending. */
+  readonly files: readonly BlobMeta[];
+  readonly tables: readonly ReferringTable[];
+}
+
+export interface Marks {
+  readonly file: BlobMeta;
+  /** For each record, 0 if it is garbage. Undefined if all count as live. */
+  readonly live: Uint8Array | undefined;
+  readonly liveBytes: number;
+}
+
+/** Copies the live values of neighbouring blob files to a new one. */
+export interface SweepJob
+  extends Pick<CompactJob, 'id' | 'directory' | 'extensionModules' | 'keptFreeBytes' | 'bytesPerSecond'> {
+  readonly type: 'sweep';
+  readonly inputs: readonly Marks[];
+  readonly fileNumber: number;
 }
 
 /** User keys of a table that cannot be read lie from `gte` to `lte`. */
@@ -89,15 +129,28 @@ export interface CheckJob {
   readonly directory: string;
   readonly extensionModules: readonly string[];
   readonly tables: readonly TableInput[];
+  /** The job fails unless these can be read too. */
+  readonly blobs?: readonly BlobMeta[] | undefined;
 }
 
 /** The jobs that write tables. */
 export type WritingJob = FlushJob | CompactJob;
-export type Job = WritingJob | CheckJob;
+export type Job = WritingJob | CheckJob | MarkJob | SweepJob;
 
 /** Writers may be waiting for an urgent job, so it runs between the slices of other jobs. */
 export function isUrgent(job: Job): boolean {
   return job.type === 'flush' || (job.type === 'check' && job.of === 'flush');
+}
+
+/** The files that the job may write. */
+export function outputsOf(job: Job): readonly (readonly [number: number, name: string])[] {
+  if (job.type === 'check' || job.type === 'mark') return [];
+  if (job.type === 'sweep') return [[job.fileNumber, blobFileName(job.fileNumber)]];
+  const blobs = (job.type === 'flush' && job.separation?.fileNumbers) || [];
+  return [
+    ...job.outputs.map(({ fileNumber }) => [fileNumber, tableFileName(fileNumber)] as const),
+    ...blobs.map((number) => [number, blobFileName(number)] as const),
+  ];
 }
 
 export interface TableOutput {
@@ -120,6 +173,7 @@ export interface TableOutput {
   readonly largestSequence: number;
   /** CRC-32 of the whole file. */
   readonly checksum: number;
+  readonly references?: TableReferences;
 }
 
 /** What a job that mends left out: user keys behind `after`, up to `upTo`; `undefined`: as far as the table goes. */
@@ -131,6 +185,10 @@ export interface Loss {
 /** Written, synced, and the directory synced. The main thread re-opens and checks them before it installs them. */
 export interface JobResult {
   readonly tables: readonly TableOutput[];
+  readonly blobs?: readonly BlobMeta[];
+  /** Of a job that marks: its result, and the tables whose reference blocks are corrupt. */
+  readonly marks?: readonly Marks[];
+  readonly unreadableTables?: readonly number[];
   readonly entriesIn: number;
   /** entriesIn = entries of all tables + dropped + folded, or the result is refused. */
   readonly entriesDropped: number;

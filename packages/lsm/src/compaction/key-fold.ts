@@ -18,7 +18,7 @@
  */
 import { Buffer } from 'node:buffer';
 import { LsmError } from '../errors.ts';
-import { KIND_DELETE, KIND_MERGE, KIND_PUT, makeInternalKey } from '../encoding/internal-key.ts';
+import { KIND_BLOB_REFERENCE, KIND_DELETE, KIND_MERGE, KIND_PUT, makeInternalKey } from '../encoding/internal-key.ts';
 import type { CompactionFilter } from './compaction-filter.ts';
 import { type MergeOperator, mergeWith } from '../merge-operator.ts';
 import { stripeOf } from '../range-delete/fragment.ts';
@@ -30,6 +30,8 @@ export interface KeyFoldOptions {
   readonly bottommost: boolean;
   readonly operator: MergeOperator | undefined;
   readonly filter?: CompactionFilter | undefined;
+  /** The value of a reference, or undefined if it is lost. */
+  readonly readBlob?: ((reference: Buffer) => Buffer | undefined) | undefined;
   /** Takes what stays; key and value must be copied if kept. */
   readonly emit: (key: Buffer, value: Buffer) => void;
 }
@@ -90,6 +92,8 @@ export class KeyFold {
       case KIND_PUT:
         if (this.#isFiltered(stripe, value)) return this.#addDelete(stripe, sequence);
         return this.#addPut(key, stripe, value);
+      case KIND_BLOB_REFERENCE:
+        return this.#addReference(key, stripe, sequence, value);
       case KIND_DELETE:
         return this.#addDelete(stripe, sequence);
       case KIND_MERGE:
@@ -133,14 +137,23 @@ export class KeyFold {
     this.dropped++;
   }
 
-  #addPut(key: Buffer, stripe: number, value: Buffer): void {
+  /** Reads the value only for a merge or a filter. A lost value keeps its reference, so that reads go on reporting it. */
+  #addReference(key: Buffer, stripe: number, sequence: number, reference: Buffer): void {
+    const { filter, readBlob } = this.#options;
+    const value = filter !== undefined || this.#operands.length > 0 ? readBlob?.(reference) : undefined;
+    if (value !== undefined && this.#isFiltered(stripe, value)) return this.#addDelete(stripe, sequence);
+    if (value === undefined && this.#operands.length > 0) this.#emitOperands(KIND_MERGE, undefined);
+    this.#addPut(key, stripe, reference, value);
+  }
+
+  #addPut(key: Buffer, stripe: number, stored: Buffer, value: Buffer = stored): void {
     this.#closedStripe = stripe;
     if (this.#operands.length > 0 && this.#emitOperands(KIND_PUT, value)) {
       this.folded++;
       return;
     }
     this.#emitHeldDeletes();
-    this.#options.emit(key, value);
+    this.#options.emit(key, stored);
   }
 
   #addDelete(stripe: number, sequence: number): void {

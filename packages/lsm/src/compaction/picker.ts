@@ -53,7 +53,7 @@ export const COMPACTION_TABLES = 25;
 /** They must also stay within this share of the free space, because they are removed only at the end. */
 const FREE_SHARE = 1 / 16;
 /** A compaction opens all its inputs at once, and ingestion can put thousands of tables into level 0. */
-const LEVEL0_INPUTS_MAX = 128;
+export const LEVEL0_INPUTS_MAX = 128;
 /** About the ratio between levels that writes least. */
 const RATIO_LEAST = 4;
 /** The ratio rises so that this level could hold all data, because each further level slows reads down. */
@@ -203,7 +203,7 @@ function worstLevel(version: Version, options: PickerOptions, quarantine: Quaran
   return worst;
 }
 
-function nextTable(tables: readonly TableMeta[], pointer: Buffer | undefined): TableMeta {
+export function nextTable(tables: readonly TableMeta[], pointer: Buffer | undefined): TableMeta {
   const next = pointer && tables.find((table) => compareInternalKeys(table.smallest, pointer) > 0);
   return next ?? (tables[0] as TableMeta);
 }
@@ -290,7 +290,7 @@ export function rangeOf(tables: readonly TableMeta[]): KeyBounds {
   return { smallest, largest };
 }
 
-export function sizeOf(tables: readonly TableMeta[]): number {
+export function sizeOf(tables: readonly Pick<TableMeta, 'sizeBytes'>[]): number {
   return tables.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0);
 }
 

@@ -11,10 +11,12 @@
  * stays bounded by what is in them.
  *
  * The MANIFEST keeps the damage as a property of the table, so that the next open knows of it (decision 0015).
+ *
+ * A corrupt blob file hinders no compaction. It is only left out of garbage collection.
  */
 import { Buffer } from 'node:buffer';
 import { LsmError } from '../errors.ts';
-import { numberOfTable, tableFileName } from '../file-system/file-names.ts';
+import { numberOfFile, tableFileName } from '../file-system/file-names.ts';
 import { PROPERTY_DAMAGE } from '../sstable/properties.ts';
 import type { VersionEdit } from '../version/version-edit.ts';
 import type { TableMeta, Version } from '../version/version.ts';
@@ -28,6 +30,8 @@ export interface Descent {
 }
 
 export class Quarantine {
+  /** Corrupt blob files by number, with the error message. */
+  readonly blobs = new Map<number, string>();
   readonly #tables = new Map<number, LsmError>();
   /** True if nothing has changed since the damage was last recorded in the MANIFEST. */
   #isRecorded = true;
@@ -37,27 +41,30 @@ export class Quarantine {
     return this.#tables;
   }
 
-  /** Takes in the table that the error names; false when it names none, or one that is in already. */
+  /** Takes in the file that the error names; false when it names none, or one that is in already. */
   add(error: unknown): boolean {
     if (!(error instanceof LsmError) || error.code !== 'LSM_CORRUPTION') return false;
-    const number = numberOfTable(error.file);
-    if (number === undefined || this.#tables.has(number)) return false;
-    this.#tables.set(number, error);
+    const [table, blob] = [numberOfFile('table', error.file), numberOfFile('blob', error.file)];
+    if (table !== undefined && !this.#tables.has(table)) this.#tables.set(table, error);
+    else if (blob !== undefined && !this.blobs.has(blob)) this.blobs.set(blob, error.message);
+    else return false;
     this.#isRecorded = false;
     return true;
   }
 
   /** Takes in the tables that were found damaged before this open. */
   recall(version: Version): void {
+    for (const { number, corruption } of version.blobs)
+      if (corruption !== undefined) this.blobs.set(number, corruption);
     for (const { number, properties } of version.tables()) {
       const damage = properties.get(PROPERTY_DAMAGE);
       if (damage !== undefined) this.#tables.set(number, decodeDamage(damage, tableFileName(number)));
     }
   }
 
-  /** Lifts the quarantine because the whole table could be read. True if the table was in quarantine. */
-  lift(tableNumber: number): boolean {
-    if (!this.#tables.delete(tableNumber)) return false;
+  /** Lifts the quarantine because the whole file could be read. True if it was in quarantine. */
+  lift(number: number): boolean {
+    if (!this.#tables.delete(number) && !this.blobs.delete(number)) return false;
     this.#isRecorded = false;
     return true;
   }
@@ -70,22 +77,27 @@ export class Quarantine {
         .filter((table) => this.has(table) !== table.properties.has(PROPERTY_DAMAGE))
         .map((table) => ({ level, table: withDamage(table, this.#tables.get(table.number)) })),
     );
-    if (changed.length === 0) {
+    const blobsAdded = version.blobs
+      .filter(({ number, corruption }) => corruption !== this.blobs.get(number))
+      .map((file) => ({ ...file, corruption: this.blobs.get(file.number) }));
+    if (changed.length + blobsAdded.length === 0) {
       this.#isRecorded = true;
       return undefined;
     }
-    return { removed: changed.map(({ level, table }) => ({ level, number: table.number })), added: changed };
+    const removed = changed.map(({ level, table }) => ({ level, number: table.number }));
+    return { removed, added: changed, blobsRemoved: blobsAdded.map(({ number }) => number), blobsAdded };
   }
 
   has({ number }: TableMeta): boolean {
     return this.#tables.has(number);
   }
 
-  /** Forgets tables that are gone. */
+  /** Forgets files that are gone. */
   keepOnly(version: Version): void {
-    if (this.#tables.size === 0) return;
-    const left = new Set(version.tables().map(({ number }) => number));
-    for (const number of this.#tables.keys()) if (!left.has(number)) this.#tables.delete(number);
+    if (this.#tables.size + this.blobs.size === 0) return;
+    const left = new Set(version.files().map(({ number }) => number));
+    for (const files of [this.#tables, this.blobs])
+      for (const number of files.keys()) if (!left.has(number)) files.delete(number);
   }
 
   /** Tables of a level that a compaction could do something about: they count against the bound of the level. */

@@ -3,11 +3,13 @@
  * if this, another job with nothing in common but the files, finds the same.
  */
 import { Buffer } from 'node:buffer';
+import { auditBlobFile } from '../blob/blob-check.ts';
+import { readReferenceBlock, ReferenceBlockBuilder, referencesIn } from '../blob/table-references.ts';
 import { copyBytes } from '../encoding/copy-bytes.ts';
 import { LsmError } from '../errors.ts';
 import { tableFileName } from '../file-system/file-names.ts';
 import type { FileSystem } from '../file-system/file-system.ts';
-import { KIND_DELETE, kindAt, sequenceAt, TRAILER_BYTES } from '../encoding/internal-key.ts';
+import { KIND_BLOB_REFERENCE, KIND_DELETE, kindAt, sequenceAt, TRAILER_BYTES } from '../encoding/internal-key.ts';
 import { compareKeys } from '../encoding/key-order.ts';
 import { createReadCounters } from '../sstable/read-counters.ts';
 import { countSequences, tableBounds } from '../sstable/range-delete-block.ts';
@@ -16,20 +18,17 @@ import { TableReader } from '../sstable/table-reader.ts';
 import type { CheckJob, JobResult, TableInput, TableOutput } from './job.ts';
 
 /** Throws LSM_CORRUPTION, LSM_IO when a table cannot be read to its end, in order. */
-export function* auditTables(job: CheckJob, fileSystem: FileSystem, threadId: number): Generator<number, JobResult> {
+export function* auditTables(job: CheckJob, fileSystem: FileSystem): Generator<number, Partial<JobResult>> {
+  for (const file of job.blobs ?? []) yield* auditBlobFile({ fileSystem, directory: job.directory }, file);
   const tables: TableOutput[] = [];
   for (const table of job.tables) tables.push(yield* audit(job.directory, table, fileSystem));
   const entriesIn = tables.reduce((sum, { entries }) => sum + entries, 0);
   const bytesRead = tables.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0);
-  const none = { entriesDropped: 0, entriesFolded: 0, rangeDeletesIn: 0, bytesWritten: 0 };
-  return { ...none, tables, entriesIn, bytesRead, threadId };
+  return { tables, entriesIn, bytesRead };
 }
 
-function* audit(
-  directory: string,
-  { fileNumber, sizeBytes, salt }: TableInput,
-  fileSystem: FileSystem,
-): Generator<number, TableOutput> {
+function* audit(directory: string, table: TableInput, fileSystem: FileSystem): Generator<number, TableOutput> {
+  const { fileNumber, sizeBytes, salt } = table;
   const path = `${directory}/${tableFileName(fileNumber)}`;
   const checksum = yield* checksumInSlices({ fileSystem, path, sizeBytes, salt });
   const counters = createReadCounters();
@@ -43,7 +42,12 @@ function* audit(
     const { entries, deletes, smallestSequence, largestSequence } = tally;
     const rangeDeletes = countSequences(fragments);
     const counts = { entries, deletes, rangeDeletes, dataBytes: tally.dataBytes, smallestSequence, largestSequence };
-    return { fileNumber, salt, sizeBytes, checksum, ...bounds, ...counts };
+    const output = { fileNumber, salt, sizeBytes, checksum, ...bounds, ...counts };
+    if (tally.references.isEmpty) return output;
+    const references = referencesIn(reader.properties.bag);
+    const block = references && readReferenceBlock({ fileSystem, directory }, { ...table, references });
+    if (!references || !block?.equals(tally.references.finish())) throw damaged(path, 'has a wrong reference block');
+    return { ...output, references: { ...references, ...tally.references.totals } };
   } finally {
     reader.close();
   }
@@ -52,6 +56,7 @@ function* audit(
 const ENTRIES_PER_SLICE = 1024;
 
 class Tally {
+  readonly references = new ReferenceBlockBuilder();
   entries = 0;
   deletes = 0;
   /** The bytes of the entries, without range deletes. */
@@ -63,7 +68,9 @@ class Tally {
   add(key: Buffer, value: Buffer): void {
     this.entries++;
     this.dataBytes += key.length - TRAILER_BYTES + value.length;
-    if (kindAt(key, key.length) === KIND_DELETE) this.deletes++;
+    const kind = kindAt(key, key.length);
+    if (kind === KIND_DELETE) this.deletes++;
+    else if (kind === KIND_BLOB_REFERENCE) this.references.add(value);
     this.see(sequenceAt(key, key.length));
   }
 

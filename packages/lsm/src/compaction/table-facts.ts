@@ -1,10 +1,11 @@
 /** What the MANIFEST's property bag says of a table, for the picker: counts that make a table worth rewriting. */
+import { encodeReferences } from '../blob/table-references.ts';
 import { readUInt64LE } from '../encoding/encoding.ts';
 import * as properties from '../sstable/properties.ts';
 import type { TableMeta } from '../version/version.ts';
 import type { TableOutput } from './job.ts';
 
-type TableCounts = Pick<TableOutput, 'deletes' | 'rangeDeletes' | 'superseded' | 'dataBytes'>;
+type TableCounts = Pick<TableOutput, 'deletes' | 'rangeDeletes' | 'superseded' | 'dataBytes' | 'references'>;
 
 /** The properties to record of a new table. Counts of zero are left out. */
 export function factsOf({
@@ -12,11 +13,13 @@ export function factsOf({
   rangeDeletes,
   superseded = 0,
   dataBytes,
+  references,
 }: TableCounts): ReadonlyMap<string, Buffer> {
   const facts = new Map([[properties.PROPERTY_DATA_BYTES, properties.encodeNumber(dataBytes)]]);
   if (deletes > 0) facts.set(properties.PROPERTY_DELETES, properties.encodeNumber(deletes));
   if (rangeDeletes > 0) facts.set(properties.PROPERTY_RANGE_DELETES, properties.encodeNumber(rangeDeletes));
   if (superseded > 0) facts.set(properties.PROPERTY_SUPERSEDED, properties.encodeNumber(superseded));
+  if (references !== undefined) facts.set(properties.PROPERTY_REFERENCES, encodeReferences(references));
   return facts;
 }
 

@@ -2,6 +2,8 @@
  * What to do next about the tables: give up hidden ones, bring a level back within its bound, or rewrite what is spoilt
  * or keeps deleted data alive. That there is nothing to do is remembered as long as version and snapshots stay the same.
  */
+import type { IdRange } from '../blob/blob-format.ts';
+import type { BlobCollector } from '../blob/collector.ts';
 import type { Done } from '../file-system/file-system.ts';
 import type { OpenTableOf } from '../reads/read-path.ts';
 import type { SnapshotList } from '../reads/snapshot.ts';
@@ -9,10 +11,12 @@ import type { EngineState } from '../version/engine-state.ts';
 import type { VersionEdit } from '../version/version-edit.ts';
 import type { TableMeta, Version } from '../version/version.ts';
 import { type GarbageContext, HiddenTables, pickRewrite, type TablePlace } from './garbage-picker.ts';
-import type { LostRange } from './job.ts';
-import { type CompactionPlan, pickFitting, type PickerOptions } from './picker.ts';
+import type { JobResult, LostRange, MarkJob, SweepJob } from './job.ts';
+import { pickOverwrites } from './overwrite-picker.ts';
+import { type CompactionPlan, fitted, pickFitting, type PickerOptions } from './picker.ts';
 import type { Quarantine } from './quarantine.ts';
 import type { Rewrites } from './rewrites.ts';
+import type { SpaceWatch } from '../writes/space-watch.ts';
 import type { LsmError } from '../errors.ts';
 
 /** Calls back once it has recorded the ranges. After an error, the damaged table stays. */
@@ -22,7 +26,20 @@ export type TableWork =
   | { readonly type: 'excise'; readonly tables: readonly TablePlace[] }
   | { readonly type: 'compact'; readonly plan: CompactionPlan; readonly installed?: () => void }
   /** A damaged table is written anew without what cannot be read. `lost` is told before it takes the old one's place. */
-  | { readonly type: 'mend'; readonly level: number; readonly table: TableMeta; readonly lost: OnLost }
+  | {
+      readonly type: 'mend';
+      readonly level: number;
+      readonly table: TableMeta;
+      readonly lost: OnLost;
+      readonly lostValues: readonly IdRange[];
+    }
+  /** A step of the garbage collection of blob files. `finish` may refuse the result by throwing. */
+  | {
+      readonly type: 'collect';
+      readonly start: () => MarkJob | SweepJob;
+      readonly finish: (result: JobResult) => VersionEdit | undefined;
+      readonly installed?: () => void;
+    }
   /** A change of the MANIFEST alone: no table is written. */
   | { readonly type: 'edit'; readonly edit: VersionEdit; readonly installed: () => void }
   /** There are too many tables to check in one turn. Ask again in the next turn. */
@@ -36,9 +53,8 @@ export interface WorkPickerDependencies {
   readonly rewrites: Rewrites;
   /** What the outputs of a compaction may take. */
   readonly bytesMax: () => number;
-  readonly freeBytes: () => number;
-  /** The disk is nearly full. */
-  readonly isLow: () => boolean;
+  readonly space: Pick<SpaceWatch, 'freeBytes' | 'isLow' | 'isScarce'>;
+  readonly collector: BlobCollector;
 }
 
 export class WorkPicker {
@@ -47,6 +63,9 @@ export class WorkPicker {
   #idleVersion: Version | undefined;
   #idleSnapshot: number | undefined;
   #wasLow = false;
+  #wasScarce = false;
+  /** Compactions and garbage collection take turns, so that neither starves the other. */
+  #isCollectorsTurn = false;
 
   constructor(dependencies: WorkPickerDependencies) {
     this.#dependencies = dependencies;
@@ -57,11 +76,16 @@ export class WorkPicker {
     this.#idleVersion = undefined;
   }
 
+  started({ type }: TableWork): void {
+    if (type === 'compact' || type === 'collect') this.#isCollectorsTurn = type === 'compact';
+  }
+
   pick(state: EngineState): TableWork | undefined {
     const { version } = state;
-    const { snapshots, options, quarantine, rewrites, bytesMax, freeBytes } = this.#dependencies;
-    const isLow = this.#dependencies.isLow();
-    const isAsBefore = this.#idleSnapshot === snapshots.oldest && this.#wasLow === isLow;
+    const { snapshots, options, quarantine, rewrites, bytesMax, collector } = this.#dependencies;
+    const { freeBytes, isLow, isScarce } = this.#dependencies.space;
+    const isAsBefore =
+      this.#idleSnapshot === snapshots.oldest && this.#wasLow === isLow && this.#wasScarce === isScarce;
     if (this.#idleVersion === version && isAsBefore) return undefined;
     const edit = quarantine.unrecorded(version);
     if (edit !== undefined) return { type: 'edit', edit, installed: () => {} };
@@ -76,15 +100,26 @@ export class WorkPicker {
     const tables = this.#hidden.pick(context);
     if (tables === undefined) return { type: 'look' };
     if (tables.length > 0) return { type: 'excise', tables };
+    const collection = collector.pick(version);
+    if (collection !== undefined && (this.#isCollectorsTurn || isLow)) return collection;
     const plan =
-      pickFitting(state, { ...options, freeBytes: freeBytes() }, quarantine, bytesMax()) ??
+      pickFitting(state, { ...options, freeBytes }, quarantine, bytesMax()) ??
       rewrites.pick(version, options, quarantine) ??
-      pickRewrite(context);
+      pickRewrite(context) ??
+      this.#pickOverwrites(state);
     if (plan !== undefined) return { type: 'compact', plan };
+    if (collection !== undefined) return collection;
+    this.#wasScarce = isScarce;
     this.#idleVersion = version;
     this.#idleSnapshot = snapshots.oldest;
     this.#wasLow = isLow;
     return undefined;
+  }
+
+  #pickOverwrites(state: EngineState): CompactionPlan | undefined {
+    const { options, quarantine, bytesMax, space } = this.#dependencies;
+    const plan = quarantine.tables.size > 0 ? undefined : pickOverwrites(state, options, space.isScarce);
+    return plan && fitted(state.version, plan, options, quarantine, bytesMax());
   }
 
   /** A table that cannot be opened hides nothing: the compaction that reads it will say what is wrong. */

@@ -14,7 +14,7 @@ export const KIND_PUT = 1;
 export const KIND_MERGE = 2;
 /** In batches and in the range-delete blocks of tables, never among a table's entries. */
 export const KIND_RANGE_DELETE = 3;
-/** Reserved in format 1: refused with LSM_INCOMPATIBLE_FORMAT until it exists. */
+/** In tables only: a put whose value is in a blob file. */
 export const KIND_BLOB_REFERENCE = 4;
 /** In batches only: a memtable stores it as part of a merge operand (addition.ts). */
 export const KIND_ADDITION = 5;

@@ -1,19 +1,31 @@
 /**
- * Names of the files in an engine's directory. A number is issued once, ever, for tables, logs and MANIFESTs alike, so
+ * Names of the files in an engine's directory. A number is issued once, ever, for all kinds of file alike, so
  * a name never comes back with another meaning (docs/reference/formats.md "Conventions").
  */
 
 export const CURRENT_FILE = 'CURRENT';
 export const CURRENT_TEMPORARY_FILE = 'CURRENT.tmp';
-/** Unreferenced tables found at open are moved here, and removed at the open after. */
+/** Unreferenced tables and blob files found at open are moved here, and removed at the open after. */
 export const TRASH_DIRECTORY = 'trash';
 
+const NAMES = {
+  table: tableFileName,
+  blob: blobFileName,
+  log: logFileName,
+  manifest: manifestFileName,
+  marker: markerFileName,
+};
+
 export type FileName =
-  | { readonly type: 'table' | 'log' | 'manifest' | 'marker'; readonly number: number }
+  | { readonly type: keyof typeof NAMES; readonly number: number }
   | { readonly type: 'current' | 'temporary' | 'unknown' };
 
 export function tableFileName(number: number): string {
   return `${pad(number)}.sst`;
+}
+
+export function blobFileName(number: number): string {
+  return `${pad(number)}.blob`;
 }
 
 export function logFileName(number: number): string {
@@ -37,31 +49,32 @@ export function parseFileName(name: string): FileName {
   if (manifest !== null) return numbered('manifest', manifest[1] as string, name);
   const marker = /^INGESTED-(\d{6,16})$/.exec(name);
   if (marker !== null) return numbered('marker', marker[1] as string, name);
-  const numberedFile = /^(\d{6,16})\.(sst|log)$/.exec(name);
+  const numberedFile = /^(\d{6,16})\.(sst|blob|log)$/.exec(name);
   if (numberedFile === null) return { type: 'unknown' };
-  return numbered(numberedFile[2] === 'sst' ? 'table' : 'log', numberedFile[1] as string, name);
+  return numbered(
+    numberedFile[2] === 'sst' ? 'table' : (numberedFile[2] as 'blob' | 'log'),
+    numberedFile[1] as string,
+    name,
+  );
 }
 
-/** The table number in a path or a name. Undefined if it does not name a table. */
-export function numberOfTable(path: string | undefined): number | undefined {
+/** The number in a path or a name. Undefined if it names no file of that type. */
+export function numberOfFile(type: 'table' | 'blob', path: string | undefined): number | undefined {
   const name = parseFileName(path?.slice(path.lastIndexOf('/') + 1) ?? '');
-  return name.type === 'table' ? name.number : undefined;
+  return name.type === type ? name.number : undefined;
 }
 
-function numbered(type: 'table' | 'log' | 'manifest' | 'marker', digits: string, name: string): FileName {
+function numbered(type: keyof typeof NAMES, digits: string, name: string): FileName {
   const number = Number(digits);
-  const canonical = { table: tableFileName, log: logFileName, manifest: manifestFileName, marker: markerFileName }[
-    type
-  ](number);
-  return canonical === name ? { type, number } : { type: 'unknown' };
+  return NAMES[type](number) === name ? { type, number } : { type: 'unknown' };
 }
 
 function pad(number: number): string {
   return String(number).padStart(6, '0');
 }
 
-/** The numbers of the logs or tables among the names, ascending from `least`. */
-export function fileNumbers(names: readonly string[], type: 'log' | 'table', least = 0): number[] {
+/** The numbers of the files of that type among the names, ascending from `least`. */
+export function fileNumbers(names: readonly string[], type: keyof typeof NAMES, least = 0): number[] {
   const numbers = names.map(parseFileName).flatMap((file) => (file.type === type ? [file.number] : []));
   return numbers.filter((number) => number >= least).sort((a, b) => a - b);
 }

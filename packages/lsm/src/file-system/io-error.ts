@@ -80,3 +80,13 @@ export function withFile<Result>(file: File, use: (file: File) => Result): Resul
     file.close();
   }
 }
+
+/** The result of `read`, or undefined if its bytes are lost for good. Any other error is thrown. */
+export function unlessLost<Result>(read: () => Result): Result | undefined {
+  try {
+    return read();
+  } catch (error) {
+    if (error instanceof LsmError && isLostForGood(error)) return undefined;
+    throw error;
+  }
+}

@@ -12,7 +12,9 @@
  * goes on, now or in a later turn of the event loop.
  */
 import { Buffer } from 'node:buffer';
+import { type BlobReference, decodeReference } from '../blob/blob-format.ts';
 import {
+  KIND_BLOB_REFERENCE,
   KIND_DELETE,
   KIND_MERGE,
   KIND_PUT,
@@ -40,6 +42,7 @@ export type Resolve = (base: Buffer | undefined, operandsNewestFirst: readonly B
 export interface VisibleIteratorOptions extends Bounds {
   readonly sequence: number;
   readonly resolve: Resolve;
+  readonly readBlob: (reference: BlobReference) => Buffer;
   /** The range deletes of the sources, if there are any. */
   readonly covers?: SpanCover | undefined;
   /** Where runs of deleted keys are remembered. */
@@ -67,6 +70,9 @@ const DEAD_KEYS_PER_STEP = 2048;
 /** Neighbouring keys share their beginning, so their ends are compared first. */
 const END_BYTES = 8;
 
+/** A value in a blob file is read only if somebody asks for it. */
+type Value = Buffer | (() => Buffer);
+
 export type Found = boolean | undefined;
 
 export class VisibleIterator {
@@ -74,6 +80,7 @@ export class VisibleIterator {
   readonly #sequence: number;
   #isBackward = false;
   readonly #resolve: Resolve;
+  readonly #readBlob: VisibleIteratorOptions['readBlob'];
   readonly #bounds: BoundCheck;
   readonly #covers: SpanCover | undefined;
   readonly #deadSpans: DeadSpans | undefined;
@@ -87,12 +94,13 @@ export class VisibleIterator {
   #deadKeys = 0;
   #firstDead: Buffer | undefined;
   #deadKeysInStep = 0;
-  #value: Buffer | undefined;
+  #value: Value | undefined;
 
   constructor(source: VisibleSource, options: VisibleIteratorOptions) {
     this.#source = source;
     this.#sequence = options.sequence;
     this.#resolve = options.resolve;
+    this.#readBlob = options.readBlob;
     this.#bounds = new BoundCheck(options);
     this.#covers = options.covers;
     this.#deadSpans = options.deadSpans;
@@ -129,8 +137,22 @@ export class VisibleIterator {
     return copyRange(this.#key, 0, this.#keyLength);
   }
 
+  /** Throws LSM_CORRUPTION, LSM_IO if it is in a blob file that cannot be read. The walk can go on after that. */
   get value(): Buffer {
+    if (typeof this.#value === 'function') this.#value = this.#value();
     return this.#value as Buffer;
+  }
+
+  /** The value in memory of its own. Throws as `value`. */
+  copyValue(): Buffer {
+    return typeof this.#value === 'function' ? this.#value() : copyOf(this.#value as Buffer);
+  }
+
+  /** The value of the source's entry, which is a delete or a reference. */
+  #blobValue(kind: number): Value | undefined {
+    if (kind === KIND_DELETE) return undefined;
+    const reference = decodeReference(this.#source.value());
+    return () => this.#readBlob(reference);
   }
 
   #startForward(from: Buffer | undefined, included: boolean): Found {
@@ -225,7 +247,7 @@ export class VisibleIterator {
     const source = this.#source;
     if (newestKind === KIND_MERGE) return this.#gatherMerges(cover);
     // Not copied: sources keep the memory of a value, though not of a key, when they move on.
-    this.#value = newestKind === KIND_PUT ? source.value() : undefined;
+    this.#value = newestKind === KIND_PUT ? source.value() : this.#blobValue(newestKind);
     source.next();
     this.#skipKey();
     return this.#value !== undefined;
@@ -234,14 +256,14 @@ export class VisibleIterator {
   #gatherMerges(cover: number): boolean {
     const source = this.#source;
     const operands: Buffer[] = [];
-    let base: Buffer | undefined;
+    let base: Value | undefined;
     for (; source.valid() && this.#isAtKey(); source.next()) {
       const key = source.key();
       if (cover > 0 && sequenceAt(key, key.length) < cover) break;
       const kind = kindOf(key);
       if (kind === KIND_MERGE) operands.push(copyOf(source.value()));
       else {
-        if (kind === KIND_PUT) base = copyOf(source.value());
+        base = kind === KIND_PUT ? copyOf(source.value()) : this.#blobValue(kind);
         break;
       }
     }
@@ -288,7 +310,7 @@ export class VisibleIterator {
       if (this.#bounds.isBelow(this.#key, this.#keyLength)) return this.#stop();
       const cover = this.#covers === undefined ? 0 : this.#covers.at(this.#key, this.#keyLength);
       let operands: Buffer[] | undefined;
-      let base: Buffer | undefined;
+      let base: Value | undefined;
       let isCovered = cover > 0;
       let isGathered = false;
       for (let passed = 0; source.valid() && this.#isAtKey(); source.prev()) {
@@ -307,7 +329,7 @@ export class VisibleIterator {
           continue;
         }
         operands = undefined;
-        base = kind === KIND_PUT ? source.value() : undefined;
+        base = kind === KIND_PUT ? source.value() : this.#blobValue(kind);
       }
       const hasValue = isGathered ? this.#value !== undefined : this.#settle(base, operands?.reverse());
       if (isCovered) this.#skipHiddenBackward();
@@ -337,8 +359,10 @@ export class VisibleIterator {
     return isVisible;
   }
 
-  #settle(base: Buffer | undefined, operands: Buffer[] | undefined): boolean {
-    this.#value = operands === undefined ? base : this.#resolve(base, operands);
+  #settle(base: Value | undefined, operands: Buffer[] | undefined): boolean {
+    if (operands === undefined) this.#value = base;
+    else if (typeof base === 'function') this.#value = () => copyOf(this.#resolve(base(), operands));
+    else this.#value = this.#resolve(base, operands);
     return this.#value !== undefined;
   }
 
@@ -387,7 +411,7 @@ function edgeOf(userKey: Buffer, isBehind: boolean): Buffer {
 
 function kindOf(internalKey: Buffer): number {
   const kind = kindAt(internalKey, internalKey.length);
-  if (kind <= KIND_MERGE) return kind;
+  if (kind <= KIND_MERGE || kind === KIND_BLOB_REFERENCE) return kind;
   throw new LsmError('LSM_INCOMPATIBLE_FORMAT', `entry kind ${kind} is of a newer format`);
 }
 

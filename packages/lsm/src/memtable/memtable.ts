@@ -30,6 +30,7 @@ const RANGE_DELETE_BYTES = 64;
 
 export class Memtable {
   readonly arena: SharedArrayBuffer;
+  largestValueBytes = 0;
   readonly #entries: Arena;
   readonly #view: DataView;
   readonly #table: KeyTable;
@@ -98,6 +99,7 @@ export class Memtable {
       applyAddition(source, value.start, value.length, this.#view, entries.valueStart(operand));
       return;
     }
+    if (kind !== KIND_MERGE && value.length > this.largestValueBytes) this.largestValueBytes = value.length;
     const version = entries.addVersion(stored, sequence, kind, value.length);
     copyBytes(source, value.start, entries.bytes, entries.valueStart(version), value.length);
   }

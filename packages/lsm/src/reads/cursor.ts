@@ -156,10 +156,10 @@ export class Cursor implements Disposable {
     return (this.#key ??= this.#walk.copyKey());
   }
 
-  /** Value of the entry: bytes of your own. Only after `next` or `prev` answered true. */
+  /** Value of the entry, like `key`. A large one is read only now, which may throw LSM_IO or LSM_CORRUPTION. */
   get value(): Buffer {
     this.#assertAtEntry();
-    return (this.#value ??= copyOf(this.#walk.value));
+    return (this.#value ??= this.#walk.copyValue());
   }
 
   /**

@@ -1,6 +1,7 @@
 import { Buffer } from 'node:buffer';
+import { type BlobReference, decodeReference } from '../blob/blob-format.ts';
 import { copyRange } from '../encoding/copy-bytes.ts';
-import { KIND_DELETE, KIND_MERGE, KIND_PUT } from '../encoding/internal-key.ts';
+import { KIND_BLOB_REFERENCE, KIND_DELETE, KIND_MERGE, KIND_PUT } from '../encoding/internal-key.ts';
 
 const NOT_COPIED = Buffer.alloc(0);
 
@@ -19,6 +20,8 @@ export class Lookup {
   filterHash: number;
   /** A copy of the value; `undefined` when absent or deleted. */
   value: Buffer | undefined;
+  /** Set instead of the value if that is in a blob file. */
+  reference: BlobReference | undefined;
   /** Sequence of the newest visible range delete over the key that was met so far; 0 when there is none. */
   cover = 0;
   /** Merge operands met above the base value, newest first. */
@@ -50,6 +53,9 @@ export class Lookup {
     switch (kind) {
       case KIND_PUT:
         this.value = this.#needsBytes ? this.#copy(source, start, length) : NOT_COPIED;
+        return true;
+      case KIND_BLOB_REFERENCE:
+        this.reference = decodeReference(source, start);
         return true;
       case KIND_DELETE:
         return true;

@@ -20,7 +20,8 @@ const WINDOWS_PER_TABLE = 2 ** 20;
 /** Each holds a descriptor. */
 const READS_MAX = 16;
 
-export type TableOnDisk = Pick<TableMeta, 'number' | 'sizeBytes'>;
+/** A table, or with its `name` a blob file. */
+export type TableOnDisk = Pick<TableMeta, 'number' | 'sizeBytes'> & { readonly name?: string };
 
 /** The bytes of a table in [from, until). The range may exceed the file at both ends. */
 export interface Extent {
@@ -119,7 +120,7 @@ export class PageLoader {
     const { fileSystem, directory, counters, latency } = this.#deps;
     let file: File;
     try {
-      file = fileSystem.open(`${directory}/${tableFileName(table.number)}`, 'read');
+      file = fileSystem.open(`${directory}/${table.name ?? tableFileName(table.number)}`, 'read');
     } catch {
       return done();
     }

@@ -7,6 +7,9 @@
  * problem and reports it. A request holds a view, so no compaction removes a table under it.
  */
 import type { Buffer } from 'node:buffer';
+import { type BlobReference, rangeWith } from '../blob/blob-format.ts';
+import { blobFileName } from '../file-system/file-names.ts';
+import type { PageLoader } from './page-loader.ts';
 import type { TableCache } from '../cache/table-cache.ts';
 import { filterHash } from '../encoding/filter.ts';
 import type { Loaded } from '../sstable/table-file.ts';
@@ -23,6 +26,7 @@ export const LOADS_MAX = 32;
 const LOADS_PER_KEY_MAX = 16;
 /** For a longer range, the kernel's read-ahead takes over. */
 const RANGE_BLOCKS = 8;
+const BLOB_BYTES_MAX = 1024 * 1024;
 
 interface Request {
   readonly tree: Tree;
@@ -41,7 +45,14 @@ type Load = (done: Loaded) => void;
 /** Returns the first thing that a read would take from the disk. */
 type Missing = () => Load | undefined;
 
+export interface PrefetcherDependencies {
+  readonly tables: TableCache;
+  readonly latency: ReadLatency;
+  readonly loader: PageLoader;
+}
+
 export class Prefetcher {
+  readonly #loader: PageLoader;
   readonly #tables: TableCache;
   readonly #latency: ReadLatency;
   readonly #loadsMax: number;
@@ -51,7 +62,8 @@ export class Prefetcher {
   #next: Search[] = [];
   #loads = 0;
 
-  constructor(tables: TableCache, latency: ReadLatency, openTablesMax: number) {
+  constructor({ tables, latency, loader }: PrefetcherDependencies, openTablesMax: number) {
+    this.#loader = loader;
     this.#latency = latency;
     this.#tables = tables;
     this.#loadsMax = Math.min(LOADS_MAX, Math.ceil(openTablesMax / 4));
@@ -126,10 +138,24 @@ export class Prefetcher {
       const reader = this.#tables.getIfOpen(table);
       if (reader === undefined) return (done) => this.#tables.load(table, done);
       const found = reader.findCached(lookup);
-      if (found === true) return undefined;
+      if (found === true) return lookup.reference && this.#loadForBlob(view, lookup.reference);
       if (found !== false) return (done) => reader.load(found, done);
     }
     return undefined;
+  }
+
+  /** The file's index, and then the value, go to the page cache. */
+  #loadForBlob({ version }: TreeView, { id, recordBytes }: BlobReference): Load | undefined {
+    const file = rangeWith(version.blobs, id);
+    if (file === undefined) return undefined;
+    const table = { number: file.number, sizeBytes: file.sizeBytes, name: blobFileName(file.number) };
+    let extent = { table, from: file.recordBytes, until: file.sizeBytes };
+    if (this.#tables.isOpen(file.number) || this.#loader.isLoaded(extent)) {
+      const reader = this.#tables.blobReader(file);
+      const from = reader.offsetAt(reader.positionOf(id));
+      extent = { table, from, until: from + Math.min(recordBytes, BLOB_BYTES_MAX) };
+    }
+    return this.#loader.isLoaded(extent) ? undefined : (done) => this.#loader.load([extent], () => done(() => true));
   }
 
   #loadForRange(table: TableMeta, { gte, lt }: KeyRange): Load | undefined {

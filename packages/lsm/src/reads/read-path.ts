@@ -2,6 +2,9 @@
  * Point reads and walks over a tree: memtables from new to old, then level 0 from new to old, then one table of each
  * deeper level. A read stops at the first entry that decides; one that cannot be read is an error, never "absent".
  */
+import type { BlobReference } from '../blob/blob-format.ts';
+import { blobBytesOf } from '../blob/table-references.ts';
+import type { TableCache } from '../cache/table-cache.ts';
 import type { RowCache } from '../cache/row-cache.ts';
 import type { SeekBudget } from '../compaction/seek-budget.ts';
 import { filterHash } from '../encoding/filter.ts';
@@ -40,7 +43,7 @@ export type OpenTableOf = (table: TableMeta) => OpenTable;
 
 export class ReadPath {
   readonly #tree: Tree;
-  readonly #open: OpenTableOf;
+  readonly #tables: TableCache;
   readonly #rows: RowCache | undefined;
   readonly #seeks: SeekBudget;
   /** The last read's lookup, without its values. */
@@ -48,11 +51,17 @@ export class ReadPath {
   readonly resolve: Resolve;
   readonly deadSpans: DeadSpans;
 
-  constructor(tree: Tree, open: OpenTableOf, mergeOperatorName: string, rows: RowCache | undefined, seeks: SeekBudget) {
+  constructor(
+    tree: Tree,
+    tables: TableCache,
+    mergeOperatorName: string,
+    rows: RowCache | undefined,
+    seeks: SeekBudget,
+  ) {
     this.#seeks = seeks;
     this.#tree = tree;
     this.#rows = rows;
-    this.#open = open;
+    this.#tables = tables;
     this.resolve = resolverOf(mergeOperatorName);
     this.deadSpans = new DeadSpans(() => tree.lastSequence);
   }
@@ -67,13 +76,15 @@ export class ReadPath {
     const lookup = this.#spare?.reset(userKey, sequence, hash, copy) ?? new Lookup(userKey, sequence, hash);
     this.#spare = undefined;
     const isInMemtable = this.#find(lookup, view);
+    if (lookup.reference !== undefined)
+      lookup.value = this.#tables.readBlob((view?.version ?? this.#tree.versions.current).blobs, lookup.reference);
     const value =
       lookup.operands === undefined
         ? lookup.value
         : this.resolve(lookup.value && retained(lookup.value), lookup.operands);
     // A memtable finds a value as quickly as the row cache does.
     if (value !== undefined && !(isInMemtable && lookup.operands === undefined)) rows?.add(hash, userKey, value);
-    lookup.value = lookup.operands = undefined;
+    lookup.value = lookup.reference = lookup.operands = undefined;
     this.#spare = lookup;
     return value;
   }
@@ -82,17 +93,20 @@ export class ReadPath {
   has(userKey: Buffer, sequence: number, view?: TreeView): boolean {
     const lookup = new Lookup(userKey, sequence, filterHash(userKey), false);
     this.#find(lookup, view);
-    return lookup.value !== undefined || lookup.operands !== undefined;
+    return (lookup.value ?? lookup.reference ?? lookup.operands) !== undefined;
   }
 
-  /** Bytes that tables use for the keys from `gte` up to `lt`, to within a block at each end of each. */
+  /** Bytes that tables and blob files use for the keys from `gte` up to `lt`, to within a block at each end of each. */
   approximateSize(gte: Buffer, lt: Buffer): number {
     let bytes = 0;
     for (const table of this.#tree.versions.current.tables()) {
       const isBeyond = compareEnd(table.largest, gte) < 0 || compareToUserKey(table.smallest, lt) >= 0;
       if (isBeyond) continue;
-      const to = compareEnd(table.largest, lt) < 0 ? table.sizeBytes : this.#open(table).offsetOf(lt);
-      const from = compareToUserKey(table.smallest, gte) >= 0 ? 0 : this.#open(table).offsetOf(gte);
+      const to =
+        compareEnd(table.largest, lt) < 0
+          ? table.sizeBytes + blobBytesOf([table])
+          : this.#tables.get(table).offsetOf(lt);
+      const from = compareToUserKey(table.smallest, gte) >= 0 ? 0 : this.#tables.get(table).offsetOf(gte);
       bytes += Math.max(0, to - from);
     }
     return bytes;
@@ -112,7 +126,9 @@ export class ReadPath {
     const { source, covers } = this.entries(view, fillCache);
     const { resolve, deadSpans } = this;
     const { gte, gt, lte, lt } = bounds;
-    return new VisibleIterator(source, { gte, gt, lte, lt, sequence: view.sequence, resolve, covers, deadSpans });
+    const { sequence, version } = view;
+    const readBlob = (reference: BlobReference): Buffer => this.#tables.readBlob(version.blobs, reference);
+    return new VisibleIterator(source, { gte, gt, lte, lt, sequence, resolve, readBlob, covers, deadSpans });
   }
 
   /** Returns true if no table was needed. */
@@ -126,12 +142,12 @@ export class ReadPath {
 
   #findInTables(version: Version, lookup: Lookup): void {
     for (const table of version.level(0)) {
-      if (covers(table, lookup.userKey) && this.#open(table).find(lookup)) return;
+      if (covers(table, lookup.userKey) && this.#tables.get(table).find(lookup)) return;
     }
     for (let level = 1; level < LEVELS; level++) {
       if (version.level(level).length === 0) continue;
       const table = version.tableFor(level, lookup.userKey);
-      if (table !== undefined && this.#open(table).find(lookup)) return;
+      if (table !== undefined && this.#tables.get(table).find(lookup)) return;
     }
   }
 
@@ -149,7 +165,7 @@ export class ReadPath {
 
   /** With range deletes a table may begin before its first entry. */
   #iteratorOf(table: TableMeta, fillCache: boolean): InternalIterator {
-    const iterator = this.#open(table).iterator({ fillCache });
+    const iterator = this.#tables.get(table).iterator({ fillCache });
     return hasRangeDeletes(table) ? iterator : new LateIterator(iterator, table.smallest);
   }
 
@@ -164,7 +180,7 @@ export class ReadPath {
   }
 
   #tableCovers(version: Version, firstAge: number, covers: CoverSource[]): void {
-    const open = (table: TableMeta) => this.#open(table).rangeDeletes ?? NO_RANGE_DELETES;
+    const open = (table: TableMeta) => this.#tables.get(table).rangeDeletes ?? NO_RANGE_DELETES;
     let age = firstAge;
     for (const table of version.level(0)) {
       if (hasRangeDeletes(table)) covers.push(coverSource(age, open(table)));

@@ -1,6 +1,6 @@
 /**
  * Removes what recovery has made superfluous, once the new MANIFEST is in force: older logs and MANIFESTs, temporary
- * files. Tables that no MANIFEST names go to `trash/`, where they stay until the next open.
+ * files. Tables and blob files that no MANIFEST names go to `trash/`, where they stay until the next open.
  */
 import { Buffer } from 'node:buffer';
 import { CURRENT_FILE, manifestFileName, parseFileName, TRASH_DIRECTORY } from '../file-system/file-names.ts';
@@ -10,7 +10,8 @@ import { decodeCurrent } from '../version/current-file.ts';
 import { withFile } from '../file-system/io-error.ts';
 
 export interface LiveFiles {
-  readonly tables: ReadonlySet<number>;
+  /** The numbers of tables and blob files. */
+  readonly data: ReadonlySet<number>;
   readonly logNumber: number;
   readonly manifestNumber: number;
 }
@@ -22,8 +23,8 @@ export function cleanUp(fileSystem: FileSystem, directory: string, remover: File
   for (const name of fileSystem.readdir(trash)) remover.remove(`${TRASH_DIRECTORY}/${name}`);
   for (const name of fileSystem.readdir(directory)) {
     const file = parseFileName(name);
-    if (file.type === 'table') {
-      if (!live.tables.has(file.number)) fileSystem.rename(`${directory}/${name}`, `${trash}/${name}`);
+    if (file.type === 'table' || file.type === 'blob') {
+      if (!live.data.has(file.number)) fileSystem.rename(`${directory}/${name}`, `${trash}/${name}`);
     } else if (isSuperfluous(file, live)) {
       remover.remove(name);
     }
@@ -41,7 +42,7 @@ export function takeBack(
   before: ReadonlySet<string>,
 ): string[] {
   if (!isManifestAmong(before, fileSystem, directory)) return [];
-  const isOurs = (name: string) => ['table', 'log', 'manifest', 'temporary'].includes(parseFileName(name).type);
+  const isOurs = (name: string) => ['table', 'blob', 'log', 'manifest', 'temporary'].includes(parseFileName(name).type);
   const made = fileSystem.readdir(directory).filter((name) => !before.has(name) && isOurs(name));
   for (const name of made) remover.removeNow(name);
   return made;

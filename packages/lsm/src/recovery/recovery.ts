@@ -9,7 +9,7 @@
  */
 import { Buffer } from 'node:buffer';
 import { corruptFile, LsmError } from '../errors.ts';
-import { CURRENT_FILE, manifestFileName, parseFileName, tableFileName } from '../file-system/file-names.ts';
+import { CURRENT_FILE, manifestFileName, parseFileName } from '../file-system/file-names.ts';
 import type { FileSystem } from '../file-system/file-system.ts';
 import { openToRead, withFile } from '../file-system/io-error.ts';
 import type { ArenaPool } from '../memtable/arena-pool.ts';
@@ -19,7 +19,8 @@ import { PROPERTY_DAMAGE } from '../sstable/properties.ts';
 import { decodeCurrent } from '../version/current-file.ts';
 import { assertHasIngestions, EMPTY_STATE, type EngineState, stateOf } from '../version/engine-state.ts';
 import { readManifest } from '../version/manifest.ts';
-import type { TableMeta } from '../version/version.ts';
+import type { BlobMeta } from '../blob/blob-format.ts';
+import { fileNameOf, type TableMeta } from '../version/version.ts';
 import { type RecoveryDependencies, Replay } from './replay.ts';
 import { assertNoLogWritten, type LogHistory, readLogs } from '../wal/log-history.ts';
 import type { LogRecord } from '../wal/log-reader.ts';
@@ -69,6 +70,10 @@ export async function recover(dependencies: RecoveryDependencies): Promise<Recov
   );
   const state = { ...found.state, nextFileNumber };
   await checkTables(dependencies, state.version.tables());
+  for (const [index, file] of state.version.blobs.entries()) {
+    checkSize(dependencies, file);
+    if (index % SIZES_PER_TURN === 0) await nextTurn(dependencies.timers);
+  }
   if (state.logs.length === 0) assertNoLogWritten(dependencies.fileSystem, dependencies.directory, names);
   const history = readLogs(dependencies.fileSystem, dependencies.directory, names, state.logs);
   const replay = new Replay(dependencies, state);
@@ -128,7 +133,7 @@ function readState({ fileSystem, directory, options }: RecoveryDependencies, nam
 
 /** Logs and tables are made only once CURRENT is durable: without it they mean that it was lost. */
 function assertNeverUsed(names: readonly string[]): void {
-  const data = names.find((name) => ['log', 'table'].includes(parseFileName(name).type));
+  const data = names.find((name) => ['log', 'table', 'blob'].includes(parseFileName(name).type));
   if (data === undefined) return;
   throw corruptFile(CURRENT_FILE, 'manifest', `is missing, but there is ${data}`);
 }
@@ -154,8 +159,8 @@ async function checkTables(dependencies: RecoveryDependencies, tables: readonly 
   }
 }
 
-function checkSize({ fileSystem, directory }: RecoveryDependencies, table: TableMeta): void {
-  const file = tableFileName(table.number);
+function checkSize({ fileSystem, directory }: RecoveryDependencies, table: TableMeta | BlobMeta): void {
+  const file = fileNameOf(table);
   const size = fileSystem.size(`${directory}/${file}`);
   if (size === undefined) throw corruptFile(file, 'missing', 'is missing');
   if (size !== table.sizeBytes)

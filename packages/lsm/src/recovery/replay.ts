@@ -6,7 +6,7 @@
  *   the background. That takes a fraction of the time of a flush.
  * - Each full memtable is flushed at once. This is for logs that are short, or too long for the memory or the disk.
  */
-import { runChecked } from '../compaction/checked-run.ts';
+import { type CheckedResult, runChecked } from '../compaction/checked-run.ts';
 import { expectedOf } from '../compaction/job-check.ts';
 import { JobMaker } from '../compaction/job-maker.ts';
 import { LsmError } from '../errors.ts';
@@ -18,8 +18,7 @@ import { nextTurn } from '../promises.ts';
 import type { OpenTableOf } from '../reads/read-path.ts';
 import type { Random, Timers } from '../runtime/timers.ts';
 import type { TaskRunner } from '../task-runner/task-runner.ts';
-import type { EngineState } from '../version/engine-state.ts';
-import type { TableMeta } from '../version/version.ts';
+import { applyEdit, type EngineState } from '../version/engine-state.ts';
 import type { LogHistory } from '../wal/log-history.ts';
 import { isBatch, type LogRecord } from '../wal/log-reader.ts';
 import { hasRoomToOpen } from '../writes/space-watch.ts';
@@ -54,7 +53,6 @@ export class Replay {
   readonly #maker: JobMaker;
   readonly arenas: ArenaPool;
   readonly #reader = new BatchReader();
-  readonly #tables: TableMeta[] = [];
   /** What was replayed and is in no table, oldest first. */
   readonly memtables: Memtable[] = [];
   /** The batches that the caller must copy into its log. */
@@ -73,7 +71,13 @@ export class Replay {
     this.#nextFileNumber = state.nextFileNumber;
     this.#lastSequence = state.lastSequence;
     this.arenas = new ArenaPool(options.memtableSizeBytes, options.sealedMemtablesMax + 1);
-    this.#maker = new JobMaker({ directory, options, random, newFileNumber: () => this.#nextFileNumber++ });
+    this.#maker = new JobMaker({
+      directory,
+      options,
+      random,
+      newFileNumber: () => this.#nextFileNumber++,
+      currentVersion: () => this.#state.version,
+    });
   }
 
   async run(history: LogHistory): Promise<void> {
@@ -104,12 +108,8 @@ export class Replay {
   }
 
   stateAfter(history: LogHistory): EngineState {
-    const version = this.#state.version.apply(
-      this.#tables.map((table) => ({ level: 0, table })),
-      [],
-    );
     const gap = history.isEmpty || history.cleanShutdown ? 0 : SEQUENCE_GAP;
-    return { ...this.#state, version, nextFileNumber: this.#nextFileNumber, lastSequence: this.#lastSequence + gap };
+    return { ...this.#state, nextFileNumber: this.#nextFileNumber, lastSequence: this.#lastSequence + gap };
   }
 
   /** `arenaBytes` is an upper bound. It is far too high for additions, but unused pages of an arena cost nothing. */
@@ -152,13 +152,14 @@ export class Replay {
     const job = this.#maker.flush(memtable, []);
     const { fileSystem, open, tasks, timers } = this.#dependencies;
     const check = { fileSystem, open, timers, ...expectedOf(memtable) };
-    const tables = await new Promise<TableMeta[]>((resolve, reject) => {
+    const { tables, result } = await new Promise<CheckedResult>((resolve, reject) => {
       runChecked(tasks, job, check, (problem, checked) => {
         if (checked === undefined) reject(problem);
-        else resolve(checked.tables);
+        else resolve(checked);
       });
     });
-    this.#tables.push(...tables);
+    const added = tables.map((table) => ({ level: 0, table }));
+    this.#state = applyEdit(this.#state, { added, blobsAdded: result.blobs ?? [] });
     this.arenas.give(memtable.arena);
   }
 }

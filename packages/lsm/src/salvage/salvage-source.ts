@@ -28,6 +28,7 @@ import type { TableMeta } from '../version/version.ts';
 import { assertNoLogWritten } from '../wal/log-history.ts';
 import { isBatch, readLog } from '../wal/log-reader.ts';
 import { BatchReader, memtableBytesMax } from '../writes/write-batch.ts';
+import { SalvagedBlobs } from './salvaged-blobs.ts';
 import { type Loss, TolerantIterator } from './tolerant-iterator.ts';
 
 /** How file systems say that no file of that name is there. */
@@ -39,6 +40,7 @@ export class SalvageSource {
   readonly iterators: InternalIterator[] = [];
   readonly rangeDeletes: RangeDelete[] = [];
   readonly readers: TableReader[] = [];
+  readonly blobs: SalvagedBlobs;
   readonly losses: Loss[] = [];
   logRecordsLost = 0;
   readonly #fileSystem: FileSystem;
@@ -52,6 +54,7 @@ export class SalvageSource {
     this.#directory = directory;
     const names = fileSystem.readdir(directory);
     this.state = this.#readState(names);
+    this.blobs = new SalvagedBlobs({ fileSystem, directory }, names, this.state?.version.blobs);
     try {
       for (const log of this.#logs(names)) this.#openLog(log, this.#durableLength(log));
       for (const table of this.#tables(names)) this.#openTable(table);
@@ -67,6 +70,7 @@ export class SalvageSource {
   };
 
   close(): void {
+    this.blobs.close();
     for (const reader of this.readers) reader.close();
   }
 

@@ -7,6 +7,7 @@ import type { EngineDependencies } from '../engine-parts.ts';
 import { Engine } from '../engine.ts';
 import { LsmError } from '../errors.ts';
 import { loadExtensions } from '../extensions.ts';
+import { isLostForGood } from '../file-system/io-error.ts';
 import { NodeFileSystem } from '../file-system/node-file-system.ts';
 import { SEQUENCE_MAX } from '../encoding/internal-key.ts';
 import { type InspectionDependencies, whileLocked } from '../checks/inspection.ts';
@@ -120,7 +121,7 @@ async function pour(
   const walk = walkOver(source, mergeOperatorName);
   const batch = new WriteBatch();
   for (let found = walk.begin(false); found !== false; found = walk.next()) {
-    if (found === undefined) continue;
+    if (found === undefined || !hasValue(walk, source)) continue;
     take(walk.key, walk.value, batch);
     entries++;
     bytes += walk.key.length + walk.value.length;
@@ -144,6 +145,18 @@ async function pour(
   };
 }
 
+/** A key whose blob value is lost is reported and left out. */
+function hasValue(walk: VisibleIterator, source: SalvageSource): boolean {
+  try {
+    return walk.value !== undefined;
+  } catch (error) {
+    if (!(error instanceof LsmError && isLostForGood(error))) throw error;
+    const key = walk.copyKey();
+    source.lose({ file: error.file?.split('/').at(-1) ?? 'a blob file', error, after: key, upTo: key });
+    return false;
+  }
+}
+
 /** Newest values by sequence alone: without the MANIFEST nothing else says which table is newer. */
 function walkOver(source: SalvageSource, mergeOperatorName: string): VisibleIterator {
   const entries = new DistinctIterator(new MergingIterator(source.iterators));
@@ -155,6 +168,7 @@ function walkOver(source: SalvageSource, mergeOperatorName: string): VisibleIter
   };
   return new VisibleIterator(entries, {
     sequence: SEQUENCE_MAX,
+    readBlob: (reference) => source.blobs.read(reference),
     resolve: resolverOf(mergeOperatorName),
     covers: new SpanCover([cover], SEQUENCE_MAX),
   });

@@ -3,8 +3,9 @@
  * checked as ever; it never guesses.
  */
 import { Buffer } from 'node:buffer';
+import { decodeReference, type IdRange, rangeWith } from '../blob/blob-format.ts';
 import { LsmError } from '../errors.ts';
-import { userKeyOf } from '../encoding/internal-key.ts';
+import { KIND_BLOB_REFERENCE, kindAt, userKeyOf } from '../encoding/internal-key.ts';
 import { isLostForGood } from '../file-system/io-error.ts';
 import type { InternalIterator } from '../iterator/iterator.ts';
 import { BlockIterator } from '../sstable/block-iterator.ts';
@@ -116,6 +117,51 @@ export class TolerantIterator extends ForwardIterator implements InternalIterato
     const loss = { file: this.#file, error: this.#lost, after: this.#last, upTo: upTo && Buffer.from(upTo) };
     this.#lost = undefined;
     this.#onLoss(loss);
+  }
+}
+
+/** Leaves out the entries that refer to lost blob values, and reports their user keys. */
+export class WithoutLostValues extends ForwardIterator implements InternalIterator {
+  readonly #source: InternalIterator;
+  readonly #lost: readonly IdRange[];
+  readonly #onLoss: (userKey: Buffer) => void;
+
+  constructor(source: InternalIterator, lost: readonly IdRange[], onLoss: (userKey: Buffer) => void) {
+    super();
+    this.#source = source;
+    this.#lost = lost;
+    this.#onLoss = onLoss;
+  }
+
+  valid(): boolean {
+    return this.#source.valid();
+  }
+
+  seekToFirst(): void {
+    this.#source.seekToFirst();
+    this.#skipLost();
+  }
+
+  next(): void {
+    this.#source.next();
+    this.#skipLost();
+  }
+
+  key(): Buffer {
+    return this.#source.key();
+  }
+
+  value(): Buffer {
+    return this.#source.value();
+  }
+
+  #skipLost(): void {
+    for (; this.valid(); this.#source.next()) {
+      const key = this.key();
+      if (kindAt(key, key.length) !== KIND_BLOB_REFERENCE) return;
+      if (rangeWith(this.#lost, decodeReference(this.value()).id) === undefined) return;
+      this.#onLoss(Buffer.from(userKeyOf(key)));
+    }
   }
 }
 

@@ -5,7 +5,7 @@
 import { CacheNode } from '../cache/clock-cache.ts';
 import { readVarint } from '../encoding/encoding.ts';
 import { LsmError } from '../errors.ts';
-import { KIND_MERGE, sequenceAt, TRAILER_BYTES } from '../encoding/internal-key.ts';
+import { KIND_BLOB_REFERENCE, KIND_MERGE, sequenceAt, TRAILER_BYTES } from '../encoding/internal-key.ts';
 import { compareKeyRange, compareRanges, compareTrailers } from '../encoding/key-order.ts';
 import type { Lookup } from '../reads/lookup.ts';
 
@@ -184,7 +184,8 @@ function isBehind(bytes: Buffer, matched: number, seekKey: Buffer): boolean {
 function giveEntries(block: Block, seekKey: Buffer, lookup: Lookup): FindResult {
   for (;;) {
     const kind = block.bytes[header.valueAt - 1] as number;
-    if (kind > KIND_MERGE) throw new LsmError('LSM_INCOMPATIBLE_FORMAT', `entry kind ${kind} is not known`);
+    if (kind > KIND_MERGE && kind !== KIND_BLOB_REFERENCE)
+      throw new LsmError('LSM_INCOMPATIBLE_FORMAT', `entry kind ${kind} is not known`);
     const end = header.end;
     const sequence = sequenceAt(block.bytes, header.valueAt);
     if (lookup.add(kind, sequence, block.bytes, header.valueAt, end - header.valueAt)) return FIND_DONE;

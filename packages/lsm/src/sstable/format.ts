@@ -1,7 +1,7 @@
 /**
  * Constants and fixed structures of tables: what writer and reader share. docs/reference/formats.md "Tables" is normative.
  *
- *   data block* | filter block? | range-delete block? | properties block | index partition* | top index? | footer
+ *   data block* | filter block? | range-delete block? | reference block? | properties block | index partition* | top index? | footer
  *
  * Each block is followed by a trailer, and nothing lies between them.
  */
@@ -30,7 +30,9 @@ export function indexBlockBytesOf(level: number): number {
 const MAGIC = Buffer.from('kvdtable', 'latin1');
 /** Incompatible feature bit: the table holds range deletes, and perhaps nothing else. */
 export const FEATURE_RANGE_DELETES = 1;
-const INCOMPATIBLE_FEATURES_KNOWN = FEATURE_RANGE_DELETES;
+/** Incompatible feature bit: the table refers to values in blob files. */
+const FEATURE_REFERENCES = 2;
+const INCOMPATIBLE_FEATURES_KNOWN = FEATURE_RANGE_DELETES | FEATURE_REFERENCES;
 const INCOMPATIBLE_AT = 52;
 const CHECKSUM_AT = 68;
 const MAGIC_AT = 72;
@@ -55,7 +57,7 @@ export interface Footer {
   readonly hasRangeDeletes: boolean;
 }
 
-export function encodeFooter(footer: Footer): Buffer {
+export function encodeFooter(footer: Footer, hasReferences = false): Buffer {
   const bytes = Buffer.alloc(FOOTER_BYTES);
   bytes.writeUInt32LE(footer.salt[0], 0);
   bytes.writeUInt32LE(footer.salt[1], 4);
@@ -63,7 +65,8 @@ export function encodeFooter(footer: Footer): Buffer {
   writeHandle(bytes, 20, footer.filter);
   writeHandle(bytes, 32, footer.properties);
   bytes[44] = footer.indexLevels;
-  bytes.writeUInt32LE(footer.hasRangeDeletes ? FEATURE_RANGE_DELETES : 0, INCOMPATIBLE_AT);
+  const features = (footer.hasRangeDeletes ? FEATURE_RANGE_DELETES : 0) | (hasReferences ? FEATURE_REFERENCES : 0);
+  bytes.writeUInt32LE(features, INCOMPATIBLE_AT);
   bytes.writeUInt32LE(TABLE_FORMAT, 64);
   bytes.writeUInt32LE(crc32(bytes.subarray(0, CHECKSUM_AT)), CHECKSUM_AT);
   bytes.set(MAGIC, MAGIC_AT);

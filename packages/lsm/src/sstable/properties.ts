@@ -29,6 +29,9 @@ export const PROPERTY_DAMAGE = 'kvd.damage';
 export const PROPERTY_RANGE_DELETES = 'kvd.range-deletes';
 /** Handle of their block: offset varint, length varint. */
 export const PROPERTY_RANGE_DELETE_BLOCK = 'kvd.range-delete-block';
+/** Only in a table that refers to blob values (blob/table-references.ts). The first is in the MANIFEST too. */
+export const PROPERTY_REFERENCES = 'kvd.references';
+export const PROPERTY_BLOB_BYTES = 'kvd.blob-bytes';
 /** Internal keys. */
 export const PROPERTY_SMALLEST = 'kvd.smallest';
 export const PROPERTY_LARGEST = 'kvd.largest';

@@ -2,7 +2,14 @@
 export interface ReadCounters {
   /** Blocks read from files, of any kind. */
   blocksRead: number;
+  /** Values read from blob files. */
+  blobsRead: number;
   bytesRead: number;
+  bytesDecompressed: number;
+  /** Bytes copied into cached blocks, and out of blocks into the results of point reads. */
+  bytesCopied: number;
+  /** Index blocks that point reads have searched. */
+  indexSteps: number;
   /** Reads that ran off the main thread, because the disk was slow. */
   asyncReads: number;
   /** Data blocks and index partitions found in, or missing from, the block cache. */
@@ -18,7 +25,11 @@ export interface ReadCounters {
 export function createReadCounters(): ReadCounters {
   return {
     blocksRead: 0,
+    blobsRead: 0,
     bytesRead: 0,
+    bytesDecompressed: 0,
+    bytesCopied: 0,
+    indexSteps: 0,
     asyncReads: 0,
     cacheHits: 0,
     cacheMisses: 0,

@@ -1,17 +1,9 @@
-/**
- * The file of a table: reads blocks and checks them, each time. The descriptor is opened at the first read and may be
- * closed between any two; the next read opens the file again, so that a bound on open files never ends an iterator.
- */
+/** The file of a table: reads blocks and checks them, each time. */
 import { Buffer } from 'node:buffer';
-import { CODEC_NONE, CODEC_SNAPPY, uncompress } from '../encoding/compression.ts';
+import { CODEC_NONE, CODEC_SNAPPY } from '../encoding/compression.ts';
 import { decodeSnappy, Scratch } from '../encoding/snappy-decoder.ts';
 import type { TableSalt } from '../compaction/job.ts';
-import { LsmError } from '../errors.ts';
-import { errorCode } from '../file-system/file-error.ts';
-import type { File, FileSystem } from '../file-system/file-system.ts';
-import { ioError } from '../file-system/io-error.ts';
-import type { PageLoader, TableOnDisk } from '../reads/page-loader.ts';
-import type { ReadLatency } from '../reads/read-latency.ts';
+import { ImmutableFile, type ImmutableFileDependencies } from '../file-system/immutable-file.ts';
 import {
   BLOCK_TRAILER_BYTES,
   type BlockHandle,
@@ -21,24 +13,9 @@ import {
   type Footer,
   saltChecksum,
 } from './format.ts';
-import { ReadAhead } from './read-ahead.ts';
-import type { ReadCounters } from './read-counters.ts';
 
-export interface TableFileDependencies {
-  readonly fileSystem: FileSystem;
-  readonly path: string;
-  /** Length and checksum as the MANIFEST states them. */
-  readonly sizeBytes: number;
+export interface TableFileDependencies extends ImmutableFileDependencies {
   readonly salt: TableSalt;
-  readonly counters: ReadCounters;
-  /** Gets the duration of each read. */
-  readonly latency?: ReadLatency | undefined;
-  /** The observer of this loader is told of each synchronous read, and may prevent it. */
-  readonly observed?: { readonly loader: PageLoader; readonly table: TableOnDisk } | undefined;
-  /** For callers that read the whole file once, such as compactions. */
-  readonly readsAhead?: boolean;
-  /** Called each time that the file has been opened. */
-  readonly onOpen?: () => void;
 }
 
 /**
@@ -53,32 +30,26 @@ const stored = new Scratch(SCRATCH_BYTES);
 const decoded = new Scratch(SCRATCH_BYTES);
 const PAGE_BYTES = 4096;
 
-export class TableFile {
-  readonly path: string;
-  readonly #dependencies: TableFileDependencies;
+export class TableFile extends ImmutableFile {
+  readonly #salt: TableSalt;
   readonly #saltChecksum: number;
-  readonly #ahead: ReadAhead | undefined;
-  #file: File | undefined;
 
   constructor(dependencies: TableFileDependencies) {
-    this.path = dependencies.path;
-    this.#dependencies = dependencies;
+    super(dependencies);
+    this.#salt = dependencies.salt;
     this.#saltChecksum = saltChecksum(dependencies.salt);
-    this.#ahead = dependencies.readsAhead === true ? new ReadAhead() : undefined;
   }
 
   /** Checks the file's size, footer and salt. Throws LSM_CORRUPTION, LSM_INCOMPATIBLE_FORMAT, LSM_IO. */
   readFooter(): Footer {
-    const { sizeBytes, salt } = this.#dependencies;
-    const found = this.#size();
-    if (found !== sizeBytes || sizeBytes < FOOTER_BYTES) {
-      throw this.#damaged('size', `has ${found} bytes, expected ${sizeBytes}`, 0);
-    }
+    const [{ sizeBytes }, salt] = [this.dependencies, this.#salt];
+    this.checkSize();
+    if (sizeBytes < FOOTER_BYTES) throw this.corrupted('size', `has only ${sizeBytes} bytes`, 0);
     const bytes = Buffer.allocUnsafe(FOOTER_BYTES);
-    this.#read(bytes, sizeBytes - FOOTER_BYTES);
+    this.read(bytes, sizeBytes - FOOTER_BYTES);
     const footer = decodeFooter(bytes, this.path);
     if (footer.salt[0] !== salt[0] || footer.salt[1] !== salt[1]) {
-      throw this.#damaged('salt', 'has the salt of another table', sizeBytes - FOOTER_BYTES);
+      throw this.corrupted('salt', 'has the salt of another table', sizeBytes - FOOTER_BYTES);
     }
     return footer;
   }
@@ -91,7 +62,7 @@ export class TableFile {
   /** Like `readBlock`, for a block that is soon dropped. It may share its memory with other buffers. */
   readPassingBlock(handle: BlockHandle): Buffer {
     const raw = Buffer.allocUnsafe(this.#storedBytes(handle));
-    this.#read(raw, handle.offset);
+    this.read(raw, handle.offset);
     return this.decodeBlock(raw, handle);
   }
 
@@ -102,12 +73,14 @@ export class TableFile {
     if (raw[length] === CODEC_NONE) return raw.subarray(0, length);
     const isInScratch = raw[length] === CODEC_SNAPPY && raw.length <= SCRATCH_BYTES;
     const decodedLength = isInScratch ? decodeSnappy(stored, length, decoded) : -1;
-    return decodedLength < 0 ? this.#unpack(raw, handle) : decoded.bytes.subarray(0, decodedLength);
+    if (decodedLength < 0) return this.#unpack(raw, handle);
+    this.dependencies.counters.bytesDecompressed += decodedLength;
+    return decoded.bytes.subarray(0, decodedLength);
   }
 
   /** Reads a block off the main thread. `done` gets it as it is stored, for `decodeBlock`, or nothing after an error. */
   readBlockAsync(handle: BlockHandle, done: (raw: Buffer | undefined) => void): void {
-    this.#readAsync(handle.offset, this.#storedBytes(handle), done);
+    this.readAsync(handle.offset, this.#storedBytes(handle), done);
   }
 
   /** Throws LSM_CORRUPTION. */
@@ -118,8 +91,8 @@ export class TableFile {
 
   /** Brings what opening the table reads into the page cache, off the main thread. Throws if the file cannot be opened. */
   warmMetadata(done: () => void): void {
-    const footerAt = this.#dependencies.sizeBytes - FOOTER_BYTES;
-    this.#readAsync(footerAt, FOOTER_BYTES, (bytes) => {
+    const footerAt = this.dependencies.sizeBytes - FOOTER_BYTES;
+    this.readAsync(footerAt, FOOTER_BYTES, (bytes) => {
       let handles: readonly BlockHandle[] = [];
       try {
         const footer = bytes && decodeFooter(bytes, this.path);
@@ -138,20 +111,9 @@ export class TableFile {
     });
   }
 
-  #readAsync(position: number, length: number, done: (bytes: Buffer | undefined) => void): void {
-    const { counters } = this.#dependencies;
-    const bytes = Buffer.allocUnsafeSlow(length);
-    counters.asyncReads++;
-    this.#opened().readAsync(bytes, position, (error, count) => {
-      if (error || count !== length) return done(undefined);
-      counters.bytesRead += count;
-      done(bytes);
-    });
-  }
-
   #storedBytes({ offset, length }: BlockHandle): number {
     const total = length + BLOCK_TRAILER_BYTES;
-    if (offset + total > this.#dependencies.sizeBytes) throw this.#damaged('block', 'has a block past its end', offset);
+    if (offset + total > this.dependencies.sizeBytes) throw this.corrupted('block', 'has a block past its end', offset);
     return total;
   }
 
@@ -159,7 +121,7 @@ export class TableFile {
   #readChecked(handle: BlockHandle): Buffer {
     const total = this.#storedBytes(handle);
     const raw = total <= SCRATCH_BYTES ? stored.bytes.subarray(0, total) : Buffer.allocUnsafeSlow(total);
-    this.#read(raw, handle.offset);
+    this.read(raw, handle.offset);
     this.#check(raw, handle);
     return raw;
   }
@@ -168,90 +130,17 @@ export class TableFile {
     const expected = raw.readUInt32LE(length + 1);
     const found = blockChecksum(this.#saltChecksum, offset, raw.subarray(0, length + 1));
     if (found !== expected)
-      throw this.#damaged('block', `has a block with checksum ${found}, expected ${expected}`, offset);
-    this.#dependencies.counters.blocksRead++;
-  }
-
-  /** Closes the descriptor; the next read opens it again. Nothing was written by it, so nothing is lost when that fails. */
-  close(): void {
-    const file = this.#file;
-    this.#file = undefined;
-    this.#ahead?.release();
-    try {
-      file?.close();
-    } catch {
-      // A failed close must not fail the read that is making room among the open files.
-    }
-  }
-
-  get isOpen(): boolean {
-    return this.#file !== undefined;
+      throw this.corrupted('block', `has a block with checksum ${found}, expected ${expected}`, offset);
+    this.dependencies.counters.blocksRead++;
   }
 
   #unpack(raw: Buffer, { offset, length }: BlockHandle): Buffer {
     const bytes = raw.subarray(0, length);
-    if (raw[length] !== CODEC_NONE) return this.#uncompress(raw[length] as number, bytes, offset);
+    if (raw[length] !== CODEC_NONE) return this.uncompress(raw[length] as number, bytes, offset);
     if (raw.length > SCRATCH_BYTES) return bytes;
     const own = Buffer.allocUnsafeSlow(length);
     own.set(bytes);
+    this.dependencies.counters.bytesCopied += length;
     return own;
-  }
-
-  #uncompress(codec: number, bytes: Buffer, offset: number): Buffer {
-    try {
-      return uncompress(codec, bytes);
-    } catch (cause) {
-      if ((cause as LsmError).code === 'LSM_INCOMPATIBLE_FORMAT') throw cause;
-      throw this.#damaged('block', 'has a block that cannot be decoded', offset, cause);
-    }
-  }
-
-  #opened(): File {
-    if (this.#file !== undefined) return this.#file;
-    const { fileSystem, onOpen } = this.#dependencies;
-    try {
-      this.#file = fileSystem.open(this.path, 'read');
-    } catch (cause) {
-      if (errorCode(cause) === 'ENOENT') throw this.#damaged('missing', 'is not there', 0, cause);
-      throw ioError(cause, 'open', this.path);
-    }
-    onOpen?.();
-    return this.#file;
-  }
-
-  #size(): number {
-    const file = this.#opened();
-    try {
-      return file.size();
-    } catch (cause) {
-      throw ioError(cause, 'read the size of', this.path);
-    }
-  }
-
-  #read(target: Buffer, position: number): void {
-    const { latency, observed } = this.#dependencies;
-    observed?.loader.observer?.reading(observed.table, position, target.length);
-    const file = this.#opened();
-    const startedMs = latency?.nowMs() ?? 0;
-    let count: number;
-    try {
-      count = this.#ahead?.read(file, target, position) ?? file.read(target, position);
-    } catch (cause) {
-      throw ioError(cause, 'read', this.path);
-    }
-    latency?.noteSyncRead(startedMs, count);
-    this.#dependencies.counters.bytesRead += count;
-    if (count === target.length) return;
-    const what = `read ${count} of ${target.length} bytes of ${this.path} at ${position}`;
-    throw new LsmError('LSM_IO', what, { file: this.path, offset: position, kind: 'short-read' });
-  }
-
-  #damaged(kind: string, what: string, offset: number, cause?: unknown): LsmError {
-    return new LsmError('LSM_CORRUPTION', `${this.path} ${what} (offset ${offset})`, {
-      cause,
-      file: this.path,
-      offset,
-      kind,
-    });
   }
 }

@@ -7,13 +7,17 @@
  * use; nothing is ever taken for "absent".
  */
 import { Buffer } from 'node:buffer';
+import { decodeReference } from '../blob/blob-format.ts';
+import { blobBytesBefore } from '../blob/table-references.ts';
 import type { BlockCache, TableBlocks } from '../cache/block-cache.ts';
 import { LsmError } from '../errors.ts';
 import { copyBytes } from '../encoding/copy-bytes.ts';
 import { FilterProbe } from '../encoding/filter.ts';
-import { isLostForGood } from '../file-system/io-error.ts';
+import { unlessLost } from '../file-system/io-error.ts';
 import {
+  KIND_BLOB_REFERENCE,
   KIND_SEEK,
+  kindAt,
   makeInternalKey,
   SEQUENCE_MAX,
   TRAILER_BYTES,
@@ -200,8 +204,11 @@ export class TableReader implements BlockSource {
     if (filter !== undefined && !this.#mayContain(filter, lookup)) return false;
     const seekKey = seekKeyOf(lookup);
     const cursor = this.#findCursor;
+    const { counters } = this.#dependencies;
+    counters.indexSteps += this.#indexLevels;
     for (cursor.seek(seekKey); cursor.valid; cursor.next()) {
       const result = this.#findAt(cursor, seekKey, lookup);
+      counters.bytesCopied += lookup.value?.length ?? 0;
       if (result !== FIND_CONTINUES) return result === 1;
     }
     return false;
@@ -277,11 +284,15 @@ export class TableReader implements BlockSource {
     this.#cached.put(handle.offset, block);
   }
 
-  /** How far into the data a key is, in bytes, roughly: where the block begins that would hold it. */
+  /** How far into the data a key is, in bytes, roughly: where its block begins, plus the blob values before it. */
   offsetOf(userKey: Buffer): number {
     const cursor = this.indexCursor();
     cursor.seek(makeInternalKey(userKey, SEQUENCE_MAX, KIND_SEEK));
-    return cursor.valid ? cursor.offset : this.#dependencies.sizeBytes;
+    const offset = cursor.valid ? cursor.offset : this.#dependencies.sizeBytes;
+    const { bag } = this.properties;
+    if (!bag.has(properties.PROPERTY_REFERENCES)) return offset;
+    const block = cursor.valid && !cursor.isLone ? unlessLost(() => this.block(cursor, true)) : undefined;
+    return offset + blobBytesBefore(bag, offset) + blobBytesInBlock(block, userKey);
   }
 
   get isOpen(): boolean {
@@ -308,21 +319,12 @@ export class TableReader implements BlockSource {
 
   #openFilter(handle: BlockHandle): FilterProbe | undefined {
     if (handle.length === 0) return undefined;
-    const probe = this.#readFilter(handle);
+    // Without its filter, the table may hold any key.
+    const probe = unlessLost(() => FilterProbe.open(this.#file.readBlock(handle)));
     if (probe !== undefined) return probe;
     this.#dependencies.counters.filtersDamaged++;
     this.#dependencies.onFilterDamaged?.();
     return undefined;
-  }
-
-  /** A damaged filter must not make the table unreadable: without it, every key "may" be there. */
-  #readFilter(handle: BlockHandle): FilterProbe | undefined {
-    try {
-      return FilterProbe.open(this.#file.readBlock(handle));
-    } catch (error) {
-      if (error instanceof LsmError && isLostForGood(error)) return undefined;
-      throw error;
-    }
   }
 
   #parse(bytes: Buffer, offset: number): Block {
@@ -345,6 +347,17 @@ export class TableReader implements BlockSource {
       kind,
     });
   }
+}
+
+function blobBytesInBlock(block: Block | undefined, until: Buffer): number {
+  const entries = new BlockIterator();
+  let bytes = 0;
+  entries.reset(block);
+  for (entries.seekToFirst(); entries.valid() && userKeyOf(entries.key()).compare(until) < 0; entries.next()) {
+    const key = entries.key();
+    if (kindAt(key, key.length) === KIND_BLOB_REFERENCE) bytes += decodeReference(entries.value()).recordBytes;
+  }
+  return bytes;
 }
 
 function lastKeyOf(block: Block): Buffer {

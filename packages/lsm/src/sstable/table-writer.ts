@@ -3,6 +3,7 @@
  * `finish` has returned, which syncs the file (not its directory).
  */
 import { Buffer } from 'node:buffer';
+import { encodeReferences, ReferenceBlockBuilder, type TableReferences } from '../blob/table-references.ts';
 import { crc32 } from '../encoding/checksum.ts';
 import type { TableOutput, TableSalt } from '../compaction/job.ts';
 import { BlockCompressor, CODEC_NONE, compress, type Compressed } from '../encoding/compression.ts';
@@ -11,7 +12,14 @@ import { LsmError } from '../errors.ts';
 import type { File } from '../file-system/file-system.ts';
 import { filterHash } from '../encoding/filter.ts';
 import { FilterBuilder } from '../encoding/filter-builder.ts';
-import { KIND_DELETE, KIND_MERGE, kindAt, sequenceAt, TRAILER_BYTES } from '../encoding/internal-key.ts';
+import {
+  KIND_BLOB_REFERENCE,
+  KIND_DELETE,
+  KIND_MERGE,
+  kindAt,
+  sequenceAt,
+  TRAILER_BYTES,
+} from '../encoding/internal-key.ts';
 import { compareKeyRange } from '../encoding/key-order.ts';
 import type { CodecName } from '../options.ts';
 import type { Fragment } from '../range-delete/fragment.ts';
@@ -67,6 +75,7 @@ export class TableWriter {
   readonly #filter: FilterBuilder;
   readonly #totals = { entries: 0, deletes: 0, merges: 0, blocks: 0, keyBytes: 0, valueBytes: 0 };
   readonly #fragments: Fragment[] = [];
+  readonly #references = new ReferenceBlockBuilder();
   #rangeDeleteBytes = 0;
   #smallest = Buffer.alloc(0);
   #last = Buffer.allocUnsafeSlow(256);
@@ -130,12 +139,13 @@ export class TableWriter {
     const filter = filterBlock === undefined ? NO_BLOCK : this.#output.writeBlock(filterBlock);
     const hasRangeDeletes = this.#fragments.length > 0;
     const rangeDeletes = hasRangeDeletes ? this.#writeCompressed(encodeRangeDeletes(this.#fragments)) : undefined;
-    const bag = properties.encodeProperties(this.#properties(bounds, rangeDeletes));
+    const references = this.#writeReferences();
+    const bag = properties.encodeProperties(this.#properties(bounds, rangeDeletes, references));
     const propertiesHandle = this.#output.writeBlock(bag);
     const { index, indexLevels } = ends === undefined ? NO_INDEX : this.#writeIndex();
     const { salt } = this.#options;
     const footer = { salt, index, filter, properties: propertiesHandle, indexLevels, hasRangeDeletes };
-    this.#output.append(encodeFooter(footer));
+    this.#output.append(encodeFooter(footer, references !== undefined));
     this.#output.sync();
     const { entries, deletes, keyBytes, valueBytes } = this.#totals;
     return {
@@ -149,6 +159,7 @@ export class TableWriter {
       smallestSequence: this.#smallestSequence,
       largestSequence: this.#largestSequence,
       checksum: this.#output.checksum,
+      ...(references && { references }),
     };
   }
 
@@ -158,6 +169,11 @@ export class TableWriter {
     const largest = Buffer.from(this.#lastKey());
     this.#index.add(largest, this.#unindexed as BlockHandle);
     return { smallest: this.#smallest, largest };
+  }
+
+  #writeReferences(): TableReferences | undefined {
+    if (this.#references.isEmpty) return undefined;
+    return { ...this.#references.totals, ...this.#output.writeBlock(this.#references.finish()) };
   }
 
   #writeCompressed(bytes: Buffer): BlockHandle {
@@ -178,6 +194,7 @@ export class TableWriter {
     const kind = kindAt(key, key.length);
     if (kind === KIND_DELETE) totals.deletes++;
     else if (kind === KIND_MERGE) totals.merges++;
+    else if (kind === KIND_BLOB_REFERENCE) this.#references.add(value, this.#output.position);
     const sequence = sequenceAt(key, key.length);
     if (sequence < this.#smallestSequence) this.#smallestSequence = sequence;
     if (sequence > this.#largestSequence) this.#largestSequence = sequence;
@@ -209,7 +226,11 @@ export class TableWriter {
     return { index: this.#writeCompressed(buildTopIndex(partitions, handles)), indexLevels: 2 };
   }
 
-  #properties({ smallest, largest }: KeyBounds, rangeDeletes: BlockHandle | undefined): properties.PropertyBag {
+  #properties(
+    { smallest, largest }: KeyBounds,
+    rangeDeletes: BlockHandle | undefined,
+    references: TableReferences | undefined,
+  ): properties.PropertyBag {
     const number = properties.encodeNumber;
     const bag = new Map([
       [properties.PROPERTY_ENTRIES, number(this.#totals.entries)],
@@ -223,6 +244,10 @@ export class TableWriter {
       [properties.PROPERTY_SMALLEST, smallest],
       [properties.PROPERTY_LARGEST, largest],
     ]);
+    if (references !== undefined) {
+      bag.set(properties.PROPERTY_REFERENCES, encodeReferences(references));
+      bag.set(properties.PROPERTY_BLOB_BYTES, this.#references.bytesByBlock());
+    }
     if (rangeDeletes === undefined) return bag;
     return bag
       .set(properties.PROPERTY_RANGE_DELETES, number(countSequences(this.#fragments)))

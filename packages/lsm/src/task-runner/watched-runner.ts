@@ -98,7 +98,8 @@ function kindOf(job: Job): string {
 /** How long a job may take at first. */
 export function jobTimeMs(job: Job): number {
   const bytes = inputBytes(job);
-  const paced = job.type === 'compact' && job.bytesPerSecond > 0 ? job.dataBytes / job.bytesPerSecond : 0;
+  const dataBytes = job.type === 'compact' ? job.dataBytes : bytes;
+  const paced = 'bytesPerSecond' in job && job.bytesPerSecond > 0 ? dataBytes / job.bytesPerSecond : 0;
   // Output may be larger than the input: by a codec that compresses less.
   return BASE_MS + (bytes / BYTES_PER_SECOND + paced * 2) * 1000;
 }
@@ -111,7 +112,11 @@ export function inputBytes(job: Job): number {
     case 'compact':
       return job.runs.flat().reduce((sum, { sizeBytes }) => sum + sizeBytes, 0);
     case 'check':
+      return [...job.tables, ...(job.blobs ?? [])].reduce((sum, { sizeBytes }) => sum + sizeBytes, 0);
+    case 'mark':
       return job.tables.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0);
+    case 'sweep':
+      return job.inputs.reduce((sum, { liveBytes }) => sum + liveBytes, 0);
   }
 }
 

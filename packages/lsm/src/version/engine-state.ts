@@ -1,5 +1,6 @@
 /** What the MANIFEST keeps, as a value: the sum of its edits. */
 import { strict as assert } from 'node:assert';
+import type { BlobMeta } from '../blob/blob-format.ts';
 import { corruptFile } from '../errors.ts';
 import { parseFileName } from '../file-system/file-names.ts';
 import type { LogState, VersionEdit } from './version-edit.ts';
@@ -34,8 +35,9 @@ export function applyEdit(state: EngineState, edit: VersionEdit): EngineState {
   const pointers = state.pointers.slice();
   for (const { level, key } of edit.pointers ?? []) pointers[level] = key;
   const changesTables = (edit.added?.length ?? 0) + (edit.removed?.length ?? 0) > 0;
+  const version = changesTables ? state.version.apply(edit.added ?? [], edit.removed ?? []) : state.version;
   return {
-    version: changesTables ? state.version.apply(edit.added ?? [], edit.removed ?? []) : state.version,
+    version: version.withBlobs(edit.blobsAdded, edit.blobsRemoved),
     nextFileNumber: Math.max(state.nextFileNumber, edit.nextFileNumber ?? 0),
     lastSequence: Math.max(state.lastSequence, edit.lastSequence ?? 0),
     logs: edit.logs ?? state.logs,
@@ -49,6 +51,7 @@ export function applyEdit(state: EngineState, edit: VersionEdit): EngineState {
 export function stateOf(edits: readonly VersionEdit[], features = 0): EngineState {
   const levels = Array.from({ length: LEVELS }, () => new Map<number, TableMeta>());
   const tablesOf = (level: number) => levels[level] as Map<number, TableMeta>;
+  const blobs = new Map<number, BlobMeta>();
   let state: EngineState = { ...EMPTY_STATE, features };
   for (const edit of edits) {
     for (const { level, number } of edit.removed ?? [])
@@ -57,10 +60,12 @@ export function stateOf(edits: readonly VersionEdit[], features = 0): EngineStat
       assert.ok(!tablesOf(level).has(table.number), `table ${table.number} is in level ${level} already`);
       tablesOf(level).set(table.number, table);
     }
-    state = applyEdit(state, { ...edit, added: [], removed: [] });
+    for (const number of edit.blobsRemoved ?? []) assert.ok(blobs.delete(number), `blob file ${number} is not listed`);
+    for (const file of edit.blobsAdded ?? []) blobs.set(file.number, file);
+    state = applyEdit(state, { ...edit, added: [], removed: [], blobsAdded: [], blobsRemoved: [] });
   }
   const added = levels.flatMap((tables, level) => [...tables.values()].map((table) => ({ level, table })));
-  return applyEdit(state, { added });
+  return applyEdit(state, { added, blobsAdded: [...blobs.values()] });
 }
 
 /** The edit that makes `state` out of nothing: the first one of a MANIFEST. */
@@ -71,6 +76,7 @@ export function snapshotEdit(state: EngineState): VersionEdit {
     lastSequence: state.lastSequence,
     logs: state.logs,
     added: state.version.levels.flatMap((tables, level) => tables.map((table) => ({ level, table }))),
+    blobsAdded: state.version.blobs,
     pointers: state.pointers.flatMap((key, level) => (key === undefined ? [] : [{ level, key }])),
   };
 }

@@ -8,7 +8,9 @@ import type { EngineOptions } from '../options.ts';
 export const FEATURE_NODE_FORMAT_3 = 1;
 /** The same for directory format 4, which adds streams. */
 export const FEATURE_NODE_FORMAT_4 = 2;
-export const MANIFEST_FEATURES_KNOWN = FEATURE_NODE_FORMAT_3 | FEATURE_NODE_FORMAT_4;
+/** The same for directory format 6, which adds blob files and paged strings. */
+export const FEATURE_NODE_FORMAT_6 = 4;
+export const MANIFEST_FEATURES_KNOWN = FEATURE_NODE_FORMAT_3 | FEATURE_NODE_FORMAT_4 | FEATURE_NODE_FORMAT_6;
 
 /** A symbol keeps this option out of the public ones. */
 const FEATURES = Symbol('features');

@@ -7,6 +7,7 @@
  * A reader refuses a tag below 64 that it does not know, and skips one from 64 on.
  */
 import { Buffer } from 'node:buffer';
+import type { BlobMeta } from '../blob/blob-format.ts';
 import { readUInt64LE, readVarint, sized, varints, writeUInt64LE } from '../encoding/encoding.ts';
 import { LsmError } from '../errors.ts';
 import { LEVELS, type TableChange, type TableMeta } from './version.ts';
@@ -18,6 +19,8 @@ const TAG_LOGS = 4;
 const TAG_TABLE_ADDED = 5;
 const TAG_TABLE_REMOVED = 6;
 const TAG_COMPACTION_POINTER = 7;
+const TAG_BLOB_ADDED = 8;
+const TAG_BLOB_REMOVED = 9;
 const TAG_SKIPPABLE_FROM = 64;
 
 /** A log that the next open must find. Older ones are obsolete. */
@@ -35,6 +38,9 @@ export interface VersionEdit {
   readonly logs?: readonly LogState[];
   readonly added?: readonly TableChange[];
   readonly removed?: readonly { readonly level: number; readonly number: number }[];
+  readonly blobsAdded?: readonly BlobMeta[];
+  /** File numbers. */
+  readonly blobsRemoved?: readonly number[];
   /** Where the next compaction of a level begins, behind this internal key. */
   readonly pointers?: readonly { readonly level: number; readonly key: Buffer }[];
 }
@@ -48,6 +54,8 @@ export function encodeEdit(edit: VersionEdit): Buffer {
   if (edit.logs !== undefined) field(TAG_LOGS, varints(...edit.logs.flatMap((log) => [log.number, log.durableLength])));
   for (const { level, number } of edit.removed ?? []) field(TAG_TABLE_REMOVED, varints(level, number));
   for (const { level, table } of edit.added ?? []) field(TAG_TABLE_ADDED, encodeTable(level, table));
+  for (const number of edit.blobsRemoved ?? []) field(TAG_BLOB_REMOVED, varints(number));
+  for (const file of edit.blobsAdded ?? []) field(TAG_BLOB_ADDED, encodeBlob(file));
   for (const { level, key } of edit.pointers ?? []) field(TAG_COMPACTION_POINTER, Buffer.concat([varints(level), key]));
   return Buffer.concat(parts);
 }
@@ -69,6 +77,8 @@ export function decodeEdit(bytes: Buffer): VersionEdit {
 
 type MutableEdit = { -readonly [Name in keyof VersionEdit]: VersionEdit[Name] } & {
   added: TableChange[];
+  blobsAdded?: BlobMeta[];
+  blobsRemoved?: number[];
   removed: { level: number; number: number }[];
   pointers: { level: number; key: Buffer }[];
 };
@@ -84,6 +94,8 @@ function decodeField(edit: MutableEdit, tag: number, bytes: Buffer): void {
     edit.removed.push({ level: readLevel(bytes, cursor), number: readVarint(bytes, cursor) });
   else if (tag === TAG_COMPACTION_POINTER)
     edit.pointers.push({ level: readLevel(bytes, cursor), key: Buffer.from(bytes.subarray(cursor.at)) });
+  else if (tag === TAG_BLOB_ADDED) (edit.blobsAdded ??= []).push(decodeBlob(bytes));
+  else if (tag === TAG_BLOB_REMOVED) (edit.blobsRemoved ??= []).push(readVarint(bytes, cursor));
   else if (tag < TAG_SKIPPABLE_FROM)
     throw new LsmError('LSM_INCOMPATIBLE_FORMAT', `MANIFEST edit has unknown field ${tag}`);
 }
@@ -94,6 +106,27 @@ function decodeLogs(bytes: Buffer): LogState[] {
   while (cursor.at < bytes.length)
     logs.push({ number: readVarint(bytes, cursor), durableLength: readVarint(bytes, cursor) });
   return logs;
+}
+
+function encodeBlob(file: BlobMeta): Buffer {
+  const { number, sizeBytes, firstId, lastId, values, recordBytes, checksum, corruption = '' } = file;
+  const numbers = varints(number, sizeBytes, firstId, lastId, values, recordBytes, checksum);
+  return Buffer.concat([numbers, sized(Buffer.from(corruption))]);
+}
+
+function decodeBlob(bytes: Buffer): BlobMeta {
+  const cursor = { at: 0 };
+  const next = (): number => readVarint(bytes, cursor);
+  return {
+    number: next(),
+    sizeBytes: next(),
+    firstId: next(),
+    lastId: next(),
+    values: next(),
+    recordBytes: next(),
+    checksum: next(),
+    corruption: take(bytes, cursor, next()).toString() || undefined,
+  };
 }
 
 /** Fixed part of an added table: salt, smallest and largest sequence, global sequence, whole-file checksum. */

@@ -1,6 +1,6 @@
 /**
  * The versions in use and the MANIFEST behind them. The current version is replaced when an edit is on disk, never
- * before; a table file may go when no version that anyone holds names it.
+ * before; a file may go when no version that anyone holds names it.
  */
 import { strict as assert } from 'node:assert';
 import { manifestFileName } from '../file-system/file-names.ts';
@@ -10,7 +10,8 @@ import type { FileRemover } from '../file-system/file-remover.ts';
 import { prepareCurrent, switchCurrent } from './current-file.ts';
 import { applyEdit, type EngineState, snapshotEdit } from './engine-state.ts';
 import { ManifestWriter } from './manifest.ts';
-import type { Version } from './version.ts';
+import type { BlobMeta } from '../blob/blob-format.ts';
+import { fileNameOf, type TableMeta, type Version } from './version.ts';
 import type { VersionEdit } from './version-edit.ts';
 
 /** A MANIFEST is started anew when it is this large and several times its snapshot. */
@@ -22,8 +23,8 @@ export interface VersionSetDependencies {
   readonly directory: string;
   readonly lock: DirectoryLock;
   readonly remover: FileRemover;
-  /** Called once no version names the table any more. */
-  readonly onTableUnused: (tableNumber: number) => void;
+  /** Called once no version names the table or blob file any more. */
+  readonly onFileUnused: (number: number, name: string) => void;
   /** The MANIFEST that `state` was read from, as long as none was written. */
   readonly foundManifest?: number;
 }
@@ -49,7 +50,7 @@ export class VersionSet {
   /** The error that left the contents of the MANIFEST unknown. */
   #doubt: Error | undefined;
   readonly #versionUses = new Map<Version, number>();
-  readonly #tableUses = new Map<number, number>();
+  readonly #fileUses = new Map<number, number>();
   /** Called when nobody holds any version. */
   #onUnheld: () => void = () => {};
 
@@ -83,7 +84,7 @@ export class VersionSet {
     const uses = this.#versionUses.get(version) ?? 0;
     this.#versionUses.set(version, uses + 1);
     if (uses > 0) return;
-    for (const { number } of version.tables()) this.#tableUses.set(number, (this.#tableUses.get(number) ?? 0) + 1);
+    for (const { number } of version.files()) this.#fileUses.set(number, (this.#fileUses.get(number) ?? 0) + 1);
   }
 
   release(version: Version): void {
@@ -94,7 +95,7 @@ export class VersionSet {
       return;
     }
     this.#versionUses.delete(version);
-    for (const { number } of version.tables()) this.#dropTable(number);
+    for (const file of version.files()) this.#dropFile(file);
     if (this.#versionUses.size === 0) this.#onUnheld();
   }
 
@@ -189,7 +190,7 @@ export class VersionSet {
    * MANIFEST lost its end. The loss of a MANIFEST's beginning is always noticed.
    */
   #bringsInData({ added = [] }: VersionEdit): boolean {
-    return added.some(({ table }) => table.globalSequence !== 0 && !this.#tableUses.has(table.number));
+    return added.some(({ table }) => table.globalSequence !== 0 && !this.#fileUses.has(table.number));
   }
 
   #startManifest(next: EngineState, done: EditDone): void {
@@ -245,13 +246,14 @@ export class VersionSet {
     this.release(before);
   }
 
-  #dropTable(number: number): void {
-    const uses = (this.#tableUses.get(number) ?? 0) - 1;
+  #dropFile(file: TableMeta | BlobMeta): void {
+    const { number } = file;
+    const uses = (this.#fileUses.get(number) ?? 0) - 1;
     if (uses > 0) {
-      this.#tableUses.set(number, uses);
+      this.#fileUses.set(number, uses);
       return;
     }
-    this.#tableUses.delete(number);
-    this.#dependencies.onTableUnused(number);
+    this.#fileUses.delete(number);
+    this.#dependencies.onFileUnused(number, fileNameOf(file));
   }
 }

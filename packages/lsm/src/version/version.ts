@@ -1,5 +1,5 @@
 /**
- * Which tables make up the data: an immutable value, replaced by each flush and compaction.
+ * Which tables and blob files make up the data: an immutable value, replaced by each flush and compaction.
  *
  *   level 0   newest first, ranges overlap
  *   level 1…  sorted by key, disjoint: at most one table of a level holds a user key
@@ -8,6 +8,9 @@
  * they cover: they are within the range of their table.
  */
 import { strict as assert } from 'node:assert';
+import type { BlobMeta } from '../blob/blob-format.ts';
+import { blobBytesOf } from '../blob/table-references.ts';
+import { blobFileName, tableFileName } from '../file-system/file-names.ts';
 import type { TableSalt } from '../compaction/job.ts';
 import { compareInternalKeys, isEndOfRange, TRAILER_BYTES, userKeyOf } from '../encoding/internal-key.ts';
 import { compareRanges } from '../encoding/key-order.ts';
@@ -38,6 +41,12 @@ export interface TableChange {
   readonly table: TableMeta;
 }
 
+export interface BlobSpace {
+  /** The size of all records in blob files, and of those that no table refers to. */
+  readonly recordBytes: number;
+  readonly garbageBytes: number;
+}
+
 export class Version {
   static readonly empty = new Version(Array.from({ length: LEVELS }, () => []));
 
@@ -45,9 +54,16 @@ export class Version {
   /** Per level, the tables that hold range deletes, in the order of the level. */
   readonly rangeDeleteTables: readonly (readonly TableMeta[])[];
   readonly hasRangeDeletes: boolean;
+  /** In the order of their ids. */
+  readonly blobs: readonly BlobMeta[];
+  /** Above all ids of this version and those that it was made from. */
+  readonly nextBlobId: number;
+  #blobSpace: BlobSpace | undefined;
 
   /** `before`: the version that most levels are from. All tables come through `apply`, which checks them. */
-  private constructor(levels: readonly (readonly TableMeta[])[], before?: Version) {
+  private constructor(levels: readonly (readonly TableMeta[])[], before?: Version, blobs = before?.blobs ?? []) {
+    this.blobs = blobs;
+    this.nextBlobId = Math.max(before?.nextBlobId ?? 0, (blobs.at(-1)?.lastId ?? 0) + 1);
     this.levels = levels;
     this.rangeDeleteTables = levels.map((tables, level) => {
       const known = tables === before?.levels[level] ? before.rangeDeleteTables[level] : undefined;
@@ -79,6 +95,31 @@ export class Version {
     return new Version(levels, this);
   }
 
+  /** The version after removing and adding blob files. */
+  withBlobs(added: readonly BlobMeta[] = [], removed: readonly number[] = []): Version {
+    if (added.length + removed.length === 0) return this;
+    const gone = new Set(removed);
+    const blobs = this.blobs.filter(({ number }) => !gone.delete(number)).concat(added);
+    for (const number of gone) assert.fail(`blob file ${number} is not in the version`);
+    blobs.sort((a, b) => a.firstId - b.firstId);
+    assert.ok(
+      blobs.every((file, i) => file.firstId > (blobs[i - 1]?.lastId ?? 0)),
+      'the ids of two blob files overlap',
+    );
+    return new Version(this.levels, this, blobs);
+  }
+
+  get blobSpace(): BlobSpace {
+    if (this.#blobSpace !== undefined) return this.#blobSpace;
+    const recordBytes = this.blobs.reduce((sum, file) => sum + file.recordBytes, 0);
+    this.#blobSpace = { recordBytes, garbageBytes: recordBytes - blobBytesOf(this.tables()) };
+    return this.#blobSpace;
+  }
+
+  files(): (TableMeta | BlobMeta)[] {
+    return [...this.tables(), ...this.blobs];
+  }
+
   tables(): TableMeta[] {
     return this.levels.flat();
   }
@@ -107,6 +148,14 @@ export class Version {
     const table = tables[at];
     return table !== undefined && compareToUserKey(table.smallest, userKey) <= 0 ? table : undefined;
   }
+}
+
+export function isBlobFile(file: TableMeta | BlobMeta): file is BlobMeta {
+  return 'firstId' in file;
+}
+
+export function fileNameOf(file: TableMeta | BlobMeta): string {
+  return isBlobFile(file) ? blobFileName(file.number) : tableFileName(file.number);
 }
 
 /** Index of the first table that does not end before `userKey`. */

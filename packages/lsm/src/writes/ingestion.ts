@@ -14,7 +14,12 @@ import { KIND_SEEK, kindAt, makeInternalKey, SEQUENCE_MAX, userKeyOf } from '../
 import { typed } from '../file-system/io-error.ts';
 import { lastingPath } from '../file-system/node-file-system.ts';
 import { called, nextTurn } from '../promises.ts';
-import { numberProperty, PROPERTY_KEY_BYTES, PROPERTY_VALUE_BYTES } from '../sstable/properties.ts';
+import {
+  numberProperty,
+  PROPERTY_KEY_BYTES,
+  PROPERTY_REFERENCES,
+  PROPERTY_VALUE_BYTES,
+} from '../sstable/properties.ts';
 import { checksumInSlices, entriesInSlices, footerOf, inTurns } from '../sstable/table-check.ts';
 import { INGESTED_SEQUENCE } from '../sstable/table-builder.ts';
 import type { VersionEdit } from '../version/version-edit.ts';
@@ -68,7 +73,7 @@ async function inspect(parts: EngineParts, path: string): Promise<Candidate> {
   const { properties } = await inTurns(entriesInSlices(file), pause);
   const isPlain =
     properties.largestSequence === INGESTED_SEQUENCE && properties.merges === 0 && !footer.hasRangeDeletes;
-  if (!isPlain || properties.entries === 0)
+  if (!isPlain || properties.bag.has(PROPERTY_REFERENCES) || properties.entries === 0)
     throw new LsmError('LSM_OPTIONS', `${path} was not made to be ingested`, { file: path });
   const stored = { number: versions.newFileNumber(), sizeBytes, salt: footer.salt, checksum };
   return { path, ...ingestedMeta(stored, properties) };

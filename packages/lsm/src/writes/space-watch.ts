@@ -30,6 +30,7 @@ const KEPT_FROM_FLUSHES_SHARE = 5;
 const LAST_BYTES = 64 * 1024;
 /** Puts are taken again once the free room is this many times the limit below which they are refused. */
 const ROOM_AGAIN = 1.05;
+const SCARCE_RESERVES = 3;
 /** The room that an open needs for a log, a MANIFEST and essential writes. At most half the largest reserve. */
 const OPEN_BYTES = 4 * LAST_BYTES;
 
@@ -104,6 +105,16 @@ export class SpaceWatch {
     const freeBytes = this.#space()?.freeBytes ?? Number.POSITIVE_INFINITY;
     const keptBytes = this.keptFromCompactionsBytes;
     return Math.max((freeBytes - this.reserveBytes) / 2, Math.min(keptBytes, freeBytes - keptBytes));
+  }
+
+  /** What a rewrite of blob files may take. It is certain to give that back, so it may use more of the reserve. */
+  spaceForSweepBytes(): number {
+    return (this.#space()?.freeBytes ?? Number.POSITIVE_INFINITY) - this.reserveBytes / KEPT_SHARE;
+  }
+
+  /** True from well before puts are refused. Garbage is then worth more work. */
+  get isScarce(): boolean {
+    return this.isLow || this.freeBytes < SCARCE_RESERVES * this.reserveBytes;
   }
 
   /** False when the MANIFEST might meet the end of the disk: the engine would take no more writes. */

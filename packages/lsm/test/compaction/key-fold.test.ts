@@ -7,7 +7,6 @@ import { describe, expect, test } from 'vitest';
 import { KeyFold } from '../../src/compaction/key-fold.ts';
 import { foldFragments } from '../../src/compaction/range-fold.ts';
 import {
-  KIND_BLOB_REFERENCE,
   KIND_DELETE,
   KIND_MERGE,
   KIND_PUT,
@@ -225,7 +224,7 @@ describe('a key fold refuses', () => {
   });
 
   test('kinds that format 1 reserves', () => {
-    for (const kind of [KIND_RANGE_DELETE, KIND_BLOB_REFERENCE, 77]) {
+    for (const kind of [KIND_RANGE_DELETE, 77]) {
       expect(() => fold({ versions: [{ sequence: 1, kind, value: '' }], snapshots: [], bottommost: true })).toThrow(
         expect.objectContaining({ code: 'LSM_INCOMPATIBLE_FORMAT' }),
       );

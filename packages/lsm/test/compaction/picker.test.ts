@@ -159,10 +159,10 @@ describe('with range deletes in hundreds of tables, a pick', () => {
       return { rangeDeletes: new FragmentList([{ start, end, sequences: [largestSequence] }]) } as never;
     };
     const picker = new WorkPicker({
-      freeBytes: () => Infinity,
+      space: { freeBytes: Infinity, isLow: false, isScarce: false },
       ...{ snapshots: new SnapshotList(), options: { ...OPTIONS, level1SizeBytes: 1e9 }, open },
       ...{ quarantine: new Quarantine(), rewrites: new Rewrites(), bytesMax: () => Number.POSITIVE_INFINITY },
-      isLow: () => false,
+      collector: { pick: () => undefined },
     });
     const pick = (version: Version): TableWork | undefined => {
       for (;;) {

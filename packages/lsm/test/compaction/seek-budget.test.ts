@@ -3,7 +3,7 @@ import { partsOf } from '../../src/engine.ts';
 import { Machine } from '../machine.ts';
 
 test('many cursors bring the compaction of level 0 forward, and point reads do not', async () => {
-  await using engine = await new Machine().open({ level0CompactionTables: 12, codec: 'none' });
+  await using engine = await new Machine().open({ level0CompactionTables: 12, codec: 'none', blobValueBytesMin: 0 });
   for (let i = 0; i < 5; i++) {
     await engine.put('key', 'v'.repeat(10_000));
     await engine.flush();

@@ -144,7 +144,7 @@ export class CorruptionSweep {
   }
 
   async #extraFiles(subject: Subject): Promise<void> {
-    for (const name of ['999999.sst', '999998.log', 'MANIFEST-999997', 'CURRENT.tmp', 'notes.txt']) {
+    for (const name of ['999999.sst', '999998.log', '999996.blob', 'MANIFEST-999997', 'CURRENT.tmp', 'notes.txt']) {
       const disk = subject.disk.fork({ deferAsync: () => {} });
       replaceFile(disk, name, Buffer.from('nothing of the engine'));
       this.#count(name, 'extra file');

@@ -226,6 +226,8 @@ function checkFiles(process: SimulatedProcess, engine: Engine, { story }: Expect
   const found = names.filter((name) => /table|\.sst$/.test(name)).length;
   if (found !== tables)
     throw new CrashViolation(`${story}: ${found} table files, ${tables} in force: ${names.join(' ')}`);
+  if (names.filter((name) => name.endsWith('.blob')).length !== engine.stats().blobs.files)
+    throw new CrashViolation(`${story}: not all blob files are in force: ${names.join(' ')}`);
   const manifests = names.filter((name) => name.startsWith('MANIFEST')).length;
   if (manifests !== 1) throw new CrashViolation(`${story}: ${manifests} MANIFEST files: ${names.join(' ')}`);
 }

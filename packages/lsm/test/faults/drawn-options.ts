@@ -48,6 +48,8 @@ export function drawnOptions(number: number): EngineOptions {
     codec: of(CODECS),
     rowCacheSizeBytes: of(ROW_CACHES),
     compactionFilterName: of(['', EXPIRY.name]),
+    // At 4 bytes, the numbers that merges add to are in blob files too.
+    blobValueBytesMin: of([0, 4, 40, 300]),
   };
 }
 

@@ -79,7 +79,7 @@ describe('a MANIFEST', () => {
   it('of a newer format, or with a feature that this version must know, is refused as such', () => {
     for (const offset of [8, 16]) {
       const newer = Buffer.from(bytes);
-      newer.writeUInt32LE(4, offset);
+      newer.writeUInt32LE(1024, offset);
       newer.writeUInt32LE(crc32(newer.subarray(0, 32)), 32);
       expect(() => read(newer)).toThrow(expect.objectContaining({ code: 'LSM_INCOMPATIBLE_FORMAT' }));
     }

@@ -8,7 +8,7 @@ function newSet() {
   const { disk, timers } = newBench();
   const lock = { check: () => {}, release: () => Promise.resolve() };
   const dependencies = { fileSystem: disk, directory: '/db', lock, remover: new FileRemover(disk, '/db', undefined) };
-  return { disk, timers, set: new VersionSet(EMPTY_STATE, { ...dependencies, onTableUnused: () => {} }) };
+  return { disk, timers, set: new VersionSet(EMPTY_STATE, { ...dependencies, onFileUnused: () => {} }) };
 }
 
 describe('a version set', () => {

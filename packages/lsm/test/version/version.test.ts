@@ -133,7 +133,7 @@ describe('a version edit', () => {
     const known = encodeEdit({ lastSequence: 7 });
     expect(decodeEdit(Buffer.concat([known, Buffer.from([64, 2, 1, 1])])).lastSequence).toBe(7);
     const unknown = expect.objectContaining({ code: 'LSM_INCOMPATIBLE_FORMAT' });
-    expect(() => decodeEdit(Buffer.concat([known, Buffer.from([9, 1, 1])]))).toThrow(unknown);
+    expect(() => decodeEdit(Buffer.concat([known, Buffer.from([63, 1, 1])]))).toThrow(unknown);
     expect(() => decodeEdit(Buffer.from([3, 9, 1]))).toThrow(expect.objectContaining({ code: 'LSM_CORRUPTION' }));
   });
 

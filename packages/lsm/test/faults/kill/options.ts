@@ -5,6 +5,7 @@ const SMALL: EngineOptions = {
   memtableSizeBytes: 32 * 1024,
   level0CompactionTables: 2,
   level1SizeBytes: 64 * 1024,
+  blobValueBytesMin: 100,
   tableSizeBytes: 16 * 1024,
   levelSizeRatio: 3,
   syncIntervalMs: 20,

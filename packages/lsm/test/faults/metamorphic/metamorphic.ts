@@ -51,7 +51,15 @@ export const OPTION_SETS: Readonly<Record<string, EngineOptions>> = {
     memoryBytes: 8_388_608,
     compactionFilterName: KEEPS_ALL.name,
   },
+  'tiny, nearly all values in blob files': { ...TINY, blobValueBytesMin: 4 },
+  'tiny, blob files, one open file, a filter': {
+    ...TINY,
+    blobValueBytesMin: 60,
+    openTablesMax: 1,
+    compactionFilterName: KEEPS_ALL.name,
+  },
   middling: {
+    blobValueBytesMin: 150,
     ...TINY,
     memtableSizeBytes: 32_768,
     tableSizeBytes: 16_384,

@@ -1,0 +1,36 @@
+/** Moves the large values of a flush to blob files. */
+import type { Buffer } from 'node:buffer';
+import type { Separation } from '../compaction/job.ts';
+import { BlockCompressor, CODEC_NONE } from '../encoding/compression.ts';
+import { copyOf } from '../encoding/copy-bytes.ts';
+import { KIND_BLOB_REFERENCE, KIND_PUT, kindAt } from '../encoding/internal-key.ts';
+import type { TableWriter } from '../sstable/table-writer.ts';
+import { encodeReference, RECORD_TRAILER_BYTES, recordChecksum } from './blob-format.ts';
+import type { Directory } from './blob-reader.ts';
+import { BlobWriter } from './blob-writer.ts';
+
+export class ValueSeparator {
+  readonly writer: BlobWriter;
+  readonly #compressor: BlockCompressor;
+  readonly #valueBytesMin: number;
+  #nextId: number;
+
+  constructor({ fileSystem, directory }: Directory, separation: Separation) {
+    this.writer = new BlobWriter(fileSystem, directory, separation);
+    this.#compressor = new BlockCompressor(separation.codec);
+    this.#valueBytesMin = separation.valueBytesMin;
+    this.#nextId = separation.firstId;
+  }
+
+  /** Adds the entry to the table, or a reference in its place. */
+  add(table: TableWriter, key: Buffer, value: Buffer): void {
+    if (value.length < this.#valueBytesMin || kindAt(key, key.length) !== KIND_PUT) return table.add(key, value);
+    const id = this.#nextId++;
+    const { codec, bytes: stored } = this.#compressor.compress(value) ?? { codec: CODEC_NONE, bytes: value };
+    const checksum = recordChecksum(id, codec, stored);
+    this.writer.add({ id, stored, codec, checksum });
+    const referenceKey = copyOf(key);
+    referenceKey[key.length - 1] = KIND_BLOB_REFERENCE;
+    table.add(referenceKey, encodeReference({ id, recordBytes: stored.length + RECORD_TRAILER_BYTES, checksum }));
+  }
+}

@@ -1,0 +1,135 @@
+/**
+ * What the readers of tables and blob files share. The descriptor is opened at the first read and may be closed between
+ * any two. The next read opens the file again, so a bound on open files never ends an iterator.
+ */
+import { Buffer } from 'node:buffer';
+import { uncompress } from '../encoding/compression.ts';
+import { LsmError } from '../errors.ts';
+import type { PageLoader, TableOnDisk } from '../reads/page-loader.ts';
+import type { ReadLatency } from '../reads/read-latency.ts';
+import { ReadAhead } from '../sstable/read-ahead.ts';
+import type { ReadCounters } from '../sstable/read-counters.ts';
+import { errorCode } from './file-error.ts';
+import type { File, FileSystem } from './file-system.ts';
+import { ioError } from './io-error.ts';
+
+export interface ImmutableFileDependencies {
+  readonly fileSystem: FileSystem;
+  readonly path: string;
+  /** As the MANIFEST states it. */
+  readonly sizeBytes: number;
+  readonly counters: ReadCounters;
+  /** Gets the duration of each read. */
+  readonly latency?: ReadLatency | undefined;
+  /** The observer of this loader is told of each synchronous read, and may prevent it. */
+  readonly observed?: { readonly loader: PageLoader; readonly table: TableOnDisk } | undefined;
+  /** For callers that read the whole file once, such as compactions. */
+  readonly readsAhead?: boolean;
+  /** Called each time that the file has been opened. */
+  readonly onOpen?: () => void;
+}
+
+export abstract class ImmutableFile {
+  readonly path: string;
+  protected readonly dependencies: ImmutableFileDependencies;
+  readonly #ahead: ReadAhead | undefined;
+  #file: File | undefined;
+
+  constructor(dependencies: ImmutableFileDependencies) {
+    this.path = dependencies.path;
+    this.dependencies = dependencies;
+    this.#ahead = dependencies.readsAhead === true ? new ReadAhead() : undefined;
+  }
+
+  /** Closes the descriptor; the next read opens it again. Nothing was written by it, so nothing is lost when that fails. */
+  close(): void {
+    const file = this.#file;
+    this.#file = undefined;
+    this.#ahead?.release();
+    try {
+      file?.close();
+    } catch {
+      // A failed close must not fail the read that is making room among the open files.
+    }
+  }
+
+  get isOpen(): boolean {
+    return this.#file !== undefined;
+  }
+
+  protected checkSize(): void {
+    const [found, { sizeBytes }] = [this.#size(), this.dependencies];
+    if (found !== sizeBytes) throw this.corrupted('size', `has ${found} bytes, expected ${sizeBytes}`, 0);
+  }
+
+  protected readAsync(position: number, length: number, done: (bytes: Buffer | undefined) => void): void {
+    const { counters } = this.dependencies;
+    const bytes = Buffer.allocUnsafeSlow(length);
+    counters.asyncReads++;
+    this.#opened().readAsync(bytes, position, (error, count) => {
+      if (error || count !== length) return done(undefined);
+      counters.bytesRead += count;
+      done(bytes);
+    });
+  }
+
+  protected uncompress(codec: number, bytes: Buffer, offset: number): Buffer {
+    try {
+      const plain = uncompress(codec, bytes);
+      this.dependencies.counters.bytesDecompressed += plain.length;
+      return plain;
+    } catch (cause) {
+      if ((cause as LsmError).code === 'LSM_INCOMPATIBLE_FORMAT') throw cause;
+      throw this.corrupted('block', 'has a block that cannot be decoded', offset, cause);
+    }
+  }
+
+  #opened(): File {
+    if (this.#file !== undefined) return this.#file;
+    const { fileSystem, onOpen } = this.dependencies;
+    try {
+      this.#file = fileSystem.open(this.path, 'read');
+    } catch (cause) {
+      if (errorCode(cause) === 'ENOENT') throw this.corrupted('missing', 'is not there', 0, cause);
+      throw ioError(cause, 'open', this.path);
+    }
+    onOpen?.();
+    return this.#file;
+  }
+
+  #size(): number {
+    const file = this.#opened();
+    try {
+      return file.size();
+    } catch (cause) {
+      throw ioError(cause, 'read the size of', this.path);
+    }
+  }
+
+  protected read(target: Buffer, position: number): void {
+    const { latency, observed } = this.dependencies;
+    observed?.loader.observer?.reading(observed.table, position, target.length);
+    const file = this.#opened();
+    const startedMs = latency?.nowMs() ?? 0;
+    let count: number;
+    try {
+      count = this.#ahead?.read(file, target, position) ?? file.read(target, position);
+    } catch (cause) {
+      throw ioError(cause, 'read', this.path);
+    }
+    latency?.noteSyncRead(startedMs, count);
+    this.dependencies.counters.bytesRead += count;
+    if (count === target.length) return;
+    const what = `read ${count} of ${target.length} bytes of ${this.path} at ${position}`;
+    throw new LsmError('LSM_IO', what, { file: this.path, offset: position, kind: 'short-read' });
+  }
+
+  protected corrupted(kind: string, what: string, offset: number, cause?: unknown): LsmError {
+    return new LsmError('LSM_CORRUPTION', `${this.path} ${what} (offset ${offset})`, {
+      cause,
+      file: this.path,
+      offset,
+      kind,
+    });
+  }
+}
