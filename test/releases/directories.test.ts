@@ -2,7 +2,7 @@
 import { fileURLToPath } from 'node:url';
 import { afterAll, describe, expect, test } from 'vitest';
 import { recordedState } from '../../packages/lsm/src/checks/inspection.ts';
-import { checkFormat, DIRECTORY_FORMAT } from '../../packages/node/src/replica/directory/directory-format.ts';
+import { checkFormat, DATA_FORMAT } from '../../packages/node/src/replica/directory/directory-format.ts';
 import { AnyOrder, AWAY, contentsOf, type Read } from './directories/contents.ts';
 import { OpenedCluster } from './directories/opened-cluster.ts';
 
@@ -72,7 +72,7 @@ describe.each([1, 2, 3, 4, 5])('a cluster with data format %i', (dataFormat) => 
 
   test('is marked with the format of this release, which earlier releases refuse', () => {
     for (const fileSystem of cluster.disks.values()) {
-      expect(checkFormat({ fileSystem, path: '/data' })).toBe(Math.max(dataFormat, DIRECTORY_FORMAT));
+      expect(checkFormat({ fileSystem, path: '/data' })).toBe(DATA_FORMAT);
       expect(recordedState('/data/engine', fileSystem).state.features).not.toBe(0);
     }
   });

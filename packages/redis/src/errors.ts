@@ -109,12 +109,12 @@ export function notAvailable(what: string, why: string, until = ''): RespValue {
 export function valueTooLarge(bytes: number, bytesMax: number): RespValue {
   const isClose = bytes - bytesMax < MEGABYTE / 10 || !isWholeTenths(bytesMax);
   const [value, most] = isClose ? [`${bytes} bytes`, `${bytesMax} bytes`] : [megabytes(bytes), megabytes(bytesMax)];
-  return failure(`ERR kvd: value ${value} exceeds max-value ${most}`);
+  return failure(`ERR kvd: value ${value} exceeds max-value-bytes, which is ${most}; ${RAISE_VALUE_LIMIT}`);
 }
 
 export function resultTooLarge(bytesMax: number): RespValue {
   return failure(
-    `ERR kvd: the value would exceed max-value ${isWholeTenths(bytesMax) ? megabytes(bytesMax) : `${bytesMax} bytes`}`,
+    `ERR kvd: the value would exceed max-value-bytes, which is ${isWholeTenths(bytesMax) ? megabytes(bytesMax) : `${bytesMax} bytes`}; ${RAISE_VALUE_LIMIT}`,
   );
 }
 
@@ -123,6 +123,7 @@ export function replyTooLarge(bytesMax: number): RespValue {
 }
 
 const MEGABYTE = 1024 * 1024;
+const RAISE_VALUE_LIMIT = 'that setting can be at most 64 MB';
 
 function isWholeTenths(bytes: number): boolean {
   return (bytes * 10) % MEGABYTE === 0;

@@ -39,4 +39,6 @@ export * from './streams/ids.ts';
 export * from './streams/reads.ts';
 export * from './streams/trimming.ts';
 export * from './strings/hyperloglogs.ts';
+export * from './strings/parts.ts';
+export { bytesChangedBy } from './strings/bit-fields.ts';
 export * from './strings/strings.ts';

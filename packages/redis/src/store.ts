@@ -17,6 +17,28 @@ export interface KeyReader {
   stringOf(key: Buffer): Uint8Array | undefined;
   /** Like `stringOf`, but returns null for another type, and charges nothing to the budget. */
   peek(key: Buffer): Uint8Array | null | undefined;
+  /** Set if the storage reads and changes parts of a string without handling all of it. */
+  readonly strings?: StringParts;
+}
+
+/** Bytes of a string, and where they begin. */
+export type StringPart = readonly [offset: number, bytes: Buffer];
+
+/** A string that need not be in memory. Ranges must lie within it, and the caller must not change the bytes. */
+export interface StringView {
+  readonly length: number;
+  slice(from: number, until: number): Buffer;
+  /** Ascending parts of the range. All bytes outside them are zero. */
+  parts(from: number, until: number): Iterable<StringPart>;
+}
+
+/** Both calls throw Refused if the key has another type. */
+export interface StringParts {
+  /** The length that `edit` may give a string. */
+  readonly bytesMax: number;
+  view(key: Buffer): StringView | undefined;
+  /** Writes the parts in order. It creates the key, extends the string with zeros, and returns its length. */
+  edit(key: Buffer, parts: readonly StringPart[]): number;
 }
 
 /** Enough for the commands that only look up fields or members by name. */

@@ -36,7 +36,10 @@ import { MergedRecords } from './merged-records.ts';
 import { MERGE_OPERATOR } from '../replica/records/slot-sums.ts';
 import { pagedKeys } from './paged-keys.ts';
 
-export { CONSISTENT_FORMAT, DIRECTORY_FORMAT } from '../replica/directory/directory-format.ts';
+export { DATA_FORMAT } from '../replica/directory/directory-format.ts';
+/** The data formats of release 0.3.0, without and with consistent databases. */
+export const DIRECTORY_FORMAT = 4;
+export const CONSISTENT_FORMAT = 5;
 
 /** Every table is read once, in order, so the caches can be small. */
 const ENGINE_OPTIONS = {

@@ -47,7 +47,7 @@ export class Checkpoints {
   readonly #fileSystem: FileSystem;
   readonly #directory: string;
   readonly #held = new Map<number, Held>();
-  /** The SHA-256 of tables, by name. While an engine is open, a name never stands for other bytes. */
+  /** The SHA-256 of tables and blob files, by name. While an engine is open, a name never stands for other bytes. */
   readonly #sums = new WeakMap<Engine, Map<string, string>>();
   readonly #cleaned: Promise<unknown>;
 
@@ -104,7 +104,7 @@ export class Checkpoints {
     const take = (chunk: Buffer): string | undefined =>
       chunk.length === 0 ? hash.digest('hex') : void hash.update(chunk);
     const sum = await this.#transfer(new FileChunks(stored, 0, take));
-    if (name.endsWith('.sst')) sums?.set(name, sum);
+    if (/\.(?:sst|blob)$/.test(name)) sums?.set(name, sum);
     return sum;
   }
 

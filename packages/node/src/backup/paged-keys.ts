@@ -23,14 +23,16 @@ export function* pagedKeys(engine: Engine, nowMs: number): Generator<PagedKey> {
   const cache = new RecordCache(engine, CACHE_BYTES);
   // Each key gets a transaction of its own, so that the removals of expired ones do not pile up.
   const begin = (): PagedStore =>
-    new PagedStore(cache, { ...UNLIMITED, nowMs, valueBytesMax: Infinity, draw: () => 0 });
+    new PagedStore(cache, { ...UNLIMITED, nowMs, valueBytesMax: Infinity, draw: () => 0, pagesStrings: () => true });
   for (const [hash, name] of begin().keys.list('k', 0)) {
     const [store, key] = [begin(), bufferOf(name)];
     const record = store.find(key);
     if (record === undefined) continue;
-    const { type, deadlineMs, value } = record;
+    const { type, deadlineMs } = record;
     const elements = (): Iterable<RdbElement> =>
-      type === 'string' ? [{ name: NOTHING, value: bufferOf(value) }] : store.collection(key, type).export();
+      type === 'string'
+        ? [{ name: NOTHING, value: store.write.get(key) as Buffer }]
+        : store.collection(key, type).export();
     yield { slot: Math.floor((hash / 2 ** 32) * SLOT_COUNT), key, type, expiresAtMs: deadlineMs, elements };
   }
 }

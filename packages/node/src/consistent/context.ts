@@ -58,6 +58,8 @@ export interface NodeFacilities {
   readonly memory: MemoryAccount;
   /** Whether all members know the request `offer`, and receipts in pieces. */
   readonly takesOffers: () => boolean;
+  /** Whether all members can read paged strings. */
+  readonly pagesStrings: () => boolean;
   readonly events: () => KeyspaceEvents;
   readonly invalidations: () => Invalidations;
   readonly ring: () => Ring;

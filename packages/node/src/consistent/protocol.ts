@@ -7,6 +7,7 @@ const { byte, flag, list, nodeId, number, optional, structure, text, variants, w
 
 /** The first version of the peer protocol that has the request `offer`. */
 export const OFFERS_VERSION = 6;
+export const PAGED_STRINGS_VERSION = 6;
 
 export interface Transaction {
   readonly commands: List<Command>;

@@ -35,8 +35,6 @@ export interface KeyspaceRegistryDependencies {
   readonly self: string;
   /** A hybrid time above all that were issued or heard of. */
   readonly hybridNow: () => number;
-  /** Called before the first table is stored that earlier releases cannot read. It may throw. */
-  readonly raiseFormat?: () => void;
 }
 
 interface Queued {
@@ -56,8 +54,6 @@ export class KeyspaceRegistry {
   constructor(dependencies: KeyspaceRegistryDependencies) {
     this.#deps = dependencies;
     this.#table = loadKeyspaces(dependencies.engine);
-    // A node that joins gets its first table before it has a registry.
-    if (this.#table.needsDataFormat5) dependencies.raiseFormat?.();
   }
 
   /** The node's name. */
@@ -120,9 +116,7 @@ export class KeyspaceRegistry {
     let table = this.#table;
     const taken = queue.filter(({ change, done }) => {
       try {
-        const made = change(table, { hybridTime: this.#deps.hybridNow(), actor: this.#deps.self });
-        if (made.needsDataFormat5 && !table.needsDataFormat5) this.#deps.raiseFormat?.();
-        table = made;
+        table = change(table, { hybridTime: this.#deps.hybridNow(), actor: this.#deps.self });
         return true;
       } catch (error) {
         done(error as Error, this.#table);

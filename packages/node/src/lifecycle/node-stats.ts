@@ -8,7 +8,7 @@ export function nodeStats(driver: Driver, running: Running, startedMs: number): 
   const uptimeMs = driver.now() - startedMs;
   const health = reportHealth(running);
   const stats = parts.engine.stats();
-  const tableBytes = stats.levels.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0);
+  const tableBytes = stats.levels.reduce((sum, { sizeBytes }) => sum + sizeBytes, stats.blobs.garbageBytes);
   const hintsPending: Record<string, number> = {};
   for (const target of parts.store.hintTargets()) hintsPending[target] = parts.hints.slotsOf(target);
   return {
@@ -19,7 +19,7 @@ export function nodeStats(driver: Driver, running: Running, startedMs: number): 
     health,
     copies: parts.copies.progress,
     engine: {
-      ...{ ...numbersOf(stats), tableBytes },
+      ...{ ...numbersOf(stats), tableBytes, ...nested('blobs', stats.blobs) },
       ...{ ...nested('log', stats.log), ...nested('background', stats.background), ...nested('space', stats.space) },
     },
     counters: {

@@ -6,7 +6,7 @@ import type { Ring } from '@kvd/ring';
 import { commandsAtLeader } from '../commands/consistent/leader-commands.ts';
 import { TICK_MS } from '../consistent/context.ts';
 import { ConsistentDatabases } from '../consistent/databases.ts';
-import { OFFERS_VERSION } from '../consistent/protocol.ts';
+import { OFFERS_VERSION, PAGED_STRINGS_VERSION } from '../consistent/protocol.ts';
 import { RebuildWatch } from '../maintenance/bootstrap/rebuild-progress.ts';
 import { BootstrapTables } from '../maintenance/bootstrap/table-transfer.ts';
 import { TransferMeter } from '../maintenance/bootstrap/transfer-meter.ts';
@@ -61,7 +61,6 @@ import type { NodeServices } from '../driver/services.ts';
 import { Transport } from '../peers/transport.ts';
 import { type NodeContext, reportHealth, type Running } from './node-context.ts';
 import { hasOtherCopies, openDatabaseEngine } from './open-directory.ts';
-import { CONSISTENT_FORMAT, recordFormat } from '../replica/directory/directory-format.ts';
 
 /** The hint ids of an incarnation start at this number times the incarnation. */
 const HINT_IDS_PER_INCARNATION = 2 ** 32;
@@ -119,9 +118,7 @@ export function buildParts(node: NodeContext, host: Host, engine: Engine, state:
   });
   clock.ranAt(wallMsOf(dots.hybrid.highWater));
   const hybridNow = (count?: number) => dots.takeTimes(count);
-  const raiseFormat = () =>
-    recordFormat({ fileSystem: runtime.fileSystem, path: config.dataDirectory }, CONSISTENT_FORMAT);
-  const keyspaces = new KeyspaceRegistry({ engine, self, hybridNow, raiseFormat });
+  const keyspaces = new KeyspaceRegistry({ engine, self, hybridNow });
   const databases = new DatabasesInUse();
   databases.load(engine);
   const unreadable = (error: unknown) => engine.report(error);
@@ -280,6 +277,7 @@ export function buildParts(node: NodeContext, host: Host, engine: Engine, state:
       fileTransfer,
       memory,
       takesOffers: () => versions.lowest >= OFFERS_VERSION,
+      pagesStrings: () => versions.lowest >= PAGED_STRINGS_VERSION,
       events: () => host.services().events,
       invalidations: () => host.services().tracking.invalidations,
       ring: () => placement.ring,

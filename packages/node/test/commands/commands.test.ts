@@ -89,14 +89,26 @@ describe('strings and keys', () => {
   test('a value over the limit, and a key over its own, are refused by name', () => {
     services = new MemoryServices({ config: { maxValueBytes: 8 * 1024 * 1024 } });
     const value = Buffer.alloc(13_002_342);
-    expect(wire('SET k', value)).toBe('-ERR kvd: value 12.4 MB exceeds max-value 8 MB');
-    expect(wire('MSET a 1 k', value)).toBe('-ERR kvd: value 12.4 MB exceeds max-value 8 MB');
+    expect(wire('SET k', value)).toBe(
+      '-ERR kvd: value 12.4 MB exceeds max-value-bytes, which is 8 MB; that setting can be at most 64 MB',
+    );
+    expect(wire('MSET a 1 k', value)).toBe(
+      '-ERR kvd: value 12.4 MB exceeds max-value-bytes, which is 8 MB; that setting can be at most 64 MB',
+    );
     run('SET k', Buffer.alloc(8 * 1024 * 1024 - 1));
     expect(wire('APPEND k x')).toBe(':8388608');
-    expect(wire('APPEND k x')).toBe('-ERR kvd: the value would exceed max-value 8 MB');
-    expect(wire('SETBIT b 4294967295 1')).toBe('-ERR kvd: the value would exceed max-value 8 MB');
-    expect(wire('BITFIELD b SET u8 4294967200 1')).toBe('-ERR kvd: the value would exceed max-value 8 MB');
-    expect(wire('SETRANGE k 8388608 x')).toBe('-ERR kvd: value 8388609 bytes exceeds max-value 8388608 bytes');
+    expect(wire('APPEND k x')).toBe(
+      '-ERR kvd: the value would exceed max-value-bytes, which is 8 MB; that setting can be at most 64 MB',
+    );
+    expect(wire('SETBIT b 4294967295 1')).toBe(
+      '-ERR kvd: the value would exceed max-value-bytes, which is 8 MB; that setting can be at most 64 MB',
+    );
+    expect(wire('BITFIELD b SET u8 4294967200 1')).toBe(
+      '-ERR kvd: the value would exceed max-value-bytes, which is 8 MB; that setting can be at most 64 MB',
+    );
+    expect(wire('SETRANGE k 8388608 x')).toBe(
+      '-ERR kvd: value 8388609 bytes exceeds max-value-bytes, which is 8388608 bytes; that setting can be at most 64 MB',
+    );
     run('DEL k');
     expect(wire('GET', Buffer.alloc(65_537))).toBe('-ERR kvd: key of 65537 bytes exceeds 65536 bytes');
     expect(services.peek('k')).toBeUndefined();

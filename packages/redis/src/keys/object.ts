@@ -1,9 +1,10 @@
 /** OBJECT: reports how Redis would store a value. kvd keeps no access times or frequencies. */
 import { notAvailable } from '../errors.ts';
 import { readInt64 } from '../resp/decimal.ts';
-import { failure, NOTHING, type RespValue } from '../resp/value.ts';
+import { failure, type RespValue } from '../resp/value.ts';
 import { type DataCommand, type Run, runFamily, withSubcommands } from '../command.ts';
 import type { Members, Store } from '../store.ts';
+import { sliceWithin, stringView } from '../strings/parts.ts';
 
 /** Redis embeds a string of up to this many bytes in its object header. */
 const EMBEDDED_BYTES_MAX = 44;
@@ -28,7 +29,7 @@ function ofKey(reply: (store: Store, key: Buffer, args: readonly Buffer[]) => Re
 /** As Redis 7.0 would keep it. */
 function encodingOf(store: Store, key: Buffer): RespValue {
   const type = store.typeOf(key) ?? 'string';
-  if (type === 'string') return encodingOfString(store.peek(key) ?? NOTHING);
+  if (type === 'string') return encodingOfString(sliceWithin(stringView(store, key), 0, EMBEDDED_BYTES_MAX + 1));
   if (type === 'list') return 'quicklist';
   if (type === 'stream') return 'stream';
   const collection = store.collection(key, type);

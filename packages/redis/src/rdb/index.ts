@@ -6,5 +6,5 @@ export type { ByteSource } from './rdb-cursor.ts';
 export { type RdbElement, type RdbValue, StringTooLarge, type ValueType } from './rdb-format.ts';
 export { checkRdb, type RdbEntry, type RdbLibrary, type RdbSummary, readRdb } from './rdb-reader.ts';
 export * from './stream-elements.ts';
-export { chunksOf, commandsToAdd } from './value-commands.ts';
+export { chunksOf, commandsToAdd, stringCommands } from './value-commands.ts';
 export { formatDouble as textOfScore } from '../resp/encoder.ts';

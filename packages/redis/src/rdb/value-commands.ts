@@ -1,6 +1,7 @@
 /** The Redis commands that build a value chunk by chunk, for one that is too large for a single write. */
 import type { RdbElement, ValueType } from './rdb-format.ts';
 import { formatDouble } from '../resp/encoder.ts';
+import { nonZeroParts } from '../strings/parts.ts';
 import { itemOfElement, textOfId } from './stream-elements.ts';
 
 type Command = readonly (string | Buffer)[];
@@ -23,6 +24,12 @@ export function* chunksOf(elements: Iterable<RdbElement>): Generator<RdbElement[
     sizeBytes += element.name.length + element.value.length;
   }
   if (chunk.length > 0) yield chunk;
+}
+
+/** The commands that build a string in a missing key, if it is too large for SET. The first gives it its length. */
+export function* stringCommands(key: Buffer, value: Buffer, partBytes: number): Generator<Command> {
+  yield ['SETRANGE', key, `${value.length - 1}`, value.subarray(-1)];
+  for (const [offset, part] of nonZeroParts(value, partBytes)) yield ['SETRANGE', key, `${offset}`, part];
 }
 
 /** The commands that append a chunk to a key, or set a string. */

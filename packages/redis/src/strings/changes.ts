@@ -6,10 +6,9 @@ import { failure, type RespValue } from '../resp/value.ts';
 import { type DataCommand, type KeyOperation, operationFamily } from '../command.ts';
 import { FLOAT_LENGTH_MAX, int64Of, isFloat } from '../arguments/arguments.ts';
 import type { WriteResult } from '../store.ts';
+import { STRING_BYTES_MAX } from './parts.ts';
 
 const WOULD_OVERFLOW = failure('ERR decrement would overflow');
-/** The longest string of Redis (proto-max-bulk-len). */
-const REDIS_BYTES_MAX = 512 * 1024 * 1024;
 
 function adding(deltaOf: (args: readonly Buffer[]) => bigint): KeyOperation {
   return { write: (writer, args) => writer.increment(args[1], deltaOf(args)), reply: integerOf };
@@ -36,7 +35,7 @@ const setrange: KeyOperation = {
     if (offset < 0) throw new Refused('ERR offset is out of range');
     // With an empty value nothing is written, even if the offset lies behind the end of the string.
     if (value.length === 0) return writer.setRange(args[1], 0, value);
-    return offset + value.length > REDIS_BYTES_MAX ? refuse(TOO_LONG) : writer.setRange(args[1], offset, value);
+    return offset + value.length > STRING_BYTES_MAX ? refuse(TOO_LONG) : writer.setRange(args[1], offset, value);
   },
   reply: integerOf,
 };

@@ -11,7 +11,7 @@ import { createHash, hash as hashOf, randomUUID } from 'node:crypto';
 import { createReadStream, existsSync, readdirSync, readFileSync, rmSync, statSync } from 'node:fs';
 import { open, rename } from 'node:fs/promises';
 import { dirname, join, resolve } from 'node:path';
-import { BackupReader, CONSISTENT_FORMAT } from '@kvd/node/backup';
+import { BackupReader, DATA_FORMAT } from '@kvd/node/backup';
 import { NodeFileSystem } from '@kvd/node/engine';
 import { CliError } from '../../errors.ts';
 import { CheckpointFiles } from './checkpoint-files.ts';
@@ -244,7 +244,7 @@ function parseManifest(text: string, id: string): Manifest {
   }
   const { format = 0, sha256, backup } = parsed;
   const isIntact = backup !== undefined && sha256 === sumOf(backup);
-  if (format > MANIFEST_FORMAT || (isIntact && backup.checkpoints.some((each) => each.format > CONSISTENT_FORMAT))) {
+  if (format > MANIFEST_FORMAT || (isIntact && backup.checkpoints.some((each) => each.format > DATA_FORMAT))) {
     throw new CliError(
       'CLI_NOT_AVAILABLE',
       `backup ${id} is from a newer release of kvd; use the kvctl of that release`,

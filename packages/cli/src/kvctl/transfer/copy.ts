@@ -6,7 +6,8 @@ import { type CommandContext, print } from '../context.ts';
 import { ClusterClient } from './cluster-client.ts';
 import { readKey, scanCluster } from './cluster-reader.ts';
 import { Job } from './job.ts';
-import { batchesOf, type KeyName } from './key-data.ts';
+import { batchesOf, type Element, type KeyName } from './key-data.ts';
+import { setInParts, trySet } from './large-strings.ts';
 import { incompleteKeyLine, isMarker } from './loading-marker.ts';
 
 const KEYS_AT_ONCE = 64;
@@ -58,7 +59,9 @@ function copyKey(client: ClusterClient, name: KeyName, to: number, job: Job): Pr
     if (stored === undefined) return false;
     const { key, type, expiresAtMs } = stored;
     for await (const page of stored.pages()) {
-      await channel.sendAll(commandsToAdd(key, type, page));
+      const { value } = page[0] as Element;
+      if (type !== 'string') await channel.sendAll(commandsToAdd(key, type, page));
+      else if (!(await trySet(channel, key, value))) await setInParts(channel, key, value, () => job.advance(0));
       job.advance(0);
     }
     if (expiresAtMs !== undefined) await channel.send(['PEXPIREAT', key, String(expiresAtMs)]);

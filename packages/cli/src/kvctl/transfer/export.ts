@@ -1,5 +1,5 @@
 /** `kvctl export`: the keys of a cluster as Redis commands, or as lines of JSON. */
-import { commandsToAdd, textOfScore } from '@kvd/node/internal';
+import { commandsToAdd, textOfScore, stringCommands } from '@kvd/node/internal';
 import { EXIT_CODES } from '../../exit-codes.ts';
 import { jsonBytesAs, printable } from '../../output.ts';
 import type { Terminal } from '../../terminal.ts';
@@ -10,6 +10,7 @@ import { readKey, type StoredKey, scanCluster } from './cluster-reader.ts';
 import { Job } from './job.ts';
 import { batchesOf, type Element, idOf, type KeyName } from './key-data.ts';
 import { listLibraries } from './libraries.ts';
+import { VALUE_BYTES_MAX } from './large-strings.ts';
 import { findMarker, incompleteKeyLine, isMarker } from './loading-marker.ts';
 import { jsonOfStream } from './streams.ts';
 
@@ -24,6 +25,8 @@ export interface ExportOptions {
 
 /** Keys whose first pages are read side by side. */
 const READ_AHEAD_KEYS = 64;
+/** The default of `max-value-bytes`. */
+const STRING_PART_BYTES = 8 * 1024 * 1024;
 
 export async function runExport(options: ExportOptions, terminal: Terminal): Promise<number> {
   const client = await ClusterClient.open(options.target);
@@ -102,7 +105,14 @@ function respEncoder(): (stored: StoredKey) => AsyncGenerator<Buffer> {
     if (database !== selected) yield encodeCommand(['SELECT', String(database)]);
     selected = database;
     if (type !== 'string') yield encodeCommand(['DEL', key]);
-    for await (const page of pages()) yield Buffer.concat(commandsToAdd(key, type, page).map(encodeCommand));
+    for await (const page of pages()) {
+      const { value } = page[0] as Element;
+      if (type !== 'string' || value.length <= STRING_PART_BYTES)
+        yield Buffer.concat(commandsToAdd(key, type, page).map(encodeCommand));
+      else
+        for (const command of [['DEL', key], ...stringCommands(key, value, STRING_PART_BYTES)])
+          yield encodeCommand(command);
+    }
     if (expiresAtMs !== undefined) yield encodeCommand(['PEXPIREAT', key, String(expiresAtMs)]);
   };
 }
@@ -110,11 +120,22 @@ function respEncoder(): (stored: StoredKey) => AsyncGenerator<Buffer> {
 /** A large collection takes consecutive lines, so that no reader needs it in memory. */
 async function* encodeJson({ database, key, type, expiresAtMs, pages }: StoredKey): AsyncGenerator<Buffer> {
   let isContinued = false;
-  for await (const page of pages()) {
+  for await (const page of type === 'string' ? withinLines(pages()) : pages()) {
     const head = { database, ...jsonBytesAs('key', key), type, expiresAtMs, ...(isContinued && { continued: true }) };
     const elements = page.map((element) => jsonOfElement(type, element));
     yield Buffer.from(`${JSON.stringify({ ...head, ...(type === 'string' ? elements[0] : { elements }) })}\n`);
     isContinued = true;
+  }
+}
+
+/** Cuts a string that no JSON text could hold. */
+async function* withinLines(pages: AsyncIterable<readonly Element[]>): AsyncGenerator<readonly Element[]> {
+  for await (const page of pages) {
+    const { name, value } = page[0] as Element;
+    if (value.length <= VALUE_BYTES_MAX) yield page;
+    else
+      for (let at = 0; at < value.length; at += STRING_PART_BYTES)
+        yield [{ name, value: value.subarray(at, at + STRING_PART_BYTES) }];
   }
 }
 

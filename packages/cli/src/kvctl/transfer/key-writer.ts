@@ -11,6 +11,7 @@ import { type ClusterClient, DATABASES, isUncertain } from './cluster-client.ts'
 import { readKey } from './cluster-reader.ts';
 import { Fingerprint } from './fingerprint.ts';
 import { cappedExpiry, type Element, type KeyData } from './key-data.ts';
+import { isBeginningOf, PART_BYTES, setInParts, trySet, VALUE_BYTES_MAX } from './large-strings.ts';
 import { findMarker, markersOf, unlessForbidden } from './loading-marker.ts';
 import { isCounters } from './streams.ts';
 
@@ -24,8 +25,6 @@ export interface WriteOptions {
 
 export type WriteOutcome = 'written' | 'kept' | 'expired' | { readonly reason: string };
 
-/** A node closes the connection on a longer argument. */
-export const VALUE_BYTES_MAX = 64 * 1024 * 1024;
 const NOTHING = Buffer.alloc(0);
 
 /** Throws CliError if the cluster stays unavailable. */
@@ -36,14 +35,14 @@ export async function writeKey(client: ClusterClient, data: KeyData, options: Wr
     return await client.run(data.database, (channel) => writer.attempt(channel));
   } catch (error) {
     if (!(error instanceof ErrorReply || error instanceof StringTooLarge)) throw error;
-    if (writer.isPartial) await client.command(data.database, ['DEL', data.key, ...markersOf(data.key)]);
+    if (writer.leftovers.length > 0) await client.command(data.database, ['DEL', ...writer.leftovers]);
     return { reason: error.message };
   }
 }
 
 class KeyWriter {
-  /** The key is known to hold only some of its chunks. */
-  isPartial = false;
+  /** What to delete after a refusal: the markers, and the key once it holds only some of its chunks. */
+  leftovers: Command = [];
   readonly #client: ClusterClient;
   readonly #data: KeyData;
   readonly #options: WriteOptions;
@@ -58,33 +57,35 @@ class KeyWriter {
 
   async attempt(channel: Channel): Promise<WriteOutcome> {
     const { after = [], onUncertain } = this.#options;
-    const chunks = chunksOf(storable(this.#data.elements()));
+    const chunks = chunksOf(storable(this.#data));
     const [first, second] = [chunks.next().value, chunks.next().value] as (Element[] | undefined)[];
     if (first === undefined || (this.#data.expiresAtMs ?? Infinity) <= Date.now()) return 'expired';
+    const { type } = this.#data;
     // With several commands, a retry could not tell its own earlier write from an existing key.
-    if (this.#mustKeep && (second !== undefined || after.length > 0 || this.#data.type === 'stream')) {
-      const kept = await this.#whyKept(channel);
-      if (kept !== undefined) return kept;
-      this.#mustKeep = false;
-    }
+    const hasSeveral = second !== undefined || after.length > 0 || type === 'stream';
+    let kept = hasSeveral ? await this.#whyKept(channel) : undefined;
+    if (kept !== undefined) return kept;
     try {
-      if (second !== undefined) await this.#writeChunks(channel, [[first, second], chunks]);
-      else if (!(await this.#writeAtomically(channel, first))) return 'kept';
+      if (type === 'string') kept = await this.#writeString(channel, (first[0] as Element).value);
+      else if (second !== undefined) await this.#writeChunks(channel, [[first, second], chunks]);
+      else if (!(await this.#writeAtomically(channel, first))) kept = 'kept';
     } catch (error) {
-      if (this.#data.type !== 'string' && isUncertain(error)) onUncertain?.();
+      if (type !== 'string' && isUncertain(error)) onUncertain?.();
       throw error;
     }
+    if (kept !== undefined) return kept;
     for (const command of after) await channel.send(command);
     return 'written';
   }
 
-  /** Undefined if the key is absent, or holds only what an interrupted run has written. */
+  /** Undefined if the key may be replaced from now on, as one may that holds only what an interrupted run has written. */
   async #whyKept(channel: Channel): Promise<WriteOutcome | undefined> {
+    if (!this.#mustKeep) return undefined;
     const { key } = this.#data;
     const [exists, marker] = await Promise.all([channel.send(['EXISTS', key]), findMarker(channel, key)]);
-    if (exists === 0) return undefined;
-    if (marker === undefined) return 'kept';
-    if (await holdsFirstElements(this.#client, this.#data)) return undefined;
+    if (exists !== 0 && marker === undefined) return 'kept';
+    this.#mustKeep = exists !== 0 && !(await holdsFirstElements(this.#client, this.#data));
+    if (!this.#mustKeep) return undefined;
     const way = `delete it to load it again, or delete ${marker} to accept it`;
     return { reason: `an interrupted run left it incomplete, and it has changed since, so it was kept; ${way}` };
   }
@@ -93,10 +94,6 @@ class KeyWriter {
   async #writeAtomically(channel: Channel, elements: readonly Element[]): Promise<boolean> {
     const { key, type, expiresAtMs } = this.#data;
     const atMs = String(cappedExpiry(expiresAtMs ?? 0));
-    if (type === 'string') {
-      const options = [...(this.#mustKeep ? ['NX'] : []), ...(expiresAtMs === undefined ? [] : ['PXAT', atMs])];
-      return (await channel.send(['SET', key, (elements[0] as Element).value, ...options])) !== null;
-    }
     if (type === 'stream') {
       const expiry = expiresAtMs === undefined ? [] : [['PEXPIREAT', key, atMs]];
       await channel.transaction([['DEL', key], ...commandsToAdd(key, type, elements), ...expiry]);
@@ -113,26 +110,47 @@ class KeyWriter {
     }
   }
 
-  async #writeChunks(channel: Channel, parts: readonly Iterable<Element[]>[]): Promise<void> {
-    const { key, type, expiresAtMs } = this.#data;
+  /** Returns why the key was kept, if it was. */
+  async #writeString(channel: Channel, value: Buffer): Promise<WriteOutcome | undefined> {
+    const { key, expiresAtMs } = this.#data;
+    const expiry = expiresAtMs === undefined ? [] : ['PXAT', String(cappedExpiry(expiresAtMs))];
+    const isSet = await trySet(channel, key, value, this.#mustKeep ? ['NX', ...expiry] : expiry);
+    if (isSet) return undefined;
+    // An existing key may be the incomplete one of an interrupted run.
+    const kept = isSet === false && value.length <= PART_BYTES ? 'kept' : await this.#whyKept(channel);
+    if (kept === undefined) await this.#whileMarked(channel, (changed) => setInParts(channel, key, value, changed));
+    return kept;
+  }
+
+  #writeChunks(channel: Channel, parts: readonly Iterable<Element[]>[]): Promise<void> {
+    const { key, type } = this.#data;
+    return this.#whileMarked(channel, async (changed) => {
+      await channel.send(['DEL', key]);
+      changed();
+      for (const chunks of parts) for (const chunk of chunks) await channel.sendAll(commandsToAdd(key, type, chunk));
+    });
+  }
+
+  async #whileMarked(channel: Channel, write: (changed: () => void) => Promise<void>): Promise<void> {
+    const { key, expiresAtMs } = this.#data;
     const markers = markersOf(key);
-    const hasMarker = (await channel.send(['SET', markers[0], key]).catch(unlessForbidden)) !== undefined;
-    await channel.send(['DEL', key]);
-    this.isPartial = true;
-    for (const chunks of parts) for (const chunk of chunks) await channel.sendAll(commandsToAdd(key, type, chunk));
+    const reply = await channel.send(['SET', markers[0], key, 'NX']).catch(unlessForbidden);
+    // The marker of an earlier run stays as long as its key does.
+    if (reply) this.leftovers = [markers[0]];
+    await write(() => void (this.leftovers = [key, ...markers]));
     if (expiresAtMs !== undefined) await channel.send(['PEXPIREAT', key, String(cappedExpiry(expiresAtMs))]);
-    if (hasMarker) await channel.send(['DEL', ...markers]);
-    this.isPartial = false;
+    if (reply !== undefined) await channel.send(['DEL', ...markers]);
+    this.leftovers = [];
   }
 }
 
 /** Leaves out the fields that have expired. Throws StringTooLarge. */
-function* storable(elements: Iterable<Element>): Generator<Element> {
+function* storable(data: KeyData): Generator<Element> {
   const nowMs = Date.now();
-  for (const element of elements) {
+  for (const element of data.elements()) {
     const { name, value, expiresAtMs } = element;
     const sizeBytes = name.length + value.length;
-    if (sizeBytes > VALUE_BYTES_MAX) throw new StringTooLarge(sizeBytes, VALUE_BYTES_MAX);
+    if (sizeBytes > VALUE_BYTES_MAX && data.type !== 'string') throw new StringTooLarge(sizeBytes, VALUE_BYTES_MAX);
     if (expiresAtMs === undefined) yield element;
     else if (expiresAtMs > nowMs) yield { ...element, expiresAtMs: cappedExpiry(expiresAtMs) };
   }
@@ -143,6 +161,10 @@ async function holdsFirstElements(client: ClusterClient, data: KeyData): Promise
   const stored = await readKey(client, data);
   if (stored?.type !== data.type) return stored === undefined;
   const { type } = data;
+  if (type === 'string') {
+    const [[found], [wanted]] = [(await stored.pages().next()).value as [Element], [...data.elements()] as [Element]];
+    return isBeginningOf(found.value, wanted.value);
+  }
   const contentOf = ({ name, value, score = 0 }: Element): Element => ({
     name: type === 'list' ? NOTHING : name,
     value: type === 'set' || type === 'zset' ? NOTHING : value,
@@ -151,7 +173,7 @@ async function holdsFirstElements(client: ClusterClient, data: KeyData): Promise
   const [found, expected] = [new Fingerprint(stored, 0), new Fingerprint(data, 0)];
   for await (const page of stored.pages())
     found.add(page.filter((element) => type !== 'stream' || !isCounters(element)).map(contentOf));
-  for (const element of storable(data.elements())) {
+  for (const element of storable(data)) {
     if (expected.count === found.count) break;
     expected.add([contentOf(element)]);
   }

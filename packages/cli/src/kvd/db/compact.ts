@@ -46,7 +46,7 @@ async function compactWatched(engine: Engine, bytesTotal: number, isWatched: boo
 }
 
 function sizesOf(engine: Engine): Sizes {
-  const { levels } = engine.stats();
+  const { levels, blobs } = engine.stats();
   const sum = (name: keyof Sizes): number => levels.reduce((total, level) => total + level[name], 0);
-  return { tables: sum('tables'), sizeBytes: sum('sizeBytes') };
+  return { tables: sum('tables'), sizeBytes: sum('sizeBytes') + blobs.garbageBytes };
 }

@@ -53,11 +53,18 @@ function summary(path: string, found: Inspection): readonly string[] {
       ['last sequence', String(lastSequence)],
       ['closed', wasClosed ? 'yes' : 'no: it was killed, or copied while it ran'],
       ['tables', `${tables.length}, ${formatSize(total('sizeBytes'))}, ${total('entries')} entries`],
+      ['blob files', blobSummary(found)],
       ['logs', `${logs.length}, with ${logEntries} unflushed ${logEntries === 1 ? 'entry' : 'entries'}`],
       ['other files', otherFiles.length === 0 ? 'none' : otherFiles.join(' ')],
     ]),
     ...(tables.length === 0 ? [] : ['', ...levelLines(found)]),
   ];
+}
+
+function blobSummary({ blobs, blobGarbageBytes }: Inspection): string {
+  if (blobs.length === 0) return 'none';
+  const total = (name: 'sizeBytes' | 'values'): number => blobs.reduce((sum, file) => sum + file[name], 0);
+  return `${blobs.length}, ${formatSize(total('sizeBytes'))}, ${total('values')} values, ${formatSize(blobGarbageBytes)} of garbage`;
 }
 
 function levelLines(found: Inspection): readonly string[] {

@@ -4,7 +4,7 @@ import { integerOf, OK, optionName, Refused, type RespValue, SYNTAX } from '@kvd
 import { readHealth } from '../../maintenance/bootstrap/rebuild-progress.ts';
 import type { NodeServices } from '../../driver/services.ts';
 import type { FileOfCheckpoint } from '../../backup/checkpoints.ts';
-import { CONSISTENT_FORMAT, DIRECTORY_FORMAT } from '../../replica/directory/directory-format.ts';
+import { DATA_FORMAT } from '../../replica/directory/directory-format.ts';
 import type { Call, CommandSpec, Handler } from '../command-spec.ts';
 import { whenTrue } from '../common/poll.ts';
 import { replyOfError } from '../common/reply-errors.ts';
@@ -33,7 +33,7 @@ async function begin({ services, session }: Call): Promise<RespValue> {
     clusterId: services.stats().clusterId,
     version: KVD_VERSION,
     // An older kvctl then refuses the backup, instead of leaving these databases out.
-    format: consistent.length > 0 || services.keyspaces().needsDataFormat5 ? CONSISTENT_FORMAT : DIRECTORY_FORMAT,
+    format: DATA_FORMAT,
     consistent,
     timeMs: services.nowMs(),
     isInTransit: wasInTransit || isInTransit(services),
@@ -53,7 +53,7 @@ function beginDatabase(call: Call): void {
       const engine = group.engineAt(index);
       if (engine === undefined) throw new Refused('TRYAGAIN kvd: the replica on this member is behind');
       const [{ database, config }, made] = [services, await services.checkpoints.begin(session, engine)];
-      return JSON.stringify({ ...made, member: config.id, version: KVD_VERSION, format: CONSISTENT_FORMAT, database });
+      return JSON.stringify({ ...made, member: config.id, version: KVD_VERSION, format: DATA_FORMAT, database });
     });
     whenTrue(
       call,

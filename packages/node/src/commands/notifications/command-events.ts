@@ -55,7 +55,7 @@ function runOperation(
   command: KeyOperation,
   { store, spec, args }: Observed,
 ): readonly [RespValue, readonly KeyEvent[]] {
-  const operation = checkedOperation(command, args, store, store.valueBytesMax);
+  const operation = checkedOperation(command, args, store, store.strings?.bytesMax ?? store.valueBytesMax);
   const key = args[1] as Buffer;
   const context = { key, existed: store.typeOf(key) !== undefined, nowMs: store.nowMs };
   const result = command.write(store.write, args as KeyArguments, store);

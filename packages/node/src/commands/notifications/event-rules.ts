@@ -2,7 +2,7 @@
  * The keyspace events of each command, apart from `new` and `del`, which follow from the keys that exist before and after.
  * The commands themselves know nothing of events, so they cost nothing while notifications are off.
  */
-import { Buffer } from 'node:buffer';
+import type { Buffer } from 'node:buffer';
 import {
   type Command,
   isArray,
@@ -11,6 +11,7 @@ import {
   readValueOptions,
   type RespValue,
   type Store,
+  bytesChangedBy,
 } from '@kvd/redis';
 import type { KeyEvent } from '../../messaging/keyspace-events.ts';
 import type { CommandSpec } from '../command-spec.ts';
@@ -53,7 +54,7 @@ function changes(probe: (command: Observed) => unknown): Condition {
   };
 }
 
-const stringChanges = changes((command) => Buffer.from(command.store.peek(firstKey(command)) ?? []).toString('latin1'));
+const stringChanges = changes(({ store, args }) => bytesChangedBy(store, args));
 const scoresChange = changes((command) => {
   const set = command.store.collection(firstKey(command), 'zset');
   return (command.spec.elementsOf?.(command.args) ?? command.args.slice(3)).map((name) => set.score(name)).join();

@@ -1,6 +1,18 @@
 /** MEMORY: what a key takes, and what this node holds. Numbers that a node does not have are left out. */
 import type { Collections, Element, RespValue, Run, Store } from '@kvd/redis';
-import { inSlices, integerOf, mapOf, OK, ONE_KEY, optionName, READS_KEY, Refused, SYNTAX, verbatim } from '@kvd/redis';
+import {
+  inSlices,
+  integerOf,
+  mapOf,
+  OK,
+  ONE_KEY,
+  optionName,
+  READS_KEY,
+  Refused,
+  SYNTAX,
+  verbatim,
+  stringView,
+} from '@kvd/redis';
 import type { NodeServices } from '../../driver/services.ts';
 import { allocatedBytes, type MemoryParts, memoryParts } from '../../stats/memory-parts.ts';
 import type { ReplicatedStore } from '../../replica/store/replicated-store.ts';
@@ -36,8 +48,8 @@ const usage: Run<ReplicatedStore> = (store, args) =>
 function bytesOf(transaction: Store, key: Buffer, samples: number, elementsOf: ElementsOf): ReturnType<Run> {
   const type = transaction.typeOf(key);
   if (type === undefined) return null;
-  const ofKeyItself = key.length + (transaction.peek(key)?.length ?? 0) + RECORD_OVERHEAD_BYTES;
-  if (type === 'string') return ofKeyItself;
+  const ofKeyItself = key.length + RECORD_OVERHEAD_BYTES;
+  if (type === 'string') return ofKeyItself + stringView(transaction, key).length;
   const collection = transaction.collection(key, type);
   const { size } = collection;
   const items = function* (): Generator<number | undefined> {

@@ -10,7 +10,6 @@ import { type Engine, LsmError } from '@kvd/lsm';
 import { ingestBehind, TableImage } from '@kvd/lsm/internal';
 import { type DataLoser, type MemberId, memberId, nodeOf } from '@kvd/replication/internal';
 import { badState, hasCode, isCausedBy, NodeError, reportBug } from '../../errors.ts';
-import { CONSISTENT_FORMAT, recordFormat } from '../../replica/directory/directory-format.ts';
 import { NextStep } from '../../runtime/next-step.ts';
 import { type GroupContext, randomId, TICK_MS } from '../context.ts';
 import { DatabaseDirectory, type Folder, type GroupFile, type ReplicaIdentity } from '../log/directory.ts';
@@ -395,8 +394,7 @@ export class LocalReplica {
   }
 
   #save(replica: ReplicaIdentity | undefined): void {
-    const { clusterId, generation, runtime, config } = this.#context;
-    recordFormat({ fileSystem: runtime.fileSystem, path: config.dataDirectory }, CONSISTENT_FORMAT);
+    const { clusterId, generation } = this.#context;
     this.#directory.write({ clusterId, generation, epoch: Math.max(this.epoch, replica?.epoch ?? 0), replica });
     this.#identity = replica;
   }

@@ -70,6 +70,7 @@ export class Executor {
       memoryBytes: transactionBytes,
       workBytes: WORK_BYTES_MAX,
       valueBytesMax: config.maxValueBytes,
+      pagesStrings: context.pagesStrings,
       draw: (count) => runtime.random.uint32() % count,
       onLarge: (bytes) => this.#running && onLarge(this.#running, bytes),
       keepAlive: () => {

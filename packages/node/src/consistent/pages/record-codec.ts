@@ -11,7 +11,8 @@ import { type Binary, binaryOf, writeBinary } from './binary.ts';
 import { INDEX_ENTRY, type KeyRecord, type Page, type PagedRecord, pageOf } from './records.ts';
 
 const KINDS = ['header', 'index', 'page', 'key'] as const;
-const TYPES = ['string', 'hash', 'set', 'zset', 'list', 'stream'] as const;
+/** The last is a paged string, which an earlier release must not mistake for its value. */
+const TYPES = ['string', 'hash', 'set', 'zset', 'list', 'stream', 'string'] as const;
 
 export function writePagedRecord(out: ByteWriter, record: PagedRecord): void {
   out.varint(KINDS.indexOf(record.kind));
@@ -52,7 +53,7 @@ function readRecord(from: ByteReader): PagedRecord {
 }
 
 function writeKey(out: ByteWriter, { type, deadlineMs, value, objectId, lastPage, roots }: KeyRecord): void {
-  out.varint(TYPES.indexOf(type));
+  out.varint(roots.length > 0 ? TYPES.lastIndexOf(type) : TYPES.indexOf(type));
   out.varint(deadlineMs ?? 0);
   writeBinary(out, value);
   out.varint(objectId);

@@ -24,7 +24,7 @@ export interface KeyRecord {
   readonly kind: 'key';
   readonly type: ValueType;
   deadlineMs: number | undefined;
-  /** A string's value, or a stream's totals. */
+  /** A string's value, a paged string's length in decimal, or a stream's totals. */
   value: Binary;
   /** Names the key's pages, so that a rename does not move them. 0 until it needs one. */
   objectId: number;
@@ -70,6 +70,10 @@ export function lengthOf(strings: readonly Binary[]): number {
 
 export function newKey(type: ValueType, value: Binary = '', deadlineMs?: number): KeyRecord {
   return { kind: 'key', type, deadlineMs, value, objectId: 0, lastPage: 0, roots: [] };
+}
+
+export function isPagedString({ type, roots }: Readonly<KeyRecord>): boolean {
+  return type === 'string' && roots.length > 0;
 }
 
 /** A copy that can be changed without changing the original. */

@@ -36,6 +36,7 @@ const CLASSES = { hash: PagedHash, set: PagedHash, zset: PagedSortedSet, list: P
 
 export class PagedStore extends Scope implements Store {
   readonly write: PagedStrings = new PagedStrings(this);
+  readonly strings: PagedStrings = this.write;
   /** Whether the transaction's only command may leave the rest of a long reply in `unfinished`. */
   takesPieces = false;
   unfinished: LongRead | undefined = undefined;
@@ -105,7 +106,7 @@ export class PagedStore extends Scope implements Store {
   peek(key: Buffer): Uint8Array | null | undefined {
     const record = this.find(key);
     // The value is copied, so it has to be charged after all.
-    return record && (record.type === 'string' ? this.loaded(record.value) : null);
+    return record && (record.type === 'string' ? this.write.get(key) : null);
   }
 
   stringsToMerge(key: Buffer): Iterable<Uint8Array> {

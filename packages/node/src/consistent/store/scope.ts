@@ -15,6 +15,8 @@ export interface TransactionOptions extends BudgetLimits, Pick<Limits, 'valueByt
   readonly nowMs: number;
   /** Nothing that was due before this time is left. */
   readonly sweptUntilMs?: number;
+  /** Whether every member can read paged strings. */
+  readonly pagesStrings: () => boolean;
 }
 
 export class Scope implements Limits {
@@ -24,6 +26,7 @@ export class Scope implements Limits {
   readonly valueBytesMax: number;
   readonly changesMax: number;
   readonly draw: Limits['draw'];
+  readonly pagesStrings: () => boolean;
   /** True while the command may return a LongRead. */
   isLoneRead = false;
   /** Whether the transaction may be ended with StillExpiring, and run again. */
@@ -39,6 +42,7 @@ export class Scope implements Limits {
     this.valueBytesMax = options.valueBytesMax;
     this.changesMax = Math.floor(options.memoryBytes / ELEMENT_BYTES);
     this.draw = options.draw;
+    this.pagesStrings = options.pagesStrings;
   }
 
   mayChange(count: number): void {
@@ -60,9 +64,14 @@ export class Scope implements Limits {
 
   /** Converts a name or value that is to be stored. Throws Refused. */
   stored(bytes: Buffer): Binary {
+    return binaryOf(this.checked(bytes));
+  }
+
+  /** The same without the conversion. */
+  checked(bytes: Buffer): Buffer {
     if (bytes.length > this.valueBytesMax) refuse(valueTooLarge(bytes.length, this.valueBytesMax));
     this.budget.work(bytes.length);
-    return binaryOf(bytes);
+    return bytes;
   }
 
   /** Converts a stored value for a command. Throws TooMuch. */

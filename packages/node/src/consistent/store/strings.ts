@@ -1,14 +1,33 @@
-/** Strings, and the deadlines of keys. A string is the value of its key's record. */
-import type { ExpireCondition, KeyWriter, SetOptions, WriteResult } from '@kvd/redis';
-import { NEVER_MS, refuse, Refused, resultTooLarge, WRONG_TYPE } from '@kvd/redis';
+/** Strings, and the deadlines of keys. A string that would fill more than two parts is paged (paged-string.ts). */
+import type {
+  ExpireCondition,
+  KeyWriter,
+  SetOptions,
+  StringPart,
+  StringParts,
+  StringView,
+  WriteResult,
+} from '@kvd/redis';
+import {
+  endOfParts,
+  NEVER_MS,
+  refuse,
+  Refused,
+  resultTooLarge,
+  STRING_BYTES_MAX,
+  TOO_LONG,
+  withParts,
+  WRONG_TYPE,
+} from '@kvd/redis';
 import { mayExpire } from '@kvd/replication/internal';
 import { type Binary, binaryOf, bufferOf } from '../pages/binary.ts';
-import { newKey } from '../pages/records.ts';
+import { isPagedString, type KeyRecord, newKey, pageOf } from '../pages/records.ts';
 import { liveAddress } from './expiry.ts';
+import { InlineString, PagedString, partBytesFor } from './paged-string.ts';
 import type { Scope } from './scope.ts';
 import { sumOf } from './sums.ts';
 
-export class PagedStrings implements KeyWriter {
+export class PagedStrings implements KeyWriter, StringParts {
   readonly #scope: Scope;
 
   constructor(scope: Scope) {
@@ -17,8 +36,34 @@ export class PagedStrings implements KeyWriter {
 
   /** Throws Refused if the key has another type. */
   get(key: Buffer): Buffer | undefined {
-    const value = this.#valueAt(liveAddress(this.#scope, key));
-    return value === undefined ? undefined : this.#scope.loaded(value);
+    const view = this.view(key);
+    this.#scope.budget.borrow(view?.length ?? 0);
+    return view?.slice(0, view.length);
+  }
+
+  get bytesMax(): number {
+    return this.#scope.pagesStrings() ? STRING_BYTES_MAX : this.#scope.valueBytesMax;
+  }
+
+  view(key: Buffer): StringView | undefined {
+    const address = liveAddress(this.#scope, key);
+    const record = this.#recordAt(address);
+    if (record === undefined) return undefined;
+    return isPagedString(record) ? this.#paged(address, Number(record.value)) : new InlineString(record.value);
+  }
+
+  edit(key: Buffer, parts: readonly StringPart[]): number {
+    const { keys, budget } = this.#scope;
+    const address = liveAddress(this.#scope, key);
+    const before = this.#recordAt(address) ?? newKey('string');
+    const inline = isPagedString(before) ? undefined : bufferOf(before.value);
+    const length = Math.max(inline?.length ?? Number(before.value), endOfParts(parts));
+    if (length > this.bytesMax) refuse(this.#scope.pagesStrings() ? TOO_LONG : resultTooLarge(this.bytesMax));
+    budget.work(inline?.length ?? 0);
+    if (inline === undefined) this.#writeParts(address, length, parts);
+    else if (this.#shouldPage(length, 0)) this.#writeParts(address, length, [[0, inline], ...parts]);
+    else keys.edit(address, 'string').value = binaryOf(withParts(inline, parts));
+    return length;
   }
 
   set(key: Buffer, value: Buffer, { condition, deadline, returnsOld }: SetOptions = {}): WriteResult {
@@ -29,33 +74,31 @@ export class PagedStrings implements KeyWriter {
     const applied = condition === undefined || (condition === 'present') === (before !== undefined);
     const deadlineMs = deadline === 'keep' ? before?.deadlineMs : deadline;
     const isPast = deadlineMs !== undefined && deadlineMs <= nowMs;
-    if (applied) keys.replace(address, isPast ? undefined : newKey('string', this.#scope.stored(value), deadlineMs));
+    if (!applied) return { applied, value: old };
+    if (isPast) keys.replace(address, undefined);
+    else if (this.#shouldPage(value.length, value.length)) {
+      keys.replace(address, newKey('string', '', deadlineMs));
+      this.#writeParts(address, value.length, [[0, this.#scope.checked(value)]]);
+    } else keys.replace(address, newKey('string', this.#scope.stored(value), deadlineMs));
     return { applied, value: old };
   }
 
   increment(key: Buffer, delta: bigint | string): WriteResult {
     const address = liveAddress(this.#scope, key);
-    const sum = sumOf(this.#valueAt(address), delta);
+    const record = this.#recordAt(address);
+    // No number is long enough to be paged.
+    const sum = sumOf(record && (isPagedString(record) ? '' : record.value), delta);
     this.#scope.keys.edit(address, 'string').value = sum;
     return { applied: true, value: bufferOf(sum) };
   }
 
   append(key: Buffer, value: Buffer): WriteResult {
-    const address = liveAddress(this.#scope, key);
-    const before = this.#valueAt(address) ?? '';
-    return this.#resize(address, before.length + value.length, () => before + binaryOf(value));
+    return this.#writeAt(key, this.view(key)?.length ?? 0, value);
   }
 
   setRange(key: Buffer, offset: number, value: Buffer): WriteResult {
-    const address = liveAddress(this.#scope, key);
-    const before = this.#valueAt(address) ?? '';
-    if (value.length === 0) return { applied: false, value: bufferOf(String(before.length)) };
-    const length = Math.max(before.length, offset + value.length);
-    return this.#resize(address, length, () => {
-      const bytes = bufferOf(before.padEnd(length, '\0'));
-      bytes.set(value, offset);
-      return this.#scope.stored(bytes);
-    });
+    if (value.length > 0) return this.#writeAt(key, offset, value);
+    return { applied: false, value: bufferOf(String(this.view(key)?.length ?? 0)) };
   }
 
   expire(key: Buffer, atMs: number, condition?: ExpireCondition): WriteResult {
@@ -78,16 +121,29 @@ export class PagedStrings implements KeyWriter {
     return this.getAndExpire(key, 0);
   }
 
-  #valueAt(address: Binary): Binary | undefined {
+  #recordAt(address: Binary): Readonly<KeyRecord> | undefined {
     const record = this.#scope.keys.get(address);
     if (record !== undefined && record.type !== 'string') throw new Refused(WRONG_TYPE);
-    return record?.value;
+    return record;
   }
 
-  #resize(address: Binary, length: number, build: () => Binary): WriteResult {
-    const { keys, valueBytesMax } = this.#scope;
-    if (length > valueBytesMax) refuse(resultTooLarge(valueBytesMax));
-    keys.edit(address, 'string').value = build();
-    return { applied: true, value: bufferOf(String(length)) };
+  #writeAt(key: Buffer, offset: number, value: Buffer): WriteResult {
+    return { applied: true, value: bufferOf(String(this.edit(key, [[offset, this.#scope.checked(value)]]))) };
+  }
+
+  #shouldPage(length: number, writtenBytes: number): boolean {
+    return length > 2 * partBytesFor(writtenBytes) && this.#scope.pagesStrings();
+  }
+
+  #writeParts(address: Binary, length: number, parts: readonly StringPart[]): void {
+    const record = this.#scope.keys.edit(address, 'string');
+    record.value = String(length);
+    record.roots[0] ??= pageOf(0);
+    const string = this.#paged(address, length);
+    for (const part of parts) string.write(part);
+  }
+
+  #paged(address: Binary, length: number): PagedString {
+    return new PagedString(this.#scope.keys.tree(address, 'string', 0), length);
   }
 }

@@ -2,7 +2,7 @@
  * The format number of a node's data directory. The file FORMAT holds it in decimal on its first line. Formats 1 and 2
  * have no such file.
  *
- * Formats 3 and 4 also have an incompatible feature bit in the engine (node-engine.ts). The bit is durable before
+ * Formats 3, 4 and 6 also have an incompatible feature bit in the engine (node-engine.ts). The bit is durable before
  * the first write, so it protects the data even when this file is missing.
  */
 import { Buffer } from 'node:buffer';
@@ -12,9 +12,7 @@ import { NodeError } from '../../errors.ts';
 import { replaceFile } from '../../runtime/files.ts';
 
 /** The format that this release writes. It also opens all earlier ones. */
-export const DIRECTORY_FORMAT = 4;
-/** The format from a node's first consistent database or function library on. Earlier releases can read neither. */
-export const CONSISTENT_FORMAT = 5;
+export const DATA_FORMAT: number = 6;
 export const FORMAT_FILE = 'FORMAT';
 const READ_BYTES_MAX = 64;
 
@@ -33,13 +31,13 @@ export function parseFormat(text: string, directory: string): number {
   if (digits === undefined) {
     throw new NodeError(
       'NODE_NEWER_FORMAT',
-      `${file} holds no format number, so the directory may be newer than format ${CONSISTENT_FORMAT} of this release; nothing was changed. Restore the file from a backup, or remove it if no newer kvd has used the directory`,
+      `${file} holds no format number, so the directory may be newer than format ${DATA_FORMAT} of this release; nothing was changed. Restore the file from a backup, or remove it if no newer kvd has used the directory`,
     );
   }
-  if (Number(digits) <= CONSISTENT_FORMAT) return Number(digits);
+  if (Number(digits) <= DATA_FORMAT) return Number(digits);
   throw new NodeError(
     'NODE_NEWER_FORMAT',
-    `${directory} has data format ${digits}, and this release of kvd supports formats up to ${CONSISTENT_FORMAT}; nothing was changed. Run the newer kvd that wrote it, or restore a backup from before the upgrade`,
+    `${directory} has data format ${digits}, and this release of kvd supports formats up to ${DATA_FORMAT}; nothing was changed. Run the newer kvd that wrote it, or restore a backup from before the upgrade`,
   );
 }
 
@@ -53,7 +51,7 @@ export function checkFormat({ fileSystem, path }: DataDirectory): number | undef
 }
 
 /** Replaces the FORMAT file atomically, unless it is current. The caller must hold the engine's lock. */
-export function recordFormat(directory: DataDirectory, format: number = DIRECTORY_FORMAT): void {
-  if ((checkFormat(directory) ?? 0) >= format) return;
-  replaceFile(directory.fileSystem, { directory: directory.path, name: FORMAT_FILE }, `${format}\n`);
+export function recordFormat(directory: DataDirectory): void {
+  if ((checkFormat(directory) ?? 0) >= DATA_FORMAT) return;
+  replaceFile(directory.fileSystem, { directory: directory.path, name: FORMAT_FILE }, `${DATA_FORMAT}\n`);
 }

@@ -1,6 +1,6 @@
 /** Opens the engine in a node's data directory, and marks the directory with the format of this release. */
 import { Engine, type EngineDependencies, type EngineOptions } from '@kvd/lsm';
-import { FEATURE_NODE_FORMAT_3, FEATURE_NODE_FORMAT_4, withFeatures } from '@kvd/lsm/internal';
+import { FEATURE_NODE_FORMAT_3, FEATURE_NODE_FORMAT_4, FEATURE_NODE_FORMAT_6, withFeatures } from '@kvd/lsm/internal';
 import { type DataDirectory, FORMAT_FILE, recordFormat } from './directory-format.ts';
 
 /** The caller must have called `checkFormat`. Rejects as `Engine.open` does. */
@@ -10,7 +10,7 @@ export async function openNodeEngine(
   dependencies: Partial<EngineDependencies> = {},
 ): Promise<Engine> {
   const { fileSystem, path } = directory;
-  const marked = withFeatures(options, FEATURE_NODE_FORMAT_3 | FEATURE_NODE_FORMAT_4);
+  const marked = withFeatures(options, FEATURE_NODE_FORMAT_3 | FEATURE_NODE_FORMAT_4 | FEATURE_NODE_FORMAT_6);
   const engine = await Engine.open(`${path}/engine`, marked, { ...dependencies, fileSystem });
   const record = (): void => {
     try {

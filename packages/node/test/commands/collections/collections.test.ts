@@ -214,7 +214,9 @@ it('RESTORE takes what DUMP has given, however long, as long as each value may b
     expect(await restore('restore')).toBe('+OK\r\n');
     expect(String(await there.pipeline([['HLEN', 'k'].map((word) => Buffer.from(word))]))).toBe(':2\r\n');
     await say(`HSET k c ${'v'.repeat(1001)}`);
-    expect(await restore('RESTORE')).toBe('-ERR kvd: value 1001 bytes exceeds max-value 1000 bytes\r\n');
+    expect(await restore('RESTORE')).toBe(
+      '-ERR kvd: value 1001 bytes exceeds max-value-bytes, which is 1000 bytes; that setting can be at most 64 MB\r\n',
+    );
   } finally {
     there.close();
     await small.stop();

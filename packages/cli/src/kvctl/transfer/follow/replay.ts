@@ -7,7 +7,7 @@ import { ErrorReply } from '../../wire.ts';
 import type { Command } from '../channel.ts';
 import { type ClusterClient, DATABASES, isUncertain } from '../cluster-client.ts';
 import { batchesOf, type KeyName } from '../key-data.ts';
-import { VALUE_BYTES_MAX } from '../key-writer.ts';
+import { VALUE_BYTES_MAX } from '../large-strings.ts';
 
 /** `uncertain` is `failed` by an attempt that may still take effect. */
 export type ReplayOutcome = 'done' | 'failed' | 'uncertain';
