@@ -576,7 +576,11 @@ export class Background {
     // A nearly full disk takes only deletes, and the compactions need those to get ahead.
     stall.delayMs = this.#stopped || space.isLow ? 0 : writeDelayMs(options, pressure);
     const { delayMs } = stall;
+    if (before > 0 === delayMs > 0) return;
     // Deferred: a listener may write, and must not do so inside the write that caused the stall.
-    if (before > 0 !== delayMs > 0) this.#dependencies.timers.defer(() => this.#emit({ type: 'stall', delayMs }));
+    this.#dependencies.timers.defer(() => {
+      this.#emit({ type: 'stall', delayMs });
+      if (stall.delayMs === 0) stall.release();
+    });
   }
 }

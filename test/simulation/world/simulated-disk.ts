@@ -139,7 +139,8 @@ export class SimulatedDisk {
   rot(spots: number, chance: number, extension: '.sst' | '.log' = '.sst'): number {
     const random = new RandomStream(chance, this.node, spots);
     const files = [...this.image()].filter(
-      ([path, { length }]) => path.endsWith(extension) && !path.includes('trash') && length > 0,
+      ([path, { length }]) =>
+        (extension === '.log' ? path.endsWith('.log') : isDataFile(path)) && !path.includes('trash') && length > 0,
     );
     if (files.length === 0) return 0;
     this.#memory.withoutFaults(() => {
@@ -224,8 +225,8 @@ export class SimulatedDisk {
     const isWrite = operation === 'write' && (bytes ?? 1) > 0;
     if (failing.has('full') && (isWrite || operation === 'mkdir' || operation === 'link'))
       return diskError('ENOSPC', path);
-    if (failing.has('reads') && operation === 'read' && path.endsWith('.sst')) return diskError('EIO', path);
-    if (failing.has('tables') && isWrite && path.endsWith('.sst')) return diskError('EIO', path);
+    if (failing.has('reads') && operation === 'read' && isDataFile(path)) return diskError('EIO', path);
+    if (failing.has('tables') && isWrite && isDataFile(path)) return diskError('EIO', path);
     if (failing.has('logs') && isWrite && path.endsWith('.log')) return diskError('EIO', path);
     return undefined;
   }
@@ -268,4 +269,8 @@ export class SimulatedDisk {
 
 function diskError(code: string, path: string): Error {
   return Object.assign(new Error(`${code}: ${path}`), { code });
+}
+
+function isDataFile(path: string): boolean {
+  return path.endsWith('.sst') || path.endsWith('.blob');
 }

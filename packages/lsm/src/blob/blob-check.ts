@@ -1,7 +1,8 @@
 /** Reads a whole blob file through its checksums. Both checks yield the bytes of each slice, so that the caller can pause. */
 import { LsmError } from '../errors.ts';
 import type { BlobMeta, IdRange } from './blob-format.ts';
-import { BlobReader, type Directory } from './blob-reader.ts';
+import type { Directory } from './blob-file.ts';
+import { BlobScanner } from './blob-scanner.ts';
 
 const SLICE_BYTES = 512 * 1024;
 
@@ -12,7 +13,7 @@ export interface BlobLoss extends IdRange {
 
 /** Throws LSM_CORRUPTION or LSM_IO at the first problem. */
 export function* auditBlobFile(directory: Directory, file: BlobMeta): Generator<number, void> {
-  const reader = BlobReader.open(directory, file, file.recordBytes / file.values < 4096);
+  const reader = new BlobScanner(directory, file, file.recordBytes / file.values < 4096);
   yield* visitRecords(reader, (position) => reader.borrowRecord(position));
 }
 
@@ -28,14 +29,14 @@ export function* blobLosses(directory: Directory, file: BlobMeta): Generator<num
       return undefined;
     }
   };
-  const reader = attempt(file.firstId, file.lastId, () => BlobReader.open(directory, file));
+  const reader = attempt(file.firstId, file.lastId, () => new BlobScanner(directory, file));
   if (reader !== undefined)
     yield* visitRecords(reader, (at) => attempt(reader.idAt(at), reader.idAt(at), () => reader.borrowRecord(at)));
   return losses;
 }
 
 /** Calls `visit` with each position, and closes the reader. */
-export function* visitRecords(reader: BlobReader, visit: (position: number) => void): Generator<number, void> {
+export function* visitRecords(reader: BlobScanner, visit: (position: number) => void): Generator<number, void> {
   try {
     let doneBytes = 0;
     for (let position = 0; position < reader.meta.values; position++) {

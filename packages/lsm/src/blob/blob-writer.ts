@@ -11,6 +11,7 @@ export interface BlobOutputs {
   /** They are used in order. The last file takes all that is left. */
   readonly fileNumbers: readonly number[];
   readonly fileSizeBytes: number;
+  readonly isRewritten?: boolean;
 }
 
 export interface BlobRecord {
@@ -28,8 +29,7 @@ export class BlobWriter {
   readonly #buffer = Buffer.allocUnsafeSlow(BUFFER_BYTES);
   #file: File | undefined;
   #ids: number[] = [];
-  #ends: number[] = [];
-  #fingerprint = 0;
+  #offsets: number[] = [];
   #buffered = 0;
   #written = 0;
 
@@ -39,29 +39,31 @@ export class BlobWriter {
     this.#outputs = outputs;
   }
 
-  /** Ids must ascend. Throws LSM_IO, LSM_NO_SPACE. */
-  add({ id, stored, codec, checksum }: BlobRecord): void {
+  /** Ids must ascend. Returns the record's offset in its file. Throws LSM_IO, LSM_NO_SPACE. */
+  add({ id, stored, codec, checksum }: BlobRecord): number {
+    const offset = this.#written + this.#buffered;
     this.#append(stored);
     this.#buffer[this.#buffered] = codec;
     this.#buffered = this.#buffer.writeUInt32LE(checksum, this.#buffered + 1);
     const end = this.#written + this.#buffered;
     this.#ids.push(id);
-    this.#ends.push(end);
-    this.#fingerprint ^= checksum;
+    this.#offsets.push(offset);
     const { fileNumbers, fileSizeBytes } = this.#outputs;
     if (end >= fileSizeBytes && this.files.length + 1 < fileNumbers.length) this.finish();
+    return offset;
   }
 
   /** Ends the current file, if there is one. Throws as `add`. */
   finish(): void {
     if (this.#ids.length === 0) return;
-    const tail = encodeTail(this.#ids, this.#ends, this.#fingerprint);
+    const { isRewritten = false } = this.#outputs;
+    const tail = encodeTail(this.#ids, this.#offsets, { recordBytes: this.#written + this.#buffered, isRewritten });
     this.#append(tail);
     this.#flush();
     this.#use((file) => file.syncNow());
     this.#use((file) => file.close());
     this.files.push({ number: this.#number, sizeBytes: this.#written, ...decodeBlobFooter(tail) });
-    [this.#file, this.#ids, this.#ends, this.#fingerprint, this.#written] = [undefined, [], [], 0, 0];
+    [this.#file, this.#ids, this.#offsets, this.#written] = [undefined, [], [], 0];
   }
 
   /** For a job that has failed. Its owner removes the files. */

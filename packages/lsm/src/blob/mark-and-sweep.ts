@@ -6,7 +6,8 @@ import type { FileSystem } from '../file-system/file-system.ts';
 import { typed, unlessLost } from '../file-system/io-error.ts';
 import { auditBlobFile, visitRecords } from './blob-check.ts';
 import { type BlobMeta, type IdRange, idsOverlap, rangeWith } from './blob-format.ts';
-import { BlobReader, type Directory } from './blob-reader.ts';
+import type { Directory } from './blob-file.ts';
+import { BlobScanner } from './blob-scanner.ts';
 import { BlobWriter } from './blob-writer.ts';
 import { readReferencedIds } from './table-references.ts';
 
@@ -34,7 +35,7 @@ class Marker implements IdRange, Marks {
   live: Uint8Array | undefined;
   liveBytes = 0;
   readonly #directory: Directory;
-  #index: BlobReader | undefined;
+  #index: BlobScanner | undefined;
 
   constructor(directory: Directory, file: BlobMeta) {
     this.#directory = directory;
@@ -57,11 +58,8 @@ class Marker implements IdRange, Marks {
     this.liveBytes = this.file.recordBytes;
   }
 
-  /** Only the index is needed, so the file keeps no descriptor. */
-  #opened(): BlobReader {
-    if (this.#index !== undefined) return this.#index;
-    this.#index = BlobReader.open(this.#directory, this.file);
-    this.#index.close();
+  #opened(): BlobScanner {
+    this.#index ??= new BlobScanner(this.#directory, this.file);
     return this.#index;
   }
 }
@@ -70,10 +68,14 @@ class Marker implements IdRange, Marks {
 export function* sweep(job: SweepJob, fileSystem: FileSystem, pace?: Pace): Generator<number, Partial<JobResult>> {
   const directory = { fileSystem, directory: job.directory };
   const limits = new OutputLimits(job, fileSystem, pace);
-  const writer = new BlobWriter(fileSystem, job.directory, { fileNumbers: [job.fileNumber], fileSizeBytes: Infinity });
+  const writer = new BlobWriter(fileSystem, job.directory, {
+    fileNumbers: [job.fileNumber],
+    fileSizeBytes: Infinity,
+    isRewritten: true,
+  });
   try {
     for (const { file, live } of job.inputs) {
-      const reader = BlobReader.open(directory, file);
+      const reader = new BlobScanner(directory, file);
       yield* visitRecords(reader, (position) => {
         if (live?.[position] === 0) return;
         limits.take(reader.sizeAt(position));

@@ -10,7 +10,7 @@ import { PROPERTY_BLOB_BYTES, PROPERTY_REFERENCES, type PropertyBag } from '../s
 import { createReadCounters } from '../sstable/read-counters.ts';
 import { TableFile } from '../sstable/table-file.ts';
 import { decodeReference, type IdRange } from './blob-format.ts';
-import type { Directory } from './blob-reader.ts';
+import type { Directory } from './blob-file.ts';
 
 /** The property `kvd.references`, in the table and in the MANIFEST. */
 export interface TableReferences extends IdRange {

@@ -6,7 +6,7 @@ import { copyOf } from '../encoding/copy-bytes.ts';
 import { KIND_BLOB_REFERENCE, KIND_PUT, kindAt } from '../encoding/internal-key.ts';
 import type { TableWriter } from '../sstable/table-writer.ts';
 import { encodeReference, RECORD_TRAILER_BYTES, recordChecksum } from './blob-format.ts';
-import type { Directory } from './blob-reader.ts';
+import type { Directory } from './blob-file.ts';
 import { BlobWriter } from './blob-writer.ts';
 
 export class ValueSeparator {
@@ -28,9 +28,12 @@ export class ValueSeparator {
     const id = this.#nextId++;
     const { codec, bytes: stored } = this.#compressor.compress(value) ?? { codec: CODEC_NONE, bytes: value };
     const checksum = recordChecksum(id, codec, stored);
-    this.writer.add({ id, stored, codec, checksum });
+    const offset = this.writer.add({ id, stored, codec, checksum });
     const referenceKey = copyOf(key);
     referenceKey[key.length - 1] = KIND_BLOB_REFERENCE;
-    table.add(referenceKey, encodeReference({ id, recordBytes: stored.length + RECORD_TRAILER_BYTES, checksum }));
+    table.add(
+      referenceKey,
+      encodeReference({ id, recordBytes: stored.length + RECORD_TRAILER_BYTES, offset, codec, checksum }),
+    );
   }
 }

@@ -1,12 +1,13 @@
 /**
- * Decompressed blocks of all tables, bounded by their bytes. Each table keeps its own array by offset, so that a hit
+ * Decompressed blocks and blob values, bounded by their bytes. Each table keeps its own array by offset, so that a hit
  * is one array access, and a table that goes takes its blocks along.
  *
  * Once the cache is full, a point read adds a block only if the block was missed a short while ago too. Keeping a block
  * costs more than reading it, and most blocks of a large store would be evicted before their next use.
  */
+import { Buffer } from 'node:buffer';
 import type { Block } from '../sstable/block.ts';
-import { ClockCache } from './clock-cache.ts';
+import { CacheNode, ClockCache } from './clock-cache.ts';
 
 /** What a block costs beside its bytes: objects and bucket, roughly. */
 const BLOCK_OVERHEAD_BYTES = 300;
@@ -14,18 +15,22 @@ const BLOCK_OVERHEAD_BYTES = 300;
 const BYTES_PER_MISS = 16 * 1024;
 /** Bounds the array of a very large table, whose buckets then hold several blocks. */
 const BUCKETS_MAX = 64 * 1024;
+/** No blob value takes more of the cache. */
+const VALUE_SHARE_MAX = 1 / 4;
 const MISSES_MIN = 64;
 const MISSES_MAX = 1024 * 1024;
 
 export class BlockCache {
-  readonly clock: ClockCache<Block>;
+  readonly clock: ClockCache<Block | CachedValue>;
   /** Hashes of blocks that were missed lately. Each has one place, and replaces what is there. */
   readonly #missed: Int32Array;
   #tables = 0;
 
   /** 0: nothing is cached. */
   constructor(capacityBytes: number) {
-    this.clock = new ClockCache<Block>(capacityBytes, (block) => block.cachedIn?.evicted(block));
+    this.clock = new ClockCache(capacityBytes, (node) =>
+      node instanceof CachedValue ? node.cachedIn.delete(node.key) : node.cachedIn?.evicted(node),
+    );
     const misses = Math.floor(capacityBytes / BYTES_PER_MISS);
     this.#missed = new Int32Array(Math.min(MISSES_MAX, Math.max(MISSES_MIN, misses)));
   }
@@ -40,8 +45,10 @@ export class BlockCache {
     return new TableBlocks(this, ++this.#tables, sizeBytes, Math.min(BUCKETS_MAX, 2 * blocks + 1));
   }
 
-  /** Notes a miss, and returns whether the same block was missed lately. */
-  missedAgain(table: number, offset: number): boolean {
+  /** Notes a miss, and returns whether the cache has free space, or the same bytes were missed lately. */
+  admits(table: number, offset: number, bytes: number): boolean {
+    // After an eviction, space for about one block is left. That must not count as free.
+    if (this.clock.fits(Math.max(this.clock.capacity / 64, bytes))) return true;
     const hash = Math.imul(offset ^ Math.imul(table, 0x85ebca6b), 0x9e3779b1);
     const place = (hash >>> 8) % this.#missed.length;
     const isAgain = this.#missed[place] === hash;
@@ -75,10 +82,7 @@ export class TableBlocks {
 
   /** Whether a block that a point read has just missed is worth keeping. `storedBytes`: its size in the file. */
   admits(offset: number, storedBytes: number): boolean {
-    const { clock } = this.#cache;
-    // After an eviction, space for about one block is left. That must not count as free.
-    const isFree = clock.fits(Math.max(clock.capacity / 64, storedBytes));
-    return isFree || this.#cache.missedAgain(this.#table, offset);
+    return this.#cache.admits(this.#table, offset, storedBytes);
   }
 
   /** Keeps a block that is not in the cache; one that is larger than all of the cache is not kept. */
@@ -114,5 +118,54 @@ export class TableBlocks {
 
   #bucketOf(offset: number): number {
     return (offset * this.#bucketsPerByte) | 0;
+  }
+}
+
+class CachedValue extends CacheNode {
+  readonly bytes: Buffer;
+  readonly key: number;
+  readonly cachedIn: Map<number, CachedValue>;
+
+  constructor(bytes: Buffer, key: number, cachedIn: Map<number, CachedValue>) {
+    super(bytes.length + BLOCK_OVERHEAD_BYTES);
+    // A pooled buffer would keep its whole pool alive.
+    this.bytes = Buffer.allocUnsafeSlow(bytes.length);
+    this.bytes.set(bytes);
+    this.key = key;
+    this.cachedIn = cachedIn;
+  }
+}
+
+/** The cached parts of one blob file. */
+export class CachedValues {
+  readonly #cache: BlockCache;
+  readonly #file: number;
+  readonly #values = new Map<number, CachedValue>();
+
+  constructor(cache: BlockCache, fileNumber: number) {
+    this.#cache = cache;
+    this.#file = -fileNumber;
+  }
+
+  get(key: number): Buffer | undefined {
+    const value = this.#values.get(key);
+    if (value !== undefined) value.isUsed = true;
+    return value?.bytes;
+  }
+
+  /** Keeps a copy of bytes that were just missed, if they are worth it, and returns whether it has. */
+  offer(key: number, bytes: Buffer): boolean {
+    const cache = this.#cache;
+    const isSmall = bytes.length + BLOCK_OVERHEAD_BYTES <= cache.clock.capacity * VALUE_SHARE_MAX;
+    if (!isSmall || !cache.admits(this.#file, key, bytes.length)) return false;
+    const value = new CachedValue(bytes, key, this.#values);
+    this.#values.set(key, value);
+    cache.clock.add(value);
+    return true;
+  }
+
+  clear(): void {
+    for (const value of this.#values.values()) this.#cache.clock.remove(value);
+    this.#values.clear();
   }
 }

@@ -75,26 +75,26 @@ export class TableCache {
     return known?.reader as TableReader | undefined;
   }
 
-  /** The reader of a blob file, for use before the next call. Throws as `get`. */
+  /** The reader of a blob file, for use before the next call. */
   blobReader(file: BlobMeta): BlobReader {
     const known = this.#tables.get(file.number);
     if (known !== undefined) {
       known.isUsed = true;
       return known.reader as BlobReader;
     }
-    const reader = new BlobReader(file, this.#immutableFile(file, blobFileName(file.number)));
+    const reader = new BlobReader(
+      file,
+      this.#immutableFile(file, blobFileName(file.number)),
+      this.#dependencies.blockCache,
+    );
     this.#opened(Object.assign(new OpenTable(file.number), { reader, weight: reader.memoryBytes }));
     return reader;
   }
 
-  isOpen(number: number): boolean {
-    return this.#tables.has(number);
-  }
-
   /** A value from the blob files of a version, in memory of its own. Throws as `get`. */
-  readBlob(files: readonly BlobMeta[], reference: BlobReference): Buffer {
+  readBlob(files: readonly BlobMeta[], reference: BlobReference, fillCache = true): Buffer {
     const file = rangeWith(files, reference.id);
-    if (file !== undefined) return this.blobReader(file).value(reference);
+    if (file !== undefined) return this.blobReader(file).value(reference, fillCache);
     throw new LsmError('LSM_CORRUPTION', `no blob file has value ${reference.id}`, { kind: 'missing' });
   }
 

@@ -4,7 +4,7 @@
  */
 import { blobLosses } from '../blob/blob-check.ts';
 import { type IdRange, rangeWith } from '../blob/blob-format.ts';
-import type { Directory } from '../blob/blob-reader.ts';
+import type { Directory } from '../blob/blob-file.ts';
 import { readReferencedIds } from '../blob/table-references.ts';
 import type { LostRange } from '../compaction/job.ts';
 import { referringTo } from '../compaction/job-maker.ts';

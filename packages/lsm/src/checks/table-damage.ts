@@ -16,7 +16,7 @@ import { createReadCounters } from '../sstable/read-counters.ts';
 import { type CheckedTable, entriesInSlices, inTurns } from '../sstable/table-check.ts';
 import { TableReader } from '../sstable/table-reader.ts';
 import type { BlobMeta } from '../blob/blob-format.ts';
-import type { Directory } from '../blob/blob-reader.ts';
+import type { Directory } from '../blob/blob-file.ts';
 import { isBlobFile, type TableMeta, type Version } from '../version/version.ts';
 import type { VersionSet } from '../version/version-set.ts';
 

@@ -3,7 +3,8 @@
  * any two. The next read opens the file again, so a bound on open files never ends an iterator.
  */
 import { Buffer } from 'node:buffer';
-import { uncompress } from '../encoding/compression.ts';
+import { CODEC_SNAPPY, uncompress } from '../encoding/compression.ts';
+import { decodeSnappy, Scratch } from '../encoding/snappy-decoder.ts';
 import { LsmError } from '../errors.ts';
 import type { PageLoader, TableOnDisk } from '../reads/page-loader.ts';
 import type { ReadLatency } from '../reads/read-latency.ts';
@@ -27,6 +28,16 @@ export interface ImmutableFileDependencies {
   readonly readsAhead?: boolean;
   /** Called each time that the file has been opened. */
   readonly onOpen?: () => void;
+}
+
+/** Up to this many bytes are read and decoded in memory that all files share. Reads are synchronous, so that is safe. */
+export const SCRATCH_BYTES: number = 64 * 1024;
+const stored = new Scratch(SCRATCH_BYTES);
+const decoded = new Scratch(SCRATCH_BYTES);
+
+/** Memory that is valid until the next call. */
+export function borrowBytes(length: number): Buffer {
+  return length <= SCRATCH_BYTES ? stored.bytes.subarray(0, length) : Buffer.allocUnsafeSlow(length);
 }
 
 export abstract class ImmutableFile {
@@ -71,6 +82,14 @@ export abstract class ImmutableFile {
       counters.bytesRead += count;
       done(bytes);
     });
+  }
+
+  /** Decodes the first bytes of the borrowed memory, valid until the next call. Undefined if `uncompress` has to do it. */
+  protected uncompressBorrowed(codec: number, length: number): Buffer | undefined {
+    const decodedLength = codec === CODEC_SNAPPY ? decodeSnappy(stored, length, decoded) : -1;
+    if (decodedLength < 0) return undefined;
+    this.dependencies.counters.bytesDecompressed += decodedLength;
+    return decoded.bytes.subarray(0, decodedLength);
   }
 
   protected uncompress(codec: number, bytes: Buffer, offset: number): Buffer {

@@ -144,18 +144,16 @@ export class Prefetcher {
     return undefined;
   }
 
-  /** The file's index, and then the value, go to the page cache. */
-  #loadForBlob({ version }: TreeView, { id, recordBytes }: BlobReference): Load | undefined {
-    const file = rangeWith(version.blobs, id);
+  /** A blob value goes to the page cache. */
+  #loadForBlob({ version }: TreeView, reference: BlobReference): Load | undefined {
+    const file = rangeWith(version.blobs, reference.id);
     if (file === undefined) return undefined;
     const table = { number: file.number, sizeBytes: file.sizeBytes, name: blobFileName(file.number) };
-    let extent = { table, from: file.recordBytes, until: file.sizeBytes };
-    if (this.#tables.isOpen(file.number) || this.#loader.isLoaded(extent)) {
-      const reader = this.#tables.blobReader(file);
-      const from = reader.offsetAt(reader.positionOf(id));
-      extent = { table, from, until: from + Math.min(recordBytes, BLOB_BYTES_MAX) };
+    for (const { offset, length } of this.#tables.blobReader(file).partsToRead(reference)) {
+      const extent = { table, from: offset, until: offset + Math.min(length, BLOB_BYTES_MAX) };
+      if (!this.#loader.isLoaded(extent)) return (done) => this.#loader.load([extent], () => done(() => true));
     }
-    return this.#loader.isLoaded(extent) ? undefined : (done) => this.#loader.load([extent], () => done(() => true));
+    return undefined;
   }
 
   #loadForRange(table: TableMeta, { gte, lt }: KeyRange): Load | undefined {

@@ -127,7 +127,7 @@ export class ReadPath {
     const { resolve, deadSpans } = this;
     const { gte, gt, lte, lt } = bounds;
     const { sequence, version } = view;
-    const readBlob = (reference: BlobReference): Buffer => this.#tables.readBlob(version.blobs, reference);
+    const readBlob = (reference: BlobReference): Buffer => this.#tables.readBlob(version.blobs, reference, fillCache);
     return new VisibleIterator(source, { gte, gt, lte, lt, sequence, resolve, readBlob, covers, deadSpans });
   }
 

@@ -3,8 +3,14 @@
  * checksum in the reference tells which one has the value.
  */
 import { Buffer } from 'node:buffer';
-import { BLOB_FOOTER_BYTES, type BlobMeta, type BlobReference, decodeBlobFooter } from '../blob/blob-format.ts';
-import type { Directory } from '../blob/blob-reader.ts';
+import {
+  BLOB_FOOTER_BYTES,
+  type BlobMeta,
+  type BlobReference,
+  decodeBlobFooter,
+  summaryOffsetOf,
+} from '../blob/blob-format.ts';
+import type { Directory } from '../blob/blob-file.ts';
 import { TableCache } from '../cache/table-cache.ts';
 import { LsmError } from '../errors.ts';
 import { blobFileName, fileNumbers } from '../file-system/file-names.ts';
@@ -55,7 +61,7 @@ function describe({ fileSystem, directory }: Directory, number: number): BlobMet
     if (sizeBytes < footer.length) return undefined;
     withFile(fileSystem.open(path, 'read'), (file) => file.read(footer, sizeBytes - footer.length));
     const meta = { number, sizeBytes, ...decodeBlobFooter(footer) };
-    return meta.recordBytes < sizeBytes - footer.length ? meta : undefined;
+    return summaryOffsetOf(meta) < sizeBytes - footer.length ? meta : undefined;
   } catch (error) {
     throw typed(error, 'read', path);
   }

@@ -1,9 +1,13 @@
 /** The file of a table: reads blocks and checks them, each time. */
 import { Buffer } from 'node:buffer';
-import { CODEC_NONE, CODEC_SNAPPY } from '../encoding/compression.ts';
-import { decodeSnappy, Scratch } from '../encoding/snappy-decoder.ts';
+import { CODEC_NONE } from '../encoding/compression.ts';
 import type { TableSalt } from '../compaction/job.ts';
-import { ImmutableFile, type ImmutableFileDependencies } from '../file-system/immutable-file.ts';
+import {
+  borrowBytes,
+  ImmutableFile,
+  type ImmutableFileDependencies,
+  SCRATCH_BYTES,
+} from '../file-system/immutable-file.ts';
 import {
   BLOCK_TRAILER_BYTES,
   type BlockHandle,
@@ -24,10 +28,6 @@ export interface TableFileDependencies extends ImmutableFileDependencies {
  */
 export type Loaded = (keep: () => boolean) => void;
 
-/** Blocks up to this size are read and decoded in memory that all tables share. Reads are synchronous, so that is safe. */
-const SCRATCH_BYTES = 64 * 1024;
-const stored = new Scratch(SCRATCH_BYTES);
-const decoded = new Scratch(SCRATCH_BYTES);
 const PAGE_BYTES = 4096;
 
 export class TableFile extends ImmutableFile {
@@ -71,11 +71,8 @@ export class TableFile extends ImmutableFile {
     const raw = this.#readChecked(handle);
     const { length } = handle;
     if (raw[length] === CODEC_NONE) return raw.subarray(0, length);
-    const isInScratch = raw[length] === CODEC_SNAPPY && raw.length <= SCRATCH_BYTES;
-    const decodedLength = isInScratch ? decodeSnappy(stored, length, decoded) : -1;
-    if (decodedLength < 0) return this.#unpack(raw, handle);
-    this.dependencies.counters.bytesDecompressed += decodedLength;
-    return decoded.bytes.subarray(0, decodedLength);
+    const decoded = raw.length <= SCRATCH_BYTES ? this.uncompressBorrowed(raw[length] as number, length) : undefined;
+    return decoded ?? this.#unpack(raw, handle);
   }
 
   /** Reads a block off the main thread. `done` gets it as it is stored, for `decodeBlock`, or nothing after an error. */
@@ -119,8 +116,7 @@ export class TableFile extends ImmutableFile {
 
   /** The block as it is stored, with its trailer. */
   #readChecked(handle: BlockHandle): Buffer {
-    const total = this.#storedBytes(handle);
-    const raw = total <= SCRATCH_BYTES ? stored.bytes.subarray(0, total) : Buffer.allocUnsafeSlow(total);
+    const raw = borrowBytes(this.#storedBytes(handle));
     this.read(raw, handle.offset);
     this.#check(raw, handle);
     return raw;

@@ -110,7 +110,7 @@ function decodeLogs(bytes: Buffer): LogState[] {
 
 function encodeBlob(file: BlobMeta): Buffer {
   const { number, sizeBytes, firstId, lastId, values, recordBytes, checksum, corruption = '' } = file;
-  const numbers = varints(number, sizeBytes, firstId, lastId, values, recordBytes, checksum);
+  const numbers = varints(number, sizeBytes, firstId, lastId, values, recordBytes, Number(file.isRewritten), checksum);
   return Buffer.concat([numbers, sized(Buffer.from(corruption))]);
 }
 
@@ -124,6 +124,7 @@ function decodeBlob(bytes: Buffer): BlobMeta {
     lastId: next(),
     values: next(),
     recordBytes: next(),
+    isRewritten: next() !== 0,
     checksum: next(),
     corruption: take(bytes, cursor, next()).toString() || undefined,
   };

@@ -69,17 +69,24 @@ test('a value is written once, and keeps its file through compactions', async ()
 });
 
 test('a value takes one read and no copy, and its key takes none', async () => {
-  const { engine } = await filled();
-  wrongKeys(engine);
+  const { engine } = await filled({ blockCacheSizeBytes: 19_000 });
+  engine.getSync(keyOf(6));
   const before = engine.stats().reads;
   engine.getSync(keyOf(7));
   expect(await engine.has(keyOf(8))).toBe(true);
-  expect(await Array.fromAsync(engine.iterate({ values: false }))).toHaveLength(KEYS);
   expect(engine.stats().reads).toMatchObject({
     blobsRead: before.blobsRead + 1,
     bytesRead: before.bytesRead + VALUE_BYTES + 5,
     bytesCopied: before.bytesCopied,
   });
+  expect(await Array.fromAsync(engine.iterate({ values: false }))).toHaveLength(KEYS);
+  expect(engine.stats().reads.blobsRead).toBe(before.blobsRead + 1);
+});
+
+test('a value that is read again comes from the cache, as a copy', async () => {
+  const { engine } = await filled();
+  for (let i = 0; i < 2; i++) engine.getSync(keyOf(7)).fill(0);
+  expect([String(engine.getSync(keyOf(7))), engine.stats().reads.blobsRead]).toEqual([String(valueFor(7)), 1]);
 });
 
 test.each([
