@@ -5,9 +5,9 @@ import { ENGINE_MUTANTS } from './engine/engine-mutants.ts';
 import { planted } from './edit.ts';
 import { PLANTED_BUGS } from './planted-bugs.ts';
 
-test('there is a bug for each of B1 to B21', () => {
+test('there is a bug for each of B1 to B23', () => {
   const numbers = ENGINE_MUTANTS.map(({ bug }) => bug.split(':')[0]);
-  expect(numbers).toEqual(Array.from({ length: 21 }, (_, i) => `B${i + 1}`));
+  expect(numbers).toEqual(Array.from({ length: 23 }, (_, i) => `B${i + 1}`));
 });
 
 test('each bug has a name of its own', () => {

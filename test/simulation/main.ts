@@ -44,6 +44,7 @@ const HELP = `npm run sim -- [flags]
   --replace-disks      at the end of each seed an operator replaces disks, one after the other
   --forget-deletes     deletes are forgotten while the faults go on, as in some of the seeds
   --cold-reads         reads miss the caches, and wait for the disk off the main thread
+  --blobs              nearly all values go to blob files
   --small-tables       tables are so small that every bootstrap ingests them
   --same-members       nobody joins or leaves
   --datacenters N      the nodes are in so many data centres, 40 ms apart
@@ -71,6 +72,7 @@ const world = {
   ...(values['replace-disks'] ? { replacesDisks: true } : {}),
   ...(values['forget-deletes'] ? { forgetsDeletes: true } : {}),
   ...(values['cold-reads'] ? { coldReads: true } : {}),
+  ...(values.blobs ? { blobs: true } : {}),
   ...(values['small-tables'] ? { smallTables: true } : {}),
   ...(values.consistent ? { consistent: true } : {}),
   ...(values['same-members'] ? { changesRing: false } : {}),
@@ -159,11 +161,13 @@ function replayArguments(seed: number): string {
     consistent = false,
     coldReads,
     smallTables,
+    blobs,
     ...named
   } = world;
   const flags = Object.entries(named).map(([name, value]) => `--${name} ${value}`);
   if (!changesRing) flags.push('--same-members');
   if (coldReads) flags.push('--cold-reads');
+  if (blobs) flags.push('--blobs');
   if (smallTables) flags.push('--small-tables');
   if (consistent) flags.push('--consistent');
   if (replacesDisks) flags.push('--replace-disks');
@@ -250,6 +254,7 @@ function readFlags() {
         'replace-disks': { type: 'boolean', default: false },
         'forget-deletes': { type: 'boolean', default: false },
         'cold-reads': { type: 'boolean', default: false },
+        blobs: { type: 'boolean', default: false },
         'small-tables': { type: 'boolean', default: false },
         'same-members': { type: 'boolean', default: false },
         datacenters: { type: 'string' },

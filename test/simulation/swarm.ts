@@ -75,6 +75,8 @@ export interface SettingsOverrides {
   readonly forgetsDeletes?: boolean;
   /** Tables are so small that every bootstrap ingests them. */
   readonly smallTables?: boolean;
+  /** Nearly all values go to blob files. */
+  readonly blobs?: boolean;
   /** False: the members stay those of the beginning. @default true */
   readonly changesRing?: boolean;
   /** The nodes are in so many data centres, 40 ms apart. */
@@ -108,6 +110,10 @@ const ENGINE_KNOBS: readonly (readonly [keyof EngineKnobs, readonly (number | st
 ];
 
 export function drawSettings(random: RandomStream, overrides: SettingsOverrides = {}): Settings {
+  if (overrides.blobs) {
+    const drawn = drawSettings(random, { ...overrides, blobs: false });
+    return { ...drawn, engine: { ...drawn.engine, blobValueBytesMin: 24 } };
+  }
   if (overrides.smallTables) {
     const drawn = drawSettings(random, { ...overrides, smallTables: false });
     return { ...drawn, engine: { ...drawn.engine, tableSizeBytes: 1024 } };

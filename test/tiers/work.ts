@@ -16,6 +16,9 @@ export const SIMULATIONS: readonly SeedRange[] = [
   { script: 'sim', flags: ['--datacenters', '3'], seeds: 10 },
   // Every bootstrap ingests tables.
   { script: 'sim', flags: ['--small-tables', '--replace-disks'], seeds: 20 },
+  // Values are in blob files, which also rot and fail.
+  { script: 'sim', flags: ['--blobs', '--operations', '120'], seeds: 40 },
+  { script: 'sim', flags: ['--blobs', '--consistent'], seeds: 20 },
   // Commands wait for the disk, and are run again.
   { script: 'sim', flags: ['--cold-reads', '--operations', '120'], seeds: 20 },
   // A consistent database is strictly serializable under all faults.

@@ -54,6 +54,15 @@ export interface BlobReference {
   readonly checksum: number;
 }
 
+/** The property `kvd.references`, in the table and in the MANIFEST. */
+export interface TableReferences extends IdRange {
+  /** The size of the values' records. */
+  readonly recordBytes: number;
+  /** The handle of the reference block. */
+  readonly offset: number;
+  readonly length: number;
+}
+
 export function encodeReference({ id, recordBytes, offset, codec, checksum }: BlobReference): Buffer {
   const bytes = Buffer.allocUnsafe(varintLength(id) + varintLength(recordBytes) + varintLength(offset) + 5);
   const at = writeVarint(bytes, writeVarint(bytes, writeVarint(bytes, 0, id), recordBytes), offset);

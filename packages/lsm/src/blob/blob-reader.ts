@@ -21,8 +21,6 @@ export class BlobReader extends BlobFile {
   /** Values by their id within the file, and index pages by the complement of their place in the summary. */
   readonly #cached: CachedValues | undefined;
   #summary: Buffer | undefined;
-  /** The count of all blob reads after this file's last one. */
-  #lastRead = -1;
 
   constructor(meta: BlobMeta, dependencies: ImmutableFileDependencies, cache: BlockCache | undefined) {
     super(meta, dependencies);
@@ -62,12 +60,11 @@ export class BlobReader extends BlobFile {
     const { id, recordBytes, codec } = reference;
     const { counters, observed } = this.dependencies;
     const offset = this.#offsetOf(reference);
-    // A scan may take each value from another file. Looking ahead pays only where it does not.
-    if (this.#lastRead === counters.blobsRead) observed?.loader.observer?.used(observed.table, offset);
+    observed?.loader.observer?.used(observed.table, offset);
     const target = codec === CODEC_NONE ? Buffer.allocUnsafe(recordBytes) : borrowBytes(recordBytes);
     const { stored, checksum } = this.readRecord(id, offset, target);
     if (checksum !== reference.checksum) throw this.corrupted('blob', `has another value ${id} than its table`, offset);
-    this.#lastRead = ++counters.blobsRead;
+    counters.blobsRead++;
     if (codec === CODEC_NONE) return stored;
     const borrowed = recordBytes <= BORROWED_BYTES_MAX ? this.uncompressBorrowed(codec, stored.length) : undefined;
     counters.bytesCopied += borrowed?.length ?? 0;

@@ -3,27 +3,14 @@
  * finds the live values without reading any entry.
  */
 import { Buffer } from 'node:buffer';
-import type { TableInput } from '../compaction/job.ts';
+import type { ReferringTable } from '../compaction/job.ts';
 import { readVarint, VARINT_BYTES_MAX, writeVarint } from '../encoding/encoding.ts';
 import { tableFileName } from '../file-system/file-names.ts';
 import { PROPERTY_BLOB_BYTES, PROPERTY_REFERENCES, type PropertyBag } from '../sstable/properties.ts';
 import { createReadCounters } from '../sstable/read-counters.ts';
 import { TableFile } from '../sstable/table-file.ts';
-import { decodeReference, type IdRange } from './blob-format.ts';
+import { decodeReference, type TableReferences } from './blob-format.ts';
 import type { Directory } from './blob-file.ts';
-
-/** The property `kvd.references`, in the table and in the MANIFEST. */
-export interface TableReferences extends IdRange {
-  /** The size of the values' records. */
-  readonly recordBytes: number;
-  /** The handle of the reference block. */
-  readonly offset: number;
-  readonly length: number;
-}
-
-export interface ReferringTable extends TableInput {
-  readonly references: TableReferences;
-}
 
 export class ReferenceBlockBuilder {
   readonly totals = { recordBytes: 0, firstId: Number.MAX_SAFE_INTEGER, lastId: 0 };

@@ -82,11 +82,7 @@ export class TableCache {
       known.isUsed = true;
       return known.reader as BlobReader;
     }
-    const reader = new BlobReader(
-      file,
-      this.#immutableFile(file, blobFileName(file.number)),
-      this.#dependencies.blockCache,
-    );
+    const reader = new BlobReader(file, this.#immutableFile(file), this.#dependencies.blockCache);
     this.#opened(Object.assign(new OpenTable(file.number), { reader, weight: reader.memoryBytes }));
     return reader;
   }
@@ -124,12 +120,14 @@ export class TableCache {
   }
 
   #fileOf(table: TableIdentity): TableFileDependencies {
-    return { ...this.#immutableFile(table, tableFileName(table.number)), salt: table.salt };
+    return { ...this.#immutableFile(table), salt: table.salt };
   }
 
-  #immutableFile({ number, sizeBytes }: TableIdentity | BlobMeta, name: string): ImmutableFileDependencies {
+  #immutableFile(file: TableIdentity | BlobMeta): ImmutableFileDependencies {
+    const [{ number, sizeBytes }, isBlobFile] = [file, 'firstId' in file];
+    const name = isBlobFile ? blobFileName(number) : tableFileName(number);
     const { fileSystem, directory, counters, latency, loader } = this.#dependencies;
-    const observed = loader && { loader, table: { number, sizeBytes, name } };
+    const observed = loader && { loader, table: { number, sizeBytes, isBlobFile } };
     return { fileSystem, path: `${directory}/${name}`, sizeBytes, counters, latency, observed };
   }
 

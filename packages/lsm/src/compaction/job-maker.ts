@@ -1,11 +1,11 @@
 /** Makes background jobs out of sealed memtables and compaction plans: numbers, salts and options in, plain data out. */
 import { type BlobMeta, type IdRange, idsOverlap } from '../blob/blob-format.ts';
-import { blobBytesOf, referencesIn, type ReferringTable } from '../blob/table-references.ts';
+import { blobBytesOf, referencesIn } from '../blob/table-references.ts';
 import type { Memtable } from '../memtable/memtable.ts';
 import { codecOfLevel, type ResolvedOptions } from '../options.ts';
 import type { Random } from '../runtime/timers.ts';
 import { indexBlockBytesOf } from '../sstable/format.ts';
-import type { CompactJob, FlushJob, MarkJob, Marks, Separation, SweepJob, TableInput } from './job.ts';
+import type { CompactJob, FlushJob, MarkJob, Marks, ReferringTable, Separation, SweepJob, TableInput } from './job.ts';
 import { LEVELS, type TableMeta, type Version } from '../version/version.ts';
 import type { SpaceWatch } from '../writes/space-watch.ts';
 import type { CompactionPlan } from './picker.ts';

@@ -2,9 +2,8 @@
  * Background work as data: what goes to a worker and what comes back. Everything here survives structured clone.
  * A job reads files that are immutable and writes only files whose numbers it was given.
  */
-import type { BlobMeta, IdRange } from '../blob/blob-format.ts';
+import type { BlobMeta, IdRange, TableReferences } from '../blob/blob-format.ts';
 import type { BlobOutputs } from '../blob/blob-writer.ts';
-import type { ReferringTable, TableReferences } from '../blob/table-references.ts';
 import { blobFileName, tableFileName } from '../file-system/file-names.ts';
 import type { CodecName } from '../options.ts';
 import type { RangeDelete } from '../range-delete/fragment.ts';
@@ -16,6 +15,10 @@ export interface TableInput {
   readonly salt: TableSalt;
   /** When not 0: the sequence of all entries of the table. */
   readonly globalSequence: number;
+}
+
+export interface ReferringTable extends TableInput {
+  readonly references: TableReferences;
 }
 
 /**

@@ -3,7 +3,6 @@
  * or keeps deleted data alive. That there is nothing to do is remembered as long as version and snapshots stay the same.
  */
 import type { IdRange } from '../blob/blob-format.ts';
-import type { BlobCollector } from '../blob/collector.ts';
 import type { Done } from '../file-system/file-system.ts';
 import type { OpenTableOf } from '../reads/read-path.ts';
 import type { SnapshotList } from '../reads/snapshot.ts';
@@ -54,7 +53,7 @@ export interface WorkPickerDependencies {
   /** What the outputs of a compaction may take. */
   readonly bytesMax: () => number;
   readonly space: Pick<SpaceWatch, 'freeBytes' | 'isLow' | 'isScarce'>;
-  readonly collector: BlobCollector;
+  readonly collector: Pick<ManualTask, 'pick'>;
 }
 
 export class WorkPicker {

@@ -15,6 +15,8 @@ const KIB = 1024;
 /** What is loaded on each side of a missing block, by the earlier misses in its table. One read misses up to twice. */
 const REACH_BYTES = [0, 0, 128 * KIB, 512 * KIB, 2048 * KIB];
 const LOOK_AHEAD_BYTES = { min: 128 * KIB, max: 1024 * KIB };
+/** A scan may take its values from hundreds of blob files in turn. They share this much. */
+const ALL_LOOK_AHEAD_BYTES = 16 * 1024 * KIB;
 /** Beyond either limit, the work is no longer interrupted. It then ends, however often its data is evicted. */
 const INTERRUPTIONS_MAX = 64;
 const WASTED_MS_MAX = 200;
@@ -126,7 +128,12 @@ export class DiskWait implements ReadObserver {
     const { loader, tree } = partsOf(this.#engine);
     const extents: Extent[] = [];
     for (const { table, windows, windowsSoFar } of this.#uses?.values() ?? []) {
-      const bytes = Math.min(LOOK_AHEAD_BYTES.max, Math.max(LOOK_AHEAD_BYTES.min, 2 * windowsSoFar * WINDOW_BYTES));
+      const share = table.isBlobFile ? ALL_LOOK_AHEAD_BYTES / (this.#uses?.size ?? 1) : Infinity;
+      const bytes = Math.min(
+        share,
+        LOOK_AHEAD_BYTES.max,
+        Math.max(LOOK_AHEAD_BYTES.min, 2 * windowsSoFar * WINDOW_BYTES),
+      );
       for (const window of windows) {
         const used = { table, from: window * WINDOW_BYTES, until: (window + 1) * WINDOW_BYTES };
         const wanted = [widened(used, bytes), ...inNeighbours(tree.versions.current, widened(used, bytes), bytes)];
@@ -144,13 +151,14 @@ function widened({ table, from, until }: Extent, bytes: number): Extent {
 /** Where a walk goes on beyond the ends of the table. It reads a table's metadata first, which is at the end of the file. */
 function inNeighbours(version: Version, { table, from, until }: Extent, bytes: number): readonly Extent[] {
   if (from >= 0 && until <= table.sizeBytes) return [];
-  for (const tables of version.levels.slice(1)) {
+  const { isBlobFile = false } = table;
+  for (const tables of isBlobFile ? [version.blobs] : version.levels.slice(1)) {
     const at = tables.findIndex(({ number }) => number === table.number);
     if (at < 0) continue;
     const [before, after] = [
       from < 0 ? tables[at - 1] : undefined,
       until > table.sizeBytes ? tables[at + 1] : undefined,
-    ];
+    ].map((each) => each && { number: each.number, sizeBytes: each.sizeBytes, isBlobFile });
     const tails = [before, after].flatMap((each) =>
       each === undefined ? [] : { table: each, from: each.sizeBytes - bytes, until: each.sizeBytes },
     );

@@ -5,10 +5,9 @@
  * No answer depends on it. A part that could not be read counts as loaded: the synchronous read reports the problem.
  */
 import { Buffer } from 'node:buffer';
-import { tableFileName } from '../file-system/file-names.ts';
+import { blobFileName, tableFileName } from '../file-system/file-names.ts';
 import type { File, FileSystem } from '../file-system/file-system.ts';
 import type { ReadCounters } from '../sstable/read-counters.ts';
-import type { TableMeta } from '../version/version.ts';
 import type { ReadLatency } from './read-latency.ts';
 
 /** The unit that is loaded and remembered. */
@@ -20,8 +19,11 @@ const WINDOWS_PER_TABLE = 2 ** 20;
 /** Each holds a descriptor. */
 const READS_MAX = 16;
 
-/** A table, or with its `name` a blob file. */
-export type TableOnDisk = Pick<TableMeta, 'number' | 'sizeBytes'> & { readonly name?: string };
+export interface TableOnDisk {
+  readonly number: number;
+  readonly sizeBytes: number;
+  readonly isBlobFile?: boolean;
+}
 
 /** The bytes of a table in [from, until). The range may exceed the file at both ends. */
 export interface Extent {
@@ -120,7 +122,7 @@ export class PageLoader {
     const { fileSystem, directory, counters, latency } = this.#deps;
     let file: File;
     try {
-      file = fileSystem.open(`${directory}/${table.name ?? tableFileName(table.number)}`, 'read');
+      file = fileSystem.open(`${directory}/${(table.isBlobFile ? blobFileName : tableFileName)(table.number)}`, 'read');
     } catch {
       return done();
     }

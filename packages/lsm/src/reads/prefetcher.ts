@@ -8,7 +8,6 @@
  */
 import type { Buffer } from 'node:buffer';
 import { type BlobReference, rangeWith } from '../blob/blob-format.ts';
-import { blobFileName } from '../file-system/file-names.ts';
 import type { PageLoader } from './page-loader.ts';
 import type { TableCache } from '../cache/table-cache.ts';
 import { filterHash } from '../encoding/filter.ts';
@@ -148,7 +147,7 @@ export class Prefetcher {
   #loadForBlob({ version }: TreeView, reference: BlobReference): Load | undefined {
     const file = rangeWith(version.blobs, reference.id);
     if (file === undefined) return undefined;
-    const table = { number: file.number, sizeBytes: file.sizeBytes, name: blobFileName(file.number) };
+    const table = { number: file.number, sizeBytes: file.sizeBytes, isBlobFile: true };
     for (const { offset, length } of this.#tables.blobReader(file).partsToRead(reference)) {
       const extent = { table, from: offset, until: offset + Math.min(length, BLOB_BYTES_MAX) };
       if (!this.#loader.isLoaded(extent)) return (done) => this.#loader.load([extent], () => done(() => true));

@@ -3,7 +3,8 @@
  * `finish` has returned, which syncs the file (not its directory).
  */
 import { Buffer } from 'node:buffer';
-import { encodeReferences, ReferenceBlockBuilder, type TableReferences } from '../blob/table-references.ts';
+import type { TableReferences } from '../blob/blob-format.ts';
+import { encodeReferences, ReferenceBlockBuilder } from '../blob/table-references.ts';
 import { crc32 } from '../encoding/checksum.ts';
 import type { TableOutput, TableSalt } from '../compaction/job.ts';
 import { BlockCompressor, CODEC_NONE, compress, type Compressed } from '../encoding/compression.ts';

@@ -66,6 +66,23 @@ test('many reads wait for a slow disk at once, while writes and cached reads go 
   expect(engine.isDiskSlow).toBe(false);
 });
 
+test('values of blob files are loaded too, also after garbage collection has moved them', async () => {
+  const machine = new SlowDisk();
+  await using engine = await machine.filled({ blobValueBytesMin: 1 });
+  for (const key of [KEYS[5], KEYS[1500]]) {
+    // This loads only the table's block.
+    await Promise.all([engine.prefetch([{ gte: key, lt: `${key}!` }], () => {}), machine.release()]);
+    machine.syncReads = 0;
+    const read = engine.get(key, TEXT);
+    await turns(2);
+    expect([machine.held.length, machine.syncReads]).toEqual([1, 0]);
+    await machine.release();
+    expect(await read).toBe(valueFor(key));
+    await engine.delete(KEYS[0]);
+    await engine.compactRange();
+  }
+});
+
 test('a cursor over a prefetched range does not wait for the disk', async () => {
   const machine = new SlowDisk();
   await using engine = await machine.filled();

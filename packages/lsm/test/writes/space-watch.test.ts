@@ -186,7 +186,8 @@ it('a compaction that is too large for the disk goes on with fewer tables, and d
   const random = new SeededRandom(1);
   const options = { memtableSizeBytes: 16_384, tableSizeBytes: 16_384, level1SizeBytes: 65_536, writeDelayMaxMs: 0 };
   const engine = await settled(timers, Engine.open('/db', options, { fileSystem: disk, timers, random, tasks }));
-  const value = Buffer.alloc(1000);
+  // Below the size for blob files, so that compactions need space for the values.
+  const value = Buffer.alloc(996);
   let keys = 0;
   const put = () => {
     for (let at = 0; at < value.length; at += 4) value.writeUInt32LE(random.uint32(), at);

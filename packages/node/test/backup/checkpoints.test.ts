@@ -34,7 +34,7 @@ async function begin(beforeStep = () => {}) {
   const checkpoints = new Checkpoints({ engine, fileTransfer, runtime }, directory);
   const owner = {};
   const { number, files } = await checkpoints.begin(owner);
-  const { name } = files.find((each) => each.name.endsWith('.sst'));
+  const { name } = files.find((each) => each.name.endsWith('.blob'));
   const bytes = readFileSync(join(directory, 'checkpoints', `${number}`, name));
   return { checkpoints, owner, file: { number, name }, bytes, counts };
 }

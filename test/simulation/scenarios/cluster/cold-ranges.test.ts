@@ -19,7 +19,7 @@ function evict(engine) {
   tables.close();
   dependencies.fileSystem.open = (path, mode) => {
     const file = open(path, mode);
-    if (!path.endsWith('.sst') || !path.startsWith(`${partsOf(engine).directory}/0`)) return file;
+    if (!/\.(sst|blob)$/.test(path) || !path.startsWith(`${partsOf(engine).directory}/0`)) return file;
     const cache = (position, length) => {
       const before = cached.size;
       for (let at = position - (position % PAGE_BYTES); at < position + length; at += PAGE_BYTES)

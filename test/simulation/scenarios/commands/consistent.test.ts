@@ -139,7 +139,9 @@ it('transactions and scripts may use the whole database', async () => {
 
 it('a transaction that passes a limit writes and publishes nothing, and its pipeline goes on', async () => {
   const subscriber = await blocked('SUBSCRIBE news', leader());
-  const greedy = Array.from({ length: 20 }, (_, i) => `SETRANGE big${i} 8000000 x`).join('; ');
+  const greedy = Array.from({ length: 20 }, (_, i) => `SETRANGE big${i} 8000000 x; BITOP NOT big${i} big${i}`).join(
+    '; ',
+  );
   expect(await say(`INCR n; MULTI; INCR n; PUBLISH news lost; ${greedy}; EXEC; INCR n; DBSIZE`)).toMatch(
     /nothing was done; 2; 1$/,
   );
