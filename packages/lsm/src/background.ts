@@ -389,8 +389,8 @@ export class Background {
       snapshots.sequences(),
       2 ** Math.min(this.#failures.compact.strikes, GENEROSITY_DOUBLINGS_MAX),
     );
-    this.#run(job, expected, (tables) =>
-      this.#install('compact', compactionEdit(plan, tables), () => {
+    this.#run(job, expected, (tables, { blobs = [] }) =>
+      this.#install('compact', { ...compactionEdit(plan, tables), blobsAdded: blobs }, () => {
         this.counters.compactions++;
         this.#emit(compactionEvent(plan, tables));
         done();

@@ -472,9 +472,12 @@ export class Engine implements AsyncDisposable {
    * Rejects with LSM_COMPACTION, LSM_CLOSED; a table whose losses could not be noted stays as it is.
    */
   async mend(lost: (ranges: readonly LostRange[]) => Promise<void>): Promise<void> {
+    if (typeof lost !== 'function')
+      throw new TypeError('mend needs a function, which gets the ranges of the lost keys');
     const { health } = this.#parts;
     if (health.refusal !== undefined) throw health.refusal;
-    await mend(this.#parts, (ranges, done) => void lost(ranges).then(() => done(), done));
+    const note = async (ranges: readonly LostRange[]): Promise<void> => lost(ranges);
+    await mend(this.#parts, (ranges, done) => void note(ranges).then(() => done(), done));
   }
 
   /**

@@ -7,7 +7,7 @@
  *   summary     for each page: its first id u32, its checksum u32
  *   reference   id varint | size of the record varint | offset varint | codec u8 | checksum u32
  *
- * A flush numbers its values, and the files of a version hold disjoint ranges of these ids. So garbage collection can
+ * Values are numbered as they are written, and the files of a version hold disjoint ranges of these ids. So garbage collection can
  * move values to another file without changing any table. The offset in a reference holds until then, and saves the index.
  */
 import { Buffer } from 'node:buffer';
@@ -38,7 +38,7 @@ export interface BlobMeta extends IdRange {
   readonly values: number;
   /** The size of all records, which is also the offset of the index. */
   readonly recordBytes: number;
-  /** False for a file that a flush has written. */
+  /** True if garbage collection has written it. */
   readonly isRewritten: boolean;
   /** The checksum in the footer. */
   readonly checksum: number;

@@ -3,7 +3,7 @@
  *
  *   mark: find the live values ─► remove files that have none ─► sweep: rewrite the files with most garbage
  *
- * Marks never become wrong, only too cautious: a compaction can drop a reference, and a flush refers only to its own files.
+ * Marks never become wrong, only too cautious: a job can drop references, and makes new ones only to its own files.
  * Snapshots need no care here, because compactions keep their entries. Cursors hold their version with its blob files.
  */
 import type { JobResult, Marks } from '../compaction/job.ts';
@@ -15,7 +15,7 @@ import { LsmError } from '../errors.ts';
 import type { Version } from '../version/version.ts';
 import type { VersionEdit } from '../version/version-edit.ts';
 import type { SpaceWatch } from '../writes/space-watch.ts';
-import { type BlobMeta, ID_SPAN_MAX } from './blob-format.ts';
+import type { BlobMeta } from './blob-format.ts';
 
 export interface Goal {
   /** A file is rewritten if more than this share of it is garbage. */
@@ -97,8 +97,8 @@ export class BlobCollector {
     const smallBytes = maker.blobFileSizeBytes * SMALL_FILES.share;
     let run: BlobMeta[] = [];
     for (const file of blobs) {
-      const isNear = file.lastId - (run[0] ?? file).firstId <= ID_SPAN_MAX;
-      if (file.recordBytes >= smallBytes || quarantine.blobs.has(file.number) || !isNear) run = [];
+      if (file.recordBytes >= smallBytes || quarantine.blobs.has(file.number) || !maker.mayJoin([...run, file]))
+        run = [];
       else if (run.push(file) === SMALL_FILES.count) return sweepOf(maker, run.map(allLive));
     }
     return undefined;
@@ -171,15 +171,15 @@ export class Collection {
     const takes = (other: Marks | undefined): boolean => {
       if (other === undefined || worthOf(other) < 0 || bytes + other.liveBytes > bytesMax) return false;
       if (worthOf(other) < 0.8 * worthOf(best) && other.liveBytes > bytesMax * SMALL_FILES.share) return false;
-      const span = Math.max(other.file.lastId - best.file.firstId, best.file.lastId - other.file.firstId);
       bytes += other.liveBytes;
-      return span < ID_SPAN_MAX / 2;
+      return true;
     };
     let from = files.indexOf(best);
     let until = from + 1;
     while (takes(files[from - 1])) from--;
     while (takes(files[until])) until++;
-    const inputs = files.slice(from, until);
+    const joined = files.slice(from, until);
+    const inputs = maker.mayJoin(joined.map(({ file }) => file)) ? joined : [best];
     const work = sweepOf(maker, inputs);
     const start = (): ReturnType<typeof work.start> => {
       // A corrupt file gets one attempt: more of it may have been lost meanwhile.

@@ -1,4 +1,4 @@
-/** Moves the large values of a flush to blob files. */
+/** Moves the large values of a flush or a compaction to blob files. */
 import type { Buffer } from 'node:buffer';
 import type { Separation } from '../compaction/job.ts';
 import { BlockCompressor, CODEC_NONE } from '../encoding/compression.ts';
@@ -13,18 +13,22 @@ export class ValueSeparator {
   readonly writer: BlobWriter;
   readonly #compressor: BlockCompressor;
   readonly #valueBytesMin: number;
+  readonly #lastId: number;
   #nextId: number;
 
   constructor({ fileSystem, directory }: Directory, separation: Separation) {
     this.writer = new BlobWriter(fileSystem, directory, separation);
     this.#compressor = new BlockCompressor(separation.codec);
     this.#valueBytesMin = separation.valueBytesMin;
+    this.#lastId = separation.lastId;
     this.#nextId = separation.firstId;
   }
 
   /** Adds the entry to the table, or a reference in its place. */
   add(table: TableWriter, key: Buffer, value: Buffer): void {
-    if (value.length < this.#valueBytesMin || kindAt(key, key.length) !== KIND_PUT) return table.add(key, value);
+    const isLarge = value.length >= this.#valueBytesMin && kindAt(key, key.length) === KIND_PUT;
+    // Merges can make more large values than the job has ids for.
+    if (!isLarge || this.#nextId > this.#lastId) return table.add(key, value);
     const id = this.#nextId++;
     const { codec, bytes: stored } = this.#compressor.compress(value) ?? { codec: CODEC_NONE, bytes: value };
     const checksum = recordChecksum(id, codec, stored);

@@ -1,5 +1,5 @@
 /** Makes background jobs out of sealed memtables and compaction plans: numbers, salts and options in, plain data out. */
-import { type BlobMeta, type IdRange, idsOverlap } from '../blob/blob-format.ts';
+import { type BlobMeta, ID_SPAN_MAX, type IdRange, idsOverlap, rangeWith } from '../blob/blob-format.ts';
 import { blobBytesOf, referencesIn } from '../blob/table-references.ts';
 import type { Memtable } from '../memtable/memtable.ts';
 import { codecOfLevel, type ResolvedOptions } from '../options.ts';
@@ -47,20 +47,28 @@ export function referringTo(table: TableMeta, ids: readonly IdRange[]): Referrin
 export class JobMaker {
   readonly #dependencies: JobMakerDependencies;
   #jobs = 0;
+  /** A flush and a compaction may run at once, so each reserves the ids that it could need. */
+  #nextBlobId = 0;
+  /** The first id of the latest flush, which may still be running. */
+  #flushedId = 0;
 
   constructor(dependencies: JobMakerDependencies) {
     this.#dependencies = dependencies;
   }
 
   flush(memtable: Memtable, snapshots: readonly number[]): FlushJob {
+    const base = this.#base(snapshots, 1, 0);
+    const hasLargeValues = memtable.largestValueBytes >= this.#dependencies.options.blobValueBytesMin;
+    const separation = hasLargeValues ? this.#separation(memtable.bytesUsed) : undefined;
+    this.#flushedId = separation?.firstId ?? 0;
     return {
-      ...this.#base(snapshots, 1, 0),
+      ...base,
       type: 'flush',
       keptFreeBytes: this.#dependencies.space?.keptFromFlushesBytes ?? 0,
       arena: memtable.arena,
       arenaBytes: memtable.bytesUsed,
       rangeDeletes: memtable.rangeDeletes,
-      separation: this.#separation(memtable),
+      separation,
     };
   }
 
@@ -71,14 +79,23 @@ export class JobMaker {
     return Math.max(bytesMin, Math.min(bytesMax, options.tableSizeBytes * tables, withinReserve));
   }
 
-  #separation({ largestValueBytes, bytesUsed }: Memtable): Separation | undefined {
+  #separation(dataBytes: number): Separation | undefined {
     const { options, newFileNumber, currentVersion } = this.#dependencies;
     const [valueBytesMin, fileSizeBytes] = [options.blobValueBytesMin, this.blobFileSizeBytes];
-    if (valueBytesMin === 0 || largestValueBytes < valueBytesMin) return undefined;
-    const fileNumbers = Array.from({ length: Math.ceil(bytesUsed / fileSizeBytes) }, newFileNumber);
+    if (valueBytesMin === 0) return undefined;
+    const fileNumbers = Array.from({ length: Math.ceil(dataBytes / fileSizeBytes) }, newFileNumber);
     // A value is never compressed again, so it gets the codec for old data at once.
     const codec = codecOfLevel(options.codec, LEVELS - 1);
-    return { valueBytesMin, fileSizeBytes, fileNumbers, codec, firstId: currentVersion().nextBlobId };
+    const firstId = Math.max(this.#nextBlobId, currentVersion().nextBlobId);
+    this.#nextBlobId = firstId + Math.ceil(dataBytes / valueBytesMin);
+    return { valueBytesMin, fileSizeBytes, fileNumbers, codec, firstId, lastId: this.#nextBlobId - 1 };
+  }
+
+  /** Whether these neighbours may become one file: its ids must fit the index, and must not enclose a running flush. */
+  mayJoin(files: readonly BlobMeta[]): boolean {
+    const [{ firstId }, { lastId }] = [files[0] as BlobMeta, files.at(-1) as BlobMeta];
+    const isOutside = this.#flushedId < firstId || this.#flushedId > lastId;
+    return lastId - firstId <= ID_SPAN_MAX && (isOutside || rangeWith(files, this.#flushedId) !== undefined);
   }
 
   mark(version: Version, files: readonly BlobMeta[]): MarkJob {
@@ -109,6 +126,11 @@ export class JobMaker {
     const { compactionFilterName, compactionBytesPerSecond, tableSizeBytes, tablePrefixBytes } =
       this.#dependencies.options;
     const readsValues = compactionFilterName !== '' || this.#dependencies.options.mergeOperatorName !== '';
+    // Ingested tables and those of earlier releases hold their large values themselves.
+    const averageMin = this.#dependencies.options.blobValueBytesMin / 2;
+    const hasLargeValues = tables.some(
+      (table) => table.entries > 0 && (dataBytesOf(table) ?? 0) >= averageMin * table.entries,
+    );
     const cuts = plan.cutKeys.length;
     // With prefixes, a short table may follow each full one.
     const bySize = Math.ceil(bytes / tableSizeBytes) * (tablePrefixBytes > 0 ? 2 : 1);
@@ -124,6 +146,7 @@ export class JobMaker {
       bytesPerSecond: compactionBytesPerSecond,
       dataBytes: bytes,
       mends,
+      separation: hasLargeValues && !mends ? this.#separation(bytes) : undefined,
       blobs: readsValues && blobBytesOf(tables) > 0 ? this.#dependencies.currentVersion().blobs : [],
     };
   }

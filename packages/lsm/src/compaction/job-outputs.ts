@@ -49,7 +49,7 @@ export class JobOutputs {
 
   constructor(job: WritingJob, fileSystem: FileSystem, pace?: Pace) {
     this.#limits = new OutputLimits(job, fileSystem, pace);
-    const separation = job.type === 'flush' ? job.separation : undefined;
+    const { separation } = job;
     this.#separator = separation && new ValueSeparator({ fileSystem, directory: job.directory }, separation);
     this.#job = job;
     this.#ends = job.type === 'compact' ? new TableEnds(job.output) : undefined;

@@ -45,6 +45,8 @@ interface JobBase {
   /** Open snapshots, ascending: of each key the newest entry at or below each must stay, and the newest of all. */
   readonly snapshots: readonly number[];
   readonly mergeOperatorName: string | undefined;
+  /** If absent, all values stay in tables. */
+  readonly separation?: Separation | undefined;
   /** To be imported in the thread before the job runs. */
   readonly extensionModules: readonly string[];
   /** Numbers and salts for the outputs, used in order; a job that runs out fails and is tried again with more. */
@@ -58,14 +60,11 @@ export interface FlushJob extends JobBase {
   readonly arena: SharedArrayBuffer;
   readonly arenaBytes: number;
   readonly rangeDeletes: readonly RangeDelete[];
-  /** If absent, all values stay in the table. */
-  readonly separation?: Separation | undefined;
 }
 
-/** Which values of a flush go to blob files, and how. */
-export interface Separation extends BlobOutputs {
+/** Which values of a job go to blob files, and how. */
+export interface Separation extends BlobOutputs, IdRange {
   readonly valueBytesMin: number;
-  readonly firstId: number;
   readonly codec: CodecName;
 }
 
@@ -149,7 +148,7 @@ export function isUrgent(job: Job): boolean {
 export function outputsOf(job: Job): readonly (readonly [number: number, name: string])[] {
   if (job.type === 'check' || job.type === 'mark') return [];
   if (job.type === 'sweep') return [[job.fileNumber, blobFileName(job.fileNumber)]];
-  const blobs = (job.type === 'flush' && job.separation?.fileNumbers) || [];
+  const blobs = job.separation?.fileNumbers ?? [];
   return [
     ...job.outputs.map(({ fileNumber }) => [fileNumber, tableFileName(fileNumber)] as const),
     ...blobs.map((number) => [number, blobFileName(number)] as const),

@@ -2,6 +2,8 @@ import { describe, expect, test } from 'vitest';
 import { verifyDirectory } from '../../src/checks/directory-verification.ts';
 import { inspect } from '../../src/checks/inspection.ts';
 import { referencesIn } from '../../src/blob/table-references.ts';
+import { JobMaker } from '../../src/compaction/job-maker.ts';
+import { DEFAULTS } from '../../src/options.ts';
 import { partsOf } from '../../src/engine.ts';
 import { tableFileName } from '../../src/file-system/file-names.ts';
 import { nodeTimers } from '../../src/runtime/node-timers.ts';
@@ -171,6 +173,31 @@ describe('garbage', () => {
   });
 });
 
+test('a compaction moves large values out of older tables', async () => {
+  const { engine: before, machine, disk } = await filled({ blobValueBytesMin: 0 });
+  await before.close();
+  const engine = await machine.open(OPTIONS);
+  for (const i of all) await engine.put(`${keyOf(i)}!`, 'small');
+  await engine.compactRange();
+  expect(blobBytes(disk) / LIVE_BYTES).toBeGreaterThan(0.9);
+  expect(wrongKeys(engine)).toEqual([]);
+});
+
+test('files are not joined around the ids of a running flush', () => {
+  const maker = new JobMaker({
+    options: DEFAULTS,
+    random: new SeededRandom(1),
+    newFileNumber: () => 1,
+    currentVersion: () => ({ nextBlobId: 11 }),
+  });
+  const { separation } = maker.flush({ largestValueBytes: 5000, bytesUsed: 9000 }, []);
+  const [before, after] = [
+    { firstId: 1, lastId: 10 },
+    { firstId: 20, lastId: 30 },
+  ];
+  expect([maker.mayJoin([before, after]), maker.mayJoin([before, separation, after])]).toEqual([false, true]);
+});
+
 test('small files are joined', async () => {
   const machine = new Machine();
   const engine = await machine.open();
@@ -208,7 +235,8 @@ describe('a corrupt value', () => {
     const engine = await machine.open(OPTIONS);
     expect(keysIn(await engine.lostRanges())).toEqual(['key 0007 to key 0007']);
     const lost = [];
-    await engine.mend(async (ranges) => void lost.push(...keysIn(ranges)));
+    await expect(engine.mend()).rejects.toThrow(TypeError);
+    await engine.mend((ranges) => lost.push(...keysIn(ranges)));
     expect(lost).toEqual(['key 0007 to key 0007']);
     expect(wrongKeys(engine, without7)).toEqual([]);
     expect([engine.stats().damagedTables, (await engine.verify()).problems]).toEqual([[], []]);

@@ -162,8 +162,10 @@ export class CorruptionRepair {
   /** True when something has changed. */
   #reportLosses(ranges: readonly LostRange[]): boolean {
     const before = this.#lost;
-    const isKnown = ({ gte }: LostRange): boolean => before.some((range) => Buffer.compare(range.gte, gte) === 0);
-    const news = ranges.filter((range) => !isKnown(range));
+    // A blob file can lose thousands of single keys.
+    const startOf = ({ gte }: LostRange): string => Buffer.from(gte).toString('latin1');
+    const known = new Set(before.map(startOf));
+    const news = ranges.filter((range) => !known.has(startOf(range)));
     this.#lost = ranges;
     this.#placesFound += news.length;
     for (const range of news) this.#log(range, 'no other node has these keys: docs/operations.md "Corrupted data"');
