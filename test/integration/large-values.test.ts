@@ -5,8 +5,10 @@ import { readdirSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { Redis } from 'ioredis';
 import { afterAll, beforeAll, beforeEach, expect, test } from 'vitest';
+import { Loader } from '../../packages/cli/src/kvctl/transfer/loader.ts';
+import { NodeError } from '../../packages/node/src/errors.ts';
 import { DevCluster, PATIENT } from './support/dev-cluster.ts';
-import { scratchDirectory } from './support/migration.ts';
+import { scratchDirectory, startRedis } from './support/migration.ts';
 import { fromSources } from './support/program.ts';
 
 const LENGTH = 70_000_000;
@@ -50,6 +52,29 @@ test('a string of 70 MB is read, copied, exported and restored', async () => {
   spawnSync('redis-cli', ['-p', `${cluster.port}`, '--pipe'], { input: exported });
   await check(first);
   expect([await exitCodeOf('database', 'copy', '1', '0'), await plain.dbsize()]).toEqual([1, 0]);
+});
+
+test('a key that its backup cannot read is named, and the others are loaded', async () => {
+  const loader = await Loader.open(
+    { host: '127.0.0.1', port: cluster.port, timeoutMs: 60_000 },
+    { existing: 'replace' },
+  );
+  const add = (key, elements) => loader.add({ database: 1, key: Buffer.from(key), type: 'string', elements });
+  await add('lost', () => {
+    throw new NodeError('NODE_BAD_STATE', 'a page is missing');
+  });
+  await add('whole', () => [{ name: Buffer.of(), value: Buffer.from('1') }]);
+  expect(await loader.finish()).toMatchObject({ written: 1, failures: [{ key: Buffer.from('lost') }] });
+  loader.close();
+});
+
+test('the longest bitmap of Redis is imported', async () => {
+  const redis = await startRedis();
+  await redis.say('SELECT 1; SETBIT k 4294967295 1');
+  expect([await exitCodeOf('import', '--from', redis.url), await databases[1].bitpos('k', 1)]).toEqual([
+    0,
+    2 ** 32 - 1,
+  ]);
 });
 
 test('a pipeline of small changes to a large string does not fail in the default database', async () => {

@@ -45,6 +45,8 @@ const BEAT_MS = 250;
 const RECONNECT_MS = 3000;
 /** After long work, a member answers what has waited within this time. */
 const CATCH_UP_MS = 3000;
+/** Logging this much between two beats is load. Short commands that rewrite large strings can queue for seconds. */
+const HEAVY_BYTES = 4 * 1024 * 1024;
 
 export class Driver {
   readonly parts: NodeParts;
@@ -62,6 +64,8 @@ export class Driver {
   #ticksPutOff = 0;
   #isFlushAsked = false;
   #ownLongWorkMs = -Infinity;
+  #heavyWritesMs = -Infinity;
+  #loggedBytes = 0;
 
   constructor(parts: NodeParts) {
     this.parts = parts;
@@ -181,7 +185,7 @@ export class Driver {
     const { slow } = this.machines.status;
     // Among connected members, pauses and changes of coordinator come from load.
     const areAllUp = this.parts.placement.near.members.every(({ id }) => this.parts.transport.reachable(id));
-    const loadMs = areAllUp ? Math.max(slow.changedMs, this.#pauses.resumedMs) : -Infinity;
+    const loadMs = areAllUp ? Math.max(slow.changedMs, this.#pauses.resumedMs, this.#heavyWritesMs) : -Infinity;
     return Math.max(this.#ownLongWorkMs, slow.longWorkMs(this.now()), loadMs);
   }
 
@@ -245,8 +249,12 @@ export class Driver {
 
   #beat(now: number): void {
     this.#alarm.at((this.#nextBeatMs = now + BEAT_MS));
+    if (this.machines.inFlight === 0) return;
+    const { waitingWrites, log } = this.parts.engine.stats();
     // A flush that holds writes up is long work too.
-    if (this.machines.inFlight > 0 && this.parts.engine.stats().waitingWrites > 0) this.#ownLongWorkMs = now;
+    if (waitingWrites > 0) this.#ownLongWorkMs = now;
+    if (log.bytesWritten - this.#loggedBytes >= HEAVY_BYTES) this.#heavyWritesMs = now;
+    this.#loggedBytes = log.bytesWritten;
   }
 
   noticePause(now: number, dueMs: number = this.#alarm.dueMs): number {

@@ -119,3 +119,13 @@ test('errors name the disks when other files leave most voters no space', async 
   expect(scenario.nowMs - startMs).toBeLessThan(200);
   await scenario.verify();
 });
+
+test('an idle database returns the space of deleted data, though its disk is not full', async () => {
+  const scenario = await DatabaseScenario.start({ engine: { codec: 'none' }, nodes: 1, n: 1, r: 1, w: 1 });
+  const machine = scenario.machine(0);
+  for (let i = 0; i < 20; i++) await scenario.command(machine, 'APPEND', 'log', 'x'.repeat(1e6));
+  await scenario.finish(memberOf(machine).log.engine.flush());
+  await scenario.command(machine, 'DEL', 'log');
+  await scenario.wait(35_000);
+  expect(memberOf(machine).log.dataBytes).toBeLessThan(1e6);
+});

@@ -1,6 +1,6 @@
 /** A key with its contents, on its way between stores, and the Redis commands that write it. */
 import { chunksOf } from '@kvd/node/internal';
-import { type RdbElement, StringTooLarge, type ValueType } from '@kvd/node/rdb';
+import { NodeError, type RdbElement, StringTooLarge, type ValueType } from '@kvd/node/rdb';
 
 export type Element = RdbElement;
 
@@ -23,8 +23,8 @@ export interface KeyProblem extends KeyName {
 
 /** A report counts all keys with a problem, and names this many. */
 export const PROBLEMS_NAMED_MAX = 10_000;
-/** The longest RDB string that is decoded: kvd's largest value, with space for a listpack around it. */
-export const STRING_BYTES_MAX = 128 * 1024 * 1024;
+/** The longest RDB string that is decoded: the longest string of a consistent database. */
+export const STRING_BYTES_MAX = 512 * 1024 * 1024;
 /** What an element costs in memory besides its bytes. */
 const ELEMENT_OVERHEAD_BYTES = 256;
 /** kvd's latest expiry time. Redis allows later ones, all over 285 000 years away. */
@@ -39,13 +39,18 @@ export function cappedExpiry(atMs: number): number {
   return Math.min(atMs, EXPIRY_MS_MAX);
 }
 
+/** Whether an error of `elements` concerns only that key: it is too large, or a salvage has left it incomplete. */
+export function isUnreadable(error: unknown): error is Error {
+  return error instanceof StringTooLarge || (error instanceof NodeError && error.code === 'NODE_BAD_STATE');
+}
+
 /** The memory that work on a key takes. It holds one chunk at a time, and the first is taken as typical. */
 export function heldBytesOf(data: KeyData): number {
   try {
     const [chunk = []] = chunksOf(data.elements());
     return chunk.reduce((sum, { name, value }) => sum + name.length + value.length + ELEMENT_OVERHEAD_BYTES, 0);
   } catch (error) {
-    if (error instanceof StringTooLarge) return 0;
+    if (isUnreadable(error)) return 0;
     throw error;
   }
 }

@@ -10,7 +10,7 @@ import type { Channel, Command } from './channel.ts';
 import { type ClusterClient, DATABASES, isUncertain } from './cluster-client.ts';
 import { readKey } from './cluster-reader.ts';
 import { Fingerprint } from './fingerprint.ts';
-import { cappedExpiry, type Element, type KeyData } from './key-data.ts';
+import { cappedExpiry, type Element, isUnreadable, type KeyData } from './key-data.ts';
 import { isBeginningOf, PART_BYTES, setInParts, trySet, VALUE_BYTES_MAX } from './large-strings.ts';
 import { findMarker, markersOf, unlessForbidden } from './loading-marker.ts';
 import { isCounters } from './streams.ts';
@@ -34,7 +34,7 @@ export async function writeKey(client: ClusterClient, data: KeyData, options: Wr
   try {
     return await client.run(data.database, (channel) => writer.attempt(channel));
   } catch (error) {
-    if (!(error instanceof ErrorReply || error instanceof StringTooLarge)) throw error;
+    if (!(error instanceof ErrorReply || isUnreadable(error))) throw error;
     if (writer.leftovers.length > 0) await client.command(data.database, ['DEL', ...writer.leftovers]);
     return { reason: error.message };
   }

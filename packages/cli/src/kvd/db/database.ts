@@ -1,7 +1,7 @@
 /** Finds an engine directory for the tools, opens it with what it was written with, and explains errors. */
 import { basename, dirname, resolve } from 'node:path';
 import { pathToFileURL } from 'node:url';
-import { directoryKind, Engine, type EngineOptions, inspect, LsmError } from '@kvd/node/engine';
+import { directoryKind, NodeFileSystem, Engine, type EngineOptions, inspect, LsmError } from '@kvd/node/engine';
 import type { Flags } from '../../command-line.ts';
 import { CliError } from '../../errors.ts';
 import type { Terminal } from '../../terminal.ts';
@@ -51,6 +51,16 @@ export function findDatabase(directory: string): string {
         : 'it contains no engine files',
     };
     throw new CliError('CLI_DATABASE_UNUSABLE', `${directory} is no database: ${what[kind]}`);
+  });
+}
+
+/** The engines of the consistent databases, if `directory` is a node's data directory. */
+export function consistentEngines(directory: string): readonly string[] {
+  const databases = `${withoutSlash(directory)}/consistent`;
+  return guardedSync(databases, () => {
+    const numbers = directoryKind(databases) === 'other' ? new NodeFileSystem().readdir(databases) : [];
+    const folders = numbers.filter((name) => /^\d+$/.test(name)).flatMap((name) => [`${name}/a`, `${name}/b`]);
+    return folders.map((folder) => `${databases}/${folder}`).filter((path) => directoryKind(path) === 'engine');
   });
 }
 

@@ -9,10 +9,20 @@ import { EXIT_CODES } from '../../exit-codes.ts';
 import { formatTable } from '../../output.ts';
 import { escapeBytes } from './bytes.ts';
 import { formatSize } from '../../size.ts';
-import { assertVacant, type DatabaseContext, findDatabase, guarded, isOfNode, withoutSlash } from './database.ts';
+import {
+  assertVacant,
+  consistentEngines,
+  type DatabaseContext,
+  findDatabase,
+  guarded,
+  isOfNode,
+  withoutSlash,
+} from './database.ts';
 import { problemsOf } from './verify.ts';
 
 export function runRepair(context: DatabaseContext): Promise<number> {
+  for (const path of context.json ? [] : consistentEngines(context.directory))
+    context.terminal.err(`kvd: the consistent database in ${path} is left out; name that directory to repair it`);
   const { salvage: isAsked, into, inPlace } = context.flags;
   if (isAsked !== true && (into !== undefined || inPlace === true))
     throw new CliError('CLI_BAD_USAGE', '--into and --in-place say where to salvage: they need --salvage');

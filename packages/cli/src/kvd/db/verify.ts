@@ -4,23 +4,36 @@ import { type DirectoryVerifyReport, verifyDirectory } from '@kvd/node/engine';
 import { EXIT_CODES } from '../../exit-codes.ts';
 import { formatTable } from '../../output.ts';
 import { formatSize } from '../../size.ts';
-import { type DatabaseContext, findDatabase, guarded, isOfNode } from './database.ts';
+import { consistentEngines, type DatabaseContext, findDatabase, guarded, isOfNode } from './database.ts';
 import { watchBytes } from './watch.ts';
+
+type Verified = readonly [path: string, report: DirectoryVerifyReport];
 
 export async function runVerify({ directory, print, terminal, json, isWatched }: DatabaseContext): Promise<number> {
   const path = findDatabase(directory);
-  const watch = watchBytes(isWatched);
-  const report = await guarded(path, () =>
-    verifyDirectory(path, { onProgress: ({ bytesRead, bytesTotal }) => watch.update(bytesRead, bytesTotal) }),
-  ).finally(watch.stop);
-  const isWhole = report.problems.length === 0;
-  print(jsonOf(path, report), () => lines(path, report));
-  if (isWhole) return EXIT_CODES.ok;
+  const report = await verify(path, isWatched);
+  const others: Verified[] = [];
+  for (const each of consistentEngines(directory)) others.push([each, await verify(each, isWatched)]);
+  const [corrupt] = [[path, report] as const, ...others].find(([, { problems }]) => problems.length > 0) ?? [];
+  const consistent = others.length > 0 && { consistent: others.map((each) => jsonOf(...each)) };
+  print({ ...jsonOf(path, report), ok: corrupt === undefined, ...consistent }, () => [
+    ...lines(path, report),
+    ...others.flatMap((each) => ['', ...lines(...each)]),
+  ]);
+  if (corrupt === undefined) return EXIT_CODES.ok;
   const heals = isOfNode(directory, path)
     ? 'start the node: it repairs itself if other nodes have its data. If none has, '
     : '';
-  if (!json) terminal.err(`kvd: ${path} is corrupt; ${heals}"kvd db repair ${directory}" shows what can be saved`);
+  const toRepair = corrupt === path ? directory : corrupt;
+  if (!json) terminal.err(`kvd: ${corrupt} is corrupt; ${heals}"kvd db repair ${toRepair}" shows what can be saved`);
   return EXIT_CODES.damaged;
+}
+
+function verify(path: string, isWatched: boolean): Promise<DirectoryVerifyReport> {
+  const watch = watchBytes(isWatched);
+  return guarded(path, () =>
+    verifyDirectory(path, { onProgress: ({ bytesRead, bytesTotal }) => watch.update(bytesRead, bytesTotal) }),
+  ).finally(watch.stop);
 }
 
 export function problemsOf({ problems }: DirectoryVerifyReport) {
@@ -29,7 +42,7 @@ export function problemsOf({ problems }: DirectoryVerifyReport) {
   }));
 }
 
-function jsonOf(directory: string, report: DirectoryVerifyReport): unknown {
+function jsonOf(directory: string, report: DirectoryVerifyReport): object {
   return { directory, ok: report.problems.length === 0, ...report, problems: problemsOf(report) };
 }
 

@@ -56,6 +56,18 @@ describe('verify', () => {
       expect(contentsOf(directory)).toEqual(before);
     }));
 
+  it("reads a node's consistent databases too", () =>
+    inTemporary(async (directory) => {
+      const replica = `${directory}/consistent/1/a`;
+      for (const path of [`${directory}/engine`, replica]) await makeDatabase(path);
+      damage(replica, '.sst', 0.5);
+      expect(await runDb('verify', directory)).toMatchObject({
+        exitCode: 7,
+        errors: expect.stringContaining(`repair ${replica}`),
+      });
+      expect((await runDb('repair', directory)).errors).toContain(`${replica} is left out`);
+    }));
+
   it('tells every damaged file, not only the first, with exit code 7', () =>
     inTemporary(async (directory) => {
       await makeDatabase(directory);

@@ -9,6 +9,8 @@ const MEASURED_SHARE = 1 / 16;
 const THROTTLED_MS_MAX = 800;
 /** With less spare space than this many reserves, the memtable is flushed at intervals. */
 const RECLAIM = { reserves: 5, intervalMs: 1000 };
+/** So is that of a large database, in which a few deletes can stand for much data. */
+const LARGE = { dataBytes: 16 * 1024 * 1024, intervalMs: 30_000 };
 
 export class SpaceGuard {
   space: Space;
@@ -57,10 +59,11 @@ export class SpaceGuard {
 
   /** Call it at each tick. Deletes free their space only after a flush. */
   reclaim(isAnyDiskFull: boolean): void {
-    if (!isAnyDiskFull && this.space.spareBytes >= RECLAIM.reserves * this.space.reserveBytes) return;
+    const isShort = isAnyDiskFull || this.space.spareBytes < RECLAIM.reserves * this.space.reserveBytes;
     this.#unreclaimedMs += TICK_MS;
-    if (this.#unreclaimedMs < RECLAIM.intervalMs) return;
+    if (this.#unreclaimedMs < (isShort ? RECLAIM : LARGE).intervalMs) return;
     this.#unreclaimedMs = 0;
+    if (!isShort && this.#log.dataBytes < LARGE.dataBytes) return;
     const { engine } = this.#log;
     // The engine retries a failed flush by itself.
     if (engine.stats().sealedMemtables === 0) engine.flush().catch(() => {});

@@ -265,5 +265,5 @@ class KeyPages implements Pages {
 }
 
 function missingPage(): never {
-  throw new NodeError('NODE_BAD_STATE', 'a page of a collection is missing');
+  throw new NodeError('NODE_BAD_STATE', 'a page of the key is missing; delete the key, or restore it from a backup');
 }
