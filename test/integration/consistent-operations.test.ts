@@ -86,7 +86,7 @@ test('a backup is one moment, and a restore brings back the layout', async () =>
 test('a backup passes over a corrupted replica, and names the causes if all are corrupted', async () => {
   const value = randomBytes(100_000);
   await client.set('k', value);
-  // This puts the value into a table on every voter.
+  // This puts the value into a blob file on every voter.
   for (const number of [1, 2, 3]) {
     clients.push(new Redis({ port: cluster.portOf(number), retryStrategy: null }));
     await clients.at(-1).call('KVD.BACKUP', 'DATABASE', '1');
@@ -95,7 +95,7 @@ test('a backup passes over a corrupted replica, and names the causes if all are 
   await sleep(5000);
   const [intact, corrupted] = [value.subarray(50_000, 50_016), randomBytes(16)];
   const replace = (numbers, from, to) => {
-    for (const path of globSync(numbers.map((number) => `${cluster.folderOf(number)}/consistent/1/?/*.sst`))) {
+    for (const path of globSync(numbers.map((number) => `${cluster.folderOf(number)}/consistent/1/?/*.blob`))) {
       const bytes = readFileSync(path);
       if (bytes.includes(from)) to.copy(bytes, bytes.indexOf(from));
       writeFileSync(path, bytes, { flag: 'r+' });
@@ -108,7 +108,7 @@ test('a backup passes over a corrupted replica, and names the causes if all are 
   replace([1, 2, 3], corrupted, intact);
   expect(output).toContain('consistent database 1: no voter');
   for (const node of ['node-1', 'node-2', 'node-3'])
-    expect(output).toMatch(new RegExp(`${node}: \\d+.sst (of ${node} is corrupted|arrived with a wrong checksum)`));
+    expect(output).toMatch(new RegExp(`${node}: \\d+.blob (of ${node} is corrupted|arrived with a wrong checksum)`));
 });
 
 test('database copy moves every type between the kinds, and only into an empty database', async () => {

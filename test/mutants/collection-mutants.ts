@@ -27,7 +27,7 @@ export const SEEDED_COLLECTION_MUTANTS: readonly Mutant[] = [
       {
         file: 'packages/node/src/clients/running-command.ts',
         find: 'ONLY_QUEUE : this.slot;',
-        replace: 'ONLY_QUEUE : slotOf(Buffer.from(String(keys[0]).replace(/[{}]/g, "")));',
+        replace: 'ONLY_QUEUE : slotOf(Buffer.from(String(this.keys[0]).replace(/[{}]/g, "")));',
       },
     ],
     foundBy: ['I37'],

@@ -16,8 +16,8 @@ export interface EngineStats {
   readonly sealedMemtables: number;
   /** The data in those memtables. */
   readonly sealedBytes: number;
-  /** A level's size includes the blob values that its tables refer to. */
-  readonly levels: readonly { readonly tables: number; readonly sizeBytes: number }[];
+  /** A level's size includes `blobBytes`, the blob values that its tables refer to. */
+  readonly levels: readonly { readonly tables: number; readonly sizeBytes: number; readonly blobBytes: number }[];
   /** Blob files. Their garbage is the values that no table refers to. */
   readonly blobs: { readonly files: number; readonly sizeBytes: number; readonly garbageBytes: number };
   readonly compactionDebtBytes: number;
@@ -67,6 +67,7 @@ export function engineStats(parts: EngineParts, openCursors: number): EngineStat
     levels: version.levels.map((level, number) => ({
       tables: level.length,
       sizeBytes: version.levelSizeBytes(number) + blobBytesOf(level),
+      blobBytes: blobBytesOf(level),
     })),
     blobs: {
       files: version.blobs.length,

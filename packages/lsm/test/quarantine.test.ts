@@ -218,7 +218,7 @@ describe.each([
 describe('a damaged large value', () => {
   it('is told of by each step of a cursor that stands at it (the second threw a TypeError)', async () => {
     const machine = new Machine(3);
-    let engine = await machine.open(OPTIONS);
+    let engine = await machine.open({ ...OPTIONS, blobValueBytesMin: 0 });
     await engine.put(key(1), Buffer.alloc(20_000, 'v'));
     await engine.flush();
     await engine.close();

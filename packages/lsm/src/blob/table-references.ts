@@ -60,7 +60,10 @@ export function referencesIn(properties: PropertyBag): TableReferences | undefin
 
 /** The size of the records that the tables refer to. */
 export function blobBytesOf(tables: readonly { readonly properties: PropertyBag }[]): number {
-  return tables.reduce((sum, { properties }) => sum + (referencesIn(properties)?.recordBytes ?? 0), 0);
+  return tables.reduce((sum, { properties }) => {
+    const bytes = properties.get(PROPERTY_REFERENCES);
+    return bytes === undefined ? sum : sum + readVarint(bytes, { at: 0 });
+  }, 0);
 }
 
 /** The same for a table's data blocks before the offset. */

@@ -17,6 +17,7 @@ const REACH_BYTES = [0, 0, 128 * KIB, 512 * KIB, 2048 * KIB];
 const LOOK_AHEAD_BYTES = { min: 128 * KIB, max: 1024 * KIB };
 /** A scan may take its values from hundreds of blob files in turn. They share this much. */
 const ALL_LOOK_AHEAD_BYTES = 16 * 1024 * KIB;
+const LONG_WALK_WINDOWS = 2;
 /** Beyond either limit, the work is no longer interrupted. It then ends, however often its data is evicted. */
 const INTERRUPTIONS_MAX = 64;
 const WASTED_MS_MAX = 200;
@@ -39,6 +40,7 @@ interface TableUse {
 export class DiskWait implements ReadObserver {
   readonly #engine: Engine;
   #uses: Map<number, TableUse> | undefined;
+  #lastBlobUse: TableUse | undefined;
   #mayInterrupt: (() => boolean) | undefined;
   /** What has interrupted the last run. */
   #missing: Extent | undefined;
@@ -108,14 +110,21 @@ export class DiskWait implements ReadObserver {
 
   #useOf(table: TableOnDisk): TableUse {
     this.#uses ??= new Map();
-    const use = this.#uses.get(table.number) ?? {
-      table,
-      windows: new Set(),
-      lastWindow: -1,
-      windowsSoFar: 0,
-      misses: 0,
-    };
-    this.#uses.set(table.number, use);
+    let use = this.#uses.get(table.number);
+    if (use === undefined) {
+      // A long walk goes from one blob file to the next, and should not start small in each.
+      const { windowsSoFar = 0, misses = 0 } = (table.isBlobFile && this.#lastBlobUse) || {};
+      const isLong = windowsSoFar > LONG_WALK_WINDOWS;
+      use = {
+        table,
+        windows: new Set(),
+        lastWindow: -1,
+        windowsSoFar: isLong ? windowsSoFar : 0,
+        misses: isLong ? misses : 0,
+      };
+      this.#uses.set(table.number, use);
+    }
+    if (table.isBlobFile) this.#lastBlobUse = use;
     return use;
   }
 
@@ -127,8 +136,9 @@ export class DiskWait implements ReadObserver {
   #ahead(): readonly Extent[] {
     const { loader, tree } = partsOf(this.#engine);
     const extents: Extent[] = [];
-    for (const { table, windows, windowsSoFar } of this.#uses?.values() ?? []) {
-      const share = table.isBlobFile ? ALL_LOOK_AHEAD_BYTES / (this.#uses?.size ?? 1) : Infinity;
+    const uses = [...(this.#uses?.values() ?? [])].filter(({ windows }) => windows.size > 0);
+    for (const { table, windows, windowsSoFar } of uses) {
+      const share = table.isBlobFile ? ALL_LOOK_AHEAD_BYTES / uses.length : Infinity;
       const bytes = Math.min(
         share,
         LOOK_AHEAD_BYTES.max,

@@ -89,7 +89,7 @@ async function storeAndCorrupt(scenario: DatabaseScenario, machine: Machine): Pr
   await scenario.finish(memberOf(machine).log.engine.compactRange());
   await scenario.wait(300);
   const [path, bytes] = [...machine.disk.image()].find(
-    ([path, { length }]) => /consistent.*sst$/.test(path) && length > 100_000,
+    ([path, { length }]) => /consistent.*blob$/.test(path) && length > 100_000,
   );
   const file = machine.disk.fileSystemOf({ alive: true }).open(path, 'read-write');
   file.write(Buffer.from('y'), bytes.indexOf('x'.repeat(100)) + 50_000);

@@ -37,8 +37,9 @@ test.each(['DEL jobs', 'LPOP jobs 30'])('a queue is refused in time, and %s free
   const scenario = await start();
   const { voters } = scenario;
   const ids = voters.map((voter) => memberOf(voter).id);
-  for (let round = 0; round < 2; round++) {
-    expect(await push(scenario, 1000, 0)).toEqual(REFUSED);
+  // A burst is refused early, while the Raft log still has a copy of it.
+  for (const pauseMs of [0, 20]) {
+    expect(await push(scenario, 1000, pauseMs)).toEqual(REFUSED);
     await scenario.wait(1500);
   }
   expect(await scenario.command(voters[0], 'LLEN', 'jobs')).toBeGreaterThan(DISK_BYTES / 2 / JOBS[0].length);

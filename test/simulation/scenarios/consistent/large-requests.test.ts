@@ -263,7 +263,7 @@ describe('a bug', () => {
   }
 
   test('in a command ends only its transaction', async () => {
-    const scenario = await startWithBug(PagedStrings.prototype, 'get', (key) => String(key) === 'poison');
+    const scenario = await startWithBug(PagedStrings.prototype, 'view', (key) => String(key) === 'poison');
     const [[, b], { term }] = [scenario.voters, scenario.status];
     const reply = await scenario.finish(begin(scenario, b, ['MULTI'], ['INCR', 'n'], ['GET', 'poison'], ['EXEC']));
     expect(reply).toEqual(errorLike(/^ERR kvd: NODE_INTERNAL: RangeError: planted; this is a bug/));

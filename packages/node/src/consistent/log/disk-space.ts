@@ -31,10 +31,9 @@ export function measureSpace(context: GroupContext, engine?: Engine): Space {
   const { freeBytes, totalBytes } = diskOf(context);
   const stats = engine?.stats();
   const reserveBytes = stats?.space.reserveBytes ?? Math.min(RESERVE.bytesMax, totalBytes * RESERVE.share);
+  const { sizeBytes = 0, blobBytes = 0 } = stats?.levels[0] ?? {};
   const pendingBytes =
-    stats === undefined
-      ? 0
-      : stats.memtableBytes + Math.max(stats.levels[0]?.sizeBytes ?? 0, stats.compactionDebtBytes);
+    stats === undefined ? 0 : stats.memtableBytes + Math.max(sizeBytes - blobBytes, stats.compactionDebtBytes);
   const spareBytes = Math.floor(freeBytes - reserveBytes - Math.max(reserveBytes, pendingBytes));
   return {
     spareBytes,
