@@ -318,7 +318,7 @@ export const MUTANTS: readonly Mutant[] = [
       },
     ],
     foundBy: ['I24', 'I11'],
-    seed: 5,
+    seed: 6,
     flags: '--workloads registers,flushes --nodes 4 --drills='.split(' '),
   },
   {
@@ -347,7 +347,7 @@ export const MUTANTS: readonly Mutant[] = [
       },
     ],
     foundBy: ['I28', 'I29'],
-    seed: 12,
+    seed: 11,
   },
   {
     name: 'well-while-being-filled',

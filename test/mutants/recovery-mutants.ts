@@ -84,7 +84,7 @@ export const RECOVERY_MUTANTS: readonly Mutant[] = [
       },
     ],
     foundBy: ['I35'],
-    seed: 60,
+    seed: 48,
     flags: ['--nodes', '3', '--workloads', 'numbers', ...PAUSES],
   },
 ];
