@@ -54,9 +54,13 @@ export abstract class BlobFile extends ImmutableFile {
   /** `target` has the size of the record. */
   protected readRecord(id: number, offset: number, target: Buffer): BlobRecord {
     this.read(target, offset);
-    const stored = target.subarray(0, target.length - format.RECORD_TRAILER_BYTES);
-    const codec = target[stored.length] as number;
-    const expected = target.readUInt32LE(stored.length + 1);
+    return this.checkedRecord(id, offset, target);
+  }
+
+  protected checkedRecord(id: number, offset: number, bytes: Buffer): BlobRecord {
+    const stored = bytes.subarray(0, bytes.length - format.RECORD_TRAILER_BYTES);
+    const codec = bytes[stored.length] as number;
+    const expected = bytes.readUInt32LE(stored.length + 1);
     const checksum = format.recordChecksum(id, codec, stored);
     if (checksum === expected) return { id, stored, codec, checksum };
     throw this.corrupted('blob', `has a value with checksum ${checksum}, expected ${expected}`, offset);

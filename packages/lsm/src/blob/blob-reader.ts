@@ -8,6 +8,7 @@ import { CODEC_NONE } from '../encoding/compression.ts';
 import { copyOf } from '../encoding/copy-bytes.ts';
 import { borrowBytes, type ImmutableFileDependencies } from '../file-system/immutable-file.ts';
 import type { BlockHandle } from '../sstable/format.ts';
+import type { Loaded } from '../sstable/table-file.ts';
 import { BlobFile } from './blob-file.ts';
 import { type BlobMeta, type BlobReference, entryWith, summaryOffsetOf } from './blob-format.ts';
 
@@ -38,17 +39,35 @@ export class BlobReader extends BlobFile {
     return value;
   }
 
-  /** The parts of the file that `value` would read. Each is read only when the next is asked for. */
-  *partsToRead(reference: BlobReference): Generator<BlockHandle> {
-    const { firstId, isRewritten, sizeBytes } = this.meta;
-    if (this.#cached?.get(reference.id - firstId) !== undefined) return;
-    if (isRewritten) {
-      const offset = summaryOffsetOf(this.meta);
-      if (this.#summary === undefined) yield { offset, length: sizeBytes - offset };
-      const entry = this.#summaryEntryOf(reference.id);
-      if (this.#cached?.get(~entry) === undefined) yield this.pageAt(entry);
-    }
-    yield { offset: this.#offsetOf(reference), length: reference.recordBytes };
+  isCached({ id }: BlobReference): boolean {
+    return this.#cached?.get(id - this.meta.firstId) !== undefined;
+  }
+
+  /** The parts of the file that `offsetOf` would read. Each is read only when the next is asked for. */
+  *indexPartsFor({ id }: BlobReference): Generator<BlockHandle> {
+    if (!this.meta.isRewritten) return;
+    const offset = summaryOffsetOf(this.meta);
+    if (this.#summary === undefined) yield { offset, length: this.meta.sizeBytes - offset };
+    const entry = this.#summaryEntryOf(id);
+    if (this.#cached?.get(~entry) === undefined) yield this.pageAt(entry);
+  }
+
+  /** Reads a value for the block cache, off the main thread. */
+  load(reference: BlobReference, done: Loaded): void {
+    const { id, recordBytes, codec } = reference;
+    const offset = this.offsetOf(reference);
+    this.readAsync(offset, recordBytes, (record) =>
+      done(() => {
+        // A reader that was closed meanwhile has given up its part of the cache.
+        if (record === undefined || !this.isOpen) return false;
+        const stored = this.#storedValue(reference, offset, record);
+        this.#cached?.put(
+          id - this.meta.firstId,
+          codec === CODEC_NONE ? stored : this.uncompress(codec, stored, offset),
+        );
+        return this.isCached(reference);
+      }),
+    );
   }
 
   override close(): void {
@@ -57,18 +76,24 @@ export class BlobReader extends BlobFile {
   }
 
   #read(reference: BlobReference): Buffer {
-    const { id, recordBytes, codec } = reference;
+    const { recordBytes, codec } = reference;
     const { counters, observed } = this.dependencies;
-    const offset = this.#offsetOf(reference);
+    const offset = this.offsetOf(reference);
     observed?.loader.observer?.used(observed.table, offset);
     const target = codec === CODEC_NONE ? Buffer.allocUnsafe(recordBytes) : borrowBytes(recordBytes);
-    const { stored, checksum } = this.readRecord(id, offset, target);
-    if (checksum !== reference.checksum) throw this.corrupted('blob', `has another value ${id} than its table`, offset);
-    counters.blobsRead++;
+    this.read(target, offset);
+    const stored = this.#storedValue(reference, offset, target);
     if (codec === CODEC_NONE) return stored;
     const borrowed = recordBytes <= BORROWED_BYTES_MAX ? this.uncompressBorrowed(codec, stored.length) : undefined;
     counters.bytesCopied += borrowed?.length ?? 0;
     return borrowed === undefined ? this.uncompress(codec, stored, offset) : copyOf(borrowed);
+  }
+
+  #storedValue({ id, checksum: expected }: BlobReference, offset: number, record: Buffer): Buffer {
+    const { stored, checksum } = this.checkedRecord(id, offset, record);
+    if (checksum !== expected) throw this.corrupted('blob', `has another value ${id} than its table`, offset);
+    this.dependencies.counters.blobsRead++;
+    return stored;
   }
 
   #summaryEntryOf(id: number): number {
@@ -76,7 +101,7 @@ export class BlobReader extends BlobFile {
     return entryWith(this.#summary, id - this.meta.firstId);
   }
 
-  #offsetOf({ id, offset }: BlobReference): number {
+  offsetOf({ id, offset }: BlobReference): number {
     if (!this.meta.isRewritten) return offset;
     const entry = this.#summaryEntryOf(id);
     let page = this.#cached?.get(~entry);

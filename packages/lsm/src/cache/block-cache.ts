@@ -128,9 +128,7 @@ class CachedValue extends CacheNode {
 
   constructor(bytes: Buffer, key: number, cachedIn: Map<number, CachedValue>) {
     super(bytes.length + BLOCK_OVERHEAD_BYTES);
-    // A pooled buffer would keep its whole pool alive.
-    this.bytes = Buffer.allocUnsafeSlow(bytes.length);
-    this.bytes.set(bytes);
+    this.bytes = bytes;
     this.key = key;
     this.cachedIn = cachedIn;
   }
@@ -155,13 +153,23 @@ export class CachedValues {
 
   /** Keeps a copy of bytes that were just missed, if they are worth it, and returns whether it has. */
   offer(key: number, bytes: Buffer): boolean {
-    const cache = this.#cache;
-    const isSmall = bytes.length + BLOCK_OVERHEAD_BYTES <= cache.clock.capacity * VALUE_SHARE_MAX;
-    if (!isSmall || !cache.admits(this.#file, key, bytes.length)) return false;
+    if (!this.#isSmall(bytes) || !this.#cache.admits(this.#file, key, bytes.length)) return false;
+    const copy = Buffer.allocUnsafeSlow(bytes.length);
+    copy.set(bytes);
+    this.put(key, copy);
+    return true;
+  }
+
+  /** Keeps the bytes themselves. They must not come from a pool, all of which they would keep alive. */
+  put(key: number, bytes: Buffer): void {
+    if (!this.#isSmall(bytes) || this.#values.has(key)) return;
     const value = new CachedValue(bytes, key, this.#values);
     this.#values.set(key, value);
-    cache.clock.add(value);
-    return true;
+    this.#cache.clock.add(value);
+  }
+
+  #isSmall(bytes: Buffer): boolean {
+    return bytes.length + BLOCK_OVERHEAD_BYTES <= this.#cache.clock.capacity * VALUE_SHARE_MAX;
   }
 
   clear(): void {

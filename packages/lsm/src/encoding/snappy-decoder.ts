@@ -6,8 +6,9 @@
  */
 import { Buffer } from 'node:buffer';
 
-/** Bytes are moved eight at a time, so both sides need this much space after their end. */
+/** Bytes are moved eight at a time, so both sides need this much space after their end. Optimized code makes no BigInt. */
 const SLACK_BYTES = 8;
+const VIEWS = 512;
 const LITERAL = 0;
 const COPY_1 = 1;
 const COPY_2 = 2;
@@ -19,11 +20,18 @@ export class Scratch {
   readonly capacity: number;
   readonly bytes: Buffer;
   readonly view: DataView;
+  readonly #views = new Array<Buffer | undefined>(VIEWS).fill(undefined);
 
   constructor(capacity: number) {
     this.capacity = capacity;
     this.bytes = Buffer.allocUnsafeSlow(capacity + SLACK_BYTES);
     this.view = new DataView(this.bytes.buffer, this.bytes.byteOffset, this.bytes.length);
+  }
+
+  /** A view of the first bytes. Blocks have few different lengths, so their views are kept. */
+  first(length: number): Buffer {
+    const kept = this.#views[length % VIEWS];
+    return kept?.length === length ? kept : (this.#views[length % VIEWS] = this.bytes.subarray(0, length));
   }
 }
 
@@ -51,10 +59,7 @@ export function decodeSnappy(source: Scratch, end: number, target: Scratch): num
         at += lengthBytes;
       }
       if (count <= 0 || count > end - at || count > length - to) return -1;
-      for (let i = 0; i < count; i += 8) {
-        output.setInt32(to + i, input.getInt32(at + i, true), true);
-        output.setInt32(to + i + 4, input.getInt32(at + i + 4, true), true);
-      }
+      for (let i = 0; i < count; i += 8) output.setBigUint64(to + i, input.getBigUint64(at + i, true), true);
       at += count;
     } else {
       let distance = input.getInt32(at, true);
@@ -67,11 +72,9 @@ export function decodeSnappy(source: Scratch, end: number, target: Scratch): num
       const from = to - distance;
       // A copy may overlap its own output, which repeats a pattern. Shorter patterns than a word go byte by byte.
       if (distance < 4) for (let i = 0; i < count; i++) output.setUint8(to + i, output.getUint8(from + i));
-      else
-        for (let i = 0; i < count; i += 8) {
-          output.setInt32(to + i, output.getInt32(from + i, true), true);
-          output.setInt32(to + i + 4, output.getInt32(from + i + 4, true), true);
-        }
+      else if (distance < 8)
+        for (let i = 0; i < count; i += 4) output.setInt32(to + i, output.getInt32(from + i, true), true);
+      else for (let i = 0; i < count; i += 8) output.setBigUint64(to + i, output.getBigUint64(from + i, true), true);
     }
     to += count;
   }

@@ -37,7 +37,11 @@ const decoded = new Scratch(SCRATCH_BYTES);
 
 /** Memory that is valid until the next call. */
 export function borrowBytes(length: number): Buffer {
-  return length <= SCRATCH_BYTES ? stored.bytes.subarray(0, length) : Buffer.allocUnsafeSlow(length);
+  return length <= SCRATCH_BYTES ? stored.first(length) : Buffer.allocUnsafeSlow(length);
+}
+
+export function isBorrowed({ buffer }: Buffer): boolean {
+  return buffer === stored.view.buffer || buffer === decoded.view.buffer;
 }
 
 export abstract class ImmutableFile {
@@ -89,7 +93,7 @@ export abstract class ImmutableFile {
     const decodedLength = codec === CODEC_SNAPPY ? decodeSnappy(stored, length, decoded) : -1;
     if (decodedLength < 0) return undefined;
     this.dependencies.counters.bytesDecompressed += decodedLength;
-    return decoded.bytes.subarray(0, decodedLength);
+    return decoded.first(decodedLength);
   }
 
   protected uncompress(codec: number, bytes: Buffer, offset: number): Buffer {

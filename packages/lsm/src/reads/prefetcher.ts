@@ -8,7 +8,7 @@
  */
 import type { Buffer } from 'node:buffer';
 import { type BlobReference, rangeWith } from '../blob/blob-format.ts';
-import type { PageLoader } from './page-loader.ts';
+import { type Extent, type PageLoader, WINDOW_BYTES } from './page-loader.ts';
 import type { TableCache } from '../cache/table-cache.ts';
 import { filterHash } from '../encoding/filter.ts';
 import type { Loaded } from '../sstable/table-file.ts';
@@ -143,16 +143,24 @@ export class Prefetcher {
     return undefined;
   }
 
-  /** A blob value goes to the page cache. */
+  /** The file's index and a value that fills a window go to the page cache. A smaller value is read alone, like a block. */
   #loadForBlob({ version }: TreeView, reference: BlobReference): Load | undefined {
     const file = rangeWith(version.blobs, reference.id);
     if (file === undefined) return undefined;
     const table = { number: file.number, sizeBytes: file.sizeBytes, isBlobFile: true };
-    for (const { offset, length } of this.#tables.blobReader(file).partsToRead(reference)) {
-      const extent = { table, from: offset, until: offset + Math.min(length, BLOB_BYTES_MAX) };
-      if (!this.#loader.isLoaded(extent)) return (done) => this.#loader.load([extent], () => done(() => true));
+    const reader = this.#tables.blobReader(file);
+    if (reader.isCached(reference)) return undefined;
+    for (const { offset, length } of reader.indexPartsFor(reference)) {
+      const load = this.#loadForPages({ table, from: offset, until: offset + length });
+      if (load !== undefined) return load;
     }
-    return undefined;
+    if (reference.recordBytes < WINDOW_BYTES) return (done) => reader.load(reference, done);
+    const from = reader.offsetOf(reference);
+    return this.#loadForPages({ table, from, until: from + Math.min(reference.recordBytes, BLOB_BYTES_MAX) });
+  }
+
+  #loadForPages(extent: Extent): Load | undefined {
+    return this.#loader.isLoaded(extent) ? undefined : (done) => this.#loader.load([extent], () => done(() => true));
   }
 
   #loadForRange(table: TableMeta, { gte, lt }: KeyRange): Load | undefined {

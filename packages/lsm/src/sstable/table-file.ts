@@ -6,6 +6,7 @@ import {
   borrowBytes,
   ImmutableFile,
   type ImmutableFileDependencies,
+  isBorrowed,
   SCRATCH_BYTES,
 } from '../file-system/immutable-file.ts';
 import {
@@ -56,7 +57,12 @@ export class TableFile extends ImmutableFile {
 
   /** The uncompressed bytes of a block, in memory of their own. Throws LSM_CORRUPTION, LSM_IO. */
   readBlock(handle: BlockHandle): Buffer {
-    return this.#unpack(this.#readChecked(handle), handle);
+    const block = this.borrowBlock(handle);
+    if (!isBorrowed(block)) return block;
+    const own = Buffer.allocUnsafeSlow(block.length);
+    own.set(block);
+    this.dependencies.counters.bytesCopied += block.length;
+    return own;
   }
 
   /** Like `readBlock`, for a block that is soon dropped. It may share its memory with other buffers. */
@@ -131,12 +137,6 @@ export class TableFile extends ImmutableFile {
   }
 
   #unpack(raw: Buffer, { offset, length }: BlockHandle): Buffer {
-    const bytes = raw.subarray(0, length);
-    if (raw[length] !== CODEC_NONE) return this.uncompress(raw[length] as number, bytes, offset);
-    if (raw.length > SCRATCH_BYTES) return bytes;
-    const own = Buffer.allocUnsafeSlow(length);
-    own.set(bytes);
-    this.dependencies.counters.bytesCopied += length;
-    return own;
+    return this.uncompress(raw[length] as number, raw.subarray(0, length), offset);
   }
 }

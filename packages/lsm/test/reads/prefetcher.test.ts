@@ -83,6 +83,14 @@ test('values of blob files are loaded too, also after garbage collection has mov
   }
 });
 
+test('a small blob value is read once, without its neighbours', async () => {
+  const machine = new SlowDisk();
+  await using engine = await machine.filled({ blobValueBytesMin: 1 });
+  const read = engine.get(KEYS[5], TEXT);
+  await machine.release();
+  expect([await read, machine.syncReads]).toEqual([valueFor(KEYS[5]), 0]);
+});
+
 test('a cursor over a prefetched range does not wait for the disk', async () => {
   const machine = new SlowDisk();
   await using engine = await machine.filled();
