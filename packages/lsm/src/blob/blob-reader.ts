@@ -6,7 +6,7 @@ import { Buffer } from 'node:buffer';
 import { type BlockCache, CachedValues } from '../cache/block-cache.ts';
 import { CODEC_NONE } from '../encoding/compression.ts';
 import { copyOf } from '../encoding/copy-bytes.ts';
-import { borrowBytes, type ImmutableFileDependencies } from '../file-system/immutable-file.ts';
+import { borrowBytes, type ImmutableFileDependencies, SCRATCH_BYTES } from '../file-system/immutable-file.ts';
 import type { BlockHandle } from '../sstable/format.ts';
 import type { Loaded } from '../sstable/table-file.ts';
 import { BlobFile } from './blob-file.ts';
@@ -14,8 +14,6 @@ import { type BlobMeta, type BlobReference, entryWith, summaryOffsetOf } from '.
 
 /** The approximate memory of an open file's objects and descriptor. */
 const READER_BYTES = 1024;
-/** For a larger record, the addon's speed makes up for the buffers that it allocates. */
-const BORROWED_BYTES_MAX = 4096;
 
 export class BlobReader extends BlobFile {
   readonly memoryBytes: number;
@@ -84,7 +82,7 @@ export class BlobReader extends BlobFile {
     this.read(target, offset);
     const stored = this.#storedValue(reference, offset, target);
     if (codec === CODEC_NONE) return stored;
-    const borrowed = recordBytes <= BORROWED_BYTES_MAX ? this.uncompressBorrowed(codec, stored.length) : undefined;
+    const borrowed = recordBytes <= SCRATCH_BYTES ? this.uncompressBorrowed(codec, stored.length) : undefined;
     counters.bytesCopied += borrowed?.length ?? 0;
     return borrowed === undefined ? this.uncompress(codec, stored, offset) : copyOf(borrowed);
   }
