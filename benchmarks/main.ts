@@ -18,6 +18,7 @@ const BENCHMARKS: Readonly<Record<string, string>> = {
   overload: 'three nodes at twice their peak load',
   pauses: 'the longest turns of the event loop',
   'large-collections': 'writes and reads of a million elements',
+  eviction: 'a database with a size limit: hit ratio beside Redis, size, disk use and throughput',
   'large-strings': 'small changes of a large string in a consistent database',
   'large-slot': 'peak memory with a large single-slot database',
   'big-data': 'speed and bytes written as the data grows, and one node beside Kvrocks',

@@ -112,6 +112,9 @@ export const CHECKERS = {
   'I47 elements': isConsistent,
   'I48 replicas': isConsistent,
   'I49 heartbeats': isConsistent,
+  'I50 evicted keys': ({ evicts }) => evicts === true,
+  'I51 keys that must stay': ({ evicts }) => evicts === true,
+  'I52 sizes': ({ evicts }) => evicts === true,
   'P records after a restart': running('registers'),
 } satisfies Record<string, Scope>;
 

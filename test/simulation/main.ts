@@ -45,6 +45,7 @@ const HELP = `npm run sim -- [flags]
   --forget-deletes     deletes are forgotten while the faults go on, as in some of the seeds
   --cold-reads         reads miss the caches, and wait for the disk off the main thread
   --blobs              nearly all values go to blob files
+  --evicts             another database is a small cache that clients overfill
   --small-tables       tables are so small that every bootstrap ingests them
   --same-members       nobody joins or leaves
   --datacenters N      the nodes are in so many data centres, 40 ms apart
@@ -72,6 +73,7 @@ const world = {
   ...(values['replace-disks'] ? { replacesDisks: true } : {}),
   ...(values['forget-deletes'] ? { forgetsDeletes: true } : {}),
   ...(values['cold-reads'] ? { coldReads: true } : {}),
+  ...(values.evicts ? { evicts: true } : {}),
   ...(values.blobs ? { blobs: true } : {}),
   ...(values['small-tables'] ? { smallTables: true } : {}),
   ...(values.consistent ? { consistent: true } : {}),
@@ -162,11 +164,13 @@ function replayArguments(seed: number): string {
     coldReads,
     smallTables,
     blobs,
+    evicts,
     ...named
   } = world;
   const flags = Object.entries(named).map(([name, value]) => `--${name} ${value}`);
   if (!changesRing) flags.push('--same-members');
   if (coldReads) flags.push('--cold-reads');
+  if (evicts) flags.push('--evicts');
   if (blobs) flags.push('--blobs');
   if (smallTables) flags.push('--small-tables');
   if (consistent) flags.push('--consistent');
@@ -254,6 +258,7 @@ function readFlags() {
         'replace-disks': { type: 'boolean', default: false },
         'forget-deletes': { type: 'boolean', default: false },
         'cold-reads': { type: 'boolean', default: false },
+        evicts: { type: 'boolean', default: false },
         blobs: { type: 'boolean', default: false },
         'small-tables': { type: 'boolean', default: false },
         'same-members': { type: 'boolean', default: false },

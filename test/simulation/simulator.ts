@@ -8,6 +8,9 @@ import { Clients } from './clients.ts';
 import { Cluster, type Machine, machinesOf } from './world/cluster.ts';
 import { installMessageTap } from './consistent/message-tap.ts';
 import { SeedChecks } from './consistent/seed-checks.ts';
+import { CacheLoad } from './cache-load.ts';
+import { DATABASE } from './consistent/workload.ts';
+import type { DrillWorld } from './drills/drill.ts';
 import { DRILLS } from './drills/index.ts';
 import { installEngineTap } from './observers/engine-tap.ts';
 import { takeExamined } from './observers/examined.ts';
@@ -29,7 +32,7 @@ import { Operator } from './operator.ts';
 import { latestRing, MembersEnding } from './members.ts';
 import { collectCounters } from './observers/probes.ts';
 import { type RandomStream, SeedRandom } from './world/random.ts';
-import { Scheduler } from './world/scheduler.ts';
+import { EVENT, Scheduler } from './world/scheduler.ts';
 import { drawSchedule, type Schedule } from './schedule.ts';
 import { type NetworkCounters, SimulatedNetwork } from './world/simulated-network.ts';
 import { BEGINNING_MS } from './world/simulated-runtime.ts';
@@ -109,6 +112,7 @@ class Simulation {
   readonly #random: RandomStream;
   readonly #timeline: Timeline;
   readonly #checksAll: boolean;
+  readonly #cache: CacheLoad | undefined;
 
   constructor(schedule: Schedule, { trace, checksAll }: { readonly trace: boolean; readonly checksAll: boolean }) {
     const { seed, settings } = schedule;
@@ -140,6 +144,9 @@ class Simulation {
     const shared = { cluster, network, scheduler, history, acknowledgements, tap, timeline, schedule };
     this.#clients = new Clients(shared);
     this.#faults = new FaultPlan({ ...shared, clients: this.#clients });
+    const later = (delayMs: number, callback: () => void) =>
+      scheduler.after(delayMs, { node: -1, kind: EVENT.harness }, callback);
+    this.#cache = settings.evicts ? new CacheLoad(this.#drillWorld(), later) : undefined;
     if (trace) network.onSegment = (from, to, bytes, at) => timeline.message(hostNode(from), hostNode(to), bytes, at);
   }
 
@@ -165,12 +172,14 @@ class Simulation {
 
   async #chaos(): Promise<void> {
     const { chaosEndMs } = this.#schedule.settings;
+    if (this.#cache) await this.#cache.start();
     this.#phase('calm and chaos');
     this.#clients.start();
     this.#faults.start();
     const endMs = this.#scheduler.nowMs + chaosEndMs;
     await this.#until('chaos', () => this.#scheduler.nowMs >= endMs, chaosEndMs + LIVENESS_LIMIT_MS);
     this.#clients.stop();
+    this.#cache?.stop();
   }
 
   async #consistentPhases(): Promise<void> {
@@ -180,7 +189,7 @@ class Simulation {
       until: (...args) => this.#until(...args),
     });
     const uninstall = installMessageTap((_, envelope) => {
-      checks.see(envelope);
+      if (envelope.database === DATABASE) checks.see(envelope);
       return true;
     });
     try {
@@ -191,6 +200,7 @@ class Simulation {
       checks.startOperator();
       await this.#healAll();
       await checks.verify();
+      if (this.#cache) await this.#cache.verify();
       if (!this.#random.chance(0.3)) return;
       await this.#restartAll();
       await checks.verify();
@@ -208,6 +218,7 @@ class Simulation {
     await this.#serveAsCore();
     await this.#healAll();
     await this.#quiesce('after the faults');
+    if (this.#cache) await this.#cache.verify();
     await this.#serveBlockedClients();
     await this.#drainStreams();
     checkFinal(this.#cluster, this.#history, this.#acknowledgements, this.#schedule.settings.faults);
@@ -217,6 +228,7 @@ class Simulation {
     await this.#restartAll();
     await this.#quiesce('after the restart of all');
     checkFinal(this.#cluster, this.#history, this.#acknowledgements, this.#schedule.settings.faults);
+    if (this.#cache) await this.#cache.verify();
     await this.#readAll();
     await this.#staySilent();
   }
@@ -399,18 +411,22 @@ class Simulation {
     const { drills = [], faults } = this.#schedule.settings;
     for (const name of drills) {
       this.#phase(`drill ${name}`);
-      await DRILLS[name]?.run({
-        cluster: this.#cluster,
-        clients: this.#clients,
-        network: this.#network,
-        acknowledgements: this.#acknowledgements,
-        random: this.#random,
-        // After a clock has jumped ahead, no tombstone is dropped for ten minutes.
-        until: (what, condition) => this.#until(what, condition, 2 * QUIESCE_LIMIT_MS),
-        quiesce: (when) => this.#quiesce(when),
-      });
+      await DRILLS[name]?.run(this.#drillWorld());
       checkFinal(this.#cluster, this.#history, this.#acknowledgements, faults);
     }
+  }
+
+  #drillWorld(): DrillWorld {
+    return {
+      cluster: this.#cluster,
+      clients: this.#clients,
+      network: this.#network,
+      acknowledgements: this.#acknowledgements,
+      random: this.#random,
+      // After a clock has jumped ahead, no tombstone is dropped for ten minutes.
+      until: (what, condition) => this.#until(what, condition, 2 * QUIESCE_LIMIT_MS),
+      quiesce: (when) => this.#quiesce(when),
+    };
   }
 
   /** The power goes everywhere at the same moment, or every process is killed; whatever was not synced may be gone. */

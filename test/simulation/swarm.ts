@@ -60,9 +60,12 @@ export interface Settings {
   readonly consistent?: boolean;
   /** Reads miss the caches, and wait for the disk off the main thread. */
   readonly coldReads?: boolean;
+  /** Another database is a small cache: cache-load.ts. */
+  readonly evicts?: boolean;
 }
 
 export interface SettingsOverrides {
+  readonly evicts?: boolean;
   readonly nodes?: number;
   /** Client operations, about. */
   readonly operations?: number;
@@ -110,6 +113,11 @@ const ENGINE_KNOBS: readonly (readonly [keyof EngineKnobs, readonly (number | st
 ];
 
 export function drawSettings(random: RandomStream, overrides: SettingsOverrides = {}): Settings {
+  if (overrides.evicts) {
+    const drawn = drawSettings(random, { ...overrides, evicts: false });
+    // These empty the cache.
+    return { ...drawn, evicts: true, drills: [], workloads: drawn.workloads.filter((name) => name !== 'flushes') };
+  }
   if (overrides.blobs) {
     const drawn = drawSettings(random, { ...overrides, blobs: false });
     return { ...drawn, engine: { ...drawn.engine, blobValueBytesMin: 24 } };

@@ -76,6 +76,7 @@ const LAYERS = [
   'requests',
   'membership',
   'retries',
+  'caches',
   'messaging',
   'replica',
   'consistent',

@@ -19,6 +19,8 @@ export const SIMULATIONS: readonly SeedRange[] = [
   // Values are in blob files, which also rot and fail.
   { script: 'sim', flags: ['--blobs', '--operations', '120'], seeds: 40 },
   { script: 'sim', flags: ['--blobs', '--consistent'], seeds: 20 },
+  { script: 'sim', flags: ['--evicts', '--operations', '300'], seeds: 40 },
+  { script: 'sim', flags: ['--evicts', '--consistent'], seeds: 30 },
   // Commands wait for the disk, and are run again.
   { script: 'sim', flags: ['--cold-reads', '--operations', '120'], seeds: 20 },
   // A consistent database is strictly serializable under all faults.

@@ -160,6 +160,8 @@ export class KvdNode {
       lastBackupMs: () => services.checkpoints.lastBackupMs,
       memoryMaxBytes: this.config.maxMemoryBytes,
       keys: () => keysHere(services),
+      caches: () =>
+        services.cacheStatuses().map((status) => ({ ...status, ...services.caches[status.database]?.counters })),
       clockAheadMs: () => services.clockAheadMs(this.config.id) ?? 0,
       peers: () => others.map(({ id }) => ({ id, reachable: services.reachable(id) })),
     };
@@ -301,7 +303,8 @@ export class KvdNode {
       this.config.sentinelPort,
     );
     parts.stable.adopt(this.#outdatedBy);
-    this.#running.services = new Entry(parts, driver, () => nodeStats(driver, this.#running, this.#startedMs));
+    const entry = new Entry(parts, driver, () => nodeStats(driver, this.#running, this.#startedMs));
+    this.#running.services = entry;
     engine.onFailure((error) => {
       if (this.#phase === 'ready' && isDiskFull(error)) this.#starting = this.#openAgain(engine, error);
       else this.#engineFailed(error);
@@ -323,6 +326,8 @@ export class KvdNode {
     while (!parts.clock.isKnown && this.#phase === 'starting') await pause(this.#context, CLOCK_POLL_MS);
     throwIfStopped(this.#context);
     if (this.#outgrownBy !== undefined) return this.#beginAgain(first, engine);
+    this.#running.jobs = [...this.#running.jobs, entry.nodeCaches];
+    entry.nodeCaches.start();
     parts.consistent.start();
     parts.sweeper.wake();
     parts.formerSlots.wake();

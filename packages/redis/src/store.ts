@@ -68,7 +68,15 @@ export interface Limits {
   gather<Item>(items: Iterable<Item>): Item[];
 }
 
+/** What is known of the uses of a key. */
+export interface KeyUsage {
+  readonly idleMs?: number;
+  readonly frequency?: number;
+}
+
 export interface Store extends KeyReader, Limits {
+  /** Absent if the uses of keys are not tracked. */
+  readonly cache?: { usageOf(key: Buffer): KeyUsage } | undefined;
   readonly write: KeyWriter;
   /** The time from which a TTL counts. */
   livesFromMs(): number;

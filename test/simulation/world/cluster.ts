@@ -328,6 +328,7 @@ export class Cluster {
       ...(maxValueBytes !== undefined && { maxValueBytes }),
       ...this.settings.sentinel,
       ...(deleteGraceMs !== undefined && { deleteGraceMs }),
+      ...(this.settings.evicts && { notifyKeyspaceEvents: 'Ee' }),
       ...(this.settings.consistent && machine.index < this.settings.nodes && { consistentDatabases: '1' }),
       consistency: { n, r, w, mode, timeoutMs },
       // Runs are short: with a node's own number, few of them would reach a compaction.

@@ -143,6 +143,10 @@ export class VisibleIterator {
     return this.#value as Buffer;
   }
 
+  get isValueLoaded(): boolean {
+    return typeof this.#value !== 'function';
+  }
+
   /** The value in memory of its own. Throws as `value`. */
   copyValue(): Buffer {
     return typeof this.#value === 'function' ? this.#value() : copyOf(this.#value as Buffer);

@@ -171,6 +171,12 @@ export class Cursor implements Disposable {
     return this.#walk.value;
   }
 
+  /** False if the value is a large one that `value` has yet to read from its blob file. */
+  get isValueLoaded(): boolean {
+    this.#assertAtEntry();
+    return this.#value !== undefined || this.#walk.isValueLoaded;
+  }
+
   /** When the cursor was opened, in milliseconds of the engine's clock. */
   get openedAtMs(): number {
     return this.#dependencies.openedAtMs;

@@ -4,6 +4,7 @@
  * collection) have their own timers, so this file belongs to the real entry.
  */
 import { collectDefaultMetrics, type Metric, Registry } from 'prom-client';
+import type { CacheStatus } from '../caches/cache-reports.ts';
 import type { DatabaseStatus } from '../consistent/group/status.ts';
 import { takesWrites } from '../maintenance/bootstrap/rebuild-progress.ts';
 import type { ClientRegistry } from '../sessions/client-registry.ts';
@@ -26,6 +27,8 @@ export interface MetricSources {
   /** The keys of which this node holds a replica. */
   keys?(): number;
   lastBackupMs?(): number;
+  /** The counters are this node's own. */
+  caches?(): readonly CacheStatus[];
 }
 
 export interface Sample {
@@ -118,6 +121,7 @@ export function metricFamilies(sources: MetricSources): readonly MetricFamily[] 
     ...Object.entries(node.counters).flatMap(([name, value]) => nodeFamilies(name, value)),
     ...Object.entries(node.engine).map(([name, value]) => engineFamily(name, value)),
     ...databaseFamilies(node.consistent ?? []),
+    ...cacheFamilies(sources.caches?.() ?? []),
     ...clientFamilies(clients),
     ...(tls === undefined ? [] : tlsFamilies(tls)),
   ];
@@ -141,6 +145,21 @@ function databaseFamilies(databases: readonly DatabaseStatus[]): readonly Metric
     each('lag_entries', 'Committed log entries that the replica lacks.', ({ replicas }) =>
       replicas.flatMap(({ node, lag }) => (lag === null ? [] : { labels: { replica: node }, value: lag })),
     ),
+  ];
+}
+
+function cacheFamilies(caches: readonly CacheStatus[]): readonly MetricFamily[] {
+  const each = (field: Exclude<keyof CacheStatus, 'policy'>): readonly Sample[] =>
+    labelled(
+      'database',
+      caches.map((cache) => [String(cache.database), cache[field]]),
+    );
+  return [
+    family('kvd_cache_size_bytes', 'gauge', 'One copy of the data of a database with a size limit.', each('bytes')),
+    family('kvd_cache_max_bytes', 'gauge', 'The size limit of the database.', each('maxBytes')),
+    family('kvd_cache_hits_total', 'counter', 'Reads on this node that found their key.', each('hits')),
+    family('kvd_cache_misses_total', 'counter', 'Reads on this node that found no key.', each('misses')),
+    family('kvd_cache_evictions_total', 'counter', 'Keys that this node has evicted.', each('evictions')),
   ];
 }
 

@@ -2,6 +2,7 @@
 import type { Engine, EngineOptions } from '@kvd/lsm';
 import type { Command, RespProtocol } from '@kvd/redis';
 import type { Ring } from '@kvd/ring';
+import type { Caches } from '../caches/cache.ts';
 import type { FileTransfer } from '../peers/file-transfer.ts';
 import type { KeyspaceEvents } from '../messaging/keyspace-events.ts';
 import type { Invalidations } from '../messaging/tracking/invalidations.ts';
@@ -56,6 +57,7 @@ export interface NodeFacilities {
   readonly commands: LeaderCommands;
   readonly fileTransfer: FileTransfer;
   readonly memory: MemoryAccount;
+  readonly caches: Caches;
   /** Whether all members know the request `offer`, and receipts in pieces. */
   readonly takesOffers: () => boolean;
   /** Whether all members can read paged strings. */

@@ -43,6 +43,8 @@ import { DenialLog } from '../stats/denial-log.ts';
 import { HotKeys } from '../stats/hot-keys.ts';
 import type { Driver } from './driver.ts';
 import type { KeyCountOutcome } from '../quorum/reads/key-count.ts';
+import { NodeCaches } from './node-caches.ts';
+import type { CacheStatus } from '../caches/cache-reports.ts';
 import type { NodeParts } from './node-parts.ts';
 import type { Trace } from '../requests/request-traces.ts';
 import { Read, type RequestOptions, Routed } from '../requests/request.ts';
@@ -69,6 +71,8 @@ export class Entry implements NodeServices {
   readonly reports: NodeServices['reports'];
   readonly denials: DenialLog;
   readonly hot: HotKeys;
+  readonly caches: NodeServices['caches'];
+  readonly nodeCaches: NodeCaches;
   readonly subscriptions: NodeServices['subscriptions'];
   readonly events: NodeServices['events'];
   readonly tracking: NodeServices['tracking'];
@@ -112,6 +116,8 @@ export class Entry implements NodeServices {
     this.reports = driver.machines.messaging.reports;
     this.denials = of?.first.denials ?? new DenialLog();
     this.hot = of?.first.hot ?? new HotKeys(() => parts.runtime.clock.monotonicMs());
+    this.caches = parts.caches;
+    this.nodeCaches = of?.first.nodeCaches ?? new NodeCaches(parts, driver.machines.messaging.broker, this);
     this.database = of?.database ?? 0;
     this.#all = of === undefined ? [this] : of.first.#all;
     this.#parts = parts;
@@ -136,6 +142,10 @@ export class Entry implements NodeServices {
   flush(databases: readonly number[], done: (outcome: FlushOutcome) => void, layout?: DatabaseLayout): void {
     const { timeoutMs } = this.config.consistency as Consistency;
     flush(this.#driver.machines.keyspaces, { databases, timeoutMs, layout }, done);
+  }
+
+  cacheStatuses(): readonly CacheStatus[] {
+    return this.nodeCaches.statuses();
   }
 
   nowMs(): number {
@@ -299,6 +309,12 @@ export class Entry implements NodeServices {
   ): void {
     const generation = this.generation();
     if (layoutOf(generation) === 'consistent') return done(BECAME_CONSISTENT);
+    const cache = failed === undefined ? this.caches[this.database] : undefined;
+    if (
+      cache &&
+      this.nodeCaches.delays(cache, operation, this.write.bind(this, key, operation, consistency, done, options))
+    )
+      return;
     const id = this.#driver.machines.ids.reserve(requestsIn(operation));
     const write = new Routed(this.#addressOf(key, generation), consistency, done, operation, id);
     if (failed === undefined) this.hot.note(this.database, write.slot, key);

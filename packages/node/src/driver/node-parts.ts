@@ -2,6 +2,8 @@
 import type { CommandsOperation, HybridTime, ReplicaStore } from '@kvd/replication';
 import type { TableTransfer, TransferThrottle } from '@kvd/replication/internal';
 import type { Interpreter } from '@kvd/redis';
+import type { Cache } from '../caches/cache.ts';
+import type { ExpiryIndex } from '../replica/records/expiry-index.ts';
 import type { ConsistentDatabases } from '../consistent/databases.ts';
 import type { BackgroundScheduler } from '../maintenance/scheduler.ts';
 import type { ReplicaParts } from '../replica/dependencies.ts';
@@ -65,6 +67,10 @@ export interface NodeParts extends Pick<ReplicaParts, OfReplica> {
   readonly hybridNow: (count?: number) => HybridTime;
   readonly counting: Recount;
   readonly expiry: Expiry;
+  /** The deleted collections whose elements are still stored. */
+  readonly gone: ExpiryIndex;
+  /** By database. node-caches.ts keeps them up to date. */
+  readonly caches: (Cache | undefined)[];
   readonly emptiedCollections: EmptiedCollections;
   readonly sweeper: GenerationSweeper;
   readonly incarnations: KnownIncarnations;

@@ -16,6 +16,8 @@ import type {
 import type { Ring } from '@kvd/ring';
 import type { TransferProgress } from '../maintenance/bootstrap/transfer-meter.ts';
 import type { Interpreter } from '@kvd/redis';
+import type { Caches } from '../caches/cache.ts';
+import type { CacheStatus } from '../caches/cache-reports.ts';
 import type { ConsistentDatabases } from '../consistent/databases.ts';
 import type { DatabaseStatus } from '../consistent/group/status.ts';
 import type { DatabaseLayout } from '../keyspaces/database-layout.ts';
@@ -109,6 +111,9 @@ export interface NodeServices extends Omit<Messaging, 'broker'> {
   /** What the clients of this node ask for most. */
   readonly hot: HotKeys;
   readonly denials: DenialLog;
+  readonly caches: Caches;
+  /** The databases that have a size limit or an eviction policy. */
+  cacheStatuses(): readonly CacheStatus[];
   /** The checkpoints that backups are reading. */
   readonly checkpoints: Checkpoints;
   readonly throttle: TransferThrottle;
@@ -168,7 +173,7 @@ export interface NodeServices extends Omit<Messaging, 'broker'> {
   /** Returns the same object until the settings change. Without a key: the default keyspace. */
   keyspaceOf(key?: Uint8Array): Keyspace;
   keyspaces(): KeyspaceTable;
-  readonly keyspaceSync: Pick<KeyspaceSpread, 'catchUp' | 'hasHeardMajority'>;
+  readonly keyspaceSync: Pick<KeyspaceSpread, 'catchUp' | 'hasHeardMajority' | 'isCaughtUpWith'>;
   /** Changes what is set for keyspaces, here and at all members that can be reached. */
   changeKeyspaces(change: TableChange, done: SpreadDone): void;
   /** Coordinated read; the outcome's record is encoded (record-codec.ts). */

@@ -45,6 +45,7 @@ interface Queued {
 export class KeyspaceRegistry {
   readonly #deps: KeyspaceRegistryDependencies;
   readonly #generationListeners: ((database: number, generation: number) => void)[] = [];
+  readonly #listeners: (() => void)[] = [];
   #table: KeyspaceTable;
   #queue: Queued[] = [];
   #isCommitting = false;
@@ -79,6 +80,11 @@ export class KeyspaceRegistry {
   /** Called when a database's generation has risen, once that is durable here and before whoever asked for it is answered. */
   onGeneration(listener: (database: number, generation: number) => void): void {
     this.#generationListeners.push(listener);
+  }
+
+  /** Called with each new table, after the listeners of `onGeneration`. */
+  onChange(listener: () => void): void {
+    this.#listeners.push(listener);
   }
 
   /** Changes this node's copy; it is for the caller to tell the other members. */
@@ -145,6 +151,7 @@ export class KeyspaceRegistry {
       if (generation === before.generationOf(database)) continue;
       for (const listener of this.#generationListeners) listener(database, generation);
     }
+    for (const listener of this.#listeners) listener();
   }
 }
 

@@ -111,6 +111,11 @@ export class KeyspaceSpread {
     return this.#hasHeardMajority;
   }
 
+  /** Whether this node has compared tables with the member since it last became reachable. */
+  isCaughtUpWith(node: string): boolean {
+    return this.#caughtUpWith.has(node) && this.#deps.reachable(node);
+  }
+
   /** Calls back once this node has the changes that it missed while it was disconnected. That is usually at once. */
   catchUp(done: () => void): void {
     const { others, reachable } = this.#deps;

@@ -1,6 +1,6 @@
 /** Builds the parts of a node on an open engine, and connects them. It starts none of them. */
 import type { Engine } from '@kvd/lsm';
-import { type Consistency, hashOfCluster, SLOT_MAX, wallMsOf } from '@kvd/replication';
+import { type Consistency, DATABASES, hashOfCluster, SLOT_MAX, wallMsOf } from '@kvd/replication';
 import { TransferThrottle } from '@kvd/replication/internal';
 import type { Ring } from '@kvd/ring';
 import { commandsAtLeader } from '../commands/consistent/leader-commands.ts';
@@ -215,8 +215,10 @@ export function buildParts(node: NodeContext, host: Host, engine: Engine, state:
     rules,
     seed,
   };
+  const caches: NodeParts['caches'] = new Array(DATABASES).fill(undefined);
   const replica = new Replica({
     ...shard,
+    caches,
     isUncounted,
     isRebuildingCounts: () => counting.isRebuilding,
     countNow: (slot) => counting.countNow(slot),
@@ -276,6 +278,7 @@ export function buildParts(node: NodeContext, host: Host, engine: Engine, state:
       commands: commandsAtLeader(host.services),
       fileTransfer,
       memory,
+      caches,
       takesOffers: () => versions.lowest >= OFFERS_VERSION,
       pagesStrings: () => versions.lowest >= PAGED_STRINGS_VERSION,
       events: () => host.services().events,
@@ -331,6 +334,8 @@ export function buildParts(node: NodeContext, host: Host, engine: Engine, state:
     keeper,
     counting,
     expiry,
+    gone,
+    caches,
     emptiedCollections,
     sweeper,
     incarnations,

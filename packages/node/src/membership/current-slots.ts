@@ -151,6 +151,11 @@ export class CurrentSlots {
     return isNews;
   }
 
+  /** Whether a linked member keeps writes for this node, or has yet to say so. */
+  get isAwaitingHints(): boolean {
+    return this.#troubled.some((peer) => isLinked(peer) && peer.keeping?.has(this.#self) !== false);
+  }
+
   /**
    * Called after a pause so long that other nodes may have acted without this one. All peers count as having been away:
    * what they sent meanwhile may be read later than their answers to new requests.

@@ -1,5 +1,6 @@
 /** What the local replica is built from. */
 import type { CommandsOperation, HybridTime, SequenceResult } from '@kvd/replication';
+import type { Caches } from '../caches/cache.ts';
 import type { TurnBudget } from '../runtime/turn-budget.ts';
 import type { CoordinatorMemory } from './coordinator-memory.ts';
 import type { DatabaseEngine } from './records/databases-in-use.ts';
@@ -40,5 +41,6 @@ export interface ReplicaDependencies extends ReplicaParts {
   readonly changesMax: number;
   /** The bytes of values that one request may write. */
   readonly writtenBytesMax: number;
+  readonly caches: Caches;
   readonly memory: CoordinatorMemory;
 }

@@ -10,6 +10,7 @@ import {
   applyOperation,
   buildsOnHeld,
   type CommandsOperation,
+  databaseOfAddress,
   datacenterOf,
   decodeBundle,
   decodeRecord,
@@ -121,6 +122,10 @@ export class WriteRunner {
     const refusal = this.#refusalOf(request, request.slot);
     if (refusal !== undefined) return refusal;
     if (operation.type === 'commands') return this.#runCommands(request, operation, batch);
+    const full = this.#deps.caches[databaseOfAddress(request.address)]?.refusal();
+    // A repeated write may have taken effect already.
+    if (full !== undefined && addsData(operation) && !request.sending?.repeated)
+      return { refused: 'rejected', detail: full };
     try {
       return this.#runOperation(request, batch);
     } catch (error) {
@@ -481,6 +486,11 @@ function newlySeen(request: Planned, held: Uint8Array | undefined, base: DottedR
 function hintTargets({ batch, operation }: Planned): readonly string[] {
   const all = batch?.hintFor ?? [];
   return operation.type === 'merge' ? all.filter((target) => datacenterOf(target) === undefined) : all;
+}
+
+function addsData(operation: WriteOperation): boolean {
+  if (operation.type === 'sequence') return operation.operations.some(addsData);
+  return operation.type !== 'delete' && operation.type !== 'expire' && operation.type !== 'merge';
 }
 
 function isPlainSet(operation: WriteOperation): boolean {

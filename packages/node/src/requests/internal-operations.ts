@@ -23,3 +23,10 @@ export function hasScripts(operation: WriteOperation): boolean {
     ([name]) => name?.length === RUN_SCRIPT.length && String.fromCharCode(...name) === RUN_SCRIPT,
   );
 }
+
+/** The internal command that deletes a key, if the policy of its database allows that. */
+export const EVICT = 'evict';
+
+export function isEviction({ commands }: CommandsOperation): boolean {
+  return String(commands[0]?.[0]) === EVICT;
+}

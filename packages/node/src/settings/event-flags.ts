@@ -1,6 +1,6 @@
 /** The value of `notify-keyspace-events`. */
 
-/** The classes that `A` stands for. kvd has no events of the last kinds: evictions (`e`) and modules (`d`). */
+/** The classes that `A` stands for. kvd has no events of modules (`d`). */
 const ALL = 'g$lshzxetd';
 export const EVENT_FLAGS = `A${ALL}nKE`;
 

@@ -159,6 +159,7 @@ export class LocalEntry {
       keyspaceOf: () => undefined,
       consistency: () => ({ mode: 'sloppy', r: 1, w: 1, ...this.consistency }) as Consistency,
       livesFromMs: () => this.node.wallMs,
+      caches: [],
       hot: { note: () => {} },
       events: { isOn: false },
       inDatabase: () => services,

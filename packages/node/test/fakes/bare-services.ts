@@ -1,4 +1,4 @@
 /** The services of a coordinator whose commands run no scripts and publish nothing. */
 export function bareServices() {
-  return { events: { isOn: false }, inDatabase: bareServices };
+  return { caches: [], events: { isOn: false }, inDatabase: bareServices };
 }

@@ -188,6 +188,8 @@ export class MemoryServices implements NodeServices {
     done({ status: 'ok', members: this.#ring.members.length });
   }
 
+  readonly caches = [];
+  readonly cacheStatuses = () => [];
   readonly hot = new HotKeys(() => 0);
 
   mark(): number {

@@ -307,6 +307,7 @@ export class LocalNode {
       maxValueBytes,
       changesMax,
       writtenBytesMax: Infinity,
+      caches: [],
       memory: new CoordinatorMemory({
         account: new MemoryAccount(Infinity, { defer() {} }),
         maxValueBytes,

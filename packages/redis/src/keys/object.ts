@@ -1,4 +1,4 @@
-/** OBJECT: reports how Redis would store a value. kvd keeps no access times or frequencies. */
+/** OBJECT: reports how Redis would store a value, and how the key has been used. */
 import { notAvailable } from '../errors.ts';
 import { readInt64 } from '../resp/decimal.ts';
 import { failure, type RespValue } from '../resp/value.ts';
@@ -9,7 +9,8 @@ import { sliceWithin, stringView } from '../strings/parts.ts';
 /** Redis embeds a string of up to this many bytes in its object header. */
 const EMBEDDED_BYTES_MAX = 44;
 const NO_POLICY = {
-  IDLETIME: 'no access times are kept, since nothing is evicted; OBJECT ENCODING works',
+  IDLETIME:
+    'access times are kept only in a database with a size limit or an eviction policy; see kvctl database --help',
   FREQ: 'An LFU maxmemory policy is not selected, access frequency not tracked. Please note that when switching between policies at runtime LRU and LFU data will take some time to adjust.',
 } as const;
 
@@ -61,8 +62,14 @@ function encodingOfString(value: Uint8Array): string {
 /** The traits of a subcommand that reads the key after its name. */
 export const READS_KEY = { flags: ['readonly'], firstKey: 2, lastKey: 2, keyFlags: ['RO'] } as const;
 
-const freq = ofKey(() => failure(`ERR ${NO_POLICY.FREQ}`));
-const idleTime = ofKey(() => notAvailable('OBJECT IDLETIME', NO_POLICY.IDLETIME));
+const freq = ofKey(({ cache }, key) => cache?.usageOf(key).frequency ?? failure(`ERR ${NO_POLICY.FREQ}`));
+const idleTime = ofKey(({ cache }, key) => {
+  if (cache === undefined) return notAvailable('OBJECT IDLETIME', NO_POLICY.IDLETIME);
+  const { idleMs } = cache.usageOf(key);
+  return idleMs === undefined
+    ? failure('ERR An LFU maxmemory policy is selected, idle time not tracked.')
+    : Math.floor(idleMs / 1000);
+});
 const refCount = ofKey(() => 1);
 const reads = runFamily({ ...READS_KEY, group: 'generic' });
 

@@ -1,21 +1,22 @@
-/** `kvctl database list | set | copy | recover`: the layouts of databases. */
+/** `kvctl database list | set | copy | recover`: the layouts and size limits of databases. */
 import { Argument, type Flags, Option, typedFlags, withChoices } from '../../command-line.ts';
 import { CliError } from '../../errors.ts';
 import { EXIT_CODES } from '../../exit-codes.ts';
 import { formatTable } from '../../output.ts';
 import { type CommandContext, type KvctlBuilder, print } from '../context.ts';
 import type { Layout } from '../transfer/layouts.ts';
+import { limitArguments, limitSummary, limitTable, type SizeLimit, sizeLimitIn } from './size-limit.ts';
 
 const DATABASES = 16;
 /** How many numbers each action takes. */
 const ACTIONS = {
   list: { count: 0, usage: 'no number and no layout; database set does' },
-  set: { count: 1, usage: 'a number from 0 to 15, and --consistent, --single-slot or --spread' },
+  set: { count: 1, usage: 'a number from 0 to 15, and --consistent, --single-slot, --spread, --max-bytes or --evict' },
   copy: { count: 2, usage: 'two different numbers from 0 to 15, and no layout; database set gives the target one' },
   recover: { count: 1, usage: 'a number from 0 to 15, and no layout' },
 } as const;
 
-interface Database {
+interface Database extends Partial<SizeLimit> {
   readonly database: number;
   readonly layout: string;
   readonly slot: number | null;
@@ -29,15 +30,17 @@ interface Database {
 }
 
 export function addDatabase({ add, run }: KvctlBuilder): void {
-  const command = add('database', 'make a database consistent, for queues and locks; list or copy databases', [
+  const command = add('database', 'make a database consistent or a cache with a size; list or copy databases', [
     'kvctl database list',
     'kvctl database set 1 --consistent      # then use redis://host:7379/1',
     'kvctl database set 1 --spread',
+    'kvctl database set 2 --max-bytes 50GiB --evict lru',
+    'kvctl database set 2 --max-bytes 0     # no limit',
     'kvctl database copy 0 1                # stop the clients that write to 0 first',
     'kvctl database recover 1               # after most voters have lost their disks',
   ])
     .addArgument(withChoices(new Argument('<action>', 'what to do'), Object.keys(ACTIONS)))
-    .argument('[number]', 'the database, 0 to 15; for set, it must be empty')
+    .argument('[number]', 'the database, 0 to 15; it must be empty to change its layout')
     .argument('[target]', 'copy: the database that gets the keys; it must be empty')
     .addOption(
       new Option('--consistent', 'set: strictly serializable, and needs a majority').conflicts([
@@ -47,13 +50,23 @@ export function addDatabase({ add, run }: KvctlBuilder): void {
     )
     .addOption(new Option('--single-slot', 'set: always writable, with all keys in one slot').conflicts('spread'))
     .option('--spread', 'set: always writable, with keys spread over all slots')
+    .option('--max-bytes <size>', 'set: limit one copy of the data to this size, such as 50GiB; 0 removes the limit')
+    .option(
+      '--evict <policy>',
+      'set: which keys go at the limit: lru, lfu, random, ttl, a policy of Redis such as volatile-lru, or noeviction to refuse writes',
+    )
     .option('--empty', 'recover: if no replica is left, start the database again without any keys');
   command.action((action: keyof typeof ACTIONS, first: string | undefined, second: string | undefined) => {
     const layout = layoutOf(typedFlags(command));
+    const limit = limitArguments(typedFlags(command));
     const typed = [first, second].filter((each) => each !== undefined);
     const [from, to] = typed.map(Number) as [number, number];
     const areValid = typed.every((each) => /^\d+$/.test(each) && Number(each) < DATABASES) && from !== (to ?? -1);
-    if (!areValid || typed.length !== ACTIONS[action].count || (action === 'set') !== (layout !== undefined))
+    if (
+      !areValid ||
+      typed.length !== ACTIONS[action].count ||
+      (action === 'set') !== (layout !== undefined || limit.length > 0)
+    )
       throw new CliError('CLI_BAD_USAGE', `database ${action} takes ${ACTIONS[action].usage}`);
     const mayBeEmpty = typedFlags(command)['empty'] === true;
     if (mayBeEmpty && action !== 'recover') throw new CliError('CLI_BAD_USAGE', 'only database recover takes --empty');
@@ -61,8 +74,15 @@ export function addDatabase({ add, run }: KvctlBuilder): void {
     return run(command, async (context) => {
       if (action === 'list') return list(context);
       if (action === 'copy') return (await import('../transfer/copy.ts')).runCopy(context, { from, to });
-      await context.connection.command('KVD.DATABASE', action, String(from), ...(option === undefined ? [] : [option]));
-      return describe(context, from);
+      if (action !== 'set' || layout !== undefined)
+        await context.connection.command(
+          'KVD.DATABASE',
+          action,
+          String(from),
+          ...(option === undefined ? [] : [option]),
+        );
+      if (limit.length > 0) await context.connection.command('KVD.DATABASE', 'LIMIT', String(from), ...limit);
+      return describe(context, from, limit.length > 0);
     });
   });
 }
@@ -81,13 +101,13 @@ async function list(context: CommandContext): Promise<number> {
   ]);
   const columns = Math.max(...rows.map(({ length }) => length));
   const header = ['DATABASE', 'LAYOUT', 'SLOT', 'OWNERS', 'LEADER', 'TERM', 'LAG'].slice(0, columns);
-  print(context, databases, formatTable([header, ...rows]));
+  print(context, databases, [...formatTable([header, ...rows]), ...limitTable(databases)]);
   return EXIT_CODES.ok;
 }
 
-async function describe(context: CommandContext, number: number): Promise<number> {
+async function describe(context: CommandContext, number: number, showsLimit: boolean): Promise<number> {
   const database = (await databasesOf(context))[number] as Database;
-  print(context, database, [summaryOf(database)]);
+  print(context, database, [summaryOf(database), ...(showsLimit ? [limitSummary(database)] : [])]);
   return EXIT_CODES.ok;
 }
 
@@ -103,8 +123,9 @@ function summaryOf({ database, slot, owners, leader, problem }: Database): strin
 
 async function databasesOf({ connection }: CommandContext): Promise<readonly Database[]> {
   const reply = (await connection.command('KVD.DATABASE', 'LIST')) as unknown as readonly Required<Database>[];
-  return reply.map(({ database, layout, slot, owners, leader, term, lag, problem }) => ({
+  return reply.map(({ database, layout, slot, owners, leader, term, lag, problem, ...rest }) => ({
     ...{ database, layout: String(layout), slot, owners: owners.map(String) },
     ...(term !== undefined && { leader: leader && String(leader), term, lag, problem: problem && String(problem) }),
+    ...sizeLimitIn(rest),
   }));
 }

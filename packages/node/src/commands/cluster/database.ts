@@ -1,4 +1,4 @@
-/** KVD.DATABASE: shows and changes the layout of databases (keyspaces/database-layout.ts). */
+/** KVD.DATABASE: shows and changes the layouts and size limits of databases (keyspaces/). */
 import { DATABASES } from '@kvd/replication';
 import { failure, fieldMap, integerOf, OK, optionName, Refused, type RespValue } from '@kvd/redis';
 import type { Group } from '../../consistent/group/group.ts';
@@ -12,6 +12,8 @@ import { whenTrue } from '../common/poll.ts';
 import { FEATURES, requireFeature } from '../compat/features.ts';
 import { askLeader } from '../consistent/requests.ts';
 import { flushReply } from '../keys/flush.ts';
+import type { SizeLimit } from '../../keyspaces/size-limits.ts';
+import { cacheStatusOf, changeLimit, limitOf, readLimitField } from './size-limit.ts';
 import { container, family } from '../spec-builders.ts';
 
 const LAYOUTS: Readonly<Record<string, DatabaseLayout>> = {
@@ -33,12 +35,14 @@ function described(services: NodeServices): RespValue {
   const [database, generation] = [services.database, services.generation()];
   const slot = onlySlotOf(database, generation);
   const status = consistentStatus(services);
+  const { bytes = null, hits = null, misses = null, evictions = null } = cacheStatusOf(services) ?? {};
   return fieldMap({
     database,
     layout: layoutOf(generation),
     slot: slot ?? null,
     owners: slot === undefined ? [] : services.ring().row(slot),
     ...(status && statusFields(status)),
+    ...{ bytes, ...limitOf(services), hits, misses, evictions },
   });
 }
 
@@ -76,6 +80,18 @@ function set(call: Call): void {
     whenTrue(call, GROUP_MS, isReady, () => reply(flushReply(call, outcome)));
   };
   countKeys(call, (keys) => (keys > 0 ? reply(notEmpty(database, keys)) : services.flush([database], changed, layout)));
+}
+
+function limit(call: Call): void {
+  const { args } = call;
+  const change: Partial<SizeLimit> = {};
+  for (let i = 3; i < args.length; i += 2) {
+    const [option, value] = [optionName(args[i]), args[i + 1]];
+    if (value === undefined || (option !== 'MAXBYTES' && option !== 'POLICY'))
+      throw new Refused('ERR syntax error: the options are MAXBYTES size and POLICY name');
+    Object.assign(change, readLimitField(option === 'POLICY' ? 'policy' : 'maxBytes', value, `ERR kvd: ${option}: `));
+  }
+  changeLimit(call, change);
 }
 
 function countKeys(call: Call, done: (keys: number) => void): void {
@@ -128,6 +144,7 @@ const changes = family({ flags: ['admin'], categories: ['clusteradmin'], group: 
 export const DATABASE_COMMAND: CommandSpec = container(
   'kvd.database',
   [
+    changes('limit', -5, (call) => limit(inNamedDatabase(call))),
     reads('list', 2, list),
     changes('recover', -3, (call) => recover(inNamedDatabase(call))),
     changes('set', 4, (call) => set(inNamedDatabase(call))),

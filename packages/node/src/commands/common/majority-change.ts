@@ -1,5 +1,5 @@
 /**
- * Changes users, function libraries or the throttle. A change first merges the keyspace tables of a majority, and succeeds once a
+ * Changes users, function libraries, size limits or the throttle. A change first merges the keyspace tables of a majority, and succeeds once a
  * majority holds it. So it builds on every change that succeeded before, and cannot bring back what was deleted.
  */
 import { failure, Refused, type RespValue } from '@kvd/redis';
@@ -8,7 +8,7 @@ import type { SpreadResult } from '../../keyspaces/spread.ts';
 import type { Call } from '../command-spec.ts';
 
 export interface MajorityChange {
-  readonly subject: 'users' | 'functions' | 'the throttle';
+  readonly subject: 'users' | 'functions' | 'the throttle' | 'a size limit';
   /** It may throw Refused. */
   readonly make: TableChange;
   /** Called if this node has stored the change, even without a majority. */

@@ -11,6 +11,7 @@ import { type CommandSpec, isReadOnly, keysOf } from '../command-spec.ts';
 import { isNothing } from '../common/encoded-replies.ts';
 import { replyOfError } from '../common/reply-errors.ts';
 import { resolve } from '../dispatch.ts';
+import { CacheUse } from '../execution/cache-use.ts';
 import { internalSpec, unwrapped } from '../execution/internal-commands.ts';
 import { hasEvents, runWithEvents } from '../notifications/command-events.ts';
 import { MessageLists } from '../pubsub/message-lists.ts';
@@ -52,6 +53,7 @@ class LeaderTransaction implements Surroundings {
   readonly nowMs: number;
   readonly #store: PagedStore;
   readonly #execution: Execution;
+  readonly #cacheUse: CacheUse | undefined;
   #outputBytes = 0;
 
   constructor(store: PagedStore, services: NodeServices, execution: Execution) {
@@ -60,6 +62,8 @@ class LeaderTransaction implements Surroundings {
     this.nowMs = store.nowMs;
     this.#store = store;
     this.#execution = execution;
+    const cache = services.caches[services.database];
+    this.#cacheUse = cache && new CacheUse(cache, store);
   }
 
   /** Runs the command, and encodes its reply. */
@@ -77,12 +81,14 @@ class LeaderTransaction implements Surroundings {
     const { spec, refusal } = resolve(args);
     if (spec === undefined) {
       const internal = internalSpec(args);
+      if (internal !== undefined) this.#cacheUse?.admit(internal, false);
       return internal === undefined
         ? refusal
         : this.#execute({ ...internal, paged: internal as DataCommand }, args, undefined);
     }
     if (isPublish(spec)) return deferPublish(args, this);
     if (attempt !== undefined) return this.#run(spec, { run: spec.runAgain } as DataCommand, args);
+    this.#cacheUse?.admit(spec, false);
     return this.#execute(spec, args, isReadOnly(spec) ? this.protocol : undefined);
   }
 
@@ -91,6 +97,7 @@ class LeaderTransaction implements Surroundings {
   }
 
   runOnKeys(spec: CommandSpec, args: Command): RespValue {
+    this.#cacheUse?.admit(spec, true);
     return flushProblem(this.services, args) ?? this.#execute(spec, args, undefined);
   }
 
@@ -118,7 +125,16 @@ class LeaderTransaction implements Surroundings {
       const { runtime, database } = this.services;
       runtime.log('warn', 'flush', { command: 'FLUSHDB', database, keys: this.#store.keyCount });
     }
+    if (this.#cacheUse !== undefined) this.#noteReads(this.#cacheUse, spec, args);
     return paged === undefined ? NOT_ON_KEYS : this.#run(spec, paged, args, protocol);
+  }
+
+  #noteReads(cacheUse: CacheUse, spec: CommandSpec, args: Command): void {
+    const run: Run = () => {
+      cacheUse.noteReads(spec, args);
+      return null;
+    };
+    this.#store.execute({ run } as DataCommand, args);
   }
 
   #run(spec: CommandSpec, command: DataCommand, args: Command, protocol?: RespProtocol): RespValue {

@@ -18,6 +18,7 @@ import {
   spansDatacenters,
 } from '../common/records.ts';
 import type { Call, CommandSpec, Handler } from '../command-spec.ts';
+import { noteLookup } from './cache-use.ts';
 import { READ_RECORDS, recordsIn } from './internal-commands.ts';
 import { scatter, type Settled } from '../common/scatter.ts';
 import { bytesOfReply, numberAt } from '../common/encoded-replies.ts';
@@ -81,8 +82,10 @@ export function lookUpAtEntry(spec: CommandSpec, lookup: Lookup): CommandSpec {
       // The coordinator may reach owners that this node cannot, but a read that has timed out leaves it no time.
       if (outcome.status !== 'ok' && outcome.reason !== 'unreachable') return call.reply(readFailed(outcome));
       const view = outcome.status === 'ok' ? elementView(outcome, type, subkey, call.services.nowMs()) : undefined;
-      if (view === undefined) toCoordinator(call);
-      else call.reply(replyFrom(view, lookup, call.args));
+      if (view === undefined) return toCoordinator(call);
+      const cache = call.services.caches[call.services.database];
+      if (cache !== undefined) noteLookup(cache, call, key, view.keyExists);
+      call.reply(replyFrom(view, lookup, call.args));
     };
     sendRead(call, key, consistency, done, { subkeys: [subkey] });
   };

@@ -25,6 +25,7 @@ import { type CommandSpec, keysOf } from '../command-spec.ts';
 import { type Execution, hasEvents, type Publisher, runWithEvents } from '../notifications/command-events.ts';
 import { isNothing } from '../common/encoded-replies.ts';
 import { resolve } from '../dispatch.ts';
+import { CacheUse } from './cache-use.ts';
 import { removeSome } from './large-removals.ts';
 import { isRepeatable } from '../../retries/repeatable-commands.ts';
 import { internalSpec, NEXT_PIECE, unwrapped } from './internal-commands.ts';
@@ -34,6 +35,10 @@ import { resultOfMessage } from '../pubsub/transaction-messages.ts';
 import { runScript, type Surroundings, WORK_BYTES_PER_STEP } from '../scripts/script-run.ts';
 import { decodeShipped, isShipped } from '../scripts/shipping.ts';
 import { addressOfKey } from '@kvd/replication/internal';
+
+interface Context extends Publisher {
+  readonly cacheUse: CacheUse | undefined;
+}
 
 export function commandsAtCoordinator(
   services: () => NodeServices,
@@ -49,7 +54,10 @@ export function commandsAtCoordinator(
       transaction.budget.keep(MESSAGE_BYTES + 2 * bytesIn(args));
       published.push(resultOfMessage(args));
     };
-    const publisher = { services: services().inDatabase(transaction.database), publishLater };
+    const own = services().inDatabase(transaction.database);
+    const cache = (transaction.cache = own.caches[own.database]);
+    const cacheUse = cache && new CacheUse(cache, transaction, transaction.records.isRepeated);
+    const publisher = { services: own, publishLater, cacheUse };
     const replyToScript = operation.commands.some(isShipped) ? scriptsOn(transaction, protocol, publisher) : undefined;
     for (const command of operation.commands) {
       const args = argumentsOf(command);
@@ -81,14 +89,16 @@ export function commandsAtCoordinator(
 function scriptsOn(
   transaction: ReplicatedStore,
   protocol: RespProtocol,
-  publisher: Publisher,
+  publisher: Context,
 ): (command: readonly Buffer[]) => RespValue {
   // Other commands find out from their keys whether they have run before. A script may use other keys each time.
   if (transaction.records.isRepeated) throw new Refused('another node may have run the script', true);
   transaction.records.hasScripts = true;
   const { services, publishLater } = publisher;
-  const runOnKeys: Surroundings['runOnKeys'] = (spec, args) =>
-    runSpec(transaction, publisher, { spec, args, run: spec.run as Run<ReplicatedStore> }) as RespValue;
+  const runOnKeys: Surroundings['runOnKeys'] = (spec, args) => {
+    publisher.cacheUse?.admit(spec, true);
+    return runSpec(transaction, publisher, { spec, args, run: spec.run as Run<ReplicatedStore> }) as RespValue;
+  };
   const surroundings = { services, protocol, nowMs: transaction.nowMs, runOnKeys, publishLater };
   let countedSteps = services.lua.stepsTaken;
   return (command) => {
@@ -130,10 +140,11 @@ function argumentsOf(command: readonly Uint8Array[]): readonly Buffer[] {
   return command.every(Buffer.isBuffer) ? (command as readonly Buffer[]) : command.map((each) => Buffer.from(each));
 }
 
-function replyTo(transaction: ReplicatedStore, command: readonly Buffer[], publisher: Publisher): ReturnType<Run> {
+function replyTo(transaction: ReplicatedStore, command: readonly Buffer[], publisher: Context): ReturnType<Run> {
   const { args, progress, attempt } = unwrapped(command);
   const spec = internalSpec(args) ?? resolve(args).spec;
   if (spec?.run === undefined) return resolve(args).refusal ?? failure('ERR kvd: the command does not run on keys');
+  publisher.cacheUse?.admit(spec, false);
   const { removal } = spec;
   const run = (attempt?.isFirst === false && spec.runAgain) || spec.run;
   if (progress === undefined || removal === undefined) return runSpec(transaction, publisher, { spec, args, run });
@@ -151,11 +162,14 @@ interface Runnable extends Pick<Execution<ReplicatedStore>, 'clientReply'> {
 
 function runSpec(
   transaction: ReplicatedStore,
-  publisher: Publisher,
+  publisher: Context,
   { spec, args, run, clientReply }: Runnable,
 ): ReturnType<Run> {
   const execute = (each: Run<ReplicatedStore>): RespValue =>
-    runCommand(transaction, () => each(transaction, args)) as RespValue;
+    runCommand(transaction, () => {
+      publisher.cacheUse?.noteReads(spec, args);
+      return each(transaction, args);
+    }) as RespValue;
   return hasEvents(publisher, spec) ? runWithEvents(publisher, args, { run, execute, clientReply }) : execute(run);
 }
 

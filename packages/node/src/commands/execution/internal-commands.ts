@@ -12,7 +12,7 @@ import {
   spells,
   textOfId,
 } from '@kvd/redis';
-import { RUN_SCRIPT } from '../../requests/internal-operations.ts';
+import { EVICT, RUN_SCRIPT } from '../../requests/internal-operations.ts';
 import { bulkStrings, bytesOfReply } from '../common/encoded-replies.ts';
 import type { CommandSpec } from '../command-spec.ts';
 import { REMOVAL_STEP } from './large-removals.ts';
@@ -49,7 +49,15 @@ const copyTo: Run = (store, args) => {
   return 1;
 };
 
+/** The limit or the key may have changed since the key was chosen. */
+const evict: Run<ReplicatedStore> = (store, args) => {
+  const [{ cache }, key] = [store, args[1] as Buffer];
+  const mayGo = cache?.evicts === true && (!cache.needsDeadline || store.find(key)?.deadlineMs !== undefined);
+  return Number(mayGo && store.delete(key));
+};
+
 const SPECS: readonly CommandSpec[] = [
+  internal(EVICT, evict, { flags: ['write'] }),
   { ...ONE_KEY, name: String(COPY_TO), arity: -5, flags: ['write', 'denyoom'], group: 'generic', run: copyTo },
   internal(LAST_IDS, (store, [, ...keys]) =>
     keys.map((key) => textOfId(store.collection(key, 'stream').totals.lastId)),

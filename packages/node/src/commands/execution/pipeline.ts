@@ -199,7 +199,10 @@ function sendReads(group: Group): void {
   const keys = group.map((call) => call.keys[0] as Buffer);
   const settled: Settled<EncodedRecords> = (records, failed) => {
     const view = new RecordView(first, records, keys);
-    const replies = group.map((call) => failed ?? replyFrom(view, specOf(call).read as Read, call.args));
+    const replies = group.map((call) => {
+      view.call = call;
+      return failed ?? replyFrom(view, specOf(call).read as Read, call.args);
+    });
     if (view.isUnsure && first.grouping === 'slot') return sendTransaction(group);
     if (view.isUnsure) return regroup(group, 'none');
     for (const [i, call] of group.entries()) call.reply(replies[i] as RespValue);

@@ -11,6 +11,8 @@ import {
 } from '@kvd/replication';
 import { type ElementReader, type KeyReader, Refused, WRONG_TYPE } from '@kvd/redis';
 import { elementValue, removedAt } from '../../replica/collections/visibility.ts';
+import type { Cache } from '../../caches/cache.ts';
+import { noteLookup } from './cache-use.ts';
 import type { Call } from '../command-spec.ts';
 import { scoreOf } from '../../replica/collections/score-index.ts';
 
@@ -19,27 +21,31 @@ export type EncodedRecords = readonly (Uint8Array | undefined)[];
 export class RecordView implements KeyReader {
   /** True once a collection was taken to exist. Its header may outlive its last element, and only an owner can tell. */
   isUnsure = false;
-  readonly #call: Call;
+  /** The command that is reading. */
+  call: Call;
+  readonly #cache: Cache | undefined;
   readonly #keys: readonly Buffer[] | undefined;
   readonly #records: EncodedRecords | EncodedRecords[number];
   #nowMs: number | undefined;
 
   /** It has one record, or one for each of `keys`. These are the very buffers that the commands will ask for. */
   constructor(call: Call, records: EncodedRecords | EncodedRecords[number], keys?: readonly Buffer[]) {
-    this.#call = call;
+    this.call = call;
+    this.#cache = call.services.caches[call.services.database];
     this.#keys = keys;
     this.#records = records;
   }
 
   get nowMs(): number {
-    return (this.#nowMs ??= this.#call.services.nowMs());
+    return (this.#nowMs ??= this.call.services.nowMs());
   }
 
   #valueOf(key: Buffer): LiveValue | undefined {
     const bytes = this.#bytesOf(key);
     const value = bytes && winner(decodeTrustedRecord(bytes), this.nowMs);
-    if (value === undefined) this.#call.session.clients.keyMisses++;
-    else this.#call.session.clients.keyHits++;
+    if (value === undefined) this.call.session.clients.keyMisses++;
+    else this.call.session.clients.keyHits++;
+    if (this.#cache !== undefined) noteLookup(this.#cache, this.call, key, value !== undefined);
     return value;
   }
 
@@ -58,7 +64,8 @@ export class RecordView implements KeyReader {
     const bytes = this.#bytesOf(key);
     const plain = bytes && plainValue(bytes, 'string');
     if (plain !== undefined) {
-      this.#call.session.clients.keyHits++;
+      this.call.session.clients.keyHits++;
+      if (this.#cache !== undefined) noteLookup(this.#cache, this.call, key, true);
       return plain;
     }
     const value = this.peek(key);
@@ -81,7 +88,7 @@ export function elementView(
   type: KeyType,
   subkey: Uint8Array,
   nowMs: number,
-): ElementReader | undefined {
+): (ElementReader & { readonly keyExists: boolean }) | undefined {
   if (degraded || elements === undefined) return undefined;
   const header = record && decodeTrustedRecord(record);
   const found = header && winner(header, nowMs);
@@ -90,5 +97,8 @@ export function elementView(
   const stored = found && elements[0] && decodeTrustedRecord(elements[0]);
   const element = header && stored && withoutFirstRuns(stored, rerunsIn(header.values), subkey);
   const value = header && element && elementValue(element, removedAt(header, nowMs), nowMs);
-  return { collection: () => ({ get: () => value?.bytes, score: () => value && scoreOf(value.bytes) }) };
+  return {
+    keyExists: found !== undefined,
+    collection: () => ({ get: () => value?.bytes, score: () => value && scoreOf(value.bytes) }),
+  };
 }

@@ -14,6 +14,9 @@ import { operationEvents } from './operation-events.ts';
 /** As in Redis, the key of these events is new even if it replaces one. */
 const CREATING: readonly string[] = ['rename_to', 'copy_to', 'restore'];
 
+/** No `del` follows these. */
+const REMOVING: readonly string[] = ['rename_from', 'evicted'];
+
 export type Publisher = Pick<Surroundings, 'services' | 'publishLater'>;
 
 export function hasEvents({ services }: Publisher, { flags }: CommandSpec): boolean {
@@ -90,7 +93,7 @@ function withNewAndDel(
     if (!before.has(name) && event !== created) events.push({ flag: 'n', name: 'new', key });
     before.set(name, key as Buffer);
     events.push(event);
-    if (!after.has(name) && lastOf.get(name) === event && event.name !== 'rename_from')
+    if (!after.has(name) && lastOf.get(name) === event && !REMOVING.includes(event.name))
       events.push({ flag: 'g', name: 'del', key });
   }
   for (const [name, key] of before)

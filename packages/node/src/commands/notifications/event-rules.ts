@@ -170,6 +170,7 @@ const ROWS: readonly Row[] = [
   ['hgetex', several((command) => fieldLifetimeRules(command, hasValue))],
   ['hsetex', several((command) => [event('h', 'hset', positive), ...fieldLifetimeRules(command, positive)])],
   ['set', several(setIfEqualRules)],
+  ['evict', event('e', 'evicted', positive)],
   ['delifeq', several(() => [])],
   ['copy-to', event('g', 'copy_to', positive)],
 

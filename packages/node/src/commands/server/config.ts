@@ -1,13 +1,15 @@
 /**
  * CONFIG. Redis clients and tools read a few settings, and get kvd's values under the Redis names. kvd's own settings
  * have their own names. A change by CONFIG SET lasts until the node ends, and applies only to this node (all of its
- * processes). The exception is `notify-keyspace-events`, which applies to the cluster.
+ * processes). `notify-keyspace-events` applies to the cluster. `maxmemory` and `maxmemory-policy` are the lasting
+ * size limit of the selected database.
  */
 import { Buffer } from 'node:buffer';
 import { DATABASES } from '@kvd/replication';
 import {
   BULK_BYTES_MAX,
   checkedPattern,
+  errorOf,
   failure,
   globMatches,
   mapOf,
@@ -27,7 +29,9 @@ import { EVENT_FLAGS, readEventFlags, shortEventFlags } from '../../settings/eve
 import { FEATURES, requireFeature } from '../compat/features.ts';
 import { LIVE_SETTINGS } from '../../settings/live-settings.ts';
 import type { NodeServices } from '../../driver/services.ts';
-import type { Call, CommandSpec } from '../command-spec.ts';
+import type { SizeLimit } from '../../keyspaces/size-limits.ts';
+import { changeLimit, limitOf, readLimitField } from '../cluster/size-limit.ts';
+import { type Call, type CommandSpec, derivedCall } from '../command-spec.ts';
 import { expiredKeys } from './info.ts';
 import { SYNTAX_ERROR } from '../common/reply-errors.ts';
 import { container, family } from '../spec-builders.ts';
@@ -36,6 +40,10 @@ const NOT_WHILE_RUNNING =
   'settings are flags of kvd start, KVD_* variables or the config file, and are read when it starts';
 
 const EVENTS = 'notify-keyspace-events';
+const LIMIT_FIELDS: ReadonlyMap<string, keyof SizeLimit> = new Map([
+  ['maxmemory', 'maxBytes'],
+  ['maxmemory-policy', 'policy'],
+]);
 const PATTERN = /[*?[]/;
 const NAME_CHARACTERS_SHOWN = 128;
 const NOT_AN_INTEGER = "argument couldn't be parsed into an integer";
@@ -56,8 +64,8 @@ function settings(services: NodeServices, clients: ClientRegistry): ReadonlyMap<
     ['bind', config.host],
     ['port', String(config.port)],
     ['databases', String(DATABASES)],
-    ['maxmemory', '0'],
-    ['maxmemory-policy', 'noeviction'],
+    ['maxmemory', String(limitOf(services).maxBytes)],
+    ['maxmemory-policy', limitOf(services).policy],
     ['maxclients', String(clients.most)],
     ['proto-max-bulk-len', String(BULK_BYTES_MAX)],
     [EVENTS, shortEventFlags(services.events.flags)],
@@ -123,13 +131,23 @@ function set(call: Call): void {
   const place = { services: call.services, clients: session.clients, client: session.described };
   const changes: (() => void)[] = [];
   const named = new Set<string>();
+  let limit: Partial<SizeLimit> | undefined;
   for (let i = 2; i < args.length; i += 2) {
     const word = (args[i] as Buffer).toString('latin1', 0, NAME_CHARACTERS_SHOWN);
     const name = word.toLowerCase();
     if (named.has(name)) return call.reply(badValue(word, 'duplicate parameter'));
     named.add(name);
-    changes.push(changeOf(place, word, args[i + 1] as Buffer));
+    const [field, value] = [LIMIT_FIELDS.get(name), args[i + 1] as Buffer];
+    if (field === undefined) changes.push(changeOf(place, word, value));
+    else limit = { ...limit, ...readLimitField(field, value, errorOf(badValue(name, '')) as string) };
   }
+  const reply = (value: RespValue): void => (value === OK ? apply(call, changes, named) : call.reply(value));
+  if (limit === undefined) reply(OK);
+  else changeLimit(derivedCall(call, { reply }), limit);
+}
+
+function apply(call: Call, changes: readonly Change[], named: ReadonlySet<string>): void {
+  const { args, session } = call;
   for (const change of changes) change();
   const names = args.filter((_, i) => i >= 2 && i % 2 === 0).map(String);
   const { runtime, subscriptions } = call.services;
@@ -137,7 +155,10 @@ function set(call: Call): void {
   const done = (): void => (named.has(EVENTS) ? subscriptions.whenKnown(() => call.reply(OK)) : call.reply(OK));
   if (runtime.sharedSettings === undefined) return done();
   const changed = names.map((name, i) => [name.toLowerCase(), (args[3 + 2 * i] as Buffer).toString('utf8')] as const);
-  runtime.sharedSettings.tell(Object.fromEntries(changed.filter(([name]) => name !== EVENTS)), done);
+  runtime.sharedSettings.tell(
+    Object.fromEntries(changed.filter(([name]) => name !== EVENTS && !LIMIT_FIELDS.has(name))),
+    done,
+  );
 }
 
 /** Applies settings that were changed in another process of this node. */
@@ -224,6 +245,8 @@ function fixedChange({ services, clients }: Place, word: string, value: Buffer):
 
 function resetStat(call: Call): void {
   call.session.clients.resetCounters();
+  for (const cache of call.services.caches)
+    if (cache) Object.assign(cache.counters, { hits: 0, misses: 0, evictions: 0 });
   call.session.clients.expiredKeysAtReset = expiredKeys(call.services.stats());
   call.services.runtime.log('info', 'counters-reset', { client: call.session.described });
   call.reply(OK);

@@ -7,6 +7,7 @@ import type { NodeServices, NodeStats } from '../../driver/services.ts';
 import { allocatedBytes, memoryParts } from '../../stats/memory-parts.ts';
 import { clusterIdOf } from '../cluster/cluster-id.ts';
 import type { Call, CommandSpec } from '../command-spec.ts';
+import { cacheStatusOf, limitOf } from '../cluster/size-limit.ts';
 import { family } from '../spec-builders.ts';
 import { mastersOf, otherSentinels } from '../sentinel/masters.ts';
 import { catalogOf } from '../scripts/libraries.ts';
@@ -154,8 +155,9 @@ function memory({ services, session }: Call, { engine }: NodeStats): Fields {
     ['kvd_memory_buffers', parts.buffers],
     ['kvd_memory_threads', parts.threads],
     ['kvd_memory_program', parts.program],
-    ['maxmemory', 0],
-    ['maxmemory_policy', 'noeviction'],
+    ['maxmemory', limitOf(services).maxBytes],
+    ['maxmemory_policy', limitOf(services).policy],
+    ['used_memory_dataset', cacheStatusOf(services)?.bytes],
   ];
 }
 
@@ -189,8 +191,7 @@ function statistics({ session, services }: Call, stats: NodeStats): Fields {
     ['instantaneous_output_kbps', kilobytes(clients.rates.bytesSent)],
     ['rejected_connections', clients.connectionsRefused],
     ['expired_keys', expiredKeys(stats) - clients.expiredKeysAtReset],
-    // kvd never evicts.
-    ['evicted_keys', 0],
+    ['evicted_keys', services.caches.reduce((sum, cache) => sum + (cache?.counters.evictions ?? 0), 0)],
     ['keyspace_hits', clients.keyHits],
     ['keyspace_misses', clients.keyMisses],
     ['pubsub_channels', channels],
@@ -300,6 +301,10 @@ function kvd({ services }: Call, stats: NodeStats): Fields {
     ['slots_owned', slotsOwned],
     ['hints_pending', hints],
     ['keys_counted_percent', Math.floor(services.keysHeld().progress * 100)],
+    ...services.cacheStatuses().map(({ database, bytes, maxBytes, policy, hits, misses, evictions }) => {
+      const counted = `hits=${hits},misses=${misses},evictions=${evictions}`;
+      return [`cache_db${database}`, `bytes=${bytes},max_bytes=${maxBytes},policy=${policy},${counted}`] as const;
+    }),
     ...Object.entries(stats.counters),
   ];
 }

@@ -18,6 +18,7 @@ import { bytesOfAll, bytesOfCommands, type Result, type Transaction } from '../p
 import { KEYS_AT_ONCE, removeSomeExpired, StillExpiring, sweep } from '../store/expiry.ts';
 import { PagedStore } from '../store/paged-store.ts';
 import type { TransactionOptions } from '../store/scope.ts';
+import { Eviction } from './eviction.ts';
 import { LongReplies } from './long-replies.ts';
 import type { Task } from './sessions.ts';
 import { Waiters } from './waiters.ts';
@@ -40,6 +41,7 @@ export class Executor {
   readonly cache: RecordCache;
   readonly waiters = new Waiters();
   readonly longReplies: LongReplies;
+  readonly eviction: Eviction;
   /** The keyspace notifications and the number of the expiries that the leader has not added to a batch yet. */
   readonly expiryMessages: Command[] = [];
   expiredKeys = 0;
@@ -61,6 +63,7 @@ export class Executor {
     this.#context = context;
     this.#onError = onError;
     this.cache = new RecordCache(engine, cacheBytes, keepAlive);
+    this.eviction = new Eviction(this.cache, (work) => this.#transact(work));
     this.longReplies = new LongReplies(engine, runtime);
     this.#watched = new SizedCache({ bytesMax: cacheBytes / 2, samples: 16 });
     this.#lastVersion = randomId(runtime);
@@ -153,11 +156,12 @@ export class Executor {
     }
   }
 
-  /** Removes some expired keys. Returns true if more are due. */
+  /** Removes some expired keys, and some that exceed the size limit. Returns true if more are due. */
   sweep(): boolean {
     try {
       this.#sweep();
-      return this.#options.sweptUntilMs <= this.nowMs;
+      const { caches, database } = this.#context;
+      return this.eviction.step(caches[database]) || this.#options.sweptUntilMs <= this.nowMs;
     } catch (error) {
       this.#aborted(error);
       return false;
@@ -201,7 +205,8 @@ export class Executor {
   #begin(): PagedStore {
     const store = new PagedStore(this.cache, this.#options);
     const isTracked = this.#context.invalidations().isWanted;
-    if (this.#watched.size > 0 || !this.waiters.isEmpty || isTracked) store.keys.changed = new Set();
+    store.cache = this.#context.caches[this.#context.database];
+    if (this.#watched.size > 0 || !this.waiters.isEmpty || isTracked || store.cache) store.keys.changed = new Set();
     if (isTracked || this.#context.events().isOn) store.keys.expiries = [];
     return store;
   }
@@ -218,6 +223,8 @@ export class Executor {
     if (store.keys.changes.changes.size === 0) return false;
     this.cache.add(store.keys.changes);
     this.expiredKeys += store.keys.expiredKeys;
+    const limited = this.#context.caches[this.#context.database];
+    if (limited !== undefined) this.eviction.committed(limited, store.keys);
     this.#signal(store);
     this.#notify(store, task);
     return true;

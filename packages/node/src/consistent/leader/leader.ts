@@ -135,6 +135,7 @@ export class Leader {
 
   stop(): void {
     this.executor.longReplies.stop();
+    this.executor.eviction.stop();
     this.#memory.stop();
   }
 
@@ -184,12 +185,16 @@ export class Leader {
     const tasksBefore = this.#open.tasks.length;
     executor.readClock(startMs);
     executor.waiters.serve(this.#attempt);
+    const cache = this.#context.caches[this.#context.database];
+    if (cache !== undefined && (cache.isBehind() || !cache.local.isCounted)) this.#isSweepDue = true;
     if (this.#isSweepDue && !this.#isFull) this.#isSweepDue = executor.sweep();
     executor.waiters.serve(this.#attempt);
-    while (this.#queue.length > 0 && !this.#isFull) {
+    // Requests wait while eviction is catching up.
+    const isEvicting = this.#isSweepDue && cache?.isBehind() === true;
+    while (this.#queue.length > 0 && !this.#isFull && !isEvicting) {
       const { task, request, diskWait } = this.#queue.shift() as Queued;
       if (task.state === 'queued') this.#run(task, request, diskWait);
-      if (this.#overtimeMs > 0) break;
+      if (this.#overtimeMs > 0 || cache?.isBehind()) break;
     }
     this.#noteExpiries(tasksBefore);
     const isGrowing = this.#open.tasks.length > tasksBefore && this.#overtimeMs <= 0;
@@ -344,6 +349,7 @@ export class Leader {
         if (i + 1 === transactions.length || result.status === 'aborted') return;
         this.executor.waiters.serve(this.#attempt);
         if (this.#isFull || this.#overtimeMs > PIPELINE_MS) return;
+        if (this.#context.caches[this.#context.database]?.isBehind()) return;
       }
     } catch (error) {
       this.#interrupted({ task, request, diskWait }, error);

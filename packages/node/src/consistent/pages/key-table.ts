@@ -1,6 +1,6 @@
 /**
  * The keys of a database as one transaction sees them, expired ones too. At the end of each command it removes emptied
- * collections, and brings the key count and the expiry index up to date.
+ * collections, and brings the key count, the size and the expiry index up to date.
  */
 import type { ValueType } from '@kvd/redis';
 import { NodeError } from '../../errors.ts';
@@ -8,12 +8,15 @@ import type { KeyEvent } from '../../messaging/keyspace-events.ts';
 import { addressIn, generationPrefix, HEADER_ADDRESS, keyAddress, pageAddress, splitAddress } from './addresses.ts';
 import { type Binary, NUMBER_BYTES, numberAt } from './binary.ts';
 import type { Changes } from './changes.ts';
+import { ALL_COUNTED, estimatedBytes, rootBytesOf, sizeOfKey } from './key-size.ts';
 import { copyOf, type Header, INDEX_ENTRY, type KeyRecord, newKey, type Page, pageOf } from './records.ts';
 import { type Pages, ROOT, Tree } from './tree.ts';
 
 /** On disk: the tree of a hash that orders its fields by deadline. */
 export const FIELDS_BY_DEADLINE = 2;
 
+/** Reading this much takes as long as counting a small key. */
+const BYTES_PER_COUNTED_KEY = 4096;
 const EMPTY = pageOf(0);
 const newHeader = (): Header => ({ kind: 'header', generation: 0, lastObjectId: 0, keyCount: 0, expiringCount: 0 });
 
@@ -26,12 +29,18 @@ export class KeyTable {
   expiredKeys = 0;
   isCleared = false;
   generation: number;
+  /** The keys whose hash is below this count towards the size. */
+  #countedUntil: number;
   /** The keys that the current command has changed, by address, as they were before it. */
-  #before: Map<Binary, { address: Binary; existed: boolean; hadDeadline: boolean; dueMs: number }> | undefined;
+  #before:
+    | Map<Binary, { address: Binary; existed: boolean; hadDeadline: boolean; dueMs: number; bytes: number }>
+    | undefined;
 
   constructor(changes: Changes) {
     this.changes = changes;
-    this.generation = this.header.generation;
+    const { generation, size } = this.header;
+    this.generation = generation;
+    this.#countedUntil = size?.countedUntil ?? 0;
   }
 
   get header(): Readonly<Header> {
@@ -106,6 +115,7 @@ export class KeyTable {
     this.changes.removePrefix(generationPrefix(this.generation));
     header.keyCount = 0;
     header.expiringCount = 0;
+    header.size &&= { ...header.size, bytes: 0 };
     this.isCleared = true;
     this.generation = ++header.generation;
   }
@@ -149,6 +159,47 @@ export class KeyTable {
     }
   }
 
+  get hasSize(): boolean {
+    return this.#countedUntil > 0;
+  }
+
+  /** Adds about `most` more keys to the size. It must be a transaction of its own. */
+  countMore(most: number): void {
+    let [bytes, left, lastHash, countedUntil] = [this.header.size?.bytes ?? 0, most, -1, ALL_COUNTED];
+    for (const [hash, key] of this.list('k', this.#countedUntil)) {
+      if (left <= 0 && hash !== lastHash) {
+        countedUntil = hash;
+        break;
+      }
+      const size = this.#measure(addressIn(this.generation, 'k', hash, key));
+      [bytes, left, lastHash] = [bytes + size, left - 1 - size / BYTES_PER_COUNTED_KEY, hash];
+    }
+    this.#editHeader().size = { bytes, countedUntil };
+    this.changes.charge();
+  }
+
+  /** It must be a transaction of its own. */
+  forgetSize(): void {
+    this.#editHeader().size = undefined;
+    this.changes.charge();
+  }
+
+  #measure(address: Binary): number {
+    const record = this.get(address);
+    if (record !== undefined && record.objectId !== 0 && record.elementBytes === undefined) {
+      const bytes = record.roots.reduce((sum, _, i) => sum + estimatedBytes(this.tree(address, record.type, i)), 0);
+      this.changes.edit<KeyRecord>(address, missingPage).elementBytes = bytes;
+    }
+    return sizeOfKey(address, this.get(address));
+  }
+
+  #resize(address: Binary, bytesBefore: number): void {
+    const more = splitAddress(address)[0] < this.#countedUntil ? this.#measure(address) - bytesBefore : 0;
+    if (more === 0) return;
+    const header = this.#editHeader();
+    header.size = { bytes: Math.max(0, (header.size?.bytes ?? 0) + more), countedUntil: this.#countedUntil };
+  }
+
   newObjectId(): number {
     return ++this.#editHeader().lastObjectId;
   }
@@ -167,6 +218,7 @@ export class KeyTable {
       existed: record !== undefined,
       hadDeadline,
       dueMs: this.dueMs(address, record),
+      bytes: this.#countedUntil > 0 ? sizeOfKey(address, record) : 0,
     });
   }
 
@@ -181,6 +233,7 @@ export class KeyTable {
       if (expiring !== 0) this.#editHeader().expiringCount += expiring;
       const added = Number(record !== undefined) - Number(before.existed);
       if (added !== 0) this.#editHeader().keyCount += added;
+      if (this.#countedUntil > 0) this.#resize(address, before.bytes);
       const dueMs = this.dueMs(address, record);
       if (dueMs === before.dueMs) continue;
       const [, key] = splitAddress(address);
@@ -197,6 +250,7 @@ export function isEmptied(record: Readonly<KeyRecord> | undefined): boolean {
 
 /** It looks the key up each time, so several trees on one key agree. */
 class KeyPages implements Pages {
+  counted: Pages['counted'];
   readonly #keys: KeyTable;
   readonly #address: Binary;
   readonly #type: ValueType;
@@ -231,6 +285,7 @@ class KeyPages implements Pages {
 
   add(page: Page): number {
     const record = this.#keys.edit(this.#address, this.#type);
+    if (record.objectId === 0 && this.#keys.hasSize) record.elementBytes = rootBytesOf(record);
     record.objectId ||= this.#keys.newObjectId();
     this.set(++record.lastPage, page);
     return record.lastPage;
@@ -249,7 +304,9 @@ class KeyPages implements Pages {
   }
 
   #editRoots(): Page[] {
-    const { roots } = this.#keys.edit(this.#address, this.#type);
+    const record = this.#keys.edit(this.#address, this.#type);
+    const { roots } = record;
+    this.counted = record.elementBytes === undefined ? undefined : (record as Required<KeyRecord>);
     while (roots.length <= this.#tree) roots.push(pageOf(0));
     return roots;
   }

@@ -1,14 +1,15 @@
 /**
  * The bytes of records. All numbers are varints. On disk: docs/reference/formats.md "Consistent databases".
  *
- *   header  0 | generation | last object id | key count | keys with a deadline
+ *   header  0 | generation | last object id | key count | keys with a deadline [| bytes | counted until]
  *   index   1
  *   page    2 | height | items | for each: name length, then value length or child and count | all names, all values
  *   key     3 | type | deadline or 0 | value | object id | last page | roots | each root as a page, without the 2
+ *           [| element bytes]
  */
 import { ByteReader, type ByteWriter } from '@kvd/replication/internal';
 import { type Binary, binaryOf, writeBinary } from './binary.ts';
-import { INDEX_ENTRY, type KeyRecord, type Page, type PagedRecord, pageOf } from './records.ts';
+import { type Header, INDEX_ENTRY, type KeyRecord, type Page, type PagedRecord, pageOf } from './records.ts';
 
 const KINDS = ['header', 'index', 'page', 'key'] as const;
 /** The last is a paged string, which an earlier release must not mistake for its value. */
@@ -18,9 +19,12 @@ export function writePagedRecord(out: ByteWriter, record: PagedRecord): void {
   out.varint(KINDS.indexOf(record.kind));
   if (record.kind === 'page') writePage(out, record);
   else if (record.kind === 'key') writeKey(out, record);
-  else if (record.kind === 'header')
-    for (const each of [record.generation, record.lastObjectId, record.keyCount, record.expiringCount])
-      out.varint(each);
+  else if (record.kind === 'header') writeHeader(out, record);
+}
+
+function writeHeader(out: ByteWriter, { generation, lastObjectId, keyCount, expiringCount, size }: Header): void {
+  for (const each of [generation, lastObjectId, keyCount, expiringCount]) out.varint(each);
+  if (size !== undefined) for (const each of [size.bytes, size.countedUntil]) out.varint(each);
 }
 
 /** Throws REPLICATION_BAD_RECORD. */
@@ -40,6 +44,7 @@ function readRecord(from: ByteReader): PagedRecord {
         lastObjectId: from.varint(),
         keyCount: from.varint(),
         expiringCount: from.varint(),
+        ...(from.remaining > 0 && { size: { bytes: from.varint(), countedUntil: from.varint() } }),
       };
     case 'index':
       return INDEX_ENTRY;
@@ -52,7 +57,10 @@ function readRecord(from: ByteReader): PagedRecord {
   }
 }
 
-function writeKey(out: ByteWriter, { type, deadlineMs, value, objectId, lastPage, roots }: KeyRecord): void {
+function writeKey(
+  out: ByteWriter,
+  { type, deadlineMs, value, objectId, lastPage, roots, elementBytes }: KeyRecord,
+): void {
   out.varint(roots.length > 0 ? TYPES.lastIndexOf(type) : TYPES.indexOf(type));
   out.varint(deadlineMs ?? 0);
   writeBinary(out, value);
@@ -60,6 +68,7 @@ function writeKey(out: ByteWriter, { type, deadlineMs, value, objectId, lastPage
   out.varint(lastPage);
   out.varint(roots.length);
   for (const root of roots) writePage(out, root);
+  if (elementBytes !== undefined) out.varint(elementBytes);
 }
 
 function readKey(from: ByteReader): KeyRecord {
@@ -71,6 +80,7 @@ function readKey(from: ByteReader): KeyRecord {
     objectId: from.varint(),
     lastPage: from.varint(),
     roots: Array.from({ length: from.count(3) }, () => readPage(from)),
+    ...(from.remaining > 0 && { elementBytes: from.varint() }),
   };
 }
 

@@ -31,6 +31,8 @@ export interface KeyRecord {
   lastPage: number;
   /** The root of each tree. A small collection has no other pages. */
   readonly roots: Page[];
+  /** The length of the names and values in all leaves. It is kept once a size limit has needed it (key-size.ts). */
+  elementBytes?: number;
 }
 
 /** There is one for the database. */
@@ -42,6 +44,8 @@ export interface Header {
   keyCount: number;
   /** The keys with a deadline. */
   expiringCount: number;
+  /** Only in a database with a size limit: the bytes of the keys whose hash is below `countedUntil`. */
+  size?: { readonly bytes: number; readonly countedUntil: number } | undefined;
 }
 
 /** An entry of the expiry index has only its address. */

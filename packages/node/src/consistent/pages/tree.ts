@@ -33,6 +33,8 @@ const ITEM_WORK_BYTES = 256;
 
 /** The pages of one tree, by number. */
 export interface Pages {
+  /** Set by `edit` of the root, if the bytes of the elements are counted. */
+  readonly counted?: { elementBytes: number } | undefined;
   get(number: number): Page;
   /** The page for changes in place. */
   edit(number: number): Page;
@@ -138,7 +140,7 @@ export class Tree {
     return value;
   }
 
-  /** The ranks must exist. Leaves that go as a whole are not read. */
+  /** The ranks must exist. Leaves that go as a whole are read only if their bytes are counted. */
   removeAt(first: number, count: number): void {
     if (count === 0) return;
     let root = this.pages.edit(ROOT);
@@ -185,7 +187,12 @@ export class Tree {
   }
 
   #writeBelow(page: Page, place: Binary | number, value: Binary): boolean {
-    if (page.height === 0) return writeInLeaf(page, place, value);
+    if (page.height === 0) {
+      const { bytes } = page;
+      const isNew = writeInLeaf(page, place, value);
+      if (this.pages.counted) addBytes(this.pages.counted, page.bytes - bytes);
+      return isNew;
+    }
     const isRank = typeof place === 'number';
     const index = isRank ? childWithRank(page, place) : childWithName(page, place);
     const child = this.pages.edit(page.children[index] as number);
@@ -210,7 +217,12 @@ export class Tree {
 
   #removeBelow(page: Page, from: number, until: number): void {
     page.size -= until - from;
-    if (page.height === 0) return removeItems(page, from, until - from);
+    if (page.height === 0) {
+      const { bytes } = page;
+      removeItems(page, from, until - from);
+      if (this.pages.counted) addBytes(this.pages.counted, page.bytes - bytes);
+      return;
+    }
     const [first, last] = [childWithRank(page, from), childWithRank(page, until - 1)];
     const shrunk: number[] = [];
     for (let index = last, start = countBefore(page, last + 1); index >= first; index--) {
@@ -234,6 +246,7 @@ export class Tree {
 
   #deleteSubtree(number: number, height: number): void {
     if (height > 0) for (const child of this.pages.get(number).children) this.#deleteSubtree(child, height - 1);
+    else if (this.pages.counted) addBytes(this.pages.counted, -this.pages.get(number).bytes);
     this.pages.delete(number);
     this.pages.charge(ITEM_WORK_BYTES);
   }
@@ -252,6 +265,11 @@ export class Tree {
     branch.counts[index] = page.size;
     return true;
   }
+}
+
+/** The count may have begun as an estimate. */
+function addBytes(counted: { elementBytes: number }, bytes: number): void {
+  counted.elementBytes = Math.max(0, counted.elementBytes + bytes);
 }
 
 function itemsOf({ names, values }: Run): readonly Item[] {

@@ -39,6 +39,7 @@ export class PagedStore extends Scope implements Store {
   readonly strings: PagedStrings = this.write;
   /** Whether the transaction's only command may leave the rest of a long reply in `unfinished`. */
   takesPieces = false;
+  cache: Store['cache'] = undefined;
   unfinished: LongRead | undefined = undefined;
 
   /**

@@ -143,6 +143,7 @@ export class PageIngestion {
     for (const { prefix, leaf, keys, expiring } of places) {
       const slot = slotOfAddress(prefix);
       sums.add(databaseOfAddress(prefix), slot, Int32Array.of(...leaf, keys, expiring), batch);
+      keeper.forgetSizes(slot);
       // Nobody has checked the records for writes that this node has lost.
       dots.retire(slot, 'drop', batch);
       replica.store.noteOthersAt(slot, newest);

@@ -129,6 +129,11 @@ export class Expiry {
     this.#next.after(LOOK_EVERY_MS);
   }
 
+  /** Looks for work now. */
+  wake(): void {
+    if (this.#next.isDue) this.#next.soon();
+  }
+
   stop(): void {
     this.#next.stop();
   }

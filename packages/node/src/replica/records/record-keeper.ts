@@ -12,6 +12,7 @@
 import { Buffer } from 'node:buffer';
 import type { WriteBatch } from '@kvd/lsm';
 import {
+  DATABASES,
   databaseOfAddress,
   type DottedRecord,
   FAMILY,
@@ -33,7 +34,7 @@ import { StillCounting } from '../transactions/transaction-limits.ts';
 import { ExpiredKeys } from './expired-keys.ts';
 import type { ExpiryIndex } from './expiry-index.ts';
 import type { Summaries } from '../collections/summaries.ts';
-import { NO_SHARE, type Share, shareOf, shareOfOver, uncounted } from './record-share.ts';
+import { NO_SHARE, type Share, shareOf, shareOfOver, sizeOfPlain, sizeOfShare, uncounted } from './record-share.ts';
 import { EXPIRING_LANE, type KeyCount, KEYS_LANE, newSums, type SlotSums } from './slot-sums.ts';
 
 /**
@@ -60,7 +61,17 @@ export interface RecordKeeperDependencies extends DatabaseEngine {
   readonly over: ExpiryIndex;
 }
 
+/** Follows the size of one database. A deleted or expired record has size 0. */
+export interface SizeObserver {
+  /** `untilMs`: until when readers see the record. */
+  changed(address: Uint8Array, bytesBefore: number, bytes: number, untilMs: number): void;
+  /** The slot's records have changed in another way. */
+  recount(slot: number): void;
+}
+
 export class RecordKeeper {
+  /** By database. Only one with a size limit has an observer. */
+  readonly sizeObservers: (SizeObserver | undefined)[] = new Array(DATABASES).fill(undefined);
   /** Called with the address of each record that is put into a batch. */
   onPut: (address: Uint8Array, state?: Uint8Array) => void = () => {};
   /** Called by `dropRecord`. */
@@ -156,7 +167,25 @@ export class RecordKeeper {
     addPlainHash(change, 1, seed, address, present);
     if (old !== undefined) addPlainHash(change, -1, seed, address, old);
     else if (!ofElement) change[KEYS_LANE] = 1;
-    sums.add(databaseOfAddress(address), slotOfAddress(address), change, batch);
+    const database = databaseOfAddress(address);
+    sums.add(database, slotOfAddress(address), change, batch);
+    this.sizeObservers[database]?.changed(
+      address,
+      sizeOfPlain(address, old),
+      sizeOfPlain(address, present),
+      FOREVER_MS,
+    );
+  }
+
+  /** What a stored record counts towards the size of its database. */
+  sizeOf(address: Uint8Array, held: Uint8Array): number {
+    if (this.#old.read(held)) return sizeOfPlain(address, this.#old);
+    return sizeOfShare(address, this.#heldShare(address, hashedRecord(this.stores.seed, address, held)));
+  }
+
+  /** Call it after a change of the slot's records that has not passed through this class. */
+  forgetSizes(slot: number): void {
+    for (const observer of this.sizeObservers) observer?.recount(slot);
   }
 
   /**
@@ -273,6 +302,7 @@ export class RecordKeeper {
   /** Called when a batch that changed the slot was refused: the slot's state is read from the engine again. */
   forget(slot: number): void {
     this.onForget(slot);
+    this.forgetSizes(slot);
     this.forgetExpired();
     this.stores.summaries.forget(slot);
     this.stores.sums.forget(slot);
@@ -319,7 +349,14 @@ export class RecordKeeper {
     for (let lane = 0; lane < 4; lane++) change[lane] = (after.hash[lane] as number) - (before?.hash[lane] ?? 0);
     change[KEYS_LANE] = ofElement ? 0 : after.keys - (before?.keys ?? 0);
     change[EXPIRING_LANE] = ofElement ? 0 : after.expiring - (before?.expiring ?? 0);
-    if (!isAwaited) sums.add(databaseOfAddress(address), slotOfAddress(address), change, batch);
+    const database = databaseOfAddress(address);
+    if (!isAwaited) sums.add(database, slotOfAddress(address), change, batch);
+    this.sizeObservers[database]?.changed(
+      address,
+      sizeOfShare(address, before),
+      sizeOfShare(address, after),
+      after.keys > 0 && after.record ? shownUntilMs(after.record) : 0,
+    );
     if (before?.overSince !== after.overSince) {
       if (before?.overSince !== undefined) over.remove(batch, address, before.overSince);
       if (after.overSince !== undefined) over.put(batch, { address, atMs: after.overSince, endsKey: false });
@@ -329,7 +366,7 @@ export class RecordKeeper {
     if (before?.dueMs === dueMs && (ofElement || before?.endsKey === endsKey)) return;
     if (before?.dueMs !== undefined) expiry.remove(batch, address, before.dueMs);
     if (dueMs !== undefined) expiry.put(batch, { address, atMs: dueMs, endsKey });
-    const expired = ofElement ? undefined : this.#expiredKeys.get(databaseOfAddress(address));
+    const expired = ofElement ? undefined : this.#expiredKeys.get(database);
     if (before?.dueMs !== undefined) expired?.changed({ address, atMs: before.dueMs, endsKey: before.endsKey }, -1);
     if (dueMs !== undefined) expired?.changed({ address, atMs: dueMs, endsKey }, 1);
   }

@@ -1,4 +1,4 @@
-/** What one record contributes to the sums of its slot and to the expiry indexes. */
+/** What one record contributes to the sums of its slot, to the expiry indexes and to the size of its database. */
 import {
   endOf,
   expiryDueMs,
@@ -9,6 +9,7 @@ import {
   shownUntilMs,
   ZERO_HASH,
 } from '@kvd/replication';
+import type { PlainRecord } from '@kvd/replication/internal';
 import type { ElementState } from '../collections/visibility.ts';
 
 export interface Share extends ElementState {
@@ -49,3 +50,15 @@ export function uncounted({ hash }: Pick<HashedRecord, 'hash'>): Share {
 }
 
 export const NO_SHARE = uncounted({ hash: ZERO_HASH });
+
+/** About what a record takes on disk beside its address and its values. */
+const OVERHEAD_BYTES = 54;
+
+export function sizeOfShare(address: Uint8Array, share: Share | undefined): number {
+  if (share?.record === undefined || share.keys === 0) return 0;
+  return share.record.values.reduce((sum, { bytes }) => sum + (bytes?.length ?? 0), address.length + OVERHEAD_BYTES);
+}
+
+export function sizeOfPlain(address: Uint8Array, record: PlainRecord | undefined): number {
+  return record === undefined ? 0 : address.length + OVERHEAD_BYTES + record.bytes.length - record.headerBytes;
+}

@@ -22,6 +22,7 @@ import { newSums } from './slot-sums.ts';
 export function clearSlot(keeper: RecordKeeper, batch: WriteBatch, slot: number): void {
   const { databases, sums, summaries } = keeper.stores;
   summaries.forget(slot);
+  keeper.forgetSizes(slot);
   keeper.recounted.delete(slot);
   for (const database of databases.list) sums.set(database, slot, newSums(), batch);
 }

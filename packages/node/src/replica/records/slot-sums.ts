@@ -133,6 +133,14 @@ export class SlotSums {
     return { keys, expiring };
   }
 
+  /** Whether the database has no record in the slot, not even a tombstone. */
+  isEmpty(database: number, slot: number): boolean {
+    this.#refresh(slot, slot);
+    const { lanes } = this.#part(database);
+    for (let at = slot * LANES; at < (slot + 1) * LANES; at++) if (lanes[at] !== 0) return false;
+    return true;
+  }
+
   /** Changes the sums of the slot here and in the batch. */
   add(database: number, slot: number, change: Sums, batch: WriteBatch): void {
     const part = this.#part(database);

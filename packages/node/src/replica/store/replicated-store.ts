@@ -1,6 +1,7 @@
 /** The `Store` of @kvd/redis on replicated records: a transaction, as the commands of the data types see it. */
 import { type Collections, type KeyWriter, type RedisValue, Refused, type Store, WRONG_TYPE } from '@kvd/redis';
 import { deadlineMsOf, type DottedRecord, siblings, typeOfValue } from '@kvd/replication';
+import type { Cache } from '../../caches/cache.ts';
 import { contentOf, deadlineOfKey, writeContent } from './contents.ts';
 import { restoreContent, storedElements } from './restored-values.ts';
 import { StoredStream } from './streams/group.ts';
@@ -13,6 +14,8 @@ import { StoredHash, StoredSortedSet } from './members.ts';
 const CLASSES = { hash: StoredHash, set: StoredHash, zset: StoredSortedSet, list: StoredList, stream: StoredStream };
 
 export class ReplicatedStore extends Transaction implements Store {
+  /** Set if the database has a size limit. */
+  cache: Cache | undefined = undefined;
   #write: KeyWriter | undefined;
 
   get write(): KeyWriter {

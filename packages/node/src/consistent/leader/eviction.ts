@@ -1,0 +1,93 @@
+/**
+ * Keeps a consistent database within its size limit. The size is part of the replicated header, so a new leader knows it.
+ * An eviction is a transaction of the leader, like an expiry.
+ */
+import { type Cache, type Candidate, NOTHING_HERE } from '../../caches/cache.ts';
+import { HEADER_ADDRESS, splitAddress } from '../pages/addresses.ts';
+import { bufferOf } from '../pages/binary.ts';
+import { ALL_COUNTED, sizeOfKey } from '../pages/key-size.ts';
+import type { KeyTable } from '../pages/key-table.ts';
+import type { RecordCache } from '../pages/record-cache.ts';
+import type { Header } from '../pages/records.ts';
+import type { Scope } from '../store/scope.ts';
+
+const COUNTED_AT_ONCE = 256;
+const FREED_BYTES_MAX = 4 * 1024 * 1024;
+/** If fewer than one in this many keys have a deadline, those are drawn from the expiry index. */
+const RARE = 4;
+
+export class Eviction {
+  readonly #records: RecordCache;
+  readonly #transact: (work: (scope: Scope) => void) => void;
+  /** Where the next sample begins: among the keys by their hash, and in the expiry index. */
+  readonly #next = { k: 0, x: 0 };
+  #cache: Cache | undefined;
+
+  constructor(records: RecordCache, transact: (work: (scope: Scope) => void) => void) {
+    this.#records = records;
+    this.#transact = transact;
+  }
+
+  stop(): void {
+    if (this.#cache !== undefined) this.#cache.local = NOTHING_HERE;
+  }
+
+  /** Counts or evicts some keys. Returns true if there is more to do. Throws what the engine throws. */
+  step(cache: Cache | undefined): boolean {
+    const header = this.#records.get(HEADER_ADDRESS) as Header | undefined;
+    if (cache === undefined) {
+      if (header?.size !== undefined) this.#transact(({ keys }) => keys.forgetSize());
+      return false;
+    }
+    this.#report(cache, header);
+    if (!cache.local.isCounted) this.#transact(({ keys }) => keys.countMore(COUNTED_AT_ONCE));
+    const { bytes } = cache.local;
+    if (cache.evicts && cache.eviction === 'running' && cache.excessBytes > 0)
+      this.#transact(({ keys }) => this.#evict(cache, keys));
+    return !cache.local.isCounted || (cache.excessBytes > 0 && cache.local.bytes < bytes);
+  }
+
+  /** Call it with each transaction that has changed something. */
+  committed(cache: Cache, keys: KeyTable): void {
+    const header = keys.changes.changes.get(HEADER_ADDRESS)?.record;
+    if (header !== undefined) this.#report(cache, header as Header);
+    for (const address of keys.changed ?? [])
+      if (keys.changes.changes.get(address)?.record !== undefined) cache.noteUse(bufferOf(splitAddress(address)[1]));
+  }
+
+  #report(cache: Cache, header: Readonly<Header> | undefined): void {
+    const { size, expiringCount = 0 } = header ?? {};
+    this.#cache = cache;
+    cache.local = { bytes: size?.bytes ?? 0, share: 1, isCounted: size?.countedUntil === ALL_COUNTED };
+    if (cache.needsDeadline && expiringCount === 0) cache.eviction = 'exhausted';
+    else cache.eviction = cache.isConfirmed ? 'running' : 'paused';
+  }
+
+  #evict(cache: Cache, keys: KeyTable): void {
+    let left = Math.min(FREED_BYTES_MAX, cache.excessBytes);
+    for (const { key } of cache.victimsAmong(this.#sample(cache, keys, cache.sampleSize(left, keys.header.keyCount)))) {
+      const address = keys.addressOf(key);
+      left -= sizeOfKey(address, keys.get(address));
+      keys.run(() => keys.replace(address, undefined));
+      keys.expiries?.push({ flag: 'e', name: 'evicted', key });
+      cache.counters.evictions++;
+      if (left <= 0) return;
+    }
+  }
+
+  #sample({ needsDeadline }: Cache, keys: KeyTable, count: number): readonly Candidate[] {
+    const { keyCount, expiringCount } = keys.header;
+    const family = needsDeadline && expiringCount * RARE < keyCount ? 'x' : 'k';
+    const [start, found] = [this.#next[family], [] as Candidate[]];
+    let seen = 0;
+    for (const part of [keys.list(family, start), keys.list(family, 0, start)])
+      for (const [number, name] of part) {
+        const key = bufferOf(name);
+        const deadlineMs = needsDeadline ? keys.get(keys.addressOf(key))?.deadlineMs : Infinity;
+        if (deadlineMs !== undefined) found.push({ key, deadlineMs });
+        this.#next[family] = number + 1;
+        if (found.length === count || ++seen === RARE * count) return found;
+      }
+    return found;
+  }
+}

@@ -1,0 +1,213 @@
+/**
+ * Keeps this node's part of an always-writable database within its share of the limit.
+ *
+ *   over the limit ─► sample keys ─► choose victims ─► an ordinary write deletes each at its coordinator ─► again
+ *
+ * Every owner does this, so no member has to take over from one that is down. Writes may wait for it, so only the counting
+ * runs under the background scheduler.
+ */
+import { Buffer } from 'node:buffer';
+import {
+  type CommandsOperation,
+  decodeAddress,
+  FAMILY,
+  isElement,
+  SLOT_MAX,
+  slotOfAddress,
+  storageKey,
+} from '@kvd/replication';
+import type { Cache, Candidate } from '../../caches/cache.ts';
+import { addressIn } from '../../keyspaces/database-layout.ts';
+import { AT_ONCE } from '../../replica/collections/summaries.ts';
+import type { ExpiryIndex } from '../../replica/records/expiry-index.ts';
+import type { SizeObserver } from '../../replica/records/record-keeper.ts';
+import { EVICT } from '../../requests/internal-operations.ts';
+import type { Runtime } from '../../runtime/runtime.ts';
+import { BackgroundJob, type BackgroundScheduler } from '../scheduler.ts';
+import { KeyPool } from './key-pool.ts';
+import { type LocalDatabase, SizeMeter } from './size-meter.ts';
+
+/** The pause after a round that has freed nothing here. It doubles with each such round. */
+const BACKOFF_MS = { min: 10, max: 5000 };
+const COUNT_AGAIN_MS = 1000;
+/** Eviction waits while this many deleted collections still have their elements. */
+const UNSWEPT_MAX = 512;
+/** The coordinator reads each victim, so a round has no more than this. */
+const ROUND_BYTES_MAX = 4 * 1024 * 1024;
+const KEYS_PER_WRITE = 64;
+
+export interface EvictorDependencies extends LocalDatabase {
+  readonly runtime: Runtime;
+  readonly background: BackgroundScheduler;
+  readonly gone: ExpiryIndex;
+  readonly poolBytes: () => number;
+  /** Starts the removal of the elements of deleted collections. */
+  readonly sweep: () => void;
+  /** Whether the local size may include keys that are gone elsewhere. */
+  readonly isStale: () => boolean;
+  /** Calls `done` with the number of evicted keys. */
+  readonly write: (key: Uint8Array, operation: CommandsOperation, done: (evicted: number) => void) => void;
+  /** A round has ended, and `evict` may have more to do. */
+  readonly onRound: () => void;
+}
+
+interface Victim {
+  readonly key: Buffer;
+  readonly address: Buffer;
+}
+
+export class Evictor implements SizeObserver {
+  readonly meter: SizeMeter;
+  readonly generation: number;
+  readonly #cache: Cache;
+  readonly #deps: EvictorDependencies;
+  readonly #counting: BackgroundJob;
+  #pool: KeyPool | undefined;
+  #isInRound = false;
+  #backoffMs = 0;
+  #nextRoundMs = 0;
+
+  constructor(cache: Cache, dependencies: EvictorDependencies) {
+    const { runtime, background, generation } = dependencies;
+    this.#cache = cache;
+    this.#deps = dependencies;
+    this.generation = generation;
+    this.meter = new SizeMeter(dependencies);
+    this.#counting = new BackgroundJob({ timers: runtime.timers, background }, () => this.#count());
+    this.#count();
+  }
+
+  stop(): void {
+    this.#counting.stop();
+  }
+
+  changed(address: Uint8Array, bytesBefore: number, bytes: number, untilMs: number): void {
+    this.meter.changed(address, bytesBefore, bytes);
+    if (isElement(address)) return;
+    const { key } = decodeAddress(address);
+    this.#pool?.changed(key, untilMs);
+    if (bytes > 0) this.#cache.noteUse(key);
+  }
+
+  recount(slot: number): void {
+    this.meter.recount(slot);
+  }
+
+  /** Starts a round if one is needed. */
+  evict(): void {
+    const [cache, { runtime, isStale }] = [this.#cache, this.#deps];
+    if (!this.meter.isCounted && !this.#counting.isDue) this.#counting.soon();
+    const pool = this.#currentPool();
+    if (this.#isInRound || runtime.clock.monotonicMs() < this.#nextRoundMs) return;
+    cache.eviction = cache.isConfirmed && !isStale() ? 'running' : 'paused';
+    if (cache.excessBytes === 0) return;
+    this.#guarded(() => {
+      const bytes = cache.excessBytes - this.#unsweptBytes();
+      if (pool === undefined || bytes <= 0) return;
+      if (cache.needsDeadline && pool.eligible() === 0) cache.eviction = 'exhausted';
+      if (cache.eviction === 'running') this.#startRound(pool, bytes);
+    });
+  }
+
+  #currentPool(): KeyPool | undefined {
+    const [{ evicts, needsDeadline }, { runtime, poolBytes }] = [this.#cache, this.#deps];
+    if (!evicts) this.#pool = undefined;
+    else if (this.#pool?.options.needsDeadline !== needsDeadline) {
+      const draw = (count: number): number => runtime.random.uint32() % count;
+      this.#pool = new KeyPool(this.#deps, { needsDeadline, bytesMax: poolBytes, draw });
+    }
+    return this.#pool;
+  }
+
+  #count(): void {
+    let hasMore = false;
+    try {
+      hasMore = this.meter.step();
+    } catch (error) {
+      this.#deps.engine.report(error);
+    }
+    if (hasMore) this.#counting.soon();
+    else if (!this.meter.isCounted) this.#counting.after(COUNT_AGAIN_MS);
+  }
+
+  /** An estimate of what is counted, but belongs to deleted collections. */
+  #unsweptBytes(): number {
+    const { gone, database, sweep } = this.#deps;
+    const deleted = gone.due(database, AT_ONCE, UNSWEPT_MAX);
+    if (deleted.length > 0) sweep();
+    if (deleted.length === UNSWEPT_MAX) return Infinity;
+    return deleted.reduce((sum, { address }) => sum + this.#elementBytesOf(address), 0);
+  }
+
+  #elementBytesOf(address: Uint8Array): number {
+    const { meanElementBytes } = this.meter;
+    return meanElementBytes > 0 ? this.#deps.keeper.stores.summaries.of(address).stored * meanElementBytes : 0;
+  }
+
+  #startRound(pool: KeyPool, excessBytes: number): void {
+    const [cache, { engine, placement, database, generation, keeper }] = [this.#cache, this.#deps];
+    // The other owners see the same excess.
+    const bytes = Math.min(ROUND_BYTES_MAX, excessBytes / placement.ring.row(0).length);
+    const { keys } = keeper.stores.sums.count(database, 0, SLOT_MAX);
+    const place = { database, generation: () => generation };
+    const located = ({ key }: Candidate): Victim => ({ key, address: addressIn(place, key) });
+    const victims = cache.victimsAmong(pool.sample(cache.sampleSize(bytes, keys))).map(located);
+    if (victims.length === 0) return;
+    this.#isInRound = true;
+    const send = (): void => this.#guarded(() => this.#delete(this.#enoughOf(victims, bytes)));
+    if (!engine.isDiskSlow) return send();
+    engine.prefetch(
+      victims.map(({ address }) => storageKey(address, FAMILY.records)),
+      send,
+    );
+  }
+
+  #enoughOf(victims: readonly Victim[], wantedBytes: number): readonly Victim[] {
+    const { engine, keeper, placement } = this.#deps;
+    let left = this.#counting.isStopped ? 0 : wantedBytes;
+    return victims.filter(({ key, address }) => {
+      if (left <= 0) return false;
+      const held = placement.holds(slotOfAddress(address)) && engine.getSync(storageKey(address, FAMILY.records));
+      const bytes = held ? keeper.sizeOf(address, held) : 0;
+      if (bytes === 0) this.#pool?.changed(key, 0);
+      else left -= bytes + this.#elementBytesOf(address);
+      return bytes > 0;
+    });
+  }
+
+  #delete(victims: readonly Victim[]): void {
+    const bySlot = Map.groupBy(
+      victims,
+      ({ address }, i) => `${slotOfAddress(address)} ${Math.floor(i / KEYS_PER_WRITE)}`,
+    );
+    const { freedBytes } = this.meter;
+    let open = bySlot.size;
+    this.#isInRound = open > 0;
+    for (const group of bySlot.values()) {
+      const commands = group.map(({ key }) => [Buffer.from(EVICT), key]);
+      const operation = { type: 'commands', commands, protocol: 2, isReadOnly: false, watched: [] } as const;
+      this.#deps.write((group[0] as Victim).key, operation, (evicted) => {
+        this.#cache.counters.evictions += evicted;
+        if (--open === 0) this.#endRound(this.meter.freedBytes > freedBytes);
+      });
+    }
+  }
+
+  /** A replica that the deletes do not reach must not go on until it has emptied the others. */
+  #endRound(hasFreed: boolean): void {
+    this.#isInRound = false;
+    this.#backoffMs = hasFreed ? 0 : Math.min(BACKOFF_MS.max, Math.max(BACKOFF_MS.min, 2 * this.#backoffMs));
+    this.#nextRoundMs = this.#deps.runtime.clock.monotonicMs() + this.#backoffMs;
+    if (this.#backoffMs > 16 * BACKOFF_MS.min) this.#cache.eviction = 'paused';
+    this.#deps.onRound();
+  }
+
+  #guarded(work: () => void): void {
+    try {
+      work();
+    } catch (error) {
+      this.#deps.engine.report(error);
+      this.#endRound(false);
+    }
+  }
+}

@@ -1,0 +1,144 @@
+/** Size limits on whole nodes. Keys begin with u: see key-names.ts. */
+import { describe, expect, test } from 'vitest';
+import { textOf } from '../../workloads/kind.ts';
+import { DatabaseScenario } from '../consistent/database-scenario.ts';
+
+/** With its key, a value counts about 1000 bytes. */
+const VALUE = 'v'.repeat(930);
+const names = (prefix, count) => Array.from({ length: count }, (_, i) => `u${prefix}${i}`);
+const sets = (keys, options = '') => keys.map((key) => `SET ${key} ${VALUE}${options}`);
+
+async function start(database) {
+  const scenario = await DatabaseScenario.start({ nodes: 3, n: 3, r: 2, w: 2, mode: 'sloppy', datacenters: undefined });
+  const { machines } = scenario.cluster;
+  await scenario.wait(3000);
+  const open = async (lines, machine = scenario.cluster.up[0], protocol = 2) => {
+    const socket = scenario.open(machine);
+    Object.assign(socket.session, { database, protocol });
+    socket.send(...lines.map((line) => line.split(' ')));
+    await scenario.until(() => socket.received.length >= lines.length);
+    return socket.received;
+  };
+  const say = async (...lines) => textOf((await open(lines)).at(-1));
+  const size = async () => {
+    await scenario.wait(1500);
+    return Number(/used_memory_dataset:(\d+)/.exec(await say('INFO memory'))[1]);
+  };
+  const count = async (keys) => Number(await say(`EXISTS ${keys.join(' ')}`));
+  const limit = async (bytes, policy) =>
+    expect(await say(`CONFIG SET maxmemory ${bytes} maxmemory-policy ${policy}`)).toContain('OK');
+  return { scenario, machines, open, say, size, count, limit };
+}
+
+describe.each([
+  ['spread', 2],
+  ['consistent', 1],
+])('in a %s database', (_, database) => {
+  test.each(['allkeys-lru', 'allkeys-lfu'])('%s keeps what is read, also while a member is down', async (policy) => {
+    const { scenario, machines, open, say, size, count, limit } = await start(database);
+    const hot = ['uhot0', 'uhot1', 'uhash0', 'uhash1'];
+    await limit(40_000, policy);
+    await say(...sets(hot.slice(0, 2)), 'HSET uhash0 f v', 'HSET uhash1 f v');
+    scenario.cluster.stop(machines[2]);
+    await scenario.wait(3000);
+    for (let round = 0; round < 10; round++) {
+      await open(
+        ['GET uhot0', "EVAL redis.call('get',KEYS[1]) 1 uhot1", 'HGET uhash0 f', 'HGETALL uhash1'],
+        machines[1],
+      );
+      await scenario.wait(300);
+      await say(...sets(names(`cold${round}-`, 10)));
+      await scenario.wait(300);
+    }
+    expect(await size()).toSatisfy((bytes) => bytes > 35_000 && bytes <= 40_000);
+    expect([await count(hot), await count(names('cold0-', 10)), await count(names('cold9-', 10))]).toEqual([4, 0, 10]);
+    const evictions = 104 - Number(await say('DBSIZE'));
+    expect(await say('INFO kvd')).toContain(`policy=${policy},hits=40,misses=0,evictions=${evictions}`);
+  });
+
+  test('a lower limit evicts the nearest deadline, announces it, and spares keys without one', async () => {
+    const { scenario, machines, open, say, count, limit } = await start(database);
+    await say('CONFIG SET notify-keyspace-events KA', ...sets(['ukept', 'ukept2']), ...sets(['ulate'], ' EX 900'));
+    await say(...sets(['usoon'], ' EX 100'));
+    const heard = await open([`PSUBSCRIBE __keyspace@${database}__:*`], machines[1]);
+    const tracked = await open(['CLIENT TRACKING ON', 'GET usoon'], machines[2], 3);
+    await limit(3500, 'volatile-ttl');
+    await scenario.wait(2000);
+    expect(heard.slice(1).map((each) => textOf(each.slice(2)))).toEqual([`__keyspace@${database}__:usoon,evicted`]);
+    expect(tracked).toHaveLength(3);
+    await limit(1500, 'volatile-lru');
+    await scenario.wait(2000);
+    expect([await count(['ukept', 'ukept2']), await count(['ulate'])]).toEqual([2, 0]);
+    expect(await say('SET unew 1')).toMatch(/OOM .* no key with a time to live/);
+  });
+
+  test('a quota refuses what adds data, in its own database only', async () => {
+    const { scenario, say, count, limit } = await start(database);
+    await say(...sets(names('a', 3)), 'RPUSH ulist a b');
+    await limit(2500, 'noeviction');
+    await scenario.wait(1000);
+    for (const line of ['SET ub 1', 'INCR ub', 'HSET ub f v', "EVAL redis.call('set',KEYS[1],1) 1 ub"])
+      expect(await say(line)).toContain('OOM command not allowed');
+    expect(await say('MULTI', 'DEL ua0', 'SET ua0 1', 'EXEC')).toContain('OOM');
+    expect(await say("EVAL return(redis.call('rpush',KEYS[1],redis.call('lpop',KEYS[1]))) 1 ulist")).toBe('2');
+    expect(await count([...names('a', 3), 'ub'])).toBe(3);
+    expect(await say('CONFIG GET maxmemory')).toBe('maxmemory,2500');
+    expect(await say('SELECT 3', 'CONFIG GET maxmemory*')).toBe('maxmemory,0,maxmemory-policy,noeviction');
+    expect(await say('SELECT 3', 'INCR ub')).toBe('1');
+    await say('DEL ua0');
+    await scenario.wait(100);
+    expect(await say('INCR ub')).toBe('1');
+  });
+
+  test('the running size equals a new count, and returns to zero', async () => {
+    const { scenario, say, size, limit } = await start(database);
+    const many = (count) => Array.from({ length: count }, (_, i) => `${i} ${i}${'m'.repeat(i % 90)}`).join(' ');
+    await say(`RPUSH u{a}old ${many(100)}`);
+    await limit('1gb', 'allkeys-lru');
+    expect(await size()).toBeGreaterThan(4000);
+    await say(
+      `ZADD u{a}z ${many(120)}`,
+      `HSET u{a}h ${many(120)}`,
+      'LTRIM u{a}old 0 20',
+      'ZREMRANGEBYRANK u{a}z 5 100',
+    );
+    await say('RENAME u{a}h u{a}g', 'COPY u{a}z u{a}y', 'XADD u{a}x * f v', 'SETRANGE u{a}s 20000 x');
+    await say('INCR u{a}n', 'PEXPIRE u{a}n 100', 'HPEXPIRE u{a}g 100 FIELDS 1 7');
+    const running = await size();
+    await limit(0, 'noeviction');
+    await scenario.wait(500);
+    await limit('1gb', 'allkeys-lru');
+    expect(await size()).toBe(running);
+    await say('DEL u{a}old u{a}z u{a}y u{a}g u{a}x u{a}s');
+    expect(await size()).toBe(0);
+  });
+
+  test('OBJECT knows the idle time or the frequency, and a look at a key is no use', async () => {
+    const { scenario, say, limit } = await start(database);
+    await limit(0, 'allkeys-lru');
+    await say('SET ua 1');
+    await scenario.wait(3100);
+    await say('TTL ua', 'TYPE ua', 'EXISTS ua');
+    await scenario.wait(200);
+    expect(await say('OBJECT IDLETIME ua')).toBe('3');
+    await say('GET ua');
+    await scenario.wait(200);
+    expect(await say('OBJECT IDLETIME ua')).toBe('0');
+    await limit(0, 'allkeys-lfu');
+    expect(await say('OBJECT FREQ ua')).toBe('6');
+  });
+});
+
+test('a member that has missed the removal of a limit evicts nothing', async () => {
+  const { scenario, machines, open, count, limit } = await start(2);
+  await limit(5000, 'allkeys-lru');
+  await open(['KVD.KEYSPACE SET u W 1 R 1']);
+  scenario.cut([machines[2]], machines.slice(0, 2));
+  await scenario.wait(20_000);
+  await limit(0, 'noeviction');
+  await open(sets(names('a', 10)), machines[2]);
+  await scenario.wait(3000);
+  scenario.network.mendAll();
+  await scenario.wait(20_000);
+  expect(await count(names('a', 10))).toBe(10);
+});
