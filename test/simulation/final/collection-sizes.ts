@@ -24,8 +24,8 @@ const STREAM_QUESTIONS = ['XLEN KEY', 'XRANGE KEY - +'];
 
 export function checkCollectionSizes({ cluster, history, clients, scheduler }: ReadsOptions): Reads {
   const stored = finalState(cluster, history).machines.flatMap(({ records }) => records.map(({ key }) => key));
-  // A key that one client owns is compared with a model instead.
-  const names = new Set(stored.filter((name) => isCollection(name) && !/#|^uo/.test(name)));
+  // A key that one client owns is compared with a model instead, and cache-load.ts checks its own keys.
+  const names = new Set(stored.filter((name) => isCollection(name) && !/#|^uo|u-cached/.test(name)));
   const reads = { isDone: true, failure: '' };
   let waiting = 0;
   const ask = (

@@ -132,11 +132,11 @@ describe.each([
 test('a member that has missed the removal of a limit evicts nothing', async () => {
   const { scenario, machines, open, count, limit } = await start(2);
   await limit(5000, 'allkeys-lru');
-  await open(['KVD.KEYSPACE SET u W 1 R 1']);
+  expect(textOf(await open(['KVD.KEYSPACE SET PREFIX u W 1 R 1']))).toContain('OK');
   scenario.cut([machines[2]], machines.slice(0, 2));
   await scenario.wait(20_000);
   await limit(0, 'noeviction');
-  await open(sets(names('a', 10)), machines[2]);
+  expect(textOf(await open(sets(names('a', 10)), machines[2]))).not.toContain('error');
   await scenario.wait(3000);
   scenario.network.mendAll();
   await scenario.wait(20_000);
