@@ -132,7 +132,7 @@ describe.each([
 test('a member that has missed the removal of a limit evicts nothing', async () => {
   const { scenario, machines, open, count, limit } = await start(2);
   await limit(5000, 'allkeys-lru');
-  expect(textOf(await open(['KVD.KEYSPACE SET PREFIX u W 1 R 1']))).toContain('OK');
+  expect(textOf(await open(['KVD.KEYSPACE SET PREFIX u W 1 R 1']))).toContain('holders,n0,n1,n2');
   scenario.cut([machines[2]], machines.slice(0, 2));
   await scenario.wait(20_000);
   await limit(0, 'noeviction');
