@@ -1,9 +1,17 @@
 /**
- * Parses the config file: JSON with comments and trailing commas. The file may hold a password, so an error gives the
- * line and the column, never the content. The only file that imports jsonc-parser.
+ * Parses the config file: JSON with comments and trailing commas, or lines as in redis.conf. The file may hold a password,
+ * so an error gives the position, never the content. The only file that imports jsonc-parser.
  */
 import { getNodeValue, type ParseError, parseTree, printParseErrorCode } from 'jsonc-parser';
+import { bytesOf } from './byte-text.ts';
 import { CliError } from './errors.ts';
+
+export interface ConfigFile {
+  readonly path: string;
+  readonly content: unknown;
+  /** The line of each setting, if the file is written like redis.conf. */
+  readonly lines?: ReadonlyMap<string, number>;
+}
 
 const PROBLEMS: Readonly<Record<ReturnType<typeof printParseErrorCode>, string>> = {
   InvalidSymbol: 'unexpected text; names and strings need straight double quotes, and comments begin with //',
@@ -29,30 +37,59 @@ const PROBLEMS: Readonly<Record<ReturnType<typeof printParseErrorCode>, string>>
 const OTHER_FORMATS: readonly (readonly [firstLine: RegExp, name: string])[] = [
   [/^(?:---|[\w-]+:(?:\s|$))/, 'YAML'],
   [/^(?:\[[\w.-]+\]$|(?:export )?[\w-]+\s*=)/, 'TOML, INI or a list of variables'],
-  [/^[a-z][\w-]*\s+\S/i, 'a redis.conf'],
 ];
+const REDIS_LINE = /^[a-z][\w-]*\s+\S/i;
+const REDIS_WORD = /(?:"((?:[^"\\]|\\.)*)"|'((?:\\'|[^'])*)'|([^\s"']+))(?:\s+|$)/gy;
+const REDIS_ESCAPES: Readonly<Record<string, string>> = {
+  n: '\n',
+  r: '\r',
+  t: '\t',
+  b: '\b',
+  a: '\x07',
+  '\\': '\\x5c',
+};
 
 const EXAMPLE = '{ "port": 7379, "data": "./data" }';
 
 /** Throws CliError CLI_BAD_CONFIG. */
-export function parseConfig(text: string, path: string): unknown {
+export function parseConfig(text: string, path: string): ConfigFile {
   if (text.trim() === '') throw new CliError('CLI_BAD_CONFIG', `${path} is empty; it must be JSON such as ${EXAMPLE}`);
   const errors: ParseError[] = [];
   const tree = parseTree(text, errors, { allowTrailingComma: true });
   const [first] = errors;
-  if (first === undefined) return tree && getNodeValue(tree);
-  const format = otherFormatOf(text);
+  if (first === undefined) return { path, content: tree && getNodeValue(tree) };
+  const firstLine = /^[ \t]*([^\s#;].*)/m.exec(text)?.[1]?.trimEnd() ?? '';
+  const format = OTHER_FORMATS.find(([pattern]) => pattern.test(firstLine))?.[1];
   if (format !== undefined) {
     const advice = `kvd reads JSON such as ${EXAMPLE}, and "kvd start --help" lists the settings`;
     throw new CliError('CLI_BAD_CONFIG', `${path} looks like ${format}; ${advice}`);
   }
+  if (REDIS_LINE.test(firstLine)) return parseRedisLines(text, path);
   const lines = text.slice(0, first.offset).split(/\r\n|\r|\n/);
   const place = `line ${lines.length}, column ${(lines.at(-1)?.length ?? 0) + 1}`;
   const problem = PROBLEMS[printParseErrorCode(first.error)];
   throw new CliError('CLI_BAD_CONFIG', `${path} is not valid JSON at ${place}: ${problem}`);
 }
 
-function otherFormatOf(text: string): string | undefined {
-  const firstLine = /^[ \t]*([^\s#;].*)/m.exec(text)?.[1]?.trimEnd() ?? '';
-  return OTHER_FORMATS.find(([pattern]) => pattern.test(firstLine))?.[1];
+/** As in Redis, the last line of a name wins. A value of several words becomes an array. */
+function parseRedisLines(text: string, path: string): ConfigFile {
+  const values = new Map<string, unknown>();
+  const lines = new Map<string, number>();
+  for (const [i, written] of text.split(/\r\n|\r|\n/).entries()) {
+    const line = written.trim();
+    if (line === '' || line.startsWith('#')) continue;
+    const [name = '', ...words] = Array.from(line.matchAll(REDIS_WORD), unquoted);
+    if (words.length === 0 || line.replace(REDIS_WORD, '') !== '')
+      throw new CliError('CLI_BAD_CONFIG', `line ${i + 1} of ${path} must be a name and a value, with balanced quotes`);
+    values.set(name.toLowerCase(), words.length === 1 ? words[0] : words);
+    lines.set(name.toLowerCase(), i + 1);
+  }
+  return { path, content: Object.fromEntries(values), lines };
+}
+
+function unquoted([, double, single, bare = '']: RegExpMatchArray): string {
+  if (double === undefined) return single?.replaceAll("\\'", "'") ?? bare;
+  return bytesOf(
+    double.replace(/\\(?!x[\da-fA-F]{2})(.)/g, (_, letter: string) => REDIS_ESCAPES[letter] ?? letter),
+  ).toString();
 }

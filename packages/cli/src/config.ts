@@ -5,11 +5,12 @@
  */
 import { withoutCredentials } from './address.ts';
 import { flagKey, type Flags } from './command-line.ts';
+import type { ConfigFile } from './config-syntax.ts';
 import { CliError } from './errors.ts';
+import { REDIS_FLAGS, translateRedisSetting } from './redis-settings.ts';
 import { normalizeValue } from './setting-values.ts';
 import {
   autoscaleSettings,
-  fitsSetting,
   listSettings,
   nodeSettings,
   devSettings,
@@ -18,16 +19,10 @@ import {
   type SettingsSchema,
 } from './settings.ts';
 import { SIZE_FORM } from './size.ts';
-import { suggestOrList } from './suggest.ts';
+import { suggest, suggestOrList } from './suggest.ts';
 
-/** A config file that has been read and parsed. */
-export interface ConfigFile {
-  readonly path: string;
-  readonly content: unknown;
-}
-
-/** Defaults that depend on the machine, or on settings that come earlier in the schema. Undefined: the usual default. */
-export type ComputedDefaults = Readonly<Record<string, (earlier: Readonly<Record<string, unknown>>) => unknown>>;
+/** Defaults that depend on the machine, or on other settings. Undefined: the usual default. */
+export type ComputedDefaults = Readonly<Record<string, (others: Readonly<Record<string, unknown>>) => unknown>>;
 
 export interface ConfigSources {
   /** Typed flags by camelCase name. */
@@ -37,9 +32,14 @@ export interface ConfigSources {
   readonly defaults?: ComputedDefaults | undefined;
 }
 
+/** A setting as one source gives it. */
 interface Found {
+  readonly name: string;
   readonly value: unknown;
+  /** Such as `the flag --port`. */
   readonly origin: string;
+  /** The error if neither kvd nor Redis has this name. Undefined for a setting of kvd. */
+  readonly unknown?: string | undefined;
 }
 
 /** Names the config file. It can be a flag or a variable, but not a key of the file. */
@@ -54,47 +54,76 @@ export function resolveSettings<Schema extends SettingsSchema>(
   schema: Schema,
   sources: ConfigSources,
 ): SettingsOf<Schema> {
-  refuseUnknownVariables(sources.environment);
-  const file = fileEntries(schema, sources.file);
+  const settings = listSettings(schema);
+  const names = settings.map(({ name }) => name);
+  const lowestFirst = [
+    fromFile(names, sources.file),
+    fromEnvironment(sources.environment),
+    fromFlags(names, sources.flags),
+  ];
+  const given = new Map(lowestFirst.flatMap((source) => [...underOwnNames(source)]));
   const values: Record<string, unknown> = {};
-  for (const setting of listSettings(schema)) {
-    const found = find(setting, sources, file);
-    if (found === undefined) {
-      if (setting.isRequired) refuseMissing(setting);
-      const value = sources.defaults?.[setting.name]?.(values) ?? setting.defaultValue;
-      if (value !== undefined) values[setting.name] = value;
-      continue;
-    }
-    const value = normalizeValue(setting, found.value);
-    if (!fitsSetting(schema, setting.name, value)) refuseValue(setting, found);
-    values[setting.name] = value;
+  for (const setting of settings) {
+    const found = given.get(setting.name);
+    if (found === undefined && setting.isRequired) refuseMissing(setting);
+    const value = found === undefined ? setting.defaultValue : normalizeValue(setting, found.value);
+    if (found !== undefined && !setting.accepts(value)) refuseValue(setting, found);
+    if (value !== undefined) values[setting.name] = value;
   }
+  for (const [name, compute] of Object.entries(sources.defaults ?? {}))
+    if (!given.has(name)) values[name] = compute(values) ?? values[name];
   return values as SettingsOf<Schema>;
 }
 
-function find(setting: Setting, sources: ConfigSources, file: Readonly<Record<string, unknown>>): Found | undefined {
-  const flag = sources.flags[flagKey(setting.name)];
-  if (flag !== undefined) return { value: flag, origin: `from the flag --${setting.name}` };
-  const variable = environmentName(setting.name);
-  const inherited = sources.environment[variable];
-  if (inherited !== undefined && !isServiceLink(variable, inherited))
-    return { value: inherited, origin: `from the variable ${variable}` };
-  if (!Object.hasOwn(file, setting.name)) return undefined;
-  return { value: file[setting.name], origin: `from "${setting.name}" in ${sources.file?.path}` };
+/** Translates the names of Redis. Reports all problems at once, because a redis.conf usually has several. */
+function underOwnNames(source: readonly Found[]): ReadonlyMap<string, Found> {
+  const byName = new Map<string, Found>();
+  const problems: string[] = [];
+  const add = (found: Found): void => {
+    const other = byName.get(found.name);
+    if (other !== undefined)
+      problems.push(`${other.origin} and ${found.origin} both set ${found.name}: remove one of them`);
+    byName.set(found.name, found);
+  };
+  for (const found of source) {
+    const { name, value, origin, unknown } = found;
+    const translation = translateRedisSetting(name, value);
+    if (unknown === undefined) add(found);
+    else if (translation === undefined) problems.push(unknown);
+    else if (translation.kind === 'renamed') add({ ...translation, origin });
+    else if (translation.kind === 'refused') problems.push(`${origin} does not apply: ${translation.advice}`);
+  }
+  if (problems.length === 0) return byName;
+  const heading = problems.length > 1 ? [`change or remove these ${problems.length} settings:`] : [];
+  throw new CliError('CLI_BAD_CONFIG', [...heading, ...problems].join('\n  '));
 }
 
-function fileEntries(schema: SettingsSchema, file: ConfigFile | undefined): Readonly<Record<string, unknown>> {
-  if (file === undefined) return {};
-  const { content, path } = file;
+function fromFlags(names: readonly string[], flags: Flags): readonly Found[] {
+  return [...names, ...REDIS_FLAGS].flatMap((name) => {
+    const typed = flags[flagKey(name)];
+    if (typed === undefined) return [];
+    const origin = `the flag --${name}`;
+    // As in redis-server, a flag of Redis may have several words.
+    const value: unknown = Array.isArray(typed) && typed.length === 1 ? typed[0] : typed;
+    return { name, value, origin, unknown: unknownName(origin, name, names) };
+  });
+}
+
+function fromFile(names: readonly string[], file: ConfigFile | undefined): readonly Found[] {
+  if (file === undefined) return [];
+  const { content, path, lines } = file;
   if (typeof content !== 'object' || content === null || Array.isArray(content)) {
     throw new CliError('CLI_BAD_CONFIG', `${path} must hold one JSON object with settings as keys`);
   }
-  const names = listSettings(schema).map((setting) => setting.name);
-  for (const key of Object.keys(content)) {
+  return Object.entries(content).map(([name, value]) => {
+    const place = lines === undefined ? path : `line ${lines.get(name)} of ${path}`;
     // A misplaced quote can make a password part of the key, so only the leading name is shown.
-    if (!names.includes(key)) refuseUnknown(`"${key.replace(/[^\w.$-].*/s, '…')}" in ${path}`, key, names);
-  }
-  return content as Readonly<Record<string, unknown>>;
+    const origin = `"${name.replace(/[^\w.$-].*/s, '…')}" in ${place}`;
+    // The first word of a stray line may be part of a password too.
+    const isStray = lines !== undefined && suggest(name, names) === undefined;
+    const unknown = isStray ? `${place} is not a setting; --help lists the settings` : unknownName(origin, name, names);
+    return { name, value, origin, unknown };
+  });
 }
 
 /**
@@ -111,17 +140,21 @@ function isServiceLink(variable: string, value = ''): boolean {
 /** What `kvd autoscale` tells a provisioner, which may well run `kvd start`. KVD_JOIN is a setting. */
 const FOR_PROVISIONERS = ['KVD_ACTION', 'KVD_NODE'];
 
-function refuseUnknownVariables(environment: ConfigSources['environment']): void {
+/** The variables of all commands are known, because a process inherits those of the command that started it. */
+function fromEnvironment(environment: ConfigSources['environment']): readonly Found[] {
   const settings = [nodeSettings, devSettings, autoscaleSettings].flatMap(listSettings);
   const known = [...new Set(settings.map(({ name }) => environmentName(name))), CONFIG_VARIABLE];
-  for (const [variable, value] of Object.entries(environment)) {
-    if (!variable.startsWith('KVD_') || known.includes(variable) || FOR_PROVISIONERS.includes(variable)) continue;
-    if (!isServiceLink(variable, value)) refuseUnknown(`the variable ${variable}`, variable, known);
-  }
+  return Object.entries(environment).flatMap(([variable, value]) => {
+    if (value === undefined || !variable.startsWith('KVD_')) return [];
+    if (FOR_PROVISIONERS.includes(variable) || isServiceLink(variable, value)) return [];
+    const name = variable.slice('KVD_'.length).toLowerCase().replaceAll('_', '-');
+    const origin = `the variable ${variable}`;
+    return { name, value, origin, unknown: unknownName(origin, variable, known) };
+  });
 }
 
-function refuseUnknown(what: string, name: string, known: readonly string[]): never {
-  throw new CliError('CLI_BAD_CONFIG', `${what} is not a setting; ${suggestOrList(name, known, 'known are')}`);
+function unknownName(origin: string, name: string, known: readonly string[]): string | undefined {
+  return known.includes(name) ? undefined : `${origin} is not a setting; ${suggestOrList(name, known, 'known are')}`;
 }
 
 function refuseMissing({ name, allowed }: Setting): never {
@@ -137,10 +170,10 @@ const UNIT_HINTS: Partial<Record<Setting['form'], string>> = {
 function refuseValue({ name, allowed, form, isSecret }: Setting, { value, origin }: Found): never {
   if (isSecret) {
     const quotes = typeof value === 'string' ? '' : ', in double quotes';
-    throw new CliError('CLI_BAD_CONFIG', `${name} (${origin}) must have ${allowed}${quotes}`);
+    throw new CliError('CLI_BAD_CONFIG', `${name} (from ${origin}) must have ${allowed}${quotes}`);
   }
   const rule = `${allowed}${UNIT_HINTS[form] ?? ''}`;
-  throw new CliError('CLI_BAD_CONFIG', `${name} is ${describeValue(value)} (${origin}): it must be ${rule}`);
+  throw new CliError('CLI_BAD_CONFIG', `${name} is ${describeValue(value)} (from ${origin}): it must be ${rule}`);
 }
 
 /** The content of an object or a list is not shown, because a misplaced bracket may have put a password into it. */

@@ -1,7 +1,7 @@
 /** Secrets that are kept in files of their own: `--requirepass-file` fills in `requirepass`. */
 import { environmentName } from './config.ts';
 import { CliError } from './errors.ts';
-import { fitsSetting, listSettings, type SettingsOf, type SettingsSchema } from './settings.ts';
+import { listSettings, type SettingsOf, type SettingsSchema } from './settings.ts';
 
 const SECRETS = ['requirepass', 'peer-secret'] as const;
 
@@ -32,9 +32,9 @@ function checked(schema: SettingsSchema, name: string, { value, path }: { value:
     const advice = 'correct the file, or give the password in KVD_REQUIREPASS if it is meant that way';
     throw new CliError('CLI_BAD_CONFIG', `${name} (from the file ${path}) ${flaw}: ${advice}`);
   }
-  if (fitsSetting(schema, name, value)) return value;
-  const allowed = listSettings(schema).find((setting) => setting.name === name)?.allowed;
-  throw new CliError('CLI_BAD_CONFIG', `${name} (from the file ${path}) must have ${allowed}`);
+  const setting = listSettings(schema).find((each) => each.name === name);
+  if (setting?.accepts(value)) return value;
+  throw new CliError('CLI_BAD_CONFIG', `${name} (from the file ${path}) must have ${setting?.allowed}`);
 }
 
 /** Describes what is probably an accident in a secret. Decoding has replaced invalid bytes with U+FFFD. */

@@ -1,15 +1,20 @@
 /** Where a command gets its settings: flags, variables, the config file, and files that hold secrets. */
 import { type Command, Option, typedFlags } from './command-line.ts';
-import { CONFIG_VARIABLE, type ComputedDefaults, type ConfigFile, resolveSettings } from './config.ts';
-import { parseConfig } from './config-syntax.ts';
+import { CONFIG_VARIABLE, type ComputedDefaults, resolveSettings } from './config.ts';
+import { type ConfigFile, parseConfig } from './config-syntax.ts';
 import { localPath, InputFiles } from './input-files.ts';
+import { REDIS_FLAGS } from './redis-settings.ts';
 import { withSecrets } from './secrets.ts';
 import { listSettings, type Setting, type SettingsOf, type SettingsSchema } from './settings.ts';
 
 /** Gives a command one flag for each setting of the schema, and `--config` for the file. */
 export function addSettingFlags(command: Command, schema: SettingsSchema): Command {
   for (const setting of listSettings(schema)) command.addOption(toOption(setting));
-  return command.option('--config <file>', 'JSON file with settings; flags and KVD_* variables win over it');
+  for (const name of REDIS_FLAGS) command.addOption(new Option(`--${name} <values...>`).hideHelp());
+  return command.option(
+    '--config <file>',
+    'settings as JSON or as in redis.conf; flags and KVD_* variables win over it',
+  );
 }
 
 /** A default is only shown, not set: otherwise commander would report the flag as typed. */
@@ -39,5 +44,5 @@ export function settingsOf<Schema extends SettingsSchema>(
 }
 
 function readConfigFile(path: string, files: InputFiles): ConfigFile {
-  return { path, content: parseConfig(files.read(path, 'config file'), path) };
+  return parseConfig(files.read(path, 'config file'), path);
 }

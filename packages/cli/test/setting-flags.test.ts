@@ -84,7 +84,10 @@ test.each([
   ['{"requirepass hunter2": 1}', /"requirepass…" in .* is not a setting/],
   ['{"host": {"requirepass": "hunter2"}}', /host is an object/],
   ['{"join": "redis://:hunter2@h:1"}', /join is 'redis:\/\/…@h:1'/],
-  ['# Redis\n\nrequirepass hunter2\nport 6379\n', /looks like a redis.conf/],
+  ['# Redis\n\nrequirepass "hunter2\n', /line 3 of .* balanced quotes/],
+  ['requirepass hunter2 # old\n', /in double quotes/],
+  ['port 1\nhunter2 and more\n', /line 2 of .* is not a setting/],
+  ['masterauth hunter2\n', /peer-secret/],
   ['requirepass: hunter2\n', /looks like YAML/],
   ['KVD_REQUIREPASS=hunter2\n', /a list of variables/],
   ['\n', /is empty/],
@@ -134,4 +137,51 @@ test('what is not a regular file is read once, and handed to the process that is
   expect(Object.keys(environment)).toHaveLength(1);
   expect(new InputFiles(environment).variables).toEqual(first.variables);
   expect(environment).toEqual({});
+});
+
+test('a redis.conf is read, with the names of Redis and of kvd', () => {
+  const lines = [
+    '# Redis',
+    'bind * -::*',
+    'port 1',
+    'PORT 6379',
+    'loglevel warning',
+    'appendonly yes',
+    'save ""',
+    'timeout 0',
+    'cores 2',
+    String.raw`requirepass "a \"b\" \x41\\x41"`,
+  ];
+  expect(fromConfig(lines.join('\r\n'))).toMatchObject({
+    host: '0.0.0.0',
+    port: 6379,
+    'log-level': 'warn',
+    cores: 2,
+    requirepass: String.raw`a "b" A\x41`,
+  });
+});
+
+test('a name of Redis has the precedence of its source', () => {
+  expect(settings({ KVD_DATA: undefined, KVD_DIR: 'variable', KVD_CONFIG: fileWith('data file') }).data).toBe(
+    'variable',
+  );
+  expect(fromConfig('{ "dir": "file", "appendonly": true }').data).toBe('d');
+  expect(() => settings({ KVD_DIR: 'other' })).toThrow('both set data');
+});
+
+test('all lines of a redis.conf that do not apply are explained at once', () => {
+  expect(() => fromConfig('save 900 1\nport 1\nappendonly no\nhz 10')).toThrow(
+    /3 settings:\n.*line 1.*kvctl backup.*\n.*line 3.*--durability.*\n.*"hz".*remove it$/,
+  );
+});
+
+test.each([
+  ['--maxmemory 2gb', /kvctl database set .* max-memory-bytes/],
+  ['--maxmemory-policy allkeys-lru', /kvctl database set .* --evict/],
+  ['--replicaof primary 6379', /initial-members or join/],
+  ['--bind 127.0.0.1 ::1', /one address/],
+])('the flag %s is refused with its counterpart', async (flags, advice) => {
+  const terminal = new FakeTerminal();
+  expect(await runProgram(createKvdProgram(terminal, {}), ['start', ...flags.split(' ')], terminal)).toBe(2);
+  expect(terminal.errors).toEqual([expect.stringMatching(advice)]);
 });

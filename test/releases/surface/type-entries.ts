@@ -71,7 +71,7 @@ function entryPointsOf(checkout: string): EntryPoint[] {
     const directory = join(checkout, 'packages', folder);
     const { name, exports = {} } = JSON.parse(readFileSync(join(directory, 'package.json'), 'utf8')) as Manifest;
     return Object.entries(exports)
-      .filter(([path]) => path !== './internal' && name !== '@kvd/redis')
+      .filter(([path]) => !path.startsWith('./internal') && name !== '@kvd/redis')
       .map(([path, { source }]) => ({ specifier: `${name}${path.slice(1)}`, file: join(directory, source) }));
   });
 }

@@ -147,7 +147,7 @@ export interface HintContext {
 
 /** The address of the first node's console, if it has an admin port. */
 export function consoleLines([first]: readonly PlannedNode[], settings: DevSettings): readonly string[] {
-  if (first === undefined || first.adminPort === 0) return [];
+  if (first === undefined || first.adminPort === 0 || settings.console === 'no') return [];
   const { 'admin-host': host, 'tls-cert-file': certificate } = settings;
   const address = formatAddress(host === '0.0.0.0' || host === '::' ? '127.0.0.1' : host, first.adminPort);
   return [`Web console: ${certificate === undefined ? 'http' : 'https'}://${address}/`];

@@ -1,13 +1,12 @@
 /** The default ports of a node, and whether the ports of a cluster are free before anything is started. */
 import { createServer } from 'node:net';
+import { ADMIN_PORT_OFFSET, defaultAdminPort, PEER_PORT_OFFSET, PORT_MAX } from '@kvd/node/internal/settings';
 import { formatAddress } from '../address.ts';
 import { CliError } from '../errors.ts';
 import type { NodeSettings } from '../settings.ts';
 
-export const PEER_PORT_OFFSET = 10_000;
+export { ADMIN_PORT_OFFSET, PEER_PORT_OFFSET, PORT_MAX };
 export const SENTINEL_PORT_OFFSET = 19_000;
-export const ADMIN_PORT_OFFSET = 20_000;
-export const PORT_MAX = 65_535;
 
 export function peerPortOf(settings: Pick<NodeSettings, 'port'> & Partial<Pick<NodeSettings, 'peer-port'>>): number {
   return settings['peer-port'] ?? settings.port + PEER_PORT_OFFSET;
@@ -15,7 +14,7 @@ export function peerPortOf(settings: Pick<NodeSettings, 'port'> & Partial<Pick<N
 
 /** The admin port of the first core; 0: none. */
 export function adminPortOf({ port, 'admin-port': given }: NodeSettings): number {
-  return given ?? (port + ADMIN_PORT_OFFSET > PORT_MAX ? 0 : port + ADMIN_PORT_OFFSET);
+  return given ?? defaultAdminPort(port);
 }
 
 export interface PortUse {

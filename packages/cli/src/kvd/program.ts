@@ -25,7 +25,7 @@ export function createKvdProgram(terminal: Terminal, environment: NodeJS.Process
       const files = new InputFiles(environment);
       const settings = settingsOf(start, nodeSettings, environment, files, {
         'max-memory-bytes': ({ cores }) => defaultMemoryBytes(cores as number),
-        'cluster-state': (earlier) => recordedClusterState(earlier['cluster-state-file'] as string | undefined),
+        'cluster-state': (others) => recordedClusterState(others['cluster-state-file'] as string | undefined),
       });
       const supervised = start.opts()['supervised'] === true;
       const isHanded = start.opts()['handed'] === true;

@@ -6,7 +6,7 @@ import type { ConsoleHandler } from '@kvd/node/internal';
 import { formatAddress } from '../address.ts';
 import { CliError } from '../errors.ts';
 import { EXIT_CODES } from '../exit-codes.ts';
-import type { NodeSettings } from '../settings.ts';
+import { type NodeSettings, toNodeConfig } from '../settings.ts';
 import type { Terminal } from '../terminal.ts';
 import { recordWhenFormed } from './cluster-state-file.ts';
 import { refuseNewerFormat } from './format-check.ts';
@@ -91,7 +91,8 @@ async function startOrExplain(
     requirePeerPort(settings);
     refuseNewerFormat(settings.data);
     if (handed === undefined) removeEarlyPidFile = writePidFileToJoin(settings);
-    node = await dependencies.startNode(toNodeConfig(settings), {
+    const config = { ...toNodeConfig(settings), peerPort: peerPortOf(settings) };
+    node = await dependencies.startNode(config, {
       stopped,
       handed,
       waitsToJoin: dependencies.waitsToJoin,
@@ -121,55 +122,6 @@ function requirePeerPort(settings: NodeSettings): void {
   if (peerPortOf(settings) <= PORT_MAX) return;
   const reason = `port is ${settings.port}, so the default peer port, 10000 higher, is out of range; give --peer-port`;
   throw Object.assign(new Error(reason), { code: 'NODE_BAD_CONFIG' });
-}
-
-function toNodeConfig(settings: NodeSettings): Parameters<typeof startNode>[0] {
-  return {
-    id: settings.id,
-    host: settings.host,
-    port: settings.port,
-    peerPort: peerPortOf(settings),
-    announcedPort: settings['direct-port'] ?? 0,
-    sentinelPort: settings['sentinel-port'] ?? 0,
-    sentinelNames: settings['sentinel-names'] ?? '',
-    clientPortSentinel: settings['client-port-sentinel'],
-    dataDirectory: settings.data,
-    initialMembers: settings['initial-members'] ?? '',
-    join: settings.join ?? '',
-    clusterState: settings['cluster-state'],
-    advertise: settings.advertise ?? '',
-    replicas: settings.replicas,
-    datacenter: settings.datacenter ?? '',
-    zone: settings.zone ?? '',
-    weight: settings.weight,
-    logLevel: settings['log-level'],
-    logFormat: settings['log-format'],
-    requirepass: settings.requirepass ?? '',
-    peerSecret: settings['peer-secret'] ?? '',
-    unsafeNoAuth: settings['unsafe-no-auth'],
-    ...(settings['admin-port'] !== undefined && { adminPort: settings['admin-port'] }),
-    adminHost: settings['admin-host'],
-    tlsCertFile: settings['tls-cert-file'] ?? '',
-    tlsKeyFile: settings['tls-key-file'] ?? '',
-    tlsCaFile: settings['tls-ca-file'] ?? '',
-    tlsClients: settings['tls-clients'],
-    tlsPeers: settings['tls-peers'],
-    flush: settings.flush,
-    transactions: settings.transactions,
-    clientMode: settings['client-mode'],
-    notifyKeyspaceEvents: settings['notify-keyspace-events'] ?? '',
-    consistentDatabases: settings['consistent-databases'] ?? '',
-    singleSlotDatabases: settings['single-slot-databases'] ?? '',
-    maxValueBytes: settings['max-value-bytes'],
-    maxMemoryBytes: settings['max-memory-bytes'],
-    scriptStepsMax: settings['script-max-steps'],
-    scriptMemoryBytes: settings['script-max-memory-bytes'],
-    gossipIntervalMs: settings['gossip-interval-ms'],
-    antiEntropyIntervalMs: settings['anti-entropy-interval-ms'],
-    deleteGraceMs: settings['delete-grace-ms'],
-    slowMemberMs: settings['slow-member-ms'],
-    linkBytesPerSecond: settings['link-bytes-per-second'],
-  };
 }
 
 async function stopOrTell(

@@ -42,6 +42,8 @@ test('the flags that a node is given are understood by kvd start, and give every
   const settings = settingsOf(command, nodeSettings, {});
   expect(settings).toEqual({
     weight: 1,
+    console: 'yes',
+    'console-idle-ms': 1_800_000,
     'cluster-state': 'new',
     cores: 1,
     replicas: '3',

@@ -23,6 +23,11 @@ const CORE_MS = 2000;
 /** The console's client IDs start here, far above those that the port of several cores deals out. */
 const CONSOLE_IDS_FROM = 900_000_000;
 const CONSOLE_IDS = 50_000_000;
+const CONSOLE_OFF: HttpAnswer = {
+  status: 404,
+  contentType: 'text/plain; charset=utf-8',
+  body: 'the console is switched off on this node; start it with --console yes\n',
+};
 const OF_ALL_CORES = new Map([
   ['/metrics', metricsOfAll],
   ['/readyz', readinessOfAll],
@@ -30,7 +35,7 @@ const OF_ALL_CORES = new Map([
 
 /** What the port asks of the node. */
 export interface Administered extends NodeState {
-  readonly config: { readonly id: string; readonly adminHost?: string };
+  readonly config: { readonly id: string; readonly adminHost?: string; readonly console?: 'yes' | 'no' };
   /** May be used while the node is ready. */
   readonly services: { ring(): Ring };
   metricSources(): MetricSources | undefined;
@@ -77,6 +82,7 @@ export async function startAdmin(
   const route = (request: HttpRequest): Promise<HttpAnswer> => {
     const { method, path, remoteAddress } = request;
     if (webConsole === undefined || (path !== '/' && !path.startsWith('/console/'))) return answerForAll(method, path);
+    if (node.config.console === 'no') return Promise.resolve(CONSOLE_OFF);
     const connect = () => {
       const number = CONSOLE_IDS_FROM + (connections++ % CONSOLE_IDS);
       return connectInProcess({ remoteAddress, number }, (socket) => node.acceptClient(socket));

@@ -8,6 +8,7 @@ describe('resolveConfig', () => {
   it('fills in the defaults; the peer port follows the port', () => {
     expect(resolveConfig({ ...LEAST, port: 7001 })).toMatchObject({
       ...DEFAULTS,
+      ...LEAST,
       port: 7001,
       peerPort: 17_001,
       consistency: DEFAULT_CONSISTENCY,
@@ -45,9 +46,9 @@ describe('resolveConfig', () => {
       }
       return '';
     };
-    expect(refused({ peerSecret: 'hush' })).toBe('--peer-secret has 4 characters: it must have 16 to 512');
+    expect(refused({ peerSecret: 'hush' })).toBe('--peer-secret has 4 characters: it must have 16 to 512 characters');
     expect(refused({ requirepass: 'h'.repeat(513) })).toBe(
-      '--requirepass has 513 characters: it must have at most 512',
+      '--requirepass has 513 characters: it must have 1 to 512 characters',
     );
   });
 
