@@ -7,5 +7,7 @@ export { SLOT_COUNT, slotOf } from '@kvd/ring';
 export type { DatabaseStatus } from './consistent/group/status.ts';
 export type { TransferProgress } from './maintenance/bootstrap/transfer-meter.ts';
 export type { ConsoleHandler, ConsoleRequest } from './admin/admin-server.ts';
+export type { MachineReport } from './commands/cluster/machine-report.ts';
+export { isLoopback } from './runtime/address.ts';
 export type { HttpAnswer } from './runtime/real/node-http.ts';
 export { prefixEnd } from '@kvd/replication';

@@ -1,5 +1,5 @@
 /** What each member says of itself (`KVD.STATS`). */
-import type { DatabaseStatus, TransferProgress } from '@kvd/node/internal';
+import type { DatabaseStatus, MachineReport, TransferProgress } from '@kvd/node/internal';
 import { CliError } from '../errors.ts';
 import { formatSize } from '../size.ts';
 import { type Connection, type ConnectionTarget, isLoginRefused } from './connection.ts';
@@ -10,13 +10,14 @@ import { type CertificateReport, type MemberStatus, parseInfo, parseJson, textOf
 const BRIEF_TIMEOUT_MS = 1000;
 
 /** The optional fields are missing in the replies of earlier builds. */
-export interface MemberStats {
+export interface MemberStats extends Partial<MachineReport> {
   readonly version: string;
   readonly certificateExpiresAtMs?: number;
   readonly certificates?: CertificateReport;
   /** Its reply to KVD.MEMBERS. Only present if another member has fetched these stats. */
   readonly members?: unknown;
   readonly keys?: number;
+  readonly diskBytes?: number;
   readonly consistent?: readonly DatabaseStatus[];
   readonly transfer?: TransferProgress;
   readonly uptimeMs: number;

@@ -59,6 +59,8 @@ export interface NodeStats {
   readonly copies: RebuildProgress;
   /** Records owned or kept here, an estimate by the engine. */
   readonly engine: Readonly<Record<string, number>>;
+  /** The data of all databases in tables and in logs. */
+  readonly diskBytes?: number;
   /** Requests, repairs, hints, exchanges: flat counters, for INFO and later metrics. */
   readonly counters: Readonly<Record<string, number>>;
   readonly hintsPending: Readonly<Record<string, number>>;

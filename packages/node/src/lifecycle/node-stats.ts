@@ -1,4 +1,5 @@
 /** The statistics of a node as flat numbers, for INFO, kvctl and metrics. */
+import type { EngineStats } from '@kvd/lsm';
 import { reportHealth, type Running } from './node-context.ts';
 import type { Driver } from '../driver/driver.ts';
 import type { NodeStats } from '../driver/services.ts';
@@ -8,7 +9,10 @@ export function nodeStats(driver: Driver, running: Running, startedMs: number): 
   const uptimeMs = driver.now() - startedMs;
   const health = reportHealth(running);
   const stats = parts.engine.stats();
-  const tableBytes = stats.levels.reduce((sum, { sizeBytes }) => sum + sizeBytes, stats.blobs.garbageBytes);
+  const tableBytes = tableBytesOf(stats);
+  const replicas = parts.consistent.numbers.flatMap(
+    (database) => parts.consistent.group(database)?.replica.engineStats ?? [],
+  );
   const hintsPending: Record<string, number> = {};
   for (const target of parts.store.hintTargets()) hintsPending[target] = parts.hints.slotsOf(target);
   return {
@@ -18,6 +22,7 @@ export function nodeStats(driver: Driver, running: Running, startedMs: number): 
     generation: parts.forced.identity.generation,
     health,
     copies: parts.copies.progress,
+    diskBytes: [stats, ...replicas].reduce((sum, each) => sum + diskBytesOf(each), 0),
     engine: {
       ...{ ...numbersOf(stats), tableBytes, ...nested('blobs', stats.blobs) },
       ...{ ...nested('log', stats.log), ...nested('background', stats.background), ...nested('space', stats.space) },
@@ -52,6 +57,15 @@ export function nodeStats(driver: Driver, running: Running, startedMs: number): 
     slowMembers: machines.status.slow.durationsMs(),
     datacenters: machines.across.status(),
   };
+}
+
+function tableBytesOf({ levels, blobs }: EngineStats): number {
+  return levels.reduce((sum, { sizeBytes }) => sum + sizeBytes, blobs.garbageBytes);
+}
+
+/** The log holds the same writes as the memtables, so their size stands for it. */
+function diskBytesOf(stats: EngineStats): number {
+  return tableBytesOf(stats) + stats.memtableBytes + stats.sealedBytes;
 }
 
 /** `log`, `bytesWritten` → `logBytesWritten`. */

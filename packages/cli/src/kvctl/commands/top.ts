@@ -100,7 +100,7 @@ export function topRow(
     health,
     clients: now.clients.connected,
     keys: now.keys,
-    diskBytes: now.engine['tableBytes'],
+    diskBytes: now.diskBytes ?? (now.engine['tableBytes'] ?? 0) + (now.engine['memtableBytes'] ?? 0),
     hintSlots,
   };
   if (before?.incarnation !== now.incarnation || now.uptimeMs <= before.uptimeMs) return state;

@@ -15,6 +15,7 @@ import { commandDocs } from '../docs.ts';
 import { family, helpEntry } from '../spec-builders.ts';
 import { keysHere, KVD_VERSION } from '../server/info.ts';
 import { TIME_BOUNDS_SECONDS } from '../../stats/histograms.ts';
+import { machineReport } from './machine-report.ts';
 import { isReachable } from './cluster-view.ts';
 import { LOADING_PREFIX } from '../../keyspaces/loading-markers.ts';
 import type { ScannedKey } from '../../quorum/reads/scan-reader.ts';
@@ -175,7 +176,7 @@ function statsOf(services: NodeServices, registry: ClientRegistry): object {
     certificates: services.runtime.tls?.certificates,
     keys: keysHere(services),
   };
-  return { ...services.stats(), ...own, clients };
+  return { ...services.stats(), ...own, ...machineReport(services), clients };
 }
 
 /** The lines of KVD.HELP: kvd's own commands, in the format of Redis's HELP, made from the table. */

@@ -6,7 +6,7 @@
  * - Data is removed only after a leader has announced a committed membership without it.
  * - A replica with committed entries that the leader lacks is never removed, but set aside for an operator.
  */
-import { type Engine, LsmError } from '@kvd/lsm';
+import { type Engine, type EngineStats, LsmError } from '@kvd/lsm';
 import { ingestBehind, TableImage } from '@kvd/lsm/internal';
 import { type DataLoser, type MemberId, memberId, nodeOf } from '@kvd/replication/internal';
 import { badState, hasCode, isCausedBy, NodeError, reportBug } from '../../errors.ts';
@@ -78,6 +78,11 @@ export class LocalReplica {
 
   get mayHoldData(): boolean {
     return this.#identity !== undefined || !this.#isKnown;
+  }
+
+  /** A second engine is open while a snapshot arrives. */
+  get engineStats(): readonly EngineStats[] {
+    return Array.from(this.#engines.values(), (engine) => engine.stats());
   }
 
   get condition(): Report['condition'] {

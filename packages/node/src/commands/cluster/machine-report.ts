@@ -1,0 +1,33 @@
+/** The fields of KVD.STATS about the node's machine: its disk, its memory, its last backup and its console. */
+import type { NodeServices } from '../../driver/services.ts';
+
+export interface MachineReport {
+  readonly diskFreeBytes: number | undefined;
+  /** The resident memory of this process. */
+  readonly memoryBytes: number | undefined;
+  readonly maxMemoryBytes: number;
+  /** When this node last took part in a complete backup; 0 if it never has. */
+  readonly lastBackupMs: number | undefined;
+  /** Where the console listens. Undefined if it is off. */
+  readonly console: { readonly host: string; readonly port: number; readonly isSecure: boolean } | undefined;
+}
+
+export function machineReport({ config, runtime, checkpoints }: NodeServices): MachineReport {
+  const { adminHost: host, adminPort: port, maxMemoryBytes } = config;
+  return {
+    diskFreeBytes: ifReadable(() => runtime.fileSystem.space?.(config.dataDirectory)?.freeBytes),
+    memoryBytes: runtime.processUsage?.().residentBytes,
+    maxMemoryBytes,
+    lastBackupMs: ifReadable(() => checkpoints.lastBackupMs),
+    console: port === 0 || config.console === 'no' ? undefined : { host, port, isSecure: config.tlsCertFile !== '' },
+  };
+}
+
+/** Operators need the other stats most when the disk fails. */
+function ifReadable(read: () => number | undefined): number | undefined {
+  try {
+    return read();
+  } catch {
+    return undefined;
+  }
+}
