@@ -10,10 +10,15 @@ export interface Query<Data> {
   reload(): void;
 }
 
-/** The window gets this event when the user has logged in or out, or has to log in. */
+/** The window gets this event when the user has logged in or out, or has to log in. Its detail is the reason. */
 export const LOGIN_CHANGED = 'login-changed';
 const TOKEN = 'kvd-token';
 const TIMEOUT_MS = 20_000;
+const PULSE_TIMEOUT_MS = 2000;
+
+let lastInputMs = Date.now();
+for (const event of ['keydown', 'pointerdown', 'wheel'])
+  addEventListener(event, () => (lastInputMs = Date.now()), { capture: true, passive: true });
 
 export class ApiError extends Error {
   readonly status: number;
@@ -24,10 +29,10 @@ export class ApiError extends Error {
   }
 }
 
-export function setToken(token: string | undefined): void {
+export function setToken(token: string | undefined, reason?: Error): void {
   if (token === undefined) sessionStorage.removeItem(TOKEN);
   else sessionStorage.setItem(TOKEN, token);
-  dispatchEvent(new Event(LOGIN_CHANGED));
+  dispatchEvent(new CustomEvent(LOGIN_CHANGED, { detail: reason }));
 }
 
 export async function call<Name extends keyof Api>(name: Name, input: object = {}): Promise<Reply<Name>> {
@@ -35,15 +40,16 @@ export async function call<Name extends keyof Api>(name: Name, input: object = {
   const response = await fetch(`console/api/${name}`, {
     method: 'POST',
     headers: { 'content-type': 'application/json', ...(token !== null && { authorization: `Bearer ${token}` }) },
-    body: JSON.stringify(input),
-    signal: AbortSignal.timeout(TIMEOUT_MS),
+    body: JSON.stringify({ ...input, idleMs: Math.max(0, Date.now() - lastInputMs) }),
+    signal: AbortSignal.timeout(name === 'pulse' ? PULSE_TIMEOUT_MS : TIMEOUT_MS),
   }).catch(() => {
     throw new ApiError(0, 'This node does not answer. Check that it runs, or open the console of another node.');
   });
   if (response.ok) return response.json();
+  const error = new ApiError(response.status, await response.text());
   const wasLoggedIn = name !== 'login' && (name !== 'session' || token !== null);
-  if (response.status === 401 && wasLoggedIn && token === sessionStorage.getItem(TOKEN)) setToken(undefined);
-  throw new ApiError(response.status, await response.text());
+  if (response.status === 401 && wasLoggedIn && token === sessionStorage.getItem(TOKEN)) setToken(undefined, error);
+  throw error;
 }
 
 /** Loads whenever the input changes, and every `everyMs` while the tab is visible and the user has the right. */

@@ -4,6 +4,7 @@ import { ActivityPage } from './activity.tsx';
 import { call, LOGIN_CHANGED, type Reply, setToken, useAction, useQuery } from './api.ts';
 import { ClusterPage } from './cluster/page.tsx';
 import { KeysPage } from './keys/page.tsx';
+import { IsSilent, SilenceNotice, useIsSilent } from './liveness.tsx';
 import { Empty, Failure, Loaded, submitted } from './parts.tsx';
 import { useRoute } from './route.ts';
 
@@ -13,17 +14,22 @@ const PAGES = [
   { id: 'activity', title: 'Activity', View: ActivityPage },
 ];
 
-function App() {
+function App({ reason }: { reason: Error | undefined }) {
   const session = useQuery('session');
-  return session.error?.status === 401 ? <Login /> : <Loaded query={session}>{(data) => <Frame {...data} />}</Loaded>;
+  return session.error?.status === 401 ? (
+    <Login reason={reason} />
+  ) : (
+    <Loaded query={session}>{(data) => <Frame {...data} />}</Loaded>
+  );
 }
 
 function Frame({ node, user }: Reply<'session'>) {
   const { page, parameters } = useRoute();
   const View = PAGES.find(({ id }) => id === page)?.View;
+  const isSilent = useIsSilent();
   const forget = () => setToken(undefined);
   return (
-    <>
+    <IsSilent.Provider value={isSilent}>
       <header>
         <Brand />
         <nav>
@@ -42,14 +48,15 @@ function Frame({ node, user }: Reply<'session'>) {
           </button>
         )}
       </header>
-      <main class="stack">
+      <SilenceNotice {...{ node, isSilent }} />
+      <main class={isSilent ? 'stack stale' : 'stack'}>
         {View ? <View parameters={parameters} /> : <Empty>There is no such page. Choose one above.</Empty>}
       </main>
-    </>
+    </IsSilent.Provider>
   );
 }
 
-function Login() {
+function Login({ reason }: { reason: Error | undefined }) {
   const login = useAction('login', ({ token }) => setToken(token));
   return (
     <main>
@@ -64,7 +71,7 @@ function Login() {
           Password
           <input name="password" type="password" autocomplete="current-password" />
         </label>
-        <Failure error={login.error} />
+        <Failure error={login.error ?? reason} />
         <button type="submit" class="primary" aria-disabled={login.isBusy}>
           Log in
         </button>
@@ -84,6 +91,6 @@ function Brand() {
 
 // A new key drops all that the previous user has loaded.
 let logins = 0;
-const show = () => render(<App key={logins++} />, document.body);
-addEventListener(LOGIN_CHANGED, show);
+const show = (reason?: Error) => render(<App key={logins++} reason={reason} />, document.body);
+addEventListener(LOGIN_CHANGED, (event) => show((event as CustomEvent<Error | null>).detail ?? undefined));
 show();

@@ -16,6 +16,17 @@ export function size(bytes: number | undefined): string {
   return `${count(bytes / 1024 ** power)} ${['B', 'KiB', 'MiB', 'GiB', 'TiB'][power]}`;
 }
 
+export function keySize(key: { readonly type: string; readonly size: number }): string {
+  return key.type === 'string' ? size(key.size) : `${count(key.size)} ${key.size === 1 ? 'item' : 'items'}`;
+}
+
+export function duration(ms: number): string {
+  const [unit, unitMs] = Object.entries({ d: 86_400_000, h: 3_600_000, min: 60_000 }).find(
+    ([, each]) => ms >= 1.5 * each,
+  ) ?? ['s', 1000];
+  return `${count(Math.max(0, ms) / unitMs)} ${unit}`;
+}
+
 export function milliseconds(ms: number | undefined): string {
   return ms === undefined ? '–' : `${Number(ms.toFixed(2))} ms`;
 }

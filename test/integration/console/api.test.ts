@@ -72,9 +72,8 @@ test('metrics and probes stay plain, while the console needs TLS and a client ce
 test('nothing is answered without a login, or after a logout', async () => {
   const ended = { authorization: await logIn() };
   await post('logout', {}, ended);
-  for (const name of 'session cluster rings databases hot slow search value replicas siblings resolve trace'.split(
-    ' ',
-  )) {
+  const reads = 'session cluster consoles rings databases hot slow search describe value groups replicas siblings';
+  for (const name of `${reads} resolve trace editable edit expire deleteKey deleteElement`.split(' ')) {
     for (const headers of [{}, ended]) expect((await post(name, {}, headers)).status, name).toBe(401);
   }
 });
@@ -118,7 +117,7 @@ test.each(['APPEND', 'RPUSH', 'SADD', 'HSET #', 'ZADD #', 'XADD * field'])(
       pages.push(await ask('value', { key: keys[0], cursor }));
     expect(pages.length).toBeGreaterThan(1);
     expect(
-      JSON.stringify(pages)
+      JSON.stringify(pages, ['rows', 'cells'])
         .match(/<\d+> +/g)
         ?.sort(),
     ).toEqual(elements.sort());

@@ -1,7 +1,7 @@
 /** One visit to the console in Chromium, against three real nodes. CONSOLE_SCREENSHOTS names a folder for pictures. */
 import { join } from 'node:path';
 import { type Browser, chromium, type Page } from 'playwright-core';
-import { afterAll, beforeAll, expect, test } from 'vitest';
+import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { type Connection, connect } from '../../../packages/cli/src/kvctl/connection.ts';
 import { DevCluster, PATIENT } from '../support/dev-cluster.ts';
 
@@ -18,6 +18,8 @@ const surprises: string[] = [];
 const card = (name: string) => page.getByRole('region', { name, exact: true });
 const see = (name: string, text: string | RegExp) => card(name).getByText(text).first().waitFor();
 const press = (role: 'button' | 'link', name: string) => page.getByRole(role, { name, exact: true }).press('Enter');
+const listed = (key: string) => card('Search').getByTitle(key, { exact: true });
+const send = (line: string) => client.command(...line.split(' '));
 
 async function logIn(user: string, password: string): Promise<void> {
   await page.getByLabel('User').fill(user);
@@ -26,9 +28,14 @@ async function logIn(user: string, password: string): Promise<void> {
 }
 
 async function openKey(key: string): Promise<void> {
-  await page.getByLabel('Pattern or key').fill(key);
+  await page.getByLabel('Key, prefix or pattern').fill(key);
   await press('button', 'Open key');
   await page.getByRole('heading', { name: key }).waitFor();
+}
+
+async function search(text: string): Promise<void> {
+  await page.getByLabel('Key, prefix or pattern').fill(text);
+  await press('button', 'Search');
 }
 
 async function screenshot(name: string): Promise<void> {
@@ -82,7 +89,7 @@ test('the cluster is shown only after a login', async () => {
 test('two siblings are resolved with the keyboard', async () => {
   for (const value of ['apples, bread', 'apples, cheese']) await client.kvd.put('shop:cart', value, { w: 3 });
   await press('link', 'Keys');
-  await press('link', 'shop:cart');
+  await listed('shop:cart').press('Enter');
   await see('Siblings', 'apples, cheese');
   expect(await card('Replicas').getByText('apples, bread').count()).toBe(3);
   await press('button', 'Run and trace');
@@ -113,11 +120,112 @@ test('a list in a consistent database is shown in pages', async () => {
   await client.command('RPUSH', 'jobs', ...Array.from({ length: 60 }, (_, i) => `job ${i}`));
   await client.command('SELECT', '0');
   await page.getByLabel('Database').selectOption('1');
-  await press('link', 'jobs');
+  await listed('jobs').press('Enter');
   await see('Value', 'job 49');
   await press('button', 'Next');
   await see('Value', 'job 59');
   await see('Replicas', 'leader');
+});
+
+test('a key among 300 000 is found, edited, expired and deleted', async () => {
+  for (let batch = 0; batch < 300; batch++) {
+    const prefix = `${['user', 'session', 'cache:page'][batch % 3]}:{${batch}}`;
+    await client.command('MSET', ...Array.from({ length: 1000 }, (_, i) => [`${prefix}:${i}`, 'x']).flat());
+  }
+  const key = 'shop:order:1042';
+  await send(`SET ${key} {"id":9007199254740993,"state":"open"} EX 86400`);
+  await page.getByLabel('Database').selectOption('0');
+  await see('Search', /^[\d,]{5,} keys so far/);
+  await card('Search')
+    .getByRole('button', { name: /^user:/ })
+    .press('Enter');
+  await screenshot('many');
+  await search(key);
+  await listed(key).getByText('24 h').click();
+  await see('Value', '"id": 9007199254740993,');
+
+  await press('button', 'Edit');
+  await page.getByLabel('New value').fill('{"state":\n"paid"}');
+  await send(`SET ${key} cancelled KEEPTTL`);
+  await press('button', 'Replace value');
+  await page.getByRole('dialog').getByText('has changed').waitFor();
+  expect(await page.getByLabel('New value').inputValue()).toContain('paid');
+  await screenshot('edit');
+  await press('button', 'Cancel');
+  await page.locator('dialog').waitFor({ state: 'detached' });
+  await press('button', 'Edit');
+  expect(await page.getByLabel('New value').inputValue()).toBe('cancelled');
+  await page.getByLabel('New value').fill('{"state":\n"paid"}');
+  await press('button', 'Replace value');
+  await see('Value', '"state": "paid"');
+  await see('Value', 'expires in 24 h');
+  expect(String(await send(`GET ${key}`))).toBe('{"state":\n"paid"}');
+
+  await press('button', 'Expire');
+  await page.getByLabel('Time to live').fill('7d');
+  await press('button', 'Set expiry');
+  await listed(key).getByText('7 d').waitFor();
+
+  await press('button', 'Delete');
+  await page.getByRole('dialog').getByText(key).waitFor();
+  expect(await send(`EXISTS ${key}`)).toBe(1);
+  await screenshot('delete');
+  await press('button', 'Delete key');
+  await see('Value', 'does not exist');
+  await listed(key).getByText('deleted').waitFor();
+  expect(await send(`EXISTS ${key}`)).toBe(0);
+});
+
+test('a prefix leads to field deadlines and stream groups', async () => {
+  for (const line of [
+    'HSET shop:customer:7 name Ada coupon SPRING address {"city":"London","lines":["Flat-2"]}',
+    'HEXPIRE shop:customer:7 10800 FIELDS 1 coupon',
+    'HSET shop:customer:12 name Grace',
+    'SET shop:lock worker-1 EX 600',
+    'ZADD shop:bestsellers 31 apples 12 bread',
+    'XADD shop:events 1-0 order 1042',
+    'XADD shop:events 2-0 order 1043',
+    'XGROUP CREATE shop:events billing 0',
+    'XREADGROUP GROUP billing worker COUNT 1 STREAMS shop:events >',
+  ])
+    await send(line);
+  await search('shop:');
+  await see('Search', /^6 keys$/);
+  await press('button', 'customer: 2 keys');
+  await listed('shop:customer:7').getByText('3 items').click();
+  await see('Value', /^3 h$/);
+  await see('Value', '"city": "London"');
+  await screenshot('keys');
+  await listed('shop:events').press('Enter');
+  await card('Consumer groups').getByRole('row', { name: 'billing 1 1 1 1-0' }).waitFor();
+  await screenshot('stream');
+  await press('button', 'Delete 2-0');
+  await press('button', 'Delete element');
+  await see('Value', '1 item,');
+});
+
+test('resources and the age of the last backup are shown', async () => {
+  await press('link', 'Cluster');
+  await card('Resources')
+    .getByRole('row', { name: /node-2 [\d.,]+ .iB \d+ MiB of 512 MiB \d\S+ never/ })
+    .waitFor();
+  expect(await cluster.kvctl(1, '-a', PASSWORD, 'backup', join(cluster.data, 'backups'))).toMatchObject({ code: 0 });
+  await see('Resources', /\d s ago/);
+});
+
+test('the page says when its node stops answering, and links to the others', async () => {
+  await see('Health', 'All is well');
+  process.kill(cluster.pid(1), 'SIGSTOP');
+  try {
+    await page.getByText('node-1 has stopped answering').waitFor({ timeout: 8000 });
+    expect(await page.content()).not.toContain('All is well');
+    const link = page.getByRole('alert').getByRole('link', { name: 'node-2' });
+    expect(await link.getAttribute('href')).toBe(`http://127.0.0.1:${cluster.port + 20_001}/#cluster`);
+    await screenshot('silent');
+  } finally {
+    process.kill(cluster.pid(1), 'SIGCONT');
+  }
+  await see('Health', 'All is well');
 });
 
 test('a killed node is shown with its hints', async () => {
@@ -146,4 +254,14 @@ test('a user is refused a key without the right, and is logged out when deleted'
   await client.command('ACL', 'DELUSER', 'shop');
   await press('button', 'Refresh');
   await page.getByLabel('Password').waitFor();
+});
+
+test('a login ends when the user is idle, although the page polls', async () => {
+  const other = await DevCluster.start(1, ['--requirepass', PASSWORD, '--console-idle-ms', '3s']);
+  onTestFinished(() => other.stop());
+  page = await browser.newPage();
+  await page.goto(`http://127.0.0.1:${other.port + 20_000}/`);
+  await logIn('', PASSWORD);
+  await page.getByRole('button', { name: 'Log out' }).waitFor();
+  await page.getByText('login has ended').waitFor();
 });

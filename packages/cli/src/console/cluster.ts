@@ -1,11 +1,13 @@
 /** The data of the cluster page: what `kvctl status`, `top` and `ring` report. */
+import { isLoopback } from '@kvd/node/internal';
+import { formatAddress } from '../address.ts';
 import { slotRunsOf } from '../kvctl/commands/ring.ts';
 import { diagnose } from '../kvctl/commands/status.ts';
 import { topRows } from '../kvctl/commands/top.ts';
 import type { Connection } from '../kvctl/connection.ts';
 import { asResult, membersOf } from '../kvctl/member-connections.ts';
 import { answered, type MemberStats, type StatsByMember } from '../kvctl/member-stats.ts';
-import { type MemberStatus, parseJson } from '../kvctl/replies.ts';
+import { type MemberStatus, parseInfo, parseJson, textOf } from '../kvctl/replies.ts';
 import type { Call } from './call.ts';
 
 /** Rates are measured against the latest sample whose age is within these bounds. */
@@ -29,12 +31,18 @@ export function liveCluster() {
     const before = samples.findLast(({ atMs }) => nowMs - atMs >= SAMPLE_AGE_MS.min);
     if (before === samples.at(-1)) samples = [...samples.slice(-1), { atMs: nowMs, stats }];
     const rows = topRows(before?.stats ?? new Map(), { members: view.members, stats });
-    const members = rows.map((row, i) => ({
-      ...(view.members[i] as MemberStatus),
-      ...row,
-      p99Ms: row.p99Ms && Math.min(row.p99Ms, P99_MS_MAX),
-      hints: Object.entries(answered(stats, row.member)?.hintsPending ?? {}).filter(([, slots]) => slots > 0),
-    }));
+    const members = rows.map((row, i) => {
+      const [member, own] = [view.members[i] as MemberStatus, answered(stats, row.member)];
+      const { diskFreeBytes, memoryBytes, maxMemoryBytes, lastBackupMs, hintsPending = {} } = own ?? {};
+      return {
+        ...member,
+        ...row,
+        ...{ diskFreeBytes, memoryBytes, maxMemoryBytes, lastBackupMs },
+        consoleUrl: consoleOf(member, own)?.url,
+        p99Ms: row.p99Ms && Math.min(row.p99Ms, P99_MS_MAX),
+        hints: Object.entries(hintsPending).filter(([, slots]) => slots > 0),
+      };
+    });
     return { timeMs: view.nowMs, members, problems: found, warnings, notes, epoch: state.epoch, change: state.change };
   };
 }
@@ -46,6 +54,31 @@ async function statsThrough(connection: Connection, members: readonly MemberStat
     return [id, await reply.then((json) => parseJson(json) as MemberStats, asResult)] as const;
   };
   return new Map(await Promise.all(members.filter(({ reachable }) => reachable).map(ask)));
+}
+
+export interface ConsoleAddress {
+  readonly id: string;
+  readonly url?: string;
+  /** Replaces `url` if the console listens on the loopback of another machine. */
+  readonly tunnel?: string;
+}
+
+/** The consoles of the other members that answer. */
+export async function consoles({ connection }: Call): Promise<readonly ConsoleAddress[]> {
+  const others = (await membersOf(connection)).filter(({ isSelf }) => !isSelf);
+  const stats = await statsThrough(connection, others);
+  return others.flatMap((member) => consoleOf(member, answered(stats, member.id)) ?? []);
+}
+
+export function consoleOf(
+  { id, host }: Pick<MemberStatus, 'id' | 'host'>,
+  stats: Pick<MemberStats, 'console'> | undefined,
+): ConsoleAddress | undefined {
+  if (stats?.console === undefined) return undefined;
+  const { host: listening, port, isSecure } = stats.console;
+  if (isLoopback(listening) && !isLoopback(host)) return { id, tunnel: formatAddress(host, port) };
+  const address = formatAddress(listening === '0.0.0.0' || listening === '::' ? host : listening, port);
+  return { id, url: `${isSecure ? 'https' : 'http'}://${address}/` };
 }
 
 /** Each data centre has its own ring. */
@@ -61,14 +94,24 @@ export async function rings({ connection }: Call) {
 
 export async function databases({ connection }: Call) {
   const list = (await connection.command('KVD.DATABASE', 'LIST')) as readonly unknown[];
+  const keyspace = parseInfo(textOf(await connection.command('INFO', 'keyspace')));
+  const known = (value: unknown): number | undefined =>
+    value === null || value === undefined ? undefined : Number(value);
   return (list as readonly Readonly<Record<string, unknown>>[]).map(
-    ({ database, layout, owners, leader, term, lag }) => ({
+    ({ database, layout, owners, leader, term, lag, bytes, maxBytes, policy, hits, misses, evictions }) => ({
       database: Number(database),
       layout: String(layout),
       owners: Array.isArray(owners) ? owners.map(String) : [],
       leader: leader?.toString(),
       term: term?.toString(),
       lag: lag?.toString(),
+      keys: Number(/keys=(\d+)/.exec(keyspace[`db${database}`] ?? '')?.[1] ?? 0),
+      bytes: known(bytes),
+      maxBytes: known(maxBytes) ?? 0,
+      policy: policy?.toString(),
+      hits: known(hits),
+      misses: known(misses),
+      evictions: known(evictions),
     }),
   );
 }

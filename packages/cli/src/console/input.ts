@@ -47,6 +47,13 @@ export class Input {
     return value;
   }
 
+  texts(name: string, countMax: number): readonly string[] {
+    const value = this.#fields.get(name);
+    if (!Array.isArray(value) || value.length > countMax || !value.every((each) => typeof each === 'string'))
+      throw new HttpError(400, `${name} must be a list of at most ${countMax} strings`);
+    return value;
+  }
+
   bytes(name: string): Buffer {
     return bytesOf(this.text(name));
   }

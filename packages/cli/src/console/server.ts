@@ -10,11 +10,14 @@ import type { NodeSettings } from '../settings.ts';
 import { hot, slow } from './activity.ts';
 import { asset } from './assets.ts';
 import type { Call } from './call.ts';
-import { databases, liveCluster, rings } from './cluster.ts';
+import { consoles, databases, liveCluster, rings } from './cluster.ts';
+import { deleteElement, deleteKey, edit, editable, expire } from './edits.ts';
 import { checkSource, needsTls, SECURITY_HEADERS } from './guards.ts';
 import { HttpError, Input } from './input.ts';
-import { search, trace, value } from './keys.ts';
 import { Logins } from './logins.ts';
+import { search } from './search.ts';
+import { trace } from './trace.ts';
+import { describe, groups, value } from './values.ts';
 import { replicas, resolve, siblings } from './versions.ts';
 
 const API_PATH = '/console/api/';
@@ -25,12 +28,20 @@ function createApi(node: string, logins: Logins) {
     session: async ({ credentials }: Call) => ({ node, user: credentials?.user }),
     login: async ({ input }: Call) => ({ token: logins.add(input.credentials()) }),
     cluster: liveCluster(),
+    consoles,
     rings,
     databases,
     hot,
     slow,
     search,
+    describe,
     value,
+    groups,
+    editable,
+    edit,
+    expire,
+    deleteKey,
+    deleteElement,
     replicas,
     siblings,
     resolve,
@@ -39,19 +50,21 @@ function createApi(node: string, logins: Logins) {
 }
 
 /** The page takes the types of its replies from here. */
-export type Api = ReturnType<typeof createApi> & { logout(): Promise<object> };
+export type Api = ReturnType<typeof createApi> & Record<'logout' | 'pulse', () => Promise<object>>;
 
 export function createConsole(settings: NodeSettings): ConsoleHandler {
-  const logins = new Logins(() => performance.now());
+  const logins = new Logins(() => performance.now(), settings['console-idle-ms']);
   const api = new Map<string, (call: Call) => Promise<object>>(Object.entries(createApi(settings.id, logins)));
 
   async function callApi(name: string, request: ConsoleRequest): Promise<object> {
     const input = await Input.read(request);
     const token = request.headers.authorization?.replace(/^Bearer /, '');
     if (name === 'logout') return { ended: logins.remove(token) };
+    const credentials = name === 'login' ? input.credentials() : logins.find(token, input.integer('idleMs'));
+    // The pulse shows that this process answers and that the login holds. It waits for no other member.
+    if (name === 'pulse') return {};
     const run = api.get(name);
     if (run === undefined) throw new HttpError(404, 'this node does not know that request; reload the page');
-    const credentials = name === 'login' ? input.credentials() : logins.find(token);
     const { host, port } = settings;
     const target = { host, port, ...credentials, database: input.integer('database'), timeoutMs: COMMAND_TIMEOUT_MS };
     using connection = await connect({ ...target, open: request.connect });

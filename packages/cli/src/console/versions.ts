@@ -41,6 +41,15 @@ async function localCopy(connection: Connection, key: Buffer) {
   }
 }
 
+/** Identifies a value that the page may have only in part. */
+export function digestOf(bytes: Buffer): string {
+  return createHash('sha256').update(bytes).digest('hex');
+}
+
+export async function hasSiblings(connection: Connection, key: Buffer): Promise<boolean> {
+  return !(await isConsistent(connection, key)) && (await connection.kvd.get(key)).values.length > 1;
+}
+
 export async function siblings({ connection, input }: Call) {
   const key = input.bytes('key');
   if (await isConsistent(connection, key)) return { context: '', values: [] };
@@ -74,7 +83,7 @@ async function versionsOf(connection: Connection, key: Buffer) {
     context,
     values: values.map((bytes, i) => ({
       bytes,
-      digest: createHash('sha256').update(bytes).digest('hex'),
+      digest: digestOf(bytes),
       write: isAligned ? writes[i] : undefined,
     })),
   };

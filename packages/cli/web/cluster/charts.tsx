@@ -26,7 +26,7 @@ const METRICS: readonly Metric[] = [
     total: sum,
   },
   { title: 'Highest p99', of: ({ p99Ms }) => p99Ms, format: milliseconds, total: Math.max },
-  { title: 'Tables on disk', of: ({ diskBytes }) => diskBytes, format: size, total: sum },
+  { title: 'Data on disk', of: ({ diskBytes }) => diskBytes, format: size, total: sum },
   { title: 'Hinted slots', of: ({ hintSlots }) => hintSlots, format: count, total: sum },
   { title: 'Repairs/s', of: ({ repairs }) => repairs, format: count, total: sum },
 ];

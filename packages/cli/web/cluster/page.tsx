@@ -1,17 +1,19 @@
 /** The cluster's health, ring, members, moves and databases. */
-import { useRef } from 'preact/hooks';
+import { useContext, useRef } from 'preact/hooks';
 import { type Reply, useQuery } from '../api.ts';
-import { colour, count, milliseconds, size } from '../format.ts';
+import { colour, count, duration, milliseconds, size } from '../format.ts';
+import { IsSilent } from '../liveness.tsx';
 import { Badge, Card, Empty, Loaded, Swatch, Table } from '../parts.tsx';
 import { RingCard } from '../ring.tsx';
-import { keysLink } from '../route.ts';
 import { Charts } from './charts.tsx';
+import { Databases } from './databases.tsx';
 
 const REFRESH_MS = 2000;
 
 type Cluster = Reply<'cluster'>;
 
 export function ClusterPage() {
+  const databases = useQuery('databases', {}, REFRESH_MS);
   return (
     <Loaded query={useQuery('cluster', {}, REFRESH_MS)}>
       {(cluster) => (
@@ -22,8 +24,9 @@ export function ClusterPage() {
           </div>
           <Charts cluster={cluster} />
           <Members {...cluster} />
+          <Databases query={databases} />
           <div class="halves">
-            <Databases />
+            <Resources {...cluster} />
             <Moves {...cluster} />
           </div>
         </>
@@ -33,6 +36,12 @@ export function ClusterPage() {
 }
 
 function Health({ members, problems, warnings }: Cluster) {
+  if (useContext(IsSilent))
+    return (
+      <Card title="Health" aside={<Badge tone="warn">Unknown</Badge>}>
+        <Empty>This node does not answer, so the health of the cluster is unknown.</Empty>
+      </Card>
+    );
   const up = members.filter(({ state, reachable }) => state === 'alive' && reachable).length;
   const verdict =
     problems.length === 0 ? <Badge tone="good">All is well</Badge> : <Badge tone="bad">Needs attention</Badge>;
@@ -74,7 +83,15 @@ function Members({ members }: Cluster) {
           'Hints',
         ]}
         rows={members.map((member, i) => [
-          <Swatch colour={colour(i)}>{member.id}</Swatch>,
+          <Swatch colour={colour(i)}>
+            {member.consoleUrl === undefined || member.isSelf ? (
+              member.id
+            ) : (
+              <a href={member.consoleUrl} title="Open its console">
+                {member.id}
+              </a>
+            )}
+          </Swatch>,
           <State {...member} />,
           `${member.host}:${member.port}`,
           [member.datacenter, member.zone].filter(Boolean).join(' / ') || '–',
@@ -88,6 +105,24 @@ function Members({ members }: Cluster) {
           member.hints
             .map(([target, slots]) => `${count(slots)} ${slots === 1 ? 'slot' : 'slots'} for ${target}`)
             .join(', ') || '–',
+        ])}
+      />
+    </Card>
+  );
+}
+
+function Resources({ members, timeMs }: Cluster) {
+  const age = (backupMs: number) => (backupMs === 0 ? 'never' : `${duration(timeMs - backupMs)} ago`);
+  return (
+    <Card title="Resources">
+      <Table
+        columns={['Member', 'Free disk', 'Memory', 'Version', 'Last backup']}
+        rows={members.map(({ id, diskFreeBytes, memoryBytes, maxMemoryBytes, version, lastBackupMs }, i) => [
+          <Swatch colour={colour(i)}>{id}</Swatch>,
+          size(diskFreeBytes),
+          memoryBytes === undefined ? '–' : `${size(memoryBytes)} of ${size(maxMemoryBytes)}`,
+          version ?? '–',
+          lastBackupMs === undefined ? '–' : age(lastBackupMs),
         ])}
       />
     </Card>
@@ -127,36 +162,6 @@ function Moves({ change, notes, members }: Cluster) {
           Rebuilding {id}: {percent} %<progress max={100} value={percent} />
         </label>
       ))}
-    </Card>
-  );
-}
-
-function Databases() {
-  return (
-    <Card title="Databases">
-      <Loaded query={useQuery('databases', {}, REFRESH_MS)}>
-        {(all) => {
-          const listed = all.filter(({ database, layout }) => database === 0 || layout !== 'spread');
-          return (
-            <>
-              <Table
-                columns={['Database', 'Layout', 'Leader', 'Term', 'Lag', 'Replicas']}
-                rows={listed.map(({ database, layout, leader, term, lag, owners }) => [
-                  <a href={keysLink({ database: `${database}` })}>db{database}</a>,
-                  layout,
-                  leader ?? (layout === 'consistent' ? <Badge tone="bad">none</Badge> : '–'),
-                  term ?? '–',
-                  lag ?? '–',
-                  owners.join(', ') || 'by slot',
-                ])}
-              />
-              {listed.length < all.length && (
-                <p class="muted">The other databases are spread over the ring, and need no leader.</p>
-              )}
-            </>
-          );
-        }}
-      </Loaded>
     </Card>
   );
 }

@@ -1,18 +1,22 @@
 /** One key: its value, and where its copies are. */
 import { useEffect, useRef, useState } from 'preact/hooks';
 import { type Reply, useQuery } from '../api.ts';
-import { count, size } from '../format.ts';
-import { Badge, Card, Empty, Loaded, Loading, Table, usePages } from '../parts.tsx';
+import { Badge, Card, Loaded, Loading, Table, usePages } from '../parts.tsx';
 import { RingCard } from '../ring.tsx';
 import type { KeyAddress } from '../route.ts';
-import { Siblings } from './siblings.tsx';
 import { Trace } from './trace.tsx';
+import { Value } from './value.tsx';
 
-export function KeyView({ address }: { address: KeyAddress }) {
-  const [{ revision, isResolved }, setLoad] = useState({ revision: 0, isResolved: false });
-  const reload = (isResolved: boolean) => setLoad({ revision: revision + 1, isResolved });
+export function KeyView({ address, reloaded }: { address: KeyAddress; reloaded: () => void }) {
+  const [{ revision, message }, setLoad] = useState({ revision: 0, message: '' });
+  const reload = (message: string): void => {
+    setLoad({ revision: revision + 1, message });
+    reloaded();
+  };
+  // The page of a collection stays open after an edit.
+  const pages = usePages();
   const heading = useRef<HTMLHeadingElement>(null);
-  useEffect(() => heading.current?.focus(), [isResolved]);
+  useEffect(() => heading.current?.focus(), [message && revision]);
   const replicas = useQuery('replicas', { ...address, revision });
   // Reading the value repairs stale copies, so the replicas are asked first.
   const isWaiting = (replicas.data ?? replicas.error) === undefined;
@@ -22,20 +26,20 @@ export function KeyView({ address }: { address: KeyAddress }) {
         <h2 class="data figure" tabIndex={-1} ref={heading}>
           {address.key}
         </h2>
-        <button type="button" onClick={() => reload(false)}>
+        <button type="button" onClick={() => reload('')}>
           Refresh
         </button>
       </div>
-      {isResolved && (
+      {message !== '' && (
         <p class="notice good" role="status">
-          The siblings were resolved.
+          {message}
         </p>
       )}
       {isWaiting ? (
         <Loading />
       ) : (
         <>
-          <Value address={address} resolved={() => reload(true)} />
+          <Value {...{ address, pages }} changed={reload} />
           <div class="halves">
             <Card title="Replicas">
               <Loaded query={replicas}>{(data) => <Replicas {...data} />}</Loaded>
@@ -46,39 +50,6 @@ export function KeyView({ address }: { address: KeyAddress }) {
         </>
       )}
     </div>
-  );
-}
-
-function Value({ address, resolved }: { address: KeyAddress; resolved: () => void }) {
-  const { cursor, pager } = usePages();
-  const query = useQuery('value', { ...address, cursor });
-  const { data } = query;
-  const facts = data && data.type !== 'none' && (
-    <span class="muted">
-      <Badge>{data.type}</Badge> {data.type === 'string' ? size(data.size) : `length ${count(data.size)}`},{' '}
-      {data.ttlMs < 0 ? 'no expiry' : `expires in ${count(data.ttlMs / 1000)} s`}
-    </span>
-  );
-  return (
-    <>
-      <Card title="Value" aside={facts}>
-        <Loaded query={query}>
-          {({ type, columns, rows }) => {
-            if (type === 'none') return <Empty>This key does not exist in database {address.database}.</Empty>;
-            if (type === 'string') return <pre class="data">{rows[0]?.[0] || <em>empty string</em>}</pre>;
-            return (
-              <Table
-                columns={columns}
-                rows={rows.map((row) => row.map((cell) => <span class="data">{cell}</span>))}
-                empty="This page has no elements."
-              />
-            );
-          }}
-        </Loaded>
-        {pager(data?.next)}
-      </Card>
-      {data?.type === 'string' && <Siblings {...{ address, resolved }} />}
-    </>
   );
 }
 

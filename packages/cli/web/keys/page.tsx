@@ -1,9 +1,9 @@
 /** The search, beside the key that is open. */
-import { useState } from 'preact/hooks';
-import { useQuery } from '../api.ts';
-import { Card, Empty, Loaded, submitted, usePages } from '../parts.tsx';
+import { useLayoutEffect, useState } from 'preact/hooks';
+import { Card, Empty, submitted } from '../parts.tsx';
 import { keysLink } from '../route.ts';
 import { KeyView } from './key.tsx';
+import { Matches } from './matches.tsx';
 
 const DATABASES = Array.from({ length: 16 }, (_, database) => `${database}`);
 
@@ -14,6 +14,10 @@ export function KeysPage({ parameters }: { parameters: URLSearchParams }) {
     parameters.get('key'),
   ];
   const [searches, setSearches] = useState(0);
+  const [revision, setRevision] = useState(0);
+  // A link in the tree changes the pattern too.
+  const [typed, setTyped] = useState(pattern);
+  useLayoutEffect(() => setTyped(pattern), [pattern]);
   const search = submitted(({ open, ...fields }) => {
     location.hash = keysLink(open === undefined ? fields : { ...fields, key: fields['pattern'] ?? '' });
     setSearches(searches + 1);
@@ -23,8 +27,15 @@ export function KeysPage({ parameters }: { parameters: URLSearchParams }) {
       <Card title="Search">
         <form class="fields" onSubmit={search}>
           <label class="wide">
-            Pattern or key
-            <input name="pattern" class="data" defaultValue={pattern} placeholder="user:*" spellcheck={false} />
+            Key, prefix or pattern
+            <input
+              name="pattern"
+              class="data"
+              value={typed}
+              onInput={(event) => setTyped(event.currentTarget.value)}
+              placeholder="user:*"
+              spellcheck={false}
+            />
           </label>
           <label>
             Database
@@ -41,44 +52,13 @@ export function KeysPage({ parameters }: { parameters: URLSearchParams }) {
             Open key
           </button>
         </form>
-        <Matches key={`${searches} ${database} ${pattern}`} {...{ database, pattern }} open={key} />
+        <Matches key={`${searches} ${database} ${pattern}`} {...{ database, pattern, revision }} openKey={key} />
       </Card>
       {key === null ? (
         <Empty>Choose a key to see its value, replicas and siblings.</Empty>
       ) : (
-        <KeyView key={`${database} ${key}`} address={{ database, key }} />
+        <KeyView key={`${database} ${key}`} address={{ database, key }} reloaded={() => setRevision(revision + 1)} />
       )}
     </div>
-  );
-}
-
-function Matches({ database, pattern, open }: { database: string; pattern: string; open: string | null }) {
-  const { cursor, pager } = usePages();
-  const query = useQuery('search', { database, pattern: pattern || '*', cursor });
-  return (
-    <>
-      <Loaded query={query}>
-        {({ keys, next }) =>
-          keys.length === 0 ? (
-            <Empty>
-              {next !== undefined
-                ? 'No match so far. Next continues the search.'
-                : `No ${cursor === '0' ? '' : 'more '}keys match.`}
-            </Empty>
-          ) : (
-            <ul class="matches">
-              {keys.map((key) => (
-                <li>
-                  <a class="data" href={keysLink({ database, pattern, key })} aria-current={key === open}>
-                    {key || <em>empty name</em>}
-                  </a>
-                </li>
-              ))}
-            </ul>
-          )
-        }
-      </Loaded>
-      {pager(query.data?.next)}
-    </>
   );
 }

@@ -1,0 +1,63 @@
+/** The layout of each database, and how it does as a cache. */
+import type { Query, Reply } from '../api.ts';
+import { count, size } from '../format.ts';
+import { Badge, Card, Loaded, Table } from '../parts.tsx';
+import { keysLink } from '../route.ts';
+
+type Database = Reply<'databases'>[number];
+
+export function Databases({ query }: { query: Query<Reply<'databases'>> }) {
+  return (
+    <Card title="Databases">
+      <Loaded query={query}>
+        {(all) => {
+          const listed = all.filter(
+            ({ database, layout, keys, maxBytes }) => database === 0 || layout !== 'spread' || keys > 0 || maxBytes > 0,
+          );
+          return (
+            <>
+              <Table
+                columns={[
+                  'Database',
+                  'Layout',
+                  'Keys',
+                  'Size',
+                  'Limit',
+                  'Policy',
+                  'Hits',
+                  'Evictions',
+                  'Leader',
+                  'Term',
+                  'Lag',
+                  'Replicas',
+                ]}
+                rows={listed.map((each) => [
+                  <a href={keysLink({ database: `${each.database}` })}>db{each.database}</a>,
+                  each.layout,
+                  count(each.keys),
+                  size(each.bytes),
+                  each.maxBytes > 0 ? size(each.maxBytes) : 'none',
+                  each.maxBytes > 0 ? each.policy : '–',
+                  hitsOf(each),
+                  count(each.evictions),
+                  each.leader ?? (each.layout === 'consistent' ? <Badge tone="bad">none</Badge> : '–'),
+                  each.term ?? '–',
+                  each.lag ?? '–',
+                  each.owners.join(', ') || 'by slot',
+                ])}
+              />
+              {listed.length < all.length && (
+                <p class="muted">The other databases are spread over the ring, and have no limit.</p>
+              )}
+            </>
+          );
+        }}
+      </Loaded>
+    </Card>
+  );
+}
+
+function hitsOf({ hits, misses = 0 }: Database): string {
+  if (hits === undefined || hits + misses === 0) return count(hits);
+  return `${count(hits)} (${((100 * hits) / (hits + misses)).toFixed(1)} %)`;
+}
