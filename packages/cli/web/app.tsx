@@ -1,5 +1,6 @@
 /** The frame of the console: login and navigation. */
 import { render } from 'preact';
+import { useMemo } from 'preact/hooks';
 import { ActivityPage } from './activity.tsx';
 import { call, LOGIN_CHANGED, type Reply, setToken, useAction, useQuery } from './api.ts';
 import { ClusterPage } from './cluster/page.tsx';
@@ -27,6 +28,8 @@ function Frame({ node, user }: Reply<'session'>) {
   const { page, parameters } = useRoute();
   const View = PAGES.find(({ id }) => id === page)?.View;
   const isSilent = useIsSilent();
+  // The pulse renders the frame every second, and the page need not follow.
+  const view = useMemo(() => View && <View parameters={parameters} />, [location.hash]);
   const forget = () => setToken(undefined);
   return (
     <IsSilent.Provider value={isSilent}>
@@ -50,7 +53,7 @@ function Frame({ node, user }: Reply<'session'>) {
       </header>
       <SilenceNotice {...{ node, isSilent }} />
       <main class={isSilent ? 'stack stale' : 'stack'}>
-        {View ? <View parameters={parameters} /> : <Empty>There is no such page. Choose one above.</Empty>}
+        {view ?? <Empty>There is no such page. Choose one above.</Empty>}
       </main>
     </IsSilent.Provider>
   );
