@@ -3,6 +3,7 @@ import { createServer, type Server, type Socket } from 'node:net';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { Autoscaler, stoppingLine } from '../../src/scaling/autoscale.ts';
 import type { Provisioner } from '../../src/scaling/provisioners.ts';
+import { resolveSettings } from '../../src/config.ts';
 import { autoscaleSettings } from '../../src/settings.ts';
 
 let node: Server;
@@ -63,8 +64,11 @@ async function scale(
   stopping: AbortController,
   report: (line: string) => void = () => {},
 ): Promise<void> {
-  const settings = autoscaleSettings.parse({
-    ...{ join: `127.0.0.1:${port}`, 'nodes-min': 1, 'nodes-max': 3, interval: '10ms', 'cool-down': '1ms' },
+  const settings = resolveSettings(autoscaleSettings, {
+    environment: {},
+    flags: {
+      ...{ join: `127.0.0.1:${port}`, nodesMin: 1, nodesMax: 3, interval: '10ms', coolDown: '1ms' },
+    },
   });
   await new Autoscaler(settings, provisioner as Provisioner, report, stopping.signal).run();
 }

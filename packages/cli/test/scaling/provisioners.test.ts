@@ -3,6 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { CommandProvisioner, numberOf, planLocalNode } from '../../src/scaling/provisioners.ts';
+import { resolveSettings } from '../../src/config.ts';
 import { autoscaleSettings } from '../../src/settings.ts';
 
 test('the command learns what is wanted from its variables, and its failure is told', async () => {
@@ -34,7 +35,10 @@ test('only names that it gives itself are its own', () => {
 });
 
 test('a node on this machine names its data centre and zone (a cluster of data centres could not grow)', () => {
-  const settings = autoscaleSettings.parse({ join: '127.0.0.1:7379', datacenter: 'eu', zone: 'a' });
+  const settings = resolveSettings(autoscaleSettings, {
+    environment: {},
+    flags: { join: '127.0.0.1:7379', datacenter: 'eu', zone: 'a' },
+  });
   const flags = planLocalNode(settings, 'auto-1', settings.join).flags.join(' ');
   expect(flags).toContain('--join 127.0.0.1:7379 --datacenter eu --zone a');
 });
