@@ -213,6 +213,18 @@ test('resources and the age of the last backup are shown', async () => {
   await see('Resources', /\d s ago/);
 });
 
+test("a cache's size, limit, policy, hits and evictions are shown", async () => {
+  const limit = 'database set 2 --max-bytes 1MiB --evict lru'.split(' ');
+  expect(await cluster.kvctl(1, '-a', PASSWORD, ...limit)).toMatchObject({ code: 0 });
+  await send('SELECT 2');
+  for (let i = 0; i < 150; i++) await client.command('SET', `page:${i}`, Buffer.alloc(10_000));
+  for (let i = 0; i < 150; i++) await send(`GET page:${i}`);
+  await send('SELECT 0');
+  await card('Databases')
+    .getByRole('row', { name: /db2 .*iB 1 MiB allkeys-lru [1-9]\d* \([\d.]+ %\) [1-9]/ })
+    .waitFor();
+});
+
 test('the page says when its node stops answering, and links to the others', async () => {
   await see('Health', 'All is well');
   process.kill(cluster.pid(1), 'SIGSTOP');
