@@ -12,7 +12,6 @@ import { Evictor } from '../maintenance/eviction/evictor.ts';
 import type { Broker } from '../messaging/broker.ts';
 import { isEviction } from '../requests/internal-operations.ts';
 import { NextStep } from '../runtime/next-step.ts';
-import { evictionShares } from '../settings/memory-shares.ts';
 import type { NodeParts } from './node-parts.ts';
 import type { NodeServices } from './services.ts';
 
@@ -23,6 +22,7 @@ const BUSY_EXCESS_SHARE = 0.01;
 const ANNOUNCE_MS = 500;
 /** No write waits for longer, whatever holds eviction up. */
 const DELAY_MS_MAX = 1000;
+const MEBIBYTE = 1024 * 1024;
 const DIGIT_ONE = 0x31;
 
 interface DelayedWrite {
@@ -177,6 +177,14 @@ export class NodeCaches {
     for (const { send } of now) send();
     this.#isReleasing = false;
   }
+}
+
+/** Taken only while some database has a size limit: for the uses of keys, and for the names of candidates. */
+function evictionShares(maxMemoryBytes: number): { readonly accessBytes: number; readonly poolBytes: number } {
+  return {
+    accessBytes: Math.min(1024 * MEBIBYTE, maxMemoryBytes / 32),
+    poolBytes: Math.min(64 * MEBIBYTE, maxMemoryBytes / 64),
+  };
 }
 
 function isAnyBehind(cache: Cache): boolean {

@@ -106,14 +106,6 @@ export function memoryShares(maxMemoryBytes: number): MemoryShares {
   };
 }
 
-/** Taken only while some database has a size limit: for the uses of keys, and for the names of candidates. */
-export function evictionShares(maxMemoryBytes: number): { readonly accessBytes: number; readonly poolBytes: number } {
-  return {
-    accessBytes: Math.min(1024 * MEBIBYTE, maxMemoryBytes / 32),
-    poolBytes: Math.min(64 * MEBIBYTE, maxMemoryBytes / 64),
-  };
-}
-
 export interface ConsistentShares {
   /** The leader's decoded records. */
   readonly cacheBytes: number;
