@@ -128,6 +128,7 @@ export class DriverNode {
       stable: this.stable,
       incarnations: new KnownIncarnations(local.engine),
       onAllHeard: () => local.dots.vouched(),
+      caches: [],
       transport: transport as unknown as NodeParts['transport'],
       clusterId: local.state.identity.clusterId,
       engine: local.engine,

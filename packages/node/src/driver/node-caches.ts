@@ -128,7 +128,7 @@ export class NodeCaches {
       generation: services.generation(),
       isUncounted: (slot) => counting.isDue(slot),
       poolBytes: () => evictionShares(config.maxMemoryBytes).poolBytes / this.#evictors.size,
-      sweep: () => expiry.wake(),
+      sweep: () => expiry.hurry(),
       isStale: () => failed() || engine.state === 'full' || currentSlots.isAwaitingHints,
       write: (key, operation, done) => sendEviction(services, key, operation, done),
       onRound: () => {

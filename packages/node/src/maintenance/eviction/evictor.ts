@@ -41,7 +41,7 @@ export interface EvictorDependencies extends LocalDatabase {
   readonly background: BackgroundScheduler;
   readonly gone: ExpiryIndex;
   readonly poolBytes: () => number;
-  /** Starts the removal of the elements of deleted collections. */
+  /** Removes some elements of deleted collections. */
   readonly sweep: () => void;
   /** Whether the local size may include keys that are gone elsewhere. */
   readonly isStale: () => boolean;
@@ -102,7 +102,8 @@ export class Evictor implements SizeObserver {
     cache.eviction = cache.isConfirmed && !isStale() ? 'running' : 'paused';
     if (cache.excessBytes === 0) return;
     this.#guarded(() => {
-      const bytes = cache.excessBytes - this.#unsweptBytes();
+      const unsweptBytes = this.#sweep();
+      const bytes = cache.excessBytes - unsweptBytes;
       if (pool === undefined || bytes <= 0) return;
       if (cache.needsDeadline && pool.eligible() === 0) cache.eviction = 'exhausted';
       if (cache.eviction === 'running') this.#startRound(pool, bytes);
@@ -130,8 +131,8 @@ export class Evictor implements SizeObserver {
     else if (!this.meter.isCounted) this.#counting.after(COUNT_AGAIN_MS);
   }
 
-  /** An estimate of what is counted, but belongs to deleted collections. */
-  #unsweptBytes(): number {
+  /** Returns an estimate of what is still counted, but belongs to deleted collections. */
+  #sweep(): number {
     const { gone, database, sweep } = this.#deps;
     const deleted = gone.due(database, AT_ONCE, UNSWEPT_MAX);
     if (deleted.length > 0) sweep();

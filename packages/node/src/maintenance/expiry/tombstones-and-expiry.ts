@@ -129,9 +129,9 @@ export class Expiry {
     this.#next.after(LOOK_EVERY_MS);
   }
 
-  /** Looks for work now. */
-  wake(): void {
-    if (this.#next.isDue) this.#next.soon();
+  /** Takes a step without the scheduler, for writes that wait for the space. */
+  hurry(): void {
+    if (this.#next.isDue) this.#step();
   }
 
   stop(): void {

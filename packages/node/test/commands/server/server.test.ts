@@ -245,7 +245,9 @@ describe('small answers', () => {
     expect(wire('OBJECT ENCODING l')).toBe('$3 raw');
     expect(wire('OBJECT REFCOUNT s')).toBe(':1');
     expect(wire('OBJECT FREQ s')).toMatch(/^-ERR An LFU maxmemory policy is not selected/);
-    expect(wire('OBJECT IDLETIME s')).toMatch(/^-ERR kvd: OBJECT IDLETIME is not available: no access times/);
+    expect(wire('OBJECT IDLETIME s')).toMatch(
+      /^-ERR kvd: OBJECT IDLETIME is not available: access times are kept only/,
+    );
     expect(wire('MEMORY USAGE k')).toBe(':66');
     expect(wire('MEMORY STATS')).toMatch(
       /^\*18 \$15 total\.allocated :2048 .* \$10 keys\.count :\d+ \$5 limit :536870912$/,
