@@ -143,6 +143,10 @@ export interface HintContext {
   /** How this installation calls kvctl: `npx kvctl` in a clone. */
   readonly kvctl: string;
   readonly needsPassword: boolean;
+  /** The value of `--consistent-databases`. */
+  readonly consistent?: string | undefined;
+  /** True if the cluster has run before. */
+  readonly isRestart?: boolean;
 }
 
 /** The address of the first node's console, if it has an admin port. */
@@ -161,10 +165,8 @@ export function sentinelLines(nodes: readonly PlannedNode[]): readonly string[] 
 }
 
 /** What to type next, after `kvd ready`. */
-export function nextSteps(
-  nodes: readonly PlannedNode[],
-  { host, hasRedisCli, kvctl, needsPassword }: HintContext,
-): readonly string[] {
+export function nextSteps(nodes: readonly PlannedNode[], context: HintContext): readonly string[] {
+  const { host, hasRedisCli, kvctl, needsPassword } = context;
   const at = (address: string): string => (HOSTS_BY_DEFAULT.has(address) ? '-p' : `-h ${address} -p`);
   const [first, last] = [nodes[0], nodes.at(-1)].map((node) => `${at(node?.host ?? host)} ${node?.port}`);
   const redis = [`  redis-cli ${first} set k v`, `  redis-cli ${last} get k`];
@@ -173,7 +175,26 @@ export function nextSteps(
     'redis-cli is not installed here (Debian: apt-get install redis-tools); kvctl does the same:',
     ...own,
   ];
-  const end = [`  ${kvctl} ${first} status`, 'Ctrl-C stops the cluster; its data stays.'];
+  const end = [
+    `  ${kvctl} ${first} status`,
+    ...redisCodeLines(`${kvctl} ${first}`, context),
+    'Ctrl-C stops the cluster; its data stays.',
+  ];
   const password = ['The password goes into REDISCLI_AUTH for redis-cli, into KVCTL_PASSWORD for kvctl:'];
   return ['In another terminal:', ...(needsPassword ? password : []), ...(hasRedisCli ? redis : without), ...end];
+}
+
+/** `kvctl`: the program with the address of a node. */
+function redisCodeLines(kvctl: string, { consistent = '', isRestart }: HintContext): readonly string[] {
+  const lead = 'Redis code with MULTI, scripts or job queues runs unchanged in a consistent database';
+  const [database] = /\d+/.exec(consistent) ?? [];
+  if (database !== undefined && !isRestart)
+    return [`${lead}: ${database === '0' ? 'the default database is one' : `end its URL in /${database}`}.`];
+  return [
+    `${lead}:`,
+    `  ${kvctl} database set 1 --consistent, and end the URL in /1`,
+    database === undefined
+      ? '  or keep the URL, and start a new cluster with --consistent-databases 0 and an empty --data'
+      : `  --consistent-databases applies only to the first start; "${kvctl} database list" shows the kinds`,
+  ];
 }

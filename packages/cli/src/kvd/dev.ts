@@ -76,6 +76,7 @@ function supervise(
   return new Promise((resolve) => {
     let exitCode: number = EXIT_CODES.ok;
     let wasReady = false;
+    const isRestart = nodes.some(({ data }) => existsSync(data));
     const restartDelayMs = parseDuration(settings['restart-delay']) ?? 0;
     const ids = nodes.map(({ id }) => id);
     const options = { ids, first: firstOf(nodes), restartDelayMs, stopTimeoutMs: STOP_TIMEOUT_MS };
@@ -90,7 +91,7 @@ function supervise(
         const present = nodes.filter(({ id }) => !left.has(id));
         noteNodes(settings.data, { madeWith, members: present.map(({ number }) => number) });
         writePidFile(settings.data);
-        announceReady(nodes, settings, terminal);
+        announceReady(nodes, settings, { isRestart, terminal });
       },
       beginsAnew: (id) => {
         const node = nodes.find((each) => each.id === id);
@@ -140,10 +141,22 @@ function firstOf(nodes: readonly PlannedNode[]): string {
   return (nodes.find(({ data }) => existsSync(data)) ?? nodes[0])?.id ?? '';
 }
 
-function announceReady(nodes: readonly PlannedNode[], settings: DevSettings, terminal: Terminal): void {
+function announceReady(
+  nodes: readonly PlannedNode[],
+  settings: DevSettings,
+  { isRestart, terminal }: { readonly isRestart: boolean; readonly terminal: Terminal },
+): void {
   const kvctl = process.env['npm_lifecycle_event'] === undefined ? 'kvctl' : 'npx kvctl';
   const needsPassword = settings.requirepass !== undefined;
-  const context = { host: settings.host, hasRedisCli: isOnPath('redis-cli'), kvctl, needsPassword };
+  const consistent = settings['consistent-databases'];
+  const context = {
+    host: settings.host,
+    hasRedisCli: isOnPath('redis-cli'),
+    kvctl,
+    needsPassword,
+    consistent,
+    isRestart,
+  };
   terminal.out('kvd ready');
   for (const line of consoleLines(nodes, settings)) terminal.out(line);
   for (const line of sentinelLines(nodes)) terminal.out(line);

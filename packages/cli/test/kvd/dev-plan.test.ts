@@ -122,3 +122,13 @@ test('with several cores each node has an address of its own, and ports for each
   expect(second?.flags.join(' ')).toContain('--cores 2');
   expect(second?.flags).toContain('node-1=127.0.0.1:7379x2,node-2=127.0.0.2:7380x2,node-3=127.0.0.3:7381x2');
 });
+
+test.each([
+  [{}, /kvctl -p 7379 database set 1 --consistent, and end the URL in \/1\n.*--consistent-databases 0/],
+  [{ consistent: '0' }, /the default database is one/],
+  [{ consistent: '12-15' }, /end its URL in \/12/],
+  [{ consistent: '0', isRestart: true }, /applies only to the first start/],
+])('the hints say how to run Redis code unchanged, with %j', (more, hint) => {
+  const context = { host, hasRedisCli: true, kvctl: 'kvctl', needsPassword: false, ...more };
+  expect(nextSteps(plan, context).join('\n')).toMatch(hint);
+});

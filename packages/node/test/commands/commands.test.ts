@@ -76,7 +76,7 @@ describe('strings and keys', () => {
     ['SET k v PXAT 9007199254740991', "-ERR invalid expire time in 'set' command"],
     [
       'MSETNX a 1 b 2',
-      "-CROSSSLOT Keys in request don't hash to the same slot; give them a common hash tag, as in {user:1}:name and {user:1}:mail, or use a consistent database (kvctl database set 1 --consistent)",
+      `-CROSSSLOT Keys in request don't hash to the same slot; to run Redis code unchanged, run "kvctl database set 1 --consistent" and end the URL in /1, or start a new cluster with --consistent-databases 0; or give the keys a common hash tag, as in {user:1}:name and {user:1}:mail`,
     ],
     ['INCRBYFLOAT k 0x1p3', '-ERR value is not a valid float'],
     ['MSET a', "-ERR wrong number of arguments for 'mset' command"],

@@ -3,6 +3,7 @@ import { decodeRecord, encodeAddress, shownUntilMs, VersionVector } from '@kvd/r
 import { compactCommands } from '@kvd/replication/internal';
 import {
   type Command,
+  errorOf,
   failure,
   isArray,
   NO_ARRAY,
@@ -324,7 +325,7 @@ function partsIn(services: Call['services'], { args, spec, keys }: Queued): Part
 }
 
 const SEVERAL_SLOTS = failure(
-  "CROSSSLOT Keys in request don't hash to the same slot; give them a common hash tag, as in {user:1}:name, use a consistent database (kvctl database set 1 --consistent), or send no MULTI (in redis-py: pipeline(transaction=False)); nodes started with --transactions per-slot make one transaction for each slot",
+  `${errorOf(CROSS_SLOT)}; or send no MULTI (in redis-py: pipeline(transaction=False)); nodes started with --transactions per-slot make one transaction for each slot`,
 );
 
 function watchedElsewhere(key: Buffer): RespValue {

@@ -8,8 +8,7 @@ export class StillCounting extends Error {}
 /** The error for a collection that has no elements left here, while other nodes may hold more. */
 export const UNSURE_OF_TYPE =
   'NOREPLICAS kvd: the key was a collection of another type, and its coordinator does not know yet whether that is empty; try again in a few seconds';
-export const CROSS_SLOT =
-  "CROSSSLOT Keys in request don't hash to the same slot; give them a common hash tag, as in {user:1}:name and {user:1}:mail, or use a consistent database (kvctl database set 1 --consistent)";
+export const CROSS_SLOT = `CROSSSLOT Keys in request don't hash to the same slot; to run Redis code unchanged, run "kvctl database set 1 --consistent" and end the URL in /1, or start a new cluster with --consistent-databases 0; or give the keys a common hash tag, as in {user:1}:name and {user:1}:mail`;
 /** Elements that a command may have in memory. */
 export const GATHERED_MAX = 131_072;
 export const TOO_MANY_TO_GATHER = `ERR kvd: a command that sorts, combines sets or reads inside MULTI can load at most ${GATHERED_MAX} members, fields and elements; nothing was done`;
