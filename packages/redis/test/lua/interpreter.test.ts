@@ -231,3 +231,13 @@ test.each(['for i = 1, 3e6 do end', "for i = 1, 5000 do redis.call('ping') end"]
     expect(calls).toBeGreaterThan(1);
   },
 );
+
+test('joining 5000 UUIDs with .. takes a fifth of the default limit on steps', () => {
+  interpreter = new Interpreter({ steps: 100_000_000, memoryBytes: 4 * MEBIBYTE, redisVersion: '7.4.0' });
+  expect(run("local s = '' for i = 1, 5000 do s = s .. ('%036d'):format(i) .. ',' end return #s")).toBe(':185000');
+});
+
+test.each([0, 29, 70, 75, 80, 85, 200])('long strings that differ only at byte %i do not collide', (at) => {
+  const parts = `local t, a, b = {}, ('x'):rep(${at}), ('x'):rep(${200 - at})`;
+  expect(run(`${parts} for i = 1001, 4000 do t[i - 1000] = a .. i .. b end return #t`)).toBe(':3000');
+});
