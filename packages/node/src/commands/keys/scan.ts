@@ -1,4 +1,5 @@
 /** SCAN KEYS DBSIZE RANDOMKEY: commands on all keys of the cluster, wherever they are. */
+import { Buffer } from 'node:buffer';
 import { databaseOfAddress, generationOfAddress } from '@kvd/replication';
 import { SLOT_COUNT } from '@kvd/ring';
 import { checkedPattern, failure, Glob, readScanOptions, type RespValue, type ScanOptions } from '@kvd/redis';
@@ -69,18 +70,17 @@ function keys(call: Call): void {
   const match = new Glob(checkedPattern(call.args[1] as Buffer));
   const most = call.session.clients.settings.keysMax;
   const found: Buffer[] = [];
-  let seen = 0;
   const more = (page: KeyPage): boolean => {
-    seen += page.keys.length;
-    for (const { key } of page.matching) found.push(key);
-    return seen <= most;
+    // Copy the key: a view would keep its whole page in memory.
+    for (const { key } of page.matching) found.push(Buffer.from(key));
+    return found.length <= most && !call.session.isClientGone;
   };
   const wanted = { place: FIRST_PLACE, limit: PAGE_MAX, match };
-  walkPages(call, wanted, more, () => call.reply(seen > most ? tooMany(most) : found));
+  walkPages(call, wanted, more, () => call.reply(found.length > most ? tooMany(most) : found));
 }
 
 function tooMany(most: number): RespValue {
-  return failure(`ERR kvd: there are more than kvd-keys-max ${most} keys; use SCAN to list them in batches`);
+  return failure(`ERR kvd: more than kvd-keys-max ${most} keys match; use SCAN, or raise the limit with CONFIG SET`);
 }
 
 function dbsize(call: Call): void {

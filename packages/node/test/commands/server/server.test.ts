@@ -57,7 +57,8 @@ describe('commands on all keys', () => {
   test('KEYS over its limit names SCAN, and CONFIG SET moves the limit', () => {
     wire('MSET a 1 b 2');
     wire('CONFIG SET kvd-keys-max 1');
-    expect(wire('KEYS *')).toBe('-ERR kvd: there are more than kvd-keys-max 1 keys; use SCAN to list them in batches');
+    expect(wire('KEYS *')).toBe('-ERR kvd: more than kvd-keys-max 1 keys match; use SCAN, or raise the limit with CONFIG SET');
+    expect(wire('KEYS nothing*')).toBe('*0');
     wire('CONFIG SET kvd-keys-max 2');
     expect(wire('KEYS *')).toMatch(/^\*2/);
   });
