@@ -44,6 +44,7 @@ const SLOW = [
   'test/simulation/scenarios/cluster/new-disk-and-flush.test.ts',
   'test/simulation/scenarios/cluster/old-directories.test.ts',
   'test/simulation/scenarios/cluster/one-becomes-three.test.ts',
+  'test/simulation/scenarios/commands/move.test.ts',
   'test/simulation/scenarios/commands/queues.test.ts',
   'test/simulation/runner/regressions.test.ts',
   'test/simulation/scenarios/cluster/ring-changes.test.ts',

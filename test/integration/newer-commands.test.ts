@@ -1,4 +1,4 @@
-/** FCALL, COPY with DB, and the commands of Redis 8 and Valkey, in each kind of database. All commands are pipelined. */
+/** FCALL, COPY with DB, MOVE, and the commands of Redis 8 and Valkey, in each kind of database. All commands are pipelined. */
 import { Redis } from 'ioredis';
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest';
 import { RawClient } from './support/raw-resp.ts';
@@ -78,6 +78,7 @@ describe.each([
     expect(await say('FCALL add 1 n')).toContain('ACL failure');
     expect(await say(adding(2))).toContain('NOPERM');
     expect(await say(`COPY k k DB ${other}`)).toContain('NOPERM');
+    expect(await say(`MOVE k ${other}`)).toContain('NOPERM');
     expect(await say(`COPY k {k}2 DB ${database}`)).toBe('1');
   });
 
@@ -104,6 +105,32 @@ describe.each([
     const replies = await say(`KVD.WITH TIMEOUT 9000 ${copy} REPLACE; SELECT ${target}; LRANGE to 0 -1; EXPIRETIME to`);
     expect(replies).toBe(`1; OK; a b; ${FAR}`);
     expect(await published()).toBe('rpush expire copy_to rpush copy_to');
+  });
+
+  test.each([other, (database + 2) % 3])('MOVE takes a key and its deadline to database %i', async (target) => {
+    const move = `MOVE k ${target}`;
+    expect(await say(move, `RPUSH k a; EXPIREAT k ${FAR}`, move, 'RPUSH k b', move, 'LLEN k')).toBe('0; 1; 1; 1; 1; 0; 1');
+    expect(await say(`SELECT ${target}; LRANGE k 0 -1; EXPIRETIME k`)).toBe(`OK; a; ${FAR}`);
+    expect(await published()).toBe('rpush expire move_to move_from rpush');
+    expect(await say(move, 'MOVE k 16; MOVE k x')).toMatch(/are the same; .*out of range; .*not an integer/);
+  });
+
+  test.each([
+    ['INCR k', 'GET k'],
+    [`HSET k a 1 b 2; HEXPIREAT k ${FAR} FIELDS 1 a`, 'HGETALL k; HEXPIRETIME k FIELDS 2 a b'],
+    ['SADD k a b', 'SMEMBERS k'],
+    ['ZADD k 2 a 1 b', 'ZRANGE k 0 -1 WITHSCORES'],
+    ['XADD k 1 a b; XGROUP CREATE k g 0; XREADGROUP GROUP g c STREAMS k >', 'XRANGE k - +; XPENDING k g'],
+  ])('MOVE keeps what %s has written', async (write, read) => {
+    await say(write);
+    const before = await say(read);
+    expect(await say(`MOVE k ${other}; EXISTS k; SELECT ${other}`, read)).toBe(`1; 0; OK; ${before}`);
+  });
+
+  test('a transaction may move a key, unless it then uses the key', async () => {
+    expect(await say(`SET k v; MULTI; MOVE k ${other}; GET k; EXEC; GET k`)).toMatch(/EXECABORT.*; v$/);
+    expect(await say(['EVAL', `return server.call('move', 'k', ${other})`, '1', 'k'])).toContain('stays in its database');
+    expect(await say(`MULTI; SET k w; MOVE k ${other}; EXEC; GET k`)).toBe('OK; OK 1; nil');
   });
 
   test('a transaction may copy a key to another database, unless it then changes the key', async () => {

@@ -6,7 +6,7 @@ import { type Difference, different, missing } from './reasons.ts';
 
 const REPLICA = missing('Redis replication.');
 const MEMORY_LIMIT = missing('`maxmemory`, eviction and access times.');
-const DATABASES = missing('Moving keys between databases: `MOVE`, `SWAPDB`.');
+const DATABASES = missing('`SWAPDB`.');
 const DEBUG = missing('`DEBUG`, `PFDEBUG`, and encoding settings.');
 const FILES = missing('RDB and AOF files: `SAVE`, `BGSAVE`, `BGREWRITEAOF`.');
 const MIGRATE = missing('`MIGRATE`.');
@@ -213,17 +213,6 @@ export const EXPECTED: readonly Difference[] = [
     tests: [
       'TTL, TYPE and EXISTS do not alter the last access time of a key',
       'TOUCH alters the last access time of a key',
-    ],
-  },
-  {
-    unit: 'unit/keyspace',
-    reason: DATABASES,
-    tests: [
-      'MOVE basic usage',
-      'MOVE against key existing in the target DB',
-      'MOVE against non-integer DB (#1428)',
-      'MOVE can move key expire metadata as well',
-      'MOVE does not create an expire if it does not exist',
     ],
   },
   {

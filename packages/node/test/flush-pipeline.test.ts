@@ -103,6 +103,6 @@ describe('SELECT in a pipeline', () => {
     const client = new Client();
     expect(client.ask('SELECT 7', 'CLIENT LIST')).toMatch(/ db=7 /);
     expect(client.ask('RESET', 'CLIENT INFO')).toMatch(/ db=0 /);
-    expect(client.ask('MOVE k 1', 'SWAPDB 0 1').match(/-ERR kvd: (MOVE|SWAPDB) is not available/g)).toHaveLength(2);
+    expect(client.ask('SWAPDB 0 1')).toMatch(/-ERR kvd: SWAPDB is not available/);
   });
 });

@@ -15,6 +15,7 @@ import { CONNECTION_COMMANDS } from './connection/connection.ts';
 import { CLIENT_COMMAND } from './connection/client.ts';
 import { CONFIG_COMMAND } from './server/config.ts';
 import { FLUSH_COMMANDS } from './keys/flush.ts';
+import { MOVE_COMMAND } from './keys/move.ts';
 import { INFO_COMMANDS } from './server/info.ts';
 import { INTROSPECTION_COMMAND } from './server/introspection.ts';
 import { DATABASE_COMMAND } from './cluster/database.ts';
@@ -59,6 +60,7 @@ const SPECS = [
   ...TRANSACTION_COMMANDS,
   ...SCAN_COMMANDS,
   ...FLUSH_COMMANDS,
+  MOVE_COMMAND,
   ...WAIT_COMMANDS,
   ...SLOW_LOG_COMMANDS,
   ...SERVER_COMMANDS,

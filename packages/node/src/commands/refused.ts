@@ -28,7 +28,6 @@ const COMMANDS: ReadonlyMap<string, string> = new Map([
     'debug',
     'it would expose or corrupt the internals of a node; KVD.EXPLAIN, KVD.LOCATE and KVD.STATS show what happens',
   ],
-  ['move', 'a key stays in its database, which is part of its address; use COPY with DB, and then DEL'],
   ['swapdb', 'keys are stored under the number of their database; use FLUSHDB to empty a database'],
   ['migrate', EXPLICIT_RING],
   ['bgrewriteaof', 'every write is on disk when it is answered, and there is no append-only file to rewrite'],

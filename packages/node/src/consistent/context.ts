@@ -29,6 +29,8 @@ export interface Execution {
   addsData: boolean;
   /** Made for the first PUBLISH. */
   messages: PackedList<Command> | undefined;
+  /** The version that this key has after the transaction follows the replies. */
+  keyToWatch?: Buffer | undefined;
 }
 
 export const DISK_FULL =

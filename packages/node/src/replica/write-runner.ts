@@ -38,7 +38,7 @@ import {
 } from '@kvd/replication';
 import { WHY_OVERTAKEN, MADE, PlainRecord, timeOfWrite } from '@kvd/replication/internal';
 import { Refused } from '@kvd/redis';
-import { isOfPipeline } from '../requests/internal-operations.ts';
+import { isOfPipeline, MOVE_FROM } from '../requests/internal-operations.ts';
 import { hasHeader } from './collections/visibility.ts';
 import type { ReplicaDependencies } from './dependencies.ts';
 import { isCurrent } from './records/known-address.ts';
@@ -48,7 +48,7 @@ import { checkDuration, UNLIMITED, WORK_BYTES_MAX } from './transactions/request
 import { DELETE_HELD } from './transactions/touched-record.ts';
 import type { ReceivedRun } from '../retries/receipts.ts';
 import type { Changed, TransactionDependencies } from './transactions/working-set.ts';
-import { StillCounting, tooManyChanges } from './transactions/transaction-limits.ts';
+import { changedSince, StillCounting, tooManyChanges } from './transactions/transaction-limits.ts';
 import { type UnfinishedCommands, isKeepAliveDue } from './replica-contract.ts';
 import type { RecordStore } from './records/record-store.ts';
 import { ReplicatedStore } from './store/replicated-store.ts';
@@ -333,6 +333,8 @@ export class WriteRunner {
           () => commands(transaction, operation),
           () => transaction.mayWaitForDisk,
         );
+      // MOVE would delete its target, although a first coordinator may have deleted its source.
+      else if (transaction.records.isRepeated && String(operation.commands[0]?.[0]) === MOVE_FROM) throw changedSince();
       if (request.scope.acceptsKeys?.(transaction.records.keyAddresses()) === false) return UNDECLARED;
       // The first elements of a missed write may have arrived since the comparison.
       if (isWhole && transaction.records.keyAddresses().some(this.#store.events.isArriving)) return BEHIND;

@@ -30,3 +30,6 @@ export const EVICT = 'evict';
 export function isEviction({ commands }: CommandsOperation): boolean {
   return String(commands[0]?.[0]) === EVICT;
 }
+
+/** Deletes the source of a MOVE. */
+export const MOVE_FROM = 'move-from';

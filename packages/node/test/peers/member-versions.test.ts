@@ -61,6 +61,7 @@ test.each([
   ['EVAL return 1 k', 'scripts'],
   ['HGETDEL h FIELDS 1 f', 'HGETEX, HSETEX and HGETDEL'],
   ['SET k a IFEQ b', 'SET with IFEQ, and DELIFEQ'],
+  ['MOVE a 1', 'MOVE'],
   ['COPY a b DB 1', 'COPY to another database'],
   ['KVD.DATABASE SET 0 SINGLE-SLOT', 'single-slot databases'],
   ['KVD.DATABASE SET 0 CONSISTENT', 'consistent databases'],

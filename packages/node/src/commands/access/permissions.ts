@@ -1,7 +1,7 @@
 /** Decides whether a user may run a command. The user `default` may do everything, and is never checked. */
 import { Buffer } from 'node:buffer';
 import { DATABASES, type KeyspaceTable, type UserEntry } from '@kvd/replication';
-import { Glob, nameOf, readCopyOptions, readDecimal, readsKeysByPattern, unlessRefused } from '@kvd/redis';
+import { Glob, integerOf, nameOf, readCopyOptions, readDecimal, readsKeysByPattern, unlessRefused } from '@kvd/redis';
 import type { Session } from '../../sessions/session.ts';
 import { keysOf, takesKeys } from '../command-spec.ts';
 import { commandChain, commandTable, type FoundSpec } from '../command-table.ts';
@@ -153,6 +153,7 @@ function databasesOf({ spec, name }: FoundSpec, args: readonly Buffer[], selecte
   // The clients of every database run these functions with their own rights.
   if (name.startsWith('function|') && spec.flags.includes('write')) return ALL_DATABASES;
   if (name === 'copy') return [selected, unlessRefused(() => readCopyOptions(args).database) ?? selected];
+  if (name === 'move') return [selected, unlessRefused(() => integerOf(args[2])) ?? selected];
   const usesData =
     takesKeys(spec) || name.endsWith('keysinslot') || categoriesOf(spec).some((each) => DATA_CATEGORIES.includes(each));
   return usesData ? [selected] : [];

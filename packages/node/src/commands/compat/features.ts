@@ -10,6 +10,7 @@ export const FEATURES = {
   fieldAccess: { name: 'HGETEX, HSETEX and HGETDEL', version: 5 },
   comparisons: { name: 'SET with IFEQ, and DELIFEQ', version: 5 },
   copyToDatabase: { name: 'COPY to another database', version: 5 },
+  move: { name: 'MOVE', version: 6 },
   tracking: { name: 'client-side caching', version: 5 },
   notifications: { name: 'keyspace notifications', version: 5 },
   streams: { name: 'streams', version: 4 },

@@ -1,6 +1,6 @@
 /**
- * Changes of function libraries and copies to another database are not part of a transaction's atomic write. They run
- * before or after it, and EXEC is refused if the result would differ from that of the queued order.
+ * Changes of function libraries, MOVE, and copies to another database are not part of a transaction's atomic write.
+ * They run before or after it, and EXEC is refused if the result would differ from that of the queued order.
  */
 import { type Command, failure, type RespValue, spells } from '@kvd/redis';
 import { textOf } from '../../messaging/broker.ts';
@@ -21,6 +21,9 @@ const CHANGE_BEFORE_CALL = failure(
 const WRITE_AFTER_COPY = failure(
   'EXECABORT kvd: COPY to another database runs after the rest of a transaction, so no later command may change its source; send COPY before MULTI',
 );
+const USE_AFTER_MOVE = failure(
+  'EXECABORT kvd: MOVE runs after the rest of a transaction, so no later command may use its key; send MOVE before MULTI',
+);
 
 const isAboutFunctions = ({ args }: Queued): boolean => spells(args[0] as Buffer, 'function');
 const isCall = ({ args }: Queued): boolean => isFunctionCall(args);
@@ -36,11 +39,19 @@ export function orderProblem(queued: readonly Queued[], isWatching: boolean): Re
   if (change !== undefined && (isWatching || queued.findIndex(isCall) < queued.indexOf(change)))
     return CHANGE_BEFORE_CALL;
   const sources = new Set<string>();
+  let moved: Set<string> | undefined;
   for (const { args, spec, keys } of queued) {
-    if (isCopyWithDatabase(args)) sources.add(textOf(args[1] as Buffer));
+    if (spec.name === 'move') (moved ??= new Set()).add(textOf(args[1] as Buffer));
+    else if (isCopyWithDatabase(args)) sources.add(textOf(args[1] as Buffer));
+    else if (moved !== undefined && mayUse({ args, spec, keys }, moved)) return USE_AFTER_MOVE;
     if (sources.size === 0 || isReadOnly(spec)) continue;
     if (isScript(args) || spec.name === 'flushdb' || keys.some((key) => sources.has(textOf(key))))
       return WRITE_AFTER_COPY;
   }
   return undefined;
+}
+
+/** Scripts, and commands on the whole database such as DBSIZE, may use any key. */
+function mayUse({ args, spec, keys }: Queued, names: ReadonlySet<string>): boolean {
+  return isScript(args) || (keys.length === 0 ? spec.paged !== undefined : keys.some((key) => names.has(textOf(key))));
 }

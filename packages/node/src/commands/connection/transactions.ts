@@ -31,7 +31,7 @@ import { scatter } from '../common/scatter.ts';
 import { isPublish } from '../pubsub/publish.ts';
 import { isScript } from '../scripts/shipping.ts';
 import { family } from '../spec-builders.ts';
-import { isCopyWithDatabase } from '../keys/copy.ts';
+import { usesTwoDatabases } from '../keys/move.ts';
 import { earlyCommands, orderProblem, type Queued } from './transaction-order.ts';
 
 const CHANGED = NO_ARRAY;
@@ -120,7 +120,7 @@ export function whyNotInside(
   const hasKeys = isAtLeader || keysOf(spec, args).length > 0;
   // Commands on keys run before all others, so they would still have the old rights.
   if (queued.changesRights && (hasKeys || isScript(args))) return AFTER_NEW_RIGHTS;
-  const isElsewhere = hasKeys && spec.run === undefined && !isScript(args) && !isCopyWithDatabase(args);
+  const isElsewhere = hasKeys && spec.run === undefined && !isScript(args) && !usesTwoDatabases(args);
   if (isAtLeader || (!isElsewhere && !spec.outermost)) return undefined;
   const name = String(args[0]).toUpperCase();
   const advice =
@@ -129,7 +129,7 @@ export function whyNotInside(
 }
 
 function queuedOf(args: readonly Buffer[], spec = resolve(args).spec as CommandSpec): Queued {
-  return { args, spec, keys: isCopyWithDatabase(args) ? [] : keysOf(spec, args) };
+  return { args, spec, keys: usesTwoDatabases(args) ? [] : keysOf(spec, args) };
 }
 
 /** A command of a long transaction. Its arguments stay encoded, and are decoded for each use. */

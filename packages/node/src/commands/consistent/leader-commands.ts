@@ -12,7 +12,7 @@ import { isNothing } from '../common/encoded-replies.ts';
 import { replyOfError } from '../common/reply-errors.ts';
 import { resolve } from '../dispatch.ts';
 import { CacheUse } from '../execution/cache-use.ts';
-import { internalSpec, unwrapped } from '../execution/internal-commands.ts';
+import { internalSpec, unwrapped, WATCH_AFTER } from '../execution/internal-commands.ts';
 import { hasEvents, runWithEvents } from '../notifications/command-events.ts';
 import { MessageLists } from '../pubsub/message-lists.ts';
 import { deferPublish, isPublish } from '../pubsub/publish.ts';
@@ -80,6 +80,7 @@ class LeaderTransaction implements Surroundings {
     const { args, attempt } = unwrapped(command);
     const { spec, refusal } = resolve(args);
     if (spec === undefined) {
+      if (WATCH_AFTER.equals(args[0] as Buffer)) this.#execution.keyToWatch = args[1];
       const internal = internalSpec(args);
       if (internal !== undefined) this.#cacheUse?.admit(internal, false);
       return internal === undefined

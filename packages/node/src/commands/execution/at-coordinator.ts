@@ -79,7 +79,8 @@ function stepwise<How>(
   runAll(steps, how, (args, reply) => runOneThere(steps, { commands: [args], keys, isReadOnly: false }, reply));
 }
 
-type OnReplies = (replies: readonly RespValue[] | undefined) => void;
+/** `context`: that of the first key after the commands. */
+type OnReplies = (replies: readonly RespValue[] | undefined, context?: Uint8Array) => void;
 
 export interface CommandsThere {
   readonly commands: readonly (readonly Buffer[])[];
@@ -175,7 +176,7 @@ function send(call: Call, request: CommandsThere, done: OnReplies, tries = 1): v
     const read = isRead ? watchOf(call, key) : undefined;
     if (read !== undefined) noteRead(read, VersionVector.decode(outcome.context));
     const results = publishLeftMessages(call, sequenceResults(outcome.result));
-    if (results.length === request.commands.length) return done(results.map(replyOf));
+    if (results.length === request.commands.length) return done(results.map(replyOf), outcome.context);
     const reply = replyInPieces(call, key, consistency, results);
     if (request.takesPieces) done([reply]);
     else collect(call, reply, (whole) => (whole === undefined ? call.reply(REST_LOST) : done([whole])));

@@ -1,18 +1,20 @@
 /** Commands that only nodes send, inside a `commands` operation: docs/reference/protocol.md "Internal commands". */
 import { Buffer } from 'node:buffer';
 import {
+  dump,
   failure,
   noElements,
   NOTHING,
   ONE_KEY,
   readRestoreOptions,
+  Refused,
   type RespValue,
   restore,
   type Run,
   spells,
   textOfId,
 } from '@kvd/redis';
-import { EVICT, RUN_SCRIPT } from '../../requests/internal-operations.ts';
+import { EVICT, MOVE_FROM, RUN_SCRIPT } from '../../requests/internal-operations.ts';
 import { bulkStrings, bytesOfReply } from '../common/encoded-replies.ts';
 import type { CommandSpec } from '../command-spec.ts';
 import { REMOVAL_STEP } from './large-removals.ts';
@@ -32,6 +34,16 @@ export const LAST_IDS: Buffer = Buffer.from('last-ids');
 /** The second half of a COPY to another database. It has the arguments of RESTORE, and the reply of COPY. */
 export const COPY_TO: Buffer = Buffer.from('copy-to');
 
+/** Creates the target of a MOVE. It differs from COPY_TO only in its event. */
+export const MOVE_TO: Buffer = Buffer.from('move-to');
+/** `move-undo key checksum` deletes that target again. */
+export const MOVE_UNDO = 'move-undo';
+/** `key-checksum key` replies with the checksum of the key's DUMP. */
+export const KEY_CHECKSUM: Buffer = Buffer.from('key-checksum');
+/** `watch-after key` asks the leader of a consistent database for the version that the transaction leaves behind. */
+export const WATCH_AFTER: Buffer = Buffer.from('watch-after');
+
+const WHOLE_KEY = { ...ONE_KEY, flags: ['write'], group: 'generic' } as const;
 const INTERNAL = { arity: -2, flags: [], group: 'kvd', firstKey: 1, lastKey: -1, elementsOf: noElements } as const;
 
 function internal(name: Buffer | string, run: Run<ReplicatedStore>, own?: Partial<CommandSpec>): CommandSpec {
@@ -56,8 +68,33 @@ const evict: Run<ReplicatedStore> = (store, args) => {
   return Number(mayGo && store.delete(key));
 };
 
+/** A payload of DUMP ends with its CRC-64. */
+export function checksumOf(payload: Buffer): Buffer {
+  return Buffer.from(payload.subarray(-8));
+}
+
+/** Empty if the key does not exist. */
+const storedChecksum: Run = (store, args) => {
+  const payload = dump(store, args);
+  if (payload === null) return NOTHING;
+  if (Buffer.isBuffer(payload)) return checksumOf(payload);
+  throw new Refused('ERR kvd: the key is too large to move; use kvctl export and import');
+};
+
+/** The key is watched too. The checksum covers what its version does not show, such as a flush. */
+const deleteMoved: Run = (store, args) => {
+  const checksum = storedChecksum(store, args) as Buffer;
+  if (checksum.length > 0 && !checksum.equals(args[2] as Buffer)) throw new Refused('ERR the key has changed');
+  return Number(store.delete(args[1] as Buffer));
+};
+
 const SPECS: readonly CommandSpec[] = [
   internal(EVICT, evict, { flags: ['write'] }),
+  { ...WHOLE_KEY, name: String(MOVE_TO), arity: 5, flags: ['write', 'denyoom'], run: copyTo },
+  { ...WHOLE_KEY, name: String(KEY_CHECKSUM), arity: 2, flags: [], run: storedChecksum },
+  { ...WHOLE_KEY, name: MOVE_FROM, arity: 3, run: deleteMoved },
+  { ...WHOLE_KEY, name: MOVE_UNDO, arity: 3, run: deleteMoved },
+  internal(WATCH_AFTER, () => null),
   { ...ONE_KEY, name: String(COPY_TO), arity: -5, flags: ['write', 'denyoom'], group: 'generic', run: copyTo },
   internal(LAST_IDS, (store, [, ...keys]) =>
     keys.map((key) => textOfId(store.collection(key, 'stream').totals.lastId)),

@@ -173,6 +173,9 @@ const ROWS: readonly Row[] = [
   ['evict', event('e', 'evicted', positive)],
   ['delifeq', several(() => [])],
   ['copy-to', event('g', 'copy_to', positive)],
+  ['move-to', event('g', 'move_to', positive)],
+  ['move-from', event('g', 'move_from', positive)],
+  ['move-undo', several(() => [])],
 
   ...named('l', 'linsert lrem', positive),
   ...named('l', 'lset ltrim', always, firstExisting),

@@ -58,6 +58,7 @@ const KEYLESS: ReadonlyMap<string, Keyless> = new Map<string, Keyless>([
   ['wait', (args) => integerProblem(args) ?? 0],
   ['waitaof', (args) => integerProblem(args) ?? [0, 0]],
   ['copy', () => failure('ERR kvd: a script stays in its database; send COPY with DB before or after the script')],
+  ['move', () => failure('ERR kvd: a script stays in its database; send MOVE before or after the script')],
   ['echo', (args) => args[1] as Buffer],
   [
     'select',

@@ -137,6 +137,7 @@ export class Executor {
         diskWait: diskWait as DiskWait,
       });
     if (execution.messages !== undefined) addMessages(task, execution.messages, this.#context.keepAlive);
+    if (execution.keyToWatch !== undefined) replies = [...replies, ...this.watch([execution.keyToWatch]).replies];
     return { status: 'ok', replies };
   }
 

@@ -57,7 +57,9 @@ describe('commands on all keys', () => {
   test('KEYS over its limit names SCAN, and CONFIG SET moves the limit', () => {
     wire('MSET a 1 b 2');
     wire('CONFIG SET kvd-keys-max 1');
-    expect(wire('KEYS *')).toBe('-ERR kvd: more than kvd-keys-max 1 keys match; use SCAN, or raise the limit with CONFIG SET');
+    expect(wire('KEYS *')).toBe(
+      '-ERR kvd: more than kvd-keys-max 1 keys match; use SCAN, or raise the limit with CONFIG SET',
+    );
     expect(wire('KEYS nothing*')).toBe('*0');
     wire('CONFIG SET kvd-keys-max 2');
     expect(wire('KEYS *')).toMatch(/^\*2/);
@@ -257,7 +259,7 @@ describe('small answers', () => {
     expect(wire('MEMORY MALLOC-STATS')).toBe('$45 Stats not supported for the current allocator');
   });
 
-  test.each(['SHUTDOWN', 'DEBUG SLEEP 1', 'SENTINEL FAILOVER db0', 'ACL LOAD', 'MOVE k 1'])(
+  test.each(['SHUTDOWN', 'DEBUG SLEEP 1', 'SENTINEL FAILOVER db0', 'ACL LOAD', 'SWAPDB 0 1'])(
     '%s is refused, with a reason and a way',
     (words) => {
       expect(wire(words)).toMatch(/^-ERR kvd: [A-Z ]+ is not available: ./);
