@@ -82,6 +82,15 @@ describe.each([
     expect(await say(`COPY k {k}2 DB ${database}`)).toBe('1');
   });
 
+  test('a script may call INFO, PUBSUB and LOLWUT', async () => {
+    const call = (args: string) => say(['EVAL', `redis.call('set', 'k', 1) return redis.call(${args})`, '1', 'k']);
+    expect(await call("'info'")).toMatch(/^# Server redis_version:.* connected_clients:2 /);
+    expect(await call("'pubsub', 'numpat'")).toBe('1');
+    expect(await call("'pubsub', 'numsub', 'c'")).toBe('c 0');
+    expect(await call("'lolwut'")).toContain('Redis ver. 7');
+    expect(await say('LOLWUT VERSION 5 1 2; LOLWUT VERSION x')).toMatch(/Redis ver\. .*not an integer/);
+  });
+
   test('SET IFEQ and DELIFEQ write only if the value is equal', async () => {
     expect(await say('SET k a IFEQ a; SET k get; SET k b IFEQ get EX 99; SET k c IFEQ a GET; TTL k')).toBe(
       'nil; OK; OK; b; 99',

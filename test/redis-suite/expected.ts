@@ -21,9 +21,7 @@ const PLACES_ORDER = different('Unsorted geo results come in geohash order.');
 const SKETCH = different('HyperLogLogs are always dense and cache no count.');
 const CLIENT_FIELDS = different('`CLIENT LIST` and `CLIENT INFO` have the fields of Redis 7.4.');
 const REFUSED_ANYWAY = different('Unsupported commands fail with another error inside `MULTI`.');
-const INNER_COMMANDS = different(
-  '`MONITOR` and the command statistics show a script, but not the commands that it calls.',
-);
+const INNER_COMMANDS = different('The command statistics count a script, but not the commands that it calls.');
 const PFCOUNT_READS = different('`CLIENT PAUSE … WRITE` does not hold back `PFCOUNT`.');
 const RECORDS_LIMIT = different('One script can write only as many records as one transaction.');
 const HEAP = different('`used_memory` follows the garbage collector, not the size of the data.');
@@ -125,12 +123,6 @@ export const EXPECTED: readonly Difference[] = [
   },
   { unit: 'unit/latency-monitor', reason: RECORDS_LIMIT, tests: ['LATENCY of expire events are correctly collected'] },
   { unit: 'unit/pause', reason: PFCOUNT_READS, tests: ['Test special commands are paused by RO'] },
-  {
-    unit: 'unit/introspection',
-    reason: INNER_COMMANDS,
-    tests: ['MONITOR can log commands issued by the scripting engine', 'MONITOR can log commands issued by functions'],
-    isSkipped: true,
-  },
   { unit: 'unit/introspection-2', reason: INNER_COMMANDS, tests: ['command stats for scripts'] },
   { unit: 'unit/lazyfree', reason: HEAP, tests: ['UNLINK can reclaim memory in background'], isSkipped: true },
   {

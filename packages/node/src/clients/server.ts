@@ -8,6 +8,7 @@ import { ClientRegistry } from '../sessions/client-registry.ts';
 import { liveSettings } from '../settings/live-settings.ts';
 import { Connection, type ConnectionOwner } from './connection.ts';
 import { memberReport } from '../commands/cluster/kvd.ts';
+import { runDetached } from '../commands/scripts/node-commands.ts';
 import { NodeError } from '../errors.ts';
 import { NextStep } from '../runtime/next-step.ts';
 import type { Listener, Socket, TimerHandle } from '../runtime/runtime.ts';
@@ -66,6 +67,7 @@ export class RespServer implements ConnectionOwner {
   constructor(services: NodeServices, clientsMax = CONNECTIONS_MAX, settings = liveSettings()) {
     this.services = services;
     this.clients = new ClientRegistry<Session>(clientsMax, services.config.maxMemoryBytes, settings, services.denials);
+    services.scriptBridge.inspect = (database, args) => runDetached(services.inDatabase(database), this.clients, args);
     this.#look = new NextStep(services.runtime.timers, () => {
       this.#look.after(STALL_LOOK_MS);
       const nowMs = services.runtime.clock.monotonicMs();

@@ -69,6 +69,7 @@ export class Entry implements NodeServices {
   readonly memory: NodeServices['memory'];
   readonly access: Access;
   readonly reports: NodeServices['reports'];
+  readonly scriptBridge: NodeServices['scriptBridge'];
   readonly denials: DenialLog;
   readonly hot: HotKeys;
   readonly caches: NodeServices['caches'];
@@ -114,6 +115,7 @@ export class Entry implements NodeServices {
     this.throttle = parts.throttle;
     this.checkpoints = of?.first.checkpoints ?? new Checkpoints(parts, parts.config.dataDirectory);
     this.reports = driver.machines.messaging.reports;
+    this.scriptBridge = driver.machines.messaging.scriptBridge;
     this.denials = of?.first.denials ?? new DenialLog();
     this.hot = of?.first.hot ?? new HotKeys(() => parts.runtime.clock.monotonicMs());
     this.caches = parts.caches;
@@ -377,7 +379,11 @@ export class Entry implements NodeServices {
     if (status !== undefined && status.replica !== null)
       return { keys: status.keys, expiring: status.expiring, slots, progress: 1 };
     try {
-      return { ...keeper.keys(this.database, runs, replica.nowMs()), slots, progress: counting.progress };
+      // A script runs within a batch of writes. An exact count would move the expiry index past that batch's entries.
+      const count = this.lua.isRunning
+        ? keeper.keysInMemory(this.database, runs)
+        : keeper.keys(this.database, runs, replica.nowMs());
+      return { ...count, slots, progress: counting.progress };
     } catch {
       // The stored counts are corrupt. Health and the log report that.
       return { keys: 0, expiring: 0, slots, progress: 0 };

@@ -8,6 +8,7 @@ import { TrackingTable } from '../messaging/tracking/tracking-table.ts';
 import { Subscriptions } from '../messaging/subscriptions.ts';
 import { WaitingClients } from '../messaging/waiting-clients.ts';
 import { MemberReports } from '../messaging/member-reports.ts';
+import { ScriptBridge } from '../messaging/script-bridge.ts';
 import type { RequestEffects } from '../requests/effects.ts';
 import { ExpiryReports } from './expiry-reports.ts';
 import { reportsRebuild } from '../maintenance/bootstrap/rebuild-progress.ts';
@@ -23,6 +24,7 @@ type Reach = (node: string) => boolean;
 export interface Messaging {
   readonly broker: Broker;
   readonly reports: MemberReports;
+  readonly scriptBridge: ScriptBridge;
   readonly subscriptions: Subscriptions;
   readonly events: KeyspaceEvents;
   readonly tracking: TrackingTable;
@@ -65,7 +67,7 @@ export function nodeMessaging(
     tracking.invalidateAll();
   });
   const reports = new MemberReports({ broker, timers: runtime.timers, hybridNow });
-  return { broker, reports, subscriptions, events, tracking, waitingClients };
+  return { broker, reports, scriptBridge: new ScriptBridge(broker), subscriptions, events, tracking, waitingClients };
 }
 
 function viewOf({ placement: { ring }, consistent }: NodeParts, reaches: Reach): string | undefined {

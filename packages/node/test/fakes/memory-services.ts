@@ -30,6 +30,7 @@ import {
 import { parseInitialMembers, Ring, slotOf } from '@kvd/ring';
 import { Broker } from '../../src/messaging/broker.ts';
 import { KeyspaceEvents } from '../../src/messaging/keyspace-events.ts';
+import { ScriptBridge } from '../../src/messaging/script-bridge.ts';
 import { TrackingTable } from '../../src/messaging/tracking/tracking-table.ts';
 import { Subscriptions } from '../../src/messaging/subscriptions.ts';
 import { HotKeys } from '../../src/stats/hot-keys.ts';
@@ -94,6 +95,7 @@ export class MemoryServices implements NodeServices {
     peers: () => [],
     hybridNow: () => 0,
   });
+  readonly scriptBridge: ScriptBridge;
   readonly subscriptions: Subscriptions;
   readonly consistent = NO_CONSISTENT_DATABASES;
   readonly waitingClients = { size: 0 };
@@ -155,6 +157,7 @@ export class MemoryServices implements NodeServices {
     this.memory = of?.first.memory ?? new MemoryAccount(64 * 1024 * 1024, this.runtime.timers);
     const broker = new Broker({ self: 'n1', timers: this.time, flushSoon: () => {} });
     this.subscriptions = of?.first.subscriptions ?? new Subscriptions(broker);
+    this.scriptBridge = of?.first.scriptBridge ?? new ScriptBridge(broker);
     this.events = of?.first.events ?? new KeyspaceEvents(broker, this.subscriptions, '');
     this.tracking =
       of?.first.tracking ?? new TrackingTable({ broker, timers: this.time, bytesMax: 1e6, view: () => '' });

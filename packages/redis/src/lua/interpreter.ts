@@ -50,6 +50,8 @@ const LF = 0x0a;
 export class Interpreter {
   /** The steps of all scripts so far. */
   stepsTaken = 0;
+  /** True within `run`. */
+  isRunning = false;
   readonly #options: InterpreterOptions;
   /** By user. The least recently used one is first. */
   readonly #instances = new Map<string, Instance>();
@@ -74,10 +76,13 @@ export class Interpreter {
   run(source: Source, invocation: Invocation): Buffer {
     const run: ScriptRun = { host: invocation.host, protocol: 2, failure: undefined };
     let reply: Buffer;
+    this.isRunning = true;
     try {
       reply = this.#use(invocation.user, (instance) => instance.run(source, invocation, run));
     } catch (error) {
       throw run.failure === undefined ? error : run.failure.error;
+    } finally {
+      this.isRunning = false;
     }
     if (run.failure !== undefined) throw run.failure.error;
     return reply;

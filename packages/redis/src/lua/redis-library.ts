@@ -12,8 +12,8 @@ type LogLevel = 'debug' | 'info' | 'warn' | 'error';
 
 /** What a script runs against. */
 export interface ScriptHost {
-  /** Runs a command. An exception ends the script, which cannot catch it. */
-  call(args: readonly Buffer[]): RespValue;
+  /** Runs a command. An exception ends the script, which cannot catch it. A slow command spends further steps. */
+  call(args: readonly Buffer[], meter: { spend(steps: number): void }): RespValue;
   /** Whether the user may run the command. Undefined if there is no such command. */
   isPermitted(args: readonly Buffer[]): boolean | undefined;
   log(level: LogLevel, message: string): void;
@@ -84,7 +84,7 @@ function call(stack: Stack, run: ScriptRun): boolean {
   stack.machine.spend(COMMAND_STEPS);
   let reply: RespValue;
   try {
-    reply = run.host.call(args);
+    reply = run.host.call(args, stack.machine);
   } catch (error) {
     run.failure = { error };
     return raise(stack, 'the script was aborted');

@@ -55,6 +55,12 @@ export function pushReply(stack: Stack, reply: RespValue, protocol: RespProtocol
             reply.items.map((item) => [item]),
           )
         : pushReply(stack, reply.items, protocol);
+    case 'verbatim':
+      if (!is3) return pushReply(stack, reply.text, protocol);
+      pushTagged(stack, 'string', bytesAsText(reply.text));
+      stack.pushString('txt');
+      stack.setField(-2, 'format');
+      return tag(stack, 'verbatim_string');
     case 'pairs':
       return pushReply(stack, is3 ? reply.pairs : reply.pairs.flat(), protocol);
     default:

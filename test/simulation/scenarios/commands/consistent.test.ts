@@ -168,6 +168,18 @@ it("a script has its user's rights at the leader", async () => {
   expect(await say(`AUTH ada secret; ${write('mine')}; ${write('theirs')}`)).toMatch(/^OK; 1; ERR ACL failure/);
 });
 
+it.each([0, 1])('MONITOR shows the commands of a script in database %i at its entry node, once', async (database) => {
+  const monitors = scenario.cluster.up.map((machine) => connect(machine));
+  for (const monitor of monitors) await monitor.say(`SELECT ${database}; MONITOR`);
+  for (const [i, { socket }] of monitors.entries())
+    socket.send(['EVAL', `redis.call('ping') redis.call('sadd', 'observed', '${i}\\n')`, '0']);
+  await scenario.wait(1000);
+  for (const [i, { socket }] of monitors.entries()) {
+    const lines = socket.received.flatMap((reply) => /\[\d+ lua.*/.exec(reply?.text ?? textOf(reply)) ?? []);
+    expect(lines).toEqual([`[${database} lua] "ping"`, `[${database} lua] "sadd" "observed" "${i}\\n"`]);
+  }
+});
+
 it('FLUSHALL empties it, and only then can it change its layout', async () => {
   expect(await say('SET k 1; KVD.DATABASE SET 1 SPREAD')).toContain('has 1 key');
   expect(await say('FLUSHALL; DBSIZE; KVD.DATABASE SET 1 SPREAD')).toBe('OK; 0; OK');

@@ -14,7 +14,7 @@ const FOREIGN: ReadonlySet<string> = new Set([
   ...words(`
     arcount ardel ardelrange arget argetrange argrep arinfo arinsert arlastitems arlen armget armset arnext arop arring
     arscan arseek arset bgrewriteaof bgsave clusterscan commandlog debug delex digest failover
-    hotkeys increx lolwut migrate msetex pfdebug pfselftest psync replconf replicaof
+    hotkeys increx migrate msetex pfdebug pfselftest psync replconf replicaof
     restore-asking save shutdown slaveof swapdb sync trimslots vadd vcard vdim vemb vgetattr vinfo vismember vlinks
     vrandmember vrange vrem vsetattr vsim xackdel xcfgset xdelex xidmprecord xnack`),
   ...subcommands('client', 'capa import-source'),

@@ -1,5 +1,5 @@
 /** Runs a script on this node, and decides what becomes of each command that it calls. */
-import type { RespProtocol, RespValue, ScriptHost } from '@kvd/redis';
+import type { Machine, RespProtocol, RespValue, ScriptHost } from '@kvd/redis';
 import { failure, Interpreter, NOT_AN_INTEGER, notAvailable, OK, readInt64, simple, wrongArity } from '@kvd/redis';
 import type { NodeServices } from '../../driver/services.ts';
 import { textOf } from '../../messaging/broker.ts';
@@ -14,8 +14,10 @@ import { withoutOwnDatabase } from '../keys/copy.ts';
 import { deferPublish, isPublish } from '../pubsub/publish.ts';
 import { refusedByDesign } from '../refused.ts';
 import { REDIS_VERSION } from '../server/info.ts';
+import { MonitoredScript } from '../server/monitor.ts';
 import { timeReply } from '../server/server.ts';
 import { flagsOf, identityOf, withinLimits } from './bodies.ts';
+import { askNode, isAboutNode, stepsOf } from './node-commands.ts';
 import { type ScriptCall, WRITE_FLAG } from './shipping.ts';
 
 /** Where a script runs. */
@@ -92,10 +94,12 @@ export function runScript(call: ScriptCall, surroundings: Surroundings): RespVal
   const invocation = { user: identityOf(call.user), functionName, keys, args, protocol, seed, host };
   const bytes = withinLimits(services, () => services.lua.run(script, invocation));
   if (call.reader !== undefined) services.tracking.invalidations.reportReads(call.reader, host.undeclaredReads());
+  host.monitored?.send();
   return { kind: 'encoded', bytes };
 }
 
 class Host implements ScriptHost {
+  readonly monitored: MonitoredScript | undefined;
   readonly #call: ScriptCall;
   readonly #surroundings: Surroundings;
   readonly #isReadOnly: boolean;
@@ -104,12 +108,13 @@ class Host implements ScriptHost {
   #readBytes = 0;
 
   constructor(call: ScriptCall, surroundings: Surroundings, isReadOnly: boolean) {
+    if (call.monitoredAt !== undefined) this.monitored = new MonitoredScript(surroundings.services, call.monitoredAt);
     this.#call = call;
     this.#surroundings = surroundings;
     this.#isReadOnly = isReadOnly;
   }
 
-  call(given: readonly Buffer[]): RespValue {
+  call(given: readonly Buffer[], meter: Pick<Machine, 'spend'>): RespValue {
     const args = withoutOwnDatabase(given, this.#surroundings.services.database);
     const { spec, name } = resolve(args);
     if (spec === undefined) return whyNotFound(name, args);
@@ -117,7 +122,12 @@ class Host implements ScriptHost {
     const denial = this.#denialOf(args);
     if (denial !== undefined) return this.#deny(denial);
     if (this.#isReadOnly && hasEffects(spec)) return NO_WRITES;
+    this.monitored?.add(given);
     const canRun = this.#surroundings.canRun?.(spec) ?? spec.run !== undefined;
+    if (!canRun && isAboutNode(name)) {
+      meter.spend(stepsOf(this.#surroundings.services, name));
+      return askNode(this.#surroundings.services, args);
+    }
     if (!canRun) return (KEYLESS.get(name) ?? unavailable(name))(args, this.#surroundings);
     const keys = keysOf(spec, args);
     let problem = argumentProblem(this.#surroundings, args);

@@ -26,7 +26,7 @@ export const WRITE_FLAG = 'ERR Can not execute a script with write flag using *_
 const NO_SCRIPT = 'NOSCRIPT No matching script. Please use EVAL.';
 const NAME = Buffer.from(RUN_SCRIPT);
 const READ_ONLY = Buffer.from('ro');
-/** The first protocol version in which a reader may follow the seed. */
+/** The first protocol version in which a reader, and a node with monitors, may follow the seed. */
 const READER_VERSION = 6;
 const COUNT_AT = 2;
 export const SHIPPED_COUNT_AT = 6;
@@ -41,6 +41,8 @@ export interface ScriptCall {
   readonly seed: number;
   /** Set if the client tracks the keys that the script reads. */
   readonly reader?: Reader | undefined;
+  /** The entry node, if it has clients that have sent MONITOR. */
+  readonly monitoredAt?: string | undefined;
   /** Undefined for the default user. */
   readonly user: Session['user'];
   readonly keys: readonly Buffer[];
@@ -102,7 +104,10 @@ export function scriptCallOf({ services, session }: Call, command: Command, seed
   const [name, source] = command as [Buffer, Buffer];
   const isTracked = (session.tracker?.scriptReads.size ?? 0) > 0 && services.versions.lowest >= READER_VERSION;
   const reader = isTracked ? { node: services.config.id, clientId: session.id } : undefined;
-  if (isFunctionCall(command)) return { ...functionCallOf(services, command), seed, reader, user: session.user };
+  const isMonitored = session.clients.monitors.size > 0 && services.versions.lowest >= READER_VERSION;
+  const monitoredAt = isMonitored ? services.config.id : undefined;
+  if (isFunctionCall(command))
+    return { ...functionCallOf(services, command), seed, reader, monitoredAt, user: session.user };
   if (isByDigest(command) && digestOf(source) === '') throw new Refused(NO_SCRIPT);
   const { keys, args } = keysAndArguments(command);
   const script = isByDigest(command)
@@ -110,7 +115,7 @@ export function scriptCallOf({ services, session }: Call, command: Command, seed
     : scriptWithBody({ services, session }, source);
   if (script === undefined) throw new Refused(NO_SCRIPT);
   const isReadOnly = spells(name, 'eval_ro') || spells(name, 'evalsha_ro');
-  return { script, isReadOnly, seed, reader, user: session.user, keys, args };
+  return { script, isReadOnly, seed, reader, monitoredAt, user: session.user, keys, args };
 }
 
 function functionCallOf(services: NodeServices, command: Command): Omit<ScriptCall, 'seed' | 'user'> {
@@ -159,16 +164,18 @@ export function ship(
 }
 
 function encode(
-  { script, functionName, isReadOnly, seed, reader, user, keys, args }: ScriptCall,
+  { script, functionName, isReadOnly, seed, reader, monitoredAt, user, keys, args }: ScriptCall,
   hasBody: boolean,
 ): Command {
   const mode = isReadOnly ? READ_ONLY : NOTHING;
+  const observers =
+    (reader ?? monitoredAt) === undefined ? '' : ['', reader?.node, reader?.clientId, monitoredAt].join(' ').trimEnd();
   return [
     NAME,
     Buffer.from(script.digest, 'latin1'),
     hasBody ? script.body : NOTHING,
     functionName === undefined ? mode : Buffer.from(`${mode} ${functionName}`),
-    Buffer.from(reader === undefined ? String(seed) : `${seed} ${reader.node} ${reader.clientId}`, 'latin1'),
+    Buffer.from(`${seed}${observers}`, 'latin1'),
     Buffer.from(identityOf(user)),
     Buffer.from(String(keys.length), 'latin1'),
     ...keys,
@@ -192,8 +199,8 @@ export function decodeShipped(services: NodeServices, command: Command): ScriptC
   const library = functionName === undefined ? undefined : catalogOf(services.keyspaces()).byDigest.get(digest);
   const script = library ?? scripts.get(digest) ?? (hasBody ? scripts.keep(digest, body) : undefined);
   if (script === undefined) throw new Refused(BODY_NEEDED);
-  const [seedText, node, clientId] = seed.toString('latin1').split(' ');
-  const reader = node === undefined ? undefined : { node, clientId: Number(clientId) };
+  const [seedText, node, clientId, monitoredAt] = seed.toString('latin1').split(' ');
+  const reader = node ? { node, clientId: Number(clientId) } : undefined;
   const space = login.indexOf(' ');
   const user =
     space < 0
@@ -201,5 +208,15 @@ export function decodeShipped(services: NodeServices, command: Command): ScriptC
       : { createdAt: Number(login.toString('latin1', 0, space)), name: login.toString('utf8', space + 1) };
   const keys = declaredKeys(command, SHIPPED_COUNT_AT);
   const args = command.slice(SHIPPED_COUNT_AT + 1 + keys.length);
-  return { script, functionName, isReadOnly: access !== '', seed: Number(seedText), reader, user, keys, args };
+  return {
+    script,
+    functionName,
+    isReadOnly: access !== '',
+    seed: Number(seedText),
+    reader,
+    monitoredAt,
+    user,
+    keys,
+    args,
+  };
 }

@@ -1,7 +1,8 @@
-/** Small answers that clients and tools of Redis ask for: READONLY READWRITE ASKING ROLE LASTSAVE TIME MODULE. */
-import { OK } from '@kvd/redis';
+/** Small answers that clients and tools of Redis ask for: READONLY READWRITE ASKING ROLE LASTSAVE TIME MODULE LOLWUT. */
+import { integerOf, OK, optionName, verbatim } from '@kvd/redis';
 import type { Call, CommandSpec } from '../command-spec.ts';
 import { container, family } from '../spec-builders.ts';
+import { KVD_VERSION, REDIS_VERSION } from './info.ts';
 
 const ok = (call: Call): void => call.reply(OK);
 const emptyList = (call: Call): void => call.reply([]);
@@ -13,6 +14,12 @@ function time(call: Call): void {
 
 export function timeReply(nowMs: number): readonly string[] {
   return [`${Math.floor(nowMs / 1000)}`, `${(nowMs % 1000) * 1000}`];
+}
+
+/** Redis 7 draws nothing either. Clients look for `Redis ver.` in the reply. */
+function lolwut({ args, reply }: Call): void {
+  if (args.length > 2 && optionName(args[1]) === 'VERSION') integerOf(args[2]);
+  reply(verbatim(`kvd ${KVD_VERSION}, compatible with Redis ver. ${REDIS_VERSION}\n`));
 }
 
 const FAST = ['loading', 'stale', 'fast'] as const;
@@ -27,5 +34,6 @@ export const SERVER_COMMANDS: readonly CommandSpec[] = [
   clusterClient('readwrite', 1, ok),
   status('role', 1, (call) => call.reply(['master', 0, []]), { flags: ['noscript', ...FAST] }),
   status('lastsave', 1, (call) => call.reply(Math.floor(call.services.nowMs() / 1000))),
+  server('lolwut', -1, lolwut, { flags: ['readonly', 'fast'] }),
   server('time', 1, time, { flags: FAST }),
 ];

@@ -248,6 +248,11 @@ export class RecordKeeper {
     }
   }
 
+  /** Like `keys`, while a batch may be open. Expired keys count until they are removed. */
+  keysInMemory(database: number, runs: readonly SlotsOfRun[]): KeyCount {
+    return this.#storedKeys(database, runs, 'countInMemory');
+  }
+
   /** Like `keys`, but it throws StillCounting after a mass expiry. The next call continues. */
   exactKeys(database: number, runs: readonly SlotsOfRun[], nowMs: number): KeyCount {
     const { expiry, summaries } = this.stores;
@@ -276,10 +281,10 @@ export class RecordKeeper {
     return progress === 1 ? { keys, expiring } : { keys: expected(keys), expiring: expected(expiring) };
   }
 
-  #storedKeys(database: number, runs: readonly SlotsOfRun[]): KeyCount {
+  #storedKeys(database: number, runs: readonly SlotsOfRun[], how: 'count' | 'countInMemory' = 'count'): KeyCount {
     let [keys, expiring] = [0, 0];
     for (const { from, to } of runs) {
-      const counted = this.stores.sums.count(database, from, to);
+      const counted = this.stores.sums[how](database, from, to);
       keys += counted.keys;
       expiring += counted.expiring;
     }

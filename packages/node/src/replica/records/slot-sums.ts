@@ -124,6 +124,11 @@ export class SlotSums {
   /** The key counts of one database in the slots from `fromSlot` to `toSlot`, inclusive. */
   count(database: number, fromSlot: number, toSlot: number): KeyCount {
     this.#refresh(fromSlot, toSlot);
+    return this.countInMemory(database, fromSlot, toSlot);
+  }
+
+  /** Like `count`, but it reloads nothing. So it may be called while a batch is open, which the engine does not show yet. */
+  countInMemory(database: number, fromSlot: number, toSlot: number): KeyCount {
     const { lanes } = this.#part(database);
     let [keys, expiring] = [0, 0];
     for (let at = fromSlot * LANES; at < (toSlot + 1) * LANES; at += LANES) {
