@@ -112,6 +112,22 @@ for (const { program, isInstalled } of SERVER_PROGRAMS) {
   });
 }
 
+test('what kvctl export wrote imports equal, in both formats', async () => {
+  const channel = await connectTo(cluster.port);
+  onTestFinished(() => channel.close());
+  const say = (text: string) => channel.sendAll(text.split('; ').map((command) => command.split(' ')));
+  await fillWithEveryEncoding({ channel, say, hasFieldExpiry: true });
+  await kvd.send(['FUNCTION', 'LOAD', "#!lua name=lib\nredis.register_function('one', function() return 1 end)"]);
+  const [expected, file] = [await contentsOf(cluster.port), join(scratchDirectory(), 'keys')];
+  for (const format of ['resp', 'ndjson']) {
+    writeFileSync(file, exported('--format', format));
+    await say('FLUSHALL; FUNCTION FLUSH');
+    expect(await importJson(file, '--verify')).toMatchObject({ code: 0, written: Object.keys(expected).length });
+    expect(await contentsOf(cluster.port)).toEqual(expected);
+    expect(await kvd.send(['FUNCTION', 'LIST'])).toHaveLength(format === 'resp' ? 1 : 0);
+  }
+});
+
 test('a corrupted or truncated file is refused before anything is written', async () => {
   const redis = await startRedis();
   await redis.say('MSET a 1 b 2 c needle; SAVE');
@@ -121,7 +137,8 @@ test('a corrupted or truncated file is refused before anything is written', asyn
   const cases = [
     [flipped, 'its checksum is'],
     [bytes.subarray(0, -12), 'ends too early'],
-    [Buffer.alloc(0), 'does not begin'],
+    [Buffer.alloc(0), 'is empty'],
+    [Buffer.from('something else'), 'does not begin'],
   ] as const;
   for (const [content, problem] of cases) {
     writeFileSync(join(redis.directory, 'bad.rdb'), content);

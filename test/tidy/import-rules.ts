@@ -150,7 +150,7 @@ const CLI_FILE_READERS = [
   'kvd/certs.ts',
   'kvctl/backup/store.ts',
   'kvctl/tls-files.ts',
-  'kvctl/transfer/rdb-files.ts',
+  'kvctl/transfer/import-file.ts',
   'kvd/format-check.ts',
   'kvd/cluster-state-file.ts',
   'scaling/provisioners.ts',

@@ -4,7 +4,7 @@ export { readDumpPayload } from './dump-payload.ts';
 export { buildDumpPayload } from './payload-builder.ts';
 export type { ByteSource } from './rdb-cursor.ts';
 export { type RdbElement, type RdbValue, StringTooLarge, type ValueType } from './rdb-format.ts';
-export { checkRdb, type RdbEntry, type RdbLibrary, type RdbSummary, readRdb } from './rdb-reader.ts';
+export { checkRdb, libraryOfCode, type RdbEntry, type RdbLibrary, type RdbSummary, readRdb } from './rdb-reader.ts';
 export * from './stream-elements.ts';
 export { chunksOf, commandsToAdd, stringCommands } from './value-commands.ts';
 export { formatDouble as textOfScore } from '../resp/encoder.ts';

@@ -108,9 +108,14 @@ function* readEntries(cursor: RdbCursor, version: number): Generator<RdbEntry> {
   }
 }
 
-function libraryEntry(code: Buffer): RdbEntry {
+export function libraryOfCode(code: Buffer): RdbLibrary {
   const name = /name=["']?(\w+)/i.exec(code.toString('latin1', 0, 4096))?.[1] ?? 'without a name';
-  return { kind: 'extra', what: `the function library ${name}`, library: { name, code } };
+  return { name, code };
+}
+
+function libraryEntry(code: Buffer): RdbEntry {
+  const library = libraryOfCode(code);
+  return { kind: 'extra', what: `the function library ${library.name}`, library };
 }
 
 /** Passes what only matters to the server that loads the file. Returns false if the code is no such opcode. */

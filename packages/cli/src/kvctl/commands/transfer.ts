@@ -11,8 +11,9 @@ const REDIS_PORT = 6379;
 const ALL_DATABASES = 'import copies all databases, and keeps their numbers';
 
 export function addImport({ add, terminal, environment }: KvctlBuilder): void {
-  const command = add('import [files...]', 'copy the keys of a Redis or Valkey, or of its RDB files', [
+  const command = add('import [files...]', 'copy the keys of a Redis or Valkey, of its RDB files, or of an export', [
     'kvctl import dump.rdb --verify',
+    'kvctl import keys.resp                                  # what kvctl export wrote, in either format',
     'kvctl import --from redis://10.0.0.5:6379               # one server, or any node of a cluster',
     'kvctl import --from redis://10.0.0.5:6379 --follow      # keep up until Ctrl-C',
     'kvctl import --from redis://10.0.0.5:6379 --consistent  # for BullMQ, Celery, Sidekiq or RQ',
@@ -74,8 +75,7 @@ function sourceOf(
   environment: Environment,
 ): ConnectionTarget | readonly string[] {
   if (files.some((file) => /^rediss?:\/\//.test(file))) throw badUsage('a URL goes after --from');
-  if ((flags['from'] === undefined) === (files.length === 0))
-    throw badUsage('name either RDB files or --from redis://…');
+  if ((flags['from'] === undefined) === (files.length === 0)) throw badUsage('name either files or --from redis://…');
   if (files.length > 0 && flags['follow'] === true) throw badUsage('--follow needs --from redis://…');
   if (files.length > 0) return files.map(localPath);
   const url = String(flags['from']);

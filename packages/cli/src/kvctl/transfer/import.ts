@@ -1,4 +1,4 @@
-/** `kvctl import`: the order of its phases, for RDB files, a running Redis, and a Redis that is followed. */
+/** `kvctl import`: the order of its phases, for files, a running Redis, and a Redis that is followed. */
 import { shown } from '../../byte-text.ts';
 import { CliError } from '../../errors.ts';
 import { printable } from '../../output.ts';
@@ -13,7 +13,7 @@ import type { KeyName } from './key-data.ts';
 import { type Layout, Layouts } from './layouts.ts';
 import { LibraryImport } from './libraries.ts';
 import { Loader, type LoaderOptions, type LoadReport } from './loader.ts';
-import { RdbSource } from './rdb-files.ts';
+import { FileSource } from './file-source.ts';
 import { RedisSource } from './redis-source.ts';
 import { brokenLinkOf, expectHeartbeat, writeMarkOf } from './source-watch.ts';
 import type { Source } from './source.ts';
@@ -21,7 +21,7 @@ import { type Verification, verify } from './verify.ts';
 
 export interface ImportOptions extends LoaderOptions {
   readonly target: ConnectionTarget;
-  /** A server, or the paths of RDB files. */
+  /** A server, or the paths of RDB files and exports. */
   readonly from: ConnectionTarget | readonly string[];
   readonly mode: 'copy' | 'follow' | 'verify-only';
   /** For each database that gets keys. Undefined: they keep theirs. */
@@ -41,7 +41,7 @@ export async function runImport(options: ImportOptions, terminal: Terminal): Pro
   let client: ClusterClient | undefined;
   let report: ImportReport;
   try {
-    source = 'host' in from ? await RedisSource.open(from) : await RdbSource.open(from, job.signal);
+    source = 'host' in from ? await RedisSource.open(from) : await FileSource.open(from, job.signal);
     client = await ClusterClient.open(target);
     report = await new Import(options, { client, job, terminal }).run(source);
   } finally {

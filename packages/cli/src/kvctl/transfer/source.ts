@@ -1,4 +1,4 @@
-/** What an import reads from: RDB files, or a running Redis. */
+/** What an import reads from: files, or a running Redis. */
 import type { RdbLibrary, RdbValue } from '@kvd/node/rdb';
 import type { KeyData, KeyName, KeyProblem } from './key-data.ts';
 

@@ -191,7 +191,7 @@ it('expired keys, and members that are too long for kvd, are counted and not ret
 });
 
 it.each([
-  ['', 'name either RDB files or --from'],
+  ['', 'name either files or --from'],
   ['dump.rdb --follow', '--follow needs --from'],
   ['redis://:secret@127.0.0.1', 'a URL goes after --from'],
   ['--from http://:secret@127.0.0.1', '(from the flag --from) must be redis'],

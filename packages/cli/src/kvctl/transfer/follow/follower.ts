@@ -17,7 +17,9 @@ import { idOf, type KeyName, type KeyProblem, PROBLEMS_NAMED_MAX } from '../key-
 import { writeKey } from '../key-writer.ts';
 import type { Layouts } from '../layouts.ts';
 import type { LoadReport } from '../loader.ts';
-import { RdbFile, RdbSource } from '../rdb-files.ts';
+import { FileSource } from '../file-source.ts';
+import { ImportFile } from '../import-file.ts';
+import { checkRdbFile, streamDatabaseOf } from '../rdb-files.ts';
 import type { RedisNode } from '../redis-servers.ts';
 import type { RedisSource } from '../redis-source.ts';
 import type { KeyCopy } from '../source-key-reader.ts';
@@ -61,7 +63,7 @@ export class Follower {
   readonly #client: ClusterClient;
   readonly #layouts: Layouts;
   readonly #links: readonly ReplicaLink[];
-  readonly #files: RdbFile[] = [];
+  readonly #files: ImportFile[] = [];
   readonly #failure = new AbortController();
   readonly #signal: AbortSignal;
   readonly #counts = { received: 0, replayed: 0, copied: 0 };
@@ -98,22 +100,22 @@ export class Follower {
    * Fetches the snapshots, and starts to record the streams. The caller loads the snapshots before the first round.
    * Resolves with undefined if one has an encoding that kvd does not know; the caller must then call `copyAll`.
    */
-  async start(): Promise<RdbSource | undefined> {
+  async start(): Promise<FileSource | undefined> {
     const starting = this.#links.map(async (link) => {
-      const file = RdbFile.temporary(`the snapshot of ${link.node.address}`);
+      const file = ImportFile.temporary(`the snapshot of ${link.node.address}`);
       this.#files.push(file);
       await link.receiveSnapshot(file);
-      link.follow(this.#recorder(link, file.streamDatabase())).catch((error: unknown) => this.#failure.abort(error));
-      return file
-        .check(this.#signal)
-        .catch((error: Error) => (error.cause instanceof NodeError ? undefined : Promise.reject(error)));
+      link.follow(this.#recorder(link, streamDatabaseOf(file))).catch((error: unknown) => this.#failure.abort(error));
+      return checkRdbFile(file, this.#signal).catch((error: Error) =>
+        error.cause instanceof NodeError ? undefined : Promise.reject(error),
+      );
     });
     const summaries = await Promise.all(starting).catch((error: unknown) => {
       this.#failure.abort(error);
       throw this.#signal.reason;
     });
     this.#hasFieldExpiry ||= summaries.some((summary) => summary?.hasFieldExpiry !== false);
-    if (summaries.every((summary) => summary !== undefined)) return new RdbSource(this.#files, summaries);
+    if (summaries.every((summary) => summary !== undefined)) return new FileSource(summaries);
     for (const file of this.#files) file.close();
     return undefined;
   }

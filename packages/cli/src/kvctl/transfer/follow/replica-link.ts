@@ -7,7 +7,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { CliError } from '../../../errors.ts';
 import { ErrorReply, openSocket } from '../../wire.ts';
 import { type Command, encodeCommand, loginOf } from '../channel.ts';
-import type { RdbFile } from '../rdb-files.ts';
+import type { ImportFile } from '../import-file.ts';
 import { mayPass, RECONNECT_AFTER_MS, RECONNECT_FOR_MS, type RedisNode, sourceError } from '../redis-servers.ts';
 import { RespReader } from '../resp-reader.ts';
 
@@ -34,7 +34,7 @@ export class ReplicaLink {
   }
 
   /** Asks for a full synchronization, and stores its snapshot. Throws CliError. */
-  async receiveSnapshot(file: RdbFile): Promise<void> {
+  async receiveSnapshot(file: ImportFile): Promise<void> {
     try {
       const { reader, reply } = await this.#connect(['PSYNC', '?', '-1']);
       const [, id, offset] = /^\+FULLRESYNC (\S+) (\d+)$/.exec(reply) ?? [];
@@ -139,7 +139,7 @@ export class ReplicaLink {
 }
 
 /** A diskless transfer has no length, and ends with the random mark that it announced. */
-async function receiveUntilMark(reader: RespReader, file: RdbFile, mark: Buffer): Promise<void> {
+async function receiveUntilMark(reader: RespReader, file: ImportFile, mark: Buffer): Promise<void> {
   let tail: Buffer = Buffer.alloc(0);
   while (!tail.equals(mark)) {
     const bytes = Buffer.concat([tail, await reader.some(Infinity)]);
