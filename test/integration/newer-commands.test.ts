@@ -118,7 +118,9 @@ describe.each([
 
   test.each([other, (database + 2) % 3])('MOVE takes a key and its deadline to database %i', async (target) => {
     const move = `MOVE k ${target}`;
-    expect(await say(move, `RPUSH k a; EXPIREAT k ${FAR}`, move, 'RPUSH k b', move, 'LLEN k')).toBe('0; 1; 1; 1; 1; 0; 1');
+    expect(await say(move, `RPUSH k a; EXPIREAT k ${FAR}`, move, 'RPUSH k b', move, 'LLEN k')).toBe(
+      '0; 1; 1; 1; 1; 0; 1',
+    );
     expect(await say(`SELECT ${target}; LRANGE k 0 -1; EXPIRETIME k`)).toBe(`OK; a; ${FAR}`);
     expect(await published()).toBe('rpush expire move_to move_from rpush');
     expect(await say(move, 'MOVE k 16; MOVE k x')).toMatch(/are the same; .*out of range; .*not an integer/);
@@ -138,7 +140,9 @@ describe.each([
 
   test('a transaction may move a key, unless it then uses the key', async () => {
     expect(await say(`SET k v; MULTI; MOVE k ${other}; GET k; EXEC; GET k`)).toMatch(/EXECABORT.*; v$/);
-    expect(await say(['EVAL', `return server.call('move', 'k', ${other})`, '1', 'k'])).toContain('stays in its database');
+    expect(await say(['EVAL', `return server.call('move', 'k', ${other})`, '1', 'k'])).toContain(
+      'stays in its database',
+    );
     expect(await say(`MULTI; SET k w; MOVE k ${other}; EXEC; GET k`)).toBe('OK; OK 1; nil');
   });
 
@@ -150,4 +154,9 @@ describe.each([
     );
     expect(await say(`MULTI; COPY k {k}2 DB ${database}; DEL k; EXEC`)).toBe('OK; 1 1');
   });
+});
+
+test.each([0, 2])('one HSET takes 150 000 fields in database %i', async (database) => {
+  const hset = ['HSET', 'large', ...Array.from({ length: 300_000 }, (_, i) => `${i}`)];
+  expect(await say(`RESET; SELECT ${database}`, hset, 'HLEN large')).toBe('RESET; OK; 150000; 150000');
 });

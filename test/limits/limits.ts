@@ -25,6 +25,7 @@ const ARGUMENT_BYTES = 100;
 const FILLER = Buffer.alloc(80 * MIB, 'a value that compresses well, ');
 const VALUE = bytes(MIB - 200);
 const LIBRARY = "#!lua name=large\nredis.register_function('one', function() return 1 end)";
+const TOO_MANY_ARGUMENTS = /Protocol error: (invalid multibulk length|the request exceeds)|at most \d+ arguments/;
 const TOO_MUCH_MEMORY = /^ERR kvd: a command or transaction can use at most \d+ MB/;
 
 function bytes(length: number): Buffer {
@@ -56,6 +57,11 @@ function members(count: number, key: string): Words[] {
 
 const transactionBytes = (memoryBytes: number): number => (memoryBytes * 3) / 16;
 const atomicRecords = (memoryBytes: number): number => Math.min(65_536, memoryBytes / (16 * KIB));
+const requestArguments = (memoryBytes: number, kind: Kind): number =>
+  Math.min(
+    1_048_576,
+    kind === 'consistent' ? memoryBytes / 1280 : Math.max(66 * MIB, memoryBytes / 2 - 128 * MIB) / (ARGUMENT_BYTES + 7),
+  );
 const queuedArguments = (): number => (65 * MIB) / (ARGUMENT_BYTES + 4);
 const writtenBytes = (memoryBytes: number): number => Math.min(memoryBytes / 16 + MIB, 256 * MIB);
 
@@ -90,15 +96,29 @@ export const LIMITS: readonly Limit[] = [
   },
   {
     name: 'arguments of RPUSH',
-    size: () => 262_144,
+    size: requestArguments,
     request: (size, key) => [['RPUSH', key, ...times(size, String)]],
-    error: /Protocol error: invalid multibulk length/,
+    error: TOO_MANY_ARGUMENTS,
   },
   {
     name: 'arguments of MGET',
-    size: () => 262_144,
+    size: requestArguments,
     request: (size, key) => [['MGET', ...times(size, (i) => `${key.slice(1, -1)}:${i}`)]],
-    error: /Protocol error: invalid multibulk length/,
+    error: TOO_MANY_ARGUMENTS,
+  },
+  {
+    name: 'arguments of an atomic command',
+    only: 'default',
+    size: () => 262_144,
+    request: (size, key) => [['EVAL', 'return #ARGV', 1, key, ...times(size, String)]],
+    error: /can have at most 262144 arguments/,
+  },
+  {
+    name: 'arguments of a command that combines keys',
+    only: 'consistent',
+    size: () => 262_144,
+    request: (size, key) => [['BITOP', 'OR', key, ...times(size, () => key)]],
+    error: /can have at most 262144 arguments/,
   },
   {
     name: 'MiB of a request',

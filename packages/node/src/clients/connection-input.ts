@@ -7,7 +7,7 @@
  * client reads only after the node has taken all its requests. So its requests are read ahead, but not started.
  */
 import { Buffer } from 'node:buffer';
-import { type Command, REQUEST_LIMITS, RespDecoder, UNAUTHENTICATED_LIMITS } from '@kvd/redis';
+import { type Command, REQUEST_BYTES_MAX, RespDecoder, UNAUTHENTICATED_LIMITS } from '@kvd/redis';
 import type { MemoryAccount } from '../requests/memory-account.ts';
 import type { Socket } from '../runtime/runtime.ts';
 import type { Session } from '../sessions/session.ts';
@@ -94,7 +94,7 @@ export class ConnectionInput {
   /** Unauthenticated clients have lower limits. Returns true if the limits have changed. */
   updateLimits(): boolean {
     const before = this.#decoder.limits;
-    this.#decoder.limits = this.#session.authenticated ? REQUEST_LIMITS : UNAUTHENTICATED_LIMITS;
+    this.#decoder.limits = this.#session.authenticated ? this.#session.clients.requestLimits : UNAUTHENTICATED_LIMITS;
     return this.#decoder.limits !== before;
   }
 
@@ -108,7 +108,9 @@ export class ConnectionInput {
   get isOverLimit(): boolean {
     const { requests } = this.#session.clients;
     const isGrowing = this.hasMore && this.flow !== 'paused' && this.#decoder.isWithinCommand;
-    return isGrowing && requests.isFull && requests.isTooLarge(this.memory.heldBytes);
+    if (!isGrowing || !requests.isFull || !requests.isTooLarge(this.memory.heldBytes)) return false;
+    // The gauge has room for the bytes of one largest request. The overhead of very many arguments comes on top.
+    return requests.isFullWithout(Math.max(0, this.#decoder.waitingBytes - REQUEST_BYTES_MAX));
   }
 
   /** Call it every few seconds. True if the node has waited too long for the rest of a command. */

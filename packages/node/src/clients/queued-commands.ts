@@ -4,12 +4,13 @@
  */
 import { Buffer } from 'node:buffer';
 import { type Command, errorOf, failure, nameOf, REQUEST_BYTES_MAX, type RespValue, simple } from '@kvd/redis';
-import { takesKeys } from '../commands/command-spec.ts';
+import { onlyKeyOf, takesKeys } from '../commands/command-spec.ts';
+import { commandChain } from '../commands/command-table.ts';
 import { resolve, type Resolved } from '../commands/dispatch.ts';
 import { TOO_MANY_REQUESTS } from '../commands/common/reply-errors.ts';
 import { execSpec, watchSpec, whyNotInside } from '../commands/connection/transactions.ts';
 import { withoutOwnDatabase } from '../commands/keys/copy.ts';
-import { storeEarly } from '../commands/scripts/shipping.ts';
+import { isScript, storeEarly } from '../commands/scripts/shipping.ts';
 import { whyNotWhileSubscribed } from '../commands/pubsub/pubsub.ts';
 import { onOwnPort } from '../commands/sentinel/port-commands.ts';
 import { showToMonitors } from '../commands/server/monitor.ts';
@@ -18,10 +19,15 @@ import { changesRights, whyNotPermitted } from '../commands/access/authorization
 import { COMMAND, PackedList } from '../requests/packed-list.ts';
 import { type QueuedCommands, type WatchedKey, watchName } from '../sessions/queued.ts';
 import type { Session } from '../sessions/session.ts';
+import { MANY_ARGUMENTS } from '../settings/client-limits.ts';
 
 const QUEUED = simple('QUEUED');
 const TOO_LONG = failure(`ERR kvd: the commands of a transaction exceed ${REQUEST_BYTES_MAX} bytes`);
 const TOO_MANY_WATCHED = failure(`ERR kvd: the watched keys exceed ${REQUEST_BYTES_MAX} bytes; UNWATCH forgets them`);
+const TOO_MANY_ARGUMENTS = failure(
+  `ERR kvd: this command can have at most ${MANY_ARGUMENTS} arguments; send it in smaller parts`,
+);
+const KEY_BY_KEY: ReadonlySet<string> = new Set(['mget', 'mset', 'del', 'unlink', 'exists', 'touch']);
 /** Approximate memory overhead of a watched key, beyond its bytes. */
 const WATCHED_KEY_BYTES = 400;
 /** These commands run at once and are not queued. */
@@ -40,6 +46,8 @@ export function resolveFor(services: NodeServices, session: Session, args: Comma
   if (resolved.name !== '') session.lastCommand = resolved.name;
   // The client will get NOAUTH, and nothing may be queued for it.
   if (!session.authenticated) return resolved;
+  if (args.length > MANY_ARGUMENTS && !takesMany(args))
+    resolved = { spec: undefined, name: resolved.name, refusal: TOO_MANY_ARGUMENTS };
   if (session.user !== undefined) resolved = authorized(services, session, args, resolved);
   const refusal = resolved.spec && whyNotWhileSubscribed(session, resolved.name);
   if (refusal !== undefined) return { spec: undefined, name: resolved.name, refusal };
@@ -79,6 +87,13 @@ export function resolveFor(services: NodeServices, session: Session, args: Comma
     queued.changesRights ||= changesRights(session, resolved.name, args);
   }
   return { spec: undefined, name: resolved.name, refusal: problem ?? QUEUED };
+}
+
+/** Other commands keep much more than a Buffer for each argument, such as an open collection or a subscription. */
+function takesMany(args: Command): boolean {
+  return commandChain(args).every(
+    ([{ spec, name }, own]) => spec.behind || onlyKeyOf(spec, own) || isScript(own) || KEY_BY_KEY.has(name),
+  );
 }
 
 /** None of the transaction's commands will run, so other clients get their memory. */

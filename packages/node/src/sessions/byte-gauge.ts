@@ -25,6 +25,11 @@ export class ByteGauge {
     return this.bytes > this.#limits.bytesMax;
   }
 
+  /** No room is left, even if `bytes` of the total do not count. */
+  isFullWithout(bytes: number): boolean {
+    return this.bytes - bytes > this.#limits.bytesMax;
+  }
+
   /** Replaces the number of bytes counted for a connection. */
   change(before: number, now: number): void {
     if (before === now) return;

@@ -1,5 +1,5 @@
 /** The clients of one node, and what is counted over all of them. */
-import { REQUEST_BYTES_MAX } from '@kvd/redis';
+import { REQUEST_BYTES_MAX, REQUEST_LIMITS, type RequestLimits } from '@kvd/redis';
 import { CONNECTIONS_MAX } from '../settings/client-limits.ts';
 import { ScanMemory } from './scan-cursor.ts';
 import { type LiveSettings, liveSettings } from '../settings/live-settings.ts';
@@ -11,6 +11,7 @@ import { DenialLog } from '../stats/denial-log.ts';
 import { LoginLimit } from './login-limit.ts';
 import { LargeRequests } from './large-requests.ts';
 import { MAX_MEMORY_BYTES, memoryShares } from '../settings/memory-shares.ts';
+import { requestMemoryBytesMax } from '../settings/transaction-sizes.ts';
 import { SlowLog } from '../stats/slow-log.ts';
 import { LimitedWarnings } from '../runtime/limited-warnings.ts';
 import { TimeHistogram } from '../stats/histograms.ts';
@@ -45,6 +46,8 @@ export class ClientRegistry<Session extends { readonly id: number } = { readonly
   readonly output: ByteGauge;
   /** Bytes of commands that are unanswered, queued by MULTI, or incomplete. */
   readonly requests: ByteGauge;
+  /** The limits on one request of an authenticated client. */
+  readonly requestLimits: RequestLimits;
   readonly admission = new Admission();
   /** Writes of large values that are running or wait for their turn. */
   readonly large: LargeRequests;
@@ -83,6 +86,7 @@ export class ClientRegistry<Session extends { readonly id: number } = { readonly
     this.settings = settings;
     this.slowLog = new SlowLog(settings);
     const { accountBytes, replyBytes, requestBytes, largeRequestBytes } = memoryShares(maxMemoryBytes);
+    this.requestLimits = { ...REQUEST_LIMITS, memoryBytesMax: requestMemoryBytesMax(maxMemoryBytes) };
     this.large = new LargeRequests(largeRequestBytes);
     this.output = new ByteGauge({ pauseBytes: replyBytes, bytesMax: replyBytes * 2 });
     this.requests = new ByteGauge({

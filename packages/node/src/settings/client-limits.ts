@@ -50,3 +50,5 @@ export const UNAUTHENTICATED_OUTPUT_BYTES = 64 * 1024;
 export const UNAUTHENTICATED_MAX = 1024;
 /** How long a connection may stay unauthenticated. */
 export const AUTHENTICATION_MS = 10_000;
+/** Only scripts, commands on one key, and those that handle each key by itself may have more arguments. */
+export const MANY_ARGUMENTS = 262_144;

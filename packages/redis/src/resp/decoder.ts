@@ -159,9 +159,20 @@ export class RespDecoder {
     if (Number.isNaN(length) || length < 0 || length > REQUEST_LIMITS.bulkBytesMax) this.#fail('invalid bulk length');
     if (length > bulkBytesMax) this.#fail(`${adjective} bulk length`);
     this.#argumentBytes += length + ARGUMENT_OVERHEAD_BYTES;
-    if (this.#argumentBytes > requestBytesMax) this.#fail(`the request exceeds ${requestBytesMax} bytes`);
+    if (this.#argumentBytes > requestBytesMax) this.#checkLargeRequest();
     this.#bulkLength = length;
     return true;
+  }
+
+  #checkLargeRequest(): void {
+    const { requestBytesMax, memoryBytesMax } = this.limits;
+    const overheadBytes = ARGUMENT_OVERHEAD_BYTES * (this.#argumentCount - this.#argumentsLeft + 1);
+    if (this.#argumentBytes - overheadBytes > requestBytesMax)
+      this.#fail(`the request exceeds ${requestBytesMax} bytes`);
+    if (this.#argumentBytes <= memoryBytesMax) return;
+    this.#fail(
+      `the request exceeds ${memoryBytesMax} bytes, counting ${ARGUMENT_OVERHEAD_BYTES} more for each argument; send it in smaller parts, or raise max-memory-bytes`,
+    );
   }
 
   /** Reads a line of a type byte and a number; NaN when it is no number, `undefined` when the line is not complete. */

@@ -4,13 +4,13 @@
 export const REPLY_BYTES_MAX = 64 * 1024 * 1024;
 /** Largest bulk string that is read at all; what a node stores is limited by `maxValueBytes`, in the command. */
 export const BULK_BYTES_MAX = 64 * 1024 * 1024;
-/** Enough for an MSET of 100,000 keys, with some to spare. */
-export const ARGUMENTS_MAX = 262_144;
+/** The limit of Redis up to version 6. */
+export const ARGUMENTS_MAX = 1024 * 1024;
 /** The approximate memory overhead of an argument. For short arguments it is nearly all of their memory. */
 export const ARGUMENT_OVERHEAD_BYTES = 100;
 /** The longest inline command, and the longest line that declares a length. */
 export const LINE_BYTES_MAX = 64 * 1024;
-/** The limit on all arguments of one command: the largest bulk string, plus room for keys and options. */
+/** The limit on the bytes of all arguments of one command: the largest bulk string, plus room for keys and options. */
 export const REQUEST_BYTES_MAX = BULK_BYTES_MAX + 1024 * 1024;
 
 /** The limits of one request. */
@@ -19,6 +19,8 @@ export interface RequestLimits {
   readonly bulkBytesMax: number;
   readonly lineBytesMax: number;
   readonly requestBytesMax: number;
+  /** The limit on the arguments together with their overhead. */
+  readonly memoryBytesMax: number;
   /** Stands before `multibulk length` and `bulk length` in the errors, as in Redis. */
   readonly adjective: 'invalid' | 'unauthenticated';
 }
@@ -28,6 +30,7 @@ export const REQUEST_LIMITS: RequestLimits = Object.freeze({
   bulkBytesMax: BULK_BYTES_MAX,
   lineBytesMax: LINE_BYTES_MAX,
   requestBytesMax: REQUEST_BYTES_MAX,
+  memoryBytesMax: Infinity,
   adjective: 'invalid',
 });
 
@@ -37,5 +40,6 @@ export const UNAUTHENTICATED_LIMITS: RequestLimits = Object.freeze({
   bulkBytesMax: 16 * 1024,
   lineBytesMax: 1024,
   requestBytesMax: 20 * 1024,
+  memoryBytesMax: Infinity,
   adjective: 'unauthenticated',
 });

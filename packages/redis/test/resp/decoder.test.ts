@@ -142,9 +142,9 @@ describe('limits', () => {
   });
 
   test('what is exactly at a limit is taken', () => {
-    expect(all(`*${ARGUMENTS_MAX}\r\n${'$0\r\n\r\n'.repeat(ARGUMENTS_MAX)}`)).toEqual([
-      new Array(ARGUMENTS_MAX).fill(''),
-    ]);
+    const many = new RespDecoder();
+    many.push(Buffer.from(`*${ARGUMENTS_MAX}\r\n${'$0\r\n\r\n'.repeat(ARGUMENTS_MAX)}`));
+    expect(many.next()?.length).toBe(1_048_576);
     expect(all(`${'x'.repeat(LINE_BYTES_MAX - 1)}\r\n`)).toEqual(
       ['x'.repeat(LINE_BYTES_MAX - 1)].map((word) => [word]),
     );
@@ -166,6 +166,14 @@ describe('limits', () => {
     decoder.push(Buffer.from(`${'c'.repeat(498)}\r\n`));
     expect(decoder.next()).toHaveLength(1001);
     expect(decoder.waitingBytes).toBe(0);
+  });
+
+  test('the overhead of arguments counts towards the limit on memory, and not towards that on bytes', () => {
+    const decoder = new RespDecoder();
+    decoder.limits = { ...decoder.limits, requestBytesMax: 2, memoryBytesMax: 2 + 2 * ARGUMENT_OVERHEAD_BYTES };
+    decoder.push(Buffer.from(`*2\r\n${'$1\r\nk\r\n'.repeat(2)}*3\r\n${'$0\r\n\r\n'.repeat(3)}`));
+    expect(decoder.next()).toHaveLength(2);
+    expect(() => decoder.next()).toThrow('raise max-memory-bytes');
   });
 
   test('all arguments of one command together have a limit', () => {

@@ -8,13 +8,14 @@ import type { CommandsOperation, Consistency, SeenKey, SequenceResult, WriteOutc
 import { sequenceResults, VersionVector } from '@kvd/replication';
 import { compactCommands, valueBytesOf } from '@kvd/replication/internal';
 import { bytesIn, failure, type Read, type RespProtocol, type RespValue, spells, valueTooLarge } from '@kvd/redis';
-import { commonSlot } from '../../keyspaces/database-layout.ts';
+import { commonSlot, isConsistent } from '../../keyspaces/database-layout.ts';
 import { hasScripts, PIPELINED } from '../../requests/internal-operations.ts';
 import type { RequestOptions } from '../../requests/request.ts';
 import { SMALL_REQUEST_BYTES } from '../../requests/memory-account.ts';
 import { noteRead } from '../../sessions/queued.ts';
+import { MANY_ARGUMENTS } from '../../settings/client-limits.ts';
 import { TIMEOUT_MS_MAX } from '../../settings/config.ts';
-import { writtenBytesMax } from '../../settings/transaction-sizes.ts';
+import { leaderArgumentsMax, writtenBytesMax } from '../../settings/transaction-sizes.ts';
 import { MEMORY_IN_USE, tooManyBytes } from '../../replica/transactions/request-budget.ts';
 import { type Call, type CommandSpec, derivedCall, isReadOnly, keysOf } from '../command-spec.ts';
 import { publishLeftMessages } from '../compat/old-coordinators.ts';
@@ -23,7 +24,7 @@ import { hasCount, popInSteps } from './large-pops.ts';
 import { removeInSteps } from './large-removals.ts';
 import { consistencyOf, keyProblem, ofReads, sendWrite, settleWrite, watchOf } from '../common/records.ts';
 import { CROSS_SLOT, readFailed, replyFrom, writeFailed, type WriteFailure } from '../common/reply-errors.ts';
-import { featureProblem } from '../compat/features.ts';
+import { FEATURES, featureProblem } from '../compat/features.ts';
 import { afterEarlierMessages, isPublishCommand } from '../pubsub/publish.ts';
 import { withSteps } from '../common/several-writes.ts';
 import { collect, replyInPieces, REST_LOST } from './reply-pieces.ts';
@@ -208,13 +209,15 @@ function problemOf(call: Call, { commands, keys }: CommandsThere): RespValue | u
   return undefined;
 }
 
-/** The error for an argument that is longer than a value may be, or that an older member does not know. */
+/** The error for too many arguments, for one that is longer than a value may be, or for one that an older member lacks. */
 export function argumentProblem(
   { services }: Pick<Call, 'services'>,
   command: readonly Buffer[],
 ): RespValue | undefined {
   const { maxValueBytes } = services.config;
   const { args } = unwrapped(command);
+  const tooMany = args.length > MANY_ARGUMENTS ? whyTooMany(services, args.length) : undefined;
+  if (tooMany !== undefined) return failure(tooMany);
   for (let i = 1; i < args.length; i++) {
     const { length } = args[i] as Buffer;
     // RESTORE checks each element of its payload. Internal commands carry no values.
@@ -222,4 +225,13 @@ export function argumentProblem(
     if (internalSpec(args) === undefined) return valueTooLarge(length, maxValueBytes);
   }
   return featureProblem(services, args);
+}
+
+/** A coordinator decodes the commands of all entry nodes before it can refuse one. A leader takes them in turns. */
+function whyTooMany(services: Call['services'], count: number): string | undefined {
+  const [most, advice] = isConsistent(services)
+    ? [leaderArgumentsMax(services.config), 'raise max-memory-bytes']
+    : [MANY_ARGUMENTS, 'use a consistent database'];
+  if (count <= most) return services.versions.refusalOf(FEATURES.manyArguments);
+  return `ERR kvd: a command that runs atomically can have at most ${most} arguments here; send it in smaller parts, or ${advice}; nothing was done`;
 }
