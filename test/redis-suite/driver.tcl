@@ -47,16 +47,23 @@ replace send_data_packet {fd status data {elapsed 0}} {
             set mark " in $::curfile\n"
             set at [string first $mark $data]
             say failed [string range $data 0 $at-1] [string range $data $at+[string length $mark] end]
-            # The test may have left a transaction open, a reply unread, or the clients paused.
+            # The test may have left a transaction open, a reply unread, the clients paused, or the database full.
             lassign $::before protocol raw deferred
             reconnect
             r client unpause
+            reset_limit
             set ::protocol 2
             if {$protocol ne {2}} { r hello $protocol }
             r readraw $raw
             r deferred $deferred
         }
     }
+}
+
+# One unit reads access times, which kvd keeps only in a database with an eviction policy.
+define reset_limit {} {
+    set policy [expr {$::unit eq {unit/introspection-2} ? {allkeys-lru} : {noeviction}}]
+    r config set maxmemory 0 maxmemory-policy $policy
 }
 
 # How the connection of the tests is read.
@@ -85,6 +92,7 @@ replace start_server {options {code undefined}} {
         reconnect
         # So that a busy machine makes no test fail.
         r kvd.keyspace set default timeout 30000 durability os
+        reset_limit
         r flushall
         r function flush
         if {[catch { uplevel 1 $code } error]} {

@@ -5,7 +5,9 @@ export const STEP_LIMIT = different(
   'A limit on steps ends a long script. There is no `lua-time-limit`, and no `BUSY` reply.',
 );
 
-const SETS_LIMITS = missing('The test sets `maxmemory` or `min-replicas-to-write`.');
+const SETS_LIMITS = missing(
+  '`min-replicas-to-write`, and refusing a script or a library for `maxmemory` before it adds data.',
+);
 const DEBUG = missing('`DEBUG`, `PFDEBUG`, and encoding settings.');
 
 const ofFunctions = (reason: Reason, ...names: readonly string[]): Difference => ({
@@ -28,11 +30,11 @@ export const SCRIPT_DIFFERENCES: readonly Difference[] = [
     'verify OOM on function load and function restore',
     'verify allow-omm allows running any command',
     'deny oom',
-    'deny oom on no-writes function',
   ),
+  // An empty database is within any limit, so the script writes a key that a later test must not find.
+  { ...of(SETS_LIMITS, 'Script - disallow write on OOM'), isSkipped: true },
   of(
     SETS_LIMITS,
-    'Script - disallow write on OOM',
     'allow-oom shebang flag',
     'not enough good replicas',
     'reject script do not cause a Lua stack leak',

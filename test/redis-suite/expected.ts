@@ -5,7 +5,9 @@ import { STREAM_DIFFERENCES } from './expected-streams.ts';
 import { type Difference, different, missing } from './reasons.ts';
 
 const REPLICA = missing('Redis replication.');
-const MEMORY_LIMIT = missing('`maxmemory`, eviction and access times.');
+const MEMORY_LIMIT = missing(
+  'Some uses of `maxmemory`: it limits stored data and is checked when a write runs, and `RESTORE` ignores `IDLETIME` and `FREQ`.',
+);
 const DATABASES = missing('`SWAPDB`.');
 const DEBUG = missing('`DEBUG`, `PFDEBUG`, and encoding settings.');
 const FILES = missing('RDB and AOF files: `SAVE`, `BGSAVE`, `BGREWRITEAOF`.');
@@ -67,11 +69,6 @@ export const UNITS: readonly string[] = [
 export const EXPECTED: readonly Difference[] = [
   ...SCRIPT_DIFFERENCES,
   ...STREAM_DIFFERENCES,
-  {
-    unit: 'unit/pubsub',
-    reason: MEMORY_LIMIT,
-    tests: ['Keyspace notifications: evicted events'],
-  },
   {
     unit: 'unit/tracking',
     reason: different(
@@ -194,17 +191,7 @@ export const EXPECTED: readonly Difference[] = [
     tests: [
       'EXEC fails if there are errors while queueing commands #2',
       'DISCARD should not fail during OOM',
-      'EXEC with only read commands should not be rejected when OOM',
       'EXEC with at least one use-memory command should fail',
-      'MULTI with config error',
-    ],
-  },
-  {
-    unit: 'unit/introspection-2',
-    reason: MEMORY_LIMIT,
-    tests: [
-      'TTL, TYPE and EXISTS do not alter the last access time of a key',
-      'TOUCH alters the last access time of a key',
     ],
   },
   {
@@ -287,7 +274,6 @@ export const EXPECTED: readonly Difference[] = [
       'CONFIG SET with multiple args',
       'CONFIG SET rollback on set error',
       'CONFIG SET rollback on apply error',
-      'CONFIG SET duplicate configs',
       'CONFIG SET set immutable',
       'CONFIG GET hidden configs',
       'CONFIG GET multiple args',

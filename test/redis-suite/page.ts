@@ -10,7 +10,8 @@ checkout and generates this page. \`test/redis-suite/expected.ts\` names the tes
 
 The test files are unmodified. The node runs with \`DURABILITY os\`, and all its databases are
 [single-slot](../guide.md#single-slot-databases). The runner ignores encodings and digests, answers \`DEBUG RELOAD\`,
-\`DEBUG SET-ACTIVE-EXPIRE\` and the like with \`OK\`, and reconnects after a failed test. It runs only the units in the table, so none on
+\`DEBUG SET-ACTIVE-EXPIRE\` and the like with \`OK\`, and reconnects and removes the size limit after a failed test.
+It sets an LRU policy for the unit that reads access times. It runs only the units in the table, so none on
 replication, persistence, ACLs or \`maxmemory\`. It skips a few tests that may wait for ever, pass only by
 chance or make later tests fail, and counts them as not passed. The scripting tests that the suite repeats through \`FCALL\` count twice.
 
