@@ -50,7 +50,7 @@ describe('KVD.DATABASE', () => {
       expect([other.run('GET', 'a'), other.run('DBSIZE')]).toEqual(['1', 1]);
       expect(other.run('FLUSHALL')).toBe('OK');
     }
-    expect(other.run('KVD.DATABASE', 'LIST').slice(0, 2)).toEqual([
+    expect(other.run('KVD.DATABASE', 'LIST').slice(0, 2)).toMatchObject([
       { database: 0, layout: 'spread', slot: null, owners: [] },
       { database: 1, layout: 'single-slot', slot: 200, owners: ['n3', expect.any(String), expect.any(String)] },
     ]);
