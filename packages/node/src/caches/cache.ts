@@ -11,6 +11,7 @@ import { LOADING_PREFIX } from '../keyspaces/loading-markers.ts';
 import { NO_LIMIT, type SizeLimit } from '../keyspaces/size-limits.ts';
 import type { Runtime } from '../runtime/runtime.ts';
 import type { AccessTable, KeyHash } from './access-table.ts';
+import type { PinnedKeys } from './pinned-keys.ts';
 
 /** The keys that are compared for each one that is evicted, as in Redis. */
 const SAMPLES = 5;
@@ -44,6 +45,7 @@ export interface CacheDependencies {
   readonly database: number;
   readonly runtime: Pick<Runtime, 'clock' | 'random'>;
   readonly accesses: AccessTable;
+  readonly pinned: PinnedKeys;
   /** Undefined if no other node needs to know of a read. */
   readonly slotOf: (key: Uint8Array) => number | undefined;
 }
@@ -149,10 +151,21 @@ export class Cache {
     return Math.max(SAMPLES_MIN, victims * SAMPLES);
   }
 
+  /** The key stays until `work` calls `unpin`. */
+  pin(key: Buffer, work: (unpin: () => void) => void): void {
+    this.#deps.pinned.pin(this.database, key, work);
+  }
+
+  isProtected(key: Buffer): boolean {
+    return (
+      key.toString('latin1', 0, LOADING_PREFIX.length) === LOADING_PREFIX || this.#deps.pinned.has(this.database, key)
+    );
+  }
+
   /** The candidates that may go, in their order. */
   victimsAmong(candidates: readonly Candidate[]): readonly Candidate[] {
     return candidates
-      .filter(({ key }) => key.toString('latin1', 0, LOADING_PREFIX.length) !== LOADING_PREFIX)
+      .filter(({ key }) => !this.isProtected(key))
       .map((candidate) => ({ candidate, worth: this.#worthOf(candidate) }))
       .sort((a, b) => a.worth - b.worth)
       .slice(0, Math.ceil(candidates.length / SAMPLES))

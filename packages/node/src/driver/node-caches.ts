@@ -6,6 +6,7 @@ import { type CommandsOperation, DATABASES, sequenceResults, type WriteOperation
 import { AccessTable } from '../caches/access-table.ts';
 import { Cache, NOTHING_HERE } from '../caches/cache.ts';
 import { CacheReports, type CacheStatus } from '../caches/cache-reports.ts';
+import { PinnedKeys } from '../caches/pinned-keys.ts';
 import { isConsistent, slotIn } from '../keyspaces/database-layout.ts';
 import { NO_LIMIT, sizeLimitOf } from '../keyspaces/size-limits.ts';
 import { Evictor } from '../maintenance/eviction/evictor.ts';
@@ -35,6 +36,7 @@ export class NodeCaches {
   readonly #parts: NodeParts;
   readonly #services: NodeServices;
   readonly #reports: CacheReports;
+  readonly #pinned: PinnedKeys;
   readonly #evictors = new Map<number, Evictor>();
   readonly #ticks: NextStep;
   #active: readonly Cache[] = [];
@@ -48,6 +50,7 @@ export class NodeCaches {
     this.#parts = parts;
     this.#services = services;
     this.#reports = new CacheReports(broker, parts.caches);
+    this.#pinned = new PinnedKeys(broker);
     this.#ticks = new NextStep(parts.runtime.timers, () => this.#tick());
   }
 
@@ -103,7 +106,7 @@ export class NodeCaches {
     const [{ runtime, config }, place] = [this.#parts, this.#services.inDatabase(database)];
     this.#accesses ??= new AccessTable(runtime, evictionShares(config.maxMemoryBytes).accessBytes);
     const slotOf = (key: Uint8Array): number | undefined => (isConsistent(place) ? undefined : slotIn(place, key));
-    return new Cache({ database, runtime, accesses: this.#accesses, slotOf });
+    return new Cache({ database, runtime, accesses: this.#accesses, pinned: this.#pinned, slotOf });
   }
 
   /** A consistent database has none, because its leader evicts. */

@@ -129,6 +129,13 @@ describe.each([
   });
 });
 
+test('a key is not evicted between the steps of one command', async () => {
+  const { say, size, limit } = await start(2);
+  await limit(100_000, 'allkeys-random');
+  expect(await say(`RPUSH ulist ${names('', 2500).join(' ')}`)).toBe('2500');
+  expect(await size()).toBe(0);
+});
+
 test('a member that has missed the removal of a limit evicts nothing', async () => {
   const { scenario, machines, open, count, limit } = await start(2);
   await limit(5000, 'allkeys-lru');

@@ -21,6 +21,7 @@ import { type Call, type CommandSpec, derivedCall, isReadOnly, keysOf } from '..
 import { publishLeftMessages } from '../compat/old-coordinators.ts';
 import { ARGUMENTS_AT_ONCE, isTooMuch, needsSteps, runInSteps, type RunStep } from './in-steps.ts';
 import { hasCount, popInSteps } from './large-pops.ts';
+import { withKeyPinned } from './cache-use.ts';
 import { removeInSteps } from './large-removals.ts';
 import { consistencyOf, keyProblem, ofReads, sendWrite, settleWrite, watchOf } from '../common/records.ts';
 import { CROSS_SLOT, readFailed, replyFrom, writeFailed, type WriteFailure } from '../common/reply-errors.ts';
@@ -76,8 +77,10 @@ function stepwise<How>(
   how: How,
   runAll: (call: Call, how: How, run: RunStep) => void,
 ): void {
-  const steps = withSteps(call);
-  runAll(steps, how, (args, reply) => runOneThere(steps, { commands: [args], keys, isReadOnly: false }, reply));
+  withKeyPinned(call, keys[0] as Buffer, (pinned) => {
+    const steps = withSteps(pinned);
+    runAll(steps, how, (args, reply) => runOneThere(steps, { commands: [args], keys, isReadOnly: false }, reply));
+  });
 }
 
 /** `context`: that of the first key after the commands. */

@@ -1,7 +1,9 @@
 /** What commands do in a database with a size limit: they count as uses of their keys, and are refused when it is full. */
-import { type Command, nameOf, type Store, TooMuch } from '@kvd/redis';
+import { type Command, nameOf, type RespValue, type Store, TooMuch } from '@kvd/redis';
 import type { Cache } from '../../caches/cache.ts';
-import { type Call, type CommandSpec, isReadOnly, keysOf } from '../command-spec.ts';
+import { type Call, type CommandSpec, derivedCall, isReadOnly, keysOf } from '../command-spec.ts';
+import { keyProblem } from '../common/records.ts';
+import { replyOfError } from '../common/reply-errors.ts';
 
 /** As in Redis, these only inspect a key. */
 const NO_USE = new Set('exists type ttl pttl expiretime pexpiretime object memory'.split(' '));
@@ -12,6 +14,23 @@ export function noteLookup(cache: Cache, { args, session }: Call, key: Buffer, i
   if (NO_USE.has(name)) return;
   cache.noteLookup(isHit);
   if (isHit && (!session.noTouch || name === 'touch')) cache.noteRead(key);
+}
+
+/** For a command that runs in steps: its key is not evicted before the reply. */
+export function withKeyPinned(call: Call, key: Buffer, run: (call: Call) => void): void {
+  const cache = call.services.caches[call.services.database];
+  if (!cache?.evicts || keyProblem(key) !== undefined) return run(call);
+  cache.pin(key, (unpin) => {
+    const reply = (value: RespValue): void => {
+      unpin();
+      call.reply(value);
+    };
+    try {
+      run(derivedCall(call, { reply }));
+    } catch (error) {
+      reply(replyOfError(error));
+    }
+  });
 }
 
 /** For the commands of one transaction, at its coordinator or leader. */

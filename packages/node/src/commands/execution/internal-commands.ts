@@ -65,7 +65,7 @@ const copyTo: Run = (store, args) => {
 const evict: Run<ReplicatedStore> = (store, args) => {
   const [{ cache }, key] = [store, args[1] as Buffer];
   const mayGo = cache?.evicts === true && (!cache.needsDeadline || store.find(key)?.deadlineMs !== undefined);
-  return Number(mayGo && store.delete(key));
+  return Number(mayGo && !cache.isProtected(key) && store.delete(key));
 };
 
 /** A payload of DUMP ends with its CRC-64. */

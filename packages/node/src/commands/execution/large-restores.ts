@@ -29,6 +29,7 @@ import { type Call, type CommandSpec, derivedCall } from '../command-spec.ts';
 import { replyOfError } from '../common/reply-errors.ts';
 import { withSteps } from '../common/several-writes.ts';
 import { runOneThere, runThere } from './at-coordinator.ts';
+import { withKeyPinned } from './cache-use.ts';
 import { isTooMuch } from './in-steps.ts';
 import { MARK_BYTES } from '../../replica/store/list-positions.ts';
 import { isOldPayload, restoreOld } from '../compat/old-dump-payloads.ts';
@@ -48,7 +49,7 @@ export function withLargeRestores(spec: CommandSpec): CommandSpec {
   const handler = (call: Call): void => {
     const reply = (value: RespValue): void =>
       isTooMuch(value) && !isOldPayload(call.args[3] as Buffer)
-        ? inSlices(call, restoreInSteps(call))
+        ? withKeyPinned(call, call.args[1] as Buffer, (pinned) => inSlices(pinned, restoreInSteps(pinned)))
         : call.reply(value);
     spec.handler?.(derivedCall(call, { reply }));
   };

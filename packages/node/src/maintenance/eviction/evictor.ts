@@ -152,7 +152,10 @@ export class Evictor implements SizeObserver {
     const { keys } = keeper.stores.sums.count(database, 0, SLOT_MAX);
     const place = { database, generation: () => generation };
     const located = ({ key }: Candidate): Victim => ({ key, address: addressIn(place, key) });
-    const victims = cache.victimsAmong(pool.sample(cache.sampleSize(bytes, keys))).map(located);
+    const sample = pool.sample(cache.sampleSize(bytes, keys));
+    const victims = cache.victimsAmong(sample).map(located);
+    // Only protected keys are left, and their writers must not wait for this node.
+    if (victims.length === 0 && sample.length > 0) cache.eviction = 'paused';
     if (victims.length === 0) return;
     this.#isInRound = true;
     const send = (): void => this.#guarded(() => this.#delete(this.#enoughOf(victims, bytes)));
