@@ -43,7 +43,8 @@ test('without snappy a directory with its blocks is refused by a code that is no
   await engine.close();
   const without = await machineWith('missing');
   Object.assign(without, { disk: before.disk });
-  const read = without.open({ codec: 'none' }).then((opened) => opened.get(key(7)));
+  // Reads through the block cache have a decoder of their own.
+  const read = without.open({ codec: 'none' }).then((opened) => opened.cursor({ fillCache: false }).next());
   await expect(read).rejects.toMatchObject({
     code: 'LSM_INCOMPATIBLE_FORMAT',
     message: expect.stringContaining('snappy'),
