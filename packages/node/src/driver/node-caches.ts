@@ -19,7 +19,6 @@ import type { NodeServices } from './services.ts';
 const TICK_MS = 50;
 /** While writes wait, or a round has left much to do. */
 const BUSY_TICK_MS = 2;
-const BUSY_EXCESS_SHARE = 0.01;
 const ANNOUNCE_MS = 500;
 /** No write waits for longer, whatever holds eviction up. */
 const DELAY_MS_MAX = 1000;
@@ -134,9 +133,7 @@ export class NodeCaches {
       sweep: () => expiry.hurry(),
       isStale: () => failed() || engine.state === 'full' || currentSlots.isAwaitingHints,
       write: (key, operation, done) => sendEviction(services, key, operation, done),
-      onRound: () => {
-        if (cache.excessBytes > cache.local.bytes * BUSY_EXCESS_SHARE) this.#tickWithin(BUSY_TICK_MS);
-      },
+      onUrgent: () => this.#tickWithin(BUSY_TICK_MS),
     });
   }
 

@@ -29,6 +29,8 @@ import { type LocalDatabase, SizeMeter } from './size-meter.ts';
 
 /** The pause after a round that has freed nothing here. It doubles with each such round. */
 const BACKOFF_MS = { min: 10, max: 5000 };
+/** The deletes of a round share messages and syncs, so an excess below this share of the size waits for more. */
+const GATHERING = { share: 0.01, bytes: 16 * 1024 * 1024, ms: 400 };
 const COUNT_AGAIN_MS = 1000;
 /** Eviction waits while this many deleted collections still have their elements. */
 const UNSWEPT_MAX = 512;
@@ -47,8 +49,8 @@ export interface EvictorDependencies extends LocalDatabase {
   readonly isStale: () => boolean;
   /** Calls `done` with the number of evicted keys. */
   readonly write: (key: Uint8Array, operation: CommandsOperation, done: (evicted: number) => void) => void;
-  /** A round has ended, and `evict` may have more to do. */
-  readonly onRound: () => void;
+  /** A round has ended, and `evict` has more to do. */
+  readonly onUrgent: () => void;
 }
 
 interface Victim {
@@ -66,6 +68,7 @@ export class Evictor implements SizeObserver {
   #isInRound = false;
   #backoffMs = 0;
   #nextRoundMs = 0;
+  #lastRoundMs = -Infinity;
 
   constructor(cache: Cache, dependencies: EvictorDependencies) {
     const { runtime, background, generation } = dependencies;
@@ -75,6 +78,10 @@ export class Evictor implements SizeObserver {
     this.meter = new SizeMeter(dependencies);
     this.#counting = new BackgroundJob({ timers: runtime.timers, background }, () => this.#count());
     this.#count();
+  }
+
+  get isUrgent(): boolean {
+    return this.#cache.excessBytes > Math.min(GATHERING.bytes, this.meter.bytes * GATHERING.share);
   }
 
   stop(): void {
@@ -147,6 +154,9 @@ export class Evictor implements SizeObserver {
 
   #startRound(pool: KeyPool, excessBytes: number): void {
     const [cache, { engine, placement, database, generation, keeper }] = [this.#cache, this.#deps];
+    const nowMs = this.#deps.runtime.clock.monotonicMs();
+    if (!this.isUrgent && nowMs - this.#lastRoundMs < GATHERING.ms) return;
+    this.#lastRoundMs = nowMs;
     // The other owners see the same excess.
     const bytes = Math.min(ROUND_BYTES_MAX, excessBytes / placement.ring.row(0).length);
     const { keys } = keeper.stores.sums.count(database, 0, SLOT_MAX);
@@ -203,7 +213,7 @@ export class Evictor implements SizeObserver {
     this.#backoffMs = hasFreed ? 0 : Math.min(BACKOFF_MS.max, Math.max(BACKOFF_MS.min, 2 * this.#backoffMs));
     this.#nextRoundMs = this.#deps.runtime.clock.monotonicMs() + this.#backoffMs;
     if (this.#backoffMs > 16 * BACKOFF_MS.min) this.#cache.eviction = 'paused';
-    this.#deps.onRound();
+    if (this.isUrgent) this.#deps.onUrgent();
   }
 
   #guarded(work: () => void): void {
