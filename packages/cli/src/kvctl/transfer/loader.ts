@@ -1,4 +1,5 @@
 /** Loads many keys into a kvd cluster, side by side and in bounded memory, and counts what became of them. */
+import { unlessForbidden } from './loading-marker.ts';
 import type { ConnectionTarget } from '../connection.ts';
 import type { Command } from './channel.ts';
 import { ClusterClient } from './cluster-client.ts';
@@ -9,6 +10,8 @@ import { TaskWindow } from './task-window.ts';
 export interface LoaderOptions {
   /** What happens to a key that the cluster already has. */
   readonly existing: 'replace' | 'keep';
+  /** Told of each key that did not fail. */
+  readonly onOutcome?: (name: KeyName, outcome: 'written' | 'replaced' | 'kept' | 'expired') => void;
 }
 
 export interface LoadReport {
@@ -82,8 +85,13 @@ export class Loader {
   async #write(data: KeyData, after: readonly Command[]): Promise<void> {
     const { database, key, type } = data;
     const onUncertain = () => type === 'list' && this.#uncertain.set(idOf(data), { database, key: Buffer.from(key) });
-    const outcome = await writeKey(this.client, data, { ...this.#options, after, onUncertain });
-    if (typeof outcome === 'string') this.#counts[outcome]++;
-    else this.fail({ database, key, reason: outcome.reason });
+    const { existing, onOutcome } = this.#options;
+    const mustLook = existing === 'replace' && onOutcome !== undefined;
+    const existed =
+      mustLook && (await this.client.run(database, (to) => to.send(['EXISTS', key]).catch(unlessForbidden)));
+    const outcome = await writeKey(this.client, data, { existing, after, onUncertain });
+    if (typeof outcome !== 'string') return this.fail({ database, key, reason: outcome.reason });
+    this.#counts[outcome]++;
+    onOutcome?.(data, outcome === 'written' && existed ? 'replaced' : outcome);
   }
 }
