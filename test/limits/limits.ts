@@ -273,7 +273,7 @@ export const LIMITS: readonly Limit[] = [
     only: 'default',
     size: () => 500,
     prepare: (_, key) => [['SET', key, VALUE]],
-    request: (size, key) => multi(times(size, (i) => ['SETBIT', key, i, 1])),
+    request: (size, key) => multi(times(size, () => ['BITCOUNT', key])),
     error: /would keep other clients waiting/,
     isRound: true,
   },

@@ -19,6 +19,8 @@ export interface KeyReader {
   peek(key: Buffer): Uint8Array | null | undefined;
   /** Set if the storage reads and changes parts of a string without handling all of it. */
   readonly strings?: StringParts;
+  /** A string that the request is changing in place. Reading it is cheap, but the next change overwrites the bytes. */
+  draftOf?(key: Buffer): Uint8Array | undefined;
 }
 
 /** Bytes of a string, and where they begin. */

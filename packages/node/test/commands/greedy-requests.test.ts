@@ -1,5 +1,6 @@
 /** Requests of a few words that took gigabytes or minutes at their coordinator, and then at the next one. */
 import { connect } from 'node:net';
+import fc from 'fast-check';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { RawClient } from '../../../../test/integration/support/raw-resp.ts';
 import { startSingleNode } from '../../../../test/integration/support/single-node.ts';
@@ -59,8 +60,11 @@ test.for<readonly [string, readonly Words[], RegExp]>([
   ['many LPOS that pass a large value', multi(2000, () => ['LPOS', '{a}large', 'none']), WORK],
   ['one long HRANDFIELD', multi(1, () => ['HRANDFIELD', '{a}h', -2000, 'WITHVALUES']), COLLECTED],
   ['many SETBIT that make large strings', multi(100, (i) => ['SETBIT', `{a}new${i || ''}`, 6e7, 1]), WRITTEN],
-  ['many SETBIT of a large string', multi(2000, (i) => ['SETBIT', '{a}new', 8e6 + i, 1]), WORK],
-  ['many SETRANGE of a large string', multi(2000, (i) => ['SETRANGE', '{a}new', 1e6, i]), WORK],
+  [
+    'many SETRANGE that make a large string',
+    multi(4000, (i) => (i % 2 ? ['DEL', '{a}new'] : ['SETRANGE', '{a}new', 1e6, i])),
+    WORK,
+  ],
   ['many BITCOUNT', multi(2000, () => ['BITCOUNT', '{a}w1']), WORK],
   ['many LCS', multi(200, () => ['LCS', '{a}short', '{a}short', 'LEN']), WORK],
   ['many SSCAN with a long pattern', multi(200, () => ['SSCAN', '{a}s', 0, 'MATCH', `${'?'.repeat(1000)}b`]), WORK],
@@ -99,4 +103,66 @@ test('a scan of few large parts takes several pages, and returns each part', asy
 test('commands of a pipeline that are too much together are run one by one', async () => {
   await say(...times(100, (i) => ['SETBIT', 'piped', 8e6 + i, 1]));
   expect(await say(['BITCOUNT', 'piped'])).toBe(':100\r\n');
+});
+
+test('a transaction may change a large string thousands of times', async () => {
+  const changes = times(3000, (i): Words[] => [
+    ['SETBIT', 'filter', 6e7 - 8 * i, 1],
+    ['APPEND', 'filter', '@'],
+    ['SETRANGE', 'filter', i, '@'],
+    ['BITFIELD', 'filter', 'SET', 'u1', 1e6 + i, 1, 'SET', 'u1', 2e6 + i, 1],
+    ['GETBIT', 'filter', 1e6 + i],
+    ['EXPIRE', 'filter', 1000],
+  ]);
+  expect((await say(['MULTI'], ...changes.flat(), ['EXEC'])).slice(0, 80)).toMatch(/^\*18000\r/);
+  expect(await say(['BITCOUNT', 'filter'])).toBe(':15000\r\n');
+  expect(await say(['TTL', 'filter'])).toMatch(/^:(1000|9\d\d)\r/);
+});
+
+test('changes of a string give the same replies in a transaction as one by one', async () => {
+  const [a, b, list] = ['{a}d1', '{a}d2', '{a}dl'];
+  const edits: Words[] = [
+    ['APPEND', a, 1],
+    ['SETRANGE', a, 1, 7],
+    ['SETBIT', a, 7, 0],
+    ['SETRANGE', a, 9, 'x'],
+  ];
+  const others: Words[] = [
+    ...[
+      ['GET', a],
+      ['GETBIT', a, 7],
+      ['INCR', a],
+      ['DEL', a],
+      ['PEXPIREAT', a, 1],
+      ['PEXPIREAT', a, 4e12],
+    ],
+    ...[
+      ['GETEX', a],
+      ['COPY', a, b, 'REPLACE'],
+      ['RENAME', b, a],
+      ['LPUSH', a, 1],
+      ['SETRANGE', a, 0, ''],
+    ],
+    ...[
+      ['BITOP', 'OR', b, a],
+      ['SORT', '{a}ones', 'LIMIT', 0, 1, 'GET', '{a}d*', 'STORE', list],
+    ],
+  ];
+  const reads: Words[] = [
+    ['GET', a],
+    ['GET', b],
+    ['PEXPIRETIME', a],
+    ['LRANGE', list, 0, -1],
+    ['DEL', a, b, list],
+  ];
+  const oneByOne = async (commands: readonly Words[]): Promise<string> => {
+    let replies = '';
+    for (const command of commands) replies += await say(command);
+    return replies;
+  };
+  const command = fc.constantFrom(...edits, ...edits, ...edits, ...edits, ...others);
+  for (const commands of fc.sample(fc.array(command, { minLength: 12 }), { seed: 1, numRuns: 40 })) {
+    const expected = `*${commands.length}\r\n${await oneByOne([...commands, ...reads])}`;
+    expect((await say(['MULTI'], ...commands, ['EXEC'])) + (await oneByOne(reads))).toBe(expected);
+  }
 });

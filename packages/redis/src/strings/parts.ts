@@ -23,7 +23,7 @@ export const EMPTY_STRING: StringView = viewOfBytes(NOTHING);
 /** A missing key is an empty string. Throws Refused if the key has another type. */
 export function stringView(store: Store, key: Buffer): StringView {
   if (store.strings !== undefined) return store.strings.view(key) ?? EMPTY_STRING;
-  const value = store.typeOf(key) && store.peek(key);
+  const value = store.typeOf(key) && (store.draftOf?.(key) ?? store.peek(key));
   if (value === null) throw new Refused(WRONG_TYPE);
   return viewOfBytes(value ?? NOTHING);
 }
@@ -37,7 +37,7 @@ export function sliceWithin(view: StringView, from: number, until: number): Buff
 export function editString(store: Store, key: Buffer, parts: readonly StringPart[]): void {
   if (store.strings !== undefined) return void store.strings.edit(key, parts);
   if (endOfParts(parts) > store.valueBytesMax) refuse(resultTooLarge(store.valueBytesMax));
-  store.write.set(key, withParts(sliceWithin(stringView(store, key), 0, Infinity), parts), { deadline: 'keep' });
+  for (const [offset, part] of parts) store.write.setRange(key, offset, part);
 }
 
 /** Replaces a key of any type with the string that has these parts. */

@@ -4,6 +4,7 @@ import type { DottedRecord, KeyType, LiveValue, PutOperation, Reruns } from '@kv
 import { rerunsIn, typeOfValue, VersionVector, winner, withoutFirstRuns } from '@kvd/replication';
 import type { OrderId } from '../collections/order-cache.ts';
 import { elementValue, removedAt } from '../collections/visibility.ts';
+import type { StringDraft } from './string-draft.ts';
 import type { Touched, TouchedOrder } from './touched-order.ts';
 
 export const DELETE_HELD = { type: 'delete', supersedes: 'held', answer: 'presence' } as const;
@@ -47,6 +48,7 @@ export class TouchedKey {
   seenLive: Uint8Array | undefined;
   /** Its header does not name the changed elements yet. */
   hasUnnamedElements = false;
+  #draft: StringDraft | undefined;
   readonly #nowMs: number;
   /** The state of the record from which `#value` and `#removed` were derived. */
   #derivedFrom: DottedRecord | undefined;
@@ -63,6 +65,15 @@ export class TouchedKey {
   get value(): LiveValue | undefined {
     this.#derive();
     return this.#value;
+  }
+
+  /** If set, it has later bytes than `value`. */
+  get draft(): StringDraft | undefined {
+    return this.#draft?.isBasedOn(this.value) ? this.#draft : undefined;
+  }
+
+  set draft(draft: StringDraft | undefined) {
+    this.#draft = draft;
   }
 
   get type(): KeyType | undefined {

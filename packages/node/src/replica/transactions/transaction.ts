@@ -35,7 +35,12 @@ export class Transaction extends TransactionScope {
 
   /** The key's value, or the header of its collection. */
   winnerOf(key: Uint8Array): LiveValue | undefined {
-    return this.#touch(key).value;
+    return this.records.withoutDraft(this.#touch(key)).value;
+  }
+
+  /** The bytes of a string that is being changed in place. The next change overwrites them. */
+  draftOf(key: Uint8Array): Uint8Array | undefined {
+    return this.#touch(key).draft?.bytes;
   }
 
   /** Like `winnerOf`, but a collection without elements does not exist. */
@@ -50,12 +55,12 @@ export class Transaction extends TransactionScope {
 
   /** All that is held of the key. */
   recordOf(key: Uint8Array): DottedRecord | undefined {
-    return this.#touch(key).own.record;
+    return this.records.withoutDraft(this.#touch(key)).own.record;
   }
 
   /** The key's encoded record, for the entry node. A strict request also replicates it, so that later reads see it. */
   exportRecord(key: Uint8Array): Buffer | undefined {
-    const touched = this.#touch(key);
+    const touched = this.records.withoutDraft(this.#touch(key));
     const { record, decoded, held } = touched.own;
     touched.mustReplicate = isStrict(this.request) && !hasHeader(record);
     const bytes = record && (record === decoded ? held : encodeRecord(record));

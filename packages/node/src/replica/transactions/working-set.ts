@@ -50,7 +50,8 @@ import { hasHeader, isOfCounter, removedIn } from '../collections/visibility.ts'
 import type { KnownRecords } from '../records/record-keeper.ts';
 import type { BudgetLimits, RequestBudget } from './request-budget.ts';
 import type { Touched } from './touched-order.ts';
-import { subkeyOf, TouchedKey } from './touched-record.ts';
+import { StringDraft } from './string-draft.ts';
+import { blindPut, subkeyOf, TouchedKey } from './touched-record.ts';
 import { fitsEngine } from '../records/known-address.ts';
 import type { RecordStore, RecordStoreDependencies } from '../records/record-store.ts';
 import { changedSince, NAME_TOO_LONG, tooManyChanges } from './transaction-limits.ts';
@@ -222,6 +223,37 @@ export class WorkingSet {
 
   /** Throws Refused. */
   applyToKey(key: TouchedKey, operation: SingleOperation): OperationResult {
+    if (operation.type === 'append' || operation.type === 'set-range') return this.#edit(key, operation);
+    if (operation.type !== 'expire' || operation.answer !== 'presence') this.withoutDraft(key);
+    return this.#applyToRecord(key, operation);
+  }
+
+  /** The first change is an ordinary write, which checks the type and replaces siblings. */
+  #edit(key: TouchedKey, operation: SingleOperation & { readonly type: 'append' | 'set-range' }): OperationResult {
+    const [{ draft }, { value }] = [key, operation];
+    const offset = operation.type === 'append' ? (draft?.bytes.length ?? 0) : operation.offset;
+    if (draft !== undefined && value.length > 0 && offset + value.length <= this.#deps.valueBytesMax) {
+      this.#budget.work(REWRITE_WORK_BYTES);
+      draft.write(offset, value);
+      return { applied: true, value: Buffer.from(String(draft.bytes.length)) };
+    }
+    const result = this.#applyToRecord(this.withoutDraft(key), operation);
+    if (result.applied) key.draft = key.value && new StringDraft(key.value, this.#budget);
+    return result;
+  }
+
+  /** Writes the draft into the key's record. A failure of the current command does not undo that. */
+  withoutDraft(key: TouchedKey): TouchedKey {
+    const bytes = key.draft?.finish();
+    key.draft = undefined;
+    if (bytes === undefined) return key;
+    const { length } = this.#undo;
+    this.#applyToRecord(key, { ...blindPut(bytes), deadline: 'keep' });
+    this.#undo.length = length;
+    return key;
+  }
+
+  #applyToRecord(key: TouchedKey, operation: SingleOperation): OperationResult {
     const { result, record } = this.#apply(key.address, key.own.record, operation, false);
     if (record !== undefined) this.replace(key, this.#deps.rules.reduce(key.address, record));
     const isDeleted = operation.type === 'delete' && result.applied;
@@ -358,8 +390,8 @@ export class WorkingSet {
     let bytes = 0;
     for (const value of record.values) bytes += value.bytes?.length ?? 0;
     this.#budget.write(bytes - touched.writtenBytes);
-    // The value was copied and summed.
-    this.#budget.work(2 * bytes);
+    // A new value was copied and summed.
+    if (record.values.at(-1)?.bytes !== touched.record?.values.at(-1)?.bytes) this.#budget.work(2 * bytes);
     touched.writtenBytes = bytes;
     this.#undo.push({ key, touched, record: touched.record });
     touched.record = record;
@@ -375,7 +407,7 @@ export class WorkingSet {
         changes.push({ address, held, record, known: { before: decoded, state } });
     };
     for (const key of this.#keys.values()) {
-      const { own, mustReplicate, type } = key;
+      const { own, mustReplicate, type } = this.withoutDraft(key);
       if (key.hasUnnamedElements && type !== undefined && type !== 'string') this.writeHeader(key, type, true);
       if (own.record !== own.before || mustReplicate) add(own, own.record, mustReplicate);
     }
