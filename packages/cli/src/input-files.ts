@@ -30,7 +30,7 @@ export class InputFiles {
     try {
       // Standard input is read by its descriptor: if it is a socket, it cannot be opened by name.
       const isStandardInput = STANDARD_INPUT.includes(path);
-      const text = decode(readFileSync(isStandardInput ? 0 : path));
+      const text = decodeText(readFileSync(isStandardInput ? 0 : path));
       if (isStandardInput || path.startsWith('/dev/fd/') || !statSync(path).isFile()) this.#piped.set(path, text);
       return text;
     } catch (error) {
@@ -46,7 +46,7 @@ export class InputFiles {
 }
 
 /** Windows tools write UTF-16, with a byte order mark. Bytes that are not valid become U+FFFD. */
-function decode(bytes: Buffer): string {
+export function decodeText(bytes: Buffer): string {
   const mark = bytes.toString('hex', 0, 2);
   if (mark === 'fffe') return new TextDecoder('utf-16le').decode(bytes);
   return new TextDecoder(mark === 'feff' ? 'utf-16be' : 'utf-8').decode(bytes);

@@ -2,7 +2,8 @@
 import { type Command, createProgram, Option, typedFlags } from '../command-line.ts';
 import type { Terminal } from '../terminal.ts';
 import { packageVersion } from '../version.ts';
-import { addBackup, addRestore } from './commands/backup.ts';
+import { addBackup } from './commands/backup.ts';
+import { addRestore } from './commands/restore.ts';
 import { addBench } from './commands/bench.ts';
 import { addCluster } from './commands/cluster.ts';
 import { runDel, runPut, valueToPut } from './commands/put.ts';

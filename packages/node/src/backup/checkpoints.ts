@@ -5,7 +5,7 @@
  *   node-local area   `last-backup` → milliseconds since 1970, in decimal
  */
 import { Buffer } from 'node:buffer';
-import { type Engine, type FileSystem, WriteBatch } from '@kvd/lsm';
+import { type Engine, type File, type FileSystem, WriteBatch } from '@kvd/lsm';
 import { FAMILY, localKey } from '@kvd/replication';
 import { Refused } from '@kvd/redis';
 import type { FileTransfer, PieceSource } from '../peers/file-transfer.ts';
@@ -24,11 +24,15 @@ export interface CheckpointFile {
 }
 
 export interface Checkpoint {
+  /** Valid for the owner only. */
   readonly number: number;
+  /** Valid for every connection, and never used again. */
+  readonly name: string;
   readonly files: readonly CheckpointFile[];
 }
 
 interface Held {
+  readonly name: string;
   readonly owner: object;
   readonly engine: Engine;
   /** Settles when the checkpoint is made. */
@@ -39,7 +43,7 @@ interface Held {
 export interface CheckpointsDependencies {
   readonly engine: Engine;
   readonly fileTransfer: FileTransfer;
-  readonly runtime: Pick<Runtime, 'fileSystem' | 'timers' | 'log'>;
+  readonly runtime: Pick<Runtime, 'fileSystem' | 'timers' | 'log' | 'random'>;
 }
 
 export class Checkpoints {
@@ -77,19 +81,28 @@ export class Checkpoints {
     while (this.#held.has(number)) number++;
     const path = `${this.#directory}/${number}`;
     const made = this.#cleaned.then(() => engine.checkpoint(path));
-    const held: Held = { owner, engine, made: made.catch(() => {}), files: [] };
+    const { random } = this.#deps.runtime;
+    const held: Held = {
+      name: `backup-${random.uint32()}-${random.uint32()}`,
+      owner,
+      engine,
+      made: made.catch(() => {}),
+      files: [],
+    };
     this.#held.set(number, held);
     await made;
     const sizeOf = (name: string): number => this.#fileSystem.size(`${path}/${name}`) ?? 0;
     held.files = this.#fileSystem.readdir(path).map((name) => ({ name, sizeBytes: sizeOf(name) }));
     const present = new Set(held.files.map(({ name }) => name));
     this.#sums.set(engine, new Map([...(this.#sums.get(engine) ?? [])].filter(([name]) => present.has(name))));
-    return { number, files: held.files };
+    return { number, name: held.name, files: held.files };
   }
 
-  /** One chunk from the offset on. Only the owner can read, and only files that `begin` has listed. */
-  async read(owner: object, file: FileOfCheckpoint, offset: number): Promise<Buffer> {
-    const bytes = await this.#transfer(new FileChunks(this.#stored(owner, file), offset, (chunk) => chunk));
+  /** One chunk from the offset on, of at most `length` bytes. Only files that `begin` has listed can be read. */
+  async read(owner: object, file: FileOfCheckpoint, offset: number, length: number = Infinity): Promise<Buffer> {
+    const { sizeBytes, open } = this.#stored(owner, file);
+    const head = { sizeBytes: Math.min(sizeBytes, offset + length), open };
+    const bytes = await this.#transfer(new FileChunks(head, offset, (chunk) => chunk));
     const waitMs = this.#deps.fileTransfer.delayAfter(bytes.length);
     if (waitMs > 0) await new Promise<void>((resolve) => this.#deps.runtime.timers.set(waitMs, resolve));
     return bytes;
@@ -97,7 +110,7 @@ export class Checkpoints {
 
   async sum(owner: object, file: FileOfCheckpoint): Promise<string> {
     const [{ name }, stored] = [file, this.#stored(owner, file)];
-    const sums = this.#sums.get((this.#held.get(file.number) as Held).engine);
+    const sums = this.#sums.get(this.#find(owner, file).engine);
     const known = sums?.get(name);
     if (known !== undefined) return known;
     const hash = sha256();
@@ -113,7 +126,7 @@ export class Checkpoints {
     for (const [number, held] of [...this.#held]) {
       if (held.owner !== owner) continue;
       // The number stays taken until its directory is empty.
-      this.#held.set(number, { ...held, owner: this });
+      this.#held.set(number, { ...held, owner: this, files: [] });
       await held.made;
       await this.#empty(`${this.#directory}/${number}`);
       this.#held.delete(number);
@@ -126,16 +139,18 @@ export class Checkpoints {
 
   #stored(owner: object, file: FileOfCheckpoint): StoredFile {
     // The checkpoint may end between two chunks, and another may get its number.
-    const pathOf = (): string => `${this.#directory}/${file.number}/${this.#find(owner, file).name}`;
-    return { sizeBytes: this.#find(owner, file).sizeBytes, open: () => this.#fileSystem.open(pathOf(), 'read') };
+    const open = (): File => this.#fileSystem.open(this.#find(owner, file).path, 'read');
+    return { sizeBytes: this.#find(owner, file).sizeBytes, open };
   }
 
-  #find(owner: object, { number, name }: FileOfCheckpoint): CheckpointFile {
-    const held = this.#held.get(number);
-    const file = held?.owner === owner ? held.files.find((each) => each.name === name) : undefined;
-    if (file === undefined)
-      throw new Refused('ERR kvd: this connection has no such checkpoint or file; send KVD.BACKUP BEGIN');
-    return file;
+  #find(owner: object, { checkpoint, name }: FileOfCheckpoint): { path: string; sizeBytes: number; engine: Engine } {
+    for (const [number, held] of this.#held) {
+      if (held.name !== checkpoint && (number !== checkpoint || held.owner !== owner)) continue;
+      const file = held.files.find((each) => each.name === name);
+      if (file !== undefined)
+        return { path: `${this.#directory}/${number}/${name}`, sizeBytes: file.sizeBytes, engine: held.engine };
+    }
+    throw new Refused('ERR kvd: this connection has no such checkpoint or file; send KVD.BACKUP BEGIN');
   }
 
   async #empty(path: string): Promise<void> {
@@ -149,6 +164,7 @@ export class Checkpoints {
 }
 
 export interface FileOfCheckpoint {
-  readonly number: number;
+  /** Its number or its name. */
+  readonly checkpoint: number | string;
   readonly name: string;
 }

@@ -2,7 +2,7 @@ import { createHash, randomBytes } from 'node:crypto';
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { Engine } from '@kvd/lsm';
+import { Engine, NodeRandom } from '@kvd/lsm';
 import { TransferThrottle } from '@kvd/replication/internal';
 import { expect, onTestFinished, test } from 'vitest';
 import { partsOf } from '../../../lsm/src/engine.ts';
@@ -30,13 +30,18 @@ async function begin(beforeStep = () => {}) {
   };
   const [background, throttle] = [{ run, noteTransfer: () => {} }, new TransferThrottle(() => 0)];
   const fileTransfer = new FileTransfer({ clock: time, timers: time, background, throttle });
-  const runtime = { fileSystem: partsOf(engine).dependencies.fileSystem, timers: time, log: () => {} };
+  const runtime = {
+    fileSystem: partsOf(engine).dependencies.fileSystem,
+    timers: time,
+    log: () => {},
+    random: new NodeRandom(),
+  };
   const checkpoints = new Checkpoints({ engine, fileTransfer, runtime }, directory);
   const owner = {};
-  const { number, files } = await checkpoints.begin(owner);
+  const { number, files, name: checkpoint } = await checkpoints.begin(owner);
   const { name } = files.find((each) => each.name.endsWith('.blob'));
   const bytes = readFileSync(join(directory, 'checkpoints', `${number}`, name));
-  return { checkpoints, owner, file: { number, name }, bytes, counts };
+  return { checkpoints, owner, file: { checkpoint: number, name }, named: { checkpoint, name }, bytes, counts };
 }
 
 test('a backup reads and hashes one MiB in each step of the scheduler', async () => {
@@ -48,6 +53,15 @@ test('a backup reads and hashes one MiB in each step of the scheduler', async ()
   expect(counts.steps).toBe(4);
   expect(await checkpoints.sum(owner, file)).toBe(createHash('sha256').update(bytes).digest('hex'));
   expect(counts.steps).toBe(8);
+});
+
+test('another connection reads a range by the name of a checkpoint, until that one ends', async () => {
+  const { checkpoints, owner, file, named, bytes } = await begin();
+  expect(await checkpoints.read({}, named, 100, 7)).toEqual(bytes.subarray(100, 107));
+  await expect(checkpoints.read({}, file, 0)).rejects.toThrow(/no such checkpoint/);
+  await checkpoints.end(owner);
+  await checkpoints.begin(owner);
+  await expect(checkpoints.read({}, named, 0)).rejects.toThrow(/no such checkpoint/);
 });
 
 test('a checksum fails if its checkpoint ends meanwhile', async () => {

@@ -4,15 +4,17 @@ import { formatTable, printable } from '../../output.ts';
 import { formatSize } from '../../size.ts';
 import { type CommandContext, type Output, print } from '../context.ts';
 import { collectBackup } from './collect.ts';
-import { type BackupStore, bytesOf, filesOf, holdsAll, type Manifest } from './store.ts';
+import { bytesOf, filesOf, holdsAll, type Manifest } from './manifest.ts';
+import type { BackupStore, SizeCheck } from './store.ts';
+import { StoreWriter } from './store-writer.ts';
 import { checkpointProblems, fileProblems } from './verification.ts';
 import { Steps } from './work.ts';
 
 export async function take(context: CommandContext, store: BackupStore, allowsIncomplete: boolean): Promise<number> {
-  await using _lock = await store.lock();
+  await using writer = await StoreWriter.open(store);
   using steps = new Steps(context.terminal);
   const track = (totalBytes: number) => steps.begin(totalBytes, 'MiB copied or checked');
-  const { manifest, copiedBytes } = await collectBackup(context, store, { allowsIncomplete, track });
+  const { manifest, copiedBytes } = await collectBackup(context, writer, { allowsIncomplete, track });
   steps[Symbol.dispose]();
   const summary = summaryOf(manifest);
   print(context, { ...summary, copiedBytes }, [
@@ -23,8 +25,11 @@ export async function take(context: CommandContext, store: BackupStore, allowsIn
   return holdsAll(manifest) ? EXIT_CODES.ok : EXIT_CODES.failed;
 }
 
-export function list(output: Output, store: BackupStore): number {
-  const backups = store.ids().map((id) => store.readableManifest(id) ?? id);
+export async function list(output: Output, store: BackupStore): Promise<number> {
+  await store.checkKey();
+  const backups: (Manifest | string)[] = [];
+  for (const id of await store.ids()) backups.push((await store.readableManifest(id)) ?? id);
+  const sizes = await store.sizeCheck();
   const rows = backups.map((each) => {
     if (typeof each === 'string') return [each, '-', '-', '-', 'unreadable'];
     const { id, keys, sizeBytes, members } = summaryOf(each);
@@ -33,20 +38,20 @@ export function list(output: Output, store: BackupStore): number {
       `${keys}`,
       formatSize(sizeBytes),
       `${members.length} of ${members.length + each.absent.length}`,
-      hasFiles(store, each) ? stateOf(each) : 'damaged',
+      hasFiles(sizes, each) ? stateOf(each) : 'damaged',
     ];
   });
   const value = backups.map((each) =>
     typeof each === 'string'
       ? { id: each, isComplete: false, isReadable: false }
-      : { ...summaryOf(each), hasFiles: hasFiles(store, each) },
+      : { ...summaryOf(each), hasFiles: hasFiles(sizes, each) },
   );
   print(output, value, formatTable([['BACKUP', 'KEYS', 'SIZE', 'MEMBERS', 'STATE'], ...rows]));
   return EXIT_CODES.ok;
 }
 
 export async function verify(output: Output, store: BackupStore, id: string | undefined): Promise<number> {
-  const manifest = store.manifest(id);
+  const manifest = await store.manifest(id);
   using steps = new Steps(output.terminal);
   const problems = [...(await fileProblems(store, manifest, steps.begin(bytesOf(filesOf(manifest)), 'MiB of files')))];
   if (problems.length === 0) {
@@ -68,14 +73,16 @@ export async function verify(output: Output, store: BackupStore, id: string | un
 
 /** Keeps the latest `keep` complete backups, and all later ones. */
 export async function prune(output: Output, store: BackupStore, keep: number): Promise<number> {
-  store.ids();
-  await using _lock = await store.lock();
-  const ids = store.ids();
+  await store.ids();
+  await using writer = await StoreWriter.open(store);
+  const ids = await store.ids();
+  const sizes = await store.sizeCheck();
+  const manifests = await Promise.all(ids.map((id) => store.readableManifest(id)));
   const isUsable = (manifest: Manifest | undefined): boolean =>
-    manifest !== undefined && holdsAll(manifest) && hasFiles(store, manifest);
-  const oldestKept = ids.filter((id) => isUsable(store.readableManifest(id))).at(-keep) ?? '';
+    manifest !== undefined && holdsAll(manifest) && hasFiles(sizes, manifest);
+  const oldestKept = ids.filter((_, i) => isUsable(manifests[i])).at(-keep) ?? '';
   const removed = ids.filter((id) => id < oldestKept);
-  const freedBytes = await store.remove(removed);
+  const freedBytes = await writer.remove(removed);
   print(output, { removed, freedBytes }, [
     `removed ${removed.length} of ${ids.length} backups, and freed ${formatSize(freedBytes)}`,
   ]);
@@ -83,8 +90,8 @@ export async function prune(output: Output, store: BackupStore, keep: number): P
 }
 
 /** Only `verify` reads their contents. */
-function hasFiles(store: BackupStore, manifest: Manifest): boolean {
-  return filesOf(manifest).every((file) => store.sizeProblemOf(file) === undefined);
+function hasFiles(sizeProblemOf: SizeCheck, manifest: Manifest): boolean {
+  return filesOf(manifest).every((file) => sizeProblemOf(file) === undefined);
 }
 
 function incompleteKeyLines({ incompleteKeys = [] }: Manifest): readonly string[] {

@@ -14,16 +14,9 @@ import type { Connection } from '../connection.ts';
 import type { CommandContext } from '../context.ts';
 import { MemberConnections, membersOf } from '../member-connections.ts';
 import { type MemberStatus, parseJson, textOf } from '../replies.ts';
-import {
-  type BackupStore,
-  bytesOf,
-  filesOf,
-  holdsAll,
-  isValidFile,
-  type Manifest,
-  type StoredCheckpoint,
-  type StoredFile,
-} from './store.ts';
+import { bytesOf, holdsAll, isValidFile, type Manifest, type StoredCheckpoint, type StoredFile } from './manifest.ts';
+import type { StoreWriter } from './store-writer.ts';
+import { allEnded } from './work.ts';
 import { type Advance, checkpointProblems } from './verification.ts';
 
 /** A checkpoint waits for a flush, which may wait for compactions. */
@@ -58,10 +51,10 @@ export interface Collected {
   readonly copiedBytes: number;
 }
 
-/** Throws CliError, or the error of the file system. The caller must hold the store's lock. */
+/** Throws CliError, or the error of the file system. */
 export async function collectBackup(
   { connection: seed, target }: CommandContext,
-  store: BackupStore,
+  writer: StoreWriter,
   options: CollectOptions,
 ): Promise<Collected> {
   const members = (await membersOf(seed)).filter(({ isLost }) => !isLost);
@@ -69,35 +62,29 @@ export async function collectBackup(
     { ...target, timeoutMs: Math.max(target.timeoutMs, MEMBER_TIMEOUT_MS) },
     members,
   );
-  return await new Collection(connections, members, store, options).run();
+  return await new Collection(connections, members, writer, options).run();
 }
 
 class Collection {
   readonly #connections: MemberConnections;
   readonly #members: readonly MemberStatus[];
-  readonly #store: BackupStore;
+  readonly #writer: StoreWriter;
   readonly #options: CollectOptions;
   /** Why each absent member is absent. */
   readonly #absent = new Map<string, string>();
   /** Why members could not supply a consistent database. That does not make them absent. */
   readonly #failures: { readonly database: number; readonly member: string; readonly why: string }[] = [];
-  /** The files of the latest backup, which the engine has checked. */
-  readonly #knownGood: ReadonlySet<string>;
-  /** By checksum: two members may have the same file. */
-  readonly #copied = new Map<string, StoredFile>();
 
   constructor(
     connections: MemberConnections,
     members: readonly MemberStatus[],
-    store: BackupStore,
+    writer: StoreWriter,
     options: CollectOptions,
   ) {
     this.#connections = connections;
     this.#members = members;
-    this.#store = store;
+    this.#writer = writer;
     this.#options = options;
-    const latest = store.readableManifest(undefined);
-    this.#knownGood = new Set(latest && filesOf(latest).map(({ sha256 }) => sha256));
   }
 
   async run(): Promise<Collected> {
@@ -124,10 +111,9 @@ class Collection {
     const timeMs = Math.min(...first.map((begun) => begun.timeMs));
     const { clusterId, keys } = present[0] as Begun;
     const absent = [...this.#absent].map(([member, why]) => ({ member, why })).concat(lacking);
-    await using reader = await this.#store.read({ checkpoints, timeMs });
+    await using reader = await this.#writer.store.read({ checkpoints, timeMs });
     const incompleteKeys = Array.from(reader.incompleteKeys(), ({ database, key }) => ({ database, key: shown(key) }));
-    const manifest = {
-      id: this.#store.newId(timeMs),
+    const manifest = await this.#writer.commit({
       timeMs,
       clusterId,
       keys,
@@ -135,12 +121,11 @@ class Collection {
       absent,
       ...(incompleteKeys.length > 0 && { incompleteKeys }),
       checkpoints,
-    };
-    await this.#store.addManifest(manifest);
+    });
     await this.#onEach((connection) =>
       connection.command('KVD.BACKUP', 'END', ...(holdsAll(manifest) ? ['COMPLETE'] : [])),
     );
-    return { manifest, copiedBytes: bytesOf([...this.#copied.values()]) };
+    return { manifest, copiedBytes: this.#writer.copiedBytes };
   }
 
   /** Runs on all members that are not absent, at once. A member that fails is absent from then on. */
@@ -239,27 +224,16 @@ class Collection {
         sha256: textOf(await connection.command('KVD.BACKUP', 'SUM', `${number}`, name)),
       };
       if (!isValidFile(file)) throw new CliError('CLI_BAD_REPLY', 'it named a file that no checkpoint has');
-      // A stored file that has gone bad is replaced, which also repairs the earlier backups.
-      if ((await this.#store.problemOf(file)) !== undefined) {
-        await this.#store.addFile(file, chunksOf(connection, number, file));
-        this.#copied.set(file.sha256, file);
-      }
-      files.push(file);
-      advance(this.#knownGood.has(file.sha256) ? 2 * sizeBytes : sizeBytes);
+      files.push(await this.#writer.add(file, chunksOf(connection, number, file)));
+      advance(this.#writer.isKnownGood(file) ? 2 * sizeBytes : sizeBytes);
     }
     const checkpoint = { member, version, format, database, files };
-    const [problem] = await checkpointProblems(this.#store, checkpoint, advance, ({ sha256 }) =>
-      this.#knownGood.has(sha256),
+    const [problem] = await checkpointProblems(this.#writer.store, checkpoint, advance, (file) =>
+      this.#writer.isKnownGood(file),
     );
     if (problem !== undefined) throw new CliError('CLI_BACKUP_FAILED', problem);
     return checkpoint;
   }
-}
-
-/** Like `Promise.all`, but all work has ended before a failure releases the store's lock. */
-async function allEnded<Result>(work: readonly Promise<Result>[]): Promise<Result[]> {
-  await Promise.allSettled(work);
-  return Promise.all(work);
 }
 
 async function begin(connection: Connection): Promise<Begun> {

@@ -14,8 +14,9 @@ import { librariesIn, LIST_LIBRARIES } from '../transfer/libraries.ts';
 import { Loader } from '../transfer/loader.ts';
 import { markersOf } from '../transfer/loading-marker.ts';
 import { SelectedKeys } from './selected-keys.ts';
-import { type BackupStore, bytesOf, filesOf, type Manifest } from './store.ts';
-import { fileProblems } from './verification.ts';
+import { bytesOf, filesOf, type Manifest } from './manifest.ts';
+import type { BackupStore } from './store.ts';
+import { fileProblems, sizeProblems } from './verification.ts';
 import { Steps } from './work.ts';
 
 const SLOTS = 16_384;
@@ -35,7 +36,7 @@ export async function restore(
   store: BackupStore,
   options: RestoreOptions,
 ): Promise<number> {
-  const manifest = store.manifest(options.id);
+  const manifest = await store.manifest(options.id);
   using steps = new Steps(context.terminal);
   await refuseUnfit(store, manifest, options, steps);
   await using reader = await store.read(manifest);
@@ -108,7 +109,7 @@ function inDatabases(selected: SelectedKeys): string {
 async function refuseUnfit(
   store: BackupStore,
   manifest: Manifest,
-  { allowsIncomplete }: RestoreOptions,
+  options: RestoreOptions,
   steps: Steps,
 ): Promise<void> {
   const refuse = (what: string): never => {
@@ -117,12 +118,16 @@ async function refuseUnfit(
       `backup ${manifest.id} ${what}. Nothing was written; choose another backup with --id`,
     );
   };
-  if (!manifest.isComplete && !allowsIncomplete) {
+  if (!manifest.isComplete && !options.allowsIncomplete) {
     refuse(
       `lacks ${manifest.absent.map(({ member }) => member).join(', ')}, so keys may be missing; --allow-incomplete restores it anyway`,
     );
   }
-  const [first, ...more] = await fileProblems(store, manifest, steps.begin(bytesOf(filesOf(manifest)), 'MiB checked'));
+  // A few keys are not worth a download of everything. The engine checks each block that it reads.
+  const [first, ...more] =
+    store.isRemote && !isWhole(options)
+      ? await sizeProblems(store, manifest)
+      : await fileProblems(store, manifest, steps.begin(bytesOf(filesOf(manifest)), 'MiB checked'));
   if (first !== undefined)
     refuse(`is corrupted: ${first}${more.length === 0 ? '' : `, and ${more.length} more files are corrupted`}`);
 }

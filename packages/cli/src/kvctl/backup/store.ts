@@ -1,271 +1,182 @@
 /**
- * A backup directory: docs/reference/formats.md "Backups".
+ * Reads the backups at one location, a directory or a prefix in a bucket. StoreWriter changes them. On disk:
+ * docs/reference/formats.md "Backups".
  *
- *   files/SHA-256       the files of checkpoints, each stored once for all backups
- *   backups/ID.json     a manifest: which files make up the checkpoints of one backup
- *
- * Invariants: a file gets its name only after its checksum was confirmed and it is on disk. A manifest is written last,
- * so a backup exists whole or not at all. Only the holder of the directory's lock writes or removes anything.
+ *   files/NAME          the files of checkpoints, shared by all backups
+ *   backups/ID.json     the manifests
  */
-import { createHash, hash as hashOf, randomUUID } from 'node:crypto';
-import { createReadStream, existsSync, readdirSync, readFileSync, rmSync, statSync } from 'node:fs';
-import { open, rename } from 'node:fs/promises';
-import { dirname, join, resolve } from 'node:path';
-import { BackupReader, DATA_FORMAT } from '@kvd/node/backup';
+import { createHash } from 'node:crypto';
+import { join } from 'node:path';
+import type { BackupReader } from '@kvd/node/backup';
 import { NodeFileSystem } from '@kvd/node/engine';
 import { CliError } from '../../errors.ts';
-import { CheckpointFiles } from './checkpoint-files.ts';
+import { Encryption, sealedRange, sealedSize } from './encryption.ts';
+import { decodeManifest, type Manifest, objectOf, type StoredCheckpoint, type StoredFile } from './manifest.ts';
+import { CheckpointFiles, type MountedFile } from './mount/checkpoint-files.ts';
+import { RangeCache } from './mount/range-cache.ts';
+import { type RangeSource, RangeThread } from './mount/range-thread.ts';
+import { DirectoryStorage } from './storage/directory-storage.ts';
+import { type ByteRange, type ObjectStorage, StorageError } from './storage/object-storage.ts';
 
-const MANIFEST_FORMAT = 1;
-const SHA_256 = /^[0-9a-f]{64}$/;
-const TEMPORARY = /^\.[0-9a-f-]{36}\.tmp$/;
-const FILE_NAME = /^\w[\w.-]*$/;
+const READ_BYTES = 4 * 2 ** 20;
 
-export interface StoredFile {
-  readonly name: string;
-  readonly sizeBytes: number;
-  readonly sha256: string;
+/** Plain data, so that another thread can open the same store. */
+export interface StoreOptions {
+  readonly location: string;
+  /** With a key, nothing is read or written unencrypted. */
+  readonly key?: Uint8Array | undefined;
 }
 
-export interface StoredCheckpoint {
-  readonly member: string;
-  readonly version: string;
-  /** The format of the member's data directory. */
-  readonly format: number;
-  /** Set if this is the member's replica of a consistent database. */
-  readonly database?: number | undefined;
-  readonly files: readonly StoredFile[];
-}
+/** Undefined if the file exists with the right size. */
+export type SizeCheck = (file: StoredFile) => string | undefined;
 
-export interface Manifest {
-  readonly id: string;
-  /** The cluster's time when the backup began, in milliseconds since 1970. */
-  readonly timeMs: number;
-  readonly clusterId: string;
-  /** An estimate. */
-  readonly keys: number;
-  /** False if so many members are absent that acknowledged writes may be missing. */
-  readonly isComplete: boolean;
-  /** Keys that an import or restore had not finished writing. Absent if there are none. */
-  readonly incompleteKeys?: readonly { readonly database: number; readonly key: string }[];
-  readonly absent: readonly { readonly member: string; readonly why: string }[];
-  readonly checkpoints: readonly StoredCheckpoint[];
-}
+export class BackupStore implements AsyncDisposable {
+  readonly options: StoreOptions;
+  readonly storage: ObjectStorage;
+  readonly encryption: Encryption | undefined;
+  #thread: Promise<RangeThread<StoredFile>> | undefined;
+  #cache: RangeCache<StoredFile> | undefined;
 
-export class BackupStore {
-  readonly directory: string;
-  readonly #files: string;
-  readonly #manifests: string;
-
-  constructor(directory: string) {
-    this.directory = directory;
-    this.#files = resolve(directory, 'files');
-    this.#manifests = resolve(directory, 'backups');
+  private constructor(options: StoreOptions, storage: ObjectStorage) {
+    this.options = options;
+    this.storage = storage;
+    this.encryption = options.key && new Encryption(options.key);
   }
 
-  /** Creates the directory if it is missing, and takes it for writing. Throws CliError. */
-  async lock(): Promise<AsyncDisposable> {
-    const names = existsSync(this.directory) ? readdirSync(this.directory) : [];
-    const isForeign = !existsSync(this.#files) && names.some((name) => name !== 'lost+found' && name !== 'backups');
-    if (isForeign)
-      throw new CliError(
-        'CLI_BAD_USAGE',
-        `${this.directory} contains files other than backups; name a new or empty directory`,
-      );
-    const fileSystem = new NodeFileSystem();
-    for (const path of [this.#manifests, this.#files]) fileSystem.mkdir(path);
-    const lock = await fileSystem.lock(resolve(this.directory), randomUUID()).catch((cause: NodeJS.ErrnoException) => {
-      throw cause.code === 'EBUSY'
-        ? new CliError('CLI_BACKUP_FAILED', `another kvctl is writing to ${this.directory}: ${cause.message}`, {
-            cause,
-          })
-        : cause;
-    });
-    // A run that was killed has left these.
-    for (const path of [this.#manifests, this.#files])
-      for (const name of readdirSync(path)) if (TEMPORARY.test(name)) rmSync(join(path, name));
-    return { [Symbol.asyncDispose]: () => lock.release() };
+  static async open(options: StoreOptions): Promise<BackupStore> {
+    return new BackupStore(options, new DirectoryStorage(options.location));
   }
 
-  /** Oldest first. Throws CliError if this is no backup directory. */
-  ids(): readonly string[] {
-    if (!existsSync(this.#manifests)) {
-      throw new CliError(
-        'CLI_BAD_USAGE',
-        `${this.directory} is not a backup directory; name the one that "kvctl backup" was given`,
-      );
-    }
-    return readdirSync(this.#manifests)
-      .flatMap((name) => /^([^.].*)\.json$/.exec(name)?.[1] ?? [])
-      .sort();
+  /** Whether reading a file means downloading it. */
+  get isRemote(): boolean {
+    return this.storage.directory === undefined;
+  }
+
+  /** Oldest first. Throws CliError if no backup was ever begun here. */
+  async ids(): Promise<readonly string[]> {
+    const ids = await this.#ids();
+    if (ids.length > 0 || (await this.storage.exists())) return ids;
+    throw new CliError(
+      'CLI_BAD_USAGE',
+      `${this.options.location} is not a backup directory; name the one that "kvctl backup" was given`,
+    );
   }
 
   /** The latest backup unless `id` names one. Throws CliError. */
-  manifest(id: string | undefined): Manifest {
-    const ids = this.ids();
-    const found = id === undefined ? ids.at(-1) : ids.find((each) => each === id);
-    if (found !== undefined) return parseManifest(readFileSync(join(this.#manifests, `${found}.json`), 'utf8'), found);
+  async manifest(id: string | undefined): Promise<Manifest> {
+    const { location } = this.options;
+    const found = (await this.ids()).findLast((each) => each === (id ?? each));
+    const manifest = found === undefined ? undefined : await this.listedManifest(found);
+    if (manifest !== undefined) return manifest;
     if (id !== undefined)
-      throw new CliError(
-        'CLI_BAD_USAGE',
-        `there is no backup '${id}'; "kvctl backup list ${this.directory}" lists them`,
-      );
+      throw new CliError('CLI_BAD_USAGE', `there is no backup '${id}'; "kvctl backup list ${location}" lists them`);
     throw new CliError(
       'CLI_BACKUP_DAMAGED',
-      `no backup in ${this.directory} was finished; "kvctl backup ${this.directory}" continues one`,
+      `no backup in ${location} was finished; "kvctl backup ${location}" continues one`,
     );
   }
 
-  /** Like `manifest`, but undefined for a backup that is missing, corrupt or too new. */
-  readableManifest(id: string | undefined): Manifest | undefined {
-    try {
-      return this.manifest(id);
-    } catch (error) {
+  /** For one of `ids`. Undefined if it was pruned since. Throws CliError as `decodeManifest` does. */
+  async listedManifest(id: string): Promise<Manifest | undefined> {
+    const bytes = await this.storage.read(`backups/${id}.json`);
+    return bytes && decodeManifest(bytes, id, this.encryption);
+  }
+
+  /** Like `listedManifest`, but undefined for one that is corrupt, too new or has another key. See `checkKey`. */
+  readableManifest(id: string): Promise<Manifest | undefined> {
+    return this.listedManifest(id).catch((error: unknown) => {
       if (error instanceof CliError) return undefined;
       throw error;
-    }
+    });
   }
 
-  /** A name that sorts after all others, even if the clock has gone back. */
-  newId(timeMs: number): string {
-    const id = new Date(timeMs).toISOString().replace(/[-:]|\.\d+/g, '');
-    const last = this.ids().at(-1) ?? '';
-    return id > last ? id : `${last}a`;
-  }
-
-  async addManifest(manifest: Manifest): Promise<void> {
-    await syncDirectory(this.#files);
-    const text = JSON.stringify({ format: MANIFEST_FORMAT, sha256: sumOf(manifest), backup: manifest }, undefined, 1);
-    await writeAtomically(join(this.#manifests, `${manifest.id}.json`), [Buffer.from(text)]);
-    await syncDirectory(this.#manifests);
-  }
-
-  /** Undefined if the file exists with the right size. */
-  sizeProblemOf({ sha256, sizeBytes }: StoredFile): string | undefined {
-    const path = join(this.#files, sha256);
-    if (!existsSync(path)) return 'is missing';
-    const { size } = statSync(path);
-    return size === sizeBytes ? undefined : `has ${size} bytes instead of ${sizeBytes}`;
-  }
-
-  /** Reads the whole file. Undefined if it is intact. */
-  async problemOf(file: StoredFile): Promise<string | undefined> {
-    const problem = this.sizeProblemOf(file);
-    if (problem !== undefined) return problem;
-    const { sha256 } = file;
-    const path = join(this.#files, sha256);
-    const hash = createHash('sha256');
-    for await (const chunk of createReadStream(path, { highWaterMark: 2 ** 20 })) hash.update(chunk);
-    return hash.digest('hex') === sha256 ? undefined : 'has a wrong checksum';
-  }
-
-  /** Rejects with CliError if the chunks are not those of the file. */
-  addFile({ name, sha256 }: StoredFile, chunks: AsyncIterable<Buffer>): Promise<void> {
-    async function* checked(): AsyncGenerator<Buffer> {
-      const hash = createHash('sha256');
-      for await (const chunk of chunks) {
-        hash.update(chunk);
-        yield chunk;
+  /** A location has one key, or none: that of its oldest intact manifest. Throws CliError if this store has another. */
+  async checkKey(): Promise<void> {
+    for (const id of await this.#ids()) {
+      try {
+        if ((await this.listedManifest(id)) !== undefined) return;
+      } catch (error) {
+        if (!(error instanceof CliError) || error.code === 'CLI_BAD_CONFIG') throw error;
       }
-      if (hash.digest('hex') !== sha256)
-        throw new CliError('CLI_BACKUP_FAILED', `${name} arrived with a wrong checksum`);
     }
-    return writeAtomically(join(this.#files, sha256), checked());
   }
 
-  /** Removes these backups, and every file that no other backup needs. Returns the bytes freed. */
-  async remove(ids: readonly string[]): Promise<number> {
-    const kept = this.ids().filter((id) => !ids.includes(id));
-    const needed = new Set(kept.flatMap((id) => filesOf(this.manifest(id)).map(({ sha256 }) => sha256)));
-    for (const id of ids) rmSync(join(this.#manifests, `${id}.json`));
-    await syncDirectory(this.#manifests);
-    const unneeded = readdirSync(this.#files)
-      .filter((name) => SHA_256.test(name) && !needed.has(name))
-      .map((name) => join(this.#files, name));
-    const bytes = unneeded.reduce((sum, path) => sum + statSync(path).size, 0);
-    for (const path of unneeded) rmSync(path);
-    return bytes;
+  storedSizeOf({ sizeBytes }: StoredFile): number {
+    return this.encryption === undefined ? sizeBytes : sealedSize(sizeBytes);
   }
 
-  /** One directory for each checkpoint, which the engine can open. */
-  mount(checkpoints: readonly StoredCheckpoint[]): CheckpointFiles {
-    const directories = checkpoints.map((_, i) => join(this.#files, `checkpoint-${i}`));
-    const stored = checkpoints.flatMap(({ files }, i) =>
-      files.map(({ name, sha256 }) => [join(directories[i] as string, name), join(this.#files, sha256)] as const),
-    );
-    return new CheckpointFiles(directories, new Map(stored));
+  /** Lists the files once. The check is valid for the backups that existed before. */
+  async sizeCheck(): Promise<SizeCheck> {
+    const sizes = new Map((await this.storage.list('files')).map(({ name, sizeBytes }) => [name, sizeBytes]));
+    return (file) => {
+      const [found, expected] = [sizes.get(objectOf(file)), this.storedSizeOf(file)];
+      if (found === undefined) return 'is missing';
+      return found === expected ? undefined : `has ${found} bytes instead of ${expected}`;
+    };
+  }
+
+  /** Reads the whole file. */
+  async isIntact(file: StoredFile): Promise<boolean> {
+    const hash = createHash('sha256');
+    for (let offset = 0; offset < file.sizeBytes; offset += READ_BYTES) {
+      const bytes = await this.readRange(file, { offset, length: Math.min(READ_BYTES, file.sizeBytes - offset) });
+      if (bytes === undefined) return false;
+      hash.update(bytes);
+    }
+    return hash.digest('hex') === file.sha256;
+  }
+
+  /** Undefined if the bytes are missing or not authentic. */
+  async readRange(file: StoredFile, range: ByteRange): Promise<Buffer | undefined> {
+    const { encryption } = this;
+    const stored = await this.storage.read(`files/${objectOf(file)}`, encryption ? sealedRange(range) : range);
+    const bytes = stored && encryption ? encryption.openRange(file.sha256, range, stored) : stored;
+    return bytes?.length === range.length ? bytes : undefined;
+  }
+
+  /** One directory for each checkpoint, which the engine can open while the store is open. */
+  async mount(checkpoints: readonly StoredCheckpoint[]): Promise<CheckpointFiles> {
+    const mountFile = await this.#mounter();
+    return new CheckpointFiles(checkpoints.map(({ database, files }) => ({ database, files: files.map(mountFile) })));
   }
 
   async read({ checkpoints, timeMs }: Pick<Manifest, 'checkpoints' | 'timeMs'>): Promise<BackupReader> {
-    const files = this.mount(checkpoints);
-    const ofNodes = files.directories.filter((_, i) => checkpoints[i]?.database === undefined);
-    const reader = await BackupReader.open(ofNodes, timeMs, files);
-    for (const [i, { database }] of checkpoints.entries())
-      if (database !== undefined) await reader.addDatabase(database, files.directories[i] as string, files);
-    return reader;
+    return (await this.mount(checkpoints)).reader(timeMs);
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    this.storage[Symbol.dispose]();
+    await (await this.#thread?.catch(() => undefined))?.[Symbol.asyncDispose]();
+  }
+
+  async #ids(): Promise<readonly string[]> {
+    return (await this.storage.list('backups')).flatMap(({ name }) => /^([^.].*)\.json$/.exec(name)?.[1] ?? []).sort();
+  }
+
+  async #mounter(): Promise<(file: StoredFile) => MountedFile> {
+    const { directory } = this.storage;
+    if (directory !== undefined && this.encryption === undefined) {
+      const disk = new NodeFileSystem();
+      return (file) => ({ ...file, open: () => disk.open(join(directory, 'files', objectOf(file)), 'read') });
+    }
+    const thread = await (this.#thread ??= RangeThread.start(import.meta.url, this.options));
+    const cache = (this.#cache ??= new RangeCache(thread));
+    return (file) => {
+      const cached = cache.file(file, file.sizeBytes);
+      return { ...file, open: () => cached };
+    };
   }
 }
 
-/** Whether the backup has every acknowledged write, and no half-loaded key. */
-export function holdsAll({ isComplete, incompleteKeys }: Manifest): boolean {
-  return isComplete && incompleteKeys === undefined;
-}
-
-/** Each file once. */
-export function filesOf({ checkpoints }: Pick<Manifest, 'checkpoints'>): readonly StoredFile[] {
-  return [...new Map(checkpoints.flatMap(({ files }) => files.map((file) => [file.sha256, file] as const))).values()];
-}
-
-export function bytesOf(files: readonly { readonly sizeBytes: number }[]): number {
-  return files.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0);
-}
-
-/** Names come from a node or a manifest, and become paths. */
-export function isValidFile({ name, sha256 }: StoredFile): boolean {
-  return FILE_NAME.test(name) && SHA_256.test(sha256);
-}
-
-function sumOf(manifest: unknown): string {
-  return hashOf('sha256', JSON.stringify(manifest) ?? '');
-}
-
-function parseManifest(text: string, id: string): Manifest {
-  const damaged = (): never => {
-    throw new CliError(
-      'CLI_BACKUP_DAMAGED',
-      `the manifest of backup ${id} is corrupt; choose another backup with --id`,
+/** Runs in the worker of the RangeThread. */
+export async function openRangeSource(options: StoreOptions): Promise<RangeSource<StoredFile>> {
+  const store = await BackupStore.open(options);
+  return async (file, offset, length) => {
+    const bytes = await store.readRange(file, { offset, length });
+    if (bytes !== undefined) return bytes;
+    throw new StorageError(
+      'STORAGE_CORRUPTION',
+      `files/${objectOf(file)} (${file.name}) is missing or corrupt; once it is removed, the next backup stores it again`,
     );
   };
-  let parsed: { readonly format?: number; readonly sha256?: string; readonly backup?: Manifest };
-  try {
-    parsed = Object(JSON.parse(text));
-  } catch {
-    return damaged();
-  }
-  const { format = 0, sha256, backup } = parsed;
-  const isIntact = backup !== undefined && sha256 === sumOf(backup);
-  if (format > MANIFEST_FORMAT || (isIntact && backup.checkpoints.some((each) => each.format > DATA_FORMAT))) {
-    throw new CliError(
-      'CLI_NOT_AVAILABLE',
-      `backup ${id} is from a newer release of kvd; use the kvctl of that release`,
-    );
-  }
-  return isIntact && filesOf(backup).every(isValidFile) ? { ...backup, id } : damaged();
-}
-
-async function writeAtomically(path: string, chunks: Iterable<Buffer> | AsyncIterable<Buffer>): Promise<void> {
-  const temporary = join(dirname(path), `.${randomUUID()}.tmp`);
-  try {
-    await using file = await open(temporary, 'wx', 0o600);
-    for await (const chunk of chunks) await file.writeFile(chunk);
-    await file.sync();
-    await rename(temporary, path);
-  } finally {
-    rmSync(temporary, { force: true });
-  }
-}
-
-async function syncDirectory(path: string): Promise<void> {
-  await using directory = await open(path, 'r');
-  await directory.sync();
 }

@@ -1,24 +1,39 @@
 /** Checks stored backups: their files against the checksums, and their checkpoints as the engine would read them. */
 import { basename } from 'node:path';
+import { Readable } from 'node:stream';
 import { verifyDirectory } from '@kvd/node/engine';
-import { type BackupStore, filesOf, type Manifest, type StoredCheckpoint, type StoredFile } from './store.ts';
+import { filesOf, type Manifest, objectOf, type StoredCheckpoint, type StoredFile } from './manifest.ts';
+import { StorageError } from './storage/object-storage.ts';
+import type { BackupStore } from './store.ts';
 
 /** Told of the bytes that were just read. */
 export type Advance = (bytes: number) => void;
 
-/** One line for each file that is missing or has changed. */
+const FILES_AT_ONCE = 4;
+
+/** One line for each file that is missing or has another size. Reads no file. */
+export async function sizeProblems(store: BackupStore, manifest: Manifest): Promise<readonly string[]> {
+  const sizeProblemOf = await store.sizeCheck();
+  return filesOf(manifest).flatMap((file) => linesOf(file, sizeProblemOf(file)));
+}
+
+/** One line for each file that is missing or has changed. Reads every file. */
 export async function fileProblems(
   store: BackupStore,
-  manifest: Manifest,
+  manifest: Pick<Manifest, 'checkpoints'>,
   advance: Advance,
 ): Promise<readonly string[]> {
-  const problems: string[] = [];
-  for (const file of filesOf(manifest)) {
-    const problem = await store.problemOf(file);
-    if (problem !== undefined) problems.push(`files/${file.sha256} (${file.name}) ${problem}`);
+  const sizeProblemOf = await store.sizeCheck();
+  const check = async (file: StoredFile): Promise<readonly string[]> => {
+    const problem = sizeProblemOf(file) ?? ((await store.isIntact(file)) ? undefined : 'has a wrong checksum');
     advance(file.sizeBytes);
-  }
-  return problems;
+    return linesOf(file, problem);
+  };
+  return Readable.from(filesOf(manifest)).flatMap(check, { concurrency: FILES_AT_ONCE }).toArray();
+}
+
+function linesOf(file: StoredFile, problem: string | undefined): readonly string[] {
+  return problem === undefined ? [] : [`files/${objectOf(file)} (${file.name}) ${problem}`];
 }
 
 /**
@@ -31,7 +46,7 @@ export async function checkpointProblems(
   advance: Advance,
   isKnownGood: (file: StoredFile) => boolean = () => false,
 ): Promise<readonly string[]> {
-  const fileSystem = store.mount([checkpoint]);
+  const fileSystem = await store.mount([checkpoint]);
   const skip = new Set(checkpoint.files.filter(isKnownGood).map(({ name }) => name));
   let bytesSoFar = 0;
   const { problems } = await verifyDirectory(
@@ -45,5 +60,7 @@ export async function checkpointProblems(
     },
     { fileSystem },
   );
+  // A file that could not be fetched says nothing about the member.
+  for (const { error } of problems) if (StorageError.within(error) !== undefined) throw error;
   return [...new Set(problems.map(({ file }) => `${basename(file)} of ${checkpoint.member} is corrupted`))];
 }

@@ -2,6 +2,7 @@
 import { CliError } from '../../errors.ts';
 import type { Terminal } from '../../terminal.ts';
 import { NO_PROGRESS, type Progress, startProgress } from '../bench/progress.ts';
+import { StorageError } from './storage/object-storage.ts';
 
 /** A progress bar for one step after the other. It is drawn only in a terminal. */
 export class Steps implements Disposable {
@@ -30,19 +31,24 @@ export class Steps implements Disposable {
   }
 }
 
-/** Runs work on a backup directory. Errors of the system and of the engine become CliError. */
-export async function inDirectory<Result>(directory: string, work: () => Promise<Result>): Promise<Result> {
+/** Runs work on the backups at a location. Errors of the system, the storage and the engine become CliError. */
+export async function atLocation<Result>(location: string, work: () => Promise<Result>): Promise<Result> {
   try {
     return await work();
   } catch (cause) {
-    const { code, message } = cause as NodeJS.ErrnoException;
+    const { code, message } = StorageError.within(cause) ?? (cause as NodeJS.ErrnoException);
     if (cause instanceof CliError || typeof code !== 'string' || code.startsWith('ERR_')) throw cause;
     const advice =
       code === 'ENOSPC' ? '; free some space, for example with "kvctl backup prune", and run it again' : '';
-    throw new CliError(
-      code === 'LSM_CORRUPTION' ? 'CLI_BACKUP_DAMAGED' : 'CLI_BACKUP_FAILED',
-      `${directory}: ${message}${advice}`,
-      { cause },
-    );
+    const isCorrupt = code === 'LSM_CORRUPTION' || code === 'STORAGE_CORRUPTION';
+    throw new CliError(isCorrupt ? 'CLI_BACKUP_DAMAGED' : 'CLI_BACKUP_FAILED', `${location}: ${message}${advice}`, {
+      cause,
+    });
   }
+}
+
+/** Like `Promise.all`, but all work has ended before a failure releases the store. */
+export async function allEnded<Result>(work: readonly Promise<Result>[]): Promise<Result[]> {
+  await Promise.allSettled(work);
+  return Promise.all(work);
 }

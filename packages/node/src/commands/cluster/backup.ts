@@ -83,13 +83,20 @@ function leastCopies(services: NodeServices): number {
 }
 
 function fileOf({ args }: Call): FileOfCheckpoint {
-  return { number: integerOf(args[2]), name: (args[3] as Buffer).toString('latin1', 0, 64) };
+  const given = (args[2] as Buffer).toString('latin1', 0, 64);
+  return {
+    checkpoint: /^[a-z]+-/.test(given) ? given : integerOf(args[2]),
+    name: (args[3] as Buffer).toString('latin1', 0, 64),
+  };
 }
 
 async function read(call: Call): Promise<RespValue> {
   const offset = integerOf(call.args[4]);
   if (offset < 0) throw new Refused('ERR offset is out of range');
-  return call.services.checkpoints.read(call.session, fileOf(call), offset);
+  if (call.args.length > 6) throw new Refused(SYNTAX);
+  const length = call.args.length === 6 ? integerOf(call.args[5]) : Infinity;
+  if (length < 1) throw new Refused('ERR length is out of range');
+  return call.services.checkpoints.read(call.session, fileOf(call), offset, length);
 }
 
 const sum = async (call: Call): Promise<RespValue> => call.services.checkpoints.sum(call.session, fileOf(call));
@@ -113,6 +120,6 @@ export const BACKUP_COMMAND: CommandSpec = container('kvd.backup', [
   admin('begin', 2, answering(begin), { alone: true }),
   admin('database', 3, (call) => beginDatabase(inNamedDatabase(call)), { alone: true }),
   admin('end', -2, answering(end), { alone: true }),
-  admin('read', 5, answering(read)),
+  admin('read', -5, answering(read)),
   admin('sum', 4, answering(sum)),
 ]);

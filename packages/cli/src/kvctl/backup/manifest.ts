@@ -1,0 +1,133 @@
+/** A manifest says which files make up the checkpoints of one backup. On disk: docs/reference/formats.md "Backups". */
+import { hash as hashOf } from 'node:crypto';
+import { DATA_FORMAT } from '@kvd/node/backup';
+import { CliError } from '../../errors.ts';
+import type { Encryption } from './encryption.ts';
+
+/** Written whenever it suffices, so that earlier releases can read the backup. */
+const PLAIN_FORMAT = 1;
+/** Adds encryption, compact backups, and files that are not named by their checksum. */
+const MANIFEST_FORMAT = 2;
+const SHA_256 = /^[0-9a-f]{64}$/;
+const FILE_NAME = /^\w[\w.-]*$/;
+export const OBJECT_NAME = /^[0-9a-f]{64}(?:\.[0-9a-f]{16})?$/;
+
+export interface StoredFile {
+  readonly name: string;
+  readonly sizeBytes: number;
+  readonly sha256: string;
+  /** Its name in `files/`, unless that is `sha256`. */
+  readonly object?: string;
+}
+
+export interface StoredCheckpoint {
+  readonly member: string;
+  readonly version: string;
+  /** The format of the member's data directory. */
+  readonly format: number;
+  /** Set if this is the member's replica of a consistent database. */
+  readonly database?: number | undefined;
+  readonly files: readonly StoredFile[];
+}
+
+export interface Manifest {
+  readonly id: string;
+  /** The cluster's time when the backup began, in milliseconds since 1970. */
+  readonly timeMs: number;
+  readonly clusterId: string;
+  /** An estimate. */
+  readonly keys: number;
+  /** False if so many members are absent that acknowledged writes may be missing. */
+  readonly isComplete: boolean;
+  /** Keys that an import or restore had not finished writing. Absent if there are none. */
+  readonly incompleteKeys?: readonly { readonly database: number; readonly key: string }[];
+  readonly absent: readonly { readonly member: string; readonly why: string }[];
+  /** Set in a compact backup: the members whose checkpoints were merged into one. */
+  readonly mergedMembers?: readonly string[];
+  readonly checkpoints: readonly StoredCheckpoint[];
+}
+
+/** Whether the backup has every acknowledged write, and no half-loaded key. */
+export function holdsAll({ isComplete, incompleteKeys }: Manifest): boolean {
+  return isComplete && incompleteKeys === undefined;
+}
+
+export function objectOf({ object, sha256 }: StoredFile): string {
+  return object ?? sha256;
+}
+
+/** Each file once. */
+export function filesOf({ checkpoints }: Pick<Manifest, 'checkpoints'>): readonly StoredFile[] {
+  return [
+    ...new Map(checkpoints.flatMap(({ files }) => files.map((file) => [objectOf(file), file] as const))).values(),
+  ];
+}
+
+export function bytesOf(files: readonly { readonly sizeBytes: number }[]): number {
+  return files.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0);
+}
+
+/** Names come from a node or a manifest, and become paths. */
+export function isValidFile(file: StoredFile): boolean {
+  return FILE_NAME.test(file.name) && SHA_256.test(file.sha256) && OBJECT_NAME.test(objectOf(file));
+}
+
+function sumOf(backup: unknown, keyId = ''): string {
+  return hashOf('sha256', keyId + JSON.stringify(backup));
+}
+
+/** With `keyId`, `backup` is the sealed manifest in base64. */
+interface Envelope {
+  readonly format?: number;
+  readonly keyId?: string;
+  readonly sha256?: string;
+  readonly backup?: Manifest | string;
+}
+
+export function encodeManifest(manifest: Manifest, encryption: Encryption | undefined): Buffer {
+  const isPlain = manifest.mergedMembers === undefined && filesOf(manifest).every(({ object }) => object === undefined);
+  const format = isPlain && encryption === undefined ? PLAIN_FORMAT : MANIFEST_FORMAT;
+  const backup =
+    encryption?.sealManifest(manifest.id, Buffer.from(JSON.stringify(manifest))).toString('base64') ?? manifest;
+  const keyId = encryption?.keyId;
+  return Buffer.from(JSON.stringify({ format, keyId, sha256: sumOf(backup, keyId), backup }, undefined, 1));
+}
+
+/** Throws CliError: CLI_BAD_CONFIG if the key does not fit, CLI_BACKUP_DAMAGED, or CLI_NOT_AVAILABLE. */
+export function decodeManifest(bytes: Buffer, id: string, encryption: Encryption | undefined): Manifest {
+  const damaged = (): never => {
+    throw new CliError(
+      'CLI_BACKUP_DAMAGED',
+      `the manifest of backup ${id} is corrupt; choose another backup with --id`,
+    );
+  };
+  const tooNew = (): never => {
+    throw new CliError(
+      'CLI_NOT_AVAILABLE',
+      `backup ${id} is from a newer release of kvd; use the kvctl of that release`,
+    );
+  };
+  const parse = (json: Buffer | undefined): unknown => {
+    try {
+      return Object(JSON.parse(json?.toString() ?? ''));
+    } catch {
+      return damaged();
+    }
+  };
+  const { format = 0, keyId, sha256, backup } = parse(bytes) as Envelope;
+  if (format > MANIFEST_FORMAT) tooNew();
+  if (backup === undefined || sha256 !== sumOf(backup, keyId)) damaged();
+  if (keyId !== encryption?.keyId)
+    throw new CliError('CLI_BAD_CONFIG', `backup ${id} ${keyProblem(keyId, encryption)}`);
+  const manifest = (
+    encryption === undefined ? backup : parse(encryption.openManifest(id, Buffer.from(String(backup), 'base64')))
+  ) as Manifest;
+  if (manifest.checkpoints.some((each) => each.format > DATA_FORMAT)) tooNew();
+  return filesOf(manifest).every(isValidFile) ? { ...manifest, id } : damaged();
+}
+
+function keyProblem(keyId: string | undefined, given: Encryption | undefined): string {
+  if (given === undefined) return 'is encrypted; name its key with --key-file';
+  if (keyId === undefined) return 'is not encrypted; leave out --key-file, or use a new location for encrypted backups';
+  return 'is encrypted with another key; name that key with --key-file, or use a new location for a new key';
+}

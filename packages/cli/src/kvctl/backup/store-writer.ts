@@ -1,0 +1,141 @@
+/**
+ * Adds backups to a store, and removes them.
+ *
+ * Invariants: a file gets its name only after its checksum was confirmed and it is durable. A manifest is written after
+ * its files and removed before them, so a backup exists whole or not at all.
+ */
+import { createHash } from 'node:crypto';
+import { CliError } from '../../errors.ts';
+import { bytesOf, encodeManifest, filesOf, type Manifest, OBJECT_NAME, objectOf, type StoredFile } from './manifest.ts';
+import type { Chunks, StoredObject, WriteGuard } from './storage/object-storage.ts';
+import type { BackupStore } from './store.ts';
+
+export class StoreWriter implements AsyncDisposable {
+  readonly store: BackupStore;
+  readonly #guard: WriteGuard;
+  /** The files that were there at the start, by their names without the suffix. */
+  #present: ReadonlyMap<string, readonly StoredObject[]> = new Map();
+  #knownGood: ReadonlySet<string> = new Set();
+  /** By checksum: two members may have the same file. */
+  readonly #copied = new Map<string, StoredFile>();
+
+  private constructor(store: BackupStore, guard: WriteGuard) {
+    this.store = store;
+    this.#guard = guard;
+  }
+
+  /** Throws CliError, before anything is written if the key is wrong. */
+  static async open(store: BackupStore): Promise<StoreWriter> {
+    await store.checkKey();
+    const writer = new StoreWriter(store, await store.storage.guard());
+    try {
+      await writer.#load();
+      return writer;
+    } catch (error) {
+      await writer[Symbol.asyncDispose]();
+      throw error;
+    }
+  }
+
+  get copiedBytes(): number {
+    return bytesOf([...this.#copied.values()]);
+  }
+
+  /** Whether the latest backup has the file, so that the engine has checked it. */
+  isKnownGood({ sha256 }: StoredFile): boolean {
+    return this.#knownGood.has(sha256);
+  }
+
+  /**
+   * Returns the file's entry for a manifest. Reads `chunks` only if the store lacks the file, and rejects with CliError
+   * if they are not its bytes.
+   */
+  async add(file: StoredFile, chunks: Chunks): Promise<StoredFile> {
+    const { store } = this;
+    const { sha256 } = file;
+    const storedAs = (object: string): StoredFile => (object === sha256 ? file : { ...file, object });
+    const stem = store.encryption?.nameOf(sha256) ?? sha256;
+    const sizeBytes = store.storedSizeOf(file);
+    const found = this.#present.get(stem)?.find((each) => each.sizeBytes === sizeBytes);
+    // A local file that has gone bad is replaced, which also repairs the earlier backups.
+    if (found !== undefined && (store.isRemote || (await store.isIntact(storedAs(found.name)))))
+      return storedAs(found.name);
+    const object = stem + this.#guard.suffix;
+    if (!this.#copied.has(sha256)) {
+      const plain = checked(file, chunks);
+      await store.storage.write(`files/${object}`, store.encryption?.sealFile(sha256, plain) ?? plain, sizeBytes);
+      this.#copied.set(sha256, file);
+    }
+    return storedAs(object);
+  }
+
+  /** Stores the manifest under an id that sorts after all others, even if the clock has gone back. */
+  async commit(backup: Omit<Manifest, 'id'>): Promise<Manifest> {
+    const { store } = this;
+    await store.checkKey();
+    const byTime = new Date(backup.timeMs).toISOString().replace(/[-:]|\.\d+/g, '');
+    const last = (await store.ids()).at(-1) ?? '';
+    return this.#guard.protect(filesOf(backup).map(objectOf), async () => {
+      for (let id = byTime > last ? byTime : `${last}a`; ; id += 'a') {
+        const manifest = { id, ...backup };
+        if (await store.storage.create(`backups/${id}.json`, encodeManifest(manifest, store.encryption)))
+          return manifest;
+      }
+    });
+  }
+
+  /** Removes these backups, and every file that no other backup needs. Returns the bytes freed. */
+  async remove(ids: readonly string[]): Promise<number> {
+    const { store } = this;
+    const files = (await store.storage.list('files')).filter(({ name }) => OBJECT_NAME.test(name));
+    // Files that no manifest has ever named may be those of a backup that is running.
+    const released = (await this.#guard.hasOtherRuns())
+      ? await objectsOf(ids, (id) => store.readableManifest(id))
+      : undefined;
+    const known = await store.ids();
+    const needed = await this.#neededBy(known.filter((id) => !ids.includes(id)));
+    await store.storage.remove(
+      'backups',
+      ids.map((id) => `${id}.json`),
+    );
+    const unneeded = files.map(({ name }) => name).filter((name) => !needed.has(name) && (released?.has(name) ?? true));
+    const removed = new Set(await this.#guard.sweep(unneeded, async () => this.#neededBy(await store.ids())));
+    return bytesOf(files.filter(({ name }) => removed.has(name)));
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    await this.#guard[Symbol.asyncDispose]();
+  }
+
+  async #load(): Promise<void> {
+    const id = (await this.store.ids()).at(-1);
+    const latest = id === undefined ? undefined : await this.store.readableManifest(id);
+    this.#knownGood = new Set(latest && filesOf(latest).map(({ sha256 }) => sha256));
+    const usable = (await this.#guard.usableFiles()).filter(({ name }) => OBJECT_NAME.test(name));
+    this.#present = Map.groupBy(usable, ({ name }) => name.split('.')[0] as string);
+  }
+
+  /** Throws if a manifest is unreadable, since any file may belong to it. */
+  #neededBy(ids: readonly string[]): Promise<ReadonlySet<string>> {
+    return objectsOf(ids, (id) => this.store.listedManifest(id));
+  }
+}
+
+async function objectsOf(
+  ids: readonly string[],
+  read: (id: string) => Promise<Manifest | undefined>,
+): Promise<ReadonlySet<string>> {
+  const objects = new Set<string>();
+  for (const id of ids)
+    for (const file of filesOf((await read(id)) ?? { checkpoints: [] })) objects.add(objectOf(file));
+  return objects;
+}
+
+async function* checked({ name, sha256 }: StoredFile, chunks: Chunks): AsyncGenerator<Buffer> {
+  const hash = createHash('sha256');
+  for await (const chunk of chunks) {
+    hash.update(chunk);
+    yield chunk;
+  }
+  if (hash.digest('hex') !== sha256) throw new CliError('CLI_BACKUP_FAILED', `${name} arrived with a wrong checksum`);
+}
