@@ -14,6 +14,8 @@ import { table } from '../shared/report.ts';
 
 const HELP = `npm run bench -- backup [flags], after npm run build
   --megabytes N   of values, 1000 random bytes each (default 100)
+  --baseline DIR  a built checkout of an earlier release, to compare the restore with
+  --consistent    in a consistent database
   --port N        the first of three ports (default 7479)`;
 const VALUE_BYTES = 1000;
 const PIPELINE = 500;
@@ -22,11 +24,14 @@ const SAMPLE_MS = 50;
 const { values: flags } = parseArgs({
   options: {
     megabytes: { type: 'string', default: '100' },
+    baseline: { type: 'string' },
+    consistent: { type: 'boolean', default: false },
     port: { type: 'string', default: '7479' },
     help: { type: 'boolean', default: false },
   },
 });
 const [keys, port] = [(Number(flags.megabytes) * 1e6) / VALUE_BYTES, Number(flags.port)];
+const layout = flags.consistent ? ['--consistent-databases', '0'] : [];
 const rows: string[][] = [];
 
 async function write(prefix: string, count: number): Promise<void> {
@@ -50,11 +55,16 @@ function residentMiB(pid: number | undefined): number {
 }
 
 /** Runs kvctl, adds a row to the table, and returns the JSON that it printed. */
-async function measure(name: string, data: string, args: readonly string[]): Promise<Record<string, number>> {
+async function measure(
+  name: string,
+  data: string,
+  args: readonly string[],
+  checkout = rootDirectory,
+): Promise<Record<string, number>> {
   const nodes = [1, 2, 3].map((node) => Number(readFileSync(join(data, `node-${node}`, 'kvd.pid'), 'utf8')));
   const largestNode = (): number => Math.max(...nodes.map(residentMiB));
   const [nodeBefore, startedMs] = [largestNode(), performance.now()];
-  const program = [join(rootDirectory, 'packages/cli/dist/bin/kvctl.js'), '-p', `${port}`, '--json', ...args];
+  const program = [join(checkout, 'packages/cli/dist/bin/kvctl.js'), '-p', `${port}`, '--json', ...args];
   const kvctl = spawn(process.execPath, program, { stdio: ['ignore', 'pipe', 'inherit'] });
   const peak = { kvctl: 0, node: nodeBefore };
   const sampler = setInterval(() => {
@@ -68,21 +78,49 @@ async function measure(name: string, data: string, args: readonly string[]): Pro
   const copied = result['copiedBytes'] === undefined ? '-' : (result['copiedBytes'] / 2 ** 20).toFixed(0);
   const seconds = ((performance.now() - startedMs) / 1000).toFixed(1);
   rows.push([name, seconds, copied, peak.kvctl.toFixed(0), `${nodeBefore.toFixed(0)} → ${peak.node.toFixed(0)}`]);
-  return result;
+  return { ...result, seconds: Number(seconds) };
 }
 
-async function main(backups: string): Promise<void> {
-  await withCluster(port, [], async (data) => {
+/** Returns the seconds. */
+async function restore(name: string, backups: string, checkout = rootDirectory): Promise<number> {
+  let result: Record<string, number> = {};
+  await withCluster(
+    port,
+    [],
+    async (data) => void (result = await measure(name, data, ['restore', backups], checkout)),
+    checkout,
+  );
+  if (result['written'] !== keys + keys / 100) throw new Error(`${result['written']} keys were restored`);
+  return result['seconds'] as number;
+}
+
+async function restoreOfBaseline(backups: string, checkout: string): Promise<number> {
+  const backUp = async (data: string): Promise<void> => {
+    await write('key:', keys + keys / 100);
+    await measure('baseline: backup', data, ['backup', backups], checkout);
+  };
+  await withCluster(port, layout, backUp, checkout);
+  return restore('baseline: restore', backups, checkout);
+}
+
+async function main(directory: string): Promise<void> {
+  const [backups, compact] = [join(directory, 'backups'), join(directory, 'compact')];
+  await withCluster(port, layout, async (data) => {
     await write('key:', keys);
     await measure('first backup', data, ['backup', backups]);
     await write('more:', keys / 100);
     await measure('backup after 1 % more keys', data, ['backup', backups]);
     await measure('verify', data, ['backup', 'verify', backups]);
+    const { sizeBytes = 0 } = await measure('compact backup', data, ['backup', compact, '--compact']);
+    console.log(`compact backup ÷ values: ${(sizeBytes / ((keys + keys / 100) * VALUE_BYTES)).toFixed(2)}`);
   });
-  await withCluster(port, [], async (data) => {
-    const { written } = await measure('restore into a new cluster', data, ['restore', backups]);
-    if (written !== keys + keys / 100) throw new Error(`${written} keys were restored`);
-  });
+  const seconds = [await restore('restore into a new cluster', backups), await restore('the same, compact', compact)];
+  if (flags.baseline !== undefined) {
+    const before = await restoreOfBaseline(join(directory, 'baseline'), flags.baseline);
+    console.log(
+      `speed of the two restores ÷ baseline: ${seconds.map((each) => (before / each).toFixed(1)).join(', ')}`,
+    );
+  }
   console.log(
     table([`${flags.megabytes} MB`, 'seconds', 'MiB copied', 'MiB of kvctl', 'MiB of the largest node'], rows),
   );
@@ -91,5 +129,5 @@ async function main(backups: string): Promise<void> {
 if (flags.help) console.log(HELP);
 else {
   console.log(machineLine(describeMachine()));
-  await withDirectory((directory) => main(join(directory, 'backups')));
+  await withDirectory((directory) => main(directory));
 }

@@ -10,10 +10,11 @@ export async function withCluster(
   port: number,
   flags: readonly string[],
   use: (data: string) => Promise<void>,
+  checkout: string = rootDirectory,
 ): Promise<void> {
   removeDataAtExit();
   await withDirectory(async (data) => {
-    const kvd = join(rootDirectory, 'packages/cli/dist/bin/kvd.js');
+    const kvd = join(checkout, 'packages/cli/dist/bin/kvd.js');
     const settings = ['--nodes', `${NODES}`, '--port', `${port}`, '--data', data, ...flags];
     const cluster = spawn(process.execPath, [kvd, 'dev', ...settings], { stdio: ['ignore', 'pipe', 'inherit'] });
     const ended = new Promise((resolve) => cluster.once('exit', resolve));

@@ -11,3 +11,13 @@ export type { MachineReport } from './commands/cluster/machine-report.ts';
 export { isLoopback } from './runtime/address.ts';
 export type { HttpAnswer } from './runtime/real/node-http.ts';
 export { prefixEnd } from '@kvd/replication';
+export {
+  decodeLoadedKeys,
+  encodeLoadedKey,
+  entriesOf,
+  isLoadable,
+  KEY_ELEMENTS_MAX,
+  type LoadedKey,
+  type LoadPlan,
+  PAGE_MAX,
+} from './maintenance/bulk-load/load-format.ts';

@@ -46,3 +46,4 @@ export type { TableRequest, TableTransfer } from './anti-entropy/context.ts';
 export type { TablePage } from './wire/messages.ts';
 export { TransferThrottle } from './transfer-throttle.ts';
 export { LIBRARIES_BYTES_MAX } from './keyspaces/libraries.ts';
+export type { LoadKeysMessage, LoadMessage, LoadOutcome, LoadTable, LoadTableMessage } from './wire/messages.ts';

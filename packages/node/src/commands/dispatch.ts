@@ -7,6 +7,7 @@ import { ACL_COMMAND } from './access/acl.ts';
 import { withConsistentRoute } from './consistent/specs.ts';
 import { MONITOR_COMMAND } from './server/monitor.ts';
 import { BACKUP_COMMAND } from './cluster/backup.ts';
+import { LOAD_COMMAND } from './keys/load.ts';
 import { BLOCKING_POPS } from './blocking/blocking-pops.ts';
 import { isPublish } from './pubsub/publish.ts';
 import { PUBSUB_COMMANDS } from './pubsub/pubsub.ts';
@@ -74,6 +75,7 @@ const SPECS = [
   DATABASE_COMMAND,
   KVD_CLUSTER_COMMAND,
   BACKUP_COMMAND,
+  LOAD_COMMAND,
   ...VERSION_COMMANDS,
   ...SESSION_COMMANDS,
   ...EXPLAIN_COMMANDS,

@@ -288,6 +288,7 @@ export class Driver {
     });
     machines.watch.hints.stop();
     machines.ringAdmin.stop();
+    machines.bulkLoads.stop();
     machines.status.stop();
     this.#stopped = true;
     this.#alarm.stop();

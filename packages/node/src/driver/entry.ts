@@ -79,6 +79,7 @@ export class Entry implements NodeServices {
   readonly tracking: NodeServices['tracking'];
   readonly waitingClients: NodeServices['waitingClients'];
   readonly checkpoints: Checkpoints;
+  readonly bulkLoads: NodeServices['bulkLoads'];
   readonly throttle: NodeServices['throttle'];
   readonly applicants: Applicants;
   readonly scripts: SharedScripts;
@@ -112,6 +113,7 @@ export class Entry implements NodeServices {
     this.scripts = driver.machines.scripts;
     this.lua = parts.lua;
     this.consistent = parts.consistent;
+    this.bulkLoads = driver.machines.bulkLoads;
     this.throttle = parts.throttle;
     this.checkpoints = of?.first.checkpoints ?? new Checkpoints(parts, parts.config.dataDirectory);
     this.reports = driver.machines.messaging.reports;

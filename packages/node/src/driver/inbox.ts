@@ -148,6 +148,10 @@ export class Inbox {
       case 'lease':
       case 'lease-reply':
         return machines.local.leases.receive(from, message, now);
+      case 'load-keys':
+      case 'load-table':
+      case 'load-reply':
+        return machines.bulkLoads.receive(from, message);
       case 'force':
         return this.#parts.forced.take(message);
       case 'ring':
@@ -209,6 +213,8 @@ const NOTHING = Buffer.alloc(0);
  */
 function refusalOfOutdated(request: Message): Message | undefined {
   const { stream } = request;
+  if (request.kind === 'load-table')
+    return { kind: 'load-reply', stream, status: 'refused', reason: 'failed', skipped: [] };
   if (request.kind === 'replicate') {
     const refused = request.items.map((_, item) => ({ item, reason: 'failed' }));
     return { kind: 'replicate-reply', stream, status: 'refused', reason: 'failed', refused };

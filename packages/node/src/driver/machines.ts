@@ -41,6 +41,7 @@ import type { Read } from '../requests/request.ts';
 import { STREAM_BACKGROUND, STREAM_GROUP, STREAM_READ } from '../requests/stream-ids.ts';
 import { RequestIds } from '../retries/request-ids.ts';
 import { backgroundMachines } from './background-machines.ts';
+import { BulkLoads } from './bulk-loads.ts';
 import { type Messaging, nodeMessaging } from './node-messaging.ts';
 import type { NodeParts } from './node-parts.ts';
 import type { Planned, PlannedWrite } from '../requests/stages.ts';
@@ -87,6 +88,7 @@ export class Machines {
   readonly replicaRequests: ReplicaRequests;
   readonly gateway: DatacenterGateway;
   readonly watch: PeerWatch;
+  readonly bulkLoads: BulkLoads;
   readonly settle: (now: number) => void;
   readonly tickInBackground: (now: number) => void;
   readonly #placement: Placement;
@@ -238,6 +240,11 @@ export class Machines {
     this.replicaRequests = new ReplicaRequests({ ...stage, engine: parts.engine }, watch);
     this.gateway = new DatacenterGateway(stage, this.router, this.readRouter);
     this.ringAdmin = new RingAdmin({ ...stage, clusterState, forced, changes }, this.membership);
+    this.bulkLoads = new BulkLoads(parts, {
+      ...effects,
+      isCurrent: (slot) => routes.freshnessOf(slot) === 'current',
+      hasEvents: () => this.messaging.events.isOn,
+    });
     this.messaging = nodeMessaging(parts, effects, {
       reaches: (id) => id === parts.self || this.reachable(id),
       healthOf: (id) => this.status.healthOf(id),

@@ -17,6 +17,7 @@ import type { EmptiedCollections } from '../maintenance/expiry/emptied-collectio
 import type { Expiry } from '../maintenance/expiry/tombstones-and-expiry.ts';
 import type { Recount } from '../maintenance/scrub/recount.ts';
 import type { TransferMeter } from '../maintenance/bootstrap/transfer-meter.ts';
+import type { LoadTables } from '../maintenance/bulk-load/load-tables.ts';
 import type { FileTransfer } from '../peers/file-transfer.ts';
 import type { FormerSlots } from '../maintenance/bootstrap/former-slots.ts';
 import type { GenerationSweeper } from '../maintenance/expiry/generation-sweeper.ts';
@@ -59,6 +60,7 @@ export interface NodeParts extends Pick<ReplicaParts, OfReplica> {
   readonly throttle: TransferThrottle;
   readonly fileTransfer: FileTransfer;
   readonly tables: TableTransfer;
+  readonly loadTables: LoadTables;
   readonly clusterState: ClusterState;
   readonly currentSlots: CurrentSlots;
   readonly stable: StableTime;

@@ -45,6 +45,7 @@ import type { TransferThrottle } from '@kvd/replication/internal';
 import type { Checkpoints } from '../backup/checkpoints.ts';
 import type { ScanPage, ScanRange } from '../replica/records/record-scan.ts';
 import type { ScanOutcome, ScanRequest } from '../quorum/reads/scan-reader.ts';
+import type { BulkLoads } from './bulk-loads.ts';
 import type { Messaging } from './node-messaging.ts';
 
 export interface NodeStats {
@@ -118,6 +119,7 @@ export interface NodeServices extends Omit<Messaging, 'broker'> {
   cacheStatuses(): readonly CacheStatus[];
   /** The checkpoints that backups are reading. */
   readonly checkpoints: Checkpoints;
+  readonly bulkLoads: Pick<BulkLoads, 'load' | 'obstacleOf'>;
   readonly throttle: TransferThrottle;
   /** The bodies of the Lua scripts that the cluster knows. */
   readonly scripts: SharedScripts;

@@ -8,6 +8,7 @@ import { TICK_MS } from '../consistent/context.ts';
 import { ConsistentDatabases } from '../consistent/databases.ts';
 import { OFFERS_VERSION, PAGED_STRINGS_VERSION } from '../consistent/protocol.ts';
 import { RebuildWatch } from '../maintenance/bootstrap/rebuild-progress.ts';
+import { LoadTables } from '../maintenance/bulk-load/load-tables.ts';
 import { BootstrapTables } from '../maintenance/bootstrap/table-transfer.ts';
 import { TransferMeter } from '../maintenance/bootstrap/transfer-meter.ts';
 import { FileTransfer } from '../peers/file-transfer.ts';
@@ -272,6 +273,10 @@ export function buildParts(node: NodeContext, host: Host, engine: Engine, state:
   running.transport = makeTransport(node, state, shard, { versions, forced });
   const throttle = new TransferThrottle(() => currentLimit(placement.ring, keyspaces.table) * 2 ** 20);
   const fileTransfer = new FileTransfer({ clock: runtime.clock, timers: runtime.timers, background, throttle });
+  const tableParts = {
+    ...{ ...storeParts, store: backgroundStore, counting, isUncounted, versions, fileTransfer },
+    probe: (name: string) => runtime.probe?.(name),
+  };
   running.consistent = new ConsistentDatabases({
     facilities: {
       ...{ config, runtime, clusterId: identity.clusterId.toString('hex'), directoryNumber: votes.directory },
@@ -319,9 +324,10 @@ export function buildParts(node: NodeContext, host: Host, engine: Engine, state:
     transferMeter: new TransferMeter(runtime.clock),
     throttle,
     fileTransfer,
-    tables: new BootstrapTables({
-      ...{ ...storeParts, store: backgroundStore, counting, isUncounted, versions, fileTransfer },
-      probe: (name) => runtime.probe?.(name),
+    tables: new BootstrapTables(tableParts),
+    loadTables: new LoadTables({
+      ...{ ...tableParts, clock, secrets: runtime.secrets, valueBytesMax: config.maxValueBytes },
+      keepHint: (target, { address, record }, done) => replica.merges.keepHint(target, address, record, () => done()),
     }),
     copies,
     clusterState,

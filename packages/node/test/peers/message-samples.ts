@@ -123,6 +123,9 @@ const MESSAGES: Samples<Message, 'kind'> = {
   },
   lease: { time: 2, slots: [3, 4] },
   'lease-reply': { rivals: [{ node: 'a', slots: [3] }], takenOver: [4] },
+  'load-keys': { generations: [2, 3], keys: record },
+  'load-table': { ringEpoch: 2, keys: [address], derived: address, table: record },
+  'load-reply': { status: 'busy', reason: 'a', skipped: [2] },
 };
 
 function sample(name: string, kind: string, fields: object): readonly [string, Message] {

@@ -304,6 +304,14 @@ const MESSAGES: Variants<Exclude<Message, FetchMessage> | Omit<FetchMessage, 'he
     rivals: list(structure({ node: nodeId, slots: list(short) })),
     takenOver: list(short),
   },
+  'load-keys': { stream: number, generations: list(number), keys: bytes },
+  'load-table': { stream: number, ringEpoch: number, keys: list(bytes), derived: bytes, table: bytes },
+  'load-reply': {
+    stream: number,
+    status: word(['ok', 'refused', 'busy', 'uncertain']),
+    reason: text,
+    skipped: list(number),
+  },
 };
 
 /** Types 1 to 15 are free. Types from 0xF0 on belong to the connection. */
@@ -315,6 +323,9 @@ const FIXED_TYPES: ReadonlyMap<Message['kind'], number> = new Map([
   ['scripts-reply', 51],
   ['lease', 52],
   ['lease-reply', 53],
+  ['load-keys', 54],
+  ['load-table', 55],
+  ['load-reply', 56],
 ]);
 const TYPES = new Map([
   ...KINDS.filter((kind) => !FIXED_TYPES.has(kind)).map((kind, index) => [kind, FIRST_TYPE + index] as const),

@@ -34,6 +34,13 @@ export function sizeHint(message: Message): number {
       return SMALL_MESSAGE_BYTES + itemsBytes(message.items);
     case 'exchange-table-reply':
       return SMALL_MESSAGE_BYTES + (message.page === undefined ? 0 : tablePageBytes(message.page));
+    case 'load-keys':
+      return SMALL_MESSAGE_BYTES + message.keys.length;
+    case 'load-table':
+      return message.keys.reduce(
+        (sum, { length }) => sum + 3 + length,
+        SMALL_MESSAGE_BYTES + message.derived.length + message.table.length,
+      );
     case 'exchange-leaves':
       return SMALL_MESSAGE_BYTES + message.leaves.length * LEAF_BYTES;
     case 'ring-vote':

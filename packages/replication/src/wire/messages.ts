@@ -414,6 +414,33 @@ export interface ExchangeTableReplyMessage extends BaseMessage<'exchange-table-r
   readonly page: TablePage | undefined;
 }
 
+/** Gives the first owner a page of keys to load, from protocol 6 on. */
+export interface LoadKeysMessage extends BaseMessage<'load-keys'> {
+  /** By database. */
+  readonly generations: readonly number[];
+  readonly keys: Uint8Array;
+}
+
+export interface LoadTable extends Pick<TablePage, 'table' | 'derived'> {
+  /** The addresses of the table's keys, ascending. */
+  readonly keys: readonly Uint8Array[];
+}
+
+export interface LoadTableMessage extends BaseMessage<'load-table'>, LoadTable {
+  readonly ringEpoch: number;
+}
+
+export interface LoadOutcome {
+  readonly status: 'ok' | 'refused' | 'busy' | 'uncertain';
+  readonly reason: string;
+  /** The indexes of the keys that were not loaded. */
+  readonly skipped: readonly number[];
+}
+
+export interface LoadReplyMessage extends BaseMessage<'load-reply'>, LoadOutcome {}
+
+export type LoadMessage = LoadKeysMessage | LoadTableMessage | LoadReplyMessage;
+
 /** Sums of the record hashes in consecutive ranges of one large slot. See anti-entropy/ranges.ts. */
 export interface ExchangeRangesMessage extends BaseMessage<'exchange-ranges'> {
   readonly ringEpoch: number;
@@ -637,6 +664,7 @@ export type Message =
   | ExchangeKeysMessage
   | ExchangeKeysReplyMessage
   | ExchangeTableMessage
+  | LoadMessage
   | ExchangeTableReplyMessage
   | ExchangeRangesMessage
   | ExchangeRangesReplyMessage

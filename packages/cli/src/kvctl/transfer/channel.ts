@@ -14,16 +14,16 @@ export class Channel {
   #unanswered = 0;
   #timedOut: Error | undefined;
 
-  private constructor(target: ConnectionTarget) {
+  private constructor(target: ConnectionTarget, silenceMsMin: number) {
     this.target = target;
     this.#wire = new Wire(target);
-    const silenceMs = Math.max(target.timeoutMs, SILENCE_MS_MIN);
+    const silenceMs = Math.max(target.timeoutMs, silenceMsMin);
     this.#watchdog = setTimeout(() => this.#onSilence(silenceMs), silenceMs).unref();
   }
 
   /** Logs in and selects the target's database. Throws CliError, with the original error as its cause. */
-  static async open(target: ConnectionTarget): Promise<Channel> {
-    const channel = new Channel(target);
+  static async open(target: ConnectionTarget, silenceMsMin: number = SILENCE_MS_MIN): Promise<Channel> {
+    const channel = new Channel(target, silenceMsMin);
     const late = setTimeout(() => channel.#onSilence(target.timeoutMs), target.timeoutMs);
     try {
       await channel.send(loginOf(target) ?? ['PING']);

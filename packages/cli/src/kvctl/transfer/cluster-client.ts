@@ -62,6 +62,11 @@ export class ClusterClient {
     }
   }
 
+  /** The node to which new connections go. */
+  get node(): ConnectionTarget {
+    return this.#nodes[this.#current] as ConnectionTarget;
+  }
+
   /**
    * Runs `work`, and runs it again from its start after a transient error. Rejects with ErrorReply if the cluster
    * refuses the work for good, and with CliError if it stays unavailable for a minute.
@@ -75,7 +80,7 @@ export class ClusterClient {
         if (!isTransient(error)) throw error;
         giveUpAtMs ??= Date.now() + RETRY_FOR_MS;
         if (this.#channels.isClosed || (Date.now() > giveUpAtMs && attempt >= ATTEMPTS_MIN)) {
-          throw error instanceof CliError ? error : explain(error, this.#nodes[this.#current] as ConnectionTarget);
+          throw error instanceof CliError ? error : explain(error, this.node);
         }
         await sleep(Math.min(10 * 2 ** attempt, BACKOFF_MS_MAX));
       }

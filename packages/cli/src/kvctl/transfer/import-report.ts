@@ -65,6 +65,7 @@ function countsOf({
   const counts = {
     'keys in the source': keys,
     'keys imported': load?.written,
+    'of those, as tables': load?.bulk?.keys || undefined,
     'kept as they were': load?.kept || undefined,
     'already expired': load?.expired || undefined,
     'not imported': load?.failed,

@@ -12,7 +12,8 @@ import { Job } from './job.ts';
 import type { KeyName } from './key-data.ts';
 import { type Layout, Layouts } from './layouts.ts';
 import { LibraryImport } from './libraries.ts';
-import { Loader, type LoaderOptions, type LoadReport } from './loader.ts';
+import type { LoaderOptions, LoadReport } from './loader.ts';
+import { loadUnsorted } from './unsorted-load.ts';
 import { FileSource } from './file-source.ts';
 import { RedisSource } from './redis-source.ts';
 import { brokenLinkOf, expectHeartbeat, writeMarkOf } from './source-watch.ts';
@@ -199,17 +200,13 @@ class Import {
     source: Source,
     { only, check }: { only?: readonly KeyName[]; check?: () => void } = {},
   ): Promise<LoadReport> {
-    const loader = new Loader(this.#deps.client, this.#options);
-    this.#deps.job.begin(only?.length ?? source.keyCount, 'keys imported');
-    await source.forEach(async (found) => {
-      check?.();
-      await this.#layouts.apply(found.database);
-      if ('reason' in found) loader.fail(found);
-      else await loader.write(found);
-      this.#deps.job.advance(1);
-    }, only);
-    this.#deps.job.hideProgress();
-    return loader.finish();
+    const keyCount = only?.length ?? source.keyCount;
+    return loadUnsorted({ ...this.#deps, existing: this.#options.existing, keyCount, check }, (visit) =>
+      source.forEach(async (found) => {
+        await this.#layouts.apply(found.database);
+        await visit(found);
+      }, only),
+    );
   }
 
   async #followUntilInterrupted(follower: Follower, source: RedisSource): Promise<void> {

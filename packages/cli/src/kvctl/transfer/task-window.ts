@@ -1,13 +1,18 @@
-/** Runs tasks side by side, up to a count and a total size. One producer adds them. */
+/** Runs tasks side by side, up to a count and a total size. Each producer may exceed them by one task. */
 
 const TASKS_MAX = 256;
 const BYTES_MAX = 16 * 1024 * 1024;
 
 export class TaskWindow {
+  readonly #tasksMax: number;
   #tasks = 0;
   #sizeBytes = 0;
   #failure: { readonly error: unknown } | undefined;
   #waiting: (() => void)[] = [];
+
+  constructor(tasksMax: number = TASKS_MAX) {
+    this.#tasksMax = tasksMax;
+  }
 
   /** Starts the task, and resolves when there is space for another. Throws the error of any task that has failed. */
   async add(task: () => Promise<unknown>, sizeBytes = 0): Promise<void> {
@@ -23,7 +28,7 @@ export class TaskWindow {
         this.#sizeBytes -= sizeBytes;
         for (const wake of this.#waiting.splice(0)) wake();
       });
-    await this.#until(() => this.#tasks < TASKS_MAX && this.#sizeBytes < BYTES_MAX);
+    await this.#until(() => this.#tasks < this.#tasksMax && this.#sizeBytes < BYTES_MAX);
   }
 
   /** Waits for all tasks. Throws the error of any task that has failed. */

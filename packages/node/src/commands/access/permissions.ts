@@ -90,8 +90,10 @@ class CompiledSelector {
       firstDenied('channel', channelsOf(name, args), (channel) => this.#mayUse(channel, name === 'psubscribe')) ??
       firstDenied('key', keysOf(spec, args), (key, i) => this.#mayAccess(key, keyFlagsAt(spec, args, i)));
     if (denial !== undefined) return denial;
-    const mayReadAll = (): boolean => this.#keys.some(({ pattern, access }) => pattern === '*' && access !== 'W');
-    return readsKeysByPattern(name, args) && !mayReadAll() ? { reason: 'key', object: '*' } : undefined;
+    const mayUseAll = (tooLittle: string): boolean =>
+      this.#keys.some(({ pattern, access }) => pattern === '*' && access !== tooLittle);
+    const isDenied = name.startsWith('kvd.load|') ? !mayUseAll('R') : readsKeysByPattern(name, args) && !mayUseAll('W');
+    return isDenied ? { reason: 'key', object: '*' } : undefined;
   }
 
   mayRead(database: number, key: Buffer): boolean {
@@ -149,7 +151,7 @@ function asksForDatabaseCount(name: string, args: readonly Buffer[]): boolean {
 /** The databases that the command uses. `selected` is that of the connection. */
 function databasesOf({ spec, name }: FoundSpec, args: readonly Buffer[], selected: number): readonly number[] {
   if (name === 'select') return [readDecimal(args[1] as Buffer)].filter(Number.isInteger);
-  if (name === 'flushall' || name.startsWith('kvd.backup|')) return ALL_DATABASES;
+  if (name === 'flushall' || name.startsWith('kvd.backup|') || name.startsWith('kvd.load|')) return ALL_DATABASES;
   // The clients of every database run these functions with their own rights.
   if (name.startsWith('function|') && spec.flags.includes('write')) return ALL_DATABASES;
   if (name === 'copy') return [selected, unlessRefused(() => readCopyOptions(args).database) ?? selected];

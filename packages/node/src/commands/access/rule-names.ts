@@ -52,6 +52,7 @@ const COUNTERPARTS: ReadonlyMap<string, string> = new Map([
 /** For the administrative subcommands. */
 const ADMIN_COUNTERPARTS: ReadonlyMap<string, string> = new Map([
   ['kvd.backup', 'psync'],
+  ['kvd.load', 'restore'],
   ['kvd.cluster', 'cluster|setslot'],
   ['kvd.database', 'config|set'],
   ['kvd.keyspace', 'config|set'],

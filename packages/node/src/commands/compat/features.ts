@@ -12,6 +12,7 @@ export const FEATURES = {
   copyToDatabase: { name: 'COPY to another database', version: 5 },
   move: { name: 'MOVE', version: 6 },
   manyArguments: { name: 'commands with more than 262144 arguments', version: 6 },
+  bulkLoads: { name: 'bulk loads', version: 6 },
   tracking: { name: 'client-side caching', version: 5 },
   notifications: { name: 'keyspace notifications', version: 5 },
   streams: { name: 'streams', version: 4 },

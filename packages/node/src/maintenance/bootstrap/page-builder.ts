@@ -1,5 +1,6 @@
 /**
- * Collects the records of one page of a bootstrap: in a table with its derived data, or else as items to be merged.
+ * Collects the records of one page of a bootstrap or a bulk load: in a table with its derived data, or else as items to
+ * be merged.
  *
  * A collection is in the table only as a whole, because its summary describes all its elements.
  */
@@ -73,6 +74,17 @@ export class PageBuilder {
     else this.#addToTable(key, valueView, address);
   }
 
+  /** Adds a record that is not stored yet. A collection also needs `addEntries`. */
+  addRecord(address: Buffer, record: Buffer): void {
+    this.#addToTable(storageKey(address, FAMILY.records), record, address);
+  }
+
+  addEntries(collection: CollectionEntries): void {
+    this.#collections.push(collection);
+    this.#count(collection.address.length);
+    for (const { key, value } of collection.entries) this.#count(key.length + value.length);
+  }
+
   /** Call it after the last record with this prefix. */
   endPlace(prefix: Buffer): void {
     if (this.#records === this.#recordsBeforePlace) return;
@@ -118,9 +130,7 @@ export class PageBuilder {
     for (const [key, record] of records) this.#addToTable(key, record, addressOfStorageKey(key, FAMILY.records));
     const entries = records.some(([key]) => key[prefix.length] === SCORED) ? this.#scoreIndex(address) : [];
     if (stored !== undefined) entries.push({ key: summaryKey, value: stored });
-    this.#collections.push({ address, entries });
-    this.#count(address.length);
-    for (const { key, value } of entries) this.#count(key.length + value.length);
+    this.addEntries({ address, entries });
   }
 
   #scoreIndex(address: Buffer): { readonly key: Buffer; readonly value: Buffer }[] {

@@ -1,5 +1,5 @@
 /**
- * Ingests the table of a fetched page behind the local data, so that it can hide no write.
+ * Ingests the table of a fetched or loaded page behind the local data, so that it can hide no write.
  *
  *   mark the slots for a recount after a crash ─► ingest ─► in the same turn: derived data, hide contested keys, unmark
  *
@@ -10,7 +10,7 @@ import { Buffer } from 'node:buffer';
 import { WriteBatch } from '@kvd/lsm';
 import { ingestBehind, type KeyRange, type Mask, type TableImage } from '@kvd/lsm/internal';
 import { addressOfStorageKey, databaseOfAddress, FAMILY, hashedRecord, keyAddressOf } from '@kvd/replication';
-import { prefixEnd, type ReplicaItem, type SlotSpan, slotOfAddress, storageKey } from '@kvd/replication';
+import { type ReplicaItem, slotOfAddress, storageKey } from '@kvd/replication';
 import { badState } from '../../errors.ts';
 import { textOf } from '../../replica/collections/order-cache.ts';
 import type { ReplicaParts } from '../../replica/dependencies.ts';
@@ -27,20 +27,30 @@ export interface IngestionDependencies extends Omit<ReplicaParts, 'budget' | 'cl
   readonly counting: Recount;
 }
 
+/** Where a table goes. */
+export interface Destination {
+  readonly slots: readonly number[];
+  /** Ascending. They cover each key of the table with all its elements. */
+  readonly ranges: () => readonly KeyRange[];
+  readonly isWanted: () => boolean;
+  /** Set if this node has just made the records. */
+  readonly own?: { readonly mayInstall: () => boolean } | undefined;
+}
+
 export class PageIngestion {
   readonly #deps: IngestionDependencies;
   readonly #image: TableImage;
   readonly #derived: DerivedData;
-  readonly #spans: readonly SlotSpan[];
+  readonly #destination: Destination;
   readonly #slots: readonly number[];
   readonly #contested: ReplicaItem[] = [];
 
-  constructor(deps: IngestionDependencies, image: TableImage, derived: DerivedData, spans: readonly SlotSpan[]) {
+  constructor(deps: IngestionDependencies, image: TableImage, derived: DerivedData, destination: Destination) {
     this.#deps = deps;
     this.#image = image;
     this.#derived = derived;
-    this.#spans = spans;
-    this.#slots = spans.map(({ slot }) => slot);
+    this.#destination = destination;
+    this.#slots = destination.slots;
   }
 
   /** Returns the records of the contested keys, or undefined if nothing was ingested. The rest is durable then. */
@@ -55,8 +65,11 @@ export class PageIngestion {
       await this.#commit(before, () => databases.unsaved());
       await ingestBehind(engine, {
         image: this.#image,
-        ranges: this.#spans.flatMap((span) => this.#rangesOf(span)),
-        accepts: (masks) => this.#isWanted && !masks.some((mask) => this.#hasOldValues(mask)),
+        ranges: this.#destination.ranges(),
+        accepts: (masks) =>
+          this.#isWanted &&
+          this.#destination.own?.mayInstall() !== false &&
+          !masks.some((mask) => this.#hasOldValues(mask)),
         installed: (masks) => void (accounted = this.#account(masks).catch((error) => error)),
       });
     } finally {
@@ -69,24 +82,13 @@ export class PageIngestion {
   }
 
   get #isWanted(): boolean {
-    const { copies, counting, keeper, generations } = this.#deps;
+    const { counting, keeper, generations } = this.#deps;
     return (
       keeper.frontier === undefined &&
-      this.#slots.every((slot) => copies.isMissing(slot) && !counting.isDue(slot)) &&
+      this.#destination.isWanted() &&
+      this.#slots.every((slot) => !counting.isDue(slot)) &&
       this.#derived.places.every(({ prefix }) => isCurrent(prefix, generations))
     );
-  }
-
-  /** The span's records. Its last key may have more elements here than at the source. */
-  #rangesOf({ slot, after, until }: SlotSpan): KeyRange[] {
-    const { databases, generations } = this.#deps;
-    const from = after.length === 0 ? undefined : storageKey(after, FAMILY.records, Buffer.of(0));
-    const to = until.length === 0 ? undefined : prefixEnd(storageKey(keyAddressOf(until), FAMILY.records));
-    return databases.prefixes(slot, FAMILY.records, generations).flatMap((prefix) => {
-      const end = prefixEnd(prefix) as Buffer;
-      const [gte, lt] = [from?.compare(prefix) === 1 ? from : prefix, to?.compare(end) === -1 ? to : end];
-      return gte.compare(lt) < 0 ? { gte, lt } : [];
-    });
   }
 
   /** Old values may have been deleted since. Only a merge of the page's records finds that out. */
@@ -144,10 +146,11 @@ export class PageIngestion {
       const slot = slotOfAddress(prefix);
       sums.add(databaseOfAddress(prefix), slot, Int32Array.of(...leaf, keys, expiring), batch);
       keeper.forgetSizes(slot);
+      replica.store.receipts.changedAll(slot);
+      if (this.#destination.own !== undefined) continue;
       // Nobody has checked the records for writes that this node has lost.
       dots.retire(slot, 'drop', batch);
       replica.store.noteOthersAt(slot, newest);
-      replica.store.receipts.changedAll(slot);
     }
     for (const entry of due.filter(isTaken)) keeper.stores.expiry.put(batch, entry);
     keeper.forgetExpired();

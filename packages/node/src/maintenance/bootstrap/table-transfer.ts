@@ -2,8 +2,17 @@
  * Bootstrap by tables, as anti-entropy sees it. A table that is small, or cannot be ingested, is merged record by record.
  */
 import { Buffer } from 'node:buffer';
-import { TableImage, tableSizeBytesOf } from '@kvd/lsm/internal';
-import { addressOfStorageKey, FAMILY, type ReplicaItem, type SlotSpan, slotOfAddress } from '@kvd/replication';
+import { type KeyRange, TableImage, tableSizeBytesOf } from '@kvd/lsm/internal';
+import {
+  addressOfStorageKey,
+  FAMILY,
+  keyAddressOf,
+  prefixEnd,
+  type ReplicaItem,
+  type SlotSpan,
+  slotOfAddress,
+  storageKey,
+} from '@kvd/replication';
 import { asBuffer, fields, type TablePage, type TableRequest, type TableTransfer } from '@kvd/replication/internal';
 import { badState } from '../../errors.ts';
 import type { MemberVersions } from '../../peers/member-versions.ts';
@@ -54,7 +63,11 @@ export class BootstrapTables implements TableTransfer {
     const { engine, store, probe } = this.#deps;
     const image = table.length === 0 ? undefined : new TableImage(asBuffer(table));
     if (image !== undefined && table.length >= tableSizeBytesOf(engine) * TABLE_SHARE_MIN) {
-      const contested = await new PageIngestion(this.#deps, image, fields.decode(DERIVED_DATA, derived), spans).run();
+      const contested = await new PageIngestion(this.#deps, image, fields.decode(DERIVED_DATA, derived), {
+        slots: spans.map(({ slot }) => slot),
+        ranges: () => spans.flatMap((span) => this.#rangesOf(span)),
+        isWanted: () => spans.every(({ slot }) => this.#deps.copies.isMissing(slot)),
+      }).run();
       if (contested !== undefined) {
         probe('table-ingested');
         return this.#whileHeld(spans, (done) => store.mergeConfirmed([...contested, ...items], done));
@@ -62,6 +75,18 @@ export class BootstrapTables implements TableTransfer {
     }
     for (const piece of inPieces(recordsOf(image, items), spans))
       await this.#whileHeld(spans, (done) => store.merge(piece.items, done, piece.spans));
+  }
+
+  /** The span's records. Its last key may have more elements here than at the source. */
+  #rangesOf({ slot, after, until }: SlotSpan): KeyRange[] {
+    const { databases, generations } = this.#deps;
+    const from = after.length === 0 ? undefined : storageKey(after, FAMILY.records, Buffer.of(0));
+    const to = until.length === 0 ? undefined : prefixEnd(storageKey(keyAddressOf(until), FAMILY.records));
+    return databases.prefixes(slot, FAMILY.records, generations).flatMap((prefix) => {
+      const end = prefixEnd(prefix) as Buffer;
+      const [gte, lt] = [from?.compare(prefix) === 1 ? from : prefix, to?.compare(end) === -1 ? to : end];
+      return gte.compare(lt) < 0 ? { gte, lt } : [];
+    });
   }
 
   /** Records must not arrive in a slot that this node has dropped meanwhile. */
@@ -74,7 +99,7 @@ export class BootstrapTables implements TableTransfer {
 }
 
 /** All records of a page, in order. */
-function* recordsOf(image: TableImage | undefined, items: readonly ReplicaItem[]): Generator<ReplicaItem> {
+export function* recordsOf(image: TableImage | undefined, items: readonly ReplicaItem[]): Generator<ReplicaItem> {
   let next = 0;
   for (const [key, record] of image?.entries() ?? []) {
     const address = addressOfStorageKey(key, FAMILY.records);

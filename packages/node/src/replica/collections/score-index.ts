@@ -45,6 +45,15 @@ export function updateScoreIndex(
   if (before?.score !== present.score) orders.changed(keyAddress, BY_SCORE, order, 1);
 }
 
+/** The entry of a member that has one value. */
+export function scoreEntryOf(
+  keyAddress: Uint8Array,
+  member: Record<'name' | 'value', Uint8Array>,
+  dot: Dot,
+): Record<'key' | 'value', Buffer> {
+  return { key: scoreKey(keyAddress, orderOfScore(scoreOf(member.value), member.name)), value: encodeDot(dot) };
+}
+
 /** The score of a member, and the dot of the value that it comes from. */
 function scoredValue(record: DottedRecord): { readonly score: number; readonly dot: Dot } | undefined {
   const value = winner(record);
