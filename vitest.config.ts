@@ -38,6 +38,7 @@ const SLOW = [
   'test/simulation/scenarios/cluster/crash-at-each-message.test.ts',
   'test/simulation/scenarios/cluster/datacenters.test.ts',
   'test/simulation/scenarios/commands/deletes.test.ts',
+  'test/simulation/scenarios/cluster/kept-flushes.test.ts',
   'test/simulation/scenarios/cluster/lost-coordinator.test.ts',
   'test/simulation/scenarios/cluster/many-members.test.ts',
   'test/simulation/scenarios/commands/messaging.test.ts',

@@ -50,6 +50,8 @@ export interface Settings {
   readonly spares?: number;
   /** Absent: that of a node, longer than any run. */
   readonly deleteGraceMs?: number;
+  /** Only scenarios set it. */
+  readonly keepFlushedMs?: number;
   /** The nodes are in so many data centres, by turns. Absent: members name none. */
   readonly datacenters?: number;
   /** The spare machines are in a data centre of their own. */

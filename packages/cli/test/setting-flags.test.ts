@@ -44,6 +44,7 @@ test.each([
   ['max-memory-bytes', '1Gi', 2 ** 30],
   ['max-memory-bytes', '1.5 GiB', 1.5 * 2 ** 30],
   ['delete-grace-ms', '10m', 600_000],
+  ['keep-flushed', '1h', 3_600_000],
   ['gossip-interval-ms', '250', 250],
   ['log-level', 'WARN', 'warn'],
   ['flush', false, 'no'],

@@ -1,9 +1,10 @@
 /** What other kvd packages need from the node. Any release may change or remove these exports. */
 export { clusterIdOf } from './commands/cluster/cluster-id.ts';
-export { chunksOf, commandsToAdd, libraryOfCode, stringCommands, textOfScore } from '@kvd/redis/rdb';
+export { chunksOf, commandsToAdd, Glob, libraryOfCode, stringCommands, textOfScore } from '@kvd/redis/rdb';
 export { FORMAT_FILE, parseFormat } from './replica/directory/directory-format.ts';
 export { LOADING_PREFIX, loadingMarkerOf } from './keyspaces/loading-markers.ts';
 export { SLOT_COUNT, slotOf } from '@kvd/ring';
+export type { FlushNote } from './backup/flush-notes.ts';
 export type { DatabaseStatus } from './consistent/group/status.ts';
 export type { TransferProgress } from './maintenance/bootstrap/transfer-meter.ts';
 export type { ConsoleHandler, ConsoleRequest } from './admin/admin-server.ts';

@@ -328,6 +328,7 @@ export class KvdNode {
     if (this.#outgrownBy !== undefined) return this.#beginAgain(first, engine);
     this.#running.jobs = [...this.#running.jobs, entry.nodeCaches];
     entry.nodeCaches.start();
+    parts.flushes.start();
     parts.consistent.start();
     parts.sweeper.wake();
     parts.formerSlots.wake();

@@ -327,6 +327,7 @@ export class Cluster {
       ...(peerSecret && { peerSecret: 'a secret of the simulation' }),
       ...(maxValueBytes !== undefined && { maxValueBytes }),
       ...this.settings.sentinel,
+      keepFlushedMs: this.settings.keepFlushedMs ?? 0,
       ...(deleteGraceMs !== undefined && { deleteGraceMs }),
       ...(this.settings.evicts && { notifyKeyspaceEvents: 'Ee' }),
       ...(this.settings.consistent && machine.index < this.settings.nodes && { consistentDatabases: '1' }),

@@ -68,6 +68,7 @@ test('the flags that a node is given are understood by kvd start, and give every
     'gossip-interval-ms': 1000,
     'anti-entropy-interval-ms': 60_000,
     'delete-grace-ms': 600_000,
+    'keep-flushed': 0,
     'link-bytes-per-second': 0,
     flush: 'yes',
     transactions: 'one-slot',

@@ -110,6 +110,17 @@ export function metricFamilies(sources: MetricSources): readonly MetricFamily[] 
       'When this node last took part in a complete backup; 0: never.',
       (lastBackupMs?.() ?? 0) / 1000,
     ),
+    gauge(
+      'kvd_kept_flushes',
+      'Flushes of a database for which this node keeps a checkpoint.',
+      node.keptFlushes?.count ?? 0,
+    ),
+    gauge('kvd_kept_flushes_bytes', 'Size of the files of those checkpoints.', node.keptFlushes?.bytes ?? 0),
+    counter(
+      'kvd_kept_flushes_dropped',
+      'Flushes that were given up before their time.',
+      node.keptFlushes?.dropped ?? 0,
+    ),
     gauge('kvd_uptime_seconds', 'Time since the node started.', node.uptimeMs / 1000),
     gauge('kvd_incarnation', 'Number of this start of the node.', node.incarnation),
     gauge('kvd_slots_not_whole', 'Copies of slots here that have to be compared with the others.', node.copies.left),

@@ -4,38 +4,19 @@
  */
 import { Buffer } from 'node:buffer';
 import { Engine, type FileSystem } from '@kvd/lsm';
-import {
-  DATABASES,
-  deadlineMsOf,
-  decodeAddress,
-  type DottedRecord,
-  isCounter,
-  KEY_TYPES,
-  type KeyspaceSettings,
-  KeyspaceTable,
-  type KeyType,
-  type LiveValue,
-  prefixEnd,
-  reduceRecord,
-  rerunsIn,
-  siblings,
-  slotOfAddress,
-  typeOfValue,
-  winner,
-  withoutFirstRuns,
-} from '@kvd/replication';
-import type { RdbElement } from '@kvd/redis';
-import { elementsOfStored } from '../replica/store/streams/conversion.ts';
+import { DATABASES, type KeyspaceSettings, KeyspaceTable } from '@kvd/replication';
 import { rulesOf, type User } from '../commands/access/user.ts';
-import { addressIn, type DatabaseLayout, layoutOf } from '../keyspaces/database-layout.ts';
+import { type DatabaseLayout, layoutOf } from '../keyspaces/database-layout.ts';
 import { LOADING_PREFIX } from '../keyspaces/loading-markers.ts';
 import { loadKeyspaces } from '../keyspaces/registry.ts';
-import { scoreOf } from '../replica/collections/score-index.ts';
-import { elementValue, removedAt } from '../replica/collections/visibility.ts';
-import { MergedRecords } from './merged-records.ts';
+import { NO_LIMIT, sizeLimitOf } from '../keyspaces/size-limits.ts';
 import { MERGE_OPERATOR } from '../replica/records/slot-sums.ts';
-import { pagedKeys } from './paged-keys.ts';
+import { KEY_BYTES_MAX } from '../settings/config.ts';
+import { startsWith } from './merged-records.ts';
+import { type PagedCheckpoint, pagedKey, pagedKeys } from './paged-keys.ts';
+import { NO_SIBLINGS, ReplicatedKeys, type StoredKey } from './replicated-keys.ts';
 
+export type { StoredElement, StoredKey } from './replicated-keys.ts';
 export { DATA_FORMAT } from '../replica/directory/directory-format.ts';
 /** The data formats of release 0.3.0, without and with consistent databases. */
 export const DIRECTORY_FORMAT = 4;
@@ -46,28 +27,21 @@ const ENGINE_OPTIONS = {
   ...{ readOnly: true, mergeOperatorName: MERGE_OPERATOR, leakWarningMs: 0 },
   ...{ memtableSizeBytes: 2 ** 16, blockCacheSizeBytes: 2 ** 20, openTablesMax: 64, openTablesSizeBytes: 2 ** 22 },
 } as const;
-/** A larger collection is not kept in memory, but read again when its elements are asked for. */
-const KEPT = { elements: 1000, bytes: 2 ** 20 } as const;
-const NOTHING = Buffer.alloc(0);
+const ALL_DATABASES = Array.from({ length: DATABASES }, (_, database) => database);
 
-export interface StoredElement extends RdbElement {}
-
-export interface StoredKey {
+/** What a FLUSHDB has removed from a database. */
+interface Flushed {
   readonly database: number;
-  readonly slot: number;
-  readonly key: Buffer;
-  readonly type: KeyType;
-  readonly expiresAtMs: number | undefined;
-  /** A string has one element. With siblings, that is the oldest. */
-  elements(): Iterable<StoredElement>;
-  /** The other siblings of a string, by age. The last one is the value that GET returned. */
-  readonly laterSiblings: readonly StoredElement[];
+  readonly generation: number;
+  readonly pagedGeneration?: number;
 }
 
 export interface Selection {
   /** Keys that begin with any of these; all keys if there are none. */
   readonly prefixes: readonly Buffer[];
   readonly database: number | undefined;
+  /** Leaves out the keys for which it returns false, before their values are read. */
+  readonly filter?: ((key: Buffer) => boolean) | undefined;
 }
 
 export class BackupReader implements AsyncDisposable {
@@ -76,6 +50,7 @@ export class BackupReader implements AsyncDisposable {
   readonly #consistent = new Map<number, Engine>();
   readonly #table: KeyspaceTable;
   readonly #timeMs: number;
+  #flushed: Flushed | undefined;
 
   private constructor(engines: readonly Engine[], timeMs: number) {
     this.#engines = engines;
@@ -132,136 +107,81 @@ export class BackupReader implements AsyncDisposable {
   }
 
   databasesWith(layout: DatabaseLayout): readonly number[] {
-    const all = Array.from({ length: DATABASES }, (_, database) => database);
-    return all.filter((database) => layoutOf(this.#table.generationOf(database)) === layout);
+    return ALL_DATABASES.filter((database) => {
+      const generation = this.#generationOf(database);
+      return generation !== undefined && layoutOf(generation) === layout;
+    });
+  }
+
+  /** The databases that have a size limit or an eviction policy. */
+  sizeLimits(): readonly { readonly database: number; readonly maxBytes: number; readonly policy: string }[] {
+    return ALL_DATABASES.flatMap((database) => {
+      const limit = sizeLimitOf(this.#table, database);
+      return limit === NO_LIMIT ? [] : { database, ...limit };
+    });
+  }
+
+  /** For the checkpoints of a kept flush: from now on, the reader shows only what that flush has removed. */
+  rewindTo(flushed: Flushed): void {
+    this.#flushed = flushed;
   }
 
   /** The keys that an import or restore had not finished writing. */
   *incompleteKeys(): Generator<Pick<StoredKey, 'database' | 'key'>> {
     const prefix = Buffer.from(LOADING_PREFIX);
     for (const [database, engine] of this.#consistent) {
-      for (const { slot, key, elements } of pagedKeys(engine, this.#timeMs)) {
+      for (const { slot, key, elements } of pagedKeys(this.#paged(engine), this.#timeMs)) {
         if (slot > 0) break;
         if (startsWith(key, prefix)) for (const { value } of elements()) yield { database, key: value };
       }
     }
-    for (let database = 0; database < DATABASES; database++) {
-      const first = addressIn({ database, generation: () => this.#table.generationOf(database) }, prefix);
-      using records = new MergedRecords(this.#engines, this.#table, slotOfAddress(first));
-      records.skipTo(first);
-      for (let address = records.address; address !== undefined; address = records.address) {
-        const { keyspace, key } = decodeAddress(address);
-        if (keyspace !== database || !startsWith(Buffer.from(key), prefix)) break;
-        const marked = winner(records.take(address), this.#timeMs);
-        if (marked !== undefined) yield { database, key: Buffer.from(marked.bytes) };
-      }
+    for (const database of ALL_DATABASES) {
+      for (const marker of this.#replicated(database).from(database, prefix, (key) => startsWith(key, prefix)))
+        for (const { value } of marker.elements()) yield { database, key: value };
     }
   }
 
   /** In the order of their slots, and then those of each consistent database. */
-  *keys({ prefixes, database }: Selection): Generator<StoredKey> {
-    const hasPrefix = (key: Buffer): boolean =>
-      prefixes.length === 0 || prefixes.some((prefix) => startsWith(key, prefix));
-    using records = new MergedRecords(this.#engines, this.#table);
-    for (let address = records.address; address !== undefined; address = records.address) {
-      const { slot, keyspace, key: name, subkey } = decodeAddress(address);
-      const key = Buffer.from(name);
-      const isWanted = keyspace === (database ?? keyspace) && hasPrefix(key);
-      // Elements without a header are left over from a deleted collection.
-      const content = isWanted && subkey.length === 0 ? this.#contentOf(records, address, key) : undefined;
-      if (content !== undefined) yield { database: keyspace, slot, key, ...content };
-      records.skipTo(prefixEnd(address.subarray(0, address.length - subkey.length)) as Buffer);
-    }
+  *keys({ prefixes, database, filter }: Selection): Generator<StoredKey> {
+    const hasPrefix = (key: Buffer): boolean => prefixes.some((prefix) => startsWith(key, prefix));
+    const isWanted = (key: Buffer): boolean => (prefixes.length === 0 || hasPrefix(key)) && filter?.(key) !== false;
+    yield* this.#replicated(database).all(isWanted);
     for (const [number, engine] of this.#consistent) {
       if (number !== (database ?? number)) continue;
-      for (const found of pagedKeys(engine, this.#timeMs))
-        if (hasPrefix(found.key)) yield { database: number, ...found, laterSiblings: [] };
+      for (const found of pagedKeys(this.#paged(engine), this.#timeMs, isWanted))
+        yield { database: number, ...found, laterSiblings: NO_SIBLINGS };
     }
+  }
+
+  /** Reads one key, without a scan. */
+  find(database: number, key: Buffer): StoredKey | undefined {
+    if (key.length > KEY_BYTES_MAX) return undefined;
+    const engine = this.#consistent.get(database);
+    if (engine === undefined) return [...this.#replicated(database).from(database, key, (each) => each.equals(key))][0];
+    const found = pagedKey(this.#paged(engine), this.#timeMs, key);
+    return found && { database, ...found, laterSiblings: NO_SIBLINGS };
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
     await Promise.all([...this.#engines, ...this.#consistent.values()].map((engine) => engine.close()));
   }
 
-  #contentOf(
-    records: MergedRecords,
-    address: Buffer,
-    key: Buffer,
-  ): Omit<StoredKey, 'database' | 'slot' | 'key'> | undefined {
-    const header = reduceRecord(records.take(address), this.#table.settingsOf(key).rule);
-    const value = winner(header, this.#timeMs);
-    if (value === undefined) return undefined;
-    const type = typeOfValue(value);
-    if (type === 'string') {
-      const losers = isCounter(header) ? [] : siblings(header, this.#timeMs).filter((each) => isLoser(each, value));
-      const [oldest, ...laterSiblings] = [...losers.sort((a, b) => a.hybridTime - b.hybridTime), value].map((each) =>
-        elementOf(NOTHING, each),
-      );
-      return {
-        type,
-        expiresAtMs: oldest?.expiresAtMs,
-        elements: () => [{ name: NOTHING, value: (oldest as StoredElement).value }],
-        laterSiblings,
-      };
-    }
-    const collection = { type, expiresAtMs: deadlineMsOf(value), laterSiblings: [] };
-    const portable = (stored: () => Iterable<StoredElement>) =>
-      type === 'stream' ? () => elementsOfStored(stored(), stored()) : stored;
-    const kept: StoredElement[] = [];
-    let bytes = 0;
-    for (const element of this.#elements(records, address, header, type)) {
-      bytes += element.name.length + element.value.length;
-      if (kept.push(element) > KEPT.elements || bytes > KEPT.bytes) {
-        return { ...collection, elements: portable(() => this.#elementsAgain(address, header, type)) };
-      }
-    }
-    return kept.length === 0 ? undefined : { ...collection, elements: portable(() => kept) };
+  #generationOf(database: number): number | undefined {
+    if (this.#flushed === undefined) return this.#table.generationOf(database);
+    return this.#flushed.database === database ? this.#flushed.generation : undefined;
   }
 
-  *#elementsAgain(address: Buffer, header: DottedRecord, type: KeyType): Generator<StoredElement> {
-    using records = new MergedRecords(this.#engines, this.#table, slotOfAddress(address));
-    records.skipTo(address);
-    records.take(address);
-    yield* this.#elements(records, address, header, type);
+  #paged(engine: Engine): PagedCheckpoint {
+    return { engine, generation: this.#flushed?.pagedGeneration };
   }
 
-  /** `records` must be just past the header. */
-  *#elements(
-    records: MergedRecords,
-    keyAddress: Buffer,
-    header: DottedRecord,
-    type: KeyType,
-  ): Generator<StoredElement> {
-    const [removed, reruns] = [removedAt(header, this.#timeMs), rerunsIn(header.values)];
-    for (
-      let address = records.address;
-      address !== undefined && startsWith(address, keyAddress);
-      address = records.address
-    ) {
-      const [record, subkey] = [records.take(address), address.subarray(keyAddress.length)];
-      if (subkey[0] !== KEY_TYPES.indexOf(type)) continue;
-      const value = elementValue(withoutFirstRuns(record, reruns, subkey), removed, this.#timeMs);
-      if (value === undefined) continue;
-      const element = elementOf(subkey.subarray(1), value);
-      yield type === 'zset' ? { ...element, score: scoreOf(value.bytes) } : element;
-    }
+  #replicated(database: number | undefined): ReplicatedKeys {
+    const generations = {
+      generationOf: (each: number) => (each === (database ?? each) ? this.#generationOf(each) : undefined),
+      areFlushed: this.#flushed !== undefined,
+    };
+    return new ReplicatedKeys(this.#engines, { table: this.#table, generations, timeMs: this.#timeMs });
   }
-}
-
-/** The header of a collection that lost against a string is no value. */
-function isLoser(sibling: LiveValue, won: LiveValue): boolean {
-  return (
-    sibling.collection === undefined && !(sibling.hybridTime === won.hybridTime && sibling.checksum === won.checksum)
-  );
-}
-
-function elementOf(name: Buffer, value: LiveValue): StoredElement {
-  const expiresAtMs = deadlineMsOf(value);
-  return { name, value: Buffer.from(value.bytes), ...(expiresAtMs !== undefined && { expiresAtMs }) };
-}
-
-function startsWith(bytes: Buffer, prefix: Buffer): boolean {
-  return bytes.length >= prefix.length && prefix.compare(bytes, 0, prefix.length) === 0;
 }
 
 /** N by data centre is a command of its own, because N may be given only once. */

@@ -1,27 +1,25 @@
 /**
  * The checkpoints that backups are reading, in `checkpoints/N` of the data directory. A checkpoint links the engine's
  * tables, so it takes space only as compactions replace them. It is removed when its owner is done, and at the next start.
+ * The checkpoints of kept flushes are read in the same way, but only borrowed.
  *
  *   node-local area   `last-backup` → milliseconds since 1970, in decimal
  */
 import { Buffer } from 'node:buffer';
 import { type Engine, type File, type FileSystem, WriteBatch } from '@kvd/lsm';
-import { FAMILY, localKey } from '@kvd/replication';
+import { DATABASES, FAMILY, localKey } from '@kvd/replication';
 import { Refused } from '@kvd/redis';
 import type { FileTransfer, PieceSource } from '../peers/file-transfer.ts';
 import { sha256 } from '../runtime/node-mac.ts';
 import type { Runtime } from '../runtime/runtime.ts';
+import { type CheckpointFile, checkpointFiles, removeCheckpoint } from './checkpoint-folder.ts';
+import type { BorrowedFlush, KeptFlushes } from './kept-flushes.ts';
 import { FileChunks, type StoredFile } from './file-chunks.ts';
 import { readableNames } from '../runtime/files.ts';
 
 /** For each engine. A backup holds up to two at a time. */
 const CHECKPOINTS_MAX = 4;
 const LAST_BACKUP = localKey(FAMILY.nodeState, Buffer.from('last-backup'));
-
-export interface CheckpointFile {
-  readonly name: string;
-  readonly sizeBytes: number;
-}
 
 export interface Checkpoint {
   /** Valid for the owner only. */
@@ -34,14 +32,18 @@ export interface Checkpoint {
 interface Held {
   readonly name: string;
   readonly owner: object;
-  readonly engine: Engine;
+  readonly path: string;
+  /** One of these two is set. */
+  readonly engine?: Engine;
+  readonly flush?: BorrowedFlush;
   /** Settles when the checkpoint is made. */
-  readonly made: Promise<unknown>;
+  readonly made?: Promise<unknown>;
   files: readonly CheckpointFile[];
 }
 
 export interface CheckpointsDependencies {
   readonly engine: Engine;
+  readonly flushes: KeptFlushes;
   readonly fileTransfer: FileTransfer;
   readonly runtime: Pick<Runtime, 'fileSystem' | 'timers' | 'log' | 'random'>;
 }
@@ -60,8 +62,14 @@ export class Checkpoints {
     this.#fileSystem = dependencies.runtime.fileSystem;
     this.#directory = `${dataDirectory}/checkpoints`;
     this.#cleaned = Promise.all(
-      readableNames(this.#fileSystem, this.#directory).map((name) => this.#empty(`${this.#directory}/${name}`)),
+      readableNames(this.#fileSystem, this.#directory).map((name) =>
+        removeCheckpoint(dependencies.runtime, `${this.#directory}/${name}`),
+      ),
     );
+  }
+
+  get flushes(): KeptFlushes {
+    return this.#deps.flushes;
   }
 
   /** When this node last took part in a complete backup; 0 if it never has. */
@@ -77,25 +85,27 @@ export class Checkpoints {
   async begin(owner: object, engine: Engine = this.#deps.engine): Promise<Checkpoint> {
     if ([...this.#held.values()].filter((held) => held.engine === engine).length >= CHECKPOINTS_MAX)
       throw new Refused('ERR kvd: other backups of this node are running; wait until they end');
-    let number = 0;
-    while (this.#held.has(number)) number++;
+    const { number, name } = this.#newIdentity();
     const path = `${this.#directory}/${number}`;
     const made = this.#cleaned.then(() => engine.checkpoint(path));
-    const { random } = this.#deps.runtime;
-    const held: Held = {
-      name: `backup-${random.uint32()}-${random.uint32()}`,
-      owner,
-      engine,
-      made: made.catch(() => {}),
-      files: [],
-    };
+    const held: Held = { name, owner, path, engine, made: made.catch(() => {}), files: [] };
     this.#held.set(number, held);
     await made;
-    const sizeOf = (name: string): number => this.#fileSystem.size(`${path}/${name}`) ?? 0;
-    held.files = this.#fileSystem.readdir(path).map((name) => ({ name, sizeBytes: sizeOf(name) }));
+    held.files = checkpointFiles(this.#fileSystem, path);
     const present = new Set(held.files.map(({ name }) => name));
     this.#sums.set(engine, new Map([...(this.#sums.get(engine) ?? [])].filter(([name]) => present.has(name))));
-    return { number, name: held.name, files: held.files };
+    return { number, name, files: held.files };
+  }
+
+  /** Throws Refused. */
+  openFlushed(owner: object, id: string): Checkpoint {
+    if ([...this.#held.values()].filter((held) => held.owner === owner && held.flush !== undefined).length >= DATABASES)
+      throw new Refused('ERR kvd: this connection has too many flushes open; send KVD.BACKUP END');
+    const flush = this.flushes.borrow(id);
+    if (flush === undefined) throw new Refused('ERR kvd: this member keeps no such flush; see KVD.BACKUP FLUSHES');
+    const [{ number, name }, { path, files }] = [this.#newIdentity(), flush];
+    this.#held.set(number, { name, owner, path, flush, files });
+    return { number, name, files };
   }
 
   /** One chunk from the offset on, of at most `length` bytes. Only files that `begin` has listed can be read. */
@@ -110,7 +120,8 @@ export class Checkpoints {
 
   async sum(owner: object, file: FileOfCheckpoint): Promise<string> {
     const [{ name }, stored] = [file, this.#stored(owner, file)];
-    const sums = this.#sums.get(this.#find(owner, file).engine);
+    const { engine } = this.#find(owner, file);
+    const sums = engine && this.#sums.get(engine);
     const known = sums?.get(name);
     if (known !== undefined) return known;
     const hash = sha256();
@@ -128,9 +139,17 @@ export class Checkpoints {
       // The number stays taken until its directory is empty.
       this.#held.set(number, { ...held, owner: this, files: [] });
       await held.made;
-      await this.#empty(`${this.#directory}/${number}`);
+      if (held.flush === undefined) await removeCheckpoint(this.#deps.runtime, held.path);
+      else held.flush.release();
       this.#held.delete(number);
     }
+  }
+
+  #newIdentity(): Omit<Checkpoint, 'files'> {
+    const { random } = this.#deps.runtime;
+    let number = 0;
+    while (this.#held.has(number)) number++;
+    return { number, name: `backup-${random.uint32()}-${random.uint32()}` };
   }
 
   #transfer<Piece>(source: PieceSource<Piece>): Promise<Piece> {
@@ -143,23 +162,18 @@ export class Checkpoints {
     return { sizeBytes: this.#find(owner, file).sizeBytes, open };
   }
 
-  #find(owner: object, { checkpoint, name }: FileOfCheckpoint): { path: string; sizeBytes: number; engine: Engine } {
+  #find(
+    owner: object,
+    { checkpoint, name }: FileOfCheckpoint,
+  ): { path: string; sizeBytes: number; engine: Engine | undefined } {
     for (const [number, held] of this.#held) {
       if (held.name !== checkpoint && (number !== checkpoint || held.owner !== owner)) continue;
+      if (held.flush?.isKept() === false)
+        throw new Refused('ERR kvd: the kept flush was removed, because the disk is nearly full');
       const file = held.files.find((each) => each.name === name);
-      if (file !== undefined)
-        return { path: `${this.#directory}/${number}/${name}`, sizeBytes: file.sizeBytes, engine: held.engine };
+      if (file !== undefined) return { path: `${held.path}/${name}`, sizeBytes: file.sizeBytes, engine: held.engine };
     }
     throw new Refused('ERR kvd: this connection has no such checkpoint or file; send KVD.BACKUP BEGIN');
-  }
-
-  async #empty(path: string): Promise<void> {
-    for (const name of readableNames(this.#fileSystem, path)) {
-      const error = await new Promise<Error | undefined>((resolve) =>
-        this.#fileSystem.unlinkAsync(`${path}/${name}`, resolve),
-      );
-      if (error !== undefined) this.#deps.runtime.log('warn', 'checkpoint-not-removed', { path, error: error.message });
-    }
   }
 }
 

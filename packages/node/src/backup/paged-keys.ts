@@ -2,12 +2,14 @@
 import type { Engine } from '@kvd/lsm';
 import { NOTHING, type RdbElement, type ValueType } from '@kvd/redis';
 import { SLOT_COUNT } from '@kvd/ring';
-import { bufferOf } from '../consistent/pages/binary.ts';
+import { addressIn, splitAddress } from '../consistent/pages/addresses.ts';
+import { binaryOf, bufferOf } from '../consistent/pages/binary.ts';
 import { RecordCache } from '../consistent/pages/record-cache.ts';
 import { PagedStore } from '../consistent/store/paged-store.ts';
 import { UNLIMITED } from '../replica/transactions/request-budget.ts';
 
 const CACHE_BYTES = 4 * 1024 * 1024;
+const SAMPLED_KEYS = 1000;
 
 export interface PagedKey {
   /** How far the walk has come, on the scale of slots. */
@@ -18,21 +20,64 @@ export interface PagedKey {
   elements(): Iterable<RdbElement>;
 }
 
-/** The keys that were live at that time. Loading markers come first. */
-export function* pagedKeys(engine: Engine, nowMs: number): Generator<PagedKey> {
-  const cache = new RecordCache(engine, CACHE_BYTES);
-  // Each key gets a transaction of its own, so that the removals of expired ones do not pile up.
-  const begin = (): PagedStore =>
-    new PagedStore(cache, { ...UNLIMITED, nowMs, valueBytesMax: Infinity, draw: () => 0, pagesStrings: () => true });
+export interface PagedCheckpoint {
+  readonly engine: Engine;
+  /** An earlier generation of the pages to read, in place of the current one. */
+  readonly generation?: number | undefined;
+}
+
+/** The keys that were live at that time and pass the filter. Loading markers come first. */
+export function* pagedKeys(
+  checkpoint: PagedCheckpoint,
+  nowMs: number,
+  isWanted: (key: Buffer) => boolean = () => true,
+): Generator<PagedKey> {
+  const begin = transactionsOn(checkpoint, nowMs);
   for (const [hash, name] of begin().keys.list('k', 0)) {
-    const [store, key] = [begin(), bufferOf(name)];
-    const record = store.find(key);
-    if (record === undefined) continue;
-    const { type, deadlineMs } = record;
-    const elements = (): Iterable<RdbElement> =>
-      type === 'string'
-        ? [{ name: NOTHING, value: store.write.get(key) as Buffer }]
-        : store.collection(key, type).export();
-    yield { slot: Math.floor((hash / 2 ** 32) * SLOT_COUNT), key, type, expiresAtMs: deadlineMs, elements };
+    const key = bufferOf(name);
+    const found = isWanted(key) ? read(begin(), key, Math.floor((hash / 2 ** 32) * SLOT_COUNT)) : undefined;
+    if (found !== undefined) yield found;
   }
+}
+
+export function pagedKey(checkpoint: PagedCheckpoint, nowMs: number, key: Buffer): PagedKey | undefined {
+  return read(transactionsOn(checkpoint, nowMs)(), key, 0);
+}
+
+/** Exact for a small generation. Keys are ordered by their hash, so the first ones show how many a large one has. */
+export function estimateKeys(engine: Engine, generation: number): number {
+  const boundAt = (hash: number): Buffer => bufferOf(addressIn(generation, 'k', hash));
+  let keys = 0;
+  try {
+    using cursor = engine.cursor({ gte: boundAt(0), lt: boundAt(2 ** 32) });
+    while (cursor.next())
+      if (++keys === SAMPLED_KEYS) return Math.round((keys * 2 ** 32) / (splitAddress(binaryOf(cursor.key))[0] + 1));
+    return keys;
+  } catch (error) {
+    // An estimate must not keep a replica from applying a flush.
+    engine.report(error);
+    return keys + 1;
+  }
+}
+
+/** Each key gets a transaction of its own, so that the removals of expired ones do not pile up. */
+function transactionsOn({ engine, generation }: PagedCheckpoint, nowMs: number): () => PagedStore {
+  const cache = new RecordCache(engine, CACHE_BYTES);
+  const options = { ...UNLIMITED, nowMs, valueBytesMax: Infinity, draw: () => 0, pagesStrings: () => true };
+  return () => {
+    const store = new PagedStore(cache, options);
+    if (generation !== undefined) store.keys.generation = generation;
+    return store;
+  };
+}
+
+function read(store: PagedStore, key: Buffer, slot: number): PagedKey | undefined {
+  const record = store.find(key);
+  if (record === undefined) return undefined;
+  const { type, deadlineMs } = record;
+  const elements = (): Iterable<RdbElement> =>
+    type === 'string'
+      ? [{ name: NOTHING, value: store.write.get(key) as Buffer }]
+      : store.collection(key, type).export();
+  return { slot, key, type, expiresAtMs: deadlineMs, elements };
 }

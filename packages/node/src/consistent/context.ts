@@ -50,6 +50,16 @@ export interface LeaderCommands {
   publish(messages: List<Command>, id: string, done: () => void): void;
 }
 
+/** A generation of pages that FLUSHDB has ended. The engine has all its writes, and has not deleted it yet. */
+export interface FlushedPages {
+  readonly engine: Engine;
+  readonly database: number;
+  readonly generation: number;
+  readonly pagedGeneration: number;
+  /** Where the flush is in the Raft log. */
+  readonly index: number;
+}
+
 export interface NodeFacilities {
   readonly config: Required<NodeConfig>;
   readonly runtime: Runtime;
@@ -70,6 +80,8 @@ export interface NodeFacilities {
   /** The time on which the members agree. */
   readonly nowMs: () => number;
   readonly keepAlive: () => void;
+  /** Set with `--keep-flushed`. Calls `done` when the pages may be deleted. */
+  readonly keepFlushed?: ((pages: FlushedPages, done: () => void) => void) | undefined;
   readonly openEngine: (path: string, options: EngineOptions) => Promise<Engine>;
 }
 

@@ -2,6 +2,7 @@
 import type { CommandsOperation, HybridTime, ReplicaStore } from '@kvd/replication';
 import type { TableTransfer, TransferThrottle } from '@kvd/replication/internal';
 import type { Interpreter } from '@kvd/redis';
+import type { KeptFlushes } from '../backup/kept-flushes.ts';
 import type { Cache } from '../caches/cache.ts';
 import type { ExpiryIndex } from '../replica/records/expiry-index.ts';
 import type { ConsistentDatabases } from '../consistent/databases.ts';
@@ -74,6 +75,7 @@ export interface NodeParts extends Pick<ReplicaParts, OfReplica> {
   /** By database. node-caches.ts keeps them up to date. */
   readonly caches: (Cache | undefined)[];
   readonly emptiedCollections: EmptiedCollections;
+  readonly flushes: KeptFlushes;
   readonly sweeper: GenerationSweeper;
   readonly incarnations: KnownIncarnations;
   /** Every other member has said what it knows of this node; may be called again. */

@@ -42,6 +42,7 @@ import type { SharedScripts } from '../messaging/shared-scripts.ts';
 import type { Runtime } from '../runtime/runtime.ts';
 import type { TurnBudget } from '../runtime/turn-budget.ts';
 import type { TransferThrottle } from '@kvd/replication/internal';
+import type { KeptFlushStats } from '../backup/kept-flushes.ts';
 import type { Checkpoints } from '../backup/checkpoints.ts';
 import type { ScanPage, ScanRange } from '../replica/records/record-scan.ts';
 import type { ScanOutcome, ScanRequest } from '../quorum/reads/scan-reader.ts';
@@ -62,6 +63,8 @@ export interface NodeStats {
   readonly engine: Readonly<Record<string, number>>;
   /** The data of all databases in tables and in logs. */
   readonly diskBytes?: number;
+  /** The flushes that this node can undo. */
+  readonly keptFlushes?: KeptFlushStats;
   /** Requests, repairs, hints, exchanges: flat counters, for INFO and later metrics. */
   readonly counters: Readonly<Record<string, number>>;
   readonly hintsPending: Readonly<Record<string, number>>;

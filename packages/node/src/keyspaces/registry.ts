@@ -46,6 +46,7 @@ export class KeyspaceRegistry {
   readonly #deps: KeyspaceRegistryDependencies;
   readonly #generationListeners: ((database: number, generation: number) => void)[] = [];
   readonly #listeners: (() => void)[] = [];
+  #prepare: ((table: KeyspaceTable, batch: WriteBatch) => void) | undefined;
   #table: KeyspaceTable;
   #queue: Queued[] = [];
   #isCommitting = false;
@@ -75,6 +76,11 @@ export class KeyspaceRegistry {
     const table = this.#table;
     if (!table.hasLww) return 'siblings';
     return table.hasPrefixes ? table.settingsOf(decodeAddress(address).key).rule : table.default.rule;
+  }
+
+  /** The listener may add to the batch that stores a new table. The old table is still the current one. */
+  onPrepare(listener: (table: KeyspaceTable, batch: WriteBatch) => void): void {
+    this.#prepare = listener;
   }
 
   /** Called when a database's generation has risen, once that is durable here and before whoever asked for it is answered. */
@@ -135,7 +141,9 @@ export class KeyspaceRegistry {
   #commit(table: KeyspaceTable, taken: readonly Queued[]): void {
     this.#isCommitting = true;
     this.#isUnsaved = false;
-    this.#deps.engine.commit(new WriteBatch().useReserve().put(TABLE_KEY, table.encode()), 'sync', (error) => {
+    const batch = new WriteBatch().useReserve().put(TABLE_KEY, table.encode());
+    this.#prepare?.(table, batch);
+    this.#deps.engine.commit(batch, 'sync', (error) => {
       this.#isCommitting = false;
       if (error === undefined) this.#adopt(table);
       for (const { done } of taken) done(error, this.#table);

@@ -52,6 +52,7 @@ export function nodeStats(driver: Driver, running: Running, startedMs: number): 
       ...prefixed('transport', parts.transport.counters),
     },
     hintsPending,
+    keptFlushes: parts.flushes.stats,
     transfer: parts.transferMeter.progress,
     consistent: parts.consistent.statuses,
     slowMembers: machines.status.slow.durationsMs(),

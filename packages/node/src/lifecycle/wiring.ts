@@ -60,6 +60,7 @@ import { BackgroundScheduler } from '../maintenance/scheduler.ts';
 import type { TurnBudget } from '../runtime/turn-budget.ts';
 import type { NodeServices } from '../driver/services.ts';
 import { Transport } from '../peers/transport.ts';
+import { keepConsistentFlush, keepFlushes } from './flush-keeping.ts';
 import { type NodeContext, reportHealth, type Running } from './node-context.ts';
 import { hasOtherCopies, openDatabaseEngine } from './open-directory.ts';
 
@@ -158,7 +159,10 @@ export function buildParts(node: NodeContext, host: Host, engine: Engine, state:
     nowMs: () => clock.wallMs(),
     stable: () => stable.now,
   });
-  const sweeper = new GenerationSweeper({ ...known, timers, background, keeper });
+  const flushes = keepFlushes(node, { ...known, clock, keyspaces, placement, keeper, hints, counting }, () =>
+    sweeper.wake(),
+  );
+  const sweeper: GenerationSweeper = new GenerationSweeper({ ...known, timers, background, keeper, flushes });
   keyspaces.onGeneration((database, generation) => {
     if (databases.list.includes(database)) runtime.log('info', 'database-emptied', { database, generation });
     keeper.raised(database);
@@ -254,8 +258,8 @@ export function buildParts(node: NodeContext, host: Host, engine: Engine, state:
   const storeParts = { ...shard, replica, stable: () => stable.now, old: () => stable.old };
   const store = new LocalReplicaStore(storeParts);
   const backgroundStore = new LocalReplicaStore({ ...storeParts, isBackground: true });
-  const formerSlots = new FormerSlots({ ...shard, replica, store });
-  running.jobs = [background, sweeper, counting, expiry, emptiedCollections, formerSlots, openReads];
+  const formerSlots = new FormerSlots({ ...shard, replica, store, flushes });
+  running.jobs = [background, sweeper, counting, expiry, emptiedCollections, formerSlots, openReads, flushes];
   placement.onPrepare((change, batch) => copies.prepare(change.near, batch));
   placement.onPrepare((change, batch) => dots.prepare(change.runs, self, batch));
   const versions = new MemberVersions(engine, () =>
@@ -291,6 +295,7 @@ export function buildParts(node: NodeContext, host: Host, engine: Engine, state:
       ring: () => placement.ring,
       nowMs: () => clock.wallMs(),
       keepAlive: () => keepAlive(running, TICK_MS),
+      keepFlushed: config.keepFlushedMs === 0 ? undefined : keepConsistentFlush(flushes, clock),
       openEngine: (path, options) => openDatabaseEngine(node, path, options),
     },
     keyspaces,
@@ -344,6 +349,7 @@ export function buildParts(node: NodeContext, host: Host, engine: Engine, state:
     caches,
     emptiedCollections,
     sweeper,
+    flushes,
     incarnations,
     versions,
     onAllHeard: () => {

@@ -10,7 +10,7 @@
  * A hint of an older generation of its database is ignored, and is deleted when that generation is swept.
  */
 import { Buffer } from 'node:buffer';
-import { type Cursor, WriteBatch } from '@kvd/lsm';
+import { type Cursor, type Engine, WriteBatch } from '@kvd/lsm';
 import {
   databaseOfAddress,
   FAMILY,
@@ -294,6 +294,12 @@ export class HintStore {
     if (slots?.size === 0) this.#slots.delete(target);
     batch.delete(marker(target, slot));
   }
+}
+
+/** False if the engine has no hints in the current generations. */
+export function mayHaveHints(engine: Engine): boolean {
+  using cursor = engine.cursor({ gte: MARKERS, lt: prefixEnd(MARKERS) });
+  return cursor.next();
 }
 
 function hintOf(key: Buffer, value: Buffer): Hint {

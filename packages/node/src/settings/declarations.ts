@@ -53,6 +53,7 @@ export const ADMIN_PORT_OFFSET = 20_000;
 const MEBIBYTE = 1024 * 1024;
 const DAY_MS = 86_400_000;
 const DELETE_GRACE_MS_MAX = 30 * DAY_MS;
+const KEEP_FLUSHED_MS = { least: 120_000, most: 30 * DAY_MS };
 const WEIGHT_MAX = 1000;
 
 export function defaultAdminPort(clientPort: number): number {
@@ -180,6 +181,22 @@ export const SHARED_SETTINGS = {
     defaultValue: 'require',
   },
   flush: onByDefault('whether FLUSHDB and FLUSHALL are allowed'),
+  /** Longer: more time to notice a mistake. Costs: the flushed data keeps its disk space for that long. */
+  keepFlushedMs: {
+    ...milliseconds(
+      0,
+      KEEP_FLUSHED_MS.most,
+      'time for which FLUSHDB and FLUSHALL can be undone, such as 1h; 0: no undo',
+    ),
+    // Whoever writes 3600 means seconds, and would find out only when the undo is needed.
+    accepts: (value): value is number =>
+      value === 0 || range(KEEP_FLUSHED_MS.least, KEEP_FLUSHED_MS.most).accepts(value),
+    allowed: '0, or a duration from 2m to 30d with its unit, such as 1h',
+    inCode: range(0, KEEP_FLUSHED_MS.most),
+    name: 'keep-flushed',
+    placeholder: 'duration',
+    defaultValue: 0,
+  },
   /** With `per-slot`, others may see one slot's transaction without the rest, and one may fail alone. */
   transactions: {
     ...choice(

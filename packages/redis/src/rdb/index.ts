@@ -8,3 +8,4 @@ export { checkRdb, libraryOfCode, type RdbEntry, type RdbLibrary, type RdbSummar
 export * from './stream-elements.ts';
 export { chunksOf, commandsToAdd, stringCommands } from './value-commands.ts';
 export { formatDouble as textOfScore } from '../resp/encoder.ts';
+export { Glob } from '../arguments/glob.ts';

@@ -1,9 +1,10 @@
 /** KVD.BACKUP: lets `kvctl backup` copy a checkpoint of this member. docs/reference/commands.md "KVD.BACKUP". */
 import type { Consistency } from '@kvd/replication';
 import { integerOf, OK, optionName, Refused, type RespValue, SYNTAX } from '@kvd/redis';
-import { readHealth } from '../../maintenance/bootstrap/rebuild-progress.ts';
+import { mayLackWrites, readHealth } from '../../maintenance/bootstrap/rebuild-progress.ts';
 import type { NodeServices } from '../../driver/services.ts';
 import type { FileOfCheckpoint } from '../../backup/checkpoints.ts';
+import { awaitsCheckpoint } from '../../backup/flush-notes.ts';
 import { DATA_FORMAT } from '../../replica/directory/directory-format.ts';
 import type { Call, CommandSpec, Handler } from '../command-spec.ts';
 import { whenTrue } from '../common/poll.ts';
@@ -15,8 +16,7 @@ import { keysIn } from '../keys/flush.ts';
 import { container, family } from '../spec-builders.ts';
 import { groupOf, inNamedDatabase } from './database.ts';
 
-/** With these, the member may lack writes that it has acknowledged, or hold keys that were deleted long ago. */
-const UNFIT = ['FILLING', 'DAMAGED', 'FAILED'];
+const FLUSH_CHECKPOINT_MS = 10_000;
 const CATCH_UP_MS = 5000;
 
 async function begin({ services, session }: Call): Promise<RespValue> {
@@ -64,9 +64,23 @@ function beginDatabase(call: Call): void {
   });
 }
 
+function listFlushes(call: Call): void {
+  const { services } = call;
+  const [{ flushes }, { keepFlushedMs }] = [services.checkpoints, services.config];
+  const reply = (): void =>
+    call.reply(JSON.stringify({ keepFlushedMs, leastCopies: leastCopies(services), flushes: flushes.notes }));
+  whenTrue(call, FLUSH_CHECKPOINT_MS, () => !flushes.notes.some(awaitsCheckpoint), reply);
+}
+
+async function openFlushed({ services, session, args }: Call): Promise<RespValue> {
+  const id = (args[2] as Buffer).toString('latin1', 0, 64);
+  return JSON.stringify({ ...services.checkpoints.openFlushed(session, id), format: DATA_FORMAT });
+}
+
 function refuseIfUnfit(services: NodeServices): void {
-  const { word } = readHealth(services.stats().health);
-  if (UNFIT.includes(word)) throw new Refused(`TRYAGAIN kvd: its health is ${word}, so its replicas may lack data`);
+  const { health } = services.stats();
+  if (mayLackWrites(health))
+    throw new Refused(`TRYAGAIN kvd: its health is ${readHealth(health).word}, so its replicas may lack data`);
 }
 
 /** Whether data may move from here to another member and then be dropped here: hints, and slots that change owners. */
@@ -120,6 +134,8 @@ export const BACKUP_COMMAND: CommandSpec = container('kvd.backup', [
   admin('begin', 2, answering(begin), { alone: true }),
   admin('database', 3, (call) => beginDatabase(inNamedDatabase(call)), { alone: true }),
   admin('end', -2, answering(end), { alone: true }),
+  admin('flushed', 3, answering(openFlushed), { alone: true }),
+  admin('flushes', 2, listFlushes, { alone: true }),
   admin('read', -5, answering(read)),
   admin('sum', 4, answering(sum)),
 ]);

@@ -88,6 +88,7 @@ function settings(services: NodeServices, clients: ClientRegistry): ReadonlyMap<
     ['kvd-client-port-sentinel', config.clientPortSentinel],
     ['kvd-client-mode', config.clientMode],
     ['kvd-flush', config.flush],
+    ['kvd-keep-flushed', String(config.keepFlushedMs)],
     ['kvd-transactions', config.transactions],
     ['kvd-max-value-bytes', String(config.maxValueBytes)],
     ['kvd-max-memory-bytes', String(config.maxMemoryBytes)],

@@ -166,7 +166,7 @@ function inMegabytes(bytes: number): string {
 }
 
 /** There are no snapshots: the log has every write, so no change is ever unsaved. */
-function persistence({ services }: Call): Fields {
+function persistence({ services }: Call, { keptFlushes }: NodeStats): Fields {
   return [
     ['loading', 0],
     ['async_loading', 0],
@@ -174,6 +174,9 @@ function persistence({ services }: Call): Fields {
     ['rdb_bgsave_in_progress', 0],
     ['rdb_last_save_time', Math.floor(services.nowMs() / 1000)],
     ['aof_enabled', 1],
+    ['kept_flushes', keptFlushes?.count ?? 0],
+    ['kept_flushes_bytes', keptFlushes?.bytes ?? 0],
+    ['kept_flushes_dropped', keptFlushes?.dropped ?? 0],
   ];
 }
 

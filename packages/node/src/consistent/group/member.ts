@@ -87,6 +87,8 @@ export class Member {
     });
     const dependencies = { self: id, storage: log, appliedIndex: log.appliedIndex, random, effects: this.#effects() };
     this.#raft = new Raft(dependencies, { appendBytesMax: APPEND_BYTES_MAX });
+    const { keepFlushed, database, generation } = context;
+    log.keepFlushed = keepFlushed && ((pages, done) => keepFlushed({ ...pages, database, generation }, done));
     log.onUnapplied = context.soon;
     log.onSynced = (error) => {
       if (error !== undefined) return this.#fail(error);

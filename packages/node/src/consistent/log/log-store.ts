@@ -11,6 +11,7 @@ import { type Done, type Engine, WriteBatch } from '@kvd/lsm';
 import type { MemberId, Membership, RaftEntry, RaftStorage, RaftVote, SnapshotPoint } from '@kvd/replication/internal';
 import { EMPTY_BASE, entryBytes, fields, raftFields } from '@kvd/replication/internal';
 import { badState, hasCode } from '../../errors.ts';
+import type { FlushedPages } from '../context.ts';
 import { binaryOfNumber, bufferOf } from '../pages/binary.ts';
 import { type EffectsPart, EffectsReader } from '../pages/effects.ts';
 
@@ -78,6 +79,8 @@ export class LogStore implements RaftStorage {
   onSynced: Done = () => {};
   /** Called when `apply` has more to do. */
   onUnapplied: () => void = () => {};
+  /** If set, `apply` pauses before it deletes what a FLUSHDB has removed, until `done` is called. */
+  keepFlushed: ((pages: Omit<FlushedPages, 'database' | 'generation'>, done: () => void) => void) | undefined;
   #marks: readonly RaftEntry[];
   #held: readonly Held[];
   #isHeldSaved = true;
@@ -240,7 +243,7 @@ export class LogStore implements RaftStorage {
         if (entry.type === 'data') this.#reader = new EffectsReader(this.#piecesUntil(entry));
       }
       const [reader, index] = [this.#reader, this.#scannedIndex];
-      if (reader?.addTo(this.#batch) === false) return this.#applyPart(index);
+      if (reader?.addTo(this.#batch, this.keepFlushed !== undefined) === false) return this.#applyPart(index);
       this.#reader = undefined;
       this.#write(this.#batch.put(APPLIED_KEY, fields.encode(fields.number, index)));
       this.appliedIndex = index;
@@ -249,15 +252,18 @@ export class LogStore implements RaftStorage {
     this.onUnapplied();
   }
 
-  /** The next step waits for the flushes, which would otherwise fall behind by the whole batch. */
+  /** The next step waits for the flushes, which would otherwise fall behind by the whole batch, or for `keepFlushed`. */
   #applyPart(lastIndex: number): void {
     this.#tornUntil = lastIndex;
     this.#write(this.#batch.put(TORN_UNTIL_KEY, fields.encode(fields.number, lastIndex)));
     this.#awaitsFlush = true;
-    this.engine.commit(new WriteBatch().waitForRoom(), 'memory', () => {
+    const resume = (): void => {
       this.#awaitsFlush = false;
       this.onUnapplied();
-    });
+    };
+    const [{ engine }, pagedGeneration] = [this, this.#reader?.flushedGeneration];
+    if (pagedGeneration === undefined) engine.commit(new WriteBatch().waitForRoom(), 'memory', resume);
+    else this.keepFlushed?.({ engine, pagedGeneration, index: lastIndex }, resume);
   }
 
   *#piecesUntil(last: DataEntry): Generator<Uint8Array> {

@@ -21,6 +21,11 @@ export function generationPrefix(generation: number): Binary {
   return `d${binaryOfNumber(generation)}`;
 }
 
+/** The inverse of `generationPrefix`; undefined for a longer prefix. */
+export function generationOfPrefix(prefix: Binary): number | undefined {
+  return prefix.length === 1 + NUMBER_BYTES ? numberAt(prefix, 1) : undefined;
+}
+
 export function addressIn(generation: number, family: 'k' | 'p' | 'x', number: number, rest: Binary = ''): Binary {
   return fromScratch(generation, family, number, 0) + rest;
 }

@@ -11,6 +11,7 @@ import { VALUE_BYTES_MAX, type WriteBatch } from '@kvd/lsm';
 import { NOTHING } from '@kvd/redis';
 import { ByteWriter } from '@kvd/replication/internal';
 import { badState } from '../../errors.ts';
+import { generationOfPrefix } from './addresses.ts';
 import { afterPrefix, type Binary, binaryOf, bufferOf, writeBinary } from './binary.ts';
 import { writePagedRecord } from './record-codec.ts';
 import type { PagedRecord } from './records.ts';
@@ -84,28 +85,37 @@ export function* encodeEffects(
 
 /** Reads the effects from pieces that may be cut anywhere. Throws NODE_BAD_STATE. */
 export class EffectsReader {
+  /** Set if the last step has ended before the removal of this generation. */
+  flushedGeneration: number | undefined;
   readonly #pieces: Iterator<Uint8Array>;
   #piece: Uint8Array = NOTHING;
   #at = 0;
   #recordsLeft: number;
   #prefixesLeft: number | undefined;
+  #nextPrefix: Binary | undefined;
 
   constructor(pieces: Iterable<Uint8Array>) {
     this.#pieces = pieces[Symbol.iterator]();
     this.#recordsLeft = this.#varint();
   }
 
-  /** Adds the changes of one step. Returns true after the last. */
-  addTo(batch: WriteBatch): boolean {
+  /** Adds the changes of one step. Returns true after the last. With `stopsAtFlush`, see `flushedGeneration`. */
+  addTo(batch: WriteBatch, stopsAtFlush = false): boolean {
     while (batch.byteLength + RECORD_BYTES * batch.count < STEP_BYTES) {
       if (this.#recordsLeft > 0) {
         this.#addRecord(batch);
         continue;
       }
-      this.#prefixesLeft ??= this.#varint();
-      if (this.#prefixesLeft-- === 0) return this.#end();
-      const prefix = Buffer.from(this.#bytes(this.#varint()));
-      batch.deleteRange(prefix, bufferOf(afterPrefix(binaryOf(prefix))));
+      if (this.#nextPrefix === undefined) {
+        this.#prefixesLeft ??= this.#varint();
+        if (this.#prefixesLeft-- === 0) return this.#end();
+        this.#nextPrefix = binaryOf(Buffer.from(this.#bytes(this.#varint())));
+        if (stopsAtFlush) this.flushedGeneration = generationOfPrefix(this.#nextPrefix);
+        if (this.flushedGeneration !== undefined) return false;
+      }
+      batch.deleteRange(bufferOf(this.#nextPrefix), bufferOf(afterPrefix(this.#nextPrefix)));
+      this.#nextPrefix = undefined;
+      this.flushedGeneration = undefined;
     }
     return false;
   }

@@ -10,6 +10,7 @@
  */
 import { type Cursor, WriteBatch } from '@kvd/lsm';
 import { datacenterOf, FAMILY, type Hint, LOCAL_SLOT, prefixEnd, slotOfAddress, slotPrefix } from '@kvd/replication';
+import type { KeptFlushes } from '../../backup/kept-flushes.ts';
 import { clearSlot } from '../../replica/records/slot-recount.ts';
 import { BackgroundJob, type JobDependencies } from '../scheduler.ts';
 import type { Replica } from '../../replica/replica.ts';
@@ -22,6 +23,7 @@ const HINT_BYTES_PER_STEP = 256 * 1024;
 const LOOK_EVERY_MS = 250;
 
 export interface FormerSlotsDependencies extends JobDependencies<'placement' | 'copies' | 'keeper' | 'dots' | 'hints'> {
+  readonly flushes?: Pick<KeptFlushes, 'oldestNeeded'>;
   readonly replica: Pick<Replica, 'merges'>;
   readonly store: Pick<LocalReplicaStore, 'hints' | 'removeHints'>;
 }
@@ -62,7 +64,9 @@ export class FormerSlots {
         this.#next.after(LOOK_EVERY_MS);
       else if (this.#deps.placement.near.change === undefined) this.#flushDrops();
     };
-    const slots = this.#deps.copies.toDrop(SLOTS_PER_STEP);
+    // A drop takes flushed generations with it, which the new owner has not fetched.
+    const awaitsCheckpoint = Number.isFinite(this.#deps.flushes?.oldestNeeded());
+    const slots = awaitsCheckpoint ? [] : this.#deps.copies.toDrop(SLOTS_PER_STEP);
     if (slots.length > 0) this.#drop(slots, again);
     else this.#reroute(again);
   }

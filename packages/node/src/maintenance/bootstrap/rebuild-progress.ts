@@ -157,3 +157,8 @@ export function readHealth(health: string): ReportedHealth {
   const secondsLeft = found[2] === undefined ? null : Number(found[2]);
   return { word: 'FILLING', filling: { percent: Number(found[1]), secondsLeft }, damagedSlots: found[3] ?? null };
 }
+
+/** Whether a member with this health may lack writes that it has acknowledged, or hold keys that were deleted long ago. */
+export function mayLackWrites(health: string): boolean {
+  return ['FILLING', 'DAMAGED', 'FAILED'].includes(readHealth(health).word);
+}

@@ -20,6 +20,7 @@
 import { Buffer } from 'node:buffer';
 import { WriteBatch } from '@kvd/lsm';
 import { FAMILY, familyPrefix, localKey, prefixEnd, SLOT_MAX, slotOfAddress, slotPrefix } from '@kvd/replication';
+import type { KeptFlushes } from '../../backup/kept-flushes.ts';
 import { BackgroundJob, type JobDependencies } from '../scheduler.ts';
 import { PLACE_BYTES } from '../../replica/records/known-address.ts';
 
@@ -37,12 +38,14 @@ const SLOTS_PER_LOOK = 32;
 const PAUSE_AFTER_ERROR_MS = 1000;
 const MARKS = localKey(FAMILY.nodeState, Buffer.from('swept/'));
 
-export type GenerationSweeperDependencies = JobDependencies<'keeper'>;
+export interface GenerationSweeperDependencies extends JobDependencies<'keeper'> {
+  readonly flushes?: Pick<KeptFlushes, 'oldestNeeded'>;
+}
 
 /** A walk over all slots, for one database. */
 interface Pass {
   readonly database: number;
-  /** The present generation: records of older ones are removed. */
+  /** Records of older generations are removed. */
   readonly generation: number;
   slot: number;
   found: boolean;
@@ -96,14 +99,19 @@ export class GenerationSweeper {
   #currentPass(): Pass | undefined {
     const [database] = this.#pass === undefined ? this.#due() : [];
     if (database === undefined) return this.#pass;
-    const generation = this.#deps.generations.generationOf(database);
+    const generation = this.#firstKept(database);
     this.#pass = { database, generation, slot: 0, found: false, bytes: 0 };
     return this.#pass;
   }
 
   #due(): readonly number[] {
-    const { databases, generations } = this.#deps;
-    return databases.list.filter((each) => (this.#marks.get(each) ?? 0) < generations.generationOf(each));
+    return this.#deps.databases.list.filter((each) => (this.#marks.get(each) ?? 0) < this.#firstKept(each));
+  }
+
+  /** The present generation, or an earlier one that still waits for its checkpoint. */
+  #firstKept(database: number): number {
+    const { generations, flushes } = this.#deps;
+    return Math.min(generations.generationOf(database), flushes?.oldestNeeded(database) ?? Infinity);
   }
 
   /** Moves the pass on by a step. */

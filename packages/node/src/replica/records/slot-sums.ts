@@ -146,6 +146,11 @@ export class SlotSums {
     return true;
   }
 
+  /** Whether the sums in memory show for certain that the database has no record. It reads nothing. */
+  areZero(database: number): boolean {
+    return this.#stale.size === 0 && (this.#parts[database]?.lanes.every((lane) => lane === 0) ?? true);
+  }
+
   /** Changes the sums of the slot here and in the batch. */
   add(database: number, slot: number, change: Sums, batch: WriteBatch): void {
     const part = this.#part(database);

@@ -1,0 +1,103 @@
+/** Connects both kinds of database to the node's kept flushes: it describes each flush at the moment it happens. */
+import { DATABASES, SLOT_MAX } from '@kvd/replication';
+import { SLOT_COUNT } from '@kvd/ring';
+import { flushIdOf, type FlushNote, putNote } from '../backup/flush-notes.ts';
+import { KeptFlushes } from '../backup/kept-flushes.ts';
+import { estimateKeys } from '../backup/paged-keys.ts';
+import type { NodeFacilities } from '../consistent/context.ts';
+import type { NodeParts } from '../driver/node-parts.ts';
+import { layoutOf } from '../keyspaces/database-layout.ts';
+import { mayLackWrites } from '../maintenance/bootstrap/rebuild-progress.ts';
+import { type NodeContext, reportHealth } from './node-context.ts';
+
+/** An engine refuses writes at one reserve of free space, and a consistent database at two. */
+const FREE_RESERVES_MIN = 3;
+
+type Parts = Pick<
+  NodeParts,
+  'engine' | 'clock' | 'keyspaces' | 'placement' | 'databases' | 'keeper' | 'hints' | 'counting'
+>;
+
+/** Call it before anything else listens for new generations, while the counts of the old one are still there. */
+export function keepFlushes(node: NodeContext, parts: Parts, onReleased: () => void): KeptFlushes {
+  const { config, runtime } = node;
+  const { engine, clock, keyspaces } = parts;
+  const flushes = new KeptFlushes({
+    ...{ engine, config, runtime, onReleased },
+    nowMs: () => clock.passedMs(),
+    freeBytesMin: () => freeBytesMin(node, parts),
+  });
+  if (config.keepFlushedMs === 0) return flushes;
+  const prepared = new Map<number, FlushNote>();
+  keyspaces.onPrepare((table, batch) => {
+    prepared.clear();
+    for (let database = 0; database < DATABASES; database++) {
+      const generation = keyspaces.generationOf(database);
+      if (table.generationOf(database) === generation || layoutOf(generation) === 'consistent') continue;
+      const note = describe(node, parts, database);
+      prepared.set(database, note);
+      putNote(batch, note);
+    }
+  });
+  keyspaces.onGeneration((database) => {
+    const note = prepared.get(database);
+    // Writes went on while the note was synced, so only now can the generation be known to be empty.
+    if (note !== undefined)
+      flushes.keep(holdsNothing(parts, database) ? { ...note, isEmpty: true, members: [] } : note);
+  });
+  return flushes;
+}
+
+/** One replica has all writes of a consistent database, so the note names no other members. */
+export function keepConsistentFlush(flushes: KeptFlushes, clock: Parts['clock']): NodeFacilities['keepFlushed'] {
+  return ({ engine, index, ...place }, done) => {
+    const keys = estimateKeys(engine, place.pagedGeneration);
+    if (keys === 0) return done();
+    const id = flushIdOf(place.database, place.generation, place.pagedGeneration, index);
+    const timeMs = Math.floor(clock.wallMs());
+    flushes.keep({ id, ...place, timeMs, keys, isEmpty: false, isFit: true, members: [] }, engine, done);
+  };
+}
+
+function describe(node: NodeContext, parts: Parts, database: number): FlushNote {
+  const { running } = node;
+  const generation = parts.keyspaces.generationOf(database);
+  return {
+    id: flushIdOf(database, generation),
+    database,
+    generation,
+    timeMs: Math.floor(parts.clock.wallMs()),
+    keys: keysOf(parts, database),
+    isEmpty: false,
+    isFit: running.copies?.progress.missing === 0 && !node.isOutgrown() && !mayLackWrites(reportHealth(running)),
+    members: parts.placement.ring.members
+      .filter(({ isLost }) => !isLost)
+      .map(({ id, host, port }) => [id, `${host}:${port}`]),
+  };
+}
+
+function keysOf({ databases, placement, keeper, keyspaces }: Parts, database: number): number {
+  if (!databases.list.includes(database)) return 0;
+  const runs = placement.ring.runs().filter(({ row }) => row.includes(placement.self));
+  const { keys } = keeper.keysInMemory(database, runs);
+  if (keys === 0 || layoutOf(keyspaces.generationOf(database)) !== 'spread') return keys;
+  return Math.round((keys * SLOT_COUNT) / runs.reduce((sum, { from, to }) => sum + to - from + 1, 0));
+}
+
+/** False in any doubt. Tombstones count, because they hide values that another member may still have. */
+function holdsNothing({ databases, hints, keeper, counting }: Parts, database: number): boolean {
+  if (!databases.list.includes(database)) return true;
+  if (hints.targets().length > 0 || keeper.frontier !== undefined || !keeper.stores.sums.areZero(database))
+    return false;
+  for (let slot = 0; slot <= SLOT_MAX; slot++) if (counting.isDue(slot)) return false;
+  return true;
+}
+
+function freeBytesMin({ running: { consistent } }: NodeContext, { engine }: Parts): number {
+  const replicas =
+    consistent?.numbers.flatMap((database) => consistent.group(database)?.replica.engineStats ?? []) ?? [];
+  return Math.max(
+    FREE_RESERVES_MIN * engine.stats().space.reserveBytes,
+    ...replicas.map(({ space, compactionDebtBytes }) => FREE_RESERVES_MIN * space.reserveBytes + compactionDebtBytes),
+  );
+}
