@@ -20,8 +20,8 @@ const CODE_RUN_BY: Readonly<Record<string, string | readonly string[]>> = {
   'packages/replication/README.md': 'packages/replication/test/readme.test.ts',
   'packages/ring/README.md': 'packages/ring/test/readme.test.ts',
 };
-/** tasks.test.ts runs the blocks of `sh task`, and test/deploy those of `sh production`; the other kinds hold nothing to run. Code is plain JavaScript, for Node.js 22.15. */
-const KINDS = ['console', 'sh', 'sh task', 'sh production', 'js', 'js recipe', 'json', 'hex table', ''];
+/** tasks.test.ts runs the blocks of `sh task`, restore.test.ts those of `sh flushed`, and test/deploy those of `sh production`; the other kinds hold nothing to run. Code is plain JavaScript, for Node.js 22.15. */
+const KINDS = ['console', 'sh', 'sh task', 'sh production', 'sh flushed', 'js', 'js recipe', 'json', 'hex table', ''];
 const COMMAND = /^(?:\$ )?(?:npm|npx|kvd|kvctl|redis-cli|curl|kill) /m;
 
 describe('the documents', () => {

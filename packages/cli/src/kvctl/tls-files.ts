@@ -41,6 +41,14 @@ export function tlsOfNode(
   return cert === undefined ? undefined : readClientTls({ ca, cert, key });
 }
 
+export function isPemFile(path: string): boolean {
+  try {
+    return readPem(path) !== undefined;
+  } catch {
+    return false;
+  }
+}
+
 function readPem(path: string | undefined): string | undefined {
   if (path === undefined) return undefined;
   let text: string;

@@ -1,40 +1,127 @@
-/** The flags of `kvctl restore`. What it does is in ../backup/, which loads the engine. */
-import { Option, typedFlags } from '../../command-line.ts';
+/** The flags of `kvctl restore`. What it does is in ../restore/, which loads the engine. */
+import { bytesOf } from '../../byte-text.ts';
+import { type Command, type Flags, Option, typedFlags } from '../../command-line.ts';
+import { CliError } from '../../errors.ts';
+import { PAST_TIME_FORM, parsePastTime } from '../../past-time.ts';
 import { addStoreFlags, storeOptionsOf, withStore } from '../backup/store-flags.ts';
 import { describeDatabaseFlag, type KvctlBuilder, targetOf } from '../context.ts';
-import { namedDatabase } from '../target.ts';
+import type { RestoreOptions } from '../restore/request.ts';
+import { type Environment, namedDatabase } from '../target.ts';
+import { isPemFile } from '../tls-files.ts';
 
-export function addRestore({ add, run, environment }: KvctlBuilder): void {
-  const command = add('restore <directory>', 'write the keys of a backup into the running cluster', [
-    'kvctl restore /backups/kvd --users                    # into a new cluster of any size',
-    'kvctl restore /backups/kvd --prefix user:42:          # undo a delete: only missing keys are written',
-    'kvctl restore /backups/kvd --prefix cart: --replace   # also overwrite the keys that exist',
-    'kvctl restore /backups/kvd -n 3 --dry-run             # count the keys of database 3',
+export function addRestore({ program, add, run, environment }: KvctlBuilder): void {
+  const command = add('restore [location]', 'write the keys of a backup, or of a flush, into the running cluster', [
+    'kvctl restore /backups/kvd --users                       # into a new cluster of any size',
+    'kvctl restore /backups/kvd --prefix user:42:             # undo a delete: only missing keys are written',
+    'kvctl restore /backups/kvd --key user:1 --replace        # roll one key back',
+    "kvctl restore /backups/kvd --match 'cart:*' --dry-run    # what differs from the cluster",
+    'kvctl restore /backups/kvd --before 14:05 -n 0 --into 9  # look at it in database 9 first',
+    'kvctl restore --flushed                                  # undo FLUSHDB or FLUSHALL',
   ]);
-  addStoreFlags(command)
-    .addOption(
-      new Option('--prefix <text>', 'only keys that begin with this; may be repeated').argParser(
-        (prefix, earlier: readonly string[] = []) => [...earlier, prefix],
-      ),
-    )
-    .option('--replace', 'overwrite keys that exist; without it they stay as they are')
-    .option('--users', 'restore the users too')
-    .option('--allow-incomplete', 'restore even if the backup lacks so many nodes that keys may be missing')
-    .option('--dry-run', 'check the backup and count the keys, but write nothing');
-  describeDatabaseFlag(command, 'restore only this database (KVCTL_DATABASE, or the URL; default: all databases)');
-  command.action(async (given: string) => {
-    const storeOptions = await storeOptionsOf(given, typedFlags(command));
-    return run(command, async (context, flags) => {
-      const target = targetOf(flags, environment, '15s');
-      const prefixes = ((flags['prefix'] ?? []) as readonly string[]).map((prefix) => Buffer.from(prefix));
-      const options = {
-        id: flags['id'] as string | undefined,
-        selection: { prefixes, database: namedDatabase(flags, environment) },
-        ...{ replaces: flags['replace'] === true, withUsers: flags['users'] === true },
-        ...{ allowsIncomplete: flags['allowIncomplete'] === true, isDryRun: flags['dryRun'] === true },
-      };
-      const { restore } = await import('../backup/restore.ts');
-      return withStore(storeOptions, (store) => restore(context, target, store, options));
+  addFlags(command);
+  // The program has a --key of its own, and so receives each one, wherever it stands.
+  const keyFlags: string[] = [];
+  program.on('option:key', (text: string) => keyFlags.push(text));
+  command.action(async (location: string | undefined) => {
+    // With a client certificate, --key also names its private key, as it does for every command.
+    const hasCertificate = (typedFlags(command)['cert'] ?? environment['KVCTL_CERT']) !== undefined;
+    const privateKey = hasCertificate ? keyFlags.findLast(isPemFile) : undefined;
+    program.setOptionValueWithSource('key', privateKey, 'cli');
+    const flags = typedFlags(command);
+    checkSource(location, flags);
+    const options = optionsOf(
+      flags,
+      environment,
+      keyFlags.filter((text) => text !== privateKey),
+    );
+    const storeOptions = location === undefined ? undefined : await storeOptionsOf(location, flags);
+    return run(command, async (connected) => {
+      const context = { ...connected, target: targetOf(flags, environment, '15s') };
+      if (storeOptions !== undefined) {
+        const { restoreBackup } = await import('../restore/from-backup.ts');
+        return withStore(storeOptions, (store) => restoreBackup(context, store, options));
+      }
+      const { listFlushes, restoreFlushed } = await import('../restore/from-flushes.ts');
+      return flags['list'] === true
+        ? listFlushes(context, options.selection.database)
+        : restoreFlushed(context, options);
     });
   });
+}
+
+function addFlags(command: Command): void {
+  const repeatable = (flag: string, description: string): Option =>
+    new Option(flag, `${description}; may be repeated`).argParser((text, earlier: readonly string[] = []) => [
+      ...earlier,
+      text,
+    ]);
+  addStoreFlags(command)
+    .addOption(
+      new Option('--before <time>', "the latest backup before this time: 14:05, '2027-03-01 14:05', 10m").conflicts(
+        'id',
+      ),
+    )
+    .addOption(
+      new Option('--flushed', 'in place of a backup, read what the nodes have kept with --keep-flushed').conflicts([
+        'users',
+        'keyFile',
+      ]),
+    )
+    .option('--list', 'with --flushed: list the kept flushes, to choose from with --id')
+    .addOption(repeatable('--prefix <text>', 'only keys that begin with this'))
+    .addOption(repeatable('--match <pattern>', 'only keys that match this pattern, as in SCAN'))
+    .option('--into <number>', 'write the keys of one database (-n; default: 0, or the flushed one) into this one')
+    .option('--replace', 'overwrite keys that exist; without it they stay as they are')
+    .option('--users', 'restore the users too')
+    .option('--keep-layout', 'do not make databases consistent or single-slot as they were')
+    .option('--allow-incomplete', 'restore even if so many nodes are lacking that keys may be missing')
+    .option('--dry-run', 'list what would be replaced or skipped, but write nothing');
+  describeDatabaseFlag(command, 'restore only this database (KVCTL_DATABASE, or the URL; default: all databases)');
+  Object.assign(command.options.find(({ long }) => long === '--key') as Option, {
+    flags: '--key <name>',
+    description: "only this key; may be repeated. With --cert, a PEM file is the certificate's private key (KVCTL_KEY)",
+  });
+}
+
+function checkSource(location: string | undefined, { flushed, list }: Flags): void {
+  if (list === true && flushed !== true) refuse('--list needs --flushed; "kvctl backup list LOCATION" lists backups');
+  if (location === undefined && flushed !== true)
+    refuse('name the location of the backups, or undo a flush with --flushed');
+  if (location !== undefined && flushed === true)
+    refuse('--flushed reads from the nodes, and takes no location; choose a flush with --id');
+}
+
+function optionsOf(flags: Flags, environment: Environment, keys: readonly string[]): RestoreOptions {
+  const { id, before, into } = flags as Readonly<Record<string, string | undefined>>;
+  const listOf = (name: string): readonly Buffer[] =>
+    ((flags[name] ?? []) as readonly string[]).map((text) => Buffer.from(text));
+  if (into !== undefined && !/^(?:\d|1[0-5])$/.test(into))
+    refuse(`--into is '${into}': it must be a database from 0 to 15`);
+  const beforeMs =
+    before === undefined
+      ? undefined
+      : (parsePastTime(before, Date.now()) ?? refuse(`--before is '${before}': it must be ${PAST_TIME_FORM}`));
+  const database =
+    namedDatabase(flags, environment) ?? (into === undefined || flags['flushed'] === true ? undefined : 0);
+  return {
+    id,
+    beforeMs,
+    // A key is written as the report shows it, so that a binary one can be named too.
+    selection: {
+      database,
+      keys: [...new Set(keys)].map(bytesOf),
+      prefixes: listOf('prefix'),
+      patterns: listOf('match'),
+    },
+    into: into === undefined ? undefined : Number(into),
+    replaces: flags['replace'] === true,
+    withUsers: flags['users'] === true,
+    keepsLayout: flags['keepLayout'] === true,
+    allowsIncomplete: flags['allowIncomplete'] === true,
+    isDryRun: flags['dryRun'] === true,
+  };
+}
+
+function refuse(problem: string): never {
+  throw new CliError('CLI_BAD_USAGE', problem);
 }

@@ -1,0 +1,106 @@
+/** Joins what the members say about their kept flushes, and decides which flush a restore undoes. */
+import type { FlushNote } from '@kvd/node/internal';
+import { CliError } from '../../errors.ts';
+import { formatTime } from '../../past-time.ts';
+import type { RestoreOptions } from './request.ts';
+
+/** FLUSHALL empties consistent databases one after the other. Flushes this close together count as one command. */
+const ONE_COMMAND_MS = 5000;
+const LIST = '"kvctl restore --flushed --list"';
+
+/** The reply of KVD.BACKUP FLUSHES. */
+export interface MemberFlushes {
+  readonly keepFlushedMs: number;
+  readonly leastCopies: number;
+  readonly flushes: readonly FlushNote[];
+}
+
+/** By member: its reply, or why there is none. */
+export type Survey = ReadonlyMap<string, MemberFlushes | string>;
+
+export interface KeptFlush
+  extends Pick<FlushNote, 'id' | 'database' | 'generation' | 'pagedGeneration' | 'timeMs' | 'keys'> {
+  /** When the first member removes it. */
+  readonly untilMs: number;
+  /** The members whose checkpoints are to be read. For a consistent database, any one of them is enough. */
+  readonly holders: readonly string[];
+  readonly absent: readonly { readonly member: string; readonly why: string }[];
+  /** Whether the holders have every write that was acknowledged before the flush. */
+  readonly isComplete: boolean;
+}
+
+/** Oldest first. */
+export function keptFlushesOf(survey: Survey): readonly KeptFlush[] {
+  const copies = [...survey].flatMap(([member, reply]) =>
+    typeof reply === 'string'
+      ? []
+      : reply.flushes.filter(({ folder }) => folder !== undefined).map((note) => ({ member, note, reply })),
+  );
+  return Array.from(
+    Map.groupBy(copies, ({ note }) => note.id),
+    ([id, held]): KeptFlush => {
+      const nodes = new Map(held.flatMap(({ note }) => note.members));
+      const absent = [...nodes.keys()].flatMap((member) => {
+        const why = whyAbsent(survey.get(member), id);
+        return why === undefined ? [] : { member, why };
+      });
+      // An acknowledged write is on W nodes.
+      const absentNodes = new Set(absent.map(({ member }) => nodes.get(member))).size;
+      const isComplete = held.every(({ reply }) => absentNodes < reply.leastCopies);
+      return {
+        ...(held[0]?.note as FlushNote),
+        timeMs: Math.min(...held.map(({ note }) => note.timeMs)),
+        untilMs: Math.min(...held.map(({ note, reply }) => note.timeMs + reply.keepFlushedMs)),
+        keys: Math.max(...held.map(({ note }) => note.keys)),
+        // A member that was being rebuilt may have keys that were deleted long ago, so it is the last resort.
+        holders: held.filter(({ note }) => note.isFit || !isComplete).map(({ member }) => member),
+        absent,
+        isComplete,
+      };
+    },
+  ).sort((a, b) => a.timeMs - b.timeMs || a.database - b.database);
+}
+
+function whyAbsent(reply: MemberFlushes | string | undefined, id: string): string | undefined {
+  if (typeof reply !== 'object') return reply ?? 'it is no longer a member';
+  if (reply.keepFlushedMs === 0) return 'it runs without --keep-flushed';
+  const note = reply.flushes.find((each) => each.id === id);
+  if (note === undefined) return 'it does not keep this flush';
+  if (!note.isFit) return 'it was being rebuilt';
+  return note.isEmpty || note.folder !== undefined ? undefined : 'its checkpoint is not ready yet';
+}
+
+/** The flushes of one FLUSHDB or FLUSHALL, or those that `--id` names. It never guesses between several. Throws CliError. */
+export function chooseFlushes(
+  all: readonly KeptFlush[],
+  { id, beforeMs, selection }: RestoreOptions,
+): readonly KeptFlush[] {
+  const refuse = (problem: string): never => {
+    throw new CliError('CLI_BAD_USAGE', problem);
+  };
+  const where = selection.database === undefined ? '' : ` of database ${selection.database}`;
+  const inDatabase = all.filter(({ database }) => database === (selection.database ?? database));
+  if (id !== undefined) {
+    const named = [...new Set(id.split(/[\s,]+/))].map(
+      (each) =>
+        inDatabase.find((flush) => flush.id === each) ??
+        refuse(`no flush '${each}'${where} is kept; ${LIST} lists them`),
+    );
+    return latestOfEach(named).length === named.length
+      ? named
+      : refuse('--id names several flushes of one database; restore one after the other');
+  }
+  const earlier = inDatabase.filter(({ timeMs }) => timeMs < (beforeMs ?? Infinity));
+  const candidates = earlier.some(({ keys }) => keys > 0) ? earlier.filter(({ keys }) => keys > 0) : earlier;
+  const when = beforeMs === undefined ? '' : ` from before ${formatTime(beforeMs)}`;
+  const last = candidates.at(-1) ?? refuse(`no flush${where}${when} is kept; ${LIST} lists the others`);
+  const latest = latestOfEach(candidates.filter(({ timeMs }) => timeMs > last.timeMs - ONE_COMMAND_MS));
+  if (beforeMs !== undefined || latest.length === candidates.length) return latest;
+  return refuse(
+    `${candidates.length} flushes${where} are kept; see ${LIST}, and choose with --id. Nothing was written`,
+  );
+}
+
+function latestOfEach(flushes: readonly KeptFlush[]): readonly KeptFlush[] {
+  return [...new Map(flushes.map((flush) => [flush.database, flush])).values()];
+}

@@ -1,0 +1,73 @@
+/**
+ * A database that was consistent or single-slot must be so again before it gets its keys: a layout can change only while
+ * the database is empty. Keys of a spread database work in every layout.
+ */
+import { CliError } from '../../errors.ts';
+import type { ClusterClient } from '../transfer/cluster-client.ts';
+import { unlessForbidden } from '../transfer/loading-marker.ts';
+import { type RestoreOptions, type RestoreSource, selectsAllKeys } from './request.ts';
+import { SelectedKeys } from './selected-keys.ts';
+
+export interface LayoutChange {
+  readonly database: number;
+  readonly layout: 'single-slot' | 'consistent';
+}
+
+/** Changes nothing. Throws CliError if a database cannot get its layout. */
+export async function planLayouts(
+  client: ClusterClient,
+  source: RestoreSource,
+  { selection, into, keepsLayout }: RestoreOptions,
+): Promise<readonly LayoutChange[]> {
+  const stored = (['single-slot', 'consistent'] as const)
+    .flatMap((layout) =>
+      source.readers.flatMap((reader) => reader.databasesWith(layout)).map((from) => ({ from, layout })),
+    )
+    .filter(({ from }) => from === (selection.database ?? from));
+  if (keepsLayout || stored.length === 0) return [];
+  const live = await liveDatabases(client);
+  // A user who is confined to some keys can neither see nor change a layout.
+  if (live === undefined && !selectsAllKeys(selection)) return [];
+  const hasSelected = (database: number): boolean => {
+    const [first] = new SelectedKeys(source, { ...selection, database });
+    return first !== undefined;
+  };
+  const changes: LayoutChange[] = [];
+  for (const { from, layout } of stored) {
+    const database = into ?? from;
+    const present = live?.[database]?.['layout'];
+    if (present === layout || !(selectsAllKeys(selection) || hasSelected(from))) continue;
+    const keys = present === undefined ? 0 : await client.keyCount([database]);
+    if (keys > 0) {
+      throw new CliError(
+        'CLI_NOT_AVAILABLE',
+        `database ${from} of the ${source.kind} is ${layout}, but database ${database} of the cluster is ${present} and has ${keys} ${keys === 1 ? 'key' : 'keys'}, so it cannot change. Nothing was written; look with "kvctl -n ${database} scan" and empty it with FLUSHDB, or restore into an empty database with -n ${from} --into N, or accept ${present} with --keep-layout`,
+      );
+    }
+    changes.push({ database, layout });
+  }
+  return changes;
+}
+
+/** Throws CliError. */
+export async function applyLayouts(client: ClusterClient, changes: readonly LayoutChange[]): Promise<void> {
+  for (const { database, layout } of changes) {
+    await client.command(0, ['KVD.DATABASE', 'SET', `${database}`, layout]).catch((cause: unknown) => {
+      if (!(cause instanceof CliError)) throw cause;
+      const problem = `database ${database} cannot become ${layout}: ${cause.message}`;
+      throw new CliError(cause.code, `${problem}. No key was written; --keep-layout accepts the layout that it has`, {
+        cause,
+      });
+    });
+  }
+}
+
+/** The fields of KVD.DATABASE LIST as text, by database. Undefined if the user may not ask. */
+export async function liveDatabases(
+  client: ClusterClient,
+): Promise<readonly Readonly<Record<string, string>>[] | undefined> {
+  const listed = await client.read(0, (channel) => channel.send(['KVD.DATABASE', 'LIST']).catch(unlessForbidden));
+  return (listed as unknown[][] | undefined)?.map((flat) =>
+    Object.fromEntries(flat.flatMap((name, i) => (i % 2 === 0 ? [[String(name), String(flat[i + 1])]] : []))),
+  );
+}
