@@ -134,19 +134,20 @@ test.each([0, 2])('a crash of owner %i leaves a page on all owners or on none', 
 
 test('it wakes blocked clients, and invalidates cached misses', async () => {
   const { scenario, owners, begin, send } = await start();
-  const blocked = begin([['BLPOP', 'u{t}l', '0']], owners[2]);
   const tracked = scenario.open(owners[1]);
   tracked.session.protocol = 3;
   tracked.send(['CLIENT', 'TRACKING', 'ON']);
-  await scenario.wait(500);
-  // The first notice between two nodes invalidates everything.
-  await send([['SET', 'u{t}other', 'v']]);
   await scenario.wait(500);
   tracked.send(['GET', 'u{t}n']);
   await scenario.wait(500);
   await send([loadOf(everyType('u{t}'))]);
   await scenario.wait(200);
-  expect([textOf(blocked), textOf(tracked.received.at(-1).items)]).toEqual(['u{t}l,y', 'invalidate,u{t}n']);
+  expect(textOf(tracked.received.at(-1).items)).toBe('invalidate,u{t}n');
+  const blocked = begin([['BLPOP', 'u{t}2l', '0']], owners[2]);
+  await scenario.wait(100);
+  await send([loadOf(everyType('u{t}2'))]);
+  await scenario.wait(200);
+  expect(textOf(blocked)).toBe('u{t}2l,y');
 });
 
 test('what it cannot load is refused, and nothing is stored', async () => {
