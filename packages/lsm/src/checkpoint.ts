@@ -5,7 +5,7 @@
  */
 import { LsmError } from './errors.ts';
 import { logFileName, manifestFileName } from './file-system/file-names.ts';
-import type { FileSystem } from './file-system/file-system.ts';
+import type { File, FileSystem } from './file-system/file-system.ts';
 import { typed, withFile } from './file-system/io-error.ts';
 import { prepareCurrent, switchCurrent } from './version/current-file.ts';
 import { type EngineState, snapshotEdit } from './version/engine-state.ts';
@@ -59,28 +59,34 @@ async function linkTables({ fileSystem, directory, state, turn }: CheckpointSour
   }
 }
 
-/** An empty log that says "closed", and a MANIFEST with the tables. */
 function writeState({ fileSystem, state, lastSequence }: CheckpointSource, target: string): void {
-  const logNumber = state.nextFileNumber;
-  const durableLength = writeCleanLog(fileSystem, `${target}/${logFileName(logNumber)}`, logNumber, lastSequence);
-  const number = logNumber + 1;
-  withFile(fileSystem.open(`${target}/${manifestFileName(number)}`, 'create'), (file) => {
-    const logs = [{ number: logNumber, durableLength }];
-    const edit = snapshotEdit({ ...state, nextFileNumber: number + 1, lastSequence, logs });
-    const manifest = new ManifestWriter(file, number, state.features);
-    manifest.appendNow(edit);
-  });
+  const number = writeLogAndManifest({ ...state, lastSequence }, (name, write) =>
+    withFile(fileSystem.open(`${target}/${name}`, 'create'), write),
+  );
   prepareCurrent(fileSystem, target, number);
   switchCurrent(fileSystem, target);
 }
 
-function writeCleanLog(fileSystem: FileSystem, path: string, logNumber: number, lastSequence: number): number {
-  return withFile(fileSystem.open(path, 'create'), (file) => {
-    const header = { logNumber, previousLogNumber: 0, previousFinalLength: 0, previousDurableLength: 0 };
-    const log = new LogWriter(file, header, new GroupBuffer(256));
-    log.appendMark(RECORD_CLEAN_SHUTDOWN, lastSequence + 1);
-    log.writeGroup();
-    file.syncNow();
-    return log.written;
+/** An empty log that says "closed", and a MANIFEST with the tables. Returns the number of the MANIFEST. */
+export function writeLogAndManifest(
+  state: EngineState,
+  create: (name: string, write: (file: File) => void) => void,
+): number {
+  const log = { number: state.nextFileNumber, durableLength: 0 };
+  create(logFileName(log.number), (file) => {
+    log.durableLength = writeCleanLog(file, log.number, state.lastSequence);
   });
+  const number = log.number + 1;
+  const edit = snapshotEdit({ ...state, nextFileNumber: number + 1, logs: [log] });
+  create(manifestFileName(number), (file) => new ManifestWriter(file, number, state.features).appendNow(edit));
+  return number;
+}
+
+function writeCleanLog(file: File, logNumber: number, lastSequence: number): number {
+  const header = { logNumber, previousLogNumber: 0, previousFinalLength: 0, previousDurableLength: 0 };
+  const log = new LogWriter(file, header, new GroupBuffer(256));
+  log.appendMark(RECORD_CLEAN_SHUTDOWN, lastSequence + 1);
+  log.writeGroup();
+  file.syncNow();
+  return log.written;
 }

@@ -11,6 +11,7 @@ export { ColdRead, DiskWait } from './reads/disk-wait.ts';
 export type { KeyRange } from './reads/key-range.ts';
 export type { Mask } from './transfer/masks.ts';
 export { TableImage, TableImageBuilder } from './transfer/table-image.ts';
+export { directoryImage, type FileImage } from './transfer/directory-image.ts';
 export { crc32 } from './encoding/checksum.ts';
 export { retained } from './encoding/copy-bytes.ts';
 export { TRANSIENT } from './reads/lookup.ts';

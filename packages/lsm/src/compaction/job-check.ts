@@ -93,7 +93,7 @@ function endsOf(reader: OpenTable): KeyBounds | undefined {
   return { smallest, largest: Buffer.from(iterator.key()) };
 }
 
-function tableMeta(output: TableOutput): TableMeta {
+export function tableMeta(output: TableOutput): TableMeta {
   return {
     number: output.fileNumber,
     sizeBytes: output.sizeBytes,

@@ -30,13 +30,10 @@ export class TableImageBuilder {
     const { options, dependencies } = partsOf(engine);
     const { blockSizeBytes, bloomBitsPerKey } = options;
     const salt = [dependencies.random.uint32(), dependencies.random.uint32()] as const;
-    const file: Pick<File, 'write' | 'syncNow'> = {
-      write: (bytes) => void this.#pieces.push(Buffer.from(bytes)),
-      syncNow: () => {},
-    };
+    const file = appendingTo(this.#pieces);
     const codec = codecOfLevel(options.codec, LEVELS - 1);
     const indexBlockSizeBytes = indexBlockBytesOf(LEVELS - 1);
-    this.#writer = new TableWriter(file as File, { codec, blockSizeBytes, indexBlockSizeBytes, bloomBitsPerKey, salt });
+    this.#writer = new TableWriter(file, { codec, blockSizeBytes, indexBlockSizeBytes, bloomBitsPerKey, salt });
   }
 
   get sizeBytes(): number {
@@ -94,6 +91,15 @@ export class TableImage {
       yield [Buffer.from(key), Buffer.from(iterator.value())];
     }
   }
+}
+
+/** A file in memory, for writers that only append and sync. */
+export function appendingTo(pieces: Buffer[]): File {
+  const file: Pick<File, 'write' | 'syncNow'> = {
+    write: (bytes) => void pieces.push(Buffer.from(bytes)),
+    syncNow: () => {},
+  };
+  return file as File;
 }
 
 function corrupted(kind: string, what: string): LsmError {

@@ -20,7 +20,7 @@ import {
 } from '@kvd/replication';
 import { badState } from '../errors.ts';
 
-const TABLE_KEY = localKey(FAMILY.nodeState, Buffer.from('keyspaces', 'latin1'));
+export const TABLE_KEY = localKey(FAMILY.nodeState, Buffer.from('keyspaces', 'latin1'));
 
 /**
  * Derives a table from the current one; returns the same table if nothing changes. If it throws, nothing is changed.

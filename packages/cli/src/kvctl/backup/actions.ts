@@ -1,27 +1,42 @@
 /** `kvctl backup DIR`, and its actions `list`, `verify` and `prune`. Each returns the exit code. */
+import { CliError } from '../../errors.ts';
 import { EXIT_CODES } from '../../exit-codes.ts';
 import { formatTable, printable } from '../../output.ts';
 import { formatSize } from '../../size.ts';
 import { type CommandContext, type Output, print } from '../context.ts';
-import { collectBackup } from './collect.ts';
+import { collectBackup, type CollectOptions } from './collect.ts';
 import { bytesOf, filesOf, holdsAll, type Manifest } from './manifest.ts';
+import { expiredBackups, type Retention } from './retention.ts';
 import type { BackupStore, SizeCheck } from './store.ts';
 import { StoreWriter } from './store-writer.ts';
 import { checkpointProblems, fileProblems } from './verification.ts';
 import { Steps } from './work.ts';
 
-export async function take(context: CommandContext, store: BackupStore, allowsIncomplete: boolean): Promise<number> {
-  await using writer = await StoreWriter.open(store);
+export interface TakeOptions extends Omit<CollectOptions, 'track'> {
+  /** Prunes after the backup. */
+  readonly retention: Retention | undefined;
+  readonly signal?: AbortSignal | undefined;
+}
+
+export async function take(context: CommandContext, store: BackupStore, options: TakeOptions): Promise<number> {
+  await using writer = await StoreWriter.open(store, options.signal);
   using steps = new Steps(context.terminal);
   const track = (totalBytes: number) => steps.begin(totalBytes, 'MiB copied or checked');
-  const { manifest, copiedBytes } = await collectBackup(context, writer, { allowsIncomplete, track });
+  const manifest = await collectBackup(context, writer, { ...options, track });
   steps[Symbol.dispose]();
-  const summary = summaryOf(manifest);
-  print(context, { ...summary, copiedBytes }, [
-    ...manifest.absent.map(({ member, why }) => `without ${member}: ${why}`),
-    ...incompleteKeyLines(manifest),
-    `backup ${manifest.id} is ${stateOf(manifest)}: about ${manifest.keys} keys, ${formatSize(summary.sizeBytes)}, of which ${formatSize(copiedBytes)} were copied`,
-  ]);
+  const [summary, { copiedBytes }] = [summaryOf(manifest), writer];
+  let pruned: Pruned | undefined;
+  try {
+    pruned = options.retention && (await removeExpired(writer, options.retention));
+  } finally {
+    // The backup counts even if the prune fails.
+    print(context, { ...summary, copiedBytes, ...pruned?.result }, [
+      ...manifest.absent.map(({ member, why }) => `without ${member}: ${why}`),
+      ...incompleteKeyLines(manifest),
+      `backup ${manifest.id} is ${stateOf(manifest)}: about ${manifest.keys} keys, ${formatSize(summary.sizeBytes)}, of which ${formatSize(copiedBytes)} were copied`,
+      ...(pruned === undefined ? [] : [pruned.line]),
+    ]);
+  }
   return holdsAll(manifest) ? EXIT_CODES.ok : EXIT_CODES.failed;
 }
 
@@ -71,22 +86,37 @@ export async function verify(output: Output, store: BackupStore, id: string | un
   return holdsAll(manifest) ? EXIT_CODES.ok : EXIT_CODES.failed;
 }
 
-/** Keeps the latest `keep` complete backups, and all later ones. */
-export async function prune(output: Output, store: BackupStore, keep: number): Promise<number> {
+export async function prune(output: Output, store: BackupStore, retention: Retention): Promise<number> {
+  // This refuses a mistyped location before the writer creates it.
   await store.ids();
   await using writer = await StoreWriter.open(store);
+  const { result, line } = await removeExpired(writer, retention);
+  print(output, result, [line]);
+  return EXIT_CODES.ok;
+}
+
+interface Pruned {
+  readonly result: { readonly removed: readonly string[]; readonly freedBytes: number };
+  readonly line: string;
+}
+
+async function removeExpired(writer: StoreWriter, retention: Retention): Promise<Pruned> {
+  const { store } = writer;
   const ids = await store.ids();
   const sizes = await store.sizeCheck();
-  const manifests = await Promise.all(ids.map((id) => store.readableManifest(id)));
-  const isUsable = (manifest: Manifest | undefined): boolean =>
-    manifest !== undefined && holdsAll(manifest) && hasFiles(sizes, manifest);
-  const oldestKept = ids.filter((_, i) => isUsable(manifests[i])).at(-keep) ?? '';
-  const removed = ids.filter((id) => id < oldestKept);
+  const usable: Pick<Manifest, 'id' | 'timeMs'>[] = [];
+  for (const id of ids) {
+    // A backup that needs another key or a newer kvctl may be a good one, so it stops the prune.
+    const manifest = await store.listedManifest(id).catch((error: unknown): undefined => {
+      if (!(error instanceof CliError) || error.code !== 'CLI_BACKUP_DAMAGED') throw error;
+    });
+    if (manifest !== undefined && holdsAll(manifest) && hasFiles(sizes, manifest))
+      usable.push({ id, timeMs: manifest.timeMs });
+  }
+  const removed = expiredBackups(ids, usable, retention);
   const freedBytes = await writer.remove(removed);
-  print(output, { removed, freedBytes }, [
-    `removed ${removed.length} of ${ids.length} backups, and freed ${formatSize(freedBytes)}`,
-  ]);
-  return EXIT_CODES.ok;
+  const line = `removed ${removed.length} of ${ids.length} backups, and freed ${formatSize(freedBytes)}`;
+  return { result: { removed, freedBytes }, line };
 }
 
 /** Only `verify` reads their contents. */
@@ -104,13 +134,20 @@ function stateOf(manifest: Manifest): string {
   return holdsAll(manifest) ? 'complete' : 'incomplete';
 }
 
-interface Summary extends Omit<Manifest, 'checkpoints' | 'timeMs'> {
+interface Summary extends Omit<Manifest, 'checkpoints' | 'timeMs' | 'mergedMembers'> {
+  readonly isCompact: boolean;
   readonly time: string;
   readonly members: readonly string[];
   readonly sizeBytes: number;
 }
 
-function summaryOf({ checkpoints, timeMs, ...rest }: Manifest): Summary {
-  const members = [...new Set(checkpoints.map(({ member }) => member))];
-  return { ...rest, time: new Date(timeMs).toISOString(), members, sizeBytes: bytesOf(filesOf({ checkpoints })) };
+function summaryOf({ checkpoints, timeMs, mergedMembers, ...rest }: Manifest): Summary {
+  const members = mergedMembers ?? [...new Set(checkpoints.map(({ member }) => member))];
+  return {
+    ...rest,
+    isCompact: mergedMembers !== undefined,
+    time: new Date(timeMs).toISOString(),
+    members,
+    sizeBytes: bytesOf(filesOf({ checkpoints })),
+  };
 }

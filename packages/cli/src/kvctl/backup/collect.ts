@@ -15,16 +15,22 @@ import type { CommandContext } from '../context.ts';
 import { MemberConnections, membersOf } from '../member-connections.ts';
 import { type MemberStatus, parseJson, textOf } from '../replies.ts';
 import { bytesOf, holdsAll, isValidFile, type Manifest, type StoredCheckpoint, type StoredFile } from './manifest.ts';
+import { checkMergeable, type MemberFailure, storeCompact } from './compact.ts';
+import type { Cluster } from './mount/member-checkpoints.ts';
+import { StorageError } from './storage/object-storage.ts';
 import type { StoreWriter } from './store-writer.ts';
 import { allEnded } from './work.ts';
-import { type Advance, checkpointProblems } from './verification.ts';
+import { type Advance, checkpointProblems, fileProblems } from './verification.ts';
 
 /** A checkpoint waits for a flush, which may wait for compactions. */
 const MEMBER_TIMEOUT_MS = 60_000;
+/** A checkpoint ends with its connection, and a member or a firewall may close one that is idle. */
+const PING_INTERVAL_MS = 2000;
 
 /** The reply of KVD.BACKUP BEGIN. */
 interface Begun extends Omit<StoredCheckpoint, 'files'> {
   readonly number: number;
+  readonly name: string;
   readonly files: readonly Omit<StoredFile, 'sha256'>[];
   readonly clusterId: string;
   readonly timeMs: number;
@@ -42,32 +48,30 @@ interface BegunDatabase extends Begun {
 export interface CollectOptions {
   /** Finish even if acknowledged writes may be missing. */
   readonly allowsIncomplete: boolean;
+  /** Store the merge of the checkpoints instead of their files. */
+  readonly isCompact: boolean;
   /** Called once the size of the work is known. */
   readonly track: (totalBytes: number) => Advance;
 }
 
-export interface Collected {
-  readonly manifest: Manifest;
-  readonly copiedBytes: number;
-}
-
-/** Throws CliError, or the error of the file system. */
+/** Throws CliError, or the error of the storage. */
 export async function collectBackup(
   { connection: seed, target }: CommandContext,
   writer: StoreWriter,
   options: CollectOptions,
-): Promise<Collected> {
+): Promise<Manifest> {
   const members = (await membersOf(seed)).filter(({ isLost }) => !isLost);
-  using connections = await MemberConnections.open(
-    { ...target, timeoutMs: Math.max(target.timeoutMs, MEMBER_TIMEOUT_MS) },
-    members,
-  );
-  return await new Collection(connections, members, writer, options).run();
+  const cluster = { target: { ...target, timeoutMs: Math.max(target.timeoutMs, MEMBER_TIMEOUT_MS) }, members };
+  using connections = await MemberConnections.open(cluster.target, members);
+  using _pings = setInterval(() => {
+    for (const { id } of members) void connections.ask(id, (connection) => connection.command('PING'));
+  }, PING_INTERVAL_MS);
+  return await new Collection(connections, cluster, writer, options).run();
 }
 
 class Collection {
   readonly #connections: MemberConnections;
-  readonly #members: readonly MemberStatus[];
+  readonly #cluster: Cluster;
   readonly #writer: StoreWriter;
   readonly #options: CollectOptions;
   /** Why each absent member is absent. */
@@ -75,37 +79,27 @@ class Collection {
   /** Why members could not supply a consistent database. That does not make them absent. */
   readonly #failures: { readonly database: number; readonly member: string; readonly why: string }[] = [];
 
-  constructor(
-    connections: MemberConnections,
-    members: readonly MemberStatus[],
-    writer: StoreWriter,
-    options: CollectOptions,
-  ) {
+  constructor(connections: MemberConnections, cluster: Cluster, writer: StoreWriter, options: CollectOptions) {
     this.#connections = connections;
-    this.#members = members;
+    this.#cluster = cluster;
     this.#writer = writer;
     this.#options = options;
   }
 
-  async run(): Promise<Collected> {
+  async run(): Promise<Manifest> {
     const first = await this.#onEach(begin);
     const second = await this.#onEach(begin);
     this.#checkCoverage(second);
+    const { isCompact } = this.#options;
+    if (isCompact) checkMergeable(second);
     await this.#checkMembers();
     const databases = [...new Set(second.flatMap(({ consistent = [] }) => consistent))];
     const ofDatabases = (await Promise.all(databases.map((database) => this.#beginDatabase(database)))).flat();
     const wanted = [...first.filter(({ isInTransit, member }) => isInTransit && !this.#absent.has(member)), ...second];
-    const advance = this.#options.track(2 * bytesOf([...wanted, ...ofDatabases].flatMap(({ files }) => files)));
-    const copied = await this.#onEach(async (connection, id) => {
-      const own: StoredCheckpoint[] = [];
-      for (const begun of wanted) if (begun.member === id) own.push(await this.#copy(connection, begun, advance));
-      return own;
-    });
+    const advance = this.#options.track(workBytes(wanted, ofDatabases, isCompact));
+    const copied = await (isCompact ? this.#mergeMembers(wanted, advance) : this.#copyMembers(wanted, advance));
     const present = second.filter(({ member }) => !this.#absent.has(member));
-    const checkpoints = [
-      ...copied,
-      ...(await allEnded(ofDatabases.map((begun) => this.#copyDatabase(begun, advance)))),
-    ].flat();
+    const checkpoints = [...copied, ...(await this.#copyDatabases(ofDatabases, advance))];
     const lacking = this.#checkDatabases(databases, checkpoints);
     const isComplete = this.#checkCoverage(present) && lacking.length === 0;
     const timeMs = Math.min(...first.map((begun) => begun.timeMs));
@@ -120,12 +114,32 @@ class Collection {
       isComplete,
       absent,
       ...(incompleteKeys.length > 0 && { incompleteKeys }),
+      ...(isCompact && { mergedMembers: present.map(({ member }) => member) }),
       checkpoints,
     });
     await this.#onEach((connection) =>
       connection.command('KVD.BACKUP', 'END', ...(holdsAll(manifest) ? ['COMPLETE'] : [])),
     );
-    return { manifest, copiedBytes: this.#writer.copiedBytes };
+    return manifest;
+  }
+
+  async #copyMembers(wanted: readonly Begun[], advance: Advance): Promise<readonly StoredCheckpoint[]> {
+    const copied = await this.#onEach(async (connection, id) => {
+      const own: StoredCheckpoint[] = [];
+      for (const begun of wanted) if (begun.member === id) own.push(await this.#copy(connection, begun, advance));
+      return own;
+    });
+    return copied.flat();
+  }
+
+  /** Starts again without a member that fails. */
+  async #mergeMembers(wanted: readonly Begun[], advance: Advance): Promise<readonly StoredCheckpoint[]> {
+    const present = wanted.filter(({ member }) => !this.#absent.has(member));
+    this.#checkCoverage(present);
+    const merged = await storeCompact(present, { cluster: this.#cluster, writer: this.#writer, advance });
+    if ('files' in merged) return [merged];
+    this.#absent.set(merged.member, merged.why);
+    return this.#mergeMembers(present, () => {});
   }
 
   /** Runs on all members that are not absent, at once. A member that fails is absent from then on. */
@@ -136,12 +150,12 @@ class Collection {
       this.#absent.set(id, result.message);
       return [];
     };
-    return (await allEnded(this.#members.filter(({ id }) => !this.#absent.has(id)).map(ask))).flat();
+    return (await allEnded(this.#cluster.members.filter(({ id }) => !this.#absent.has(id)).map(ask))).flat();
   }
 
   /** Returns whether the checkpoints hold every acknowledged write. Throws if they do not and must. */
   #checkCoverage(present: readonly Begun[]): boolean {
-    const absent = this.#members.filter(({ id }) => this.#absent.has(id));
+    const absent = this.#cluster.members.filter(({ id }) => this.#absent.has(id));
     const nodes = new Set(absent.map(({ host, port }) => formatAddress(host, port))).size;
     const copies = Math.min(...present.map(({ leastCopies }) => leastCopies));
     if (present.length > 0 && (nodes < copies || this.#options.allowsIncomplete)) return nodes < copies;
@@ -159,7 +173,7 @@ class Collection {
 
   /** Asks the members in a fixed order, so that successive backups share most files. */
   async #beginDatabase(database: number): Promise<readonly BegunDatabase[]> {
-    for (const { id } of this.#members.filter(({ id }) => !this.#absent.has(id))) {
+    for (const { id } of this.#cluster.members.filter(({ id }) => !this.#absent.has(id))) {
       if (this.#failures.some((failure) => failure.database === database && failure.member === id)) continue;
       const reply = await this.#connections.ask(id, (connection) =>
         connection.command('KVD.BACKUP', 'DATABASE', `${database}`),
@@ -170,12 +184,25 @@ class Collection {
     return [];
   }
 
+  async #copyDatabases(begun: readonly BegunDatabase[], advance: Advance): Promise<readonly StoredCheckpoint[]> {
+    if (!this.#options.isCompact)
+      return (await allEnded(begun.map((each) => this.#copyDatabase(each, advance)))).flat();
+    // One at a time, since each has a cache of its own.
+    const copied: StoredCheckpoint[] = [];
+    for (const each of begun) copied.push(...(await this.#copyDatabase(each, advance)));
+    return copied;
+  }
+
   /** Tries the next voter after a failure. */
   async #copyDatabase(begun: BegunDatabase, advance: Advance): Promise<readonly StoredCheckpoint[]> {
     const { member, database } = begun;
-    const copied = await this.#connections.ask(member, (connection) => this.#copy(connection, begun, advance));
-    if (!(copied instanceof CliError)) return [copied];
-    this.#failures.push({ database, member, why: copied.message });
+    const copied = await this.#connections.ask<StoredCheckpoint | MemberFailure>(member, (connection) =>
+      this.#options.isCompact
+        ? storeCompact([begun], { cluster: this.#cluster, writer: this.#writer, advance })
+        : this.#copy(connection, begun, advance),
+    );
+    if ('files' in copied) return [copied];
+    this.#failures.push({ database, member, why: copied instanceof CliError ? copied.message : copied.why });
     const [next] = await this.#beginDatabase(database);
     // The announced size of the work includes only one attempt.
     return next === undefined ? [] : this.#copyDatabase(next, () => {});
@@ -206,7 +233,7 @@ class Collection {
     const views = await this.#onEach(membersOf);
     const newcomer = views
       .flat()
-      .find(({ id, isLost }) => !isLost && !this.#members.some((member) => member.id === id));
+      .find(({ id, isLost }) => !isLost && !this.#cluster.members.some((member) => member.id === id));
     if (newcomer !== undefined)
       throw new CliError('CLI_BACKUP_FAILED', `${newcomer.id} joined while the backup began; run it again`);
   }
@@ -224,16 +251,28 @@ class Collection {
         sha256: textOf(await connection.command('KVD.BACKUP', 'SUM', `${number}`, name)),
       };
       if (!isValidFile(file)) throw new CliError('CLI_BAD_REPLY', 'it named a file that no checkpoint has');
-      files.push(await this.#writer.add(file, chunksOf(connection, number, file)));
-      advance(this.#writer.isKnownGood(file) ? 2 * sizeBytes : sizeBytes);
+      const stored = await this.#writer.add(file, chunksOf(connection, number, file));
+      files.push(stored);
+      advance(this.#writer.isKnownGood(stored) ? 2 * sizeBytes : sizeBytes);
     }
     const checkpoint = { member, version, format, database, files };
     const [problem] = await checkpointProblems(this.#writer.store, checkpoint, advance, (file) =>
       this.#writer.isKnownGood(file),
     );
-    if (problem !== undefined) throw new CliError('CLI_BACKUP_FAILED', problem);
-    return checkpoint;
+    if (problem === undefined) return checkpoint;
+    // A remote file is reused unread, so the fault may be in the store and not on the member.
+    const unchecked = { ...checkpoint, files: files.filter((file) => !this.#writer.isKnownGood(file)) };
+    const [inStore] = await fileProblems(this.#writer.store, { checkpoints: [unchecked] }, () => {});
+    if (inStore !== undefined) throw new StorageError('STORAGE_CORRUPTION', `${inStore}; remove it, and run it again`);
+    throw new CliError('CLI_BACKUP_FAILED', problem);
   }
+}
+
+/** Files are copied and then checked. The size of a merge is not known before, so three replicas are assumed. */
+function workBytes(ofMembers: readonly Begun[], ofDatabases: readonly Begun[], isCompact: boolean): number {
+  const sizeOf = (begun: readonly Begun[]): number => bytesOf(begun.flatMap(({ files }) => files));
+  if (isCompact) return sizeOf(ofMembers) / Math.min(3, ofMembers.length) + sizeOf(ofDatabases);
+  return 2 * sizeOf([...ofMembers, ...ofDatabases]);
 }
 
 async function begin(connection: Connection): Promise<Begun> {

@@ -2,6 +2,7 @@
 import type { Command, Flags } from '../../command-line.ts';
 import { localPath } from '../../input-files.ts';
 import { readKeyFile } from './key-file.ts';
+import { parseS3Location } from './storage/s3-location.ts';
 import type { BackupStore, StoreOptions } from './store.ts';
 
 export function addStoreFlags(command: Command): Command {
@@ -14,7 +15,7 @@ export function addStoreFlags(command: Command): Command {
 export async function storeOptionsOf(location: string, flags: Flags): Promise<StoreOptions> {
   const keyFile = flags['keyFile'] as string | undefined;
   return {
-    location: localPath(location),
+    location: parseS3Location(location) === undefined ? localPath(location) : location,
     key: keyFile === undefined ? undefined : await readKeyFile(keyFile),
   };
 }

@@ -10,24 +10,30 @@ import { bytesOf, encodeManifest, filesOf, type Manifest, OBJECT_NAME, objectOf,
 import type { Chunks, StoredObject, WriteGuard } from './storage/object-storage.ts';
 import type { BackupStore } from './store.ts';
 
+/** The latest backup alone may be a compact one, or lack a member. */
+const RECENT_BACKUPS = 4;
+
 export class StoreWriter implements AsyncDisposable {
   readonly store: BackupStore;
   readonly #guard: WriteGuard;
+  readonly #signal: AbortSignal | undefined;
   /** The files that were there at the start, by their names without the suffix. */
   #present: ReadonlyMap<string, readonly StoredObject[]> = new Map();
   #knownGood: ReadonlySet<string> = new Set();
-  /** By checksum: two members may have the same file. */
-  readonly #copied = new Map<string, StoredFile>();
+  /** By checksum: two members may have the same file. The second is read only if the first fails. */
+  readonly #copies = new Map<string, Promise<void>>();
+  #copiedBytes = 0;
 
-  private constructor(store: BackupStore, guard: WriteGuard) {
+  private constructor(store: BackupStore, guard: WriteGuard, signal: AbortSignal | undefined) {
     this.store = store;
     this.#guard = guard;
+    this.#signal = signal;
   }
 
-  /** Throws CliError, before anything is written if the key is wrong. */
-  static async open(store: BackupStore): Promise<StoreWriter> {
+  /** Throws CliError, before anything is written if the key is wrong. `signal` stops the adding of files. */
+  static async open(store: BackupStore, signal?: AbortSignal): Promise<StoreWriter> {
     await store.checkKey();
-    const writer = new StoreWriter(store, await store.storage.guard());
+    const writer = new StoreWriter(store, await store.storage.guard(), signal);
     try {
       await writer.#load();
       return writer;
@@ -38,12 +44,12 @@ export class StoreWriter implements AsyncDisposable {
   }
 
   get copiedBytes(): number {
-    return bytesOf([...this.#copied.values()]);
+    return this.#copiedBytes;
   }
 
-  /** Whether the latest backup has the file, so that the engine has checked it. */
-  isKnownGood({ sha256 }: StoredFile): boolean {
-    return this.#knownGood.has(sha256);
+  /** Whether a recent backup has the file, so that the engine has checked it. */
+  isKnownGood(file: StoredFile): boolean {
+    return this.#knownGood.has(objectOf(file));
   }
 
   /**
@@ -51,21 +57,25 @@ export class StoreWriter implements AsyncDisposable {
    * if they are not its bytes.
    */
   async add(file: StoredFile, chunks: Chunks): Promise<StoredFile> {
+    this.#signal?.throwIfAborted();
     const { store } = this;
     const { sha256 } = file;
     const storedAs = (object: string): StoredFile => (object === sha256 ? file : { ...file, object });
     const stem = store.encryption?.nameOf(sha256) ?? sha256;
     const sizeBytes = store.storedSizeOf(file);
-    const found = this.#present.get(stem)?.find((each) => each.sizeBytes === sizeBytes);
+    const copies = this.#present.get(stem)?.filter((each) => each.sizeBytes === sizeBytes) ?? [];
+    const found = copies.find(({ name }) => this.#knownGood.has(name)) ?? copies[0];
     // A local file that has gone bad is replaced, which also repairs the earlier backups.
     if (found !== undefined && (store.isRemote || (await store.isIntact(storedAs(found.name)))))
       return storedAs(found.name);
     const object = stem + this.#guard.suffix;
-    if (!this.#copied.has(sha256)) {
+    const copy = async (): Promise<void> => {
       const plain = checked(file, chunks);
       await store.storage.write(`files/${object}`, store.encryption?.sealFile(sha256, plain) ?? plain, sizeBytes);
-      this.#copied.set(sha256, file);
-    }
+      this.#copiedBytes += file.sizeBytes;
+    };
+    this.#copies.set(sha256, this.#copies.get(sha256)?.catch(copy) ?? copy());
+    await this.#copies.get(sha256);
     return storedAs(object);
   }
 
@@ -108,9 +118,8 @@ export class StoreWriter implements AsyncDisposable {
   }
 
   async #load(): Promise<void> {
-    const id = (await this.store.ids()).at(-1);
-    const latest = id === undefined ? undefined : await this.store.readableManifest(id);
-    this.#knownGood = new Set(latest && filesOf(latest).map(({ sha256 }) => sha256));
+    const recent = (await this.store.ids()).slice(-RECENT_BACKUPS);
+    this.#knownGood = await objectsOf(recent, (id) => this.store.readableManifest(id));
     const usable = (await this.#guard.usableFiles()).filter(({ name }) => OBJECT_NAME.test(name));
     this.#present = Map.groupBy(usable, ({ name }) => name.split('.')[0] as string);
   }

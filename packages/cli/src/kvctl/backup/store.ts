@@ -17,6 +17,7 @@ import { RangeCache } from './mount/range-cache.ts';
 import { type RangeSource, RangeThread } from './mount/range-thread.ts';
 import { DirectoryStorage } from './storage/directory-storage.ts';
 import { type ByteRange, type ObjectStorage, StorageError } from './storage/object-storage.ts';
+import { parseS3Location } from './storage/s3-location.ts';
 
 const READ_BYTES = 4 * 2 ** 20;
 
@@ -44,7 +45,10 @@ export class BackupStore implements AsyncDisposable {
   }
 
   static async open(options: StoreOptions): Promise<BackupStore> {
-    return new BackupStore(options, new DirectoryStorage(options.location));
+    const inBucket = parseS3Location(options.location);
+    if (inBucket === undefined) return new BackupStore(options, new DirectoryStorage(options.location));
+    const { S3Storage } = await import('./storage/s3-storage.ts');
+    return new BackupStore(options, await S3Storage.open(inBucket));
   }
 
   /** Whether reading a file means downloading it. */

@@ -1,46 +1,96 @@
 /** The flags of `kvctl backup`. What it does is in ../backup/, which loads the engine. */
-import { typedFlags } from '../../command-line.ts';
+import { flagKey, type Flags, typedFlags } from '../../command-line.ts';
 import { CliError } from '../../errors.ts';
 import { suggestOrList } from '../../suggest.ts';
+import type { Period, Retention } from '../backup/retention.ts';
 import { addStoreFlags, storeOptionsOf, withStore } from '../backup/store-flags.ts';
-import { describeDatabaseFlag, type KvctlBuilder, numberFlag } from '../context.ts';
+import {
+  type CommandContext,
+  describeDatabaseFlag,
+  durationFlag,
+  type KvctlBuilder,
+  numberFlag,
+  targetOf,
+} from '../context.ts';
 
 const ACTIONS = ['list', 'verify', 'prune'];
+const PERIODS: readonly (readonly [period: Period, unit: string])[] = [
+  ['hourly', 'hours'],
+  ['daily', 'days'],
+  ['weekly', 'weeks'],
+  ['monthly', 'months'],
+];
+const KEEP_MAX = 1_000_000;
 
-export function addBackup({ add, run, terminal }: KvctlBuilder): void {
-  const backup = add('backup', 'back up the running cluster into a directory; list, verify or prune backups', [
+export function addBackup({ add, run, terminal, environment }: KvctlBuilder): void {
+  const backup = add('backup', 'back up the running cluster into a directory or S3; list, verify or prune backups', [
     'kvctl backup /backups/kvd                 # copies only what the directory lacks',
+    'kvctl backup s3://bucket/kvd --key-file backup.key --every 5m --keep 12 --keep-hourly 24 --keep-daily 14',
     'kvctl backup list /backups/kvd',
     'kvctl backup verify /backups/kvd          # reads every byte; needs no cluster',
     'kvctl backup prune /backups/kvd --keep 14',
   ])
     .argument('[action]', `${ACTIONS.join(', ')}; without one, a backup is taken`)
-    .argument('[directory]', 'where the backups are')
+    .argument('[directory]', 'where the backups are: a directory, or s3://bucket/prefix')
     .option('--allow-incomplete', 'finish even if so many nodes are absent that writes may be missing')
-    .option('--keep <number>', 'prune: how many complete backups to keep');
+    .option('--compact', 'store one copy of the data instead of every replica; it is not incremental')
+    .option('--every <duration>', 'keep running, and begin a backup this often')
+    .option('--keep <number>', 'prune, but keep so many of the latest complete backups');
+  for (const [period, unit] of PERIODS)
+    backup.option(`--keep-${period} <number>`, `prune, but keep the last backup of each of so many ${unit}`);
   addStoreFlags(backup);
   describeDatabaseFlag(backup, 'has no effect: a backup holds all databases');
   backup.action(async (first: string | undefined, second: string | undefined) => {
     const { action, directory } = argumentsOf(first, second);
     const flags = typedFlags(backup);
-    if ((action === 'prune') !== (flags['keep'] !== undefined)) {
-      throw new CliError(
-        'CLI_BAD_USAGE',
-        `prune needs --keep, and no other action takes it: kvctl backup prune ${directory} --keep NUMBER`,
-      );
-    }
-    if (action !== 'verify' && flags['id'] !== undefined)
-      throw new CliError('CLI_BAD_USAGE', '--id is for "kvctl backup verify" and "kvctl restore"');
+    const retention = retentionOf(flags);
+    checkFlags(action, flags, retention);
     const output = { json: flags['json'] === true, terminal };
+    const storeOptions = await storeOptionsOf(directory, flags);
     const { take, list, verify, prune } = await import('../backup/actions.ts');
-    await withStore(await storeOptionsOf(directory, flags), async (store) => {
-      if (action === 'list') terminal.exitCode = await list(output, store);
-      else if (action === 'verify') terminal.exitCode = await verify(output, store, flags['id'] as string | undefined);
-      else if (action === 'prune')
-        terminal.exitCode = await prune(output, store, numberFlag(flags, 'keep', 1, 1_000_000));
-      else await run(backup, (context) => take(context, store, flags['allowIncomplete'] === true));
-    });
+    if (action !== 'take') {
+      terminal.exitCode = await withStore(storeOptions, (store) => {
+        if (retention !== undefined) return prune(output, store, retention);
+        return action === 'list' ? list(output, store) : verify(output, store, flags['id'] as string | undefined);
+      });
+      return;
+    }
+    const options = {
+      allowsIncomplete: flags['allowIncomplete'] === true,
+      isCompact: flags['compact'] === true,
+      retention,
+    };
+    const backUp = (context: CommandContext, signal?: AbortSignal): Promise<number> =>
+      withStore(storeOptions, (store) => take(context, store, { ...options, signal }));
+    if (flags['every'] === undefined) return run(backup, (context) => backUp(context));
+    const schedule = { intervalMs: durationFlag(flags, 'every', ''), target: () => targetOf(flags, environment) };
+    const { repeatBackups } = await import('../backup/schedule.ts');
+    await repeatBackups(output, schedule, backUp);
   });
+}
+
+/** Undefined without a rule. A period with the count 0 is no rule. */
+function retentionOf(flags: Flags): Retention | undefined {
+  const given = PERIODS.filter(([period]) => (flags[flagKey(`keep-${period}`)] ?? '0') !== '0');
+  if (given.length === 0 && flags['keep'] === undefined) return undefined;
+  return {
+    latest: numberFlag(flags, 'keep', 1, KEEP_MAX),
+    periods: given.map(([period]) => [period, numberFlag(flags, `keep-${period}`, 1, KEEP_MAX)]),
+  };
+}
+
+function checkFlags(action: string, flags: Flags, retention: Retention | undefined): void {
+  const refuse = (problem: string): never => {
+    throw new CliError('CLI_BAD_USAGE', problem);
+  };
+  if (action !== 'verify' && flags['id'] !== undefined) refuse('--id is for "kvctl backup verify" and "kvctl restore"');
+  if (action === 'take') return;
+  if (action === 'prune' && retention === undefined)
+    refuse('prune needs --keep NUMBER, --keep-hourly, --keep-daily, --keep-weekly or --keep-monthly');
+  if (action !== 'prune' && retention !== undefined)
+    refuse(`the --keep flags are for taking and pruning backups, not for ${action}`);
+  for (const flag of ['every', 'compact'])
+    if (flags[flag] !== undefined) refuse(`--${flag} is for taking backups, not for ${action}`);
 }
 
 function argumentsOf(
