@@ -87,7 +87,7 @@ function render(name, to, values = {}) {
 function copySystemFiles(stage) {
   for (const program of ['kvd', 'kvctl']) render('launcher', join(stage, 'usr/bin', program), { PROGRAM: program });
   render('kvd.json', join(stage, CONFIG_FILE));
-  render('kvd.service', join(stage, 'lib/systemd/system/kvd.service'));
+  for (const unit of ['kvd.service', 'kvd-backup.service']) render(unit, join(stage, 'lib/systemd/system', unit));
   for (const [from, to] of [
     ['LICENSE', 'doc/kvd/copyright'],
     ['deploy/README.md', 'doc/kvd/README.md'],

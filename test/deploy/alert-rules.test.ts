@@ -79,6 +79,7 @@ const FAULTS: readonly (readonly [string, number, Series])[] = [
   ['KvdCompactionBehind', 16, { kvd_engine_compaction_debt_bytes: '2e9' }],
   ['KvdCompactionBehind', 16, { kvd_engine_write_delay_ms: '3' }],
   ['KvdBackupStale', 27 * 60, { [BACKUP]: '1' }],
+  ['KvdBackupStale', 95, { [BACKUP]: '1+60x60 3601+0' }],
   ['KvdBackupMissing', 27 * 60, { [BACKUP]: '0' }],
   ['KvdClockWrong', 6, { kvd_clock_ahead_seconds: '-90' }],
   ['KvdMemoryHigh', 11, { process_resident_memory_bytes: '6e8' }],
@@ -132,7 +133,8 @@ test.each([
     FAULTS.filter(([, minute]) => minute > 120 === isLong).map(([name, minute, changed]) =>
       ruleTest(`ALERTS{alertname="${name}",alertstate="firing"}`, minute, changed, cores),
     );
-  await promtool('1m', [ruleTest('absent(ALERTS)', 90, {}, cores), ...faults(false)]);
+  const daily = ruleTest('absent(ALERTS)', 90, { [BACKUP]: '1x10 600+0' }, cores);
+  await promtool('1m', [daily, ruleTest('absent(ALERTS)', 90, {}, cores), ...faults(false)]);
   // To evaluate the rules every minute for a day would take long.
   await promtool('1h', [ruleTest('absent(ALERTS)', 27 * 60, {}, cores), ...faults(true)]);
 });

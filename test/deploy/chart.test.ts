@@ -82,7 +82,27 @@ test('the values of a release from before the backup job are enough', async () =
   expect((await dryRun('--set', 'backup=null')).map(({ kind }) => kind)).not.toContain('CronJob');
 });
 
+test('frequent backups to a bucket need no volume, and take their credentials and key from Secrets', async () => {
+  const values = [
+    'enabled=true',
+    'every=5m',
+    'keep=12',
+    'keepHourly=null',
+    'location=s3://b/p',
+    's3Secret=s3',
+    'keySecret=key',
+  ];
+  const objects = await dryRun('--set', values.map((value) => `backup.${value}`).join());
+  expect(objects.map(({ kind }) => kind)).not.toContain('CronJob');
+  const { containers, volumes } = objects.find(({ kind }) => kind === 'Deployment').spec.template.spec;
+  expect(containers[0].command[2]).toMatch(/--every '5m' --keep 12\W+--keep-hourly 24 --keep-daily 14/);
+  expect(containers[0].env).toContainEqual({ name: 'BACKUPS', value: 's3://b/p' });
+  expect(containers[0].envFrom).toEqual([{ secretRef: { name: 's3' } }]);
+  expect(volumes).toMatchObject([{ secret: { secretName: 'key' } }, { name: 'tmp' }]);
+});
+
 test.each([
+  ['backup.enabled=true,backup.location=/tmp/lost', 'location'],
   ['replicaCount=2', 'at least replicationFactor'],
   ['backup.enabled=true', 'backup.existingClaim must name'],
   ['backup.enabled=true,backup.existingClaim=a,backup.user=b', 'set both'],

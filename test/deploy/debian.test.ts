@@ -17,6 +17,7 @@ import { freeBasePort } from '../integration/support/free-ports.ts';
 import { attempt, Daemon, succeed } from './support/processes.ts';
 
 const UNIT = '/lib/systemd/system/kvd.service';
+const UNITS = [UNIT, '/lib/systemd/system/kvd-backup.service'];
 const CONFIG = '/etc/kvd/kvd.json';
 const MARKER = '/var/lib/kvd-state/cluster-formed';
 const KEPT = ['/etc/kvd', '/var/lib/kvd', '/var/lib/kvd-state'];
@@ -46,8 +47,8 @@ test('the programs need nothing outside the package', async () => {
   expect(readdirSync(join(root, 'node_modules/@napi-rs'))).toContainEqual(expect.stringMatching(/^snappy-linux/));
 });
 
-test('systemd rates the exposure of the unit at 2.0 or less', async () => {
-  await succeed(['systemd-analyze', 'security', '--offline=true', '--threshold=20', join(unpacked, UNIT)]);
+test.each(UNITS)('systemd rates the exposure of %s at 2.0 or less', async (unit) => {
+  await succeed(['systemd-analyze', 'security', '--offline=true', '--threshold=20', join(unpacked, unit)]);
 });
 
 describe.runIf(process.env['TEST_INSTALL_DEB'] === 'yes')('installed', () => {
@@ -93,7 +94,7 @@ describe.runIf(process.env['TEST_INSTALL_DEB'] === 'yes')('installed', () => {
 
   test('dpkg installs a valid unit and private secrets', async () => {
     expect(await install()).toContain('kvd is not started');
-    expect(await attempt(['systemd-analyze', 'verify', UNIT])).toEqual({ code: 0, stdout: '', stderr: '' });
+    expect(await attempt(['systemd-analyze', 'verify', ...UNITS])).toEqual({ code: 0, stdout: '', stderr: '' });
     const modes = await succeed([
       'stat',
       '-c',

@@ -47,7 +47,7 @@ const onHost = (name, script) => attempt(['ssh', `${name}.example.com`, script],
 
 afterAll(async () => {
   for (const name of machines.length === 0 ? [] : NAMES)
-    await onHost(name, 'systemctl stop kvd; systemctl stop prometheus');
+    await onHost(name, 'systemctl stop kvd-backup; systemctl stop kvd; systemctl stop prometheus');
   await Promise.all(machines.map((machine) => machine.stop('SIGKILL')));
   rmSync(directory, { recursive: true, force: true, maxRetries: 5 });
 });
@@ -75,10 +75,13 @@ test.runIf(process.env['TEST_INSTALL_DEB'] === 'yes')(
       .toHaveLength(3);
     expect((await prometheus('rules')).groups).not.toEqual([]);
 
+    const backupLog = async () => (await onHost('admin', 'cat /var/log/kvd-backup.log')).stdout;
+    await onHost(
+      'admin',
+      `echo 'SCHEDULE="--every 2s"' >> /etc/kvd/backup.env; rm /var/log/kvd-backup.log; systemctl restart kvd-backup`,
+    );
+    await expect.poll(backupLog).toContain('is complete');
     await onHost('kvd1', 'systemctl stop kvd');
-    expect(await onHost('admin', '/etc/cron.daily/kvd-backup')).toMatchObject({
-      code: 0,
-      stdout: expect.stringMatching(/without kvd1.* is complete/s),
-    });
+    await expect.poll(backupLog).toMatch(/without kvd1.* is complete/s);
   },
 );

@@ -54,6 +54,32 @@ test('the commands of the README take a backup and restore a deleted key', async
   expect(await kvctl('get', 'greeting')).toMatchObject({ stdout: 'hello\n' });
 });
 
+test('with backup.every, a pod takes encrypted backups again and again, and restores one key', async () => {
+  const upgrade = (...values: string[]) =>
+    plane.succeed(
+      'helm',
+      'upgrade',
+      'kvd',
+      CHART,
+      '--reuse-values',
+      '--set',
+      values.map((value) => `backup.${value}`).join(),
+    );
+  const pod = () => kubelet.starts.find((name) => name.startsWith('kvd-backup-'));
+  await plane.succeed('kubectl', 'create', 'secret', 'generic', 'key', `--from-literal=key=${'5a'.repeat(32)}`);
+  await upgrade('every=3s', 'existingClaim=encrypted', 'keySecret=key');
+  await expect.poll(() => kubelet.log(pod())).toMatch(/is complete.*is complete/s);
+  const restore = `kvctl restore $BACKUPS --key greeting --before ${Date.now()}`;
+  await kvctl('del', 'greeting');
+  expect(await kubelet.exec(pod(), ['sh', '-c', restore])).toMatchObject({ code: 2 });
+  // With a client certificate, --key has two meanings.
+  expect(
+    await kubelet.exec(pod(), ['sh', '-c', `env -u KVCTL_KEY ${restore} --key-file $KEY_FILE --key $KVCTL_KEY`]),
+  ).toMatchObject({ code: 0 });
+  expect(await kvctl('get', 'greeting')).toMatchObject({ stdout: 'hello\n' });
+  await upgrade('every=');
+});
+
 test('while a pod is down, a rollout stops no other node, and backups go on', async () => {
   await kubelet.hold('kvd-0');
   await plane.succeed('kubectl', 'rollout', 'restart', 'statefulset/kvd');

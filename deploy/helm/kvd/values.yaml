@@ -30,7 +30,7 @@ tls:
   clients: require
   peers: require
 
-# More settings of "kvd start", such as log-format: json.
+# More settings of "kvd start", such as log-format: json or keep-flushed: 1h.
 settings: {}
 
 persistence:
@@ -51,13 +51,27 @@ safeToStopTimeoutSeconds: 600
 # A pod is ready before all peers have found its new address, so a rolling update pauses for this long.
 minReadySeconds: 30
 
-# A CronJob that runs "kvctl backup" and prunes old backups.
+# Runs "kvctl backup", and prunes old backups.
 backup:
   enabled: false
+  # Such as 5m: a Deployment takes a backup this often. Empty: a CronJob takes one on the schedule.
+  every: ""
+  schedule: "0 3 * * *"
+  # The latest backups that stay.
+  keep: 14
+  # With every: one backup of each of so many hours and days stays too.
+  keepHourly: 24
+  keepDaily: 14
+  # s3://bucket/prefix. Empty: the volume.
+  location: ""
   # A PersistentVolumeClaim of yours, larger than the data of all pods together.
   existingClaim: ""
-  schedule: "0 3 * * *"
-  keep: 14
+  # A Secret whose keys become variables: AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY, AWS_REGION, AWS_ENDPOINT_URL.
+  s3Secret: ""
+  # A ServiceAccount of yours that grants access to the bucket, in place of access keys.
+  serviceAccountName: ""
+  # A Secret whose entry "key" encrypts the backups. Keep a copy outside the cluster.
+  keySecret: ""
   # A user, and a Secret with its key password. Empty: the administrator.
   user: ""
   existingSecret: ""

@@ -11,7 +11,7 @@ import { attempt, type CommandLine, Daemon, type Outcome, succeed } from './proc
 
 export const CHART = 'deploy/helm/kvd';
 export const NAMESPACE = 'store';
-const CONTROLLERS = 'statefulset,job,serviceaccount,disruption,garbagecollector,pvc-protection';
+const CONTROLLERS = 'statefulset,deployment,replicaset,job,serviceaccount,disruption,garbagecollector,pvc-protection';
 
 // biome-ignore lint/suspicious/noExplicitAny: the API server validates these objects.
 export type ApiObject = Record<string, any>;

@@ -116,6 +116,7 @@ export class Kubelet {
       await this.#plane.api('DELETE', `pods/${name}`, { gracePeriodSeconds: 0, preconditions: { uid } });
     } else if (!container.isTerminating) {
       container.isTerminating = true;
+      if (pod.spec.containers[0].lifecycle === undefined) return void container.daemon.stop();
       const command = pod.spec.containers[0].lifecycle.preStop.exec.command.map(container.translate);
       // Its output is discarded, as in Kubernetes, and it ends with the container.
       const hook = new Daemon(command, '/dev/null', container.variables);
@@ -181,6 +182,7 @@ export class Kubelet {
 
   async #probe(pod: ApiObject): Promise<void> {
     const [{ readinessProbe, ports }] = pod.spec.containers;
+    if (readinessProbe === undefined) return;
     const { containerPort } = ports.find(({ name }: ApiObject) => name === readinessProbe.httpGet.port);
     const url = `http://${containerAddress(pod.metadata.name)}:${containerPort}${readinessProbe.httpGet.path}`;
     const response = await fetch(url, { method: 'HEAD', signal: AbortSignal.timeout(5000) }).catch(() => undefined);

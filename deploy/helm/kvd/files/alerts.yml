@@ -193,11 +193,15 @@ groups:
           action: "Lower the write rate, use a faster disk or add nodes."
 
       - alert: KvdBackupStale
-        expr: time() - (max by (job) (kvd_backup_last_success_timestamp_seconds{job=~"kvd.*"}) > 0) > 26 * 3600
+        # After 26 hours, or after 30 minutes if the cluster has recently had five backups within an hour.
+        expr: >-
+          time() - (max by (job) (kvd_backup_last_success_timestamp_seconds{job=~"kvd.*"}) > 0) > 26 * 3600
+          or time() - (max by (job) (kvd_backup_last_success_timestamp_seconds{job=~"kvd.*"}) > 0) > 1800
+          and max by (job) (max_over_time(changes(kvd_backup_last_success_timestamp_seconds{job=~"kvd.*"}[1h])[26h:30m])) >= 5
         labels: { severity: warning }
         annotations:
           summary: "The last complete backup of {{ $labels.job }} is {{ $value | humanizeDuration }} old."
-          action: 'Run "kvctl backup DIR", and find out why the scheduled one fails.'
+          action: 'Run "kvctl backup LOCATION", and find out why the scheduled one fails.'
 
       - alert: KvdBackupMissing
         expr: max by (job) (kvd_backup_last_success_timestamp_seconds{job=~"kvd.*"}) == 0
@@ -205,7 +209,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.job }} has never been backed up."
-          action: 'Schedule "kvctl backup DIR". Replicas do not protect against an accidental delete.'
+          action: 'Run "kvctl backup LOCATION --every 5m" as a service. Replicas do not protect against an accidental delete.'
 
   - name: kvd-machines
     rules:
