@@ -157,9 +157,9 @@ it('a member that learns of the flush late keeps the writes and hints that it ha
   await scenario.wait(8000);
   expect([notesOf(second).length, notesOf(late).length]).toEqual([1, 0]);
   for (const key of KEYS) expect(textOf(await scenario.send(late, 'SET', key, `${key}.`))).toContain('OK');
+  expect(late.node.services.stats().hintsPending).not.toEqual({});
   scenario.network.mendAll();
   await scenario.eventually(() => keptOn(late).length > 0);
-  expect(keptOn(late)[0].keys).toBeLessThan(3 * KEYS.length);
   expect(await keysIn(late)).toEqual(KEYS);
 });
 

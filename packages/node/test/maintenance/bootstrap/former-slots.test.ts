@@ -82,6 +82,27 @@ it('a node whose disk is full drops what it has left to others, and so can leave
   expect([dropped, node.replica.read(address)]).toEqual([1, undefined]);
 });
 
+it('a slot is not dropped while a flush waits for its checkpoint', async () => {
+  const node = await LocalNode.start({ members: 3 });
+  node.coordinate('k', 'moved');
+  node.settle();
+  const slots = [slotOfAddress(addressOf('k'))];
+  const copies = { leaving: 1, toDrop: () => slots.splice(0), drop: () => () => {} };
+  let oldest = 0;
+  const flushes = { oldestNeeded: () => oldest };
+  const formerSlots = new FormerSlots({ ...node, copies, flushes, generations: node.keyspaces, timers: node.time });
+  const readLater = () => {
+    node.time.advance(1000);
+    node.settle();
+    return textOf(node.replica.read(addressOf('k')));
+  };
+  formerSlots.wake();
+  expect(readLater()).toBe('moved');
+  oldest = Infinity;
+  expect(readLater()).toBeUndefined();
+  formerSlots.stop();
+});
+
 it('what is kept late for who has left finds an owner (until a restart nobody forgot any delete)', async () => {
   const cluster = await DriverCluster.start(4);
   cluster.agree();
