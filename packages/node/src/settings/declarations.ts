@@ -191,7 +191,7 @@ export const SHARED_SETTINGS = {
     // Whoever writes 3600 means seconds, and would find out only when the undo is needed.
     accepts: (value): value is number =>
       value === 0 || range(KEEP_FLUSHED_MS.least, KEEP_FLUSHED_MS.most).accepts(value),
-    allowed: '0, or a duration from 2m to 30d with its unit, such as 1h',
+    allowed: '0, or 2 minutes to 30 days',
     inCode: range(0, KEEP_FLUSHED_MS.most),
     name: 'keep-flushed',
     placeholder: 'duration',
