@@ -74,6 +74,17 @@ test('a restore loads tables around a key that exists', async () => {
   expect([await contents(0), await contents(3)]).toEqual([before.with(3, { own: '1' }), before]);
 });
 
+test('parts that run side by side restore each key once', async () => {
+  await run(0, [['flushall']]);
+  await json('database', 'set', '3', '--spread');
+  const parts = await Promise.all(['2/2', '1/2'].map((part) => json('restore', backups, '--part', part)));
+  expect(parts.map(({ written, kept }) => [written > 0, kept])).toEqual([
+    [true, 0],
+    [true, 0],
+  ]);
+  expect([await contents(0), await contents(3)]).toEqual([before, before]);
+});
+
 test('an import sorts its keys, and loads them as tables', async () => {
   const { output } = await cluster.kvctl(1, '-n', '3', 'export', '--format', 'ndjson');
   writeFileSync(exported, output.match(/^\{.*\n/gm).join(''));

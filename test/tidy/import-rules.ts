@@ -152,6 +152,7 @@ const CLI_FILE_READERS = [
   'kvctl/backup/storage/directory-storage.ts',
   'kvctl/tls-files.ts',
   'kvctl/transfer/import-file.ts',
+  'kvctl/transfer/bulk/key-sorter.ts',
   'kvd/format-check.ts',
   'kvd/cluster-state-file.ts',
   'scaling/provisioners.ts',

@@ -14,7 +14,7 @@ import { MERGE_OPERATOR } from '../replica/records/slot-sums.ts';
 import { KEY_BYTES_MAX } from '../settings/config.ts';
 import { startsWith } from './merged-records.ts';
 import { type PagedCheckpoint, pagedKey, pagedKeys } from './paged-keys.ts';
-import { NO_SIBLINGS, ReplicatedKeys, type StoredKey } from './replicated-keys.ts';
+import { NO_SIBLINGS, ReplicatedKeys, type SlotRange, type StoredKey } from './replicated-keys.ts';
 
 export type { StoredElement, StoredKey } from './replicated-keys.ts';
 export { DATA_FORMAT } from '../replica/directory/directory-format.ts';
@@ -42,6 +42,8 @@ export interface Selection {
   readonly database: number | undefined;
   /** Leaves out the keys for which it returns false, before their values are read. */
   readonly filter?: ((key: Buffer) => boolean) | undefined;
+  /** Only the keys whose `slot` is in the range. */
+  readonly slots?: SlotRange | undefined;
 }
 
 export class BackupReader implements AsyncDisposable {
@@ -142,13 +144,13 @@ export class BackupReader implements AsyncDisposable {
   }
 
   /** In the order of their slots, and then those of each consistent database. */
-  *keys({ prefixes, database, filter }: Selection): Generator<StoredKey> {
+  *keys({ prefixes, database, filter, slots }: Selection): Generator<StoredKey> {
     const hasPrefix = (key: Buffer): boolean => prefixes.some((prefix) => startsWith(key, prefix));
     const isWanted = (key: Buffer): boolean => (prefixes.length === 0 || hasPrefix(key)) && filter?.(key) !== false;
-    yield* this.#replicated(database).all(isWanted);
+    yield* this.#replicated(database).all(isWanted, slots);
     for (const [number, engine] of this.#consistent) {
       if (number !== (database ?? number)) continue;
-      for (const found of pagedKeys(this.#paged(engine), this.#timeMs, isWanted))
+      for (const found of pagedKeys(this.#paged(engine), this.#timeMs, isWanted, slots))
         yield { database: number, ...found, laterSiblings: NO_SIBLINGS };
     }
   }

@@ -39,8 +39,13 @@ export class MergedRecords implements Disposable {
   #holderCount = 0;
 
   /** Pass `slot` to read only that one: otherwise the search for the first hint may visit every slot. */
-  constructor(engines: readonly Engine[], generations: ReadGenerations, slot?: number) {
-    const range = { gte: slotPrefix(slot ?? 0), lt: slotPrefix((slot ?? SLOT_MAX) + 1) };
+  constructor(
+    engines: readonly Engine[],
+    generations: ReadGenerations,
+    slot?: number,
+    lastSlot: number = slot ?? SLOT_MAX,
+  ) {
+    const range = { gte: slotPrefix(slot ?? 0), lt: slotPrefix(lastSlot + 1) };
     this.#sources = engines.flatMap((engine) => {
       const families =
         generations.areFlushed || mayHaveHints(engine) ? [FAMILY.records, FAMILY.hints] : [FAMILY.records];

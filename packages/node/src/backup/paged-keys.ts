@@ -7,8 +7,10 @@ import { binaryOf, bufferOf } from '../consistent/pages/binary.ts';
 import { RecordCache } from '../consistent/pages/record-cache.ts';
 import { PagedStore } from '../consistent/store/paged-store.ts';
 import { UNLIMITED } from '../replica/transactions/request-budget.ts';
+import type { SlotRange } from './replicated-keys.ts';
 
 const CACHE_BYTES = 4 * 1024 * 1024;
+const HASHES_PER_SLOT = 2 ** 32 / SLOT_COUNT;
 const SAMPLED_KEYS = 1000;
 
 export interface PagedKey {
@@ -31,11 +33,12 @@ export function* pagedKeys(
   checkpoint: PagedCheckpoint,
   nowMs: number,
   isWanted: (key: Buffer) => boolean = () => true,
+  { from, to }: SlotRange = { from: 0, to: SLOT_COUNT - 1 },
 ): Generator<PagedKey> {
   const begin = transactionsOn(checkpoint, nowMs);
-  for (const [hash, name] of begin().keys.list('k', 0)) {
+  for (const [hash, name] of begin().keys.list('k', from * HASHES_PER_SLOT, (to + 1) * HASHES_PER_SLOT)) {
     const key = bufferOf(name);
-    const found = isWanted(key) ? read(begin(), key, Math.floor((hash / 2 ** 32) * SLOT_COUNT)) : undefined;
+    const found = isWanted(key) ? read(begin(), key, Math.floor(hash / HASHES_PER_SLOT)) : undefined;
     if (found !== undefined) yield found;
   }
 }

@@ -50,6 +50,9 @@ export interface StoredKey {
   readonly laterSiblings: readonly StoredElement[];
 }
 
+/** Both ends are included. */
+export type SlotRange = Readonly<Record<'from' | 'to', number>>;
+
 export interface ReplicatedView {
   readonly table: KeyspaceTable;
   readonly generations: ReadGenerations;
@@ -71,8 +74,8 @@ export class ReplicatedKeys {
   }
 
   /** In the order of their slots. */
-  *all(isWanted: (key: Buffer) => boolean): Generator<StoredKey> {
-    using records = new MergedRecords(this.#engines, this.#generations);
+  *all(isWanted: (key: Buffer) => boolean, slots?: SlotRange): Generator<StoredKey> {
+    using records = new MergedRecords(this.#engines, this.#generations, slots?.from, slots?.to);
     while (records.address !== undefined) {
       const found = this.#next(records, isWanted);
       if (found !== undefined) yield found;

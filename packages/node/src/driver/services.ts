@@ -122,7 +122,7 @@ export interface NodeServices extends Omit<Messaging, 'broker'> {
   cacheStatuses(): readonly CacheStatus[];
   /** The checkpoints that backups are reading. */
   readonly checkpoints: Checkpoints;
-  readonly bulkLoads: Pick<BulkLoads, 'load' | 'obstacleOf'>;
+  readonly bulkLoads: BulkLoads;
   readonly throttle: TransferThrottle;
   /** The bodies of the Lua scripts that the cluster knows. */
   readonly scripts: SharedScripts;

@@ -9,6 +9,9 @@ import type { RestoreOptions } from '../restore/request.ts';
 import { type Environment, namedDatabase } from '../target.ts';
 import { isPemFile } from '../tls-files.ts';
 
+const SLOTS = 16_384;
+const PARTS_MAX = 256;
+
 export function addRestore({ program, add, run, environment }: KvctlBuilder): void {
   const command = add('restore [location]', 'write the keys of a backup, or of a flush, into the running cluster', [
     'kvctl restore /backups/kvd --users                       # into a new cluster of any size',
@@ -71,6 +74,7 @@ function addFlags(command: Command): void {
     .addOption(repeatable('--prefix <text>', 'only keys that begin with this'))
     .addOption(repeatable('--match <pattern>', 'only keys that match this pattern, as in SCAN'))
     .option('--into <number>', 'write the keys of one database (-n; default: 0, or the flushed one) into this one')
+    .option('--part <i/n>', 'only the i-th of n parts, so that n machines can share a large restore')
     .option('--replace', 'overwrite keys that exist; without it they stay as they are')
     .option('--users', 'restore the users too')
     .option('--keep-layout', 'do not make databases consistent or single-slot as they were')
@@ -92,11 +96,13 @@ function checkSource(location: string | undefined, { flushed, list }: Flags): vo
 }
 
 function optionsOf(flags: Flags, environment: Environment, keys: readonly string[]): RestoreOptions {
-  const { id, before, into } = flags as Readonly<Record<string, string | undefined>>;
+  const { id, before, into, part } = flags as Readonly<Record<string, string | undefined>>;
   const listOf = (name: string): readonly Buffer[] =>
     ((flags[name] ?? []) as readonly string[]).map((text) => Buffer.from(text));
   if (into !== undefined && !/^(?:\d|1[0-5])$/.test(into))
     refuse(`--into is '${into}': it must be a database from 0 to 15`);
+  if (part !== undefined && keys.length + listOf('prefix').length + listOf('match').length > 0)
+    refuse('--part divides whole databases; leave it out with --key, --prefix and --match');
   const beforeMs =
     before === undefined
       ? undefined
@@ -112,6 +118,7 @@ function optionsOf(flags: Flags, environment: Environment, keys: readonly string
       keys: [...new Set(keys)].map(bytesOf),
       prefixes: listOf('prefix'),
       patterns: listOf('match'),
+      slots: part === undefined ? undefined : slotsOf(part),
     },
     into: into === undefined ? undefined : Number(into),
     replaces: flags['replace'] === true,
@@ -120,6 +127,13 @@ function optionsOf(flags: Flags, environment: Environment, keys: readonly string
     allowsIncomplete: flags['allowIncomplete'] === true,
     isDryRun: flags['dryRun'] === true,
   };
+}
+
+function slotsOf(part: string): Record<'from' | 'to', number> {
+  const [, index = 0, count = 0] = /^\s*(\d+)\s*(?:\/|of)\s*(\d+)\s*$/.exec(part)?.map(Number) ?? [];
+  if (index < 1 || index > count || count > PARTS_MAX)
+    refuse(`--part is '${part}': it must be such as 1/4, 2/4, 3/4 or 4/4, with at most ${PARTS_MAX} parts`);
+  return { from: Math.floor(((index - 1) * SLOTS) / count), to: Math.floor((index * SLOTS) / count) - 1 };
 }
 
 function refuse(problem: string): never {

@@ -55,9 +55,9 @@ async function problemOf(
   if (!manifest.isComplete && !options.allowsIncomplete)
     return `lacks ${manifest.absent.map(({ member }) => member).join(', ')}, so keys may be missing; --allow-incomplete restores it anyway`;
   using steps = new Steps(terminal);
-  // A few keys are not worth reading everything. The engine checks each block that it reads.
+  // Some keys are not worth reading everything. The engine checks each block that it reads.
   const [first, ...more] =
-    !needsScan(options.selection) || (store.isRemote && !isWhole(options))
+    !needsScan(options.selection) || options.selection.slots !== undefined || (store.isRemote && !isWhole(options))
       ? await sizeProblems(store, manifest)
       : await fileProblems(store, manifest, steps.begin(bytesOf(filesOf(manifest)), 'MiB checked'));
   return first && `is corrupted: ${first}${more.length === 0 ? '' : `, and ${more.length} more files are corrupted`}`;

@@ -2,11 +2,15 @@
  * A database that was consistent or single-slot must be so again before it gets its keys: a layout can change only while
  * the database is empty. Keys of a spread database work in every layout.
  */
+import { setTimeout as sleep } from 'node:timers/promises';
 import { CliError } from '../../errors.ts';
 import type { ClusterClient } from '../transfer/cluster-client.ts';
 import { unlessForbidden } from '../transfer/loading-marker.ts';
 import { type RestoreOptions, type RestoreSource, selectsAllKeys } from './request.ts';
 import { SelectedKeys } from './selected-keys.ts';
+
+const FIRST_PART_MS = 60_000;
+const POLL_MS = 500;
 
 export interface LayoutChange {
   readonly database: number;
@@ -59,6 +63,21 @@ export async function applyLayouts(client: ClusterClient, changes: readonly Layo
         cause,
       });
     });
+  }
+}
+
+/** Waits until another run has made the changes. Throws CliError. */
+export async function awaitLayouts(client: ClusterClient, changes: readonly LayoutChange[]): Promise<void> {
+  const untilMs = performance.now() + FIRST_PART_MS;
+  for (const { database, layout } of changes) {
+    while ((await liveDatabases(client))?.[database]?.['layout'] !== layout) {
+      if (performance.now() > untilMs)
+        throw new CliError(
+          'CLI_NOT_AVAILABLE',
+          `part 1 has not made database ${database} ${layout}. Nothing was written; start it first`,
+        );
+      await sleep(POLL_MS);
+    }
   }
 }
 

@@ -11,6 +11,8 @@ import type { SelectedKeys } from './selected-keys.ts';
 import type { SettingsRestore } from './settings.ts';
 
 const PRINTED_KEYS_MAX = 20;
+/** Fewer keys take only seconds either way. */
+const SLOW_KEYS_MIN = 100_000;
 
 export interface Run {
   readonly source: RestoreSource;
@@ -68,6 +70,7 @@ export function reportRestore(
     ...failed.map((problem) => `not restored: ${problem}`),
     ...doubts.map((problem) => `check ${problem}`),
     `${source.kind} ${source.id}: ${counts.written} keys restored, ${counts.expired} had expired, ${counts.failed} failed${inDatabases(run)}`,
+    ...slowPathLines(loaded),
     ...unlessZero(counts.kept, `${counts.kept} keys exist and were left as they are; ${differing}`),
     ...unlessZero(keyspaces + users, `${keyspaces} keyspace settings and ${users} users restored`),
     ...unlessZero(libraries, `${libraries} function libraries restored`),
@@ -77,6 +80,12 @@ export function reportRestore(
   const problems = [...failed, ...doubts];
   print(output, { ...commonFields(run), ...counts, ...settings.counts, problems }, lines.map(printable));
   return problems.length + counts.failed === 0 ? EXIT_CODES.ok : EXIT_CODES.failed;
+}
+
+function slowPathLines({ written, bulk }: LoadReport): readonly string[] {
+  const slow = written - (bulk?.keys ?? 0);
+  if (slow < SLOW_KEYS_MIN || bulk?.obstacle === undefined) return [];
+  return [`${slow} keys were written one by one, which is slower: ${bulk.obstacle}`];
 }
 
 function commonFields({ source: { id, timeMs }, options, layouts, selected, existing }: Run): object {

@@ -7,6 +7,8 @@ export interface KeySelection {
   readonly keys: readonly Buffer[];
   readonly prefixes: readonly Buffer[];
   readonly patterns: readonly Buffer[];
+  /** With --part: the slots that this run reads, both ends included. */
+  readonly slots?: Readonly<Record<'from' | 'to', number>> | undefined;
 }
 
 export interface RestoreOptions {
@@ -44,4 +46,9 @@ export function needsScan({ keys, prefixes, patterns }: KeySelection): boolean {
 
 export function isWhole({ selection }: RestoreOptions): boolean {
   return selectsAllKeys(selection) && selection.database === undefined;
+}
+
+/** Only the first part changes layouts and settings. A second change of a layout would empty the database again. */
+export function isLaterPart({ selection }: RestoreOptions): boolean {
+  return (selection.slots?.from ?? 0) > 0;
 }

@@ -12,9 +12,9 @@ import { ClusterClient } from '../transfer/cluster-client.ts';
 import { idOf } from '../transfer/key-data.ts';
 import { ExistingKeys } from './existing-keys.ts';
 import { loadKeys, previewKeys } from './key-loading.ts';
-import { applyLayouts, planLayouts } from './layouts.ts';
+import { applyLayouts, awaitLayouts, planLayouts } from './layouts.ts';
 import { reportPreview, reportRestore } from './report.ts';
-import { needsScan, type RestoreOptions, type RestoreSource } from './request.ts';
+import { isLaterPart, needsScan, type RestoreOptions, type RestoreSource } from './request.ts';
 import { SelectedKeys } from './selected-keys.ts';
 import { SettingsRestore } from './settings.ts';
 
@@ -35,8 +35,8 @@ export async function restore(
     const keys = into === undefined ? read : movedTo(into, read);
     const run = { source, options, layouts, selected, existing };
     if (options.isDryRun) return reportPreview(context, run, await previewKeys(keys, client, existing));
-    await applyLayouts(client, layouts);
-    const settings = new SettingsRestore(source.settings, options);
+    await (isLaterPart(options) ? awaitLayouts : applyLayouts)(client, layouts);
+    const settings = new SettingsRestore(isLaterPart(options) ? undefined : source.settings, options);
     await settings.beforeKeys(context.connection);
     const loaded = await loadKeys(keys, context.target, {
       existing,

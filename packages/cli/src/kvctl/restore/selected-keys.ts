@@ -54,7 +54,9 @@ export class SelectedKeys implements Iterable<StoredKey> {
 
   /** One line for each rule, or for the --database, that has selected nothing. */
   unmatched(): readonly string[] {
-    const { database } = this.#selection;
+    const { database, slots } = this.#selection;
+    // Another part may have the keys.
+    if (slots !== undefined) return [];
     const where = `${database === undefined ? '' : `database ${database} of `}the ${this.#source.kind}`;
     if (this.#rules.length > 0) return Array.from(this.#unmatched, ({ wanted }) => `no key in ${where} ${wanted}`);
     return database === undefined || this.#databases.size > 0 ? [] : [`${where} has no keys`];
@@ -62,7 +64,7 @@ export class SelectedKeys implements Iterable<StoredKey> {
 
   #scan(reader: BackupReader): Iterable<StoredKey> {
     const filter = (key: Buffer): boolean => this.#isSelected(key) || isLoadingMarker(key);
-    return reader.keys({ database: this.#selection.database, prefixes: [], filter });
+    return reader.keys({ database: this.#selection.database, slots: this.#selection.slots, prefixes: [], filter });
   }
 
   *#seek(reader: BackupReader): Generator<StoredKey> {

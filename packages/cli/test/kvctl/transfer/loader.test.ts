@@ -19,6 +19,8 @@ const at = (port: number) => ({ host: '127.0.0.1', port, timeoutMs: 10_000 });
 beforeAll(async () => {
   node = await startSingleNode();
   channel = await Channel.open(at(node.port));
+  // These tests interrupt ordinary commands, and a database with a size limit is not loaded in bulk.
+  await channel.send(['CONFIG', 'SET', 'maxmemory', '100gb']);
 });
 beforeEach(() => channel.send(['FLUSHALL']));
 afterAll(async () => {
